@@ -1,21 +1,22 @@
 import type { Context } from './context.ts';
 import type { SkepCommand } from './usage.ts';
 
-/** `words` is the command line after the parent; commands that it does not call can be omitted. */
+/** Adds subcommands to `parent`. Only the subcommand named in `words`, the rest of the command line, is required. */
 export type AddCommands = (
   parent: SkepCommand,
   context: Context,
   words: readonly string[],
 ) => void | Promise<void>;
 
+/** A module that is loaded on demand, with the names of the commands that it adds. */
 export interface CommandPart {
   readonly names: readonly string[];
   readonly load: () => Promise<AddCommands>;
 }
 
 /**
- * Adds the commands that `words` may call. Loading all takes longer than most calls, so only the named part is loaded;
- * help and unknown commands load everything.
+ * Adds the subcommand that `words` names. Loading all modules takes longer than most commands, so only the module of
+ * that subcommand is loaded. Help and unknown subcommands load all modules.
  */
 export async function addCalledCommands(
   parts: readonly CommandPart[],
@@ -23,9 +24,9 @@ export async function addCalledCommands(
   context: Context,
   words: readonly string[],
 ): Promise<void> {
-  const [name, ...others] = words;
+  const [name, ...rest] = words;
   const called = parts.filter(({ names }) => name !== undefined && names.includes(name));
   for (const { load } of called.length > 0 ? called : parts) {
-    await (await load())(parent, context, called.length > 0 ? others : []);
+    await (await load())(parent, context, called.length > 0 ? rest : []);
   }
 }

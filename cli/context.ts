@@ -20,11 +20,11 @@ export const SWARM_CALL_TIMEOUT_MS = 120_000;
 /** For calls that wait for a container, or transfer any amount of data. */
 export const NO_TIMEOUT = { timeoutMs: Number.POSITIVE_INFINITY };
 
-/** A command's access to its environment, other than the daemon. */
+/** The standard streams, signals, clock and environment variables that a command uses. */
 export interface Terminal {
   writeOut(text: string): void;
   writeError(text: string): void;
-  /** Writes bytes unchanged; resolves when there is room for more, and rejects when the reader is gone. */
+  /** Writes bytes unchanged. Resolves when the stream accepts more data, and rejects when the reader has closed it. */
   writeBytes(bytes: Uint8Array): Promise<void>;
   writeErrorBytes(bytes: Uint8Array): Promise<void>;
   readInput(): AsyncIterable<Uint8Array>;
@@ -32,7 +32,7 @@ export interface Terminal {
   releaseInput(): void;
   /**
    * Switches the terminal to raw mode: keys arrive as typed, without echo and signals, and output is unchanged. The
-   * returned function restores it; so does the end of the process.
+   * mode is restored by the returned function, or when the process exits.
    */
   enterRawMode(): () => void;
   /** Calls `callback` for each key, without echo. Ctrl-C still interrupts. The returned function stops this. */
@@ -76,7 +76,7 @@ export interface Context extends NodeClients {
   exitWith(code: number): void;
 }
 
-/** Returns the path in `unix:///run/x`; rejects TCP addresses, which carry no identity. */
+/** Returns the path in `unix:///run/x`. Rejects TCP addresses, because TCP does not identify the calling user. */
 function socketPathOf(host: string): string {
   const path = /^unix:(?:\/\/)?(\/.+)$/.exec(host)?.[1] ?? (host.startsWith('/') ? host : undefined);
   if (path === undefined) {
@@ -91,8 +91,8 @@ function isRemote(host: string): boolean {
   return host.startsWith('ssh://');
 }
 
-/** Throws for a command that reads or changes the machine on which it runs. */
-export function requireOwnMachine(context: Context, command: string): void {
+/** Throws when the daemon is remote. For commands that inspect or change the local machine directly. */
+export function requireLocalDaemon(context: Context, command: string): void {
   const host = context.host();
   if (!isRemote(host)) return;
   const [server = ''] = host.slice('ssh://'.length).split(',');

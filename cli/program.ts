@@ -73,7 +73,7 @@ function hintFor(command: SkepCommand): string {
 function reportError(thrown: unknown, context: Context, called: SkepCommand): number {
   if (thrown instanceof InterruptedError) return INTERRUPTED_EXIT_CODE;
   const exitCode = printError(thrown, context, called);
-  return exitCode === 0 ? 0 : (called.ownExitCode(thrown) ?? exitCode);
+  return exitCode === 0 ? 0 : (called.customExitCode(thrown) ?? exitCode);
 }
 
 function printError(thrown: unknown, context: Context, called: SkepCommand): number {
@@ -110,9 +110,9 @@ function printError(thrown: unknown, context: Context, called: SkepCommand): num
 }
 
 /**
- * Runs a command line without the program name; returns its exit code: 0 success, 1 error, 2 invalid usage, 130
- * interrupted; `run`, `exec` and similar commands return that of the container. Errors are printed in one line to
- * standard error.
+ * Runs a command line, given without the program name. Returns the exit code: 0 success, 1 error, 2 invalid usage, 130
+ * interrupted. `run`, `exec` and similar commands return the exit code of the container. Errors are printed in one line
+ * to standard error.
  */
 export async function runCommandLine(argv: readonly string[], terminal: Terminal): Promise<number> {
   let exitCode = 0;

@@ -4,7 +4,7 @@ import { fileURLToPath } from 'node:url';
 
 import { SkepError } from '../lib/errors.ts';
 
-/** The number of directories between this file and the project's root, in the sources and in the build. */
+/** The maximum number of parent directories to search for the root of the project. */
 const MAX_PARENTS = 6;
 
 interface Project {
@@ -28,7 +28,7 @@ function findProject(): Project {
     }
     folder = dirname(folder);
   }
-  throw new SkepError('INTERNAL', 'cannot find the package.json of Skep above its command line');
+  throw new SkepError('INTERNAL', 'cannot find the package.json of Skep: the installation is incomplete');
 }
 
 export function clientVersion(): string {

@@ -1,19 +1,19 @@
-// Starts the command line from the files bundled by cli/bundle, because finding, reading and compiling the modules
-// takes longer than most commands. V8's compiled code is cached after the first command that needs a file; Node's own
-// cache, which begins with version 22, omits functions that are compiled on their first call.
+// Starts the CLI from the bundles that cli/bundle creates, because loading the modules one by one takes longer than
+// most commands. The code that V8 compiles for a bundle is cached after the first command that needs it. The cache of
+// Node 22 and later is not used, because it omits functions that are compiled on their first call.
 import { readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { pathToFileURL } from 'node:url';
 import { Script } from 'node:vm';
 
-// bin/skep hides this variable from Node, which would read the certificates at every start. Programs that a command
-// starts get it back.
+// bin/skep renames NODE_EXTRA_CA_CERTS, because Node would read the certificates at every start. The variable is
+// restored here for child processes.
 const { SKEP_EXTRA_CA_CERTS: certificates } = process.env;
 if (certificates !== undefined) {
   process.env.NODE_EXTRA_CA_CERTS = certificates;
   delete process.env.SKEP_EXTRA_CA_CERTS;
 }
 
-/** Slow modules that most commands never use. */
+/** Modules that are slow to load and that most commands never use. */
 const SLOW_MODULES: readonly string[] = [
   'node:child_process',
   'node:crypto',
@@ -34,12 +34,12 @@ type Program = (load: (name: string) => Exports, module: { exports: Exports }, u
 /** A file with V8's code cache of an earlier command, if any. */
 interface CompiledFile {
   readonly script: Script;
-  /** False also when V8 rejects the cache, because of another version or other flags of Node. */
+  /** False when there is no cache, or when V8 rejects it because the version or the flags of Node changed. */
   readonly isCached: boolean;
   readonly cachePath: string;
 }
 
-/** Whoever replaces the file must remove its cache, because V8 compares only the length. */
+/** Reads a bundle and its cache. V8 checks only the length of the source, so a new bundle needs its cache removed. */
 function readCompiledFile(filename: string): CompiledFile {
   const cachePath = `${filename}.compiled`;
   let cachedData: Buffer | undefined;
@@ -72,18 +72,18 @@ function run(name: string): Exports {
 function load(name: string): Exports {
   const [folder, file = '', part] = name.split('/');
   if (folder === '.') return part === undefined ? run(file) : (run(file)[part] as Exports);
-  // Loaded on first access. Our sources use named imports.
+  // The proxy loads the module on first access. This is sufficient, because the sources use only named imports.
   if (SLOW_MODULES.includes(name))
     return new Proxy({}, { get: (_, member: string) => require(name)[member] });
   return require(name);
 }
 
 process.on('exit', (exitCode) => {
-  // Help and failed commands run too little code for a useful cache. A new file often means that more of the others was
-  // needed.
+  // Help and failed commands run too little code for a useful cache. When one bundle has no cache, all caches are
+  // rewritten, because the command has probably also compiled more functions of the other bundles.
   if (exitCode !== 0 || process.argv.includes('--help') || files.every(({ isCached }) => isCached)) return;
   for (const { script, cachePath } of files) {
-    // Test hosts have separate PIDs but share this folder.
+    // The PID alone is not unique: playground hosts have separate PID namespaces but share this directory.
     const newPath = `${cachePath}.${process.pid}.${process.hrtime.bigint()}`;
     try {
       writeFileSync(newPath, script.createCachedData());

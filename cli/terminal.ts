@@ -21,7 +21,7 @@ function readTypedLine(editor: Interface): Promise<string> {
 function readSecret(prompt: string): Promise<string> {
   const discarding = new Writable({ write: (_chunk, _encoding, done) => done() });
   const editor = createInterface({ input: process.stdin, output: discarding, terminal: true });
-  // The terminal echoes keys until the editor exists.
+  // The prompt is written after the editor is created, because the terminal echoes keys until then.
   process.stderr.write(prompt);
   return readTypedLine(editor).finally(() => process.stderr.write('\n'));
 }
@@ -39,8 +39,8 @@ async function writeAndDrain(stream: NodeJS.WriteStream, bytes: Uint8Array): Pro
 function enterRawMode(): () => void {
   const { stdin } = process;
   stdin.setRawMode(true);
-  // Node's raw mode still converts line feeds, which breaks full-screen programs. Without stty, only their display is
-  // slightly wrong.
+  // Node's raw mode still converts line feeds, which disturbs full-screen programs, so stty turns that off. A missing
+  // stty is ignored, because only the display suffers.
   spawnSync('stty', ['-opost'], { stdio: ['inherit', 'ignore', 'ignore'] });
   const restore = () => {
     process.off('exit', restore);
@@ -135,10 +135,10 @@ export function processTerminal(): Terminal {
 const REDRAW_PAUSE_MS = 100;
 
 /** Lines at the bottom of a terminal that are redrawn, below lines that stay. */
-interface LivePicture {
-  /** Replaces the lines, but not too soon after the last time unless `now` is set. */
-  show(draw: () => readonly string[], now?: boolean): void;
-  /** Writes permanent lines above the picture. */
+interface LiveDisplay {
+  /** Replaces the lines. Does nothing within REDRAW_PAUSE_MS of the last redraw, unless `force` is set. */
+  show(draw: () => readonly string[], force?: boolean): void;
+  /** Writes permanent lines above the redrawn lines. */
   print(lines: readonly string[]): void;
 }
 
@@ -146,14 +146,14 @@ function overwriteLines(lines: readonly string[]): string {
   return lines.map((line) => `${line}\x1b[K\n`).join('');
 }
 
-/** No line may be as wide as the terminal. */
-export function createLivePicture(write: (text: string) => void, nowMs: () => number): LivePicture {
+/** Callers must keep lines shorter than the width of the terminal, because a wrapped line breaks the redrawing. */
+export function createLiveDisplay(write: (text: string) => void, nowMs: () => number): LiveDisplay {
   let drawn: readonly string[] = [];
   let drawnAtMs = Number.NEGATIVE_INFINITY;
   const moveUp = () => (drawn.length === 0 ? '' : `\x1b[${drawn.length}A`);
   return {
-    show: (draw, now = false) => {
-      if (!now && nowMs() - drawnAtMs < REDRAW_PAUSE_MS) return;
+    show: (draw, force = false) => {
+      if (!force && nowMs() - drawnAtMs < REDRAW_PAUSE_MS) return;
       drawnAtMs = nowMs();
       const lines = draw();
       // Lines are overwritten rather than cleared, to avoid flicker.
@@ -167,8 +167,8 @@ export function createLivePicture(write: (text: string) => void, nowMs: () => nu
 }
 
 /**
- * Runs work that Ctrl-C aborts through its signal; an error after that is an InterruptedError. A second Ctrl-C has its
- * default effect.
+ * Runs `work` with a signal that Ctrl-C aborts. Any error after the abort becomes an InterruptedError. A second Ctrl-C
+ * kills the process.
  */
 export async function untilInterrupted<Result>(
   terminal: Terminal,
@@ -203,7 +203,7 @@ export function startTextOutput(descriptor: number, openStream: () => NodeJS.Wri
   return {
     write: (text) => {
       let rest: Buffer = Buffer.from(text);
-      // Once the stream exists, it must write its buffer first.
+      // Once the stream exists, all text must go through it to stay in order with its buffered data.
       while (opened === undefined && rest.length > 0) {
         try {
           rest = rest.subarray(writeSync(descriptor, rest));

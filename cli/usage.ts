@@ -44,9 +44,9 @@ function switchValue(name: string, value: string): boolean {
 }
 
 /**
- * Rewrites `--flag=true` to `--flag` and `--flag=false` to `--no-flag` for flags without a value, with any boolean word
- * ({@link parseTruth}): Docker users write them, and commander does not support them. Stops at `--`, and at the first
- * operand when `stopsAtOperand`.
+ * Rewrites `--flag=true` to `--flag` and `--flag=false` to `--no-flag` for flags without a value, because Docker
+ * accepts these forms and commander does not. Accepts every boolean of {@link parseTruth}. Stops at `--`, and at the
+ * first operand with `stopsAtOperand`.
  */
 export function normalizeBooleanFlags(
   options: readonly KnownOption[],
@@ -82,12 +82,12 @@ export function normalizeBooleanFlags(
 export class SkepCommand extends Command {
   private operandsEndFlags = false;
   private exitCodeRule: ((thrown: unknown) => number | undefined) | undefined;
-  private waitingOptions: Option[] = [];
+  private pendingOptions: Option[] = [];
 
   constructor(name?: string) {
     super(name);
     const { options } = this;
-    // Options are registered on first access, because only one command of a group is called.
+    // Options are registered lazily to save startup time, because only one command of a group runs.
     Object.defineProperty(this, 'options', {
       get: () => {
         this.registerOptions();
@@ -97,14 +97,14 @@ export class SkepCommand extends Command {
   }
 
   override addOption(option: Option): this {
-    this.waitingOptions.push(option);
+    this.pendingOptions.push(option);
     return this;
   }
 
   private registerOptions(): void {
-    const waiting = this.waitingOptions;
-    this.waitingOptions = [];
-    for (const option of waiting) super.addOption(option);
+    const pending = this.pendingOptions;
+    this.pendingOptions = [];
+    for (const option of pending) super.addOption(option);
   }
 
   /** Sets other exit codes for failures of this command; undefined means the default. */
@@ -114,7 +114,7 @@ export class SkepCommand extends Command {
   }
 
   /** Returns this command's exit code for a failure; undefined for the default. */
-  ownExitCode(thrown: unknown): number | undefined {
+  customExitCode(thrown: unknown): number | undefined {
     return this.exitCodeRule?.(thrown);
   }
 

@@ -31,7 +31,7 @@ export async function readPasswordInput({ readInput }: Pick<Terminal, 'readInput
   return text.replace(/\r?\n$/, '');
 }
 
-/** `what` names the file in errors. */
+/** Reads a text file; undefined when it does not exist. `what` names the file in errors. */
 export async function readFileIfThere(path: string, what: string): Promise<string | undefined> {
   try {
     return await readUserText(createReadStream(path), what);

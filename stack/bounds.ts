@@ -1,6 +1,6 @@
 // Limits for stack files, as listed in docs/limits.md. A stack that exceeds one is rejected with an error that names it.
 
-/** One stack file; usual files have a hundredth of it. */
+/** The size of one stack file. Typical files are a hundred times smaller. */
 export const MAX_FILE_BYTES = 256 * 1024;
 /** All YAML and variable files together, counted every time they are included or extended. */
 export const MAX_STACK_BYTES = 512 * 1024;
@@ -19,7 +19,7 @@ export const MAX_ITEMS = 10_000;
 export const MAX_FILES = 500;
 /** The nesting depth of `include` and `extends`. */
 export const MAX_CHAIN = 20;
-/** A text with its variables replaced. */
+/** The length of one string after its variables are replaced. */
 export const MAX_TEXT_LENGTH = 1024 * 1024;
-/** All characters that variables add to a stack. */
+/** The total length of all strings with variables in one YAML document, after the variables are replaced. */
 export const MAX_FILLED_LENGTH = 8 * 1024 * 1024;

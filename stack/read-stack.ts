@@ -13,18 +13,18 @@ import { type Contents, createSources, type WantedFile } from './compose/sources
 import { desiredBuild, inOrderOfBuilds } from './desired/build.ts';
 import { withoutCycles } from './desired/dependencies.ts';
 import { desiredFiles } from './desired/files.ts';
+import { attempt } from './desired/key-handlers.ts';
 import { desiredNetworks } from './desired/networks.ts';
 import type { DesiredBuild, DesiredStack } from './desired/objects.ts';
 import type { DesiredProject } from './desired/project-objects.ts';
 import { desiredProject } from './desired/project-service.ts';
-import { attempt } from './desired/rows.ts';
 import { clusterName, type Scope } from './desired/scope.ts';
 import { desiredService } from './desired/service.ts';
 import { createFindings, type Finding } from './text/findings.ts';
 import { entriesOf, isTrue, textOf, type Value, valueAt } from './text/tree.ts';
 
 export interface StackAnswer<Result> {
-  /** Files to read before calling again with their contents. Empty = complete. */
+  /** Files that the caller must read before it calls again with their contents. Empty when no file is missing. */
   readonly wanted: readonly WantedFile[];
   /** Warnings and errors sorted by position; only complete when no file is wanted. */
   readonly findings: readonly Finding[];
@@ -43,8 +43,8 @@ function read<Result>(
   const sources = createSources(contents, findings);
   const result = make(sources, findings);
   const wanted = sources.wanted();
-  const isWhole = wanted.length === 0 && findings.errorCount() === 0;
-  return { wanted, findings: findings.list(), result: isWhole ? result : undefined };
+  const isComplete = wanted.length === 0 && findings.errorCount() === 0;
+  return { wanted, findings: findings.list(), result: isComplete ? result : undefined };
 }
 
 /**
@@ -105,13 +105,13 @@ export function readStack(
     const models = content.entries.get('models');
     if (models !== undefined)
       findings.warn(models.keyPlace, 'models are not supported in a swarm', 'run them as services');
-    const made =
+    const desiredServices =
       services?.kind === 'mapping'
         ? [...services.entries].flatMap(([key, entry]) => desiredService(scope, key, entry) ?? [])
         : [];
     return {
       name,
-      services: withoutCycles(made, findings),
+      services: withoutCycles(desiredServices, findings),
       builds: desiredBuilds(scope),
       ...desiredNetworks(scope),
       secrets: desiredFiles(scope, 'secrets'),
@@ -161,7 +161,7 @@ function backupOf(scope: Scope, key: string, volume: Value, backup: Value): Back
   if (isPaused && isStopped) findings.refuse(backup.place, `${path}: choose either pause or stop`);
   const to = read('to', (address) => formatDestination(parseDestination(address)));
   const keep = read('keep', (numbers) => (numbers === '' ? KEEP_ALL : parseRetention(numbers)));
-  // Any current time has the same result: a schedule without dates is refused.
+  // The time does not matter here: the check only rejects a schedule that is invalid or never due.
   const schedule = read('schedule', (cron) => {
     if (cron !== '') requireSchedule({ cron, timeZone, name: key }, 0);
     return cron;

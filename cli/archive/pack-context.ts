@@ -3,23 +3,26 @@ import { lstatSync, type Stats } from 'node:fs';
 import { fromByteString, TAR_END } from '../../platform/archive/core/tar-codec.ts';
 import { childrenOf, fileParts, gatherPieces, headerOf, linkTarget, pathBuffer } from './pack-parts.ts';
 
-/** The kernel updates timestamps every few milliseconds, some file systems every second. */
+/** The coarsest resolution of file timestamps, with a margin: some file systems store only whole seconds. */
 const TIMESTAMP_RESOLUTION_MS = 2_000;
 
 /** The rules of a `.dockerignore` for paths relative to the context, `a/b`. */
 export interface ContextFilter {
   readonly isIgnored: (path: string) => boolean;
-  /** Reports whether an ignored directory must be read. */
+  /** Reports whether an ignored directory must still be read, because a `!` pattern may include files in it. */
   readonly mayContainKept: (folder: string) => boolean;
 }
 
 interface Entry {
   readonly name: string;
-  /** True when the directory is ignored but may contain kept files. */
+  /** True when the ignore rules exclude this path. */
   readonly isIgnored: boolean;
 }
 
-/** Converts the files of the context to parts of the output. Names, paths and link targets are byte strings. */
+/**
+ * Converts each file of the context to output: tar data, or a line to hash. Names, paths and link targets are byte
+ * strings, which have one character per byte of the name.
+ */
 interface MemberWriter<Part> {
   readonly folder: (name: string, status: Stats) => Part;
   readonly link: (name: string, status: Stats, target: string) => Part;
@@ -108,14 +111,14 @@ export function packContext(
   return gatherPieces(archiveParts(root, filter, onSkip));
 }
 
-/** Returns the properties of a member as text, which is faster than a tar header. */
+/** Returns the metadata of a file as a line to hash, which is faster to create than a tar header. */
 function memberLine(name: string, { mode, mtimeMs }: Stats, more: readonly (string | number)[]): string {
   return `${JSON.stringify([name, mode, Math.floor(mtimeMs), ...more])}\n`;
 }
 
 /**
- * Returns a key for the output of `packContext` without reading files: from names, sizes, locations and change times.
- * Empty when a change is so recent that the next one might have the same time.
+ * Returns a cache key for the output of `packContext`. The key is a hash of names, sizes, inodes and timestamps, so no
+ * file is read. It is empty when a file changed so recently that a further change might get the same timestamp.
  */
 export function contextKey(
   root: string,

@@ -16,11 +16,11 @@ import {
   type TarMember,
 } from '../../platform/archive/core/tar-codec.ts';
 
-/** Small files are combined to pieces of this size, because a message for each would cost more than the file. */
+/** Small files are combined into pieces of this size, because sending one message per file is slow. */
 const PIECE_BYTES = 256 * 1024;
 const PERMISSIONS = 0o7777;
 
-/** The owner of the members: the files' owner or root. */
+/** The owner written to the archive: the owner of each file on disk, or root. */
 export type Ownership = 'as-found' | 'root';
 
 export function pathBuffer(path: string): Buffer {
@@ -59,8 +59,8 @@ export function childrenOf(path: string): readonly string[] {
 }
 
 /**
- * Yields a header and the file with exactly the size in the header. Throws CONFLICT when the file shrinks. Follows a
- * link only with `follow`.
+ * Yields the header of a file, then exactly as many bytes as the header states. Throws CONFLICT when the file shrinks
+ * while it is read. Follows a symbolic link only with `follow`.
  */
 export function* fileParts(
   path: string,
@@ -74,13 +74,13 @@ export function* fileParts(
     if (!status.isFile())
       throw new SkepError('CONFLICT', `${fromByteString(path)} changed while it was being read`);
     yield headerOf(name, status, ownership);
-    for (let left = status.size; left > 0; ) {
-      const buffer = Buffer.allocUnsafe(Math.min(left, PIECE_BYTES));
+    for (let remainingBytes = status.size; remainingBytes > 0; ) {
+      const buffer = Buffer.allocUnsafe(Math.min(remainingBytes, PIECE_BYTES));
       const bytes = readSync(file, buffer);
       if (bytes === 0) {
         throw new SkepError('CONFLICT', `${fromByteString(path)} shrank while it was being read`);
       }
-      left -= bytes;
+      remainingBytes -= bytes;
       yield buffer.subarray(0, bytes);
     }
     yield paddingFor(status.size);
@@ -89,7 +89,7 @@ export function* fileParts(
   }
 }
 
-/** Files are read synchronously, which is several times faster in a process that does nothing else. */
+/** Combines small parts into larger pieces. The parts are read synchronously, which is several times faster. */
 export async function* gatherPieces(parts: Iterable<Buffer>): AsyncGenerator<Buffer> {
   let gathered: Buffer[] = [];
   let gatheredBytes = 0;

@@ -6,25 +6,25 @@ function isPackable(status: Stats): boolean {
   return status.isFile() || status.isSymbolicLink() || status.isDirectory();
 }
 
-function* parts(
+function* archiveParts(
   path: string,
   rootName: string,
   follow: boolean,
   onSkip: (path: string) => void,
 ): Generator<Buffer> {
-  const firstNames = new Map<string, string>();
+  const namesByInode = new Map<string, string>();
   const remaining: { readonly path: string; readonly name: string }[] = [{ path, name: rootName }];
   for (let next = remaining.pop(); next !== undefined; next = remaining.pop()) {
     const { path: current, name } = next;
     const isFollowed = current === path && follow;
     const status = (isFollowed ? statSync : lstatSync)(pathBuffer(current));
     const inode = `${status.dev}:${status.ino}`;
-    const firstName = firstNames.get(inode);
+    const firstName = namesByInode.get(inode);
     if (!isPackable(status)) onSkip(fromByteString(current));
     else if (status.isSymbolicLink()) {
       yield headerOf(name, status, 'as-found', { type: '2', target: linkTarget(current) });
     } else if (status.isDirectory()) {
-      // The destination directory already exists.
+      // A root without a name stands for the destination directory, which needs no header.
       if (name !== '') yield headerOf(name, status, 'as-found');
       const prefix = name === '' ? '' : `${name}/`;
       const children = childrenOf(current).map((child) => ({
@@ -35,7 +35,7 @@ function* parts(
     } else if (firstName !== undefined) {
       yield headerOf(name, status, 'as-found', { type: '1', target: firstName });
     } else {
-      if (status.nlink > 1) firstNames.set(inode, name);
+      if (status.nlink > 1) namesByInode.set(inode, name);
       yield* fileParts(current, name, { ownership: 'as-found', follow: isFollowed });
     }
   }
@@ -43,9 +43,9 @@ function* parts(
 }
 
 /**
- * Returns a file or directory as pieces of a tar archive. `path` and `rootName` are byte strings; the names in the
- * archive start with `rootName`, which is empty for the content of a directory. Links are kept, except for the path
- * itself with `follow`. Special files are reported to `onSkip`.
+ * Returns a file or directory as pieces of a tar archive. The names in the archive start with `rootName`; if it is
+ * empty, only the content of the directory is packed. `path` and `rootName` are byte strings. Symbolic links are not
+ * followed, except for `path` itself with `follow`. Special files are reported to `onSkip`.
  */
 export function packTree(
   path: string,
@@ -53,5 +53,5 @@ export function packTree(
   follow: boolean,
   onSkip: (path: string) => void,
 ): AsyncGenerator<Buffer> {
-  return gatherPieces(parts(path, rootName, follow, onSkip));
+  return gatherPieces(archiveParts(path, rootName, follow, onSkip));
 }

@@ -19,15 +19,15 @@ import { pathBuffer } from './pack-parts.ts';
 export const MAX_MEMBERS = 2_000_000;
 const OPEN_FOLDER = constants.O_RDONLY | constants.O_DIRECTORY | constants.O_NOFOLLOW;
 const NEW_FILE = constants.O_WRONLY | constants.O_CREAT | constants.O_EXCL | constants.O_NOFOLLOW;
-/** Without setuid and setgid: the files get another owner, and programs would run as the wrong user. */
+/** Omits setuid and setgid: when the owner is not preserved, such programs would run as the wrong user. */
 const HARMLESS_PERMISSIONS = 0o1777;
 const PRIVATE_FOLDER = 0o700;
 const DEFAULT_FOLDER = 0o755;
 
 export interface UnpackOptions {
-  /** The byte string of an existing directory; nothing is written outside it. */
+  /** The path of an existing directory, as a byte string. Nothing is written outside this directory. */
   readonly folder: string;
-  /** Renames a member; '' is the directory itself. Throws for a member that does not belong there. */
+  /** Maps a name in the archive to a path in `folder` ('' is `folder` itself). Throws for an unexpected name. */
   readonly rename: (name: string) => string;
   readonly keepOwner: boolean;
   /** Called for devices and pipes, which are not created. */
@@ -35,11 +35,11 @@ export interface UnpackOptions {
 }
 
 /** Returns a path inside an open directory that stays valid when the directory is moved. */
-function inside(folder: FileHandle, name: string): Buffer {
+function pathInside(folder: FileHandle, name: string): Buffer {
   return pathBuffer(`/proc/self/fd/${folder.fd}/${name}`);
 }
 
-function refused(name: string, why: string): SkepError {
+function extractError(name: string, why: string): SkepError {
   return new SkepError('INVALID_ARGUMENT', `cannot extract "${fromByteString(name)}": ${why}`);
 }
 
@@ -47,7 +47,7 @@ function refused(name: string, why: string): SkepError {
 function componentsOf(name: string): readonly string[] {
   const components = name.split('/').filter((part) => part !== '' && part !== '.');
   if (name.startsWith('/') || components.includes('..'))
-    throw refused(name, 'it leads out of the destination directory');
+    throw extractError(name, 'it leads out of the destination directory');
   return components;
 }
 
@@ -60,17 +60,17 @@ interface Tree {
 async function openChild(parent: FileHandle, child: string, name: string): Promise<FileHandle> {
   for (;;) {
     try {
-      return await open(inside(parent, child), OPEN_FOLDER);
+      return await open(pathInside(parent, child), OPEN_FOLDER);
     } catch (thrown) {
       const code = systemCodeOf(thrown);
       if (code === 'ELOOP' || code === 'ENOTDIR') {
-        const status = await lstat(inside(parent, child));
+        const status = await lstat(pathInside(parent, child));
         const what = status.isSymbolicLink() ? 'a link' : 'not a directory';
-        throw refused(name, `its parent "${fromByteString(child)}" is ${what}`);
+        throw extractError(name, `its parent "${fromByteString(child)}" is ${what}`);
       }
       if (code !== 'ENOENT') throw thrown;
     }
-    await mkdir(inside(parent, child), DEFAULT_FOLDER);
+    await mkdir(pathInside(parent, child), DEFAULT_FOLDER);
   }
 }
 
@@ -109,12 +109,12 @@ async function openTree(rootPath: string): Promise<Tree> {
   };
 }
 
-/** Removes a file with the name of a new one. Throws when it is a directory. */
+/** Removes the file that a new file replaces. Throws when a directory has that name. */
 async function removeExistingFile(parent: FileHandle, leaf: string, name: string): Promise<void> {
   try {
-    await unlink(inside(parent, leaf));
+    await unlink(pathInside(parent, leaf));
   } catch (thrown) {
-    if (systemCodeOf(thrown) === 'EISDIR') throw refused(name, 'a directory with that name exists');
+    if (systemCodeOf(thrown) === 'EISDIR') throw extractError(name, 'a directory with that name exists');
     if (systemCodeOf(thrown) !== 'ENOENT') throw thrown;
   }
 }
@@ -153,11 +153,11 @@ async function makeHardLink(options: UnpackOptions, name: string, member: TarMem
   try {
     const from = await targetTree.openFolder(target.slice(0, -1));
     const to = await linkTree.openFolder(components.slice(0, -1));
-    const source = inside(from, target.at(-1) ?? '.');
+    const source = pathInside(from, target.at(-1) ?? '.');
     const status = await lstat(source).catch(() => undefined);
     if (status?.isFile() !== true)
-      throw refused(name, 'it is a hard link to something other than a file of the archive');
-    await link(source, inside(to, components.at(-1) ?? '.'));
+      throw extractError(name, 'it is a hard link to something other than a file of the archive');
+    await link(source, pathInside(to, components.at(-1) ?? '.'));
   } finally {
     await targetTree.close();
     await linkTree.close();
@@ -171,11 +171,11 @@ interface FolderToFinish {
 
 async function makeFolder(parent: FileHandle, leaf: string, name: string): Promise<void> {
   try {
-    await mkdir(inside(parent, leaf), PRIVATE_FOLDER);
+    await mkdir(pathInside(parent, leaf), PRIVATE_FOLDER);
   } catch (thrown) {
     if (systemCodeOf(thrown) !== 'EEXIST') throw thrown;
-    const status = await lstat(inside(parent, leaf));
-    if (!status.isDirectory()) throw refused(name, 'something other than a directory has that name');
+    const status = await lstat(pathInside(parent, leaf));
+    if (!status.isDirectory()) throw extractError(name, 'something other than a directory has that name');
   }
 }
 
@@ -186,7 +186,7 @@ async function finishFolder(tree: Tree, { components, member }: FolderToFinish, 
   await folder.utimes(member.modifiedAtMs / MS_PER_SECOND, member.modifiedAtMs / MS_PER_SECOND);
 }
 
-async function placeMember(
+async function extractMember(
   tree: Tree,
   options: UnpackOptions,
   part: TarPart,
@@ -198,7 +198,7 @@ async function placeMember(
   const leaf = components.at(-1);
   if (leaf === undefined) {
     if (member.type === '5') return;
-    throw refused(name, 'it has no name');
+    throw extractError(name, 'it has no name');
   }
   const parent = await tree.openFolder(components.slice(0, -1));
   if (member.type === '5') {
@@ -208,15 +208,15 @@ async function placeMember(
   }
   if (!'012'.includes(member.type)) return options.onSkip(fromByteString(name));
   await removeExistingFile(parent, leaf, name);
-  if (member.type === '0') await writeFile(inside(parent, leaf), part, options.keepOwner);
-  else if (member.type === '2') await makeSymbolicLink(inside(parent, leaf), member, options.keepOwner);
+  if (member.type === '0') await writeFile(pathInside(parent, leaf), part, options.keepOwner);
+  else if (member.type === '2') await makeSymbolicLink(pathInside(parent, leaf), member, options.keepOwner);
   else await makeHardLink(options, name, member);
 }
 
 /**
- * Extracts a tar archive to a directory and never writes outside it: throws INVALID_ARGUMENT for names that lead out,
- * links in parent directories, and hard links to anything but regular files, even when directories are replaced by
- * links meanwhile. Files extracted before an error remain.
+ * Extracts a tar archive to a directory. Never writes outside the directory, even when another process replaces
+ * subdirectories by links. Throws INVALID_ARGUMENT for names that lead outside, for parents that are links, and for
+ * hard links to anything but regular files. Files extracted before an error remain.
  */
 export async function unpackTree(bytes: AsyncIterable<Uint8Array>, options: UnpackOptions): Promise<void> {
   const tree = await openTree(options.folder);
@@ -227,9 +227,9 @@ export async function unpackTree(bytes: AsyncIterable<Uint8Array>, options: Unpa
       if (++members > MAX_MEMBERS) {
         throw new SkepError('RESOURCE_EXHAUSTED', `the archive has more than ${MAX_MEMBERS} members`);
       }
-      await placeMember(tree, options, part, folders);
+      await extractMember(tree, options, part, folders);
     }
-    // Deepest first, at the end: a read-only directory could not have been filled before.
+    // Directories get their permissions last, deepest first, because files cannot be added to a read-only directory.
     for (const folder of folders.reverse()) await finishFolder(tree, folder, options.keepOwner);
   } finally {
     await tree.close();

@@ -26,7 +26,7 @@ const settings: BuildOptions = {
   footer: { js: '})' },
 };
 
-/** The dynamically imported parts of the program, by file. */
+/** The bundle name of each dynamically imported source file. */
 const parts = new Map<string, string>();
 const separateParts: Plugin = {
   name: 'separate parts',
@@ -41,7 +41,7 @@ const separateParts: Plugin = {
   },
 };
 
-/** Replaces modules of the main file by references to it, so that every class exists only once. */
+/** Imports shared modules from the main bundle instead of copying them, so that every class exists only once. */
 const sharedModules = (files: readonly string[]): Plugin => ({
   name: 'shared modules',
   setup: ({ onResolve }) => {
@@ -72,7 +72,7 @@ await build({
   entryNames: 'main',
   plugins: [separateParts],
 });
-// While a part is built, the parts that it imports are appended to the list.
+// Building a part adds the parts that it imports to `parts`, so this loop builds them too.
 for (const [file, name] of parts) {
   await build({
     ...settings,

@@ -1,7 +1,7 @@
 import { pause, systemClock } from '../../platform/system-clock.ts';
 import type { Context } from '../context.ts';
 import { INTERRUPTED_EXIT_CODE } from '../usage.ts';
-import { PATIENCE_MS, POLL_MS, tolerateSilence } from './service/convergence.ts';
+import { HINT_DELAY_MS, ignoreBriefOutage, POLL_MS } from './service/convergence.ts';
 
 export interface OperationState {
   readonly line: string;
@@ -10,7 +10,7 @@ export interface OperationState {
 
 /** An operation of the managers that a user waits for. */
 export interface Operation {
-  /** The name for messages: `drain`. */
+  /** The name of the operation in messages, such as `drain`. */
   readonly name: string;
   /** Throws when the operation can no longer succeed. */
   readonly check: () => Promise<OperationState>;
@@ -28,26 +28,26 @@ export async function awaitDone(
   };
   const interrupted = new AbortController();
   const stopListening = terminal.onInterrupt(() => interrupted.abort());
-  let shown = '';
-  let shownAtMs = terminal.nowMs();
-  let lastMessageAtMs = shownAtMs;
-  let isAdvised = false;
+  let printedLine = '';
+  let printedAtMs = terminal.nowMs();
+  let lastResponseAtMs = printedAtMs;
+  let isHintPrinted = false;
   try {
     while (!interrupted.signal.aborted) {
       try {
         const { line, isDone } = await check();
-        lastMessageAtMs = terminal.nowMs();
-        if (line !== shown) {
+        lastResponseAtMs = terminal.nowMs();
+        if (line !== printedLine) {
           print(`${isDone ? 'verify: ' : ''}${line}`);
-          shown = line;
-          shownAtMs = lastMessageAtMs;
-        } else if (!isAdvised && lastMessageAtMs - shownAtMs >= PATIENCE_MS) {
+          printedLine = line;
+          printedAtMs = lastResponseAtMs;
+        } else if (!isHintPrinted && lastResponseAtMs - printedAtMs >= HINT_DELAY_MS) {
           print(`still waiting; press Ctrl-C to stop waiting, and the ${name} continues`);
-          isAdvised = true;
+          isHintPrinted = true;
         }
         if (isDone) return;
       } catch (thrown) {
-        tolerateSilence(thrown, terminal.nowMs() - lastMessageAtMs);
+        ignoreBriefOutage(thrown, terminal.nowMs() - lastResponseAtMs);
       }
       await pause(systemClock, POLL_MS, interrupted.signal);
     }

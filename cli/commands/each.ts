@@ -22,7 +22,7 @@ export async function forEachReference<Result>(
   return results;
 }
 
-/** Makes a command call `act` for each of its arguments, and print them. */
+/** Sets the action of a command: calls `act` for each argument, and prints the argument on success. */
 export function actOnEach(
   command: SkepCommand,
   context: Context,
@@ -37,8 +37,8 @@ export function actOnEach(
 }
 
 /**
- * Resolves the objects for a list and reports the missing ones. A single one is left to the list, which reports the
- * error itself.
+ * Resolves the arguments of a list command to IDs, and reports objects that do not exist. A single argument is returned
+ * unchanged, because the list request itself fails if that object does not exist.
  */
 export async function idsOfKnown(
   context: Context,

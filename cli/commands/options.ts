@@ -24,11 +24,11 @@ export function addDefaultOnOption(command: SkepCommand, flags: string, descript
 }
 
 export function addFlags(command: SkepCommand, texts: readonly FlagText[]): void {
-  for (const { written, help, kind } of texts) {
-    const option = new Option(kind === 'onOff' ? `${written} [true|false]` : written, help);
+  for (const { declaration, help, kind } of texts) {
+    const option = new Option(kind === 'onOff' ? `${declaration} [true|false]` : declaration, help);
     if (kind === 'repeated') option.argParser(appendValue);
     if (help === '') option.hideHelp();
-    // Commander sets `--flag` when only `--no-flag` is known.
+    // Commander makes `--flag` true by default when only `--no-flag` is declared, so both are declared.
     if (option.negate) command.addOption(new Option(`--${option.name().slice('no-'.length)}`).hideHelp());
     command.addOption(option);
   }
@@ -58,7 +58,7 @@ export function addGpusOption(command: SkepCommand): void {
   addRefusedOption(
     command,
     'gpus',
-    '--gpus works only with single containers: tasks would share GPUs unknowingly',
+    '--gpus works only with single containers: several tasks could get the same GPU',
     'share GPUs with --device nvidia.com/gpu=all; or assign each to one task with skepd --node-generic-resource and --generic-device, and reserve it with --generic-resource GPU=1',
   );
 }
@@ -137,7 +137,7 @@ export function logOptions({ follow, tail, since, until }: LogFlags, nowMs: numb
   };
 }
 
-/** Adds the flags of {@link LogFlags}; `help` describes two of them for this log. */
+/** Adds the flags of {@link LogFlags}. `help` has the descriptions of `--tail` and `--until`. */
 export function addLogOptions(
   command: SkepCommand,
   help: { readonly tail: string; readonly until: string },

@@ -17,11 +17,11 @@ export interface PlannedChange {
   readonly request: PlanRequest | { readonly rollBackService: RollBackServiceRequest };
   readonly before: unknown;
   readonly after: (answer: PlanResponse) => unknown;
-  /** The current service; absent for a new one or a node. */
+  /** The current service; absent when the change creates a service or updates a node. */
   readonly service?: Service;
 }
 
-/** Turns a command into one that only shows the effects of the change. */
+/** Adds `--format` and the exit codes of diff to a command that only shows a plan. */
 export function planWith(command: SkepCommand): SkepCommand {
   command.option(
     '--format <template>',

@@ -7,7 +7,7 @@ import { parseSince } from './options.ts';
 
 /** The objects of one kind that a prune removed. */
 export interface Pruned {
-  /** `Deleted Volumes`. */
+  /** The heading of the list, such as `Deleted Volumes`. */
   readonly heading: string;
   readonly lines: readonly string[];
   readonly reclaimedBytes: number;

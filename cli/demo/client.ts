@@ -14,11 +14,11 @@ const MAX_IN_FLIGHT = 2_000;
 const MAX_REQUESTS = 100_000;
 const MAX_BODY_LENGTH = 4_096;
 
-function open(target: string, answered: (response: IncomingMessage) => void): ClientRequest {
+function open(target: string, onResponse: (response: IncomingMessage) => void): ClientRequest {
   const [domain = '', address] = target.split('=');
-  if (address === undefined) return get(`http://${target}/`, { agent: false }, answered);
+  if (address === undefined) return get(`http://${target}/`, { agent: false }, onResponse);
   const name = { servername: domain, headers: { host: domain } };
-  return getOverTls({ host: address, agent: false, ...name }, answered);
+  return getOverTls({ host: address, agent: false, ...name }, onResponse);
 }
 
 /** Sends a request over a new connection. Never rejects. */
@@ -52,12 +52,16 @@ function request(target: string): Promise<RequestResult> {
   });
 }
 
-async function run(targets: readonly string[], perSecond: number, bound: number | undefined): Promise<void> {
-  const count = bound ?? MAX_REQUESTS;
+async function run(
+  targets: readonly string[],
+  perSecond: number,
+  requestedCount: number | undefined,
+): Promise<void> {
+  const count = requestedCount ?? MAX_REQUESTS;
   const results: RequestResult[] = [];
-  const underWay = new Set<Promise<void>>();
+  const inFlight = new Set<Promise<void>>();
   let stopping = false;
-  if (bound === undefined) {
+  if (requestedCount === undefined) {
     process.stdin.on('end', () => {
       stopping = true;
     });
@@ -66,21 +70,21 @@ async function run(targets: readonly string[], perSecond: number, bound: number 
   const startedAtMs = performance.now();
   for (let index = 0; index < count && !stopping; index++) {
     const target = targets[index % targets.length] ?? '';
-    if (underWay.size >= MAX_IN_FLIGHT) {
+    if (inFlight.size >= MAX_IN_FLIGHT) {
       results.push({ kind: 'failed', reason: `more than ${MAX_IN_FLIGHT} requests in flight` });
     } else {
       const sent = request(target).then((result) => {
         results.push(result);
-        underWay.delete(sent);
+        inFlight.delete(sent);
       });
-      underWay.add(sent);
+      inFlight.add(sent);
     }
     // Relative to the start, so that a late timer does not lower the rate.
     const nextAtMs = startedAtMs + ((index + 1) * 1_000) / perSecond;
     const delayMs = nextAtMs - performance.now();
     if (delayMs > 0) await new Promise((resolve) => setTimeout(resolve, delayMs));
   }
-  await Promise.all(underWay);
+  await Promise.all(inFlight);
   process.stdout.write(`${JSON.stringify(summarize(results))}\n`, () => process.exit(0));
 }
 

@@ -29,7 +29,7 @@ async function runSteps(name: string, folder: string, signal: AbortSignal): Prom
   screen.command(['skep', 'playground', 'up', '--managers', '1', '--workers', '2', '--name', name]);
   // The steps expect a new swarm.
   await down(name);
-  const playground = await up({ name, managers: 1, workers: 2, onProgress: screen.proof });
+  const playground = await up({ name, managers: 1, workers: 2, onProgress: screen.success });
   const stage = { screen, playground, folder, signal };
   for (const [headline, act] of STEPS) {
     signal.throwIfAborted();
@@ -67,7 +67,7 @@ async function runDemo({ keep, name }: DemoOptions): Promise<number> {
   } catch (thrown) {
     exitCode = abort.signal.aborted ? INTERRUPTED_EXIT_CODE : FAILURE_EXIT_CODE;
     screen.failure(describeError(thrown));
-    // A step that still boots hosts could create some after the removal.
+    // Waits for the current step, because it could otherwise create hosts after the playground is removed.
     await waitAtMost(steps, STEP_TIMEOUT_MS);
   }
   await rm(folder, { recursive: true, force: true });
@@ -80,7 +80,7 @@ async function runDemo({ keep, name }: DemoOptions): Promise<number> {
   screen.command(['skep', 'playground', 'down', '--name', name]);
   try {
     await down(name);
-    screen.proof('everything was removed');
+    screen.success('everything was removed');
   } catch (thrown) {
     screen.failure(describeError(thrown));
     exitCode = exitCode === 0 ? FAILURE_EXIT_CODE : exitCode;

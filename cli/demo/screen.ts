@@ -3,7 +3,7 @@ export interface Screen {
   title(text: string): void;
   step(text: string): void;
   command(argv: readonly string[]): void;
-  proof(text: string): void;
+  success(text: string): void;
   detail(text: string): void;
   failure(text: string): void;
   end(text: string): void;
@@ -33,7 +33,7 @@ export function createScreen(write: (text: string) => void, colour: boolean, now
       write(`\n  ${paint(BOLD, `${number}. ${text}`)} ${time}\n`);
     },
     command: (argv) => write(`     ${paint(DIM, `$ ${argv.map(shellWord).join(' ')}`)}\n`),
-    proof: (text) => write(`     ${paint(GREEN, '✓')} ${text}\n`),
+    success: (text) => write(`     ${paint(GREEN, '✓')} ${text}\n`),
     detail: (text) => write(`       ${paint(DIM, text)}\n`),
     failure: (text) => write(`     ${paint(RED, '✗')} ${text}\n`),
     end: (text) => write(`\n  ${paint(BOLD, text)} ${paint(DIM, `[${seconds(startedAtMs)}]`)}\n\n`),

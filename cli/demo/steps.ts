@@ -18,6 +18,7 @@ const DOMAIN = 'web.localhost';
 const COMMAND_TIMEOUT_MS = 120_000;
 const POLL_MS = 100;
 
+/** The context that all steps of the demo share. */
 export interface Stage {
   readonly screen: Screen;
   readonly playground: PlaygroundState;
@@ -64,7 +65,7 @@ function addressOf(stage: Stage, host: string): string {
 }
 
 function clientCommand(targets: readonly string[], perSecond: number, count: number | undefined): string[] {
-  // The neighbouring file, in the sources and in the build.
+  // The client is in this directory: client.ts in the sources, client.js in the build.
   const extension = import.meta.url.endsWith('.ts') ? 'ts' : 'js';
   const script = fileURLToPath(new URL(`./client.${extension}`, import.meta.url));
   const bound = count === undefined ? [] : [String(count)];
@@ -160,12 +161,12 @@ const FIRST_REPLICAS = 6;
 const REPLICAS = 12;
 /** The load during updates. */
 const REQUESTS_PER_SECOND = 50;
-/** Enough for a fair load balancer to reach each of a dozen replicas, in half a second. */
+/** Enough requests to reach each of twelve replicas through the load balancer. */
 const PROBE_REQUESTS = 150;
 const PROBE_PER_SECOND = 150;
 /** Detecting a dead host takes three heartbeats; the rest is for replacing its tasks. */
 const RECOVERY_TIMEOUT_MS = 60_000;
-/** The load before and after an update, to cover its start and end. */
+/** How long the load runs before and after an update, so that it covers the whole update. */
 const MARGIN_MS = 1_000;
 
 function firstReasons(summary: LoadSummary): string {
@@ -182,7 +183,7 @@ async function showNodes(stage: Stage): Promise<void> {
   const ready = lines.filter((line) => / Ready /.test(line)).length;
   const hosts = clusterHosts(stage).length;
   requireThat(ready === hosts, `${ready} of ${hosts} nodes are ready`);
-  stage.screen.proof(`${hosts} hosts, one swarm, all nodes ready`);
+  stage.screen.success(`${hosts} hosts, one swarm, all nodes ready`);
 }
 
 async function importImages(stage: Stage): Promise<void> {
@@ -197,7 +198,7 @@ async function importImages(stage: Stage): Promise<void> {
       clusterHosts(stage).map((host) => runQuietlyOn(stage, host, [...argv, ...change])),
     );
     requireThat(new Set(ids).size === 1, `hello-web:${version} has different IDs on the hosts`);
-    stage.screen.proof(`hello-web:${version} is ${ids[0]?.trim().slice(0, 19)}… on every host`);
+    stage.screen.success(`hello-web:${version} is ${ids[0]?.trim().slice(0, 19)}… on every host`);
   }
 }
 
@@ -216,7 +217,7 @@ async function probeEveryHost(stage: Stage, replicas: number, version: string, w
     requireThat(clients === client, `replicas saw the client as ${clients} instead of ${client}`);
     const versions = Object.keys(summary.versions).join(', ');
     requireThat(versions === version, `version ${versions} answered instead of ${version}`);
-    stage.screen.proof(
+    stage.screen.success(
       `${host}: ${summary.requests} requests, all ${tasks} replicas answered, client seen as ${client}`,
     );
   }
@@ -234,7 +235,7 @@ async function createService(stage: Stage): Promise<void> {
     ...['--rollback-order', 'start-first', '--rollback-parallelism', '3', '--rollback-monitor', '1s'],
     'hello-web:1',
   ]);
-  stage.screen.proof(`${FIRST_REPLICAS} replicas are running and healthy`);
+  stage.screen.success(`${FIRST_REPLICAS} replicas are running and healthy`);
   await probeEveryHost(stage, FIRST_REPLICAS, '1');
 }
 
@@ -242,7 +243,7 @@ async function scaleService(stage: Stage): Promise<void> {
   const startedAtMs = performance.now();
   await runOn(stage, 'h1', ['skep', 'service', 'scale', '--quiet', `${SERVICE}=${REPLICAS}`]);
   const seconds = ((performance.now() - startedAtMs) / 1_000).toFixed(1);
-  stage.screen.proof(
+  stage.screen.success(
     `${REPLICAS} replicas after ${seconds} s, including a second to verify that they are stable`,
   );
   await probeEveryHost(stage, REPLICAS, '1');
@@ -271,7 +272,7 @@ async function underLoad(
     summary.failures === 0,
     `${summary.failures} of ${summary.requests} requests failed: ${firstReasons(summary)}`,
   );
-  stage.screen.proof(
+  stage.screen.success(
     `${summary.requests} requests in ${seconds.toFixed(1)} s (${rate}/s), none failed; ` +
       `median ${summary.medianMs.toFixed(1)} ms, slowest ${summary.slowestMs.toFixed(0)} ms`,
   );
@@ -294,7 +295,7 @@ async function addDomain(stage: Stage): Promise<void> {
     await pause(POLL_MS);
     return (await load.stop()).failures === 0;
   });
-  stage.screen.proof(`https://${DOMAIN} is served on every host, with a valid certificate`);
+  stage.screen.success(`https://${DOMAIN} is served on every host, with a valid certificate`);
 }
 
 async function rollBackService(stage: Stage): Promise<void> {
@@ -319,7 +320,7 @@ async function loseHost(stage: Stage): Promise<void> {
     );
     return alive.length === REPLICAS;
   });
-  stage.screen.proof(
+  stage.screen.success(
     `${lostHost} lost power with ${lost} replicas; all ${REPLICAS} are running again on the other hosts after ` +
       `${(tookMs / 1_000).toFixed(1)} s`,
   );

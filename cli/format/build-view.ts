@@ -53,7 +53,7 @@ function stepLines(before: BuildView, message: BuildMessage, after: BuildView): 
   if (step === undefined || view === undefined) return [];
   const known = before.steps.get(step.number);
   if (known !== undefined && hasEnded(known.step)) return [];
-  // Includes output without a line end.
+  // When a step ends, also prints its last line of output if that line has no line ending.
   const { lines } =
     view.rest !== '' && hasEnded(step) ? splitOutput(view.rest, Buffer.from('\n')) : { lines: [] };
   return [...lines.map((line) => `#${step.number} ${line}`), ...endLine(view)];
@@ -65,7 +65,10 @@ export interface PlainLines {
   readonly lastStep: number | undefined;
 }
 
-/** When the output switches to another concurrent step, an empty line and its name are printed first. */
+/**
+ * Returns the lines of `--progress plain` for a message. When the output switches to another concurrent step, an empty
+ * line and the name of that step come first.
+ */
 export function plainLines(
   before: BuildView,
   message: BuildMessage,
@@ -90,8 +93,8 @@ export function plainLines(
 }
 
 function alignRight(left: string, right: string, width: number): string {
-  const room = width - right.length - 1;
-  return `${ellipsis(left, room).padEnd(room)} ${right}`;
+  const leftWidth = width - right.length - 1;
+  return `${ellipsis(left, leftWidth).padEnd(leftWidth)} ${right}`;
 }
 
 function drawStep(view: StepView, width: number, nowMs: number): readonly string[] {
@@ -116,13 +119,13 @@ function fitRows(
   drawnSteps: readonly (readonly string[])[],
   rows: number,
 ): readonly string[] {
-  let left = drawnSteps.reduce((sum, lines) => sum + lines.length, 0);
+  let lineCount = drawnSteps.reduce((summary, lines) => summary + lines.length, 0);
   const withoutEnded = drawnSteps.map((lines, index) => {
-    if (left <= rows || !hasEnded(steps[index]?.step ?? { state: 'started' })) return lines;
-    left -= lines.length;
+    if (lineCount <= rows || !hasEnded(steps[index]?.step ?? { state: 'started' })) return lines;
+    lineCount -= lines.length;
     return [];
   });
-  const lines = left <= rows ? withoutEnded.flat() : withoutEnded.flatMap((each) => each.slice(0, 1));
+  const lines = lineCount <= rows ? withoutEnded.flat() : withoutEnded.flatMap((each) => each.slice(0, 1));
   return lines.slice(-rows);
 }
 
@@ -131,7 +134,7 @@ export function drawBuild(
   view: BuildView,
   screen: { readonly columns: number; readonly rows: number },
   nowMs: number,
-  isOver: boolean,
+  isFinished: boolean,
 ): readonly string[] {
   const width = Math.max(MIN_COLUMNS, screen.columns - 1);
   const rows = Math.max(MIN_ROWS, screen.rows - 2);
@@ -139,10 +142,14 @@ export function drawBuild(
   const ended = steps.filter(({ step }) => hasEnded(step)).length;
   const total = Math.max(view.totalSteps, steps.length);
   const time = seconds(nowMs - view.startedAtMs);
-  const sum = `[+] Building ${time} (${ended}/${total})${isOver ? ' FINISHED' : ''}`;
-  const isMoving = [...view.transfer.values()].some(({ phase }) => phase !== 'done' && phase !== 'present');
+  const summary = `[+] Building ${time} (${ended}/${total})${isFinished ? ' FINISHED' : ''}`;
+  const isTransferring = [...view.transfer.values()].some(
+    ({ phase }) => phase !== 'done' && phase !== 'present',
+  );
   const transfer =
-    isMoving && !isOver ? drawTransfer('pull', view.transfer, { columns: width, rows: MIN_ROWS }) : [];
+    isTransferring && !isFinished
+      ? drawTransfer('pull', view.transfer, { columns: width, rows: MIN_ROWS })
+      : [];
   const drawnSteps = steps.map((step) => drawStep(step, width, nowMs));
-  return [ellipsis(sum, width), ...fitRows(steps, drawnSteps, rows - transfer.length - 1), ...transfer];
+  return [ellipsis(summary, width), ...fitRows(steps, drawnSteps, rows - transfer.length - 1), ...transfer];
 }

@@ -1,6 +1,6 @@
 import { formatByteSize } from '../../lib/text/units.ts';
 import type { ImageDiskUsage, LocalContainerMessage } from '../../proto/messages.ts';
-import { type Column, formatList, type ListChoices } from './list.ts';
+import { type Column, formatList, type ListFormat } from './list.ts';
 
 interface UsageRow {
   readonly type: string;
@@ -42,9 +42,9 @@ function bytesOf(containers: DiskUsage['containers']): number {
   return containers.reduce((sum, { writableBytes = 0 }) => sum + writableBytes, 0);
 }
 
-/** The sizes of volumes are unknown, because measuring them is slow. */
-export function formatDiskUsage({ images, containers, volumes }: DiskUsage, choices: ListChoices): string {
-  const ended = containers.filter(({ state }) => !LIVE.includes(state));
+/** Formats the table of `system df`. The sizes of volumes are omitted, because measuring them is slow. */
+export function formatDiskUsage({ images, containers, volumes }: DiskUsage, choices: ListFormat): string {
+  const stopped = containers.filter(({ state }) => !LIVE.includes(state));
   const rows: readonly UsageRow[] = [
     {
       type: 'Images',
@@ -56,9 +56,9 @@ export function formatDiskUsage({ images, containers, volumes }: DiskUsage, choi
     {
       type: 'Containers',
       total: containers.length,
-      active: containers.length - ended.length,
+      active: containers.length - stopped.length,
       sizeBytes: bytesOf(containers),
-      reclaimableBytes: bytesOf(ended),
+      reclaimableBytes: bytesOf(stopped),
     },
     {
       type: 'Local Volumes',

@@ -11,7 +11,7 @@ import {
   type FilterTests,
   formatList,
   isTable,
-  type ListChoices,
+  type ListFormat,
   type RawLines,
 } from './list.ts';
 import { ellipsis } from './table.ts';
@@ -74,12 +74,12 @@ export function imageRows(images: readonly ImageMessage[]): readonly ImageRow[] 
 /** The columns of the table; other fields are only for templates. */
 const TABLE_FIELDS = ['Repository', 'Tag', 'ID', 'CreatedSince', 'Size'];
 
-function imageColumns(nowMs: number, whole: boolean): readonly Column<ImageRow>[] {
+function imageColumns(nowMs: number, noTrunc: boolean): readonly Column<ImageRow>[] {
   return [
     { title: 'REPOSITORY', field: 'Repository', cell: ({ repository }) => repository },
     { title: 'TAG', field: 'Tag', cell: ({ tag }) => tag },
     { title: 'DIGEST', field: 'Digest', cell: ({ digest }) => digest },
-    { title: 'IMAGE ID', field: 'ID', cell: ({ image }) => (whole ? image.id : shortId(image.id)) },
+    { title: 'IMAGE ID', field: 'ID', cell: ({ image }) => (noTrunc ? image.id : shortId(image.id)) },
     agoColumn('CREATED', 'CreatedSince', nowMs, ({ image }) => image.createdAtMs),
     createdAtColumn(({ image }) => image.createdAtMs),
     { title: 'SIZE', field: 'Size', cell: ({ image }) => formatByteSize(image.sizeBytes) },
@@ -102,14 +102,14 @@ function rawImage(digests: boolean): RawLines {
   };
 }
 
-export interface ImageListChoices extends ListChoices {
+export interface ImageListChoices extends ListFormat {
   /** True to show full IDs. */
-  readonly whole: boolean;
+  readonly noTrunc: boolean;
   readonly digests: boolean;
 }
 
 export function formatImages(rows: readonly ImageRow[], choices: ImageListChoices, nowMs: number): string {
-  const columns = imageColumns(nowMs, choices.whole);
+  const columns = imageColumns(nowMs, choices.noTrunc);
   const shown = choices.digests ? [...TABLE_FIELDS, 'Digest'] : TABLE_FIELDS;
   const chosen = isTable(choices) ? columns.filter(({ field }) => shown.includes(field)) : columns;
   const raw = rawImage(choices.digests);
@@ -117,12 +117,12 @@ export function formatImages(rows: readonly ImageRow[], choices: ImageListChoice
     chosen,
     rows,
     choices,
-    ({ image }) => (choices.whole ? image.id : shortId(image.id)),
+    ({ image }) => (choices.noTrunc ? image.id : shortId(image.id)),
     raw,
   );
 }
 
-/** A registry at an IPv6 address, not a character class. */
+/** Matches a registry's IPv6 address in brackets, which must not be read as a character class of the pattern. */
 const ADDRESS6 = /^\[[0-9a-f:]*:[0-9a-f:]*\](?=[:/])/i;
 
 /** Converts a shell pattern to a regular expression; `*` and `?` do not match a slash, as in Docker. */
@@ -152,7 +152,7 @@ function matchesReference({ image, repository, tag }: ImageRow, value: string): 
   );
 }
 
-/** Returns the filters of `image ls`; `before` and `since` refer to `all`. */
+/** Returns the filters of `image ls`. `before` and `since` look up their image in `all`. */
 export function imageFilters(all: readonly ImageRow[]): FilterTests<ImageRow> {
   const createdAtMsOf = (value: string) => all.find((row) => matchesReference(row, value))?.image.createdAtMs;
   return {
@@ -179,8 +179,8 @@ export function inspectedImage(image: ImageMessage) {
 const MAX_CREATED_BY_LENGTH = 45;
 const MISSING = '<missing>';
 
-interface HistoryChoices extends ListChoices {
-  readonly whole: boolean;
+interface HistoryChoices extends ListFormat {
+  readonly noTrunc: boolean;
   /** True for human readable sizes and times. */
   readonly human: boolean;
 }
@@ -191,9 +191,9 @@ export function formatHistory(
   choices: HistoryChoices,
   nowMs: number,
 ): string {
-  const { whole, human } = choices;
+  const { noTrunc, human } = choices;
   const idOf = ({ imageId }: ImageHistoryEntry) =>
-    imageId === '' ? MISSING : whole ? imageId : shortId(imageId);
+    imageId === '' ? MISSING : noTrunc ? imageId : shortId(imageId);
   const timeText = ({ createdAtMs }: ImageHistoryEntry) => new Date(createdAtMs).toISOString();
   const columns: readonly Column<ImageHistoryEntry>[] = [
     { title: 'IMAGE', field: 'ID', cell: idOf },
@@ -205,7 +205,7 @@ export function formatHistory(
     {
       title: 'CREATED BY',
       field: 'CreatedBy',
-      cell: ({ createdBy }) => (whole ? createdBy : ellipsis(createdBy, MAX_CREATED_BY_LENGTH)),
+      cell: ({ createdBy }) => (noTrunc ? createdBy : ellipsis(createdBy, MAX_CREATED_BY_LENGTH)),
     },
     {
       title: 'SIZE',
@@ -225,13 +225,13 @@ type VerifiedLayer = VerifyImagesMessage['layer'];
 /** Formats the list of `image verify`; with `quiet` only the digests of corrupt content. */
 export function formatVerified(
   layers: readonly VerifiedLayer[],
-  choices: ListChoices & { readonly whole: boolean },
+  choices: ListFormat & { readonly noTrunc: boolean },
 ): string {
   const columns: readonly Column<VerifiedLayer>[] = [
     {
       title: 'DIGEST',
       field: 'Digest',
-      cell: ({ digest }) => (choices.whole ? digest : shortId(digest)),
+      cell: ({ digest }) => (choices.noTrunc ? digest : shortId(digest)),
     },
     { title: 'STATE', field: 'State', cell: ({ ok }) => (ok ? 'ok' : 'damaged') },
     { title: 'IMAGES', field: 'Images', cell: ({ references }) => references.join(', ') },
@@ -289,11 +289,11 @@ function nodesText({ hostnames, nodeCount }: ClusterImageRow): string {
   return `${hostnames.length} of ${nodeCount}: ${named}${more}`;
 }
 
-export function clusterImageColumns(whole: boolean): readonly Column<ClusterImageRow>[] {
+export function clusterImageColumns(noTrunc: boolean): readonly Column<ClusterImageRow>[] {
   return [
     { title: 'REPOSITORY', field: 'Repository', cell: ({ repository }) => repository },
     { title: 'TAG', field: 'Tag', cell: ({ tag }) => tag },
-    { title: 'IMAGE ID', field: 'ID', cell: ({ imageId }) => (whole ? imageId : shortId(imageId)) },
+    { title: 'IMAGE ID', field: 'ID', cell: ({ imageId }) => (noTrunc ? imageId : shortId(imageId)) },
     { title: 'SIZE', field: 'Size', cell: ({ sizeBytes }) => formatByteSize(sizeBytes) },
     { title: 'NODES', field: 'Nodes', cell: nodesText },
   ];

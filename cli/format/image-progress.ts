@@ -35,35 +35,36 @@ export function progressMessages(updates: readonly ImageProgress[]): readonly st
     .map(({ layer, message }) => (layer === '' ? message : `${shortId(layer)}: ${message}`));
 }
 
-/** Returns `[=====>    ] `, at most as wide as Docker's; empty without room or a known total. */
-export function progressBar(currentBytes: number, totalBytes: number, room: number): string {
-  const width = Math.min(BAR_WIDTH, room - '[>] '.length);
+/** Returns a bar such as `[=====>    ] `; empty when `maxWidth` is too small or the total is unknown. */
+export function progressBar(currentBytes: number, totalBytes: number, maxWidth: number): string {
+  const width = Math.min(BAR_WIDTH, maxWidth - '[>] '.length);
   if (totalBytes <= 0 || width < MIN_BAR_WIDTH) return '';
   const filled = Math.round(Math.min(1, currentBytes / totalBytes) * width);
   return `[${`${'='.repeat(filled)}>`.padEnd(width + 1)}] `;
 }
 
 /** Returns `12.3MB/45MB`, or only the current size when the total is unknown. */
-export function byteShare(currentBytes: number, totalBytes: number): string {
+export function formatByteProgress(currentBytes: number, totalBytes: number): string {
   const current = formatByteSize(currentBytes);
   return totalBytes > 0 ? `${current}/${formatByteSize(totalBytes)}` : current;
 }
 
 function layerLine(transfer: Transfer, progress: ImageProgress, columns: number): string {
   const words = `${shortId(progress.layer)}: ${phaseWord(transfer, progress.phase)}`;
-  const moves = ['downloading', 'unpacking', 'pushing'].includes(progress.phase);
-  if (!moves || (progress.currentBytes === 0 && progress.totalBytes === 0)) return words;
-  const share = byteShare(progress.currentBytes, progress.totalBytes);
+  const isTransferring = ['downloading', 'unpacking', 'pushing'].includes(progress.phase);
+  if (!isTransferring || (progress.currentBytes === 0 && progress.totalBytes === 0)) return words;
+  const sizes = formatByteProgress(progress.currentBytes, progress.totalBytes);
   const bar = progressBar(
     progress.currentBytes,
     progress.totalBytes,
-    columns - words.length - share.length - 1,
+    columns - words.length - sizes.length - 1,
   );
-  return `${words} ${bar}${share}`;
+  return `${words} ${bar}${sizes}`;
 }
 
 /**
- * With more layers than rows, finished ones are only counted, as lines that scrolled away cannot be redrawn.
+ * Returns one line per layer. With more layers than rows, finished layers are only counted, because lines that have
+ * scrolled away cannot be redrawn.
  */
 export function drawTransfer(
   transfer: Transfer,
@@ -73,11 +74,11 @@ export function drawTransfer(
   const width = Math.max(MIN_COLUMNS, screen.columns - 1);
   const maxRows = Math.max(1, screen.rows - 2);
   const all = [...state.values()];
-  const moving = all.filter(({ phase }) => !ENDED.includes(phase));
+  const unfinished = all.filter(({ phase }) => !ENDED.includes(phase));
   const isLong = all.length > maxRows;
-  const shown = isLong ? moving.slice(0, maxRows) : all;
-  const sum = isLong ? [`${all.length - moving.length} of ${all.length} layers are ready`] : [];
-  return [...sum, ...shown.map((progress) => layerLine(transfer, progress, width))].map((line) =>
+  const shown = isLong ? unfinished.slice(0, maxRows) : all;
+  const summary = isLong ? [`${all.length - unfinished.length} of ${all.length} layers are ready`] : [];
+  return [...summary, ...shown.map((progress) => layerLine(transfer, progress, width))].map((line) =>
     ellipsis(line, width),
   );
 }
@@ -104,7 +105,7 @@ const ESCAPE_SEQUENCE = new RegExp(`${String.fromCharCode(0x1b)}(?:\\[[0-9;?]*[ 
 
 export interface StepView {
   readonly step: BuildStep;
-  /** By the client's clock. */
+  /** The time at which the client first saw the step. */
   readonly seenAtMs: number;
   /** The last complete lines of output. */
   readonly lines: readonly string[];

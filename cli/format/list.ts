@@ -9,7 +9,7 @@ import { ownEntry } from '../../lib/same-data.ts';
 import { formatAgo, formatSince } from '../../lib/text/units.ts';
 import { UsageError } from '../usage.ts';
 import { goTime } from './inspection/docker-type.ts';
-import { ownObject } from './inspection/inspected.ts';
+import { skepOnlyObject } from './inspection/inspected.ts';
 import { formatTable } from './table.ts';
 
 export interface Column<Row> {
@@ -18,7 +18,7 @@ export interface Column<Row> {
   readonly cell: (row: Row) => string;
   /** The value for templates and JSON, if it differs from the table. */
   readonly value?: (row: Row) => unknown;
-  /** For the column with labels: `{{.Label "key"}}` reads one. */
+  /** Set only for the labels column; `{{.Label "key"}}` reads a label from the result. */
   readonly labels?: (row: Row) => Labels;
 }
 
@@ -49,40 +49,40 @@ export function labelsColumn<Row>(labels: (row: Row) => Labels): Column<Row> {
   return { title: 'LABELS', field: 'Labels', cell, labels };
 }
 
-export interface ListChoices {
+export interface ListFormat {
   readonly quiet?: boolean | undefined;
   readonly format?: string | undefined;
 }
 
 /** Reports whether the output is the plain table; templates have more fields. */
-export function isTable({ format }: ListChoices): boolean {
+export function isTable({ format }: ListFormat): boolean {
   return format === undefined || format === '' || format === 'table';
 }
 
 /** The lines of `--format raw` for each row: a prefix and a field. */
 export type RawLines = Readonly<Record<string, string>>;
 
-/** The data of a row or of the headings for templates. */
-class Listed<Row> extends TemplateObject {
+/** The object that a template sees: either one row of the list, or the column headings. */
+class TemplateRow<Row> extends TemplateObject {
   readonly #columns: readonly Column<Row>[];
-  readonly #shownOf: (column: Column<Row>) => unknown;
+  readonly #readColumn: (column: Column<Row>) => unknown;
   readonly #labelOf: ((key: unknown) => string) | undefined;
 
   constructor(
     columns: readonly Column<Row>[],
-    shownOf: (column: Column<Row>) => unknown,
+    readColumn: (column: Column<Row>) => unknown,
     labelOf: ((key: unknown) => string) | undefined,
   ) {
     super();
     this.#columns = columns;
-    this.#shownOf = shownOf;
+    this.#readColumn = readColumn;
     this.#labelOf = labelOf;
   }
 
   field(name: string): unknown {
     const isSame = ({ field }: Column<Row>) => field.toLowerCase() === name.toLowerCase();
     const column = this.#columns.find(({ field }) => field === name) ?? this.#columns.find(isSame);
-    if (column !== undefined) return this.#shownOf(column);
+    if (column !== undefined) return this.#readColumn(column);
     return name === 'Label' ? this.#labelOf : undefined;
   }
 
@@ -91,28 +91,28 @@ class Listed<Row> extends TemplateObject {
   }
 
   entries(): readonly (readonly [string, unknown])[] {
-    const fields = this.#columns.map((column) => [column.field, this.#shownOf(column)] as const);
+    const fields = this.#columns.map((column) => [column.field, this.#readColumn(column)] as const);
     return fields.sort(([left], [right]) => (left < right ? -1 : 1));
   }
 }
 
-function listedRow<Row>(columns: readonly Column<Row>[], row: Row): Listed<Row> {
+function templateRow<Row>(columns: readonly Column<Row>[], row: Row): TemplateRow<Row> {
   const labels = columns.find((column) => column.labels !== undefined)?.labels;
   const labelOf = labels && ((key: unknown) => ownEntry(labels(row), String(key)) ?? '');
-  return new Listed(columns, ({ value, cell }) => (value ?? cell)(row), labelOf);
+  return new TemplateRow(columns, ({ value, cell }) => (value ?? cell)(row), labelOf);
 }
 
 /** The heading of a label is the last word of its key, as in Docker. */
-function headings<Row>(columns: readonly Column<Row>[]): Listed<Row> {
+function headings<Row>(columns: readonly Column<Row>[]): TemplateRow<Row> {
   const headingOf = (key: unknown) => (String(key).split('.').at(-1) ?? '').replaceAll(/[-_]/g, ' ');
-  return new Listed(columns, ({ title }) => title, headingOf);
+  return new TemplateRow(columns, ({ title }) => title, headingOf);
 }
 
-/** Renders a template with the headings. They are empty when the template only works with the data of a row. */
-function headingLine<Row>(fill: Filler, columns: readonly Column<Row>[], width: number): readonly string[] {
+/** Renders the heading line of a `table` template. The headings are empty when the template fails on them. */
+function headingLine<Row>(render: Filler, columns: readonly Column<Row>[], width: number): readonly string[] {
   let cells: readonly string[] = [];
   try {
-    cells = fill(headings(columns), HEADING_FUNCTIONS).split('\t');
+    cells = render(headings(columns), HEADING_FUNCTIONS).split('\t');
   } catch (thrown) {
     if (!(thrown instanceof SkepError) || width === 0) throw thrown;
   }
@@ -132,45 +132,45 @@ function rawFormat(lines: RawLines): string {
 export function formatList<Row>(
   columns: readonly Column<Row>[],
   rows: readonly Row[],
-  choices: ListChoices,
+  options: ListFormat,
   idOf: (row: Row) => string,
   raw?: RawLines,
 ): string {
-  if (choices.quiet === true) return rows.map((row) => `${idOf(row)}\n`).join('');
-  const { format } = choices;
-  if (isTable(choices) || format === undefined) {
+  if (options.quiet === true) return rows.map((row) => `${idOf(row)}\n`).join('');
+  const { format } = options;
+  if (isTable(options) || format === undefined) {
     return formatTable(
       columns.map(({ title }) => title),
       rows.map((row) => columns.map(({ cell }) => cell(row))),
     );
   }
-  if (format === 'json') return rows.map((row) => `${jsonText(listedRow(columns, row))}\n`).join('');
+  if (format === 'json') return rows.map((row) => `${jsonText(templateRow(columns, row))}\n`).join('');
   const [, template] = /^table\s+(.*)$/s.exec(format) ?? [];
   if (template !== undefined) {
-    const fill = readFormat(template);
-    const cells = rows.map((row) => fill(listedRow(columns, row)).split('\t'));
-    return formatTable(headingLine(fill, columns, cells[0]?.length ?? 0), cells);
+    const render = readFormat(template);
+    const cells = rows.map((row) => render(templateRow(columns, row)).split('\t'));
+    return formatTable(headingLine(render, columns, cells[0]?.length ?? 0), cells);
   }
-  const fill = readFormat(format === 'raw' && raw !== undefined ? rawFormat(raw) : format);
-  return rows.map((row) => `${fill(listedRow(columns, row))}\n`).join('');
+  const render = readFormat(format === 'raw' && raw !== undefined ? rawFormat(raw) : format);
+  return rows.map((row) => `${render(templateRow(columns, row))}\n`).join('');
 }
 
 /** Formats objects as JSON, or each with a template that sees the result of `view`. */
 export function formatInspection<Item extends object>(
   objects: readonly Item[],
   format: string | undefined,
-  view: (object: Item) => TemplateObject = ownObject,
+  view: (object: Item) => TemplateObject = skepOnlyObject,
 ): string {
   if (format === undefined || format === '') return `${JSON.stringify(objects, undefined, 4)}\n`;
-  const fill = readObjectFormat(format);
-  return objects.map((object) => `${fill(view(object))}\n`).join('');
+  const render = readObjectFormat(format);
+  return objects.map((object) => `${render(view(object))}\n`).join('');
 }
 
 export type FilterTests<Row> = Readonly<Record<string, (row: Row, value: string) => boolean>>;
 
 /**
- * Returns the rows that match `key=value` filters: one of the values for each key, as in Docker. Throws UsageError for
- * an unknown key.
+ * Returns the rows that match `key=value` filters. As in Docker, a row must match at least one value of each key.
+ * Throws UsageError for an unknown key.
  */
 export function filterRows<Row>(
   rows: readonly Row[],
@@ -214,7 +214,7 @@ function withControlCharacters(text: string): string {
   return text.replaceAll('\\t', '\t').replaceAll('\\n', '\n');
 }
 
-/** Fills a parsed template with the data of an object. */
+/** Renders a parsed template with the data of an object. */
 export type Filler = (data: unknown, functions?: Functions) => string;
 
 /** Parses `--format`. The returned function and the parser throw SkepError with the position. */
@@ -225,7 +225,7 @@ export function readFormat(format: string): Filler {
   return (data, functions) => withUsageErrors(format, () => renderTemplate(template, data, { functions }));
 }
 
-/** Parses `--format` for single objects, where `json` is a template too. */
+/** Parses `--format` for single objects; `json` is short for `{{json .}}`. */
 export function readObjectFormat(format: string): Filler {
   return readFormat(format === 'json' ? '{{json .}}' : format);
 }

@@ -13,15 +13,15 @@ import type { NetworkMember, NetworkUse } from '../../proto/messages.ts';
 import type { ListedNetwork } from '../commands/network/every-network.ts';
 import { type Column, createdAtColumn, type FilterTests, labelsColumn, type RawLines } from './list.ts';
 
-export function networkColumns(whole: boolean): readonly Column<ListedNetwork>[] {
+export function networkColumns(noTrunc: boolean): readonly Column<ListedNetwork>[] {
   return [
-    { title: 'NETWORK ID', field: 'ID', cell: ({ network }) => (whole ? network.id : shortId(network.id)) },
+    { title: 'NETWORK ID', field: 'ID', cell: ({ network }) => (noTrunc ? network.id : shortId(network.id)) },
     { title: 'NAME', field: 'Name', cell: ({ network }) => network.spec.name },
     {
       title: 'DRIVER',
       field: 'Driver',
       cell: ({ network }) => network.spec.driver,
-      // Docker's word for no driver.
+      // Docker calls this driver `null`.
       value: ({ network: { spec } }) =>
         spec.driver === 'none' ? new FormattedValue('none', 'null') : spec.driver,
     },
@@ -29,9 +29,9 @@ export function networkColumns(whole: boolean): readonly Column<ListedNetwork>[]
   ];
 }
 
-export function networkFields(whole: boolean): readonly Column<ListedNetwork>[] {
+export function networkFields(noTrunc: boolean): readonly Column<ListedNetwork>[] {
   return [
-    ...networkColumns(whole),
+    ...networkColumns(noTrunc),
     createdAtColumn(({ network }) => network.createdAtMs),
     { title: 'INTERNAL', field: 'Internal', cell: ({ network }) => String(isInternal(network.spec)) },
     { title: 'IPV4', field: 'IPv4', cell: () => 'true' },
@@ -63,7 +63,7 @@ export const networkFilters: FilterTests<ListedNetwork> = {
 function ipamOf({ network }: ListedNetwork, use: NetworkUse | undefined) {
   const { spec, subnet, subnet6, moreSubnets = [] } = network;
   const counts = (text: string) => {
-    const found = use?.subnets.find((one) => one.subnet === text);
+    const found = use?.subnets.find((usage) => usage.subnet === text);
     return found === undefined ? {} : { Used: found.used, Free: found.usable - found.used };
   };
   const firstAddress = parseBlock(subnet)?.first;

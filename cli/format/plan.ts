@@ -19,7 +19,7 @@ export interface PlannedTask {
   /** Node names; empty for none. */
   readonly from: string;
   readonly to: string;
-  /** The reason why it would be pending; may be empty. */
+  /** The reason why the task would stay pending; empty when it can be scheduled. */
   readonly reason: string;
 }
 
@@ -32,9 +32,9 @@ function actionOf({ fromNodeId, toNodeId, reason }: TaskMove): PlannedTask['acti
 
 export function plannedTask(move: TaskMove, nameOf: (nodeId: string) => string): PlannedTask {
   const { serviceName, slot, fromNodeId, toNodeId, reason } = move;
-  const place = slot === 0 ? nameOf(toNodeId || fromNodeId) : String(slot);
+  const suffix = slot === 0 ? nameOf(toNodeId || fromNodeId) : String(slot);
   return {
-    task: `${serviceName}.${place}`,
+    task: `${serviceName}.${suffix}`,
     action: actionOf(move),
     from: nameOf(fromNodeId),
     to: nameOf(toNodeId),
@@ -42,14 +42,14 @@ export function plannedTask(move: TaskMove, nameOf: (nodeId: string) => string):
   };
 }
 
-/** Secrets and configs are formatted as text. */
+/** Matches the paths of secrets and configs, which are shown as text instead of JSON. */
 const FILES = /^task\.container\.(secret|config)s(?:\.items)?$/;
 
 function itemsOf(value: unknown): unknown {
   return typeof value === 'object' && value !== null && 'items' in value ? value.items : value;
 }
 
-function shown(path: string, value: unknown): string {
+function formatValue(path: string, value: unknown): string {
   if (value === undefined) return '';
   const kind = FILES.exec(path)?.[1];
   const files = kind === undefined ? undefined : itemsOf(value);
@@ -59,7 +59,7 @@ function shown(path: string, value: unknown): string {
 
 const SIDECARS = 'task.sidecars';
 
-/** Returns the changed fields of each sidecar in the place of two lists of sidecars. */
+/** Splits a difference between two lists of sidecars into the changed fields of each sidecar. */
 function sidecarDifferences(difference: DataDifference): readonly DataDifference[] {
   if (difference.path !== SIDECARS && difference.path !== `${SIDECARS}.items`) return [difference];
   const byName = (value: unknown) => {
@@ -76,7 +76,7 @@ export function formatDifferences(
 ): string {
   const rows = differences
     .flatMap(sidecarDifferences)
-    .map(({ path, before, after }) => [path, shown(path, before), shown(path, after)]);
+    .map(({ path, before, after }) => [path, formatValue(path, before), formatValue(path, after)]);
   return formatTable(['FIELD', ...sides], rows);
 }
 

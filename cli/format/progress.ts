@@ -14,7 +14,7 @@ const STATES_OF_RUNNING_UPDATE: readonly (UpdateStatus['state'] | undefined)[] =
   'rollback_started',
 ];
 
-/** Only for managers of earlier versions, which do not report the progress. */
+/** Computes the progress from the tasks. Only needed for managers of earlier versions, which do not report it. */
 export function countProgress(
   { earlierStatus }: Pick<ProgressQuestion, 'earlierStatus'>,
   service: Service,
@@ -26,9 +26,10 @@ export function countProgress(
     const { state } = task.status;
     return (state === 'RUNNING' && isWanted(task)) || (state === 'COMPLETE' && !mayRestart(task));
   };
-  const slotsOf = (some: readonly Task[]) => new Set(some.map(({ slot, nodeId }) => slot || nodeId)).size;
-  const running = slotsOf(tasks.filter((task) => isCurrent(task) && isDone(task)));
-  const desired = 'replicas' in mode ? mode.replicas : slotsOf(tasks.filter(isWanted));
+  const countSlots = (selected: readonly Task[]) =>
+    new Set(selected.map(({ slot, nodeId }) => slot || nodeId)).size;
+  const running = countSlots(tasks.filter((task) => isCurrent(task) && isDone(task)));
+  const desired = 'replicas' in mode ? mode.replicas : countSlots(tasks.filter(isWanted));
   const { state, startedAtMs, message = '' } = service.updateStatus ?? {};
   const isPaused = state?.endsWith('paused') === true && startedAtMs !== earlierStatus?.startedAtMs;
   const isUpdating = STATES_OF_RUNNING_UPDATE.includes(state);
@@ -40,11 +41,12 @@ export function countProgress(
     note: '',
   };
   if (isPaused) return { ...counted, outcome: 'failed', message: `service ${message}`, help: '' };
-  const isLost = (task: Task) => task.status.state === 'FAILED' && isCurrent(task) && !mayRestart(task);
+  const hasFailedForGood = (task: Task) =>
+    task.status.state === 'FAILED' && isCurrent(task) && !mayRestart(task);
   // An update handles its failures itself.
-  const lost = isUpdating ? undefined : tasks.find(isLost);
-  if (lost !== undefined) {
-    const reason = `task ${taskName(lost)} failed: ${taskReason(lost)}`;
+  const failedTask = isUpdating ? undefined : tasks.find(hasFailedForGood);
+  if (failedTask !== undefined) {
+    const reason = `task ${taskName(failedTask)} failed: ${taskReason(failedTask)}`;
     return { ...counted, outcome: 'failed', message: reason, help: '' };
   }
   return {
@@ -67,7 +69,7 @@ export function untilStableMs({ stableSinceMs }: ProgressState, nowMs: number): 
   return stableSinceMs === undefined ? Number.POSITIVE_INFINITY : stableSinceMs + STABILITY_MS - nowMs;
 }
 
-/** Combines results over time: a service converges after {@link STABILITY_MS} without change. */
+/** Updates the state with a new observation. A service converges after {@link STABILITY_MS} without change. */
 export function stepProgress(
   state: ProgressState,
   { outcome }: Pick<ServiceProgress, 'outcome'>,

@@ -3,8 +3,8 @@ import { counted } from '../../lib/text/units.ts';
 import type { NodeInfo, QuorumInfo, QuorumMember } from '../../proto/messages.ts';
 
 /**
- * Returns a sentence with a remedy when the managers have no quorum; undefined when they have, as far as this manager
- * knows. Only a leader knows which managers respond, so without one, the sentence names the required number.
+ * Returns the problem and its remedy when this manager sees no quorum; otherwise undefined. Only a leader knows which
+ * managers are reachable, so without a leader the message only states how many are required.
  */
 export function quorumProblem(quorum: QuorumInfo): string | undefined {
   if (quorum.storeAddress !== '') {

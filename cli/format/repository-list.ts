@@ -36,7 +36,7 @@ export function repositoryColumns(nowMs: number): readonly Column<Repository>[] 
   ];
 }
 
-/** Returns the columns with the fields that only templates have. */
+/** Returns the columns of the table, plus the fields that only templates can use. */
 export function repositoryFields(nowMs: number): readonly Column<Repository>[] {
   const flag = (value: boolean) => String(value);
   return [

@@ -15,7 +15,7 @@ import {
   formatInspection,
   formatList,
   isTable,
-  type ListChoices,
+  type ListFormat,
   labelsColumn,
   type RawLines,
 } from './list.ts';
@@ -34,11 +34,11 @@ function replicas({ service, status }: ServiceRow): string {
     const total = mode.kind === 'replicated-job' ? mode.replicas : desired + completed;
     return `${status?.running ?? 0}/${desired} (${completed}/${total} completed)`;
   }
-  const bound = task.placement.maxReplicasPerNode;
-  return `${status?.running ?? 0}/${desired}${bound > 0 ? ` (max ${bound} per node)` : ''}`;
+  const maxPerNode = task.placement.maxReplicasPerNode;
+  return `${status?.running ?? 0}/${desired}${maxPerNode > 0 ? ` (max ${maxPerNode} per node)` : ''}`;
 }
 
-/** Shown when a listed service has a schedule. */
+/** Columns that are added when any listed service has a schedule. */
 export const scheduleColumns = (nowMs: number): readonly Column<ServiceRow>[] => [
   {
     title: 'SCHEDULE',
@@ -87,7 +87,7 @@ export const serviceFilters: FilterTests<ServiceRow> = {
 /** Formats the list of `service history`, newest first; the table marks the current revision with an asterisk. */
 export function formatRevisions(
   revisions: readonly ServiceRevision[],
-  choices: ListChoices,
+  choices: ListFormat,
   nowMs: number,
 ): string {
   const forTable = isTable(choices);
@@ -103,7 +103,7 @@ export function formatRevisions(
     { title: 'IMAGE', field: 'Image', cell: ({ image }) => imageWithoutDigest(image) },
     { title: 'OUTCOME', field: 'Outcome', cell: ({ outcome }) => outcome },
   ];
-  const more: readonly Column<ServiceRevision>[] = [
+  const templateColumns: readonly Column<ServiceRevision>[] = [
     {
       title: 'CREATED AT',
       field: 'CreatedAt',
@@ -112,7 +112,7 @@ export function formatRevisions(
     { title: 'CURRENT', field: 'Current', cell: ({ current }) => String(current) },
   ];
   const rows = revisions.toReversed();
-  return formatList(forTable ? columns : [...columns, ...more], rows, choices, ({ number }) =>
+  return formatList(forTable ? columns : [...columns, ...templateColumns], rows, choices, ({ number }) =>
     String(number),
   );
 }

@@ -14,7 +14,7 @@ export interface TaskRow {
   /** True when a newer task of the same slot is listed before this one. */
   readonly historic: boolean;
   readonly nodeName: string;
-  /** True on a node that is down: the task's state is unknown. */
+  /** True when the node of the task is down, so that the real state of the task is unknown. */
   readonly isLost: boolean;
 }
 
@@ -59,15 +59,15 @@ export function arrangeTasks(
 
 const MAX_ERROR_LENGTH = 60;
 
-function shownError({ task, nodeName, isLost }: TaskRow, whole: boolean): string {
+function shownError({ task, nodeName, isLost }: TaskRow, noTrunc: boolean): string {
   const reason = isLost ? `lost: ${nodeName} is down` : taskReason(task);
   if (reason === '') return '';
-  return `"${whole ? reason : ellipsis(reason, MAX_ERROR_LENGTH)}"`;
+  return `"${noTrunc ? reason : ellipsis(reason, MAX_ERROR_LENGTH)}"`;
 }
 
-export function taskColumns(nowMs: number, whole: boolean): readonly Column<TaskRow>[] {
+export function taskColumns(nowMs: number, noTrunc: boolean): readonly Column<TaskRow>[] {
   return [
-    { title: 'ID', field: 'ID', cell: ({ task }) => (whole ? task.id : shortId(task.id)) },
+    { title: 'ID', field: 'ID', cell: ({ task }) => (noTrunc ? task.id : shortId(task.id)) },
     {
       title: 'NAME',
       field: 'Name',
@@ -77,7 +77,8 @@ export function taskColumns(nowMs: number, whole: boolean): readonly Column<Task
     {
       title: 'IMAGE',
       field: 'Image',
-      cell: ({ task }) => (whole ? task.spec.container.image : imageWithoutDigest(task.spec.container.image)),
+      cell: ({ task }) =>
+        noTrunc ? task.spec.container.image : imageWithoutDigest(task.spec.container.image),
     },
     { title: 'NODE', field: 'Node', cell: ({ nodeName }) => nodeName },
     { title: 'DESIRED STATE', field: 'DesiredState', cell: ({ task }) => stateWord(task.desiredState) },
@@ -90,7 +91,7 @@ export function taskColumns(nowMs: number, whole: boolean): readonly Column<Task
         return progress === '' ? state : `${state} (${progress})`;
       },
     },
-    { title: 'ERROR', field: 'Error', cell: (row) => shownError(row, whole) },
+    { title: 'ERROR', field: 'Error', cell: (row) => shownError(row, noTrunc) },
     {
       title: 'PORTS',
       field: 'Ports',

@@ -12,7 +12,7 @@ export type TopOrder = (typeof TOP_ORDERS)[number];
 export interface TopData {
   readonly nodes: readonly Node[];
   readonly tasks: readonly Task[];
-  /** By task; absent when its node did not answer. */
+  /** Resource usage by task ID. A task is missing when its node did not answer. */
   readonly usages: ReadonlyMap<string, ContainerUsage>;
   /** Load averages by node. */
   readonly loads: ReadonlyMap<string, number>;
@@ -22,7 +22,7 @@ export interface TopRow {
   readonly name: string;
   readonly node: string;
   readonly tasks: number;
-  /** CPUs, 0.5 = half of one; undefined when unknown. */
+  /** The CPU usage, where 1 is one full CPU; undefined when unknown. */
   readonly cpus: number | undefined;
   readonly memoryBytes: number | undefined;
   /** A node's load average of the last minute, including other programs. */
@@ -107,16 +107,16 @@ function memoryCell({ memoryBytes, memoryLimitBytes }: TopRow): string {
   return memoryLimitBytes === undefined ? used : `${used} / ${formatMemory(memoryLimitBytes)}`;
 }
 
-/** Returns the columns of a view, with plain numbers for programs. Narrow terminals have no room for the limits. */
+/** Returns the columns of a view; templates and JSON get plain numbers. Narrow terminals omit the limits. */
 export function topColumns(view: TopView, hasLimits = view !== 'services'): readonly Column<TopRow>[] {
   const name = { tasks: 'TASK', services: 'SERVICE', nodes: 'NODE' }[view];
-  const ofTask: readonly Column<TopRow>[] = [{ title: 'NODE', field: 'Node', cell: ({ node }) => node }];
-  const ofMany: readonly Column<TopRow>[] = [
+  const nodeColumn: readonly Column<TopRow>[] = [{ title: 'NODE', field: 'Node', cell: ({ node }) => node }];
+  const taskCountColumn: readonly Column<TopRow>[] = [
     { title: 'TASKS', field: 'Tasks', cell: ({ tasks }) => String(tasks), value: ({ tasks }) => tasks },
   ];
   return [
     { title: name, field: 'Name', cell: (row) => row.name },
-    ...(view === 'tasks' ? ofTask : ofMany),
+    ...(view === 'tasks' ? nodeColumn : taskCountColumn),
     {
       title: 'CPU %',
       field: 'CPUs',
@@ -176,8 +176,8 @@ export function topTable(view: TopView, rows: readonly TopRow[], width: number):
   );
 }
 
-/** The user's settings of a live table. */
-export interface TopChoice {
+/** The sort order and scroll position of a live table. */
+export interface TopState {
   readonly order: TopOrder;
   /** The number of rows above the visible ones. */
   readonly scrolledRows: number;
@@ -186,12 +186,12 @@ export interface TopChoice {
 const ORDER_KEYS: Readonly<Record<string, TopOrder>> = { c: 'cpu', m: 'memory' };
 const END_KEYS = ['q', 'Q', '\x1b'];
 
-/** Applies a key; returns undefined to quit. `rows` is the number of rows, `room` the number that fit. */
-export function chooseByKey(
-  choice: TopChoice,
+/** Applies a key press; returns undefined to quit. The table has `rows` rows, of which `pageRows` are visible. */
+export function applyKey(
+  state: TopState,
   key: string,
-  { rows, room }: { readonly rows: number; readonly room: number },
-): TopChoice | undefined {
+  { rows, pageRows }: { readonly rows: number; readonly pageRows: number },
+): TopState | undefined {
   if (END_KEYS.includes(key)) return undefined;
   const order = ORDER_KEYS[key];
   if (order !== undefined) return { order, scrolledRows: 0 };
@@ -200,26 +200,26 @@ export function chooseByKey(
     k: -1,
     '\x1b[B': 1,
     j: 1,
-    '\x1b[5~': -room,
-    '\x1b[6~': room,
-    ' ': room,
+    '\x1b[5~': -pageRows,
+    '\x1b[6~': pageRows,
+    ' ': pageRows,
     '\x1b[H': -rows,
     '\x1b[F': rows,
   };
   const step = Object.hasOwn(steps, key) ? (steps[key] ?? 0) : 0;
-  return { ...choice, scrolledRows: Math.max(0, Math.min(rows - room, choice.scrolledRows + step)) };
+  return { ...state, scrolledRows: Math.max(0, Math.min(rows - pageRows, state.scrolledRows + step)) };
 }
 
-/** Returns the visible part of a table: its header, some lines, and the keys if there are any. */
+/** Returns the visible part of a table: the header, one page of rows, and a footer with position and key help. */
 export function topWindow(
   [head = '', ...lines]: readonly string[],
-  { order, scrolledRows }: TopChoice,
+  { order, scrolledRows }: TopState,
   terminalRows: number,
   hasKeys: boolean,
 ): readonly string[] {
-  const room = topRoom(terminalRows);
-  const first = Math.max(0, Math.min(scrolledRows, lines.length - room));
-  const shown = lines.slice(first, first + room);
+  const pageRows = topPageRows(terminalRows);
+  const first = Math.max(0, Math.min(scrolledRows, lines.length - pageRows));
+  const shown = lines.slice(first, first + pageRows);
   const isScrollable = shown.length < lines.length;
   const position = isScrollable ? `${first + 1}-${first + shown.length} of ${lines.length}` : '';
   const keys = hasKeys
@@ -230,6 +230,6 @@ export function topWindow(
 }
 
 /** Returns the number of lines between header and footer. The cursor uses the last row. */
-export function topRoom(terminalRows: number): number {
+export function topPageRows(terminalRows: number): number {
   return Math.max(1, terminalRows - 3);
 }

@@ -27,8 +27,8 @@ const BOOT_POLL_MS = 20;
 const DEATH_TIMEOUT_MS = 20_000;
 
 /**
- * All test hosts together get as much CPU time as this number of processes. By default it would be one: daemons would
- * then miss each other's heartbeats while a few other programs are busy.
+ * All test hosts together get the CPU weight of this many processes. With the default weight of one process, the
+ * daemons would miss each other's heartbeats while a few other programs are busy.
  */
 const CPU_WEIGHT_OF_HOSTS = 4;
 
@@ -80,7 +80,7 @@ export function hostPath(): string {
   return `${join(projectRoot(), 'bin')}:${inherited}`;
 }
 
-/** Returns the command that runs another one in a test host's groups. */
+/** Wraps `argv` in a command that first joins the control groups of a test host. */
 export function inGroups(
   hierarchies: readonly Hierarchy[],
   cgroup: string,
@@ -118,15 +118,15 @@ export interface HostPlan {
   readonly host: string;
   readonly subnet: number;
   readonly hostsFile: string;
-  /** Empty for a host without a daemon. */
+  /** The command line of the daemon; empty for a host without a daemon. */
   readonly daemon: readonly string[];
-  /** The size of a separate file system for its data; absent for a directory of the machine. */
+  /** The size of the tmpfs for the host's data; absent to use a plain directory without a limit. */
   readonly dataLimitBytes?: number;
 }
 
 /**
- * Mounts a tmpfs of that size at a host's data directory, unless it exists. It is mounted outside the host, so that the
- * data survives a power-off.
+ * Mounts a tmpfs at a host's data directory, unless one is mounted already. The mount is made outside the host, so that
+ * the data survives a power-off.
  */
 async function limitData(folder: string, limitBytes: number): Promise<void> {
   const mountinfo = await readFile('/proc/self/mountinfo', 'utf8');
@@ -137,7 +137,7 @@ async function limitData(folder: string, limitBytes: number): Promise<void> {
 /** Boots a stopped test host: groups, namespaces, mounts, network, then its daemon. */
 export async function bootHost(hierarchies: readonly Hierarchy[], plan: HostPlan): Promise<void> {
   const paths = hostPaths(plan.name, plan.host);
-  // A power-off clears /run and groups: an old socket would look like a daemon, and old container groups would remain.
+  // Clears /run and the control groups, as a reboot does. A stale socket would look like a running daemon.
   await removeGroups(hierarchies, paths.cgroup);
   await rm(paths.run, { recursive: true, force: true });
   await rm(paths.control, { recursive: true, force: true });
@@ -241,7 +241,7 @@ export function isInside({ pids, state }: ProcessStatus, pid: number): boolean {
   return pids.length === 2 && pids[1] === pid && state !== 'Z' && state !== 'X';
 }
 
-/** The main processes of a test host by their PIDs on the machine. Absent when not running. */
+/** The PIDs of a test host's main processes, as seen from the machine. A process that is not running is absent. */
 export interface HostProcesses {
   readonly init?: number;
   readonly daemon?: { readonly pid: number; readonly paused: boolean };
@@ -257,9 +257,7 @@ async function statusesIn(
   );
 }
 
-/**
- * Returns the PID of a test host's init; undefined when the host is off. Read from the kernel, so it is always current.
- */
+/** Returns the PID of a test host's init; undefined when the host is off. */
 export async function findInit(
   hierarchies: readonly Hierarchy[],
   cgroup: string,

@@ -6,7 +6,7 @@ import { lastName } from '../../lib/text/plain-path.ts';
 export interface Hierarchy {
   readonly mountPoint: string;
   readonly version: 1 | 2;
-  /** True for cgroup v2 without v1: a group contains processes or groups, never both. */
+  /** True when only cgroup v2 is mounted. A group then contains either processes or child groups, never both. */
   readonly pure: boolean;
   readonly hasCpuset: boolean;
 }
@@ -41,7 +41,7 @@ export async function readHierarchies(): Promise<readonly Hierarchy[]> {
   return hierarchies;
 }
 
-/** Returns the group of a test host's own processes. In pure v2 it is a separate one, next to those of containers. */
+/** Returns the group for a test host's init and daemon. In pure v2, this is a sibling of the containers' group. */
 function processGroup(hierarchy: Hierarchy, cgroup: string): string {
   return join(hierarchy.mountPoint, cgroup, hierarchy.pure ? 'init' : '');
 }
@@ -51,11 +51,11 @@ export function joinFiles(hierarchies: readonly Hierarchy[], cgroup: string): re
   return hierarchies.map((hierarchy) => join(processGroup(hierarchy, cgroup), 'cgroup.procs'));
 }
 
-/** Copies the CPUs to a new cpuset group, which accepts no process without them. */
+/** Copies the parent's CPUs and memory nodes to a new cpuset group, which accepts no process without them. */
 async function inheritCpuset(group: string): Promise<void> {
   for (const file of ['cpuset.cpus', 'cpuset.mems']) {
-    const own = await readFile(join(group, file), 'utf8');
-    if (own.trim() !== '') continue;
+    const current = await readFile(join(group, file), 'utf8');
+    if (current.trim() !== '') continue;
     await writeFile(join(group, file), await readFile(join(dirname(group), file), 'utf8'));
   }
 }
@@ -64,7 +64,7 @@ async function inheritCpuset(group: string): Promise<void> {
 async function delegateControllers(group: string): Promise<void> {
   const controllers = (await readFile(join(group, 'cgroup.controllers'), 'utf8')).trim();
   for (const controller of controllers === '' ? [] : controllers.split(' ')) {
-    // Containers work without a controller that cannot be enabled, such as with a real-time process.
+    // Errors are ignored: real-time processes can prevent enabling a controller, and containers run without it.
     await writeFile(join(group, 'cgroup.subtree_control'), `+${controller}`).catch(() => undefined);
   }
 }
@@ -85,16 +85,16 @@ export async function createGroups(hierarchies: readonly Hierarchy[], cgroup: st
   }
 }
 
-/** Gives a group as much CPU time as `processes` processes: one has 1024 shares in cgroup v1, and weight 100 in v2. */
+/** Gives a group the CPU weight of `processes` processes. One process counts as 1024 in cgroup v1, and 100 in v2. */
 export async function setCpuWeight(
   hierarchies: readonly Hierarchy[],
   cgroup: string,
   processes: number,
 ): Promise<void> {
   for (const { mountPoint, version } of hierarchies) {
-    const [file, weightOfOne] = version === 1 ? ['cpu.shares', 1_024] : ['cpu.weight', 100];
-    // Only one hierarchy controls CPU time.
-    await writeFile(join(mountPoint, cgroup, file), String(weightOfOne * processes), { flag: 'r+' }).catch(
+    const [file, processWeight] = version === 1 ? ['cpu.shares', 1_024] : ['cpu.weight', 100];
+    // Errors are ignored, because the file exists only in the hierarchy with the CPU controller.
+    await writeFile(join(mountPoint, cgroup, file), String(processWeight * processes), { flag: 'r+' }).catch(
       () => undefined,
     );
   }

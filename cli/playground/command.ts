@@ -61,7 +61,7 @@ export function runCommand(argv: readonly string[], options: CommandOptions = {}
       );
     });
     child.on('close', (code, signal) => resolve({ exitCode: exitCodeOf(code, signal), ...outputs }));
-    // The exit code tells about a command that ends before it reads its input.
+    // Ignores EPIPE: when the command exits before it reads its input, the exit code reports the failure.
     child.stdin.on('error', () => undefined);
     child.stdin.end(options.input ?? '');
   });

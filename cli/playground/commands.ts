@@ -55,14 +55,14 @@ async function bringUp(context: Context, flags: Flags): Promise<void> {
 async function list(context: Context, flags: Flags): Promise<void> {
   const names = flags.name === undefined ? await playgroundNames() : [nameOf(flags)];
   const states: PlaygroundState[] = [];
-  const remains: string[] = [];
+  const leftovers: string[] = [];
   for (const name of names) {
     // An interrupted `up` or `down` leaves directories or groups without a configuration.
     await status(name).then(
       (state) => states.push(state),
       (thrown: unknown) => {
         if (flags.name !== undefined) throw thrown;
-        remains.push(name);
+        leftovers.push(name);
       },
     );
   }
@@ -73,7 +73,7 @@ async function list(context: Context, flags: Flags): Promise<void> {
     return;
   }
   for (const state of states) terminal.writeOut(`${state.name}\n${table(state)}`);
-  for (const name of remains) {
+  for (const name of leftovers) {
     terminal.writeOut(`${name}: only leftovers; remove them with skep playground down --name ${name}\n`);
   }
   if (names.length === 0) terminal.writeOut('no playground is running\n');

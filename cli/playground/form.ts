@@ -13,8 +13,8 @@ import { hostAddress, hostPaths } from './core/names.ts';
 /** A daemon starts within a second or two; several on a small machine take longer. */
 const DAEMON_TIMEOUT_MS = 60_000;
 const READY_TIMEOUT_MS = 60_000;
-/** A restarted daemon finds its swarm within a second or two, if it exists. */
-const REJOIN_PATIENCE_MS = 20_000;
+/** The time to wait for a restarted daemon to rejoin its swarm, which usually takes a second or two. */
+const REJOIN_TIMEOUT_MS = 20_000;
 const POLL_MS = 100;
 
 /** Returns a client for the managers, through the socket of a test host. */
@@ -26,7 +26,7 @@ export function connectLocal(name: string, host: string): RpcClient<typeof local
   return connectLocally<typeof localMethods>(localCalls, `unix:${hostPaths(name, host).socket}`);
 }
 
-/** Repeats a request until its answer has no problem. The timeout error includes the last problem. */
+/** Repeats a request until `problemOf` returns an empty string. The timeout error includes the last problem. */
 async function poll<Answer>(
   what: string,
   timeoutMs: number,
@@ -50,8 +50,8 @@ async function poll<Answer>(
   }
 }
 
-/** Does not connect before the socket exists: starting daemons need the CPU. */
-async function askInfo(name: string, host: string): Promise<NodeInfo> {
+/** Fetches the daemon's info. Connects only once the socket exists, to leave the CPU to the starting daemons. */
+async function fetchInfo(name: string, host: string): Promise<NodeInfo> {
   const { socket } = hostPaths(name, host);
   await access(socket).catch((cause: unknown) => {
     throw new SkepError('UNAVAILABLE', `the socket ${socket} does not exist`, { cause });
@@ -64,24 +64,24 @@ async function awaitDaemon(name: string, host: string): Promise<NodeInfo> {
   return poll(
     `the daemon of ${host} did not answer`,
     DAEMON_TIMEOUT_MS,
-    () => askInfo(name, host),
+    () => fetchInfo(name, host),
     (info) => (info.swarmState === 'pending' ? 'it is still joining the swarm' : ''),
   );
 }
 
 /**
- * Waits until the daemon of a test host answers, and some time for it to find its swarm. It is no error when it does
- * not, because that may need another host.
+ * Waits until the daemon of a test host answers, then waits a limited time for it to rejoin its swarm. Failing to
+ * rejoin is not an error, because the swarm may need another host that is still stopped.
  */
 export async function awaitAnswer(name: string, host: string): Promise<void> {
   let answeredAtMs = 0;
   await poll(
     `the daemon of ${host} did not answer`,
     DAEMON_TIMEOUT_MS,
-    () => askInfo(name, host),
+    () => fetchInfo(name, host),
     ({ swarmState }) => {
       answeredAtMs ||= Date.now();
-      const mayStillJoin = Date.now() - answeredAtMs < REJOIN_PATIENCE_MS;
+      const mayStillJoin = Date.now() - answeredAtMs < REJOIN_TIMEOUT_MS;
       return swarmState === 'pending' && mayStillJoin ? 'it is still looking for the swarm' : '';
     },
   );
@@ -146,11 +146,11 @@ export interface Formation {
 
 /** Waits until a new manager can vote; before that it does not increase fault tolerance. */
 async function awaitVoter(name: string, viaHost: string, host: string): Promise<void> {
-  const { nodeId } = await askInfo(name, host);
+  const { nodeId } = await fetchInfo(name, host);
   await poll(
     `${host} did not become a voting manager`,
     READY_TIMEOUT_MS,
-    () => askInfo(name, viaHost),
+    () => fetchInfo(name, viaHost),
     ({ quorum }) => {
       // With an external store, managers do not vote.
       if (quorum === undefined || quorum.storeAddress !== '') return '';

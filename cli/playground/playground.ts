@@ -19,6 +19,15 @@ import {
 import { type Hierarchy, readHierarchies, removeEmptyGroup, removeGroups, subgroupNames } from './cgroup.ts';
 import { type CommandOptions, type CommandResult, exitCodeOf, runCommand } from './command.ts';
 import {
+  type ConfigOptions,
+  type PlaygroundConfig,
+  planConfig,
+  releaseSubnet,
+  requireConfig,
+  requireHost,
+  savePlaygroundConfig,
+} from './config.ts';
+import {
   CGROUP_ROOT,
   CLIENT_HOST,
   DATA_ROOT,
@@ -31,15 +40,6 @@ import {
   requirePlaygroundName,
 } from './core/names.ts';
 import { awaitAnswer, formSwarm } from './form.ts';
-import {
-  type PlaygroundShape,
-  planShape,
-  releaseSubnet,
-  requireHost,
-  requireShape,
-  type ShapeOptions,
-  writeShape,
-} from './shape.ts';
 import {
   type CutDirection,
   cutHosts,
@@ -58,8 +58,8 @@ const DEATH_POLL_MS = 20;
 /** The number of consecutive checks without a daemon before it counts as killed. */
 const CHECKS_WITHOUT_DAEMON = 3;
 
-/** With `daemon`, runs it instead of skepd, for tests of the playground itself; no swarm is formed then. */
-export interface UpOptions extends ShapeOptions {
+/** The option `daemon` replaces skepd by another command, for tests of the playground. No swarm is formed then. */
+export interface UpOptions extends ConfigOptions {
   readonly name?: string;
   /** Called with a sentence about each step. */
   readonly onProgress?: (sentence: string) => void;
@@ -82,7 +82,7 @@ export interface HostState {
   readonly socket?: string;
 }
 
-export interface PlaygroundState extends PlaygroundShape {
+export interface PlaygroundState extends PlaygroundConfig {
   readonly hosts: readonly HostState[];
 }
 
@@ -98,43 +98,47 @@ export async function playgroundNames(): Promise<readonly string[]> {
   return [...names].sort();
 }
 
-function daemonCommand(shape: PlaygroundShape, host: string): readonly string[] {
+function daemonCommand(config: PlaygroundConfig, host: string): readonly string[] {
   if (host === CLIENT_HOST) return [];
-  if (shape.daemon.length > 0) return shape.daemon.map((word) => word.replaceAll('{host}', host));
-  const { cgroup } = hostPaths(shape.name, host);
+  if (config.daemon.length > 0) return config.daemon.map((word) => word.replaceAll('{host}', host));
+  const { cgroup } = hostPaths(config.name, host);
   const skepd = join(projectRoot(), 'bin', 'skepd');
-  const own = ['--hostname', host, '--cgroup-parent', `/${cgroup}/containers`];
-  return [skepd, ...own, ...(shape.daemonOptions ?? [])];
+  const hostFlags = ['--hostname', host, '--cgroup-parent', `/${cgroup}/containers`];
+  return [skepd, ...hostFlags, ...(config.daemonOptions ?? [])];
 }
 
-async function boot(hierarchies: readonly Hierarchy[], shape: PlaygroundShape, host: string): Promise<void> {
+async function boot(
+  hierarchies: readonly Hierarchy[],
+  config: PlaygroundConfig,
+  host: string,
+): Promise<void> {
   await bootHost(hierarchies, {
-    name: shape.name,
+    name: config.name,
     host,
-    subnet: shape.subnet,
-    hostsFile: join(RUN_ROOT, shape.name, 'hosts'),
-    daemon: daemonCommand(shape, host),
-    ...(shape.dataLimitBytes === undefined || host === CLIENT_HOST
+    subnet: config.subnet,
+    hostsFile: join(RUN_ROOT, config.name, 'hosts'),
+    daemon: daemonCommand(config, host),
+    ...(config.dataLimitBytes === undefined || host === CLIENT_HOST
       ? {}
-      : { dataLimitBytes: shape.dataLimitBytes }),
+      : { dataLimitBytes: config.dataLimitBytes }),
   });
 }
 
-/** Boots a stopped host. One whose boot was interrupted has no network, and is restarted. */
+/** Boots a host unless it is running; returns true if it booted. A host with an interrupted boot is restarted. */
 async function ensureHost(
   hierarchies: readonly Hierarchy[],
-  shape: PlaygroundShape,
+  config: PlaygroundConfig,
   host: string,
 ): Promise<boolean> {
-  const paths = hostPaths(shape.name, host);
+  const paths = hostPaths(config.name, host);
   const started = await pathExists(join(paths.control, 'go'));
   if (started && (await findInit(hierarchies, paths.cgroup)) !== undefined) return false;
   await powerOff(hierarchies, paths.cgroup);
-  await boot(hierarchies, shape, host);
+  await boot(hierarchies, config, host);
   return true;
 }
 
-/** Removes the faults of a daemon that was killed or paused. */
+/** Lets a killed daemon restart, and resumes a paused daemon. */
 async function reviveDaemon(hierarchies: readonly Hierarchy[], paths: HostPaths): Promise<void> {
   await rm(join(paths.control, 'hold'), { force: true });
   const { daemon } = await inspectHost(hierarchies, paths);
@@ -157,23 +161,23 @@ export async function up(options: UpOptions = {}): Promise<PlaygroundState> {
   requirePlaygroundName(name);
   requireRoot();
   const hierarchies = await readHierarchies();
-  const shape = await planShape(name, options);
-  await writeShape(shape);
-  const hosts = hostNames(shape.managers + shape.workers);
-  await writeFile(join(RUN_ROOT, name, 'hosts'), hostsFile(shape.subnet, hosts));
-  await ensureSwitch(name, shape.subnet);
-  const booted = await Promise.all(hosts.map((host) => ensureHost(hierarchies, shape, host)));
+  const config = await planConfig(name, options);
+  await savePlaygroundConfig(config);
+  const hosts = hostNames(config.managers + config.workers);
+  await writeFile(join(RUN_ROOT, name, 'hosts'), hostsFile(config.subnet, hosts));
+  await ensureSwitch(name, config.subnet);
+  const booted = await Promise.all(hosts.map((host) => ensureHost(hierarchies, config, host)));
   const bootedHosts = hosts.filter((_, index) => booted[index]);
   if (bootedHosts.length > 0) report(`booted ${bootedHosts.join(', ')}`);
   await Promise.all(hosts.map((host) => reviveDaemon(hierarchies, hostPaths(name, host))));
-  if (shape.daemon.length === 0) {
+  if (config.daemon.length === 0) {
     const members = daemonHosts(hosts);
-    await formSwarm({ name, subnet: shape.subnet, hosts: members, managers: shape.managers });
+    await formSwarm({ name, subnet: config.subnet, hosts: members, managers: config.managers });
     report(`${members.length} nodes are ready`);
-    if (bootedHosts.length > 0 && shape.managers > 1 && shape.managers % 2 === 0) {
+    if (bootedHosts.length > 0 && config.managers > 1 && config.managers % 2 === 0) {
       const tolerance = (managers: number) =>
         `${managers} managers tolerate the loss of ${managers - quorumOf(managers)}`;
-      report(`${tolerance(shape.managers)}; ${tolerance(shape.managers + 1)}`);
+      report(`${tolerance(config.managers)}; ${tolerance(config.managers + 1)}`);
     }
   }
   return status(name);
@@ -194,9 +198,9 @@ async function faultsOf(
 }
 
 export async function status(name: string = DEFAULT_PLAYGROUND): Promise<PlaygroundState> {
-  const shape = await requireShape(name);
+  const config = await requireConfig(name);
   const hierarchies = await readHierarchies();
-  const hosts = hostNames(shape.managers + shape.workers);
+  const hosts = hostNames(config.managers + config.workers);
   const cuts = await cutHosts(name, hosts);
   const states = hosts.map(async (host, index): Promise<HostState> => {
     const paths = hostPaths(name, host);
@@ -204,15 +208,15 @@ export async function status(name: string = DEFAULT_PLAYGROUND): Promise<Playgro
     const faults = await faultsOf(processes, paths, cuts.get(host));
     return {
       host,
-      role: host === CLIENT_HOST ? 'client' : index < shape.managers ? 'manager' : 'worker',
-      address: hostAddress(shape.subnet, host),
+      role: host === CLIENT_HOST ? 'client' : index < config.managers ? 'manager' : 'worker',
+      address: hostAddress(config.subnet, host),
       state: faults[0] ?? 'running',
       faults,
       ...(processes.init === undefined ? {} : { pid: processes.init }),
       ...(host === CLIENT_HOST ? {} : { socket: paths.socket }),
     };
   });
-  return { ...shape, hosts: await Promise.all(states) };
+  return { ...config, hosts: await Promise.all(states) };
 }
 
 /** Removes a playground completely, also after an interrupted `up`; does nothing when there is none. */
@@ -255,10 +259,10 @@ export async function stopHost(name: string, host: string): Promise<void> {
 
 /** Boots a stopped host with its data, or starts its killed daemon, and waits for the daemon. */
 export async function startHost(name: string, host: string): Promise<void> {
-  const shape = await requireHost(name, host);
+  const config = await requireHost(name, host);
   const hierarchies = await readHierarchies();
-  await ensureSwitch(name, shape.subnet);
-  await ensureHost(hierarchies, shape, host);
+  await ensureSwitch(name, config.subnet);
+  await ensureHost(hierarchies, config, host);
   const { daemon } = await inspectHost(hierarchies, hostPaths(name, host));
   if (daemon?.paused === true) {
     throw new SkepError('FAILED_PRECONDITION', `the daemon of ${host} is paused`, {
@@ -349,7 +353,7 @@ async function requireDaemon(name: string, host: string): Promise<number> {
   throw new SkepError('FAILED_PRECONDITION', `the daemon of ${host} is not running`);
 }
 
-/** Kills the daemon until it stays away, because init may have been restarting it. */
+/** Kills the daemon repeatedly until it stays down, because init may have been restarting it. */
 async function killUntilGone(name: string, host: string): Promise<void> {
   const hierarchies = await readHierarchies();
   const deadlineMs = Date.now() + DEATH_TIMEOUT_MS;
@@ -380,9 +384,9 @@ export async function killDaemon(
 
 /** Restarts the daemon of a host after {@link killDaemon} with `hold`, and waits until it answers. */
 export async function releaseDaemon(name: string, host: string): Promise<void> {
-  const shape = await requireHost(name, host);
+  const config = await requireHost(name, host);
   await rm(join(hostPaths(name, host).control, 'hold'), { force: true });
-  if (shape.daemon.length === 0) await awaitAnswer(name, host);
+  if (config.daemon.length === 0) await awaitAnswer(name, host);
 }
 
 /** Kills the daemon of a host until the host is started. Its containers keep running. */

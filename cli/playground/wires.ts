@@ -15,8 +15,9 @@ async function listLinks(namespace: string | undefined): Promise<readonly LinkSt
 }
 
 /**
- * Creates the missing parts of the test hosts' network. Disables netfilter for bridged frames in the namespace, if the
- * kernel has br_netfilter. A single shell, because a process for each step would take longer than the steps.
+ * Creates the missing parts of the switch: a network namespace with a bridge that connects the test hosts. Disables
+ * netfilter for bridged frames in the namespace, if the kernel has br_netfilter. All steps are in one script, because
+ * starting each from Node would take longer than the step itself.
  */
 const SWITCH_SCRIPT = `
 set -e
@@ -36,8 +37,8 @@ ip link set "$uplink" up
 `;
 
 /**
- * Connects a test host to the switch: eth0, its address, a default route. Removes the old link, which the kernel may
- * not have cleaned up yet after a power-off, and its network faults.
+ * Connects a test host to the switch: eth0, its address, a default route. First removes the host's blocking rules and
+ * its old link, which the kernel may not have cleaned up yet after a power-off.
  */
 const HOST_SCRIPT = `
 set -e
@@ -54,7 +55,7 @@ route add default via $gateway
 END
 `;
 
-/** Runs a script; its output becomes the error. */
+/** Runs a script. If it fails, throws an error with its standard error output. */
 async function runScript(what: string, script: string, ...words: readonly string[]): Promise<void> {
   const { exitCode, stderr } = await runCommand(['sh', '-c', script, 'sh', ...words]);
   if (exitCode !== 0) throw new SkepError('INTERNAL', `cannot connect ${what}: ${stderr.trim()}`);
@@ -62,8 +63,7 @@ async function runScript(what: string, script: string, ...words: readonly string
 
 /**
  * Creates the missing parts of the test hosts' network: a bridge in its own network namespace, and a link to the
- * machine. On a bridge of the machine itself, a firewall that drops forwarded packets, as Docker sets up, would
- * separate the hosts.
+ * machine. The namespace is needed because the machine's firewall may drop forwarded packets, as Docker's rules do.
  */
 export async function ensureSwitch(name: string, subnet: number): Promise<void> {
   const { switchName, uplink, uplinkPort } = linkNames(name);

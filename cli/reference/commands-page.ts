@@ -21,7 +21,7 @@ function usageOf(argument: DescribedArgument): string {
   return argument.isRequired ? `<${name}>` : `[${name}]`;
 }
 
-/** Returns the anchor of a heading, as forges and editors create it. */
+/** Returns the anchor that Markdown renderers such as GitHub's create for a heading. */
 function anchorOf(heading: string): string {
   return `#${heading
     .toLowerCase()
@@ -135,7 +135,7 @@ function describeCommand(command: Command): DescribedCommand {
 }
 
 export function describeCommands(command: Command): readonly DescribedCommand[] {
-  // Some commands with others below them also work alone: `skep volume backup VOLUME`.
+  // Some commands that have subcommands also run by themselves: `skep volume backup VOLUME`.
   const isExecutable = command.commands.length === 0 || command.registeredArguments.length > 0;
   return [...(isExecutable ? [describeCommand(command)] : []), ...command.commands.flatMap(describeCommands)];
 }

@@ -28,16 +28,21 @@ export async function loginFor(server: string, environment: Environment): Promis
     const stored = storedLogin(config, server);
     return stored === undefined ? null : { server, ...stored };
   }
-  const kept = await createCredentialHelper(helper, environment).get(registryKey(server));
-  if (kept === null) return null;
-  const { username, secret } = kept;
+  const helperLogin = await createCredentialHelper(helper, environment).get(registryKey(server));
+  if (helperLogin === null) return null;
+  const { username, secret } = helperLogin;
   return username === ''
     ? { server, username, password: '', identityToken: secret }
     : { server, username, password: secret, identityToken: '' };
 }
 
-/** Stores a login as configured. Returns the file when it is stored there unencrypted. */
-export async function keepLogin(login: RegistryLogin, environment: Environment): Promise<string | undefined> {
+/**
+ * Stores a login in the credential helper, or else unencrypted in the configuration file, whose path it then returns.
+ */
+export async function storeLogin(
+  login: RegistryLogin,
+  environment: Environment,
+): Promise<string | undefined> {
   const path = configPath(environment);
   const config = await readConfig(path);
   const helper = helperFor(config, login.server);
@@ -54,7 +59,7 @@ export async function keepLogin(login: RegistryLogin, environment: Environment):
 }
 
 /** Removes a login; returns false without one. */
-export async function forgetLogin(server: string, environment: Environment): Promise<boolean> {
+export async function removeLogin(server: string, environment: Environment): Promise<boolean> {
   const path = configPath(environment);
   const config = await readConfig(path);
   const helper = helperFor(config, server);
@@ -84,7 +89,7 @@ interface HelperOutcome {
   readonly output: string;
 }
 
-function failed(helper: string, verb: string, reason: string, cause?: unknown): SkepError {
+function helperError(helper: string, verb: string, reason: string, cause?: unknown): SkepError {
   return new SkepError(
     'FAILED_PRECONDITION',
     `the credential helper ${helper} failed to ${verb}: ${reason}`,
@@ -112,11 +117,11 @@ function runHelper(
     const giveUp = (reason: string, cause?: unknown) => {
       clearTimeout(timer);
       child.kill('SIGKILL');
-      reject(failed(program, verb, reason, cause));
+      reject(helperError(program, verb, reason, cause));
     };
     const timer = setTimeout(() => giveUp(`no response within ${timeoutMs / 1_000} s`), timeoutMs);
     child.on('error', (cause) => giveUp('it cannot be started', cause));
-    // The exit code tells about a helper that does not read its input.
+    // Ignores EPIPE: when the helper exits before it reads its input, the exit code reports the failure.
     child.stdin.on('error', () => undefined);
     child.stdout.on('data', (piece: Buffer) => {
       bytes += piece.length;
@@ -143,9 +148,9 @@ export function createCredentialHelper(
     });
   }
   const program = `docker-credential-${name}`;
-  const ask = async (verb: string, input: string): Promise<string> => {
+  const callHelper = async (verb: string, input: string): Promise<string> => {
     const { exitCode, output } = await runHelper(program, verb, input, environment, timeoutMs);
-    if (exitCode !== 0) throw failed(program, verb, output.trim().split('\n')[0] ?? '');
+    if (exitCode !== 0) throw helperError(program, verb, output.trim().split('\n')[0] ?? '');
     return output;
   };
   return {
@@ -154,26 +159,26 @@ export function createCredentialHelper(
       if (exitCode !== 0) {
         // These words are part of the protocol.
         if (/credentials not found/i.test(output)) return null;
-        throw failed(program, 'get', output.trim().split('\n')[0] ?? '');
+        throw helperError(program, 'get', output.trim().split('\n')[0] ?? '');
       }
       let answer: { readonly Username?: unknown; readonly Secret?: unknown };
       try {
         answer = JSON.parse(output);
       } catch {
-        throw failed(program, 'get', 'its response is not valid JSON');
+        throw helperError(program, 'get', 'its response is not valid JSON');
       }
       const { Username: username, Secret: secret } = answer ?? {};
       if (typeof username !== 'string' || typeof secret !== 'string') {
-        throw failed(program, 'get', 'its response has no Username and Secret');
+        throw helperError(program, 'get', 'its response has no Username and Secret');
       }
       return { username: username === TOKEN_USER ? '' : username, secret };
     },
     store: async (key: string, { username, secret }: HelperLogin): Promise<void> => {
       const login = { ServerURL: key, Username: username === '' ? TOKEN_USER : username, Secret: secret };
-      await ask('store', JSON.stringify(login));
+      await callHelper('store', JSON.stringify(login));
     },
     erase: async (key: string): Promise<void> => {
-      await ask('erase', `${key}\n`);
+      await callHelper('erase', `${key}\n`);
     },
   };
 }
@@ -217,7 +222,7 @@ export async function readConfig(path: string): Promise<DockerConfig> {
   return value as DockerConfig;
 }
 
-/** Replaces Docker's configuration atomically, readable only by its owner. A link is kept. */
+/** Replaces Docker's configuration atomically, readable only by its owner. A symbolic link is followed. */
 export async function writeConfig(path: string, config: DockerConfig): Promise<void> {
   const temporary = `.${randomBytes(6).toString('hex')}.part`;
   await mkdir(dirname(path), { recursive: true, mode: FOLDER_MODE });

@@ -9,7 +9,7 @@ const PREFIX = 'ssh://';
 const DAEMON_SOCKET = '/run/skep/skep.sock';
 const GREETING_TIMEOUT_MS = 10_000;
 
-/** Reports whether a daemon answers behind a forwarded socket: ssh accepts connections also when there is none. */
+/** Reports whether a daemon answers on a forwarded socket. ssh accepts connections even when no daemon is running. */
 function isDaemonAnswering(path: string, signal?: AbortSignal): Promise<boolean> {
   return new Promise((resolve) => {
     const socket = connect(path, () => socket.write(`${GREETING}\n`));
@@ -76,7 +76,7 @@ export async function openRemoteDaemon(
   } finally {
     attempts.abort();
   }
-  // ssh asks for one password at a time.
+  // No server accepted a key. Retry the first server that refused the login, this time with a password prompt.
   for (const [index, target] of targets.entries()) {
     if (!(failures[index] instanceof LoginRefused)) continue;
     return openDaemonOf(await connectSsh(target, { ...options, mayAsk: true }));

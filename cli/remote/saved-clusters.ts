@@ -11,7 +11,7 @@ export interface SavedCluster {
   readonly servers: readonly string[];
   /** The node IDs by server, to remove a server that no longer answers. */
   readonly nodeIds?: Readonly<Record<string, string>>;
-  /** The wanted number of managers; absent = three, or one with fewer than three servers. */
+  /** The requested number of managers. The default is three, or one in a cluster of fewer than three servers. */
   readonly managers?: number;
 }
 

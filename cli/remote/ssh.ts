@@ -36,9 +36,9 @@ export function parseSshTarget(text: string): SshTarget {
 
 export interface SshOptions {
   readonly environment: Readonly<Record<string, string | undefined>>;
-  /** True: ssh may ask for a password on the terminal. */
+  /** Whether ssh may prompt for a password on the terminal. */
   readonly mayAsk: boolean;
-  /** True: the key of a server that was never seen before is stored. */
+  /** Whether the host key of an unknown server is accepted and stored. */
   readonly acceptsNewKeys: boolean;
   readonly signal?: AbortSignal;
 }
@@ -46,10 +46,10 @@ export interface SshOptions {
 /** A connection that all commands to one server share. */
 export interface SshConnection {
   readonly target: SshTarget;
-  /** Runs a shell script, which is sent over standard input: the users of a server see all arguments. */
+  /** Runs a shell script. The script is sent on standard input, because other users of the server can see arguments. */
   run(
     script: string,
-    /** A null password runs the script with sudo, without a password. */
+    /** With `sudoPassword`, the script runs under sudo; null means that sudo needs no password. */
     options: { readonly timeoutMs: number; readonly sudoPassword?: string | null },
   ): Promise<ProgramEnd>;
   /** Copies a local file to a new file on the server. Returns its path. */
@@ -64,7 +64,7 @@ export interface SshConnection {
 const CONNECT_TIMEOUT_S = 10;
 /** The timeout for a request to a running connection. */
 const CONTROL_TIMEOUT_MS = 10_000;
-/** With time for a user who types a password. */
+/** The timeout for logging in, which includes time to type a password. */
 const LOGIN_TIMEOUT_MS = 120_000;
 /** A connection without commands ends after this time. */
 const IDLE_TIMEOUT_S = 600;
@@ -110,7 +110,7 @@ function reasonOf(stderr: string): string {
   return lines.findLast((line) => line !== '' && !line.startsWith('Warning:')) ?? 'no answer';
 }
 
-/** Thrown when ssh cannot log in without a question to the user. */
+/** Thrown when the server rejects the login, or its host key cannot be verified. */
 export class LoginRefused extends SkepError {}
 
 /** Connects with the system's ssh, and with the user's configuration, agent and keys. */
@@ -138,9 +138,9 @@ export async function connectSsh(target: SshTarget, options: SshOptions): Promis
 
   async function logIn(): Promise<void> {
     const persistent = ['-o', 'ControlMaster=yes', '-o', `ControlPersist=${IDLE_TIMEOUT_S}`, '-N', '-f'];
-    const questions = ['-o', `BatchMode=${options.mayAsk ? 'no' : 'yes'}`];
+    const batchMode = ['-o', `BatchMode=${options.mayAsk ? 'no' : 'yes'}`];
     const newKeys = options.acceptsNewKeys ? ['-o', 'StrictHostKeyChecking=accept-new'] : [];
-    const loginArguments = sshArguments(...persistent, ...questions, ...newKeys, destination);
+    const loginArguments = sshArguments(...persistent, ...batchMode, ...newKeys, destination);
     const end = await runToEnd('ssh', loginArguments, {
       env,
       ...abort,
@@ -155,7 +155,7 @@ export async function connectSsh(target: SshTarget, options: SshOptions): Promis
     if (end.code === 0) return;
     const reason = reasonOf(end.stderr);
     const message = `cannot connect to ${target.text}: ${reason}`;
-    // ssh has one exit code for all failures.
+    // ssh has the same exit code for all failures, so only its message tells them apart.
     const isRefused = /permission denied|host key verification failed|too many authentication/i.test(
       end.stderr,
     );

@@ -177,9 +177,9 @@ export const DEVICE_FLAGS: readonly Flag<ContainerSpec>[] = [
   ),
 ];
 
-/** Returns the namespace flags; `joins` allows those of another container. */
-export function namespaceFlags(joins: boolean): readonly Flag<ContainerSpec>[] {
-  const fields = namespaceFields(joins);
+/** Returns the namespace flags. With `allowsContainer`, they also accept `container:NAME`. */
+export function namespaceFlags(allowsContainer: boolean): readonly Flag<ContainerSpec>[] {
+  const fields = namespaceFields(allowsContainer);
   return [
     valueFlag('--pid <mode>', 'PID namespace: host or private (default private)', fields.pid),
     valueFlag('--ipc <mode>', 'IPC mode: private, shareable, none or host (default private)', fields.ipc),

@@ -9,7 +9,7 @@ import { UsageError } from '../usage.ts';
 
 export interface FlagText {
   /** The declaration with short name and value: `-u, --user <user>`. */
-  readonly written: string;
+  readonly declaration: string;
   /** Empty = hidden in the help. */
   readonly help: string;
   /** `repeated` can be given several times; `onOff` accepts `=true` and `=false`. */
@@ -19,15 +19,15 @@ export interface FlagText {
 /** A flag and its effect on a specification. */
 export interface Flag<Spec> {
   readonly create: readonly FlagText[];
-  /** For commands that update an object. */
+  /** The declarations for `update`; `create` above has the declarations for `create` and `run`. */
   readonly update: readonly FlagText[];
-  /** Returns the specification after the flag; the same one without it. Throws UsageError. */
+  /** Applies the flag; returns the specification unchanged when the flag is absent. Throws UsageError. */
   readonly apply: (spec: Spec, flags: Flags, inputs: Inputs) => Spec;
 }
 
 /** Returns the key that commander uses for a flag: `stopSignal` for `--stop-signal <signal>`. */
-function keyOf(written: string): string {
-  const name = /--(?:no-)?([a-z0-9-]+)/.exec(written)?.[1] ?? '';
+function keyOf(declaration: string): string {
+  const name = /--(?:no-)?([a-z0-9-]+)/.exec(declaration)?.[1] ?? '';
   return name.replace(/-(.)/g, (_, letter: string) => letter.toUpperCase());
 }
 
@@ -37,16 +37,20 @@ function flag<Spec>(text: FlagText, apply: Flag<Spec>['apply']): Flag<Spec> {
 
 /** Returns a flag that does not change the specification; the command reads it. */
 export function commandFlag<Spec>(
-  written: string,
+  declaration: string,
   help: string,
   kind: FlagText['kind'] = 'plain',
 ): Flag<Spec> {
-  return flag({ written, help, kind }, (spec) => spec);
+  return flag({ declaration, help, kind }, (spec) => spec);
 }
 
-export function valueFlag<Spec, Value>(written: string, help: string, field: Field<Spec, Value>): Flag<Spec> {
-  const key = keyOf(written);
-  return flag({ written, help, kind: 'plain' }, (spec, flags, inputs) => {
+export function valueFlag<Spec, Value>(
+  declaration: string,
+  help: string,
+  field: Field<Spec, Value>,
+): Flag<Spec> {
+  const key = keyOf(declaration);
+  return flag({ declaration, help, kind: 'plain' }, (spec, flags, inputs) => {
     const text = textFlag(flags, key);
     if (text === undefined) return spec;
     return field.set(spec, field.read(text, refuseValue(key, text), inputs));
@@ -54,18 +58,18 @@ export function valueFlag<Spec, Value>(written: string, help: string, field: Fie
 }
 
 /** Returns a flag without a value; `--no-…` means false. */
-export function switchFlag<Spec>(written: string, help: string, field: Field<Spec, boolean>): Flag<Spec> {
-  const key = keyOf(written);
-  return flag({ written, help, kind: 'plain' }, (spec, flags) => {
+export function switchFlag<Spec>(declaration: string, help: string, field: Field<Spec, boolean>): Flag<Spec> {
+  const key = keyOf(declaration);
+  return flag({ declaration, help, kind: 'plain' }, (spec, flags) => {
     const value = booleanFlag(flags, key);
     return value === undefined ? spec : field.set(spec, value);
   });
 }
 
 /** Returns a flag that also accepts `=false`: `--privileged=false`. */
-export function onOffFlag<Spec>(written: string, help: string, field: Field<Spec, boolean>): Flag<Spec> {
-  const [text, switched] = [valueFlag(written, help, field), switchFlag(written, help, field)];
-  return flag({ written, help, kind: 'onOff' }, (spec, flags, inputs) =>
+export function onOffFlag<Spec>(declaration: string, help: string, field: Field<Spec, boolean>): Flag<Spec> {
+  const [text, switched] = [valueFlag(declaration, help, field), switchFlag(declaration, help, field)];
+  return flag({ declaration, help, kind: 'onOff' }, (spec, flags, inputs) =>
     text.apply(switched.apply(spec, flags, inputs), flags, inputs),
   );
 }
@@ -83,32 +87,32 @@ function addAll<Spec, Item>(
 
 /** Returns a flag that can be repeated, with the same name in all commands. */
 export function repeatedFlag<Spec, Item>(
-  written: string,
+  declaration: string,
   help: string,
   field: GrowingField<Spec, Item>,
 ): Flag<Spec> {
-  const key = keyOf(written);
-  return flag({ written, help, kind: 'repeated' }, (spec, flags, inputs) =>
+  const key = keyOf(declaration);
+  return flag({ declaration, help, kind: 'repeated' }, (spec, flags, inputs) =>
     addAll(spec, field, key, flags, inputs),
   );
 }
 
 /**
- * Returns the flags for a list: `--env` to create an object; `--env-add` and `--env-rm`, without a short name, to
- * update it. `what` names an item.
+ * Returns the flags for a list: for example `--env` for `create`, and `--env-add` and `--env-rm` for `update`. `what`
+ * describes one item in the help.
  */
 export function itemsFlag<Spec, Item>(
-  written: string,
+  declaration: string,
   what: string,
   field: ListField<Spec, Item>,
 ): Flag<Spec> {
-  const key = keyOf(written);
-  const [, name = '', value = ''] = /(--[a-z-]+) (<.*>)$/.exec(written) ?? [];
+  const key = keyOf(declaration);
+  const [, name = '', value = ''] = /(--[a-z-]+) (<.*>)$/.exec(declaration) ?? [];
   return {
-    create: [{ written, help: `Add a ${what}`, kind: 'repeated' }],
+    create: [{ declaration, help: `Add a ${what}`, kind: 'repeated' }],
     update: [
-      { written: `${name}-add ${value}`, help: `Add or replace a ${what}`, kind: 'repeated' },
-      { written: `${name}-rm <name>`, help: `Remove a ${what}`, kind: 'repeated' },
+      { declaration: `${name}-add ${value}`, help: `Add or replace a ${what}`, kind: 'repeated' },
+      { declaration: `${name}-rm <name>`, help: `Remove a ${what}`, kind: 'repeated' },
     ],
     apply: (spec, flags, inputs) => {
       const removed = listFlag(flags, `${key}Rm`);
@@ -116,8 +120,8 @@ export function itemsFlag<Spec, Item>(
         if (isSameData(field.remove(spec, [text], inputs), spec))
           inputs.warn?.(`${name}-rm ${text} has no effect: the service has no such entry`);
       }
-      const kept = removed.length === 0 ? spec : field.remove(spec, removed, inputs);
-      const added = addAll(kept, field, key, flags, inputs);
+      const remaining = removed.length === 0 ? spec : field.remove(spec, removed, inputs);
+      const added = addAll(remaining, field, key, flags, inputs);
       return addAll(added, field, `${key}Add`, flags, inputs);
     },
   };
@@ -126,19 +130,19 @@ export function itemsFlag<Spec, Item>(
 /** Throws UsageError. */
 export function applyFlags<Spec>(
   spec: Spec,
-  rows: readonly Flag<Spec>[],
+  definitions: readonly Flag<Spec>[],
   flags: Flags,
   inputs: Inputs,
 ): Spec {
-  return rows.reduce((changed, row) => row.apply(changed, flags, inputs), spec);
+  return definitions.reduce((changed, definition) => definition.apply(changed, flags, inputs), spec);
 }
 
 /** Converts flags for a part of a specification to flags for the whole. */
 export function flagsOf<Whole, Part>(
   place: Place<Whole, Part>,
-  rows: readonly Flag<Part>[],
+  definitions: readonly Flag<Part>[],
 ): readonly Flag<Whole>[] {
-  return rows.map(({ create, update, apply }) => ({
+  return definitions.map(({ create, update, apply }) => ({
     create,
     update,
     apply: (whole, flags, inputs) => {
@@ -170,7 +174,7 @@ export function checkContainerFlags(existing: ContainerSpec, flags: Flags): void
   }
 }
 
-/** Throws UsageError for namespaces of another container that may be on another node. */
+/** Rejects `--pid` and `--ipc` with `container:NAME`, because tasks may run on a different node than that container. */
 export function checkJoinedNamespaces(flags: Flags): void {
   for (const name of ['pid', 'ipc']) {
     const mode = textFlag(flags, name);

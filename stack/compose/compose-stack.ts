@@ -45,11 +45,11 @@ export interface ComposedStack {
 }
 
 function isActive(service: Value, profiles: readonly string[]): boolean {
-  const ownProfiles = itemsOf(valueAt(service, 'profiles')).map(textOf);
+  const serviceProfiles = itemsOf(valueAt(service, 'profiles')).map(textOf);
   return (
-    ownProfiles.length === 0 ||
+    serviceProfiles.length === 0 ||
     profiles.includes('*') ||
-    ownProfiles.some((name) => name !== undefined && profiles.includes(name))
+    serviceProfiles.some((name) => name !== undefined && profiles.includes(name))
   );
 }
 
@@ -67,9 +67,9 @@ function withoutInactive(
 ): Mapping {
   const dependencies = valueAt(service, 'depends_on');
   if (dependencies?.kind !== 'mapping') return service;
-  const kept = new Map<string, Entry>();
+  const activeDependencies = new Map<string, Entry>();
   for (const [name, entry] of dependencies.entries) {
-    if (activeNames.has(name)) kept.set(name, entry);
+    if (activeNames.has(name)) activeDependencies.set(name, entry);
     else if (textOf(valueAt(entry.value, 'required')) !== 'false') {
       const why =
         valueAt(all, name) === undefined ? 'the service does not exist' : 'its profile is not active';
@@ -80,8 +80,12 @@ function withoutInactive(
     }
   }
   const entries = new Map(service.entries);
-  if (kept.size === 0) entries.delete('depends_on');
-  else entries.set('depends_on', { keyPlace: dependencies.place, value: { ...dependencies, entries: kept } });
+  if (activeDependencies.size === 0) entries.delete('depends_on');
+  else
+    entries.set('depends_on', {
+      keyPlace: dependencies.place,
+      value: { ...dependencies, entries: activeDependencies },
+    });
   return { ...service, entries };
 }
 
@@ -147,13 +151,15 @@ export function composeStack(
 
 const SECTIONS = ['name', 'services', 'networks', 'volumes', 'secrets', 'configs'];
 
-/** Sorts the keys of all mappings. `hasVariables` escapes dollar signs, because the reader replaces variables again. */
-function sorted(data: unknown, hasVariables: boolean): unknown {
-  if (typeof data === 'string') return hasVariables ? data.replaceAll('$', '$$$$') : data;
-  if (Array.isArray(data)) return data.map((item) => sorted(item, hasVariables));
+/**
+ * Sorts the keys of all mappings. With `escapesDollars`, doubles dollar signs, so that the output can be read again.
+ */
+function sorted(data: unknown, escapesDollars: boolean): unknown {
+  if (typeof data === 'string') return escapesDollars ? data.replaceAll('$', '$$$$') : data;
+  if (Array.isArray(data)) return data.map((item) => sorted(item, escapesDollars));
   if (typeof data !== 'object' || data === null) return data;
   const pairs = Object.entries(data).sort(([left], [right]) => (left < right ? -1 : 1));
-  return Object.fromEntries(pairs.map(([key, value]) => [key, sorted(value, hasVariables)]));
+  return Object.fromEntries(pairs.map(([key, value]) => [key, sorted(value, escapesDollars)]));
 }
 
 /** Quotes strings that YAML 1.1 or 1.2 could read as another type, and does not fold lines. */
@@ -208,9 +214,9 @@ function variablesOf(files: readonly NamedFile[], project: Project): ReadonlyMap
   return found;
 }
 
-/** Adds the variables of files. A name without a value gets that of `lookUp`, if there is one. */
+/** Merges inline variables over the variables from files. A name without a value gets its value from `lookUp`. */
 function withVariables(
-  own: Value | undefined,
+  inline: Value | undefined,
   fromFiles: ReadonlyMap<string, Variable>,
   lookUp: (name: string) => string | undefined,
   place: Place,
@@ -225,8 +231,8 @@ function withVariables(
     });
   };
   for (const { name, value, place: where } of fromFiles.values()) add(name, scalar(value ?? null, where));
-  if (own?.kind === 'mapping') for (const [name, { value }] of own.entries) add(name, value);
-  return { ...emptyMapping(own ?? scalar(null, place)), entries };
+  if (inline?.kind === 'mapping') for (const [name, { value }] of inline.entries) add(name, value);
+  return { ...emptyMapping(inline ?? scalar(null, place)), entries };
 }
 
 /** Moves the content of variable and label files to `environment` and `labels`. */

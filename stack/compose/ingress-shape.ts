@@ -1,17 +1,17 @@
 import { entriesOf, list, mapping, scalar, textOf, type Value } from '../text/tree.ts';
 import { boolean, duration, integer, readTextItem, sameText, text, textOrNumber, texts } from './scalars.ts';
-import { fields, listOf, type Reading, refuseKind, type Shape, shape } from './shape.ts';
+import { fields, listOf, type ReadContext, reportWrongType, type Shape, shape } from './shape.ts';
 
 const domainFields = fields(
   { host: text, path: text, port: integer(1), strip_path: boolean },
   { required: ['host'] },
 );
 
-/** Domains: `HOST/PATH:PORT`, or fields, which are joined as for the flag. */
+/** A list of domains: each is `HOST/PATH:PORT`, or a mapping, which is converted to the syntax of `--domain`. */
 const domains: Shape = listOf(
-  (item, path, reading) => {
-    if (item.kind !== 'mapping') return readTextItem(item, path, reading);
-    const read = domainFields.read(item, path, reading);
+  (item, path, context) => {
+    if (item.kind !== 'mapping') return readTextItem(item, path, context);
+    const read = domainFields.read(item, path, context);
     if (read === undefined) return undefined;
     const parts = entriesOf(read).map(([key, value]) => `${key.replace('_', '-')}=${textOf(value) ?? ''}`);
     return scalar(parts.join(), item.place);
@@ -19,26 +19,26 @@ const domains: Shape = listOf(
   { single: true, keyOf: sameText },
 );
 
-/** Texts such as `NAME:PASSWORD`, also as a mapping from the first part to the second. */
+/** A list of strings such as `NAME:PASSWORD`, or a mapping such as `NAME: PASSWORD`. */
 function pairs(separator: string): Shape {
   const single = texts({ single: true, keyOf: (item) => sameText(item).split(':', 1)[0] ?? '' });
-  const ofMapping = (value: Value, path: string, reading: Reading): readonly Value[] =>
+  const ofMapping = (value: Value, path: string, context: ReadContext): readonly Value[] =>
     entriesOf(value).flatMap(([key, item]) => {
-      const read = textOrNumber.read(item, `${path}.${key}`, reading);
+      const read = textOrNumber.read(item, `${path}.${key}`, context);
       return read === undefined ? [] : [scalar(`${key}${separator}${textOf(read) ?? ''}`, item.place)];
     });
-  return shape((value, path, reading) => {
+  return shape((value, path, context) => {
     const items = value.kind === 'list' ? value.items : [value];
     // `- Name: value` in YAML is a mapping in a list.
-    const read = items.flatMap((item) => (item.kind === 'mapping' ? ofMapping(item, path, reading) : [item]));
-    return single.read(list(read, value.place), path, reading);
+    const read = items.flatMap((item) => (item.kind === 'mapping' ? ofMapping(item, path, context) : [item]));
+    return single.read(list(read, value.place), path, context);
   }, single.merge);
 }
 
-const sticky: Shape = shape((value, path, reading) => {
-  const isTruth = value.kind === 'scalar' && typeof value.value === 'boolean';
-  if (isTruth || (value.kind === 'scalar' && typeof value.value === 'string')) return value;
-  return refuseKind(value, path, 'a boolean or the name of a cookie', reading);
+const sticky: Shape = shape((value, path, context) => {
+  const isBoolean = value.kind === 'scalar' && typeof value.value === 'boolean';
+  if (isBoolean || (value.kind === 'scalar' && typeof value.value === 'string')) return value;
+  return reportWrongType(value, path, 'a boolean or the name of a cookie', context);
 });
 
 const names = texts({ single: true, keyOf: sameText });
@@ -56,9 +56,9 @@ const settings = fields({
   maintenance: boolean,
 });
 
-/** The web requests that a service gets: settings, or only its domains. */
-export const ingress: Shape = shape((value, path, reading) => {
-  if (value.kind === 'mapping') return settings.read(value, path, reading);
-  const read = domains.read(value, path, reading);
+/** `x-ingress`: a mapping of settings, or only the domains. */
+export const ingress: Shape = shape((value, path, context) => {
+  if (value.kind === 'mapping') return settings.read(value, path, context);
+  const read = domains.read(value, path, context);
   return read === undefined ? undefined : mapping([['domains', read]], value.place);
 }, settings.merge);

@@ -15,7 +15,7 @@ import {
 } from '../text/tree.ts';
 import { readEnvironmentText } from '../variables/environment-text.ts';
 import type { LookUp } from '../variables/substitute.ts';
-import { type OpenFile, openFile, type Project, readingOf } from './open-file.ts';
+import { type OpenFile, openFile, type Project, readContextOf } from './open-file.ts';
 import { folderOf, resolveFrom, shownPath } from './paths.ts';
 import { boolean, filePath, keyValues, text } from './scalars.ts';
 import { NAMES, service } from './service-shape.ts';
@@ -25,9 +25,9 @@ import {
   fields,
   listOf,
   mergeMappings,
-  type Reading,
+  type ReadContext,
   record,
-  refuseKind,
+  reportWrongType,
   type Shape,
   shape,
   untagged,
@@ -36,8 +36,8 @@ import {
 const externalFields = fields({ name: text });
 
 /** `external: true`, or `external: {name: x}` in older files. */
-const external: Shape = shape((value, path, reading) =>
-  value.kind === 'mapping' ? externalFields.read(value, path, reading) : boolean.read(value, path, reading),
+const external: Shape = shape((value, path, context) =>
+  value.kind === 'mapping' ? externalFields.read(value, path, context) : boolean.read(value, path, context),
 );
 
 const address = fields({ subnet: text, ip_range: text, gateway: text, aux_addresses: keyValues() });
@@ -83,7 +83,7 @@ const { driver: _driver, driver_opts: _options, ...fileOfConfig } = file;
 const config = fields(fileOfConfig);
 
 /** Converts `external: {name: x}` to `external: true` and `name: x`, and sets the name of external objects. */
-function withExternalName(name: string, value: Value, path: string, reading: Reading): Value {
+function withExternalName(name: string, value: Value, path: string, context: ReadContext): Value {
   const isExternal = valueAt(value, 'external');
   if (value.kind !== 'mapping' || isExternal === undefined) return value;
   const { place } = isExternal;
@@ -96,7 +96,7 @@ function withExternalName(name: string, value: Value, path: string, reading: Rea
   const olderName = valueAt(isExternal, 'name') ?? scalar(name, place);
   const newerName = valueAt(value, 'name');
   if (newerName !== undefined && textOf(newerName) !== textOf(olderName)) {
-    reading.findings.refuse(
+    context.findings.refuse(
       newerName.place,
       `${path} has two names, ${quote(textOf(newerName) ?? '')} and ${quote(textOf(olderName) ?? '')}`,
       'keep name, and use external: true',
@@ -109,12 +109,12 @@ function withExternalName(name: string, value: Value, path: string, reading: Rea
 
 function resources(of: Shape): Shape {
   const all = record(of, { names: NAMES });
-  return shape((value, path, reading) => {
-    const read = all.read(value, path, reading);
+  return shape((value, path, context) => {
+    const read = all.read(value, path, context);
     if (read?.kind !== 'mapping') return read;
     const entries = new Map<string, Entry>();
     for (const [name, entry] of read.entries) {
-      entries.set(name, { ...entry, value: withExternalName(name, entry.value, `${path}.${name}`, reading) });
+      entries.set(name, { ...entry, value: withExternalName(name, entry.value, `${path}.${name}`, context) });
     }
     return { ...read, entries };
   }, all.merge);
@@ -158,7 +158,7 @@ const include = fields(
   { required: ['path'] },
 );
 
-/** Reads variable files, each of which can use earlier variables. */
+/** Reads environment files. Each file can use the variables of the earlier files. */
 export function readVariableFiles(
   paths: readonly string[],
   place: Place,
@@ -177,7 +177,7 @@ export function readVariableFiles(
   return found;
 }
 
-/** Adds variables of files, with lower priority than existing ones. */
+/** Returns a lookup that tries the existing variables first, then the variables in the files. */
 export function withVariableFiles(
   paths: readonly string[],
   place: Place,
@@ -189,9 +189,9 @@ export function withVariableFiles(
 }
 
 function loadIncluded(item: Value, path: string, project: Project, depth: number): Mapping | undefined {
-  const reading = readingOf(project);
+  const context = readContextOf(project);
   const isText = item.kind === 'scalar' && typeof item.value === 'string';
-  const read = isText ? undefined : include.read(item, path, reading);
+  const read = isText ? undefined : include.read(item, path, context);
   const names = isText ? [textOf(item) ?? ''] : textListOf(valueAt(read, 'path'));
   const paths = names.map((name) => resolveFrom(project.folder, project.home, name));
   const [first] = paths;
@@ -207,7 +207,7 @@ function isSameValue(left: Value, right: Value): boolean {
   return JSON.stringify(toData(left)) === JSON.stringify(toData(right));
 }
 
-/** Different definitions with the same name are an error. */
+/** Adds the objects of an included file. Two different definitions with the same name are an error. */
 function addIncluded(file: Mapping, added: Mapping, findings: Findings): Mapping {
   const entries = new Map<string, Entry>(file.entries);
   for (const section of ['services', 'networks', 'volumes', 'secrets', 'configs']) {
@@ -251,8 +251,8 @@ function loadFile(
 
 function loadDocument(file: OpenFile, depth: number): Mapping | undefined {
   const { project } = file;
-  const reading = readingOf(project);
-  const read = fileFields.read(file.content, '', reading);
+  const context = readContextOf(project);
+  const read = fileFields.read(file.content, '', context);
   if (read?.kind !== 'mapping') return undefined;
   const entries = new Map(read.entries);
   const section = entries.get('services');
@@ -265,14 +265,15 @@ function loadDocument(file: OpenFile, depth: number): Mapping | undefined {
       ...service,
       read: (_value, where) => reader.read(file, where.slice('services.'.length)),
     };
-    const value = record(serviceShape, { names: NAMES }).read(section.value, 'services', reading);
+    const value = record(serviceShape, { names: NAMES }).read(section.value, 'services', context);
     if (value === undefined) entries.delete('services');
     else entries.set('services', { ...section, value });
   }
   entries.delete('include');
   let merged: Mapping = { ...read, entries };
   const included = valueAt(read, 'include');
-  if (included !== undefined && included.kind !== 'list') refuseKind(included, 'include', 'a list', reading);
+  if (included !== undefined && included.kind !== 'list')
+    reportWrongType(included, 'include', 'a list', context);
   for (const [index, item] of included?.kind === 'list' ? included.items.entries() : []) {
     const added = loadIncluded(item, `include.${index}`, project, depth);
     if (added !== undefined) merged = addIncluded(merged, added, project.findings);
@@ -301,7 +302,7 @@ export function loadFiles(
   return merged;
 }
 
-/** Removes tags, and values that they reset. */
+/** Removes the `!reset` and `!override` tags, and drops the values tagged `!reset`. */
 export function withoutTags(value: Value): Value {
   if (value.kind === 'scalar') return untagged(value);
   if (value.kind === 'list') return untagged({ ...value, items: value.items.map(withoutTags) });
@@ -325,7 +326,7 @@ class ServiceReader {
   #sizeOf(value: Value): number {
     const known = this.#sizes.get(value);
     if (known !== undefined) return known;
-    const parts = value.kind === 'list' ? value.items : entriesOf(value).map(([, own]) => own);
+    const parts = value.kind === 'list' ? value.items : entriesOf(value).map(([, child]) => child);
     const size = parts.reduce((sum, part) => sum + this.#sizeOf(part), 1);
     this.#sizes.set(value, size);
     return size;
@@ -343,17 +344,17 @@ class ServiceReader {
 
   #readWithBase(file: OpenFile, name: string, found: Value, trail: readonly string[]): Value | undefined {
     const path = `services.${name}`;
-    const reading = readingOf(file.project);
-    if (found.kind !== 'mapping') return refuseKind(found, path, 'a mapping', reading);
+    const context = readContextOf(file.project);
+    if (found.kind !== 'mapping') return reportWrongType(found, path, 'a mapping', context);
     const extending = valueAt(found, 'extends');
-    if (extending === undefined) return service.read(found, path, reading);
+    if (extending === undefined) return service.read(found, path, context);
     const entries = new Map(found.entries);
     entries.delete('extends');
-    const own = service.read({ ...found, entries }, path, reading);
+    const child = service.read({ ...found, entries }, path, context);
     const base = extending.tag === 'reset' ? undefined : this.#readBase(file, extending, path, trail);
-    if (base === undefined || own === undefined) return own;
+    if (base === undefined || child === undefined) return child;
     this.#total += this.#sizeOf(base);
-    if (this.#total <= MAX_EXTENDED_VALUES) return service.merge(base, own);
+    if (this.#total <= MAX_EXTENDED_VALUES) return service.merge(base, child);
     const message = `services inherit more than ${MAX_EXTENDED_VALUES} values with extends`;
     file.project.findings.refuse(extending.place, message);
     return undefined;
@@ -365,7 +366,7 @@ class ServiceReader {
     const { place } = extending;
     const isMapping = extending.kind === 'mapping';
     const read = isMapping
-      ? extendsFields.read(extending, `${path}.extends`, readingOf(file.project))
+      ? extendsFields.read(extending, `${path}.extends`, readContextOf(file.project))
       : extending;
     const name = textOf(isMapping ? valueAt(read, 'service') : extending);
     if (name === undefined) return undefined;

@@ -5,9 +5,9 @@ import { quote } from '../../lib/validation/rule.ts';
 import type { Place } from '../text/place.ts';
 import { type Mapping, mapping, scalar, textOf, type Value, valueAt } from '../text/tree.ts';
 import { boolean, byteCount, fileMode, keyValues, text, word } from './scalars.ts';
-import { fields, listOf, type Reading, type Shape } from './shape.ts';
+import { fields, listOf, type ReadContext, type Shape } from './shape.ts';
 
-const long = fields(
+const longSyntax = fields(
   {
     type: word,
     source: text,
@@ -28,65 +28,65 @@ function flag(name: string, isSet: boolean | undefined, place: Place): readonly 
 }
 
 function longForm(mount: Mount, place: Place): Value {
-  const own: (readonly [string, Value])[] = [['type', scalar(mount.kind, place)]];
-  if (mount.kind !== 'tmpfs' && mount.source !== '') own.push(['source', scalar(mount.source, place)]);
-  own.push(['target', scalar(mount.target, place)], ...flag('read_only', mount.readOnly, place));
+  const pairs: (readonly [string, Value])[] = [['type', scalar(mount.kind, place)]];
+  if (mount.kind !== 'tmpfs' && mount.source !== '') pairs.push(['source', scalar(mount.source, place)]);
+  pairs.push(['target', scalar(mount.target, place)], ...flag('read_only', mount.readOnly, place));
   if (mount.kind === 'volume' && mount.noCopy === true) {
-    own.push(['volume', mapping(flag('nocopy', true, place), place)]);
+    pairs.push(['volume', mapping(flag('nocopy', true, place), place)]);
   }
   if (mount.kind === 'bind') {
     const { propagation, recursive, relabel } = mount;
-    const [word] = [...RELABELS].find(([, meant]) => meant === relabel) ?? [];
+    const [word] = [...RELABELS].find(([, value]) => value === relabel) ?? [];
     const options = [
       ...(propagation === undefined ? [] : [['propagation', scalar(propagation, place)] as const]),
       ...(recursive === undefined ? [] : [['recursive', scalar(recursive, place)] as const]),
       ...(word === undefined ? [] : [['selinux', scalar(word, place)] as const]),
     ];
-    if (options.length > 0) own.push(['bind', mapping(options, place)]);
+    if (options.length > 0) pairs.push(['bind', mapping(options, place)]);
   }
-  return mapping(own, place);
+  return mapping(pairs, place);
 }
 
 function isKnownOption(word: string): boolean {
   try {
     return parseVolume(`/a:/b:${word}`, (path) => path) !== undefined;
   } catch {
-    // Only for named volumes.
+    // `nocopy` is valid only for named volumes, so the bind mount above rejects it.
     return word === 'nocopy';
   }
 }
 
-/** Docker and Compose ignore unknown options. */
-function withoutUnknownOptions(written: string, place: Place, path: string, reading: Reading): string {
+/** Drops unknown options with a warning, because Docker and Compose ignore them. */
+function withoutUnknownOptions(written: string, place: Place, path: string, context: ReadContext): string {
   const [source, target, words, ...rest] = written.split(':');
   if (words === undefined || rest.length > 0) return written;
   const known = words.split(',').filter((word) => {
     const isKnown = isKnownOption(word);
-    if (!isKnown) reading.findings.warn(place, `${path}: unknown volume option ${quote(word)}`);
+    if (!isKnown) context.findings.warn(place, `${path}: unknown volume option ${quote(word)}`);
     return isKnown;
   });
   return [source, target, ...(known.length === 0 ? [] : [known.join(',')])].join(':');
 }
 
-function readShort(written: string, place: Place, path: string, reading: Reading): Value | undefined {
+function readShort(written: string, place: Place, path: string, context: ReadContext): Value | undefined {
   try {
     const isHome = written === '~' || written.startsWith('~/');
     const colon = written.indexOf(':');
     const plain =
-      isHome && colon > 0 ? reading.resolvePath(written.slice(0, colon)) + written.slice(colon) : written;
+      isHome && colon > 0 ? context.resolvePath(written.slice(0, colon)) + written.slice(colon) : written;
     return longForm(
-      parseVolume(withoutUnknownOptions(plain, place, path, reading), reading.resolvePath),
+      parseVolume(withoutUnknownOptions(plain, place, path, context), context.resolvePath),
       place,
     );
   } catch (thrown) {
     if (!(thrown instanceof SkepError)) throw thrown;
-    reading.findings.refuse(place, `${path}: ${thrown.message}`, thrown.help);
+    context.findings.refuse(place, `${path}: ${thrown.message}`, thrown.help);
     return undefined;
   }
 }
 
 /** Makes the source of a bind mount absolute, relative to the file. */
-function withWholePath(mount: Mapping, reading: Reading): Mapping {
+function withAbsoluteSource(mount: Mapping, context: ReadContext): Mapping {
   const source = valueAt(mount, 'source');
   const written = textOf(source);
   if (textOf(valueAt(mount, 'type')) !== 'bind' || source === undefined || written === undefined)
@@ -94,19 +94,19 @@ function withWholePath(mount: Mapping, reading: Reading): Mapping {
   const entries = new Map(mount.entries);
   entries.set('source', {
     keyPlace: source.place,
-    value: scalar(reading.resolvePath(written), source.place),
+    value: scalar(context.resolvePath(written), source.place),
   });
   return { ...mount, entries };
 }
 
 /** The mounts of a container: `SOURCE:TARGET[:OPTIONS]` or a mapping. */
 export const mounts: Shape = listOf(
-  (item, path, reading) => {
+  (item, path, context) => {
     if (item.kind === 'scalar' && typeof item.value === 'string') {
-      return readShort(item.value, item.place, path, reading);
+      return readShort(item.value, item.place, path, context);
     }
-    const mount = long.read(item, path, reading);
-    return mount?.kind === 'mapping' ? withWholePath(mount, reading) : undefined;
+    const mount = longSyntax.read(item, path, context);
+    return mount?.kind === 'mapping' ? withAbsoluteSource(mount, context) : undefined;
   },
   { unique: true, keyOf: (mount) => textOf(valueAt(mount, 'target')) ?? '' },
 );

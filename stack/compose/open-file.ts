@@ -5,7 +5,7 @@ import type { Place } from '../text/place.ts';
 import type { Entry, List, Mapping, Value } from '../text/tree.ts';
 import { type LookUp, SubstitutionError, substitute } from '../variables/substitute.ts';
 import { resolveFrom } from './paths.ts';
-import type { Reading } from './shape.ts';
+import type { ReadContext } from './shape.ts';
 import type { Sources } from './sources.ts';
 
 /** The context for reading the files of a project. */
@@ -27,7 +27,7 @@ export interface OpenFile {
   readonly project: Project;
 }
 
-export function readingOf({ findings, folder, home }: Project): Reading {
+export function readContextOf({ findings, folder, home }: Project): ReadContext {
   return { findings, resolvePath: (path) => resolveFrom(folder, home, path) };
 }
 
@@ -38,7 +38,8 @@ export function openFile(path: string, shown: string, place: Place, project: Pro
   const documents = content === undefined ? undefined : readYaml(shown, content, findings);
   if (documents === undefined) return [];
   const opened = documents.flatMap((document): readonly OpenFile[] => {
-    const content = document.kind === 'mapping' ? new Filler(lookUp, findings).fill(document) : document;
+    const content =
+      document.kind === 'mapping' ? new Interpolator(lookUp, findings).fill(document) : document;
     if (content.kind === 'mapping') return [{ path, content, project }];
     const isEmpty = document.kind === 'scalar' && document.value === null;
     if (!isEmpty)
@@ -55,8 +56,8 @@ export function openFile(path: string, shown: string, place: Place, project: Pro
   return opened;
 }
 
-/** Replaces variables in all strings of a tree. Shared values of aliases stay shared. */
-class Filler {
+/** Replaces variables in all strings of a tree. A value that several aliases refer to is processed only once. */
+class Interpolator {
   readonly #lookUp: LookUp;
   readonly #findings: Findings;
   readonly #done = new Map<Value, Value>();

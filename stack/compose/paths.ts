@@ -4,7 +4,7 @@ export function folderOf(path: string): string {
   return plainPath(`${path}/..`);
 }
 
-/** Returns an absolute path for one relative to `folder`, or to the home directory with `~`. */
+/** Makes a path absolute: relative to `folder`, or to the home directory if it starts with `~`. */
 export function resolveFrom(folder: string, home: string | undefined, path: string): string {
   if (path.startsWith('/')) return path;
   if (home !== undefined && (path === '~' || path.startsWith('~/')))

@@ -5,9 +5,9 @@ import { quote } from '../../lib/validation/rule.ts';
 import type { Place } from '../text/place.ts';
 import { mapping, scalar, textOf, type Value, valueAt } from '../text/tree.ts';
 import { integer, number, text, textOrNumber, word } from './scalars.ts';
-import { fields, listOf, type Reading, type Shape } from './shape.ts';
+import { fields, listOf, type ReadContext, type Shape } from './shape.ts';
 
-const long = fields(
+const longSyntax = fields(
   {
     name: text,
     target: integer(1),
@@ -20,7 +20,7 @@ const long = fields(
   { required: ['target'] },
 );
 
-/** Addresses that mean all, like no address. */
+/** Host addresses that mean "listen on all addresses". */
 export const EVERY_ADDRESS: readonly string[] = ['', '0.0.0.0', '::'];
 
 /** Splits `127.0.0.1:80:80` and `[::1]:80:80` after the address. */
@@ -46,7 +46,7 @@ function longForm(
   );
 }
 
-function readShort(written: string, place: Place, path: string, reading: Reading): readonly Value[] {
+function readShort(written: string, place: Place, path: string, context: ReadContext): readonly Value[] {
   const { address, ports } = splitAddress(written);
   try {
     if (ports.includes('=')) throw new SkepError('INVALID_ARGUMENT', `invalid port ${quote(written)}`);
@@ -55,7 +55,7 @@ function readShort(written: string, place: Place, path: string, reading: Reading
     return found.map((port) => longForm(port, plain, place));
   } catch (thrown) {
     if (!(thrown instanceof SkepError)) throw thrown;
-    reading.findings.refuse(
+    context.findings.refuse(
       place,
       `${path}: ${thrown.message}`,
       'for example "8080:80", "53:53/udp" or "8000-8010:80"',
@@ -64,16 +64,16 @@ function readShort(written: string, place: Place, path: string, reading: Reading
   }
 }
 
-/** Converts a port from text; services do not support a range to choose from. */
-function withPublished(port: Value, path: string, reading: Reading): Value {
+/** Converts `published` to a number. Rejects a range, because a service cannot pick one free port from a range. */
+function withPublished(port: Value, path: string, context: ReadContext): Value {
   const published = valueAt(port, 'published');
   if (port.kind !== 'mapping' || published === undefined) return port;
   const entries = new Map(port.entries);
   const read = /^\d+-\d+$/.test(textOf(published) ?? '')
     ? undefined
-    : number.read(published, `${path}.published`, reading);
+    : number.read(published, `${path}.published`, context);
   if (read === undefined) {
-    reading.findings.refuse(
+    context.findings.refuse(
       published.place,
       `${path}.published must be a single port`,
       'write "8000-8010:80" for a range',
@@ -89,13 +89,13 @@ function keyOf(port: Value): string {
 
 /** Published ports: `8080:80/tcp` with ranges, a number, or a mapping. */
 export const ports: Shape = listOf(
-  (item, path, reading) => {
+  (item, path, context) => {
     if (item.kind === 'scalar' && item.value !== null && typeof item.value !== 'boolean') {
-      return readShort(item.written ?? String(item.value), item.place, path, reading);
+      return readShort(item.written ?? String(item.value), item.place, path, context);
     }
-    const port = long.read(item, path, reading);
+    const port = longSyntax.read(item, path, context);
     if (port === undefined) return undefined;
-    return withPublished(port, path, reading);
+    return withPublished(port, path, context);
   },
   { unique: true, keyOf },
 );

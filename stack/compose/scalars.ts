@@ -1,19 +1,19 @@
 import { formatDuration, parseByteCount, parseDurationMs } from '../../lib/text/units.ts';
 import { quote } from '../../lib/validation/rule.ts';
 import { type Entry, type Mapping, type Scalar, scalar, type Value } from '../text/tree.ts';
-import { listOf, mergeMappings, type Reading, refuseKind, type Shape, shape } from './shape.ts';
+import { listOf, mergeMappings, type ReadContext, reportWrongType, type Shape, shape } from './shape.ts';
 
-/** Formats a number; one that is too large to be exact keeps its spelling. */
+/** Formats a number. An integer that is too large to represent exactly is returned as written. */
 function numberText({ value, written }: Scalar): string {
   const isExact = typeof value === 'number' && (Number.isSafeInteger(value) || !Number.isInteger(value));
   return isExact || written === undefined || !/^[-+]?\d+$/.test(written) ? String(value) : written;
 }
 
-/** Returns the text of a number, with a warning when its spelling differs. */
-function plainText(value: Scalar, path: string, reading: Reading): string {
+/** Formats a number, with a warning when the result differs from what the user wrote, as for `1.50`. */
+function plainText(value: Scalar, path: string, context: ReadContext): string {
   const text = numberText(value);
   if (value.written !== undefined && value.written !== text) {
-    reading.findings.warn(
+    context.findings.warn(
       value.place,
       `${path}: ${value.written} is parsed as the number ${text}`,
       `write "${value.written}" in quotes to keep it`,
@@ -23,39 +23,39 @@ function plainText(value: Scalar, path: string, reading: Reading): string {
 }
 
 /** An empty string counts as missing. */
-export const text: Shape = shape((value, path, reading) => {
+export const text: Shape = shape((value, path, context) => {
   if (value.kind === 'scalar' && typeof value.value === 'string')
     return value.value === '' ? undefined : value;
   const help =
     value.kind === 'scalar' && value.value !== null ? `write "${value.written ?? value.value}"` : '';
-  return refuseKind(value, path, 'a string', reading, help);
+  return reportWrongType(value, path, 'a string', context, help);
 });
 
 /** A file name, made absolute. */
-export const filePath: Shape = shape((value, path, reading) => {
-  const read = text.read(value, path, reading);
-  return read?.kind === 'scalar' ? scalar(reading.resolvePath(String(read.value)), read.place) : undefined;
+export const filePath: Shape = shape((value, path, context) => {
+  const read = text.read(value, path, context);
+  return read?.kind === 'scalar' ? scalar(context.resolvePath(String(read.value)), read.place) : undefined;
 });
 
 /** Reads an item of a list of strings, which may be empty. */
-export function readTextItem(value: Value, path: string, reading: Reading): Value | undefined {
+export function readTextItem(value: Value, path: string, context: ReadContext): Value | undefined {
   if (value.kind === 'scalar' && value.value === '') return value;
-  return text.read(value, path, reading);
+  return text.read(value, path, context);
 }
 
 /** A string or a number, as text. */
-export const textOrNumber: Shape = shape((value, path, reading) => {
+export const textOrNumber: Shape = shape((value, path, context) => {
   if (value.kind !== 'scalar' || value.value === null || typeof value.value === 'boolean') {
-    return refuseKind(value, path, 'a string or a number', reading);
+    return reportWrongType(value, path, 'a string or a number', context);
   }
   return typeof value.value === 'string'
-    ? text.read(value, path, reading)
+    ? text.read(value, path, context)
     : scalar(numberText(value), value.place);
 });
 
 /** A keyword, ignoring case. */
-export const word: Shape = shape((value, path, reading) => {
-  const read = text.read(value, path, reading);
+export const word: Shape = shape((value, path, context) => {
+  const read = text.read(value, path, context);
   return read?.kind === 'scalar' ? scalar(String(read.value).trim().toLowerCase(), read.place) : undefined;
 });
 
@@ -67,29 +67,29 @@ function numeric(value: Value): number | undefined {
 }
 
 /** A number, also from a variable or in quotes. */
-export const number: Shape = shape((value, path, reading) => {
+export const number: Shape = shape((value, path, context) => {
   const found = numeric(value);
-  return found === undefined ? refuseKind(value, path, 'a number', reading) : scalar(found, value.place);
+  return found === undefined ? reportWrongType(value, path, 'a number', context) : scalar(found, value.place);
 });
 
 export function integer(minimum = 0): Shape {
-  return shape((value, path, reading) => {
+  return shape((value, path, context) => {
     const found = numeric(value);
-    if (found === undefined) return refuseKind(value, path, 'an integer', reading);
+    if (found === undefined) return reportWrongType(value, path, 'an integer', context);
     if (Number.isSafeInteger(found) && found >= minimum) return scalar(found, value.place);
-    reading.findings.refuse(value.place, `${path} must be an integer of at least ${minimum}, not ${found}`);
+    context.findings.refuse(value.place, `${path} must be an integer of at least ${minimum}, not ${found}`);
     return undefined;
   });
 }
 
 /** Permission bits, usually octal: `0440`, `0o440`, or the string `"0440"`. */
-export const fileMode: Shape = shape((value, path, reading) => {
+export const fileMode: Shape = shape((value, path, context) => {
   if (value.kind === 'scalar' && typeof value.value === 'string' && /^0?o?[0-7]{1,5}$/.test(value.value)) {
     return scalar(Number.parseInt(value.value.replace('o', ''), 8), value.place);
   }
-  const read = integer().read(value, path, reading);
+  const read = integer().read(value, path, context);
   if (value.kind === 'scalar' && value.written === undefined && /^[1-7][0-7]{2}$/.test(String(value.value))) {
-    reading.findings.warn(
+    context.findings.warn(
       value.place,
       `${path}: ${value.value} is parsed as a decimal number`,
       `write 0${value.value} for octal permissions`,
@@ -98,43 +98,45 @@ export const fileMode: Shape = shape((value, path, reading) => {
   return read;
 });
 
-const TRUTHS: ReadonlyMap<string, boolean> = new Map([
+const BOOLEANS: ReadonlyMap<string, boolean> = new Map([
   ...['true', 'yes', 'on', 'y', 't', '1'].map((word) => [word, true] as const),
   ...['false', 'no', 'off', 'n', 'f', '0'].map((word) => [word, false] as const),
 ]);
 
 /** A boolean, also from a variable or in quotes. */
-export const boolean: Shape = shape((value, path, reading) => {
+export const boolean: Shape = shape((value, path, context) => {
   if (value.kind === 'scalar' && typeof value.value === 'boolean') return value;
   const word = value.kind === 'scalar' && typeof value.value === 'string' ? value.value.toLowerCase() : '';
-  const found = TRUTHS.get(word);
-  return found === undefined ? refuseKind(value, path, 'a boolean', reading) : scalar(found, value.place);
+  const found = BOOLEANS.get(word);
+  return found === undefined
+    ? reportWrongType(value, path, 'a boolean', context)
+    : scalar(found, value.place);
 });
 
 /** A duration in Go's format. */
-export const duration: Shape = shape((value, path, reading) => {
+export const duration: Shape = shape((value, path, context) => {
   const help = 'use a number with a unit: 10s, 1m30s, 500ms';
   if (value.kind !== 'scalar' || typeof value.value !== 'string') {
-    return refuseKind(value, path, 'a duration', reading, help);
+    return reportWrongType(value, path, 'a duration', context, help);
   }
   if (value.value === '') return undefined;
   const durationMs = parseDurationMs(value.value.trim());
   if (durationMs !== undefined && value.value !== '0') return scalar(formatDuration(durationMs), value.place);
-  reading.findings.refuse(value.place, `${path}: invalid duration ${quote(value.value)}`, help);
+  context.findings.refuse(value.place, `${path}: invalid duration ${quote(value.value)}`, help);
   return undefined;
 });
 
 /** A number of bytes as text. `numbers` allows numbers without quotes. */
 export function bytes({ numbers = false, unlimited = false } = {}): Shape {
-  return shape((value, path, reading) => {
+  return shape((value, path, context) => {
     const help = 'use a number with a unit: 64M, 1.5g';
     const isNumber = value.kind === 'scalar' && typeof value.value === 'number';
     if (value.kind !== 'scalar' || (typeof value.value !== 'string' && !(numbers && isNumber))) {
-      return refuseKind(
+      return reportWrongType(
         value,
         path,
         'a number of bytes',
-        reading,
+        context,
         isNumber ? `write "${value.value}"` : help,
       );
     }
@@ -142,15 +144,15 @@ export function bytes({ numbers = false, unlimited = false } = {}): Shape {
     const written = String(value.value).trim();
     const found = unlimited && written === '-1' ? -1 : parseByteCount(written);
     if (found !== undefined) return scalar(String(found), value.place);
-    const meant = /^(\d[\d.]*\s*[kmgtp])i$/i.exec(written)?.[1];
-    const hint = meant === undefined ? help : `did you mean ${meant} or ${meant}iB?`;
-    reading.findings.refuse(value.place, `${path}: invalid number of bytes ${quote(written)}`, hint);
+    const withoutI = /^(\d[\d.]*\s*[kmgtp])i$/i.exec(written)?.[1];
+    const hint = withoutI === undefined ? help : `did you mean ${withoutI} or ${withoutI}iB?`;
+    context.findings.refuse(value.place, `${path}: invalid number of bytes ${quote(written)}`, hint);
     return undefined;
   });
 }
 
-export const byteCount: Shape = shape((value, path, reading) => {
-  const read = bytes({ numbers: true }).read(value, path, reading);
+export const byteCount: Shape = shape((value, path, context) => {
+  const read = bytes({ numbers: true }).read(value, path, context);
   return read?.kind === 'scalar' ? scalar(Number(read.value), read.place) : undefined;
 });
 
@@ -166,12 +168,12 @@ export function sameText(item: Value): string {
 function readPair(
   item: Value,
   path: string,
-  reading: Reading,
+  context: ReadContext,
   empty: string | null,
 ): [string, Entry] | undefined {
   if (item.kind !== 'scalar' || typeof item.value !== 'string') {
     const help = item.kind === 'mapping' ? 'use KEY=value, or remove the "- "' : '';
-    return refuseKind(item, path, 'a string of the form KEY=value', reading, help);
+    return reportWrongType(item, path, 'a string of the form KEY=value', context, help);
   }
   const equals = item.value.indexOf('=');
   const key = equals < 0 ? item.value : item.value.slice(0, equals);
@@ -182,31 +184,32 @@ function readPair(
 function readPairValue(
   value: Value,
   path: string,
-  reading: Reading,
+  context: ReadContext,
   empty: string | null,
 ): Value | undefined {
-  if (value.kind !== 'scalar') return refuseKind(value, path, 'a string, a number or a boolean', reading);
+  if (value.kind !== 'scalar')
+    return reportWrongType(value, path, 'a string, a number or a boolean', context);
   if (value.value === null) return scalar(empty, value.place);
-  if (typeof value.value === 'number') return scalar(plainText(value, path, reading), value.place);
+  if (typeof value.value === 'number') return scalar(plainText(value, path, context), value.place);
   return typeof value.value === 'string' ? value : scalar(String(value.value), value.place);
 }
 
-/** Strings by name, as a mapping or a list of `KEY=value`. `empty` is the value of a key alone. */
+/** Key-value pairs, as a mapping or a list of `KEY=value`. A key without a value gets the value `empty`. */
 export function keyValues(empty: string | null = ''): Shape {
-  return shape((value, path, reading): Mapping | undefined => {
+  return shape((value, path, context): Mapping | undefined => {
     const entries = new Map<string, Entry>();
     if (value.kind === 'list') {
       for (const [index, item] of value.items.entries()) {
-        const pair = readPair(item, `${path}.${index}`, reading, empty);
+        const pair = readPair(item, `${path}.${index}`, context, empty);
         if (pair !== undefined) entries.set(...pair);
       }
     } else if (value.kind === 'mapping') {
       for (const [key, entry] of value.entries) {
         const isReset = entry.value.tag === 'reset';
-        const read = isReset ? entry.value : readPairValue(entry.value, `${path}.${key}`, reading, empty);
+        const read = isReset ? entry.value : readPairValue(entry.value, `${path}.${key}`, context, empty);
         if (read !== undefined) entries.set(key, { ...entry, value: read });
       }
-    } else return refuseKind(value, path, 'a mapping or a list of KEY=value', reading);
+    } else return reportWrongType(value, path, 'a mapping or a list of KEY=value', context);
     return { kind: 'mapping', entries, place: value.place };
   }, mergeMappings);
 }

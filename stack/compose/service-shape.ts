@@ -30,7 +30,16 @@ import {
   texts,
   word,
 } from './scalars.ts';
-import { anything, fields, listOf, type Reading, record, refuseKind, type Shape, shape } from './shape.ts';
+import {
+  anything,
+  fields,
+  listOf,
+  type ReadContext,
+  record,
+  reportWrongType,
+  type Shape,
+  shape,
+} from './shape.ts';
 
 const updatePolicy = fields({
   parallelism: integer(),
@@ -62,27 +71,27 @@ const preference = fields({ spread: text });
 const promotion = { promote: word, 'success-rate': textOrNumber, latency: duration };
 const percentages = listOf(textOrNumber.read, { single: true, keyOf: sameText });
 const canaryFields = fields({
-  steps: shape((value, path, reading) => {
-    const read = percentages.read(value, path, reading);
+  steps: shape((value, path, context) => {
+    const read = percentages.read(value, path, context);
     return read === undefined ? undefined : scalar(itemsOf(read).map(sameText).join(), value.place);
   }),
   pause: duration,
   ...promotion,
 });
 
-/** Settings, or only the steps. */
-const canary: Shape = shape((value, path, reading) => {
+/** `x-canary`: a mapping of settings, or only the steps. */
+const canary: Shape = shape((value, path, context) => {
   const settings = value.kind === 'mapping' ? value : mapping([['steps', value]], value.place);
-  return canaryFields.read(settings, path, reading);
+  return canaryFields.read(settings, path, context);
 }, canaryFields.merge);
 
 const blueGreenFields = fields({ on: boolean, keep: duration, ...promotion });
 
-/** Settings, or only `true`. */
-const blueGreen: Shape = shape((value, path, reading) => {
+/** `x-blue-green`: a mapping of settings, or only a boolean. */
+const blueGreen: Shape = shape((value, path, context) => {
   const isOn = value.kind === 'mapping' ? scalar(true, value.place) : value;
   const settings = value.kind === 'mapping' ? entriesOf(value) : [];
-  return blueGreenFields.read(mapping([['on', isOn], ...settings], value.place), path, reading);
+  return blueGreenFields.read(mapping([['on', isOn], ...settings], value.place), path, context);
 }, blueGreenFields.merge);
 
 const deploy: Shape = fields(
@@ -128,13 +137,13 @@ export const NAMES = /^[a-zA-Z0-9._-]+$/;
 const argumentList = texts();
 
 /**
- * A command as a list; a string is split like a shell does. An empty list is a value, and null means the image's
- * command.
+ * A command as a list; a string is split into words as in a shell. An empty list is kept, whereas null selects the
+ * command of the image.
  */
-const command: Shape = shape((value, path, reading) => {
-  if (value.kind === 'list') return argumentList.read(value, path, reading);
+const command: Shape = shape((value, path, context) => {
+  if (value.kind === 'list') return argumentList.read(value, path, context);
   if (value.kind !== 'scalar' || (value.value !== null && typeof value.value !== 'string')) {
-    return refuseKind(value, path, 'a string or a list of strings', reading);
+    return reportWrongType(value, path, 'a string or a list of strings', context);
   }
   if (value.value === null) return undefined;
   try {
@@ -143,28 +152,28 @@ const command: Shape = shape((value, path, reading) => {
     return list(words, value.place);
   } catch (thrown) {
     if (!(thrown instanceof SkepError)) throw thrown;
-    reading.findings.refuse(value.place, `${path}: ${thrown.message}`);
+    context.findings.refuse(value.place, `${path}: ${thrown.message}`);
     return undefined;
   }
 });
 
 /** A keyword, or a case-sensitive name of a container or service. */
-const namespaceMode: Shape = shape((value, path, reading) =>
-  (textOf(value)?.includes(':') === true ? text : word).read(value, path, reading),
+const namespaceMode: Shape = shape((value, path, context) =>
+  (textOf(value)?.includes(':') === true ? text : word).read(value, path, context),
 );
 
-const healthTest: Shape = shape((value, path, reading) => {
+const healthTest: Shape = shape((value, path, context) => {
   if (value.kind !== 'scalar' || typeof value.value !== 'string')
-    return argumentList.read(value, path, reading);
+    return argumentList.read(value, path, context);
   return list([scalar('CMD-SHELL', value.place), value], value.place);
 });
 
 /** A list of names or a mapping with options, converted to a mapping. `blank` is the value of a name alone. */
 function namedOptions(of: Shape, blank: (item: Value) => Value): Shape {
   const named = record(of, { nullable: true, names: NAMES });
-  return shape((value, path, reading) => {
-    if (value.kind !== 'list') return named.read(value, path, reading);
-    const items = value.items.flatMap((item, index) => readTextItem(item, `${path}.${index}`, reading) ?? []);
+  return shape((value, path, context) => {
+    if (value.kind !== 'list') return named.read(value, path, context);
+    const items = value.items.flatMap((item, index) => readTextItem(item, `${path}.${index}`, context) ?? []);
     return mapping(
       items.map((item) => [textOf(item) ?? '', blank(item)]),
       value.place,
@@ -205,35 +214,35 @@ const fileReference = fields(
 );
 
 const fileReferences: Shape = listOf(
-  (item, path, reading) => {
+  (item, path, context) => {
     if (item.kind === 'scalar' && typeof item.value === 'string')
       return mapping([['source', item]], item.place);
-    return fileReference.read(item, path, reading);
+    return fileReference.read(item, path, context);
   },
   { keyOf: (file) => textOf(valueAt(file, 'target')) ?? textOf(valueAt(file, 'source')) ?? '' },
 );
 
 const ulimitPair = fields({ soft: integer(-1), hard: integer(-1) }, { required: ['soft', 'hard'] });
 const ulimits = record(
-  shape((value, path, reading) =>
-    (value.kind === 'mapping' ? ulimitPair : integer(-1)).read(value, path, reading),
+  shape((value, path, context) =>
+    (value.kind === 'mapping' ? ulimitPair : integer(-1)).read(value, path, context),
   ),
 );
 
-function hostLines(entry: readonly [string, Entry], path: string, reading: Reading): readonly Value[] {
+function hostLines(entry: readonly [string, Entry], path: string, context: ReadContext): readonly Value[] {
   const [name, { value }] = entry;
   const addresses = value.kind === 'list' ? value.items : [value];
   return addresses.flatMap((address) => {
-    const read = readTextItem(address, `${path}.${name}`, reading);
+    const read = readTextItem(address, `${path}.${name}`, context);
     return read === undefined ? [] : [scalar(`${name}:${textOf(read)}`, address.place)];
   });
 }
 
 const hostList = texts({ unique: true, keyOf: sameText });
-const extraHosts: Shape = shape((value, path, reading) => {
-  if (value.kind !== 'mapping') return hostList.read(value, path, reading);
+const extraHosts: Shape = shape((value, path, context) => {
+  if (value.kind !== 'mapping') return hostList.read(value, path, context);
   return list(
-    [...value.entries].flatMap((entry) => hostLines(entry, path, reading)),
+    [...value.entries].flatMap((entry) => hostLines(entry, path, context)),
     value.place,
   );
 }, hostList.merge);
@@ -241,9 +250,9 @@ const extraHosts: Shape = shape((value, path, reading) => {
 const deviceFields = fields({ source: text, target: text, permissions: text }, { required: ['source'] });
 /** Devices: `SOURCE:TARGET:PERMISSIONS`. */
 const devices: Shape = listOf(
-  (item, path, reading) => {
-    if (item.kind !== 'mapping') return readTextItem(item, path, reading);
-    const read = deviceFields.read(item, path, reading);
+  (item, path, context) => {
+    if (item.kind !== 'mapping') return readTextItem(item, path, context);
+    const read = deviceFields.read(item, path, context);
     const parts = ['source', 'target', 'permissions'].flatMap((key) => textOf(valueAt(read, key)) ?? []);
     return read === undefined ? undefined : scalar(parts.join(':'), item.place);
   },
@@ -253,7 +262,7 @@ const devices: Shape = listOf(
 const rate = fields({ path: text, rate: textOrNumber }, { required: ['path', 'rate'] });
 const rates = listOf(rate.read, { keyOf: (item) => textOf(valueAt(item, 'path')) ?? '' });
 
-/** Options belong to their driver: another driver starts without them. */
+/** When a later file selects a different log driver, the options of the earlier driver are dropped. */
 const loggingFields = fields({ driver: text, options: keyValues() });
 const logging = shape(loggingFields.read, (base, over) => {
   const [before, after] = [valueAt(base, 'driver'), valueAt(over, 'driver')].map(textOf);
@@ -266,20 +275,20 @@ const logging = shape(loggingFields.read, (base, over) => {
 const REMOTE = /^(?:[a-z][a-z0-9+.-]*:|git@|github\.com\/)/i;
 
 /** A directory relative to the file, or a remote address. */
-const folderOrAddress: Shape = shape((value, path, reading) => {
-  const read = text.read(value, path, reading);
+const folderOrAddress: Shape = shape((value, path, context) => {
+  const read = text.read(value, path, context);
   const written = textOf(read);
   if (read === undefined || written === undefined || REMOTE.test(written)) return read;
-  return scalar(reading.resolvePath(written), read.place);
+  return scalar(context.resolvePath(written), read.place);
 });
 
 const contextTexts = keyValues();
-const namedContexts: Shape = shape((value, path, reading) => {
-  const read = contextTexts.read(value, path, reading);
+const namedContexts: Shape = shape((value, path, context) => {
+  const read = contextTexts.read(value, path, context);
   if (read?.kind !== 'mapping') return read;
   const pairs = entriesOf(read).flatMap(([name, item]) => {
-    const context = item.tag === 'reset' ? item : folderOrAddress.read(item, `${path}.${name}`, reading);
-    return context === undefined ? [] : [[name, context] as const];
+    const location = item.tag === 'reset' ? item : folderOrAddress.read(item, `${path}.${name}`, context);
+    return location === undefined ? [] : [[name, location] as const];
   });
   return mapping(pairs, read.place);
 }, contextTexts.merge);
@@ -310,17 +319,17 @@ const buildFields = fields({
   provenance: anything,
   sbom: anything,
 });
-const build = shape((value, path, reading) => {
-  if (value.kind !== 'scalar') return buildFields.read(value, path, reading);
-  const context = folderOrAddress.read(value, path, reading);
-  return context === undefined ? undefined : mapping([['context', context]], value.place);
+const build = shape((value, path, context) => {
+  if (value.kind !== 'scalar') return buildFields.read(value, path, context);
+  const location = folderOrAddress.read(value, path, context);
+  return location === undefined ? undefined : mapping([['context', location]], value.place);
 }, buildFields.merge);
 
 const environmentFile = fields({ path: filePath, required: boolean, format: word }, { required: ['path'] });
 const environmentFiles: Shape = listOf(
-  (item, path, reading) => {
-    if (item.kind === 'mapping') return environmentFile.read(item, path, reading);
-    const name = filePath.read(item, path, reading);
+  (item, path, context) => {
+    if (item.kind === 'mapping') return environmentFile.read(item, path, context);
+    const name = filePath.read(item, path, context);
     return name === undefined ? undefined : mapping([['path', name]], item.place);
   },
   { single: true, keyOf: (file) => textOf(valueAt(file, 'path')) ?? '' },
@@ -330,8 +339,8 @@ const words = texts({ unique: true, keyOf: sameText });
 const textOrTexts = texts({ single: true, unique: true, keyOf: sameText });
 const namesOrNumbers = listOf(textOrNumber.read, { unique: true, keyOf: sameText });
 const size = bytes({ numbers: true });
-const gpus = shape((value, path, reading) =>
-  value.kind === 'scalar' && value.value === 'all' ? value : deviceRequests.read(value, path, reading),
+const gpus = shape((value, path, context) =>
+  value.kind === 'scalar' && value.value === 'all' ? value : deviceRequests.read(value, path, context),
 );
 
 const scheduleFields = fields({
@@ -344,21 +353,21 @@ const scheduleFields = fields({
 
 const deployCommandFields = fields({ command, timeout: duration }, { required: ['command'] });
 
-/** A command for deploys: with its settings, or only the command. */
-const deployCommand: Shape = shape((value, path, reading) => {
-  if (value.kind === 'mapping') return deployCommandFields.read(value, path, reading);
-  const read = command.read(value, path, reading);
+/** `x-before-deploy` and `x-after-deploy`: a mapping of settings, or only the command. */
+const deployCommand: Shape = shape((value, path, context) => {
+  if (value.kind === 'mapping') return deployCommandFields.read(value, path, context);
+  const read = command.read(value, path, context);
   return read === undefined ? undefined : mapping([['command', read]], value.place);
 }, deployCommandFields.merge);
 
-/** When a service runs: settings, or only the times. */
-const schedule: Shape = shape((value, path, reading) => {
-  if (value.kind === 'mapping') return scheduleFields.read(value, path, reading);
-  const read = text.read(value, path, reading);
+/** `x-schedule`: a mapping of settings, or only the cron expression. */
+const schedule: Shape = shape((value, path, context) => {
+  if (value.kind === 'mapping') return scheduleFields.read(value, path, context);
+  const read = text.read(value, path, context);
   return read === undefined ? undefined : mapping([['cron', read]], value.place);
 }, scheduleFields.merge);
 
-/** The keys of a container, also of a sidecar. */
+/** The keys that both services and sidecars accept. */
 const CONTAINER_FIELDS: Readonly<Record<string, Shape>> = {
   annotations: keyValues(),
   attach: boolean,
@@ -469,7 +478,7 @@ const CONTAINER_FIELDS: Readonly<Record<string, Shape>> = {
   working_dir: text,
 };
 
-/** All keys of a service: those of the Compose specification, of its versions 2 and 3, and our own. */
+/** All keys of a service: from the Compose specification, from Compose file versions 2 and 3, and Skep's extensions. */
 export const SERVICE_FIELDS: Readonly<Record<string, Shape>> = {
   ...CONTAINER_FIELDS,
   'x-ingress': ingress,

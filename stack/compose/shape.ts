@@ -5,18 +5,18 @@ import { type Findings, MAX_FINDINGS } from '../text/findings.ts';
 import { type Entry, itemsOf, kindOf, type Mapping, toData, type Value } from '../text/tree.ts';
 
 /** The context for reading the values of a file. */
-export interface Reading {
+export interface ReadContext {
   readonly findings: Findings;
-  /** Makes a path absolute that starts with a dot or `~`. */
+  /** Resolves a path that starts with `.` or `~` to an absolute path. */
   readonly resolvePath: (path: string) => string;
 }
 
 /**
- * The allowed values at one place of a stack file. `read` returns a value in long form, or undefined after an error.
- * `merge` applies the value of a later file to an earlier one.
+ * The schema of one key in a stack file. `read` validates a value and converts it to Compose's long syntax; it returns
+ * undefined after an error. `merge` combines the value from an earlier file with the value from a later file.
  */
 export interface Shape {
-  readonly read: (value: Value, path: string, reading: Reading) => Value | undefined;
+  readonly read: (value: Value, path: string, context: ReadContext) => Value | undefined;
   readonly merge: (base: Value, over: Value) => Value;
 }
 
@@ -24,22 +24,22 @@ type Read = Shape['read'];
 
 const takeLater: Shape['merge'] = (_base, over) => over;
 
-/** Returns a shape whose later value replaces the earlier one. */
+/** Creates a shape. By default, the value from a later file replaces the earlier value. */
 export function shape(read: Read, merge: Shape['merge'] = takeLater): Shape {
   return { read, merge };
 }
 
 /** Reports a value of the wrong type. */
-export function refuseKind(
+export function reportWrongType(
   value: Value,
   path: string,
   expected: string,
-  reading: Reading,
+  context: ReadContext,
   help = '',
 ): undefined {
   const isEmpty = value.kind === 'scalar' && value.value === null;
   const hint = isEmpty ? 'remove the key, or add a value' : help;
-  reading.findings.refuse(value.place, `${path} must be ${expected}, not ${kindOf(value)}`, hint);
+  context.findings.refuse(value.place, `${path} must be ${expected}, not ${kindOf(value)}`, hint);
   return undefined;
 }
 
@@ -87,38 +87,38 @@ function refuseUnknownKey(
   entry: Entry,
   path: string,
   known: readonly string[],
-  reading: Reading,
+  context: ReadContext,
 ): void {
   // With many errors, suggestions are useless and take time.
-  const near = reading.findings.errorCount() > MAX_FINDINGS ? null : nearestWord(key, known);
-  const help = near === null ? `use ${listOr([...known].sort())}` : `did you mean ${near}?`;
-  reading.findings.refuse(
+  const suggestion = context.findings.errorCount() > MAX_FINDINGS ? null : nearestWord(key, known);
+  const help = suggestion === null ? `use ${listOr([...known].sort())}` : `did you mean ${suggestion}?`;
+  context.findings.refuse(
     entry.keyPlace,
     `${path === '' ? 'the file' : path} has the unknown key ${quote(key)}`,
     help,
   );
 }
 
-function inside(path: string, key: string | number): string {
+function childPath(path: string, key: string | number): string {
   return path === '' ? `${key}` : `${path}.${key}`;
 }
 
 /** A mapping with the keys of a table, and `x-…`. */
 export function fields(table: Readonly<Record<string, Shape>>, options: FieldsOptions = {}): Shape {
   const known = new Map(Object.entries(table));
-  const read: Read = (value, path, reading) => {
+  const read: Read = (value, path, context) => {
     if (value.kind === 'scalar' && value.value === null && options.nullable === true) {
       return { kind: 'mapping', entries: new Map(), place: value.place };
     }
-    if (value.kind !== 'mapping') return refuseKind(value, path, 'a mapping', reading);
+    if (value.kind !== 'mapping') return reportWrongType(value, path, 'a mapping', context);
     const entries = new Map<string, Entry>();
     for (const [key, entry] of value.entries) {
       const rule = known.get(key) ?? (isExtension(key) ? anything : undefined);
-      if (rule === undefined) refuseUnknownKey(key, entry, path, [...known.keys()], reading);
-      else addEntry(entries, key, entry, rule, inside(path, key), reading);
+      if (rule === undefined) refuseUnknownKey(key, entry, path, [...known.keys()], context);
+      else addEntry(entries, key, entry, rule, childPath(path, key), context);
     }
     for (const key of options.required ?? []) {
-      if (!value.entries.has(key)) reading.findings.refuse(value.place, `${path} needs ${quote(key)}`);
+      if (!value.entries.has(key)) context.findings.refuse(value.place, `${path} needs ${quote(key)}`);
     }
     return { ...value, entries };
   };
@@ -132,14 +132,14 @@ function addEntry(
   entry: Entry,
   rule: Shape,
   path: string,
-  reading: Reading,
+  context: ReadContext,
 ): void {
   const { value } = entry;
-  const read = value.tag === 'reset' ? value : rule.read(value, path, reading);
+  const read = value.tag === 'reset' ? value : rule.read(value, path, context);
   if (read !== undefined) {
     entries.set(key, { ...entry, value: value.tag === undefined ? read : { ...read, tag: value.tag } });
   } else if (value.kind === 'scalar' && (value.value === '' || value.value === null)) {
-    // An empty value removes that of an earlier file.
+    // An empty value removes the value from an earlier file.
     entries.set(key, { ...entry, value: { ...value, tag: 'reset' } });
   }
 }
@@ -152,16 +152,16 @@ interface RecordOptions {
 
 /** A mapping from user-defined names to values of one shape. */
 export function record(of: Shape, { nullable = false, names }: RecordOptions = {}): Shape {
-  const read: Read = (value, path, reading) => {
-    if (value.kind !== 'mapping') return refuseKind(value, path, 'a mapping', reading);
+  const read: Read = (value, path, context) => {
+    if (value.kind !== 'mapping') return reportWrongType(value, path, 'a mapping', context);
     const entries = new Map<string, Entry>();
     for (const [key, entry] of value.entries) {
       const { value: item, keyPlace } = entry;
       if (names !== undefined && !names.test(key)) {
         const help = 'use letters, digits, ".", "_" and "-"; variables in names are not replaced';
-        reading.findings.refuse(keyPlace, `${path}: invalid name ${quote(key)}`, help);
+        context.findings.refuse(keyPlace, `${path}: invalid name ${quote(key)}`, help);
       } else if (nullable && item.kind === 'scalar' && item.value === null) entries.set(key, entry);
-      else addEntry(entries, key, entry, of, inside(path, key), reading);
+      else addEntry(entries, key, entry, of, childPath(path, key), context);
     }
     return { ...value, entries };
   };
@@ -178,11 +178,11 @@ interface ListOptions {
   /** Allows a single value without a list. */
   readonly single?: boolean;
   readonly unique?: boolean;
-  /** When merging, the later item with a key wins; absent = all are kept. */
+  /** Identifies items when files are merged: a later item replaces an item with the same key. Absent = append. */
   readonly keyOf?: (item: Value) => string;
 }
 
-function refuseDuplicates(items: readonly Value[], path: string, reading: Reading): void {
+function refuseDuplicates(items: readonly Value[], path: string, context: ReadContext): void {
   const seen = new Map<string, Value>();
   for (const item of items) {
     const text = JSON.stringify(toData(item));
@@ -190,7 +190,7 @@ function refuseDuplicates(items: readonly Value[], path: string, reading: Readin
     if (first === undefined) seen.set(text, item);
     else {
       const where = `line ${first.place.line}`;
-      reading.findings.refuse(item.place, `${path} has ${quote(text)} twice`, `already defined at ${where}`);
+      context.findings.refuse(item.place, `${path} has ${quote(text)} twice`, `already defined at ${where}`);
     }
   }
 }
@@ -202,23 +202,23 @@ export function joinLists(base: Value, over: Value, keyOf: (item: Value) => stri
 }
 
 export function listOf(
-  readItem: (item: Value, path: string, reading: Reading) => Value | readonly Value[] | undefined,
+  readItem: (item: Value, path: string, context: ReadContext) => Value | readonly Value[] | undefined,
   { single = false, unique = false, keyOf }: ListOptions = {},
 ): Shape {
-  const read: Read = (value, path, reading) => {
+  const read: Read = (value, path, context) => {
     const isSingle = single && value.kind === 'scalar' && value.value !== null;
     if (value.kind !== 'list' && !isSingle) {
       const help = value.kind === 'scalar' && value.value !== null ? 'add "- " before the value' : '';
-      return refuseKind(value, path, 'a list', reading, help);
+      return reportWrongType(value, path, 'a list', context, help);
     }
     const items = value.kind === 'list' ? value.items : [value];
-    if (unique) refuseDuplicates(items, path, reading);
+    if (unique) refuseDuplicates(items, path, context);
     const found: Value[] = [];
     for (const [index, item] of items.entries()) {
-      const read = readItem(item, inside(path, index), reading) ?? [];
+      const read = readItem(item, childPath(path, index), context) ?? [];
       found.push(...('kind' in read ? [read] : read));
       if (found.length <= MAX_ITEMS) continue;
-      reading.findings.refuse(item.place, `${path} has more than ${MAX_ITEMS} items`);
+      context.findings.refuse(item.place, `${path} has more than ${MAX_ITEMS} items`);
       break;
     }
     return { kind: 'list', items: found, place: value.place };

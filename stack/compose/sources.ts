@@ -7,7 +7,7 @@ import type { Place } from '../text/place.ts';
 export interface WantedFile {
   /** Absolute, or `-` for standard input. */
   readonly path: string;
-  /** Larger files are rejected, so one more byte is enough to read. */
+  /** The size limit. Reading one more byte is enough to detect a file that is too large. */
   readonly maxBytes: number;
 }
 
@@ -21,7 +21,10 @@ export interface SourceOptions {
   readonly allowsBadBytes?: boolean;
 }
 
-/** The files of a stack. Missing contents are recorded and undefined until they are read. */
+/**
+ * Access to the files of a stack, without I/O. A file that has not been read yet is returned as undefined and added to
+ * `wanted`; the caller then reads the wanted files and parses the stack again.
+ */
 export interface Sources {
   bytes(path: string, place: Place, options?: SourceOptions): Uint8Array | undefined;
   text(path: string, place: Place, options?: SourceOptions): string | undefined;

@@ -13,12 +13,12 @@ import {
   valueAt,
 } from '../text/tree.ts';
 import { contentOf } from './files.ts';
+import { attempt } from './key-handlers.ts';
 import type { DesiredBuild, NamedContext } from './objects.ts';
-import { attempt } from './rows.ts';
 import { isExternal, nameOf, type Scope } from './scope.ts';
 
-/** Unsupported build keys that would change the result. */
-const NOT_BUILT: Readonly<Record<string, string>> = {
+/** Unsupported build keys that would change the result, each with an alternative for the warning. */
+const UNSUPPORTED_KEYS: Readonly<Record<string, string>> = {
   ssh: 'provide the key as a secret',
   privileged: 'use "entitlements: [security.insecure]", and RUN --security=insecure',
   ulimits: 'set the limits in the RUN instructions that need them',
@@ -81,7 +81,7 @@ function namedContext(scope: Scope, name: string, value: Value): readonly NamedC
 }
 
 function warnOfUnsupported(build: Value, path: string, scope: Scope): void {
-  for (const [key, help] of Object.entries(NOT_BUILT)) {
+  for (const [key, help] of Object.entries(UNSUPPORTED_KEYS)) {
     const value = valueAt(build, key);
     if (value !== undefined) scope.findings.warn(value.place, `${path}.${key} has no effect`, help);
   }
@@ -144,7 +144,7 @@ export function desiredBuild(scope: Scope, key: string, service: Mapping): Desir
   };
 }
 
-/** Sorts builds by their base images; reports cycles. */
+/** Sorts builds so that each comes after the builds whose images it uses. Reports cycles. */
 export function inOrderOfBuilds(builds: readonly DesiredBuild[], scope: Scope): readonly DesiredBuild[] {
   const byService = new Map(builds.map((build) => [build.service, build]));
   const ordered = new Set<DesiredBuild>();

@@ -5,7 +5,7 @@ import type { Dependency, DesiredService } from './objects.ts';
 import type { Scope } from './scope.ts';
 import { containingService } from './sidecars.ts';
 
-/** Compose's dependency conditions with those of services. */
+/** Maps Compose's `depends_on` conditions to the conditions in a service specification. */
 const CONDITIONS = {
   service_started: 'started',
   service_healthy: 'healthy',
@@ -30,17 +30,17 @@ export function dependencies(service: Value, scope: Scope): readonly Dependency[
   });
 }
 
-interface Waiting {
+interface Dependent {
   readonly spec: { readonly name: string };
   readonly dependsOn: readonly Dependency[];
 }
 
 class CycleSearch {
   readonly closing = new Map<Dependency, readonly string[]>();
-  readonly #services: ReadonlyMap<string, Waiting>;
+  readonly #services: ReadonlyMap<string, Dependent>;
   readonly #done = new Set<string>();
 
-  constructor(services: readonly Waiting[]) {
+  constructor(services: readonly Dependent[]) {
     this.#services = new Map(services.map((service) => [service.spec.name, service]));
   }
 
@@ -57,7 +57,7 @@ class CycleSearch {
 }
 
 /** Returns the dependencies that close a cycle, with the names along it. */
-export function cyclesOf(services: readonly Waiting[]): ReadonlyMap<Dependency, readonly string[]> {
+export function cyclesOf(services: readonly Dependent[]): ReadonlyMap<Dependency, readonly string[]> {
   const search = new CycleSearch(services);
   for (const { spec } of services) search.visit(spec.name);
   return search.closing;

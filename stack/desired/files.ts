@@ -29,7 +29,7 @@ export function fileReferences(
   });
 }
 
-/** Returns the action for changed content, which needs an `x-` key because Docker has none. */
+/** Reads `x-on-change`, Skep's extension for what tasks do when the content of a secret or config changes. */
 function onChangeOf(scope: Scope, section: string, item: Value): ReturnType<typeof parseOnChange> {
   const value = valueAt(item, ON_CHANGE);
   const read = parseOnChange(textOf(value) ?? '');
@@ -43,7 +43,7 @@ function onChangeOf(scope: Scope, section: string, item: Value): ReturnType<type
   return read;
 }
 
-/** Returns the content of a secret or config; undefined, with an error, without any. */
+/** Returns the content of a secret or config. Reports an error and returns undefined when it has no content. */
 export function contentOf(scope: Scope, path: string, file: Value, maxBytes: number): Uint8Array | undefined {
   const sources = SOURCES.flatMap((key) => {
     const value = valueAt(file, key);
@@ -77,7 +77,7 @@ export function contentOf(scope: Scope, path: string, file: Value, maxBytes: num
   return bytes;
 }
 
-/** The source key of each field, for positions. */
+/** The key in the stack file that sets each field, used to find the position for errors. */
 const WRITTEN_AS: readonly (readonly [field: string, key: string])[] = [
   ['name', 'name'],
   ...SOURCES.map((key) => ['content', key] as const),

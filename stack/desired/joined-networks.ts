@@ -5,39 +5,46 @@ import { quote } from '../../lib/validation/rule.ts';
 import { emptyMapping } from '../compose/shape.ts';
 import type { Place } from '../text/place.ts';
 import { entriesOf, textListOf, textOf, type Value, valueAt } from '../text/tree.ts';
-import type { RowContext } from './rows.ts';
+import type { KeyContext } from './key-handlers.ts';
 import { clusterName, nameOf } from './scope.ts';
 import type { Item, Step } from './steps.ts';
 
 export const DEFAULT_NETWORK = 'default';
 
 /** Built-in networks of every node, without DNS. */
-const OF_NODES = [HOST_NETWORK_NAME, 'bridge', 'none'];
+const BUILT_IN_NETWORKS = [HOST_NETWORK_NAME, 'bridge', 'none'];
 
-const UNUSED = ['interface_name', 'link_local_ips', 'mac_address', 'driver_opts', 'priority', 'gw_priority'];
+const UNSUPPORTED_KEYS = [
+  'interface_name',
+  'link_local_ips',
+  'mac_address',
+  'driver_opts',
+  'priority',
+  'gw_priority',
+];
 
 function attachment(
   key: string,
   place: Place,
   options: Value,
-  context: RowContext,
+  context: KeyContext,
   alias: string,
 ): Item | undefined {
   const { scope, path } = context;
   const isDefault = key === DEFAULT_NETWORK && valueAt(scope.content, 'networks', key) === undefined;
   const target = isDefault ? clusterName(scope.stack, key, undefined) : nameOf(scope, 'networks', key, place);
   if (target === undefined) return undefined;
-  for (const name of UNUSED) {
+  for (const name of UNSUPPORTED_KEYS) {
     const unused = valueAt(options, name);
     if (unused !== undefined)
       scope.findings.warn(unused.place, `${path}.${key}.${name} is not supported in a swarm`);
   }
   const [address, address6] = ['ipv4_address', 'ipv6_address'].map((name) => textOf(valueAt(options, name)));
   const aliases = textListOf(valueAt(options, 'aliases'));
-  const isOfNode = OF_NODES.includes(target);
+  const isBuiltIn = BUILT_IN_NETWORKS.includes(target);
   const value: NetworkAttachmentSpec = {
     target,
-    aliases: isOfNode ? [] : [...new Set([...aliases, alias])],
+    aliases: isBuiltIn ? [] : [...new Set([...aliases, alias])],
     ...(address === undefined ? {} : { address }),
     ...(address6 === undefined ? {} : { address6 }),
   };
@@ -45,7 +52,7 @@ function attachment(
 }
 
 /** Returns the host network for `network_mode: host`. For other modes, the service joins its usual networks. */
-function networksOfMode(mode: Value, context: RowContext): readonly Item[] | undefined {
+function networksOfMode(mode: Value, context: KeyContext): readonly Item[] | undefined {
   const modeName = textOf(mode) ?? '';
   if (modeName === 'host') return [{ place: mode.place, value: { target: HOST_NETWORK_NAME, aliases: [] } }];
   if (modeName !== 'bridge' && modeName !== 'default' && !modeName.startsWith('service:')) {
@@ -60,7 +67,7 @@ function networksOfMode(mode: Value, context: RowContext): readonly Item[] | und
 }
 
 /** Returns the networks of a service, with its short name as an alias. */
-export function joinNetworks(service: Value, name: string, context: RowContext): readonly Step[] {
+export function joinNetworks(service: Value, name: string, context: KeyContext): readonly Step[] {
   const mode = valueAt(service, 'network_mode');
   const named = valueAt(service, 'networks');
   const modeItems =

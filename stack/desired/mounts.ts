@@ -9,13 +9,13 @@ import { parseTmpfs, RELABELS } from '../../lib/specification/mount.ts';
 import { quote } from '../../lib/validation/rule.ts';
 import { canBeDriver, LOCAL_DRIVER, volumeDriver } from '../../lib/validation/volume-driver.ts';
 import { isTrue, itemsOf, textMapOf, textOf, type Value, valueAt } from '../text/tree.ts';
-import { attempt, listInContainer, type Row, type RowContext } from './rows.ts';
+import { attempt, type KeyContext, type KeyHandler, listInContainer } from './key-handlers.ts';
 import { nameOf, type Scope } from './scope.ts';
 import type { Item } from './steps.ts';
 
 const field = listInContainer(containerFields.mounts);
 
-/** Returns the `driver_opts` of a volume; undefined for a folder of the node. */
+/** Returns the driver of a volume with its options; undefined for a plain directory on the node. */
 function driverOf(scope: Scope, key: string): VolumeDriver | undefined {
   const volume = valueAt(scope.content, 'volumes', key);
   const driver = valueAt(volume, 'driver');
@@ -38,18 +38,18 @@ function driverOf(scope: Scope, key: string): VolumeDriver | undefined {
   const { size: _size, ...options } = allOptions;
   const size = valueAt(volume, 'driver_opts', 'size');
   if (size !== undefined)
-    scope.findings.warn(size.place, `${name}: volumes have no quota: size does nothing`);
+    scope.findings.warn(size.place, `${name}: size has no effect, because volumes have no quota`);
   return volumeDriver(undefined, options);
 }
 
-function warnOfUnused(value: Value | undefined, message: string, { scope }: RowContext): void {
+function warnOfUnused(value: Value | undefined, message: string, { scope }: KeyContext): void {
   if (value !== undefined) scope.findings.warn(value.place, message);
 }
 
 function volumeMount(
   mount: Value,
   common: { target: string; readOnly: boolean },
-  context: RowContext,
+  context: KeyContext,
 ): Mount | undefined {
   const source = valueAt(mount, 'source');
   const key = textOf(source);
@@ -65,7 +65,7 @@ function volumeMount(
   return { kind: 'volume', source: name, ...rest, ...(driver === undefined ? {} : { driver }) };
 }
 
-function bindMount(mount: Value, common: { target: string; readOnly: boolean }, context: RowContext): Mount {
+function bindMount(mount: Value, common: { target: string; readOnly: boolean }, context: KeyContext): Mount {
   const options = valueAt(mount, 'bind');
   const propagation = textOf(valueAt(options, 'propagation'));
   const recursive = textOf(valueAt(options, 'recursive'));
@@ -82,14 +82,14 @@ function bindMount(mount: Value, common: { target: string; readOnly: boolean }, 
     kind: 'bind',
     source: textOf(valueAt(mount, 'source')) ?? '',
     ...common,
-    // The value is checked with the mounts.
+    // The casts are safe, because these values are validated with the whole specification.
     ...(propagation === undefined ? {} : { propagation: propagation as MountPropagation }),
     ...(recursive === undefined ? {} : { recursive: recursive as BindRecursion }),
     ...(relabel === undefined ? {} : { relabel }),
   };
 }
 
-function mountOf(mount: Value, context: RowContext): Mount | undefined {
+function mountOf(mount: Value, context: KeyContext): Mount | undefined {
   const kind = textOf(valueAt(mount, 'type'));
   const common = {
     target: textOf(valueAt(mount, 'target')) ?? '',
@@ -115,17 +115,17 @@ function mountOf(mount: Value, context: RowContext): Mount | undefined {
   return undefined;
 }
 
-function addMounts(items: readonly Item[], { inputs }: RowContext) {
+function addMounts(items: readonly Item[], { inputs }: KeyContext) {
   if (items.length === 0) return [];
   return [
     {
       items,
       apply: (spec, mounts) => field.add(spec, mounts as readonly Mount[], inputs),
-    } satisfies ReturnType<Row>[0],
+    } satisfies ReturnType<KeyHandler>[0],
   ];
 }
 
-export const volumes: Row = (value, context) =>
+export const volumes: KeyHandler = (value, context) =>
   addMounts(
     itemsOf(value).flatMap((item) => {
       const mount = mountOf(item, context);
@@ -134,7 +134,7 @@ export const volumes: Row = (value, context) =>
     context,
   );
 
-export const tmpfs: Row = (value, context) =>
+export const tmpfs: KeyHandler = (value, context) =>
   addMounts(
     itemsOf(value).flatMap((item) => {
       const mount = attempt(item.place, context.path, context.scope.findings, () =>

@@ -5,14 +5,14 @@ import { quote } from '../../lib/validation/rule.ts';
 import type { Place } from '../text/place.ts';
 import { entriesOf, isTrue, itemsOf, textMapOf, textOf, type Value, valueAt } from '../text/tree.ts';
 import { DEFAULT_NETWORK } from './joined-networks.ts';
+import { attempt } from './key-handlers.ts';
 import type { DesiredNetwork, DesiredStack, Places } from './objects.ts';
-import { attempt } from './rows.ts';
 import { clusterName, isExternal, type Scope } from './scope.ts';
 import { containingService } from './sidecars.ts';
 
 const MTU_OPTION = 'com.docker.network.driver.mtu';
 
-/** Network keys without effect, with the values that match the default. */
+/** Network keys that have no effect, each with the values that cause no warning. */
 const UNUSED: readonly (readonly [keys: readonly string[], defaults: readonly string[]])[] = [
   [['enable_ipv4'], ['true']],
   [
@@ -50,7 +50,7 @@ function addressing(network: Value | undefined, path: string, scope: Scope): Par
       scope.findings.refuse(
         config.place,
         `${path} has a second subnet`,
-        'a network can have only one IPv4 and one IPv6 subnet; further ones are added automatically',
+        'a network can have only one IPv4 and one IPv6 subnet; Skep adds more subnets automatically when needed',
       );
     } else if (subnet !== undefined) found[isIpv6 ? 'subnet6' : 'subnet'] = subnet;
     if (isIpv6) continue;
@@ -62,7 +62,7 @@ function addressing(network: Value | undefined, path: string, scope: Scope): Par
   return found;
 }
 
-/** In a cluster, overlay replaces bridge. */
+/** Returns the driver of a network. In a swarm, `bridge` is replaced by `overlay`, with a warning. */
 function driverOf(path: string, network: Value | undefined, scope: Scope): NetworkSpec['driver'] {
   const driver = valueAt(network, 'driver');
   const isOneNode = scope.isOneNode === true;
@@ -101,7 +101,7 @@ function networkSpec(scope: Scope, key: string, network: Value | undefined): Net
   };
 }
 
-/** The source key of each field, for positions. */
+/** The key in the stack file that sets each field, used to find the position for errors. */
 const WRITTEN_AS: Readonly<Record<string, readonly string[]>> = {
   name: ['name'],
   driver: ['driver'],
@@ -113,19 +113,19 @@ const WRITTEN_AS: Readonly<Record<string, readonly string[]>> = {
 
 function placesOf(network: Value | undefined, { subnet, subnet6 }: NetworkSpec): Places {
   const places = new Map<string, Place>();
-  const note = (field: string, value: Value | undefined): void => {
+  const record = (field: string, value: Value | undefined): void => {
     if (value !== undefined) places.set(field, value.place);
   };
-  for (const [field, keys] of Object.entries(WRITTEN_AS)) note(field, valueAt(network, ...keys));
-  for (const [name, value] of entriesOf(valueAt(network, 'labels'))) note(`labels.${name}`, value);
+  for (const [field, keys] of Object.entries(WRITTEN_AS)) record(field, valueAt(network, ...keys));
+  for (const [name, value] of entriesOf(valueAt(network, 'labels'))) record(`labels.${name}`, value);
   for (const config of itemsOf(valueAt(network, 'ipam', 'config'))) {
     const subnetValue = valueAt(config, 'subnet');
-    if (textOf(subnetValue) === subnet6 && subnet6 !== undefined) note('subnet6', subnetValue);
-    if (textOf(subnetValue) === subnet && subnet !== undefined) note('subnet', subnetValue);
-    note('gateway', valueAt(config, 'gateway'));
-    note('ipRange', valueAt(config, 'ip_range'));
+    if (textOf(subnetValue) === subnet6 && subnet6 !== undefined) record('subnet6', subnetValue);
+    if (textOf(subnetValue) === subnet && subnet !== undefined) record('subnet', subnetValue);
+    record('gateway', valueAt(config, 'gateway'));
+    record('ipRange', valueAt(config, 'ip_range'));
     for (const [name, value] of entriesOf(valueAt(config, 'aux_addresses')))
-      note(`auxAddresses.${name}`, value);
+      record(`auxAddresses.${name}`, value);
   }
   return places;
 }
@@ -139,12 +139,12 @@ function isValid(spec: NetworkSpec): boolean {
   }
 }
 
-/** Returns the position of the invalid value: the specification is valid without it. */
-function faultyPlace(spec: NetworkSpec, places: Places, whole: Place): Place {
+/** Finds the position of an invalid value by removing one field at a time until the specification is valid. */
+function faultyPlace(spec: NetworkSpec, places: Places, fallback: Place): Place {
   for (const [path, place] of places) {
     const [field = ''] = path.split('.', 1);
     const { [field as keyof NetworkSpec]: _, ...others } = spec;
-    // Required fields get a valid value instead.
+    // A required field cannot be removed, so it is replaced by a valid value.
     if (
       isValid({
         labels: {},
@@ -158,7 +158,7 @@ function faultyPlace(spec: NetworkSpec, places: Places, whole: Place): Place {
       return place;
     }
   }
-  return whole;
+  return fallback;
 }
 
 /** Returns the networks of a stack, including external ones. */
@@ -180,11 +180,11 @@ export function desiredNetworks(scope: Scope): Pick<DesiredStack, 'networks' | '
     else {
       const spec = networkSpec(scope, key, network);
       const places = placesOf(network, spec);
-      // The node checks the options of its own drivers.
-      const isOfNode = scope.isOneNode === true;
-      const subject = isOfNode || isValid(spec) ? place : faultyPlace(spec, places, place);
+      // For a local network, only the addresses are checked here; the node checks the driver and its options.
+      const isLocal = scope.isOneNode === true;
+      const subject = isLocal || isValid(spec) ? place : faultyPlace(spec, places, place);
       attempt(subject, `networks.${key}`, scope.findings, () =>
-        isOfNode ? validateAddressing(`network "${spec.name}"`, spec) : validateNetworkSpec(spec),
+        isLocal ? validateAddressing(`network "${spec.name}"`, spec) : validateNetworkSpec(spec),
       );
       networks.push({ spec, place, places });
     }

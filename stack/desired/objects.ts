@@ -2,8 +2,8 @@ import type { BackupSpec, Labels, NetworkSpec, ServiceSpec } from '../../lib/dom
 import type { Place } from '../text/place.ts';
 
 /**
- * The positions of a specification's values by path: `task.container.image`, `endpoint.ports.0`, `labels.app`. Defaults
- * have none.
+ * The position in the stack file of each value of a specification, by path: `task.container.image`, `endpoint.ports.0`,
+ * `labels.app`. Default values have no position.
  */
 export type Places = ReadonlyMap<string, Place>;
 
@@ -24,7 +24,7 @@ export interface Dependency {
   /** The name of the other service in the cluster. */
   readonly service: string;
   readonly condition: 'service_started' | 'service_healthy' | 'service_completed_successfully';
-  /** True to restart this service with the other one. */
+  /** True to restart this service when the dependency restarts. */
   readonly restart: boolean;
   readonly place: Place;
 }
@@ -44,7 +44,7 @@ export interface DesiredNetwork {
   readonly place: Place;
 }
 
-/** A secret or config; without content it must exist. */
+/** A secret or config. Without `content` it is external, and must already exist. */
 export interface DesiredFile {
   readonly name: string;
   readonly labels: Labels;
@@ -66,7 +66,7 @@ export interface DesiredBuild {
   readonly service: string;
   /** The names of the image; the service uses the first one. */
   readonly references: readonly string[];
-  /** True when the file names the image, which may exist elsewhere. */
+  /** True when the service has an `image` key, so that the image may also exist in a registry. */
   readonly isNamed: boolean;
   /** An absolute directory. */
   readonly context: string;

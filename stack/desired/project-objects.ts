@@ -19,9 +19,9 @@ export interface ProjectService {
   readonly spec: LocalContainerSpec;
   readonly containerNames: readonly string[];
   readonly files: readonly PlacedFile[];
-  /** Uses the names in the file. */
+  /** The dependencies, with service names as written in the Compose file. */
   readonly dependsOn: readonly Dependency[];
-  /** Services whose namespaces or volumes it shares, and with which its containers are recreated. */
+  /** Services whose namespaces or volumes this service shares. Its containers are recreated when theirs are. */
   readonly joins: readonly string[];
   /** `missing`, `always`, `never` or `build`. */
   readonly pullPolicy: string;
@@ -34,7 +34,7 @@ export interface ProjectVolume {
   readonly labels: Readonly<Record<string, string>>;
   readonly driver: string;
   readonly options: Readonly<Record<string, string>>;
-  /** True when it must exist and is never removed. */
+  /** True for a volume that must already exist, and that Compose never removes. */
   readonly isExternal: boolean;
   readonly place: Place;
 }

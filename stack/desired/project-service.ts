@@ -24,24 +24,24 @@ import {
   valueAt,
 } from '../text/tree.ts';
 import { cyclesOf, dependencies } from './dependencies.ts';
-import { DEPLOY_ROWS } from './deploy-rows.ts';
+import { DEPLOY_HANDLERS } from './deploy-keys.ts';
 import { contentOf, fileReferences } from './files.ts';
 import { DEFAULT_NETWORK } from './joined-networks.ts';
+import { attempt, type KeyContext, type KeyHandler, listHandler, listInContainer } from './key-handlers.ts';
 import { desiredNetworks } from './networks.ts';
 import type { DesiredProject, PlacedFile, ProjectService, ProjectVolume } from './project-objects.ts';
-import { attempt, listInContainer, listRow, type Row, type RowContext } from './rows.ts';
 import { clusterName, containerName, isExternal, nameOf, type Scope, sharedWith } from './scope.ts';
-import { imageOf, inputsOf, olderLimits, SERVICE_ROWS, stepsBelow } from './service.ts';
+import { imageOf, inputsOf, olderLimits, SERVICE_HANDLERS, stepsBelow } from './service.ts';
 import { buildSpec } from './steps.ts';
 
 const MAX_CONTAINERS = 1_000;
-/** Docker's directory for secrets; configs are in the root. */
+/** Docker's default directory for secrets. The default directory for configs is `/`. */
 const SECRETS_FOLDER = '/run/secrets';
 
-const gpuTexts = listRow(listInContainer(controlGroupFields.gpus));
+const gpuTexts = listHandler(listInContainer(controlGroupFields.gpus));
 
 /** Returns `all`, or the counts and names of the requested devices. */
-const gpus: Row = (value, context) => {
+const gpus: KeyHandler = (value, context) => {
   if (value.kind === 'scalar') return gpuTexts(value, context);
   const texts = itemsOf(value).map((request) => {
     const ids = textListOf(valueAt(request, 'device_ids'));
@@ -51,13 +51,13 @@ const gpus: Row = (value, context) => {
   return gpuTexts(list(texts, value.place), context);
 };
 
-const { restart: _restart, pull_policy: _policy, ...SHARED_ROWS } = SERVICE_ROWS;
-const ROWS = { ...SHARED_ROWS, gpus };
-const { cpus, memory, pids } = DEPLOY_ROWS.resources.limits;
+const { restart: _restart, pull_policy: _policy, ...SHARED_HANDLERS } = SERVICE_HANDLERS;
+const HANDLERS = { ...SHARED_HANDLERS, gpus };
+const { cpus, memory, pids } = DEPLOY_HANDLERS.resources.limits;
 const DEPLOY = {
   resources: {
     limits: { cpus, memory, pids },
-    reservations: { memory: DEPLOY_ROWS.resources.reservations.memory, devices: gpus },
+    reservations: { memory: DEPLOY_HANDLERS.resources.reservations.memory, devices: gpus },
   },
 };
 
@@ -120,15 +120,15 @@ function restartText(service: Value): string | undefined {
   const policy = valueAt(service, 'deploy', 'restart_policy');
   if (policy === undefined) return textOf(valueAt(service, 'restart'));
   const condition = textOf(valueAt(policy, 'condition')) ?? 'any';
-  const times = textOf(valueAt(policy, 'max_attempts'));
+  const maxAttempts = textOf(valueAt(policy, 'max_attempts'));
   if (condition === 'none') return 'no';
-  return condition === 'any' ? 'always' : `on-failure${times === undefined ? '' : `:${times}`}`;
+  return condition === 'any' ? 'always' : `on-failure${maxAttempts === undefined ? '' : `:${maxAttempts}`}`;
 }
 
 function withLocalFields(
   spec: LocalContainerSpec,
   service: Value,
-  { scope, path, inputs }: RowContext,
+  { scope, path, inputs }: KeyContext,
 ): LocalContainerSpec {
   let changed = spec;
   for (const [key, field] of Object.entries(LOCAL_FIELDS)) {
@@ -169,7 +169,10 @@ function joinedServices(service: Value): readonly string[] {
   return [...new Set([...modes, ...volumes])];
 }
 
-/** Returns secrets and configs: files are mounted, so that changes are visible; other content is copied. */
+/**
+ * Returns the secrets and configs of a service. Those from a `file` are bind-mounted, so that the container sees
+ * changes. Those from `content` or `environment` are copied into the container.
+ */
 function filesOf(
   scope: Scope,
   service: Value,
@@ -185,7 +188,7 @@ function filesOf(
       const folder = section === 'secrets' ? SECRETS_FOLDER : '';
       const path = reference.target.startsWith('/') ? reference.target : `${folder}/${reference.target}`;
       if (isExternal(file)) {
-        const help = 'use file, content or environment; external ones need a swarm';
+        const help = 'use file, content or environment instead';
         scope.findings.refuse(reference.place, `${section}.${key} is external, which needs a swarm`, help);
         continue;
       }
@@ -251,7 +254,7 @@ function localSpec({ task }: ServiceSpec): LocalContainerSpec {
 function commandOf(
   { command, args }: ContainerSpec,
   service: Value,
-  { scope, path }: RowContext,
+  { scope, path }: KeyContext,
 ): Pick<ContainerSpec, 'command' | 'args'> {
   const entrypoint = valueAt(service, 'entrypoint');
   if (entrypoint === undefined || itemsOf(entrypoint).length > 0) return { command, args };
@@ -276,12 +279,12 @@ export function projectService(scope: Scope, key: string, entry: Entry): Project
     if (unused !== undefined) scope.findings.warn(unused.keyPlace, `${path}.${name} has no effect`, help);
   }
   const image = imageOf(scope, key, entry);
-  const context: RowContext = { scope, path, inputs: inputsOf(service, scope) };
+  const context: KeyContext = { scope, path, inputs: inputsOf(service, scope) };
   const { mounts, files } = filesOf(scope, service);
   const steps = [
     ...olderLimits(service, context),
     ...stepsBelow(service, { deploy: DEPLOY }, context),
-    ...stepsBelow(service, ROWS, context),
+    ...stepsBelow(service, HANDLERS, context),
   ];
   const complete = (spec: ServiceSpec): LocalContainerSpec => {
     const local = localSpec(spec);
@@ -330,8 +333,8 @@ const NOT_ON_NODE: Readonly<Record<string, string>> = {
   external_links: 'join the network of the other container, and use its name',
   isolation: 'it works only with Windows containers',
   models: 'run the model as a service',
-  post_start: 'do this in the program of the image',
-  pre_stop: 'handle the stop signal in the program of the image',
+  post_start: 'run the command from the entrypoint of the image',
+  pre_stop: 'handle the stop signal in the application',
   provider: 'run the provider separately',
   runtime: 'Skep has only one runtime',
   storage_opt: 'mount a volume for large data',
@@ -366,7 +369,7 @@ function projectNetworks(scope: Scope): Pick<DesiredProject, 'networks' | 'exter
   };
 }
 
-/** Plugins of Docker do not run here: their volumes are folders of the node. */
+/** Docker's volume plugins are not supported, so their volumes use the local driver. */
 function driverNameOf(volume: Value | undefined): string {
   const name = textOf(valueAt(volume, 'driver')) ?? LOCAL_DRIVER;
   return canBeDriver(name) ? name : LOCAL_DRIVER;
@@ -389,11 +392,11 @@ export function desiredProject(scope: Scope): Omit<DesiredProject, 'builds'> {
     services?.kind === 'mapping'
       ? [...services.entries].flatMap(([key, entry]) => projectService(scope, key, entry) ?? [])
       : [];
-  const waiting = projectServices.map((service) => ({
+  const dependents = projectServices.map((service) => ({
     spec: { name: service.name },
     dependsOn: service.dependsOn,
   }));
-  for (const [{ place }, cycle] of cyclesOf(waiting))
+  for (const [{ place }, cycle] of cyclesOf(dependents))
     scope.findings.refuse(place, `dependency cycle between services: ${cycle.slice(0, 10).join(' → ')}`);
   return {
     name: scope.stack,

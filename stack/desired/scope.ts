@@ -11,7 +11,7 @@ export interface Scope {
   readonly content: Mapping;
   readonly project: Project;
   readonly findings: Findings;
-  /** True for containers of one node, which support more than a swarm. */
+  /** True for `skep compose`, which runs containers on one node and supports more keys than a swarm. */
   readonly isOneNode?: boolean;
 }
 
@@ -33,8 +33,9 @@ export function nameOf(scope: Scope, section: Section, key: string, place: Place
   const resource = valueAt(scope.content, section, key);
   if (resource !== undefined) return clusterName(scope.stack, key, resource);
   const known = entriesOf(valueAt(scope.content, section)).map(([name]) => name);
-  const near = scope.findings.errorCount() > MAX_FINDINGS ? null : nearestWord(key, known);
-  const help = near === null ? `define it below "${section}:" at the top level` : `did you mean ${near}?`;
+  const suggestion = scope.findings.errorCount() > MAX_FINDINGS ? null : nearestWord(key, known);
+  const help =
+    suggestion === null ? `define it below "${section}:" at the top level` : `did you mean ${suggestion}?`;
   scope.findings.refuse(place, `${quote(key)} is not defined in ${section}`, help);
   return undefined;
 }

@@ -20,14 +20,14 @@ import {
   valueAt,
 } from '../text/tree.ts';
 import { builtImage } from './build.ts';
-import { CONTAINER_ROWS, command } from './container-rows.ts';
+import { CONTAINER_HANDLERS, command } from './container-keys.ts';
 import { dependencies } from './dependencies.ts';
-import { AUTOSCALE_ROWS, DEPLOY_ROWS, gpus, OLDER_LIMITS } from './deploy-rows.ts';
+import { AUTOSCALE_HANDLERS, DEPLOY_HANDLERS, gpus, OLDER_LIMITS } from './deploy-keys.ts';
 import { fileReferences } from './files.ts';
 import { joinNetworks } from './joined-networks.ts';
+import { attempt, type KeyContext, type KeyHandler, listHandler, valueHandler } from './key-handlers.ts';
 import { tmpfs, volumes } from './mounts.ts';
 import type { DesiredService } from './objects.ts';
-import { attempt, listRow, type Row, type RowContext, valueRow } from './rows.ts';
 import type { Scope } from './scope.ts';
 import { checkJoined, containingService, withSidecars } from './sidecars.ts';
 import { buildSpec, type Step } from './steps.ts';
@@ -35,39 +35,39 @@ import { buildSpec, type Step } from './steps.ts';
 const { ingress } = serviceFields;
 
 /** The keys below `x-ingress`. */
-const INGRESS_ROWS = {
-  domains: listRow(ingress.domains),
-  redirect: listRow(ingress.redirects),
-  http: valueRow(ingress.plainHttp),
-  auth: listRow(ingress.users),
-  allow: listRow(ingress.allowed),
-  rate: valueRow(ingress.rate),
-  sticky: valueRow(ingress.sticky),
-  timeout: valueRow(ingress.timeout),
-  headers: listRow(ingress.headers),
-  maintenance: valueRow(ingress.maintenance),
+const INGRESS_HANDLERS = {
+  domains: listHandler(ingress.domains),
+  redirect: listHandler(ingress.redirects),
+  http: valueHandler(ingress.plainHttp),
+  auth: listHandler(ingress.users),
+  allow: listHandler(ingress.allowed),
+  rate: valueHandler(ingress.rate),
+  sticky: valueHandler(ingress.sticky),
+  timeout: valueHandler(ingress.timeout),
+  headers: listHandler(ingress.headers),
+  maintenance: valueHandler(ingress.maintenance),
 };
 
 const { schedule } = serviceFields;
 
 /** The keys below `x-schedule`. */
-const SCHEDULE_ROWS = {
-  cron: valueRow(schedule.cron),
-  'time-zone': valueRow(schedule.timeZone),
-  overlap: valueRow(schedule.overlap),
-  deadline: valueRow(schedule.deadline),
-  history: valueRow(schedule.history),
+const SCHEDULE_HANDLERS = {
+  cron: valueHandler(schedule.cron),
+  'time-zone': valueHandler(schedule.timeZone),
+  overlap: valueHandler(schedule.overlap),
+  deadline: valueHandler(schedule.deadline),
+  history: valueHandler(schedule.history),
 };
 
 /** The keys below `x-before-deploy` and `x-after-deploy`. */
-const deployCommandRows = ({ command: words, timeout }: typeof serviceFields.beforeDeploy) => ({
+const deployCommandHandlers = ({ command: words, timeout }: typeof serviceFields.beforeDeploy) => ({
   command: command(words),
-  timeout: valueRow(timeout),
+  timeout: valueHandler(timeout),
 });
 
 const MODES = ['replicated', 'global', 'replicated-job', 'global-job'] as const;
 
-const ports: Row = (value, context) => {
+const ports: KeyHandler = (value, context) => {
   const texts = itemsOf(value).map((port) => {
     const address = textOf(valueAt(port, 'host_ip')) ?? '';
     if (!EVERY_ADDRESS.includes(address)) {
@@ -83,11 +83,16 @@ const ports: Row = (value, context) => {
     });
     return { kind: 'scalar', value: parts.join(','), place: port.place } as const;
   });
-  return listRow(serviceFields.ports)(list(texts, value.place), context);
+  return listHandler(serviceFields.ports)(list(texts, value.place), context);
 };
 
-/** Keys for containers that run anywhere. */
-export const SERVICE_ROWS: Readonly<Record<string, Row>> = { ...CONTAINER_ROWS, volumes, tmpfs, gpus };
+/** The keys that both `skep stack` and `skep compose` support. */
+export const SERVICE_HANDLERS: Readonly<Record<string, KeyHandler>> = {
+  ...CONTAINER_HANDLERS,
+  volumes,
+  tmpfs,
+  gpus,
+};
 
 function modeOf(service: Value, path: string, scope: Scope): ServiceMode {
   const value = valueAt(service, 'deploy', 'mode');
@@ -105,26 +110,26 @@ function modeOf(service: Value, path: string, scope: Scope): ServiceMode {
   return { kind: kind ?? 'replicated', replicas: 1 };
 }
 
-interface RowTable {
-  readonly [key: string]: Row | RowTable;
+interface HandlerTable {
+  readonly [key: string]: KeyHandler | HandlerTable;
 }
 
-export function stepsBelow(value: Value, table: RowTable, context: RowContext): readonly Step[] {
-  return Object.entries(table).flatMap(([key, row]) => {
+export function stepsBelow(value: Value, table: HandlerTable, context: KeyContext): readonly Step[] {
+  return Object.entries(table).flatMap(([key, handler]) => {
     const item = valueAt(value, key);
     if (item === undefined) return [];
     const inner = { ...context, path: `${context.path}.${key}` };
-    return typeof row === 'function' ? row(item, inner) : stepsBelow(item, row, inner);
+    return typeof handler === 'function' ? handler(item, inner) : stepsBelow(item, handler, inner);
   });
 }
 
 /** Returns limits from older keys that `deploy` does not set. */
-export function olderLimits(service: Value, context: RowContext): readonly Step[] {
-  return Object.entries(OLDER_LIMITS).flatMap(([key, [row, instead]]) => {
+export function olderLimits(service: Value, context: KeyContext): readonly Step[] {
+  return Object.entries(OLDER_LIMITS).flatMap(([key, [handler, instead]]) => {
     const item = valueAt(service, key);
     const newer = valueAt(service, 'deploy', 'resources', ...instead);
     if (item === undefined || newer !== undefined) return [];
-    return row(item, { ...context, path: `${context.path}.${key}` });
+    return handler(item, { ...context, path: `${context.path}.${key}` });
   });
 }
 
@@ -189,7 +194,7 @@ function serviceWithoutSidecars(scope: Scope, name: string, entry: Entry): Desir
   const path = `services.${name}`;
   if (service.kind !== 'mapping') return undefined;
   const image = imageOf(scope, name, entry);
-  const context: RowContext = { scope, path, inputs: inputsOf(service, scope) };
+  const context: KeyContext = { scope, path, inputs: inputsOf(service, scope) };
   const mode = modeOf(service, path, scope);
   const blank = blankServiceSpec(`${scope.stack}_${name}`, mode, image ?? 'none');
   const scale = valueAt(service, 'deploy', 'replicas') === undefined ? valueAt(service, 'scale') : undefined;
@@ -197,21 +202,21 @@ function serviceWithoutSidecars(scope: Scope, name: string, entry: Entry): Desir
     // Ports precede the endpoint mode: if they conflict, there is only one error instead of one for each port.
     ...stepsBelow(service, { ports }, context),
     ...olderLimits(service, context),
-    ...stepsBelow(service, { deploy: DEPLOY_ROWS }, context),
-    ...(scale === undefined ? [] : DEPLOY_ROWS.replicas(scale, { ...context, path: `${path}.scale` })),
-    ...stepsBelow(service, SERVICE_ROWS, context),
+    ...stepsBelow(service, { deploy: DEPLOY_HANDLERS }, context),
+    ...(scale === undefined ? [] : DEPLOY_HANDLERS.replicas(scale, { ...context, path: `${path}.scale` })),
+    ...stepsBelow(service, SERVICE_HANDLERS, context),
     ...stepsBelow(
       service,
       {
-        'x-ingress': INGRESS_ROWS,
-        'x-schedule': SCHEDULE_ROWS,
-        'x-before-deploy': deployCommandRows(serviceFields.beforeDeploy),
-        'x-after-deploy': deployCommandRows(serviceFields.afterDeploy),
+        'x-ingress': INGRESS_HANDLERS,
+        'x-schedule': SCHEDULE_HANDLERS,
+        'x-before-deploy': deployCommandHandlers(serviceFields.beforeDeploy),
+        'x-after-deploy': deployCommandHandlers(serviceFields.afterDeploy),
       },
       context,
     ),
-    // Some targets need a domain.
-    ...stepsBelow(service, { deploy: { 'x-autoscale': AUTOSCALE_ROWS } }, context),
+    // Autoscaling comes after `x-ingress`, because targets for requests and connections need a domain.
+    ...stepsBelow(service, { deploy: { 'x-autoscale': AUTOSCALE_HANDLERS } }, context),
     ...joinNetworks(service, name, context),
   ];
   warnOfUnused(service, path, scope);
@@ -254,8 +259,8 @@ export const NOT_IN_SWARM: Readonly<Record<string, string>> = {
   mac_address: 'the cluster assigns the addresses',
   models: 'run the model as a service',
   platform: 'select nodes with the constraint node.platform.arch==x86_64',
-  post_start: 'do this in the program of the image',
-  pre_stop: 'handle the stop signal in the program of the image',
+  post_start: 'run the command from the entrypoint of the image',
+  pre_stop: 'handle the stop signal in the application',
   profiles: '',
   provider: 'run the provider outside the cluster',
   pull_refresh_after: 'use pull_policy: always',

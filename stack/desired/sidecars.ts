@@ -11,8 +11,8 @@ function joinedBy(service: Value | undefined): string | undefined {
 }
 
 /**
- * Returns the service whose tasks run the containers of a service: the service itself, unless `network_mode` names
- * another one. A name that does not exist, or a cycle, ends the search.
+ * Follows `network_mode: service:NAME` to the service whose tasks run the containers of the service `key`. Without such
+ * a mode, that is `key` itself. The search ends at an unknown name or a cycle.
  */
 export function containingService({ content }: Pick<Scope, 'content'>, key: string): string {
   const seen = new Set([key]);
@@ -24,68 +24,73 @@ export function containingService({ content }: Pick<Scope, 'content'>, key: stri
   }
 }
 
-/** Reports an error when `network_mode` names no other service. */
+/** Reports an error when `network_mode` names an unknown service or forms a cycle. */
 export function checkJoined(scope: Scope, key: string, service: Value): void {
   const joined = joinedBy(service);
   const place = valueAt(service, 'network_mode')?.place;
   if (joined === undefined || place === undefined || containingService(scope, key) !== key) return;
   const names = entriesOf(valueAt(scope.content, 'services')).map(([name]) => name);
-  const near = names.includes(joined) ? null : nearestWord(joined, names);
+  const suggestion = names.includes(joined) ? null : nearestWord(joined, names);
   const reason = names.includes(joined)
     ? 'the services name each other in a cycle'
     : `there is no service ${quote(joined)}`;
-  const help = near === null ? undefined : `did you mean ${near}?`;
+  const help = suggestion === null ? undefined : `did you mean ${suggestion}?`;
   scope.findings.refuse(place, `services.${key}.network_mode: ${reason}`, help);
 }
 
-/** Keys that belong to the whole task, with what to do instead. */
-const OF_TASKS: Readonly<Record<string, string>> = {
-  ports: 'publish them at the service',
+/** Keys that apply to the whole task and have no effect on a sidecar, each with a hint for the warning. */
+const TASK_KEYS: Readonly<Record<string, string>> = {
+  ports: 'publish them on the main service',
   networks: 'all containers of a task share its networks',
-  scale: 'set the number of tasks at the service',
-  'x-ingress': 'set the domains at the service',
-  'x-sidecars': 'add them to the service',
-  'x-schedule': 'set it at the service',
-  'x-before-deploy': 'set it at the service',
-  'x-after-deploy': 'set it at the service',
+  scale: 'set the number of tasks on the main service',
+  'x-ingress': 'set the domains on the main service',
+  'x-sidecars': 'add them to the main service',
+  'x-schedule': 'set it on the main service',
+  'x-before-deploy': 'set it on the main service',
+  'x-after-deploy': 'set it on the main service',
 };
 
-type MakeService = (scope: Scope, key: string, entry: Entry) => DesiredService | undefined;
+type BuildService = (scope: Scope, key: string, entry: Entry) => DesiredService | undefined;
 
 /** A sidecar with what it adds to the service. */
-interface MadeSidecar {
+interface BuiltSidecar {
   readonly sidecar: Sidecar;
   readonly reservations: Resources;
   readonly secrets: readonly FileReference[];
   readonly configs: readonly FileReference[];
 }
 
-function makeSidecar(
+function buildSidecar(
   scope: Scope,
   path: string,
   [name, entry]: readonly [string, Entry],
-  isAfter: boolean,
-  make: MakeService,
-): readonly MadeSidecar[] {
+  startsAfterService: boolean,
+  buildService: BuildService,
+): readonly BuiltSidecar[] {
   if (entry.value.kind !== 'mapping') return [];
   const { entries } = entry.value;
-  for (const [key, help] of Object.entries(OF_TASKS)) {
+  for (const [key, help] of Object.entries(TASK_KEYS)) {
     const unused = entries.get(key);
     if (unused !== undefined) scope.findings.warn(unused.keyPlace, `${path}.${key} has no effect`, help);
   }
-  const own = [...entries].filter(([key]) => OF_TASKS[key] === undefined && key !== 'network_mode');
-  const value: Mapping = { ...entry.value, entries: new Map(own) };
-  const made = make(scope, name, { ...entry, value });
-  if (made === undefined) return [];
-  const { container, limits, reservations } = made.spec.task;
-  const sidecar = { name, container, limits, ...(isAfter ? { startsAfter: true } : {}) };
-  return [{ sidecar, reservations, secrets: made.secrets, configs: made.configs }];
+  const containerEntries = [...entries].filter(
+    ([key]) => TASK_KEYS[key] === undefined && key !== 'network_mode',
+  );
+  const value: Mapping = { ...entry.value, entries: new Map(containerEntries) };
+  const built = buildService(scope, name, { ...entry, value });
+  if (built === undefined) return [];
+  const { container, limits, reservations } = built.spec.task;
+  const sidecar = { name, container, limits, ...(startsAfterService ? { startsAfter: true } : {}) };
+  return [{ sidecar, reservations, secrets: built.secrets, configs: built.configs }];
 }
 
 /** Adds references, except for those with a target that is already used. */
-function withFiles(own: readonly FileReference[], added: readonly FileReference[]): readonly FileReference[] {
-  const targets = new Set(own.map(({ target }) => target));
-  return [...own, ...added.filter(({ target }) => !targets.has(target) && targets.add(target))];
+function withFiles(
+  existing: readonly FileReference[],
+  added: readonly FileReference[],
+): readonly FileReference[] {
+  const targets = new Set(existing.map(({ target }) => target));
+  return [...existing, ...added.filter(({ target }) => !targets.has(target) && targets.add(target))];
 }
 
 function sum(left: number | undefined, right: number | undefined): number | undefined {
@@ -93,15 +98,15 @@ function sum(left: number | undefined, right: number | undefined): number | unde
 }
 
 /**
- * Adds the sidecars of a service: those below `x-sidecars`, and the services that share its network. The latter start
- * after it, as in Docker Compose.
+ * Adds the sidecars of a service: the entries of `x-sidecars`, and the services that join its network with
+ * `network_mode`. The joining services start after the main container, as in Docker Compose.
  */
 export function withSidecars(
   scope: Scope,
   key: string,
   service: DesiredService,
   value: Value,
-  make: MakeService,
+  buildService: BuildService,
 ): DesiredService {
   const section = valueAt(value, 'x-sidecars');
   const listed = section?.kind === 'mapping' ? [...section.entries] : [];
@@ -110,19 +115,19 @@ export function withSidecars(
     services?.kind !== 'mapping'
       ? []
       : [...services.entries].filter(([name]) => name !== key && containingService(scope, name) === key);
-  const made = [
+  const built = [
     ...listed.flatMap((entry) =>
-      makeSidecar(scope, `services.${key}.x-sidecars.${entry[0]}`, entry, false, make),
+      buildSidecar(scope, `services.${key}.x-sidecars.${entry[0]}`, entry, false, buildService),
     ),
-    ...joined.flatMap((entry) => makeSidecar(scope, `services.${entry[0]}`, entry, true, make)),
+    ...joined.flatMap((entry) => buildSidecar(scope, `services.${entry[0]}`, entry, true, buildService)),
   ];
-  if (made.length === 0) return service;
+  if (built.length === 0) return service;
   const { task } = service.spec;
-  const nanoCpus = made.reduce(
+  const nanoCpus = built.reduce(
     (total, { reservations }) => sum(total, reservations.nanoCpus),
     task.reservations.nanoCpus,
   );
-  const memoryBytes = made.reduce(
+  const memoryBytes = built.reduce(
     (total, { reservations }) => sum(total, reservations.memoryBytes),
     task.reservations.memoryBytes,
   );
@@ -133,11 +138,11 @@ export function withSidecars(
   };
   return {
     ...service,
-    secrets: made.reduce((files, { secrets }) => withFiles(files, secrets), service.secrets),
-    configs: made.reduce((files, { configs }) => withFiles(files, configs), service.configs),
+    secrets: built.reduce((files, { secrets }) => withFiles(files, secrets), service.secrets),
+    configs: built.reduce((files, { configs }) => withFiles(files, configs), service.configs),
     spec: {
       ...service.spec,
-      task: { ...task, reservations, sidecars: { items: made.map(({ sidecar }) => sidecar) } },
+      task: { ...task, reservations, sidecars: { items: built.map(({ sidecar }) => sidecar) } },
     },
   };
 }

@@ -10,18 +10,18 @@ import type { Places } from './objects.ts';
 /** A value in the file, with its position. */
 export interface Item {
   readonly place: Place;
-  /** A list item, or a name with its value; anything for a single field. */
+  /** The parsed value: a list item or a name-value pair. Unused in steps that set a single field. */
   readonly value: unknown;
 }
 
-/** Values that are applied together. */
+/** One change to a specification, with the values from the stack file that it applies. */
 export interface Step {
   readonly items: readonly Item[];
   readonly apply: (spec: ServiceSpec, values: readonly unknown[]) => ServiceSpec;
 }
 
-/** The maximum number of errors whose position is searched, which takes several attempts each. */
-const MAX_FAULTS = 20;
+/** The maximum number of errors to locate, because each search validates the specification several times. */
+const MAX_LOCATED_ERRORS = 20;
 
 /** Applies the first `count` values of the steps, by default all. */
 export function applySteps(
@@ -30,11 +30,11 @@ export function applySteps(
   count = Number.POSITIVE_INFINITY,
 ): ServiceSpec {
   let spec = blank;
-  let left = count;
+  let remaining = count;
   for (const { items, apply } of steps) {
-    if (left <= 0) break;
-    const taken = items.length <= left ? items : items.slice(0, left);
-    left -= items.length;
+    if (remaining <= 0) break;
+    const taken = items.length <= remaining ? items : items.slice(0, remaining);
+    remaining -= items.length;
     if (taken.length > 0)
       spec = apply(
         spec,
@@ -52,7 +52,7 @@ const checkService: Check = (spec) => {
   validateTemplates(spec, undefined);
 };
 
-function faultOf(make: () => ServiceSpec, check: Check): SkepError | undefined {
+function errorOf(make: () => ServiceSpec, check: Check): SkepError | undefined {
   try {
     check(make());
     return undefined;
@@ -62,7 +62,7 @@ function faultOf(make: () => ServiceSpec, check: Check): SkepError | undefined {
   }
 }
 
-/** `index` counts the items of all steps. */
+/** Removes one item; `index` counts through the items of all steps. */
 function withoutItem(steps: readonly Step[], index: number): readonly Step[] {
   let itemsBefore = 0;
   return steps.map((step) => {
@@ -74,72 +74,74 @@ function withoutItem(steps: readonly Step[], index: number): readonly Step[] {
 }
 
 /**
- * Reports errors with their positions, which the checks do not know. A binary search finds the first value with which
- * the checks fail. This value is reported and removed, and the search is repeated until the checks succeed.
+ * Reports validation errors at their positions in the file, which the validation itself does not know. A binary search
+ * finds the first value that makes the validation fail. That value is reported and removed, and the search repeats
+ * until the validation succeeds.
  */
-function reportFaults(
+function reportErrors(
   blank: ServiceSpec,
   steps: readonly Step[],
   subject: Place,
   findings: Findings,
   check: Check,
 ): void {
-  const blankFault = faultOf(() => blank, check);
-  if (blankFault !== undefined) {
-    findings.refuse(subject, blankFault.message, blankFault.help);
+  const blankError = errorOf(() => blank, check);
+  if (blankError !== undefined) {
+    findings.refuse(subject, blankError.message, blankError.help);
     return;
   }
   let remaining = steps;
   for (;;) {
     const items = remaining.flatMap((step) => step.items);
-    const faultWith = (count: number) => faultOf(() => applySteps(blank, remaining, count), check);
-    const lastFault = faultWith(items.length);
-    if (lastFault === undefined) return;
-    if (findings.errorCount() >= MAX_FAULTS) {
-      findings.refuse(subject, lastFault.message, lastFault.help);
+    const errorWith = (count: number) => errorOf(() => applySteps(blank, remaining, count), check);
+    const lastError = errorWith(items.length);
+    if (lastError === undefined) return;
+    if (findings.errorCount() >= MAX_LOCATED_ERRORS) {
+      findings.refuse(subject, lastError.message, lastError.help);
       return;
     }
     // The checks succeed with the first `valid` values, and fail with the first `invalid` ones.
     let [valid, invalid] = [0, items.length];
     while (invalid - valid > 1) {
       const middle = Math.floor((valid + invalid) / 2);
-      if (faultWith(middle) === undefined) valid = middle;
+      if (errorWith(middle) === undefined) valid = middle;
       else invalid = middle;
     }
-    const fault = faultWith(invalid);
-    findings.refuse(items[invalid - 1]?.place ?? subject, fault?.message ?? '', fault?.help);
+    const error = errorWith(invalid);
+    findings.refuse(items[invalid - 1]?.place ?? subject, error?.message ?? '', error?.help);
     remaining = withoutItem(remaining, invalid - 1);
   }
 }
 
-/** Returns the item that a value of the specification came from: the same value, its text, or its name. */
+/** Returns the item that a value of the specification came from, matching by value or by name. */
 function itemFor(items: readonly Item[], value: unknown, key: string): Item | undefined {
   if (items.length === 1) return items[0];
   return items.find(
-    ({ value: own }) => own === value || (Array.isArray(own) && own.length === 2 && own[0] === key),
+    ({ value: itemValue }) =>
+      itemValue === value || (Array.isArray(itemValue) && itemValue.length === 2 && itemValue[0] === key),
   );
 }
 
 /** Records the positions of everything that a step changed. Unchanged parts are the same objects. */
-function notePlaces(
+function recordPlaces(
   before: unknown,
   after: unknown,
   path: string,
   step: Step,
-  note: (path: string, value: unknown, place: Place) => void,
+  record: (path: string, value: unknown, place: Place) => void,
 ): void {
   if (before === after) return;
   if (isRecord(after) && !Array.isArray(after)) {
     const old = isRecord(before) ? before : {};
     for (const [key, value] of Object.entries(after)) {
-      notePlaces(old[key], value, path === '' ? key : `${path}.${key}`, step, note);
+      recordPlaces(old[key], value, path === '' ? key : `${path}.${key}`, step, record);
     }
     return;
   }
   const [first] = step.items;
   if (first === undefined) return;
   const key = path.slice(path.lastIndexOf('.') + 1);
-  note(path, after, (itemFor(step.items, after, key) ?? first).place);
+  record(path, after, (itemFor(step.items, after, key) ?? first).place);
 }
 
 /** A specification with the positions of its values. */
@@ -158,12 +160,12 @@ function buildWithPlaces(blank: ServiceSpec, steps: readonly Step[]): Built {
       step.items.map(({ value }) => value),
     );
     const byValue = new Map(step.items.map(({ value, place }) => [value, place]));
-    notePlaces(spec, next, '', step, (path, value, place) => {
+    recordPlaces(spec, next, '', step, (path, value, place) => {
       places.set(path, place);
       if (!Array.isArray(value)) return;
       for (const [index, item] of value.entries()) {
-        const own = byValue.get(item);
-        if (own !== undefined) places.set(`${path}.${index}`, own);
+        const itemPlace = byValue.get(item);
+        if (itemPlace !== undefined) places.set(`${path}.${index}`, itemPlace);
       }
     });
     spec = next;
@@ -183,11 +185,11 @@ export function buildSpec(
   check: Check = checkService,
 ): Built | undefined {
   let built: Built | undefined;
-  const fault = faultOf(() => {
+  const error = errorOf(() => {
     built = buildWithPlaces(blank, steps);
     return built.spec;
   }, check);
-  if (fault === undefined) return built;
-  reportFaults(blank, steps, subject, findings, check);
+  if (error === undefined) return built;
+  reportErrors(blank, steps, subject, findings, check);
   return undefined;
 }

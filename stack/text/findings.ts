@@ -16,7 +16,7 @@ export function formatFinding({ place, message, help }: Finding): string {
   return `${formatPlace(place)}: ${message}${help === '' ? '' : ` (${help})`}`;
 }
 
-/** A file with more errors is usually of another type. */
+/** The maximum number of findings. A file with more errors is probably not a stack file. */
 export const MAX_FINDINGS = 100;
 
 /** Collects findings, so that users see all of them at once. */
@@ -33,7 +33,7 @@ function inOrder(left: Finding, right: Finding): number {
   return left.place.line - right.place.line || left.place.column - right.place.column;
 }
 
-/** Duplicates at the same position are dropped, because aliases repeat text. */
+/** Identical findings are dropped, because a YAML alias makes the same text be checked several times. */
 export function createFindings(): Findings {
   const found = new Map<string, Finding>();
   let errors = 0;

@@ -25,15 +25,15 @@ const MERGE_KEY = '<<';
 /** The replacement for invalid bytes. */
 const REPLACEMENT = '\ufffd';
 
-/** A value with its size when all aliases are expanded. */
-interface Read {
+/** A value with its number of nodes and its nesting depth after all aliases are expanded. */
+interface SizedValue {
   readonly value: Value;
   readonly count: number;
   readonly depth: number;
 }
 
 /** Thrown to stop reading. */
-class Unreadable extends Error {}
+class ReadAborted extends Error {}
 
 function mergeTagOf(tag: string | undefined): MergeTag | undefined {
   if (tag === '!reset') return 'reset';
@@ -45,8 +45,8 @@ class NodeReader {
   readonly #text: string;
   readonly #placeAt: (offset: number) => Place;
   readonly #findings: Findings;
-  /** Null while the anchor's own value is being read. */
-  readonly #anchors = new Map<string, Read | null>();
+  /** The values of anchors by name. A value is null while it is being read, which detects recursive aliases. */
+  readonly #anchors = new Map<string, SizedValue | null>();
   #total = 0;
 
   constructor(text: string, placeAt: (offset: number) => Place, findings: Findings) {
@@ -57,10 +57,10 @@ class NodeReader {
 
   #fail(offset: number, message: string, help = ''): never {
     this.#findings.refuse(this.#placeAt(offset), message, help);
-    throw new Unreadable();
+    throw new ReadAborted();
   }
 
-  #count(offset: number, read: Read): Read {
+  #count(offset: number, read: SizedValue): SizedValue {
     this.#total += read.count;
     if (this.#total > MAX_VALUES) {
       this.#fail(offset, `the file has more than ${MAX_VALUES} values, including aliases`);
@@ -68,7 +68,7 @@ class NodeReader {
     return read;
   }
 
-  read(node: Node | null | undefined, offset: number, level: number): Read {
+  read(node: Node | null | undefined, offset: number, level: number): SizedValue {
     if (level > MAX_DEPTH) this.#fail(offset, `lists and mappings are nested more than ${MAX_DEPTH} deep`);
     if (node === null || node === undefined) return this.#scalar(null, offset);
     const start = node.range?.[0] ?? offset;
@@ -80,7 +80,7 @@ class NodeReader {
     return read;
   }
 
-  #readContent(node: Node, start: number, level: number): Read {
+  #readContent(node: Node, start: number, level: number): SizedValue {
     if (isScalar(node)) return this.#readScalar(node, start);
     const tag = mergeTagOf(node.tag);
     if (tag === undefined) this.#checkTag(node.tag, start);
@@ -95,7 +95,7 @@ class NodeReader {
     return sumOf({ kind: 'mapping', entries, ...tagged }, parts);
   }
 
-  #scalar(value: null, offset: number): Read {
+  #scalar(value: null, offset: number): SizedValue {
     return this.#count(offset, {
       value: { kind: 'scalar', value, place: this.#placeAt(offset) },
       count: 1,
@@ -114,7 +114,7 @@ class NodeReader {
     this.#findings.warn(place, message, 'retype the spaces');
   }
 
-  #readScalar(node: YamlScalar, start: number): Read {
+  #readScalar(node: YamlScalar, start: number): SizedValue {
     const place = this.#placeAt(start);
     const text = String(node.value ?? '');
     if (text.includes(REPLACEMENT)) {
@@ -130,7 +130,7 @@ class NodeReader {
     return this.#count(start, { value, count: 1, depth: 0 });
   }
 
-  #follow(alias: Alias, start: number, level: number): Read {
+  #follow(alias: Alias, start: number, level: number): SizedValue {
     const found = this.#anchors.get(alias.source);
     if (found === null) this.#fail(start, `the alias *${alias.source} refers to itself`);
     if (found === undefined) {
@@ -171,10 +171,10 @@ class NodeReader {
     pairs: readonly { readonly key: Node | null; readonly value: Node | null }[],
     start: number,
     level: number,
-  ): { readonly entries: ReadonlyMap<string, Entry>; readonly parts: readonly Read[] } {
-    const own = new Map<string, Entry>();
+  ): { readonly entries: ReadonlyMap<string, Entry>; readonly parts: readonly SizedValue[] } {
+    const explicit = new Map<string, Entry>();
     const merged: Mapping[] = [];
-    const parts: Read[] = [];
+    const parts: SizedValue[] = [];
     for (const pair of pairs) {
       const { name, offset } = this.#readKey(pair.key, start);
       const read = this.read(pair.value, offset + name.length + 1, level + 1);
@@ -183,14 +183,14 @@ class NodeReader {
         merged.push(...this.#mergedMappings(read.value, offset));
         continue;
       }
-      const first = own.get(name);
+      const first = explicit.get(name);
       const keyPlace = this.#placeAt(offset);
       if (first !== undefined) {
         const help = `already defined in line ${first.keyPlace.line}: remove one of them`;
         this.#findings.refuse(keyPlace, `duplicate key "${name.slice(0, 100)}"`, help);
-      } else own.set(name, { keyPlace, value: read.value });
+      } else explicit.set(name, { keyPlace, value: read.value });
     }
-    return { entries: merged.length === 0 ? own : withMerged(own, merged), parts };
+    return { entries: merged.length === 0 ? explicit : withMerged(explicit, merged), parts };
   }
 
   #mergedMappings(value: Value, offset: number): readonly Mapping[] {
@@ -203,7 +203,7 @@ class NodeReader {
   }
 }
 
-function sumOf(value: Value, parts: readonly Read[]): Read {
+function sumOf(value: Value, parts: readonly SizedValue[]): SizedValue {
   let [count, depth] = [1, 0];
   for (const part of parts) {
     count += part.count;
@@ -212,13 +212,16 @@ function sumOf(value: Value, parts: readonly Read[]): Read {
   return { value, count, depth: depth + 1 };
 }
 
-/** Merged keys have lower priority than own ones, and the first merged one wins. */
-function withMerged(own: ReadonlyMap<string, Entry>, merged: readonly Mapping[]): ReadonlyMap<string, Entry> {
+/** Applies `<<`. Explicit keys override merged keys, and an earlier merged mapping overrides a later one. */
+function withMerged(
+  explicit: ReadonlyMap<string, Entry>,
+  merged: readonly Mapping[],
+): ReadonlyMap<string, Entry> {
   const entries = new Map<string, Entry>();
   for (const { entries: others } of merged) {
     for (const [name, entry] of others) if (!entries.has(name)) entries.set(name, entry);
   }
-  for (const [name, entry] of own) entries.set(name, entry);
+  for (const [name, entry] of explicit) entries.set(name, entry);
   return entries;
 }
 
@@ -232,19 +235,19 @@ function readDocument(
   try {
     return new NodeReader(text, placeAt, findings).read(contents, 0, 0).value;
   } catch (thrown) {
-    if (thrown instanceof Unreadable) return undefined;
+    if (thrown instanceof ReadAborted) return undefined;
     throw thrown;
   }
 }
 
-/** An unquoted scalar as users of stack files mean it, with its spelling if relevant. */
+/** The value of an unquoted scalar. `written` is the original text of a number that would be formatted differently. */
 interface PlainValue {
   readonly value: string | number | boolean | null;
   readonly written?: string;
 }
 
-const NOTHING = new Set(['', '~', 'null', 'Null', 'NULL']);
-const TRUTHS: ReadonlyMap<string, boolean> = new Map([
+const NULLS = new Set(['', '~', 'null', 'Null', 'NULL']);
+const BOOLEANS: ReadonlyMap<string, boolean> = new Map([
   ['true', true],
   ['True', true],
   ['TRUE', true],
@@ -280,8 +283,8 @@ function numberOf(text: string): number | undefined {
  * `22:22`, `yes` and `on` are strings.
  */
 function readPlainScalar(text: string): PlainValue {
-  if (NOTHING.has(text)) return { value: null };
-  const truth = TRUTHS.get(text);
+  if (NULLS.has(text)) return { value: null };
+  const truth = BOOLEANS.get(text);
   if (truth !== undefined) return { value: truth };
   const first = text.charCodeAt(0);
   // Most strings do not start like a number.
@@ -295,7 +298,7 @@ function readPlainScalar(text: string): PlainValue {
 const OPTIONS: DocumentOptions & ParseOptions & SchemaOptions = {
   schema: 'failsafe',
   merge: false,
-  // Our own check names both lines, and is fast for large mappings.
+  // NodeReader detects duplicate keys itself: it names both lines, and is faster for large mappings.
   uniqueKeys: false,
 };
 
@@ -304,7 +307,7 @@ const SCALAR_FOLLOWS = '\u001f';
 /** Lexer markers without text: the start of a document, missing brackets, a scalar. */
 const MARKERS: ReadonlySet<string> = new Set(['\u0002', '\u0018', SCALAR_FOLLOWS]);
 
-class TooMuch extends Error {
+class LexerError extends Error {
   readonly offset: number;
   constructor(message: string, offset: number) {
     super(message);
@@ -317,20 +320,22 @@ function boundedLexemes(text: string): Iterable<string> {
   let count = 0;
   let offset = 0;
   let depth = 0;
-  let before = '';
+  let previous = '';
   return {
     *[Symbol.iterator]() {
       for (const lexeme of new Lexer().lex(text)) {
-        if (++count > MAX_TOKENS) throw new TooMuch(`the file has more than ${MAX_TOKENS} tokens`, offset);
-        if (before !== SCALAR_FOLLOWS) {
+        if (++count > MAX_TOKENS) throw new LexerError(`the file has more than ${MAX_TOKENS} tokens`, offset);
+        if (previous !== SCALAR_FOLLOWS) {
           if (lexeme === '[' || lexeme === '{') depth++;
           else if (lexeme === ']' || lexeme === '}') depth--;
-          if (depth > MAX_DEPTH) throw new TooMuch(`brackets are nested more than ${MAX_DEPTH} deep`, offset);
-          if (depth < 0) throw new TooMuch('unexpected closing bracket', offset);
-          if (lexeme === ',' && before === ',') throw new TooMuch('missing value between two commas', offset);
+          if (depth > MAX_DEPTH)
+            throw new LexerError(`brackets are nested more than ${MAX_DEPTH} deep`, offset);
+          if (depth < 0) throw new LexerError('unexpected closing bracket', offset);
+          if (lexeme === ',' && previous === ',')
+            throw new LexerError('missing value between two commas', offset);
         }
         if (!MARKERS.has(lexeme)) offset += lexeme.length;
-        before = lexeme;
+        previous = lexeme;
         yield lexeme;
       }
     },
@@ -385,7 +390,7 @@ export function readYaml(file: string, text: string, findings: Findings): readon
     }
     return values;
   } catch (thrown) {
-    if (!(thrown instanceof TooMuch)) throw thrown;
+    if (!(thrown instanceof LexerError)) throw thrown;
     findings.refuse(placeAt(thrown.offset), thrown.message);
     return undefined;
   }

@@ -1,9 +1,10 @@
+/** A position in a stack file. */
 export interface Place {
-  /** As named by the user. */
+  /** The file name as the user wrote it. */
   readonly file: string;
-  /** From 1. */
+  /** Starts at 1. */
   readonly line: number;
-  /** From 1, in characters. */
+  /** Starts at 1, and counts characters. */
   readonly column: number;
 }
 

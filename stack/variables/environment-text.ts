@@ -82,16 +82,16 @@ function readStatements(file: string, text: string, findings: Findings): readonl
 }
 
 function withoutEscapes(text: string): string {
-  return text.replace(/\\(0[0-7]{3}|.)/gs, (whole, letters: string) => {
+  return text.replace(/\\(0[0-7]{3}|.)/gs, (match, letters: string) => {
     const code = letters.length > 1 ? Number.parseInt(letters, 8) : Number.POSITIVE_INFINITY;
     if (code <= MAX_OCTAL) return String.fromCharCode(code);
-    return Object.hasOwn(ESCAPES, letters) ? (ESCAPES[letters] ?? whole) : whole;
+    return Object.hasOwn(ESCAPES, letters) ? (ESCAPES[letters] ?? match) : match;
   });
 }
 
 /** In single quotes, a backslash only escapes a quote. */
 function withoutQuoteEscapes(text: string): string {
-  return text.replace(/\\(.)/gs, (whole, letter: string) => (letter === "'" ? "'" : whole));
+  return text.replace(/\\(.)/gs, (match, letter: string) => (letter === "'" ? "'" : match));
 }
 
 /**
@@ -104,8 +104,8 @@ export function readEnvironmentText(
   lookUp: LookUp,
   findings: Findings,
 ): readonly Variable[] {
-  const own = new Map<string, string>();
-  const find: LookUp = (name) => lookUp(name) ?? own.get(name);
+  const fileVariables = new Map<string, string>();
+  const find: LookUp = (name) => lookUp(name) ?? fileVariables.get(name);
   return readStatements(file, text, findings).map(({ line, name, source, quote }) => {
     const place = { file, line, column: 1 };
     if (source === undefined) return { name, value: undefined, place };
@@ -114,7 +114,7 @@ export function readEnvironmentText(
         quote === "'"
           ? withoutQuoteEscapes(source)
           : substitute(quote === '"' ? withoutEscapes(source) : source, find);
-      own.set(name, value);
+      fileVariables.set(name, value);
       return { name, value, place };
     } catch (thrown) {
       if (!(thrown instanceof SubstitutionError)) throw thrown;

@@ -84,7 +84,7 @@ class Substitution {
     return value ?? '';
   }
 
-  /** Replaces a variable without braces. In a default, an unset one stays as it is. */
+  /** Replaces a variable without braces. Inside a default value, an unset variable is left unchanged. */
   #bare(text: string, dollar: number, level: number): Filled {
     const name = matchAt(NAME, text, dollar + 1);
     const end = dollar + 1 + (name ?? '').length;
@@ -119,7 +119,7 @@ class Substitution {
     return { text: this.#choose(name, operator, word, level), end: end + 1 };
   }
 
-  /** Keeps password hashes such as `$2y$05$…` in defaults, recognized by a dollar sign without a name. */
+  /** Expands a default value. A password hash such as `$2y$05$…`, recognized by a `$` without a name, is kept as is. */
   #fillDefault(word: string, level: number): string {
     const isHash = /\$(?![{A-Za-z_])/.test(word.replaceAll('$$', ''));
     return this.fill(isHash ? word.replace(/\$(?![${])/g, '$$$$') : word, level + 1);

@@ -45,7 +45,7 @@ describe('a service in a cluster', { skip }, () => {
     await importHelloWeb(cluster, '2');
     const silent = () => undefined;
     const screen = {
-      ...{ title: silent, step: silent, command: silent, proof: silent, detail: silent },
+      ...{ title: silent, step: silent, command: silent, success: silent, detail: silent },
       ...{ failure: silent, end: silent },
     };
     stage = {

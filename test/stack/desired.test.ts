@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { SERVICE_FIELDS } from '../../stack/compose/service-shape.ts';
-import { OLDER_LIMITS } from '../../stack/desired/deploy-rows.ts';
+import { OLDER_LIMITS } from '../../stack/desired/deploy-keys.ts';
 import type { DesiredService } from '../../stack/desired/objects.ts';
-import { NOT_IN_SWARM, SERVICE_ROWS } from '../../stack/desired/service.ts';
+import { NOT_IN_SWARM, SERVICE_HANDLERS } from '../../stack/desired/service.ts';
 import { formatPlace } from '../../stack/text/place.ts';
 import { desired, type Files, findingsOf } from './reading.ts';
 
@@ -20,7 +20,7 @@ function web(body: string): string {
 
 /** The keys of services that have an effect or cause a warning. */
 const KNOWN_KEYS: ReadonlySet<string> = new Set([
-  ...[SERVICE_ROWS, OLDER_LIMITS, NOT_IN_SWARM].flatMap((table) => Object.keys(table)),
+  ...[SERVICE_HANDLERS, OLDER_LIMITS, NOT_IN_SWARM].flatMap((table) => Object.keys(table)),
   'build',
   'image',
   'ports',

@@ -65,6 +65,6 @@ secrets: {cert: {external: true}, key: {external: true}}
     const { messages } = read(
       `services:\n  web: {image: a}\n  a: {image: a, network_mode: 'service:web', ports: ['80:80']}`,
     );
-    assert.match(messages, /services\.a\.ports has no effect.*publish them at the service/s);
+    assert.match(messages, /services\.a\.ports has no effect.*publish them on the main service/s);
   });
 });

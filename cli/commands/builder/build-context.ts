@@ -21,9 +21,9 @@ const REMOTE = /^(?:[a-z][a-z0-9+.-]*:\/\/|git@|(?:github|gitlab|bitbucket)\.(?:
 
 export interface BuildSource {
   readonly dockerfile: string;
-  /** The name for errors. */
+  /** The name of the Dockerfile in error messages. */
   readonly dockerfileName: string;
-  /** A key for the current state of the context; empty = unknown. */
+  /** A cache key that changes with the files of the context; empty when unknown. */
   readonly contextKey: string;
   readonly content: AsyncIterable<Uint8Array>;
   /** Removes temporary files of the build. */
@@ -47,7 +47,7 @@ function withLowerCase(paths: readonly string[]): readonly string[] {
   return [...paths, ...named.map((path) => join(dirname(path), 'dockerfile'))];
 }
 
-/** Reads the ignore file next to the Dockerfile, or else the one of the context. */
+/** Reads the ignore file of the Dockerfile (`Dockerfile.dockerignore`), or else the `.dockerignore` of the context. */
 async function filterOf(folder: string, dockerfilePath: string | undefined): Promise<ContextFilter> {
   // As in Docker, the ignore file of `dockerfile` can also be named after `Dockerfile`.
   const dockerfiles = dockerfilePath === undefined ? [] : [dockerfilePath];
@@ -76,8 +76,8 @@ async function inputText(terminal: Terminal): Promise<string> {
 }
 
 /**
- * Finds the Dockerfile: `--file` relative to the current directory, or else to the context; the default is `Dockerfile`
- * in the context.
+ * Finds the Dockerfile. `--file` is tried relative to the current directory, then relative to the context. The default
+ * is `Dockerfile` in the context.
  */
 async function dockerfileOf(folder: string, file: string | undefined): Promise<Dockerfile> {
   const paths = file === undefined ? [join(folder, 'Dockerfile')] : [resolve(file), resolve(folder, file)];
@@ -107,7 +107,7 @@ async function folderSource(
   const filter = await filterOf(folder, path);
   const root = toByteString(folder);
   const key = contextKey(root, filter, onSkip, Date.now());
-  // Skipped files were already reported.
+  // `contextKey` has already reported the skipped files.
   const content = packContext(root, filter, () => undefined);
   return {
     dockerfile: withLineFeeds(text),
@@ -118,7 +118,7 @@ async function folderSource(
   };
 }
 
-/** Extracts an archive first, because its Dockerfile is needed before the other files and may be last. */
+/** Extracts the archive to a temporary directory, because the Dockerfile is sent first but may be stored last. */
 async function archiveSource(
   archive: AsyncIterable<Uint8Array>,
   file: string | undefined,
@@ -147,7 +147,7 @@ async function inputSource(
     throw new UsageError('refusing to read from a terminal', 'use a pipe or a file');
   const input = terminal.readInput()[Symbol.asyncIterator]();
   const { kind, start } = await archiveKind(input);
-  const allInput = joined(start, input);
+  const allInput = prepend(start, input);
   if (kind === 'archive') return archiveSource(allInput, file, onSkip);
   if (file !== undefined)
     throw new UsageError('cannot use --file when the Dockerfile is read from standard input');
@@ -200,16 +200,16 @@ const TAR_MAGIC = 'ustar';
 /** Enough bytes to detect the type of a file. */
 const HEAD_BYTES = 512;
 
-type Packing = 'gzip' | 'zstd' | 'bzip2' | 'xz' | 'none';
+type Compression = 'gzip' | 'zstd' | 'bzip2' | 'xz' | 'none';
 
-const SIGNATURES: readonly (readonly [Packing, string])[] = [
+const SIGNATURES: readonly (readonly [Compression, string])[] = [
   ['gzip', '1f8b'],
   ['zstd', '28b52ffd'],
   ['bzip2', '425a68'],
   ['xz', 'fd377a585a00'],
 ];
 
-function packingOf(head: Buffer): Packing {
+function compressionOf(head: Buffer): Compression {
   const hex = head.toString('hex', 0, 6);
   return SIGNATURES.find(([, signature]) => hex.startsWith(signature))?.[0] ?? 'none';
 }
@@ -224,24 +224,24 @@ async function archiveKind(
     start = Buffer.concat([start, next.value]);
   }
   const isTar = start.toString('latin1', MAGIC_OFFSET, MAGIC_OFFSET + TAR_MAGIC.length) === TAR_MAGIC;
-  return { kind: isTar || packingOf(start) !== 'none' ? 'archive' : 'text', start };
+  return { kind: isTar || compressionOf(start) !== 'none' ? 'archive' : 'text', start };
 }
 
-async function* joined(start: Buffer, rest: AsyncIterator<Uint8Array>): AsyncGenerator<Uint8Array> {
+async function* prepend(start: Buffer, rest: AsyncIterator<Uint8Array>): AsyncGenerator<Uint8Array> {
   yield start;
   for (let next = await rest.next(); next.done !== true; next = await rest.next()) yield next.value;
 }
 
-/** Removes the optional parts of `./a`, `/a` and `a/`. */
-function plainName(name: string): string {
+/** Normalizes `./a`, `/a` and `a/` to `a`. */
+function normalizeName(name: string): string {
   return name
     .replace(/^(?:\.?\/)+/, '')
     .replace(/\/+$/, '')
     .replace(/^\.$/, '');
 }
 
-/** Uses the program that unpacks layers on nodes, which detects the compression. */
-async function* decoded(archive: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
+/** Decompresses an archive with skep-unpack, the program that unpacks image layers. It detects the format itself. */
+async function* decompressWithHelper(archive: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
   const program = spawn(join(projectRoot(), 'build', 'skep-unpack'), ['--decode']);
   let reason = '';
   program.stderr.setEncoding('utf8').on('data', (text: string) => {
@@ -252,20 +252,20 @@ async function* decoded(archive: AsyncIterable<Uint8Array>): AsyncGenerator<Uint
     program.once('close', resolve);
   });
   ended.catch(() => undefined);
-  const fed = pipeline(archive, program.stdin, () => undefined);
+  const inputPipeline = pipeline(archive, program.stdin, () => undefined);
   try {
     yield* program.stdout;
     if ((await ended) === 0) return;
     throw new SkepError('INVALID_ARGUMENT', `the build context is corrupt: ${reason.trim()}`);
   } finally {
-    fed.destroy();
+    inputPipeline.destroy();
     program.kill();
   }
 }
 
-function unpacked(archive: AsyncIterable<Uint8Array>, packing: Packing): AsyncIterable<Uint8Array> {
-  if (packing === 'none') return archive;
-  if (packing !== 'gzip') return decoded(archive);
+function decompress(archive: AsyncIterable<Uint8Array>, compression: Compression): AsyncIterable<Uint8Array> {
+  if (compression === 'none') return archive;
+  if (compression !== 'gzip') return decompressWithHelper(archive);
   return pipeline(archive, createGunzip(), () => undefined) as AsyncIterable<Buffer>;
 }
 
@@ -277,11 +277,11 @@ async function unpackContext(
 ): Promise<void> {
   const input = archive[Symbol.asyncIterator]();
   const { start } = await archiveKind(input);
-  const tar = unpacked(joined(start, input), packingOf(start));
+  const tar = decompress(prepend(start, input), compressionOf(start));
   try {
     await unpackTree(tar as AsyncIterable<Buffer>, {
       folder: toByteString(folder),
-      rename: plainName,
+      rename: normalizeName,
       keepOwner: true,
       onSkip,
     });

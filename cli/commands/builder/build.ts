@@ -15,7 +15,7 @@ import { openBuildSource } from './build-context.ts';
 import { parseBuildFlags, type SecretSource } from './core/build-flags.ts';
 import { outputKindOf, runBuild } from './run-build.ts';
 
-/** Docker's limit: larger data belongs in the context or a mount. */
+/** Docker's size limit for a build secret. */
 const MAX_SECRET_BYTES = 500 * 1024;
 
 /** Docker's flags that Skep does not support. */

@@ -6,22 +6,22 @@ import { drawBuild, plainLines } from '../../format/build-view.ts';
 import { applyMessage, type BuildView, failureOf, newBuild } from '../../format/image-progress.ts';
 import { DEFAULT_REGISTRY, knownServers } from '../../registry/core/docker-config.ts';
 import { configPath, type Environment, loginFor, readConfig } from '../../registry/credentials.ts';
-import { createLivePicture, untilInterrupted } from '../../terminal.ts';
+import { createLiveDisplay, untilInterrupted } from '../../terminal.ts';
 import type { BuildSource } from './build-context.ts';
-import type { BuildChoices } from './core/build-flags.ts';
+import type { BuildSettings } from './core/build-flags.ts';
 
-const NOTHING = new Uint8Array();
+const NO_DATA = new Uint8Array();
 
-/** Returns the first message to the node. */
+/** Returns the first message of the build request, with everything except the files of the context. */
 async function headerOf(
   context: Context,
-  choices: BuildChoices,
+  settings: BuildSettings,
   source: BuildSource,
   secrets: BuildHeader['secrets'],
 ): Promise<BuildHeader> {
   const { environment } = context.terminal;
-  const { sourceDateEpoch, platform, progress: _progress, secrets: _sources, ...rest } = choices;
-  const texts = [source.dockerfile, ...Object.values(choices.buildArgs)];
+  const { sourceDateEpoch, platform, progress: _progress, secrets: _sources, ...rest } = settings;
+  const texts = [source.dockerfile, ...Object.values(settings.buildArgs)];
   const warn = (message: string) => context.terminal.writeError(`Warning: ${message}\n`);
   return {
     ...rest,
@@ -40,13 +40,13 @@ async function* inputOf(
   content: AsyncIterable<Uint8Array>,
   contextRequested: Promise<void>,
 ): AsyncGenerator<BuildInput> {
-  yield { header, data: NOTHING, end: false };
+  yield { header, data: NO_DATA, end: false };
   if (header.contextKey !== '') await contextRequested;
   for await (const data of content) yield { data, end: false };
-  yield { data: NOTHING, end: true };
+  yield { data: NO_DATA, end: true };
 }
 
-/** Prints the Dockerfile excerpt below the first line of an error, and returns the error with only that line. */
+/** A build error may continue with a Dockerfile excerpt. Prints the excerpt, and returns the error without it. */
 function withoutExcerpt(context: Context, thrown: unknown): unknown {
   if (!(thrown instanceof SkepError)) return thrown;
   const [first = '', ...excerpt] = thrown.message.split('\n');
@@ -85,20 +85,20 @@ async function sendBuild(
   return result;
 }
 
-export function outputKindOf(context: Context, { progress }: BuildChoices): 'plain' | 'tty' | 'quiet' {
+export function outputKindOf(context: Context, { progress }: BuildSettings): 'plain' | 'tty' | 'quiet' {
   if (progress !== 'auto') return progress;
   return context.terminal.errorIsInteractive ? 'tty' : 'plain';
 }
 
 export async function runBuild(
   context: Context,
-  choices: BuildChoices,
+  settings: BuildSettings,
   source: BuildSource,
   secrets: BuildHeader['secrets'],
 ): Promise<NonNullable<BuildMessage['result']>> {
   try {
-    const header = await headerOf(context, choices, source, secrets);
-    return await sendBuild(context, header, source, outputKindOf(context, choices));
+    const header = await headerOf(context, settings, source, secrets);
+    return await sendBuild(context, header, source, outputKindOf(context, settings));
   } catch (thrown) {
     throw withoutExcerpt(context, thrown);
   }
@@ -106,12 +106,12 @@ export async function runBuild(
 
 /** The longest interval between updates of running steps. */
 const TICK_MS = 200;
-/** For terminals of unknown size. */
+/** The height of a terminal that does not report its size. */
 const DEFAULT_ROWS = 24;
 
 interface BuildOutput {
   show(message: BuildMessage): void;
-  /** Ends the output; after a failure with the output of the failed step. */
+  /** Ends the output. After a failure, also prints the output of the failed step. */
   finish(isFailed: boolean): void;
 }
 
@@ -157,20 +157,20 @@ function plainOutput(terminal: Terminal): BuildOutput {
 
 function liveOutput(terminal: Terminal): BuildOutput {
   let view = newBuild(terminal.nowMs());
-  const picture = createLivePicture((text) => terminal.writeError(text), terminal.nowMs);
-  const draw = (isOver: boolean) => () => {
+  const display = createLiveDisplay((text) => terminal.writeError(text), terminal.nowMs);
+  const draw = (isFinished: boolean) => () => {
     const screen = { columns: terminal.columns(), rows: terminal.size()?.rows || DEFAULT_ROWS };
-    return drawBuild(view, screen, terminal.nowMs(), isOver);
+    return drawBuild(view, screen, terminal.nowMs(), isFinished);
   };
-  const tick = setInterval(() => picture.show(draw(false)), TICK_MS);
+  const tick = setInterval(() => display.show(draw(false)), TICK_MS);
   return {
     show: (message) => {
       view = applyMessage(view, message, terminal.nowMs());
-      picture.show(draw(false));
+      display.show(draw(false));
     },
     finish: (isFailed) => {
       clearInterval(tick);
-      picture.show(draw(true), true);
+      display.show(draw(true), true);
       terminal.writeError(linesOf(view.warnings.map((warning) => `WARNING: ${warning}`)));
       if (isFailed) terminal.writeError(failureText(view));
     },
@@ -183,8 +183,8 @@ function createBuildOutput(terminal: Terminal, kind: 'plain' | 'tty' | 'quiet'):
 }
 
 /**
- * Returns the logins that a build may need: for the default registry, and for every registry named in the texts.
- * Failures are reported to `onFailure`, as the build may not need the login.
+ * Returns the logins that a build may need: for the default registry, and for every registry named in `texts`. A login
+ * that cannot be read is only reported to `onFailure`, because the build may not need it.
  */
 async function loginsForBuild(
   texts: readonly string[],
@@ -193,7 +193,7 @@ async function loginsForBuild(
 ): Promise<readonly RegistryLogin[]> {
   const known = knownServers(await readConfig(configPath(environment)));
   const isNamed = (server: string) => texts.some((text) => text.includes(server));
-  // Images without a registry in their name come from the default one.
+  // Images without a registry in their name come from the default registry.
   const servers = new Set([DEFAULT_REGISTRY, ...known.filter(isNamed)]);
   const logins: RegistryLogin[] = [];
   for (const server of servers) {

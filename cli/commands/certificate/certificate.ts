@@ -20,7 +20,7 @@ async function add(context: Context, name: string, flags: Flags): Promise<void> 
   const certificatePath = textFlag(flags, 'cert');
   const keyPath = textFlag(flags, 'key');
   if (certificatePath === undefined) {
-    throw new UsageError('--cert is missing', 'name the file with the certificate, and its key with --key');
+    throw new UsageError('--cert is missing', 'specify the certificate with --cert and its key with --key');
   }
   const certificates = await readNamedFile(certificatePath, 'certificate');
   const key = keyPath === undefined ? '' : await readNamedFile(keyPath, 'key');
@@ -34,9 +34,9 @@ async function add(context: Context, name: string, flags: Flags): Promise<void> 
 
 async function list(context: Context, options: ListOptions): Promise<void> {
   const { certificates } = await context.control().listCertificates({});
-  const kept = filterRows(certificates, options.filter ?? [], certificateFilters);
+  const matching = filterRows(certificates, options.filter ?? [], certificateFilters);
   const columns = (isTable(options) ? certificateColumns : certificateFields)(context.terminal.nowMs());
-  context.terminal.writeOut(formatList(columns, kept, options, ({ id }) => id));
+  context.terminal.writeOut(formatList(columns, matching, options, ({ id }) => id));
 }
 
 async function inspect(context: Context, names: readonly string[], options: InspectOptions): Promise<void> {
@@ -50,9 +50,9 @@ export function addCertificate(program: SkepCommand, context: Context): void {
   const parent = program.command('certificate').description('Manage the certificates of web sites');
   parent
     .command('add')
-    .description('Add a certificate of your own, or replace it')
+    .description('Add or replace your own certificate')
     .argument('<name>', 'name for the certificate, such as its domain')
-    .option('--cert <file>', 'File in PEM format with the certificate and those that signed it')
+    .option('--cert <file>', 'File in PEM format with the certificate and its chain')
     .option('--key <file>', 'File with the private key (default: in the file of --cert)')
     .action((name: string, flags: Flags) => add(context, name, flags));
 
@@ -74,7 +74,7 @@ export function addCertificate(program: SkepCommand, context: Context): void {
 
   const caCommand = parent
     .command('ca')
-    .description('Display the root CA of the certificates that the cluster signs, for browsers');
+    .description('Display the root CA that browsers need to trust certificates signed by the cluster');
   caCommand.action(async () => {
     const { rootCertificatePem } = await context.control().getCluster({});
     context.terminal.writeOut(`${rootCertificatePem.trimEnd()}\n`);

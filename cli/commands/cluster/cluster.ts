@@ -12,10 +12,10 @@ import { isPrivateAddress } from './core/server-facts.ts';
 import { type ClusterUp, setUpServers } from './up.ts';
 
 const DEFAULT_NAME = 'main';
-/** Selects the daemon of this machine. */
+/** The reserved cluster name that selects the daemon of this machine. */
 const LOCAL_NAME = 'local';
 const NAME_PATTERN = /^[a-z0-9][a-z0-9_.-]*$/i;
-/** The ports that only nodes need: docs/install.md#ports. */
+/** Ports for traffic between nodes, which should not be public (docs/install.md#ports). */
 const NODE_PORTS = [2377, 2378, 7946];
 
 function requireName(name: string): string {
@@ -26,7 +26,7 @@ function requireName(name: string): string {
   );
 }
 
-/** Returns a saved cluster, by default the current one. Throws NOT_FOUND with the names of the others. */
+/** Returns a saved cluster, by default the current cluster. Throws NOT_FOUND, listing the available clusters. */
 export function requireCluster(
   { terminal }: Context,
   requestedName?: string,
@@ -52,7 +52,7 @@ export async function saveCluster({ terminal }: Context, name: string, cluster: 
   });
 }
 
-/** Lists the ports that only nodes need, but that this machine reaches at a public address. */
+/** Warns about NODE_PORTS that this machine can reach at a public address of a server. */
 async function warnOfOpenPorts({ terminal }: Context, { servers }: ClusterUp): Promise<void> {
   const addresses = servers.flatMap(({ name, facts }) =>
     facts.addresses.filter((address) => !isPrivateAddress(address)).map((address) => ({ name, address })),
@@ -107,9 +107,13 @@ async function up(context: Context, servers: readonly string[], flags: Flags): P
   if (servers.length === 0) requireCluster(context, name);
   const requested = servers.map((text) => parseSshTarget(text).text);
   if (requested.length > 0 && saved.length > 0 && !requested.some((text) => saved.includes(text))) {
-    throw new SkepError('ALREADY_EXISTS', `cluster ${name} has other servers: ${saved.join(', ')}`, {
-      help: 'choose another name with --name, or add servers with skep machine add',
-    });
+    throw new SkepError(
+      'ALREADY_EXISTS',
+      `cluster ${name} already exists with different servers: ${saved.join(', ')}`,
+      {
+        help: 'choose another name with --name, or add servers with skep machine add',
+      },
+    );
   }
   await upAndSave(context, name, [...saved, ...requested], flags);
 }
@@ -146,8 +150,8 @@ async function remove(context: Context, names: readonly string[]): Promise<void>
     requireCluster(context, name);
     const { current, clusters } = readSavedClusters(terminal.environment);
     const { [name]: _, ...others } = clusters;
-    const kept = current === undefined || current === name ? {} : { current };
-    await writeSavedClusters(terminal.environment, { ...kept, clusters: others });
+    const selection = current === undefined || current === name ? {} : { current };
+    await writeSavedClusters(terminal.environment, { ...selection, clusters: others });
     terminal.writeOut(`${name}\n`);
   });
 }
@@ -159,7 +163,7 @@ export function addInstallOptions(command: SkepCommand): void {
 
 export function addSetUpOptions(command: SkepCommand): void {
   addInstallOptions(command);
-  command.option('--open-firewall', 'Open the port of managers in ufw between the servers');
+  command.option('--open-firewall', 'Allow the servers to reach the manager port through ufw');
 }
 
 const EXAMPLES = `

@@ -12,20 +12,20 @@ import { addInstallOptions, addSetUpOptions, requireCluster, saveCluster, upAndS
 import { openServers, readPasswords, type Server } from './servers.ts';
 import { awaitDaemon, installOn } from './up.ts';
 
-async function add(context: Context, texts: readonly string[], flags: Flags): Promise<void> {
+async function add(context: Context, targets: readonly string[], flags: Flags): Promise<void> {
   const { name, cluster } = requireCluster(context, textFlag(flags, 'cluster'));
-  const added = texts.map((text) => parseSshTarget(text).text);
+  const added = targets.map((text) => parseSshTarget(text).text);
   const { servers } = await upAndSave(context, name, [...cluster.servers, ...added], flags);
-  // A problem of another server is no failure of this command.
+  // Succeeds when all new servers have joined, even if an existing server has a problem.
   if (added.every((text) => servers.some((server) => server.name === text))) context.exitWith(0);
 }
 
-/** Returns a context that calls the cluster through one of its other servers. */
+/** Returns a context that reaches the cluster through any server except `removed`. */
 function contextWithout(context: Context, { servers }: SavedCluster, removed: string): Context {
   const others = servers.filter((text) => text !== removed);
   if (others.length === 0) {
     throw new SkepError('FAILED_PRECONDITION', `${removed} is the only server of the cluster`, {
-      help: `to end the swarm: ssh ${removed} skep swarm leave --force`,
+      help: `to delete the swarm, run: ssh ${removed} skep swarm leave --force`,
     });
   }
   const host = addressOfCluster({ servers: others });
@@ -36,9 +36,11 @@ async function requireSpareManager(cluster: Context, nodeId: string): Promise<vo
   const managers = (await cluster.control().listNodes({})).nodes.filter(
     ({ manager }) => manager !== undefined,
   );
-  const left = managers.filter(({ id, manager }) => id !== nodeId && manager?.reachability === 'reachable');
+  const remaining = managers.filter(
+    ({ id, manager }) => id !== nodeId && manager?.reachability === 'reachable',
+  );
   const isManager = managers.some(({ id }) => id === nodeId);
-  if (!isManager || left.length >= quorumOf(managers.length - 1)) return;
+  if (!isManager || remaining.length >= quorumOf(managers.length - 1)) return;
   throw new SkepError('FAILED_PRECONDITION', 'without this server, the managers would lose the quorum', {
     help: 'first promote another node: skep node promote NODE',
   });
@@ -63,7 +65,7 @@ async function remove(context: Context, text: string, flags: Flags): Promise<voi
       if (force) return undefined;
       throw new SkepError('UNAVAILABLE', `${removed} does not answer`, {
         cause: thrown,
-        help: 'to remove a server that is lost, add --force',
+        help: 'to remove an unreachable server, add --force',
       });
     });
   const nodeId = info?.nodeId || saved.nodeIds?.[removed];
@@ -105,17 +107,17 @@ async function inUpgradeOrder(cluster: Context, servers: readonly Server[]): Pro
       return { server, rank: Number(manager !== undefined) + Number(manager?.leader === true) };
     }),
   );
-  return ranked.toSorted((left, right) => left.rank - right.rank).map(({ server }) => server);
+  return ranked.toSorted((remaining, right) => remaining.rank - right.rank).map(({ server }) => server);
 }
 
 const READY_TIMEOUT_MS = 60_000;
 const POLL_MS = 300;
 
-/** Waits until the managers see a node as ready, before the next one restarts. */
+/** Waits until the managers see an upgraded node as ready, so that only one node is down at a time. */
 async function awaitReady(cluster: Context, nodeId: string): Promise<void> {
   const deadlineMs = Date.now() + READY_TIMEOUT_MS;
   for (;;) {
-    // The leader may be the one that restarts.
+    // The call may fail, because the restarting node may be the leader.
     const node = await cluster
       .control()
       .getNode({ reference: nodeId })
@@ -131,11 +133,11 @@ async function awaitReady(cluster: Context, nodeId: string): Promise<void> {
   }
 }
 
-async function upgrade(context: Context, texts: readonly string[], flags: Flags): Promise<void> {
+async function upgrade(context: Context, targets: readonly string[], flags: Flags): Promise<void> {
   const { terminal } = context;
   const { cluster: saved } = requireCluster(context, textFlag(flags, 'cluster'));
   const passwords = await readPasswords(context, booleanFlag(flags, 'sudoPasswordStdin') === true);
-  const servers = await openServers(context, texts.length > 0 ? texts : saved.servers, passwords);
+  const servers = await openServers(context, targets.length > 0 ? targets : saved.servers, passwords);
   const cluster = createContext(terminal, () => addressOfCluster(saved), context.exitWith);
   const packages = listFlag(flags, 'package');
   for (const server of await inUpgradeOrder(cluster, servers)) {
@@ -161,7 +163,7 @@ export function addMachine(program: SkepCommand, context: Context): void {
     .argument('<user@host...>', 'servers, as for ssh')
     .option('--cluster <name>', 'Cluster (default the current one)');
   addSetUpOptions(addCommand);
-  addCommand.action((texts: string[], flags: Flags) => add(context, texts, flags));
+  addCommand.action((targets: string[], flags: Flags) => add(context, targets, flags));
   const upgradeCommand = parent
     .command('upgrade')
     .description('Upgrade servers to this version of Skep, one at a time');
@@ -169,7 +171,7 @@ export function addMachine(program: SkepCommand, context: Context): void {
     .argument('[user@host...]', 'servers (default all)')
     .option('--cluster <name>', 'Cluster (default the current one)');
   addInstallOptions(upgradeCommand);
-  upgradeCommand.action((texts: string[], flags: Flags) => upgrade(context, texts, flags));
+  upgradeCommand.action((targets: string[], flags: Flags) => upgrade(context, targets, flags));
   parent
     .command('rm')
     .alias('remove')

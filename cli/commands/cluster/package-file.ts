@@ -11,8 +11,8 @@ const INSTALLED_ROOT = '/usr/lib/skep';
 const PACK_TIMEOUT_MS = 5 * 60_000;
 
 /**
- * Creates a package from the installed files, without settings that were changed on this machine. $1 is the path of the
- * package, $2 a new folder.
+ * Rebuilds the Debian package from the installed files, omitting configuration files that were edited on this machine.
+ * $1 is the path of the new package, $2 a temporary directory to create.
  */
 const REPACK_SCRIPT = `set -e
 trap 'rm -rf "$2"' EXIT
@@ -26,7 +26,10 @@ for file in $(dpkg-query --control-path skep); do cp "$file" "$2/DEBIAN/\${file#
 dpkg-deb --root-owner-group -Zgzip -z1 --build "$2" "$1.part" >/dev/null
 mv "$1.part" "$1"`;
 
-/** Returns the Debian package for an architecture: one of the user's files, or that of this version on this machine. */
+/**
+ * Returns the path of the Debian package for an architecture. Uses `files` (from `--package`) if there are any;
+ * otherwise finds or rebuilds the package of this version on this machine.
+ */
 export async function findPackage(
   { environment, writeOut }: Terminal,
   architecture: string,
@@ -34,7 +37,7 @@ export async function findPackage(
 ): Promise<string> {
   const version = clientVersion();
   const name = `skep_${version}_${architecture}.deb`;
-  // Files with another name can be for any architecture; the server would refuse a wrong one.
+  // A file without an architecture in its name is assumed to match; the server rejects it if it does not.
   const file = files.find(
     (path) => !/_(amd64|arm64)\.deb$/.test(path) || path.endsWith(`_${architecture}.deb`),
   );
@@ -47,17 +50,19 @@ export async function findPackage(
   for (const folder of files.length > 0 ? [] : folders) {
     if (existsSync(join(folder, name))) return join(folder, name);
   }
-  const missing = new SkepError('NOT_FOUND', `the package ${name} is missing on this machine`, {
+  const notFoundError = new SkepError('NOT_FOUND', `the package ${name} is missing on this machine`, {
     help: `download it, and specify its path with --package ${name}`,
   });
-  if (files.length > 0 || projectRoot() !== INSTALLED_ROOT) throw missing;
+  if (files.length > 0 || projectRoot() !== INSTALLED_ROOT) throw notFoundError;
   const dpkg = await runToEnd('dpkg', ['--print-architecture']).catch(() => undefined);
-  if (dpkg?.stdout.trim() !== architecture) throw missing;
+  if (dpkg?.stdout.trim() !== architecture) throw notFoundError;
   writeOut('Packing the installed version of Skep for the servers\n');
   await mkdir(cache, { recursive: true });
   const args = ['-c', REPACK_SCRIPT, 'sh', join(cache, name), join(cache, `${name}.${process.pid}`)];
   const { code, stderr } = await runToEnd('sh', args, { timeoutMs: PACK_TIMEOUT_MS });
   if (code === 0) return join(cache, name);
   const reason = stderr.trim().split('\n').at(-1) ?? '';
-  throw new SkepError('INTERNAL', `cannot pack the installed version: ${reason}`, { help: missing.help });
+  throw new SkepError('INTERNAL', `cannot pack the installed version: ${reason}`, {
+    help: notFoundError.help,
+  });
 }

@@ -20,41 +20,41 @@ import {
 } from './core/server-facts.ts';
 
 const SCRIPT_TIMEOUT_MS = 30_000;
-const MAX_PASSWORDS = 3;
+const MAX_PASSWORD_ATTEMPTS = 3;
 
 /** A server that commands can run on as root. */
 export interface Server {
-  /** As the user named it. */
+  /** The SSH address, as written by the user. */
   readonly name: string;
   readonly facts: ServerFacts;
   /** Runs a shell script as root; returns its standard output. */
   run(script: string, timeoutMs?: number): Promise<string>;
   upload(path: string): Promise<string>;
-  /** Logs in again, because only a new login has the rights of a new group. */
+  /** Logs in again, because membership in the group skep takes effect only at the next login. */
   reconnect(): Promise<void>;
-  /** Calls the daemon of the server. */
+  /** The context for calls to the daemon of this server. */
   readonly node: Context;
 }
 
-/** The user's passwords for sudo. Known ones are tried first, because they are often the same on all servers. */
+/** The user's sudo passwords. Passwords that worked on one server are tried first, because servers often share them. */
 export interface Passwords {
   readonly known: string[];
   /** Asks the user; undefined without a terminal. */
   readonly ask: ((server: string) => Promise<string>) | undefined;
-  /** Asks for one server at a time, because all servers are set up concurrently. */
+  /** Serializes password prompts, because all servers are set up concurrently. */
   readonly inTurn: ReturnType<typeof createTurns>;
 }
 
 async function findPassword(connection: SshConnection, { known, ask }: Passwords): Promise<string> {
   const name = connection.target.text;
-  const isRight = async (sudoPassword: string) => {
+  const isAccepted = async (sudoPassword: string) => {
     const { code } = await connection.run('exit 0', { timeoutMs: SCRIPT_TIMEOUT_MS, sudoPassword });
     return code === 0;
   };
-  for (const password of known) if (await isRight(password)) return password;
-  for (let attempt = 0; ask !== undefined && attempt < MAX_PASSWORDS; attempt++) {
+  for (const password of known) if (await isAccepted(password)) return password;
+  for (let attempt = 0; ask !== undefined && attempt < MAX_PASSWORD_ATTEMPTS; attempt++) {
     const password = await ask(name);
-    if (!(await isRight(password))) continue;
+    if (!(await isAccepted(password))) continue;
     known.push(password);
     return password;
   }
@@ -64,14 +64,14 @@ async function findPassword(connection: SshConnection, { known, ask }: Passwords
 }
 
 async function openServer(
-  first: SshConnection,
+  firstConnection: SshConnection,
   { terminal }: Context,
   passwords: Passwords,
 ): Promise<Server> {
-  const { target } = first;
+  const { target } = firstConnection;
   const name = target.text;
-  let connection = first;
-  const { stdout, stderr } = await first.run(FIRST_SCRIPT, { timeoutMs: SCRIPT_TIMEOUT_MS });
+  let connection = firstConnection;
+  const { stdout, stderr } = await firstConnection.run(FIRST_SCRIPT, { timeoutMs: SCRIPT_TIMEOUT_MS });
   const access = markedLines(stdout).get('access')?.[0] as RootAccess | undefined;
   if (access === undefined) {
     throw new SkepError(
@@ -85,7 +85,7 @@ async function openServer(
     });
   }
   const password =
-    access === 'password' ? await passwords.inTurn(() => findPassword(first, passwords)) : null;
+    access === 'password' ? await passwords.inTurn(() => findPassword(firstConnection, passwords)) : null;
   const sudo = access === 'is-root' ? {} : { sudoPassword: password };
   const run = async (script: string, timeoutMs = SCRIPT_TIMEOUT_MS) => {
     const result = await connection.run(script, { timeoutMs, ...sudo });
@@ -119,12 +119,12 @@ async function openServer(
 }
 
 /** Prints an error about one of several servers, and sets the exit code. */
-export function reportServer(context: Context, name: string, thrown: unknown): void {
+export function reportServerError(context: Context, name: string, thrown: unknown): void {
   context.terminal.writeError(`${name}: ${describeError(thrown)}\n`);
   context.exitWith(FAILURE_EXIT_CODE);
 }
 
-/** Returns the source of passwords: standard input with `--sudo-password-stdin`, or else the terminal if there is one. */
+/** Reads the password from standard input with `--sudo-password-stdin`; otherwise prepares prompts on the terminal. */
 export async function readPasswords({ terminal }: Context, fromInput: boolean): Promise<Passwords> {
   if (!fromInput) {
     const ask = (name: string) => terminal.readSecret(`Password for sudo on ${name}: `);
@@ -158,7 +158,7 @@ export async function openServers(
     try {
       return [await openServer(await logIn(context, target, passwords), context, passwords)];
     } catch (thrown) {
-      reportServer(context, target.text, thrown);
+      reportServerError(context, target.text, thrown);
       return [];
     }
   });

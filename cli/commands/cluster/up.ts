@@ -10,22 +10,23 @@ import {
   type ChosenAddress,
   chooseAddress,
   MANAGER_PORT,
-  pathsScript,
-  readPaths,
+  portTestScript,
+  readPortStates,
   ufwCommands,
 } from './core/paths.ts';
 import { planSetUp, type SetUpPlan } from './core/roles.ts';
 import { type Refusal, refusalOf } from './core/server-facts.ts';
 import { findPackage } from './package-file.ts';
-import { openServers, readPasswords, reportServer, type Server } from './servers.ts';
+import { openServers, readPasswords, reportServerError, type Server } from './servers.ts';
 
 const INSTALL_TIMEOUT_MS = 5 * 60_000;
 const DAEMON_TIMEOUT_MS = 60_000;
 const POLL_MS = 200;
 
 /**
- * Installs $file. HAProxy is recommended for domains; without internet, the package works without it. New servers often
- * have no list of packages yet, and run their first updates.
+ * Returns a script that installs a package file. The package recommends HAProxy, which serves domains, and is installed
+ * without it if the download fails. New servers often have no package list yet, and their first automatic updates may
+ * hold the dpkg lock.
  */
 const installScript = (file: string) => `
 export DEBIAN_FRONTEND=noninteractive
@@ -46,7 +47,7 @@ export async function installOn(
   const path = await findPackage(context.terminal, server.facts.architecture, packages);
   context.terminal.writeOut(`${server.name}: installing ${path.slice(path.lastIndexOf('/') + 1)}\n`);
   await server.run(installScript(await server.upload(path)), INSTALL_TIMEOUT_MS);
-  // The package creates the group whose members may use the daemon.
+  // The first installation adds the user to the group skep, which takes effect at the next login.
   if (server.facts.version === '') await server.reconnect();
 }
 
@@ -62,7 +63,7 @@ export async function awaitDaemon({ node }: Server): Promise<NodeInfo> {
   }
 }
 
-/** Runs `act` for all servers at once, reports failures, and returns the results of the others. */
+/** Runs `act` for all servers concurrently. Reports failures, and returns the successful results. */
 async function forEachServer<Result>(
   context: Context,
   servers: readonly Server[],
@@ -72,18 +73,18 @@ async function forEachServer<Result>(
     try {
       return [{ server, result: await act(server) }];
     } catch (thrown) {
-      reportServer(context, server.name, thrown);
+      reportServerError(context, server.name, thrown);
       return [];
     }
   });
   return (await Promise.all(attempts)).flat();
 }
 
-async function tryPaths(context: Context, servers: readonly Server[]) {
+async function probeAddresses(context: Context, servers: readonly Server[]) {
   const addressesOfOthers = (server: Server) =>
     servers.filter((each) => each !== server).flatMap(({ facts }) => facts.addresses);
   const found = await forEachServer(context, servers, async (server) =>
-    readPaths(await server.run(pathsScript(addressesOfOthers(server)))),
+    readPortStates(await server.run(portTestScript(addressesOfOthers(server)))),
   );
   const neighbors = found.map(({ server, result: paths }) => ({
     server,
@@ -94,17 +95,17 @@ async function tryPaths(context: Context, servers: readonly Server[]) {
   return new Map(neighbors.map((neighbor) => [neighbor.server, chooseAddress(neighbor, neighbors)]));
 }
 
-/** Opens the port of managers in ufw if the user agrees, and throws otherwise. */
+/** Opens the manager port in ufw if the user agrees, and throws otherwise. */
 async function openFirewalls(
   context: Context,
-  closed: readonly Server[],
+  firewalled: readonly Server[],
   all: readonly Server[],
   flags: Flags,
 ): Promise<void> {
   const { terminal } = context;
   const commandsFor = (server: Server) =>
     ufwCommands(all.filter((each) => each !== server).flatMap(({ facts }) => facts.addresses));
-  for (const server of closed) {
+  for (const server of firewalled) {
     for (const command of commandsFor(server)) terminal.writeOut(`${server.name}: ${command}\n`);
   }
   const question = 'ufw blocks connections from the other servers. Run these commands? [y/N] ';
@@ -116,10 +117,10 @@ async function openFirewalls(
       help: 'run the commands above, or add --open-firewall',
     });
   }
-  await Promise.all(closed.map((server) => server.run(commandsFor(server).join('\n'))));
+  await Promise.all(firewalled.map((server) => server.run(commandsFor(server).join('\n'))));
 }
 
-/** Returns the address of each server that all others reach. Reports servers without one. */
+/** Returns, for each server, an address that all other servers can reach. Reports servers without such an address. */
 async function findAddresses(
   context: Context,
   servers: readonly Server[],
@@ -130,12 +131,12 @@ async function findAddresses(
       servers.map((server) => [server, chooseAddress({ ...server, paths: new Map() }, [])?.address ?? '']),
     );
   }
-  let chosen: ReadonlyMap<Server, ChosenAddress | undefined> = await tryPaths(context, servers);
+  let chosen: ReadonlyMap<Server, ChosenAddress | undefined> = await probeAddresses(context, servers);
   const isBlocked = (server: Server) => (chosen.get(server)?.blocked.length ?? 0) > 0;
-  const closed = servers.filter((server) => server.facts.ufwIsActive && isBlocked(server));
-  if (closed.length > 0) {
-    await openFirewalls(context, closed, servers, flags);
-    chosen = await tryPaths(context, servers);
+  const firewalled = servers.filter((server) => server.facts.ufwIsActive && isBlocked(server));
+  if (firewalled.length > 0) {
+    await openFirewalls(context, firewalled, servers, flags);
+    chosen = await probeAddresses(context, servers);
   }
   const addresses = new Map<Server, string>();
   for (const [server, choice] of chosen) {
@@ -145,11 +146,11 @@ async function findAddresses(
     }
     const reason =
       choice === undefined
-        ? 'it has no IPv4 address of its own'
+        ? 'it has no unique IPv4 address'
         : `${choice.blocked.join(' and ')} cannot reach ${choice.address} on port ${MANAGER_PORT}`;
     const help =
-      'open the ports of docs/install.md#ports between the servers, also in the firewall of your provider';
-    reportServer(context, server.name, new SkepError('UNAVAILABLE', reason, { help }));
+      'allow the ports in docs/install.md#ports between the servers, including in the firewall of your provider';
+    reportServerError(context, server.name, new SkepError('UNAVAILABLE', reason, { help }));
   }
   return addresses;
 }
@@ -201,7 +202,7 @@ interface RunningServer {
 }
 
 function reportRefusal(context: Context, name: string, refusal: Refusal): void {
-  reportServer(context, name, new SkepError('FAILED_PRECONDITION', refusal.reason, refusal));
+  reportServerError(context, name, new SkepError('FAILED_PRECONDITION', refusal.reason, refusal));
 }
 
 /** Connects to servers, and reports those that skep does not support. */
@@ -220,7 +221,7 @@ async function openSupportedServers(
 }
 
 async function installOnAll(context: Context, servers: readonly Server[], packages: readonly string[]) {
-  // Finds each package once, because the search may pack the installed version.
+  // Finds the packages before the concurrent installations, so that a package is not rebuilt several times at once.
   for (const architecture of new Set(servers.map(({ facts }) => facts.architecture)))
     await findPackage(context.terminal, architecture, packages);
   return forEachServer(context, servers, async (server) => {
@@ -229,7 +230,7 @@ async function installOnAll(context: Context, servers: readonly Server[], packag
   });
 }
 
-/** Lets servers join the swarm of a manager. Reports failures, and returns the servers that joined. */
+/** Joins servers to the swarm of `manager`. Reports failures, and returns the servers that joined. */
 async function joinAll(
   context: Context,
   joining: SetUpPlan<RunningServer>['joining'],
@@ -243,7 +244,7 @@ async function joinAll(
       joinSwarm(context, server, manager, role, addresses.get(server) ?? ''),
     );
   const joined = [];
-  // A quorum grows by one manager at a time.
+  // Managers join one at a time, because each of them changes the quorum.
   for (const server of serversOf('manager')) joined.push(...(await join([server], 'manager')));
   joined.push(...(await join(serversOf('worker'), 'worker')));
   return joined.map(({ server }) => server);
@@ -290,8 +291,10 @@ export async function setUpServers(
   const joined = await joinAll(context, plan.joining, manager, addresses);
   for (const { server, info } of plan.promoted) await promote(context, manager, server, info.nodeId);
   const isRefused = (server: Server) => plan.refused.some((each) => each.server.server === server);
-  const before = members.filter(({ info }) => info.swarmState === 'active').map(({ server }) => server);
-  const servers = [...new Set([manager, ...before, ...joined])].filter((server) => !isRefused(server));
+  const existingNodes = members
+    .filter(({ info }) => info.swarmState === 'active')
+    .map(({ server }) => server);
+  const servers = [...new Set([manager, ...existingNodes, ...joined])].filter((server) => !isRefused(server));
   const ids = await Promise.all(
     servers.map(async ({ name, node }) => [name, (await node.local().info({})).nodeId] as const),
   );

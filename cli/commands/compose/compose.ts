@@ -234,7 +234,7 @@ function graceOf(flags: Flags): { readonly signal: string; readonly graceMs?: nu
   return { signal: '', ...(seconds === undefined ? {} : { graceMs: seconds < 0 ? -1 : seconds * 1_000 }) };
 }
 
-/** Returns the project's name and the services in its files; with only a name, the existing services. */
+/** Returns the project name and the services in its files. With `--project-name`, `services` is undefined (all). */
 async function scopeOf(
   context: Context,
   flags: Flags,
@@ -272,19 +272,21 @@ async function removeVolumes(context: Context, project: string): Promise<void> {
 async function down(context: Context, flags: Flags): Promise<void> {
   const { name, services } = await scopeOf(context, flags);
   const existing = (await containersOf(context, name)).map(existingContainer);
-  const own = existing.filter(({ service }) => services?.includes(service) !== false);
+  const serviceContainers = existing.filter(({ service }) => services?.includes(service) !== false);
   const grace = graceOf(flags);
-  await inStopOrder(context, own, 'Removed', (container) => stopAndRemove(context, container, grace));
+  await inStopOrder(context, serviceContainers, 'Removed', (container) =>
+    stopAndRemove(context, container, grace),
+  );
   await removeOrphans(
     context,
-    existing.filter((container) => !own.includes(container)),
+    existing.filter((container) => !serviceContainers.includes(container)),
     flags,
   );
   await removeNetworks(context, name);
   if (flags.volumes === true) await removeVolumes(context, name);
 }
 
-/** Returns the default file in the current directory or the nearest parent, with its override file. */
+/** Returns the default Compose file in the current directory or its nearest parent, and its override file if any. */
 async function defaultFiles(): Promise<readonly string[]> {
   for (let folder = resolve('.'); ; folder = dirname(folder)) {
     for (const name of COMPOSE_FILE_NAMES) {
@@ -300,14 +302,14 @@ async function defaultFiles(): Promise<readonly string[]> {
   }
 }
 
-/** Returns the files that replace `.env`; undefined when there are none. */
+/** Returns the environment files to read instead of `.env`; undefined to read `.env`. */
 function environmentFilesOf({ terminal }: Context, flags: Flags): readonly string[] | undefined {
   const named = listFlag(flags, 'envFile');
   if (named.length > 0) return named;
   const variable = wordsOf(ownEntry(terminal.environment, 'COMPOSE_ENV_FILES'), ',');
   if (variable.length > 0) return variable;
-  const isOff = /^(?:1|t|true)$/i.test(ownEntry(terminal.environment, 'COMPOSE_DISABLE_ENV_FILE') ?? '');
-  return isOff ? [] : undefined;
+  const isDisabled = /^(?:1|t|true)$/i.test(ownEntry(terminal.environment, 'COMPOSE_DISABLE_ENV_FILE') ?? '');
+  return isDisabled ? [] : undefined;
 }
 
 function wordsOf(text: string | undefined, separator: string): readonly string[] {
@@ -351,7 +353,9 @@ function requestedName(flags: Flags, environment: ComposeRequest['environment'])
   throw new UsageError(`invalid project name ${name}`, `use lowercase letters: ${projectName(name)}`);
 }
 
-/** Returns the project name, and the request with this name as the variable COMPOSE_PROJECT_NAME. */
+/**
+ * Returns the project name, and the request for reading the files, in which COMPOSE_PROJECT_NAME is set to that name.
+ */
 async function namedRequest(
   context: Context,
   flags: Flags,
@@ -366,7 +370,7 @@ async function namedRequest(
     return { name, request: { ...request, environment } };
   };
   if (chosenName !== undefined || first === '-') return named(chosenName ?? folder);
-  // Errors are reported when everything is read.
+  // This first pass only looks for the name. Warnings are dropped, because the second pass prints them.
   const { content } = await readStackFiles(context, (contents) => {
     const answer = readComposed(named(folder).request, contents);
     return { ...answer, findings: answer.findings.filter(({ severity }) => severity === 'error') };
@@ -381,7 +385,7 @@ async function openProject(context: Context, flags: Flags): Promise<DesiredProje
   return readStackFiles(context, (contents) => readProject(name, request, contents));
 }
 
-/** Returns only the name; with `--project-name` the files may be missing. */
+/** Returns the project name. With `--project-name`, the Compose files do not need to exist. */
 async function projectNameOf(context: Context, flags: Flags): Promise<string> {
   const { environment } = textFlag(flags, 'projectName')
     ? context.terminal

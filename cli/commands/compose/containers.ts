@@ -15,16 +15,16 @@ export async function containersOf(
   services: readonly string[] = [],
 ): Promise<readonly LocalContainerMessage[]> {
   const { containers } = await context.containers().list({ all: true, size: false });
-  const own = containers.filter((container) => labelOf(container, LABELS.project) === project);
+  const projectContainers = containers.filter((container) => labelOf(container, LABELS.project) === project);
   const unknown = services.find((name) =>
-    own.every((container) => labelOf(container, LABELS.service) !== name),
+    projectContainers.every((container) => labelOf(container, LABELS.service) !== name),
   );
   if (unknown !== undefined) {
     throw new SkepError('NOT_FOUND', `service ${unknown} has no containers in the project ${project}`, {
       help: 'list the containers with skep compose ps -a',
     });
   }
-  return own
+  return projectContainers
     .filter((container) => services.length === 0 || services.includes(labelOf(container, LABELS.service)))
     .sort((left, right) => left.name.localeCompare(right.name, 'en', { numeric: true }));
 }
@@ -53,18 +53,18 @@ export async function stopAndRemove(
   await context.containers().remove({ reference: id, force: true, volumes: true }, NO_TIMEOUT);
 }
 
-/** Calls `act` for containers, dependents first; concurrently for the containers of a service. */
+/** Calls `act` for each container, dependent services first. The containers of one service are handled concurrently. */
 export async function inStopOrder(
   context: Context,
   containers: readonly ExistingContainer[],
-  done: string,
+  doneWord: string,
   act: (container: ExistingContainer) => Promise<unknown>,
 ): Promise<void> {
   for (const group of stopOrder(containers)) {
     await Promise.all(
       group.map(async (container) => {
         await act(container);
-        context.terminal.writeError(`Container ${container.name}  ${done}\n`);
+        context.terminal.writeError(`Container ${container.name}  ${doneWord}\n`);
       }),
     );
   }

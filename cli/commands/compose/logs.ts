@@ -8,7 +8,7 @@ import { InterruptedError } from '../../usage.ts';
 
 const POLL_MS = 250;
 
-interface LogChoices {
+interface LogSettings {
   readonly follow: boolean;
   readonly tail: number;
   readonly sinceMs?: number;
@@ -17,7 +17,7 @@ interface LogChoices {
 
 type NamedLine = ContainerLogLine & { readonly name: string };
 
-async function isLive(context: Context, reference: string): Promise<boolean> {
+async function isActive(context: Context, reference: string): Promise<boolean> {
   try {
     const { state } = await context.containers().inspect({ reference, size: false });
     return state === 'running' || state === 'restarting' || state === 'paused';
@@ -27,24 +27,24 @@ async function isLive(context: Context, reference: string): Promise<boolean> {
   }
 }
 
-/** Yields the output of a container; with `follow` also after a restart. */
+/** Yields the output of a container. With `follow`, continues after the container restarts. */
 async function* linesOf(
   context: Context,
   { id, name }: LocalContainerMessage,
-  choices: LogChoices,
+  settings: LogSettings,
   signal: AbortSignal,
 ): AsyncGenerator<readonly NamedLine[]> {
-  let request = { reference: id, ...choices };
+  let request = { reference: id, ...settings };
   let lastSeen = '';
   let newest = '';
   for (;;) {
     for await (const { lines } of context.containers().logs(request, { signal })) {
-      const fresh = lines.filter(({ time }) => time > lastSeen);
-      for (const { time } of fresh) if (time > newest) newest = time;
-      yield fresh.map((line) => ({ ...line, name }));
+      const newLines = lines.filter(({ time }) => time > lastSeen);
+      for (const { time } of newLines) if (time > newest) newest = time;
+      yield newLines.map((line) => ({ ...line, name }));
     }
-    if (!choices.follow || signal.aborted || !(await isLive(context, id))) return;
-    // Requests have a resolution of milliseconds, lines of nanoseconds: skip repeated lines.
+    if (!settings.follow || signal.aborted || !(await isActive(context, id))) return;
+    // `sinceMs` is less precise than the timestamps of lines, so the next response repeats lines up to `lastSeen`.
     lastSeen = newest;
     if (newest !== '') request = { ...request, tail: -1, sinceMs: Date.parse(newest) - 1 };
     await pause(systemClock, POLL_MS, signal);
@@ -55,15 +55,15 @@ async function* linesOf(
 export async function printLogs(
   context: Context,
   containers: readonly LocalContainerMessage[],
-  choices: LogChoices,
+  settings: LogSettings,
   { isPrefixed, withTime = false }: { readonly isPrefixed: boolean; readonly withTime?: boolean },
 ): Promise<boolean> {
   const { terminal } = context;
   const width = Math.max(0, ...containers.map(({ name }) => name.length));
   try {
     await untilInterrupted(terminal, async (signal) => {
-      const sources = containers.map((container) => linesOf(context, container, choices, signal));
-      for await (const lines of mergeByTime(sources, choices.follow, systemClock)) {
+      const sources = containers.map((container) => linesOf(context, container, settings, signal));
+      for await (const lines of mergeByTime(sources, settings.follow, systemClock)) {
         for (const { name, time, data, stream } of lines) {
           const text = Buffer.from(data)
             .toString('utf8')

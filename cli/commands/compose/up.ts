@@ -59,34 +59,34 @@ function selectedServices(
   const dependents = project.services.map((service) => ({
     service: service.name,
     projectService: service,
-    dependsOn: [...service.dependsOn.map((one) => one.service), ...service.joins],
+    dependsOn: [...service.dependsOn.map((dependency) => dependency.service), ...service.joins],
   }));
   return withDependencies(dependents, names).map(({ projectService }) => projectService);
 }
 
-/** Waits until a service satisfies the condition of a dependency. Throws when it cannot. */
+/** Waits until a service meets a `depends_on` condition. Throws when it no longer can, or after the deadline. */
 export async function awaitCondition(
   context: Context,
   project: string,
   service: string,
   condition: string,
-  endMs = Number.POSITIVE_INFINITY,
+  deadlineMs = Number.POSITIVE_INFINITY,
 ): Promise<void> {
   for (;;) {
     const containers = await containersOf(context, project, [service]);
     const isMet = containers.every(({ name, state, health, exitCode, error }) => {
-      const isOver = state === 'exited' || state === 'dead';
+      const hasExited = state === 'exited' || state === 'dead';
       if (condition === 'service_completed_successfully') {
-        if (isOver && exitCode !== 0) throw failed(name, `exited with code ${exitCode}`);
-        return isOver;
+        if (hasExited && exitCode !== 0) throw containerError(name, `exited with code ${exitCode}`);
+        return hasExited;
       }
       if (condition === 'service_started') return state !== 'created';
-      if (isOver) throw failed(name, error === '' ? `exited with code ${exitCode}` : error);
-      if (health === 'unhealthy') throw failed(name, 'is unhealthy');
+      if (hasExited) throw containerError(name, error === '' ? `exited with code ${exitCode}` : error);
+      if (health === 'unhealthy') throw containerError(name, 'is unhealthy');
       return state === 'running' && (health === '' || health === 'healthy');
     });
     if (isMet) return;
-    if (systemClock.nowMs() > endMs)
+    if (systemClock.nowMs() > deadlineMs)
       throw new SkepError('DEADLINE_EXCEEDED', `timeout while waiting for ${service}`, {
         help: 'check its state with skep compose ps',
       });
@@ -94,7 +94,7 @@ export async function awaitCondition(
   }
 }
 
-function failed(name: string, why: string): SkepError {
+function containerError(name: string, why: string): SkepError {
   return new SkepError('FAILED_PRECONDITION', `container ${name} ${why}`, { help: `skep logs ${name}` });
 }
 
@@ -104,7 +104,7 @@ async function applyPlan(
   service: ProjectService,
   imageId: string,
   { remove, create, start }: ServicePlan,
-  isStarted: boolean,
+  shouldStart: boolean,
 ): Promise<void> {
   const containers = context.containers();
   const report = (name: string, word: string) => context.terminal.writeError(`Container ${name}  ${word}\n`);
@@ -114,7 +114,7 @@ async function applyPlan(
       report(container.name, 'Removed');
     }),
   );
-  if (isStarted && create.length + start.length > 0) {
+  if (shouldStart && create.length + start.length > 0) {
     for (const { service: other, condition } of service.dependsOn)
       if (project.services.some(({ name, containerNames }) => name === other && containerNames.length > 0))
         await awaitCondition(context, project.name, other, condition);
@@ -122,10 +122,10 @@ async function applyPlan(
   const created: { id: string; name: string }[] = [];
   for (const name of create) {
     const spec = containerSpecOf(project.name, service, name, imageId);
-    created.push({ id: await makeContainer(context, spec, service.files), name });
-    if (!isStarted) report(name, 'Created');
+    created.push({ id: await createContainer(context, spec, service.files), name });
+    if (!shouldStart) report(name, 'Created');
   }
-  if (!isStarted) return;
+  if (!shouldStart) return;
   for (const { id, name } of [...created, ...start]) {
     await containers.start({ reference: id }, NO_TIMEOUT);
     report(name, 'Started');
@@ -140,9 +140,9 @@ async function bringUp(
   flags: Flags,
 ): Promise<readonly ProjectService[]> {
   const services = selectedServices(project, names, flags);
-  const images = await makeImages(context, project, services, flags);
-  await makeNetworks(context, project);
-  await makeVolumes(context, project);
+  const images = await prepareImages(context, project, services, flags);
+  await createNetworks(context, project);
+  await createVolumes(context, project);
   const existing = (await containersOf(context, project.name)).map(existingContainer);
   const wanted = services.map((service) => ({
     service: service.name,
@@ -150,7 +150,7 @@ async function bringUp(
     hash: hashOf(service),
     joins: service.joins,
     imageId: images.get(service.name) ?? '',
-    dependsOn: service.dependsOn.map((one) => one.service),
+    dependsOn: service.dependsOn.map((dependency) => dependency.service),
   }));
   const known = project.services.map(({ name }) => name);
   let recreate: 'always' | 'never' | 'changed' = flags.recreate === false ? 'never' : 'changed';
@@ -192,33 +192,38 @@ export async function up(
   const services = await bringUp(context, project, names, flags);
   const waitSeconds = countFlag(flags, 'waitTimeout');
   if (flags.wait === true) {
-    const endMs = waitSeconds === undefined ? undefined : systemClock.nowMs() + waitSeconds * 1_000;
+    const deadlineMs = waitSeconds === undefined ? undefined : systemClock.nowMs() + waitSeconds * 1_000;
     for (const { name, containerNames } of services)
       if (containerNames.length > 0)
-        await awaitCondition(context, project.name, name, 'service_healthy', endMs);
+        await awaitCondition(context, project.name, name, 'service_healthy', deadlineMs);
   }
   if (booleanFlag(flags, 'detach') === true || flags.wait === true || flags.start === false) return;
-  const own = await containersOf(
+  const containers = await containersOf(
     context,
     project.name,
     services.filter(({ containerNames }) => containerNames.length > 0).map(({ name }) => name),
   );
-  const hasEnded = await printLogs(context, own, { follow: true, tail: -1, sinceMs }, { isPrefixed: true });
+  const hasEnded = await printLogs(
+    context,
+    containers,
+    { follow: true, tail: -1, sinceMs },
+    { isPrefixed: true },
+  );
   if (hasEnded) return;
   context.terminal.writeError('Stopping the containers; press Ctrl-C again to leave them running\n');
-  await inStopOrder(context, own.map(existingContainer), 'Stopped', ({ id }) =>
+  await inStopOrder(context, containers.map(existingContainer), 'Stopped', ({ id }) =>
     context.containers().stop({ reference: id, signal: '' }, NO_TIMEOUT),
   );
   context.exitWith(INTERRUPTED_EXIT_CODE);
 }
 
 /** Creates missing networks. Throws when an existing one has different settings. */
-async function makeNetworks(context: Context, project: DesiredProject): Promise<void> {
+async function createNetworks(context: Context, project: DesiredProject): Promise<void> {
   const existing = new Map(
     (await context.networks().list({})).networks.map(({ network }) => [network.spec.name, network.spec]),
   );
   for (const { name, place } of project.externalNetworks) {
-    if (existing.has(name) || (await isOfCluster(context, name))) continue;
+    if (existing.has(name) || (await isSwarmNetwork(context, name))) continue;
     throw new SkepError('NOT_FOUND', `${formatPlace(place)}: external network ${name} not found`, {
       help: `create it with skep network create --driver bridge ${name}`,
     });
@@ -240,7 +245,7 @@ async function makeNetworks(context: Context, project: DesiredProject): Promise<
   }
 }
 
-async function isOfCluster(context: Context, reference: string): Promise<boolean> {
+async function isSwarmNetwork(context: Context, reference: string): Promise<boolean> {
   return context
     .networks()
     .inspect({ reference })
@@ -250,7 +255,7 @@ async function isOfCluster(context: Context, reference: string): Promise<boolean
     );
 }
 
-async function makeVolumes(context: Context, { volumes }: DesiredProject): Promise<void> {
+async function createVolumes(context: Context, { volumes }: DesiredProject): Promise<void> {
   const existing = new Set((await context.local().listVolumes({})).volumes.map(({ name }) => name));
   for (const { name, labels, driver, options, isExternal, place } of volumes) {
     if (existing.has(name)) continue;
@@ -264,10 +269,10 @@ async function makeVolumes(context: Context, { volumes }: DesiredProject): Promi
   }
 }
 
-/** Returns the builds of services, with those of the services whose images they use. */
+/** Returns the builds of `services`, plus the builds of any services whose images they use. */
 export function buildsOf({ builds }: DesiredProject, services: Iterable<string>): DesiredProject['builds'] {
   const names = new Set(services);
-  // Builds are sorted by dependency.
+  // Dependencies come first in `builds`, so one pass in reverse order also finds indirect dependencies.
   for (const { service, contexts } of [...builds].reverse()) {
     if (!names.has(service)) continue;
     for (const { kind, value } of contexts) if (kind === 'service') names.add(value);
@@ -276,7 +281,7 @@ export function buildsOf({ builds }: DesiredProject, services: Iterable<string>)
 }
 
 /** Builds and pulls images by Docker Compose's rules; returns the image IDs by service. */
-async function makeImages(
+async function prepareImages(
   context: Context,
   project: DesiredProject,
   services: readonly ProjectService[],
@@ -286,8 +291,8 @@ async function makeImages(
   const images = new Map<string, string>();
   const toBuild = new Set<string>();
   for (const { name, spec, pullPolicy } of services) {
-    const isBuilt = project.builds.some(({ service }) => service === name);
-    if (!isBuilt || isBuildRequested === false) continue;
+    const hasBuild = project.builds.some(({ service }) => service === name);
+    if (!hasBuild || isBuildRequested === false) continue;
     const isMissing = (await localImageId(context, spec.container.image)) === undefined;
     if (isBuildRequested === true || isMissing || pullPolicy === 'build') toBuild.add(name);
   }
@@ -300,9 +305,9 @@ async function makeImages(
       continue;
     }
     const { image } = spec.container;
-    const isBuilt = project.builds.some(({ service }) => service === name);
+    const hasBuild = project.builds.some(({ service }) => service === name);
     const policy = textFlag(flags, 'pull') ?? (pullPolicy === 'build' ? 'missing' : pullPolicy);
-    const options = { pull: isBuilt ? 'never' : policy, ...(platform === '' ? {} : { platform }) };
+    const options = { pull: hasBuild ? 'never' : policy, ...(platform === '' ? {} : { platform }) };
     const { id } = await withImage(context, image, options, () =>
       context.local().inspectImage({ reference: image }),
     );
@@ -311,14 +316,16 @@ async function makeImages(
   return images;
 }
 
-const NOTHING = new Uint8Array();
+const NO_DATA = new Uint8Array();
 
 function canonical(value: unknown): unknown {
   if (value instanceof Uint8Array) return createHash('sha256').update(value).digest('hex');
   if (Array.isArray(value)) return value.map(canonical);
   if (typeof value !== 'object' || value === null) return value;
-  const pairs = Object.entries(value).filter(([, own]) => own !== undefined);
-  return pairs.sort(([left], [right]) => (left < right ? -1 : 1)).map(([key, own]) => [key, canonical(own)]);
+  const pairs = Object.entries(value).filter(([, item]) => item !== undefined);
+  return pairs
+    .sort(([left], [right]) => (left < right ? -1 : 1))
+    .map(([key, item]) => [key, canonical(item)]);
 }
 
 /** Hashes the configuration of a service's containers, without their names and the content of the image. */
@@ -328,7 +335,7 @@ function hashOf({ spec, files }: ProjectService): string {
     .digest('hex');
 }
 
-/** Returns the specification of a service's container, with the labels for finding it again. */
+/** Returns the specification of a service's container, with the labels that identify it as part of the project. */
 function containerSpecOf(
   project: string,
   service: ProjectService,
@@ -336,7 +343,9 @@ function containerSpecOf(
   imageId: string,
 ): LocalContainerSpec {
   const { spec, containerNames, dependsOn, joins } = service;
-  const conditions = dependsOn.map((one) => `${one.service}:${one.condition}:${one.restart}`);
+  const conditions = dependsOn.map(
+    (dependency) => `${dependency.service}:${dependency.condition}:${dependency.restart}`,
+  );
   const labels = {
     ...spec.container.labels,
     [LABELS.project]: project,
@@ -345,12 +354,15 @@ function containerSpecOf(
     [LABELS.oneOff]: 'False',
     [LABELS.hash]: hashOf(service),
     [LABELS.image]: imageId,
-    [LABELS.dependsOn]: [...conditions, ...joins.map((one) => `${one}:service_started:true`)].join(','),
+    [LABELS.dependsOn]: [
+      ...conditions,
+      ...joins.map((dependency) => `${dependency}:service_started:true`),
+    ].join(','),
   };
   return { ...spec, name, container: { ...spec.container, labels } };
 }
 
-async function isInside(context: Context, reference: string, path: string): Promise<boolean> {
+async function existsInContainer(context: Context, reference: string, path: string): Promise<boolean> {
   try {
     await context.containers().statPath({ reference, path });
     return true;
@@ -364,7 +376,7 @@ async function isInside(context: Context, reference: string, path: string): Prom
 async function missingFolders(context: Context, reference: string, path: string): Promise<readonly string[]> {
   const missing: string[] = [];
   for (let folder = dirname(path); folder !== '/'; folder = dirname(folder)) {
-    if (await isInside(context, reference, folder)) break;
+    if (await existsInContainer(context, reference, folder)) break;
     missing.unshift(folder);
   }
   return missing;
@@ -390,14 +402,14 @@ async function putFile(context: Context, reference: string, file: PlacedFile): P
     TAR_END,
   ]);
   const requests = async function* () {
-    yield { header: { reference, path: '/', keepOwner: true }, data: NOTHING };
+    yield { header: { reference, path: '/', keepOwner: true }, data: NO_DATA };
     yield { data: archive };
   };
   await context.containers().copyTo(requests(), NO_TIMEOUT);
 }
 
 /** Creates a container with its files, without starting it. */
-async function makeContainer(
+async function createContainer(
   context: Context,
   spec: LocalContainerSpec,
   files: readonly PlacedFile[],

@@ -1,6 +1,6 @@
 import { addCalledCommands, type CommandPart } from '../../command-parts.ts';
 
-/** Commands that Docker has with and without `container` before them. */
+/** Commands that exist both at the top level and below `container`, as in Docker. */
 const SHARED_PARTS: readonly CommandPart[] = [
   { names: ['run'], load: async () => (await import('./run.ts')).addRun },
   { names: ['create'], load: async () => (await import('./create.ts')).addCreate },

@@ -26,7 +26,7 @@ import {
 
 /** The kernel's limit for following links. */
 const MAX_LINKS = 40;
-const NOTHING = new Uint8Array();
+const NO_DATA = new Uint8Array();
 
 interface CopyFlags {
   readonly archive?: boolean;
@@ -64,10 +64,10 @@ async function statInContainer(
     const target = status.linkTarget;
     current = plainPath(target.startsWith('/') ? target : `${dirname(current)}/${target}`);
   }
-  throw new SkepError('FAILED_PRECONDITION', `too many links at ${reference}:${path}`);
+  throw new SkepError('FAILED_PRECONDITION', `too many symbolic links in ${reference}:${path}`);
 }
 
-/** A dangling link stands for its missing target. */
+/** Resolves a local destination. A dangling link resolves to its missing target. */
 async function statLocal(written: string): Promise<CopyDestination> {
   let path = resolve(written);
   for (let links = 0; links < MAX_LINKS; links++) {
@@ -87,10 +87,10 @@ async function statLocal(written: string): Promise<CopyDestination> {
     }
     path = resolve(dirname(path), await readlink(path));
   }
-  throw new SkepError('FAILED_PRECONDITION', `too many links at ${written}`);
+  throw new SkepError('FAILED_PRECONDITION', `too many symbolic links in ${written}`);
 }
 
-async function* counted<Piece extends Uint8Array>(
+async function* countBytes<Piece extends Uint8Array>(
   pieces: AsyncIterable<Piece>,
   onBytes: (count: number) => void,
 ): AsyncGenerator<Piece> {
@@ -113,17 +113,17 @@ async function copyOut(
   target: CopySide,
   flags: CopyFlags,
 ): Promise<number> {
-  // A path that must be a directory refers to the target of a link.
+  // A path such as `link/` or `link/.` refers to the target of the link.
   const follow = flags.followLink === true || meansFolder(source.path);
   const found = await statInContainer(context, source, follow);
   if (found.status === undefined) {
     throw new SkepError('NOT_FOUND', `cannot find ${source.path} in ${source.reference}`);
   }
   let bytes = 0;
-  const count = (more: number) => {
-    bytes += more;
+  const count = (pieceBytes: number) => {
+    bytes += pieceBytes;
   };
-  const archive = counted(
+  const archive = countBytes(
     dataOf(context.containers().copyFrom({ reference: source.reference, path: found.path })),
     count,
   );
@@ -151,7 +151,7 @@ async function copyOut(
   return bytes;
 }
 
-/** Returns the archive of the local source and its name; the content of a directory has no name. */
+/** Returns the archive of a local source, and the directory in the container to extract it to. */
 async function localSource(
   context: Context,
   written: string,
@@ -175,7 +175,7 @@ async function* uploadOf(
   header: NonNullable<CopyToRequest['header']>,
   pieces: AsyncIterable<Uint8Array>,
 ): AsyncGenerator<CopyToRequest> {
-  yield { header, data: NOTHING };
+  yield { header, data: NO_DATA };
   for await (const data of pieces) yield { data };
 }
 
@@ -202,8 +202,8 @@ async function copyIn(
       ? await localSource(context, source.path, destination, flags)
       : { folder: found.path, archive: context.terminal.readInput() };
   let bytes = 0;
-  const pieces = counted(archive, (more) => {
-    bytes += more;
+  const pieces = countBytes(archive, (pieceBytes) => {
+    bytes += pieceBytes;
   });
   const header = { reference: target.reference, path: folder, keepOwner: flags.archive === true };
   await context.containers().copyTo(uploadOf(header, pieces), NO_TIMEOUT);

@@ -24,7 +24,7 @@ export async function readContainerSpec(
     resolvePath: (path) => resolve(path),
     platform: ownPlatform(),
   });
-  // A container that nobody is attached to keeps its input open between clients.
+  // As in Docker, stdin closes when the attached client disconnects. A detached container keeps stdin open.
   return spec.container.openStdin === true && flags.detach !== true ? { ...spec, stdinOnce: true } : spec;
 }
 
@@ -41,10 +41,10 @@ export async function makeBindSource(path: string): Promise<void> {
 
 /** Creates missing directories for `--volume`, as Docker does; `--mount` rejects them. */
 async function makeVolumeSources(spec: LocalContainerSpec, flags: Flags): Promise<void> {
-  const short = listFlag(flags, 'volume');
+  const volumeFlags = listFlag(flags, 'volume');
   for (const mount of spec.container.mounts) {
-    const isShort = short.some((text) => text.split(':')[1] === mount.target);
-    if (mount.kind === 'bind' && isShort) await makeBindSource(mount.source);
+    const isFromVolumeFlag = volumeFlags.some((text) => text.split(':')[1] === mount.target);
+    if (mount.kind === 'bind' && isFromVolumeFlag) await makeBindSource(mount.source);
   }
 }
 
@@ -54,7 +54,7 @@ interface IdFile {
   close(): Promise<void>;
 }
 
-/** Creates the file of `--cidfile`, which must not exist, before the container. */
+/** Creates the file of `--cidfile` before the container is created. The file must not exist yet. */
 async function openIdFile(name: string | undefined): Promise<IdFile> {
   if (name === undefined) return { write: async () => undefined, close: async () => undefined };
   let isWritten = false;

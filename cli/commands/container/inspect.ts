@@ -40,7 +40,7 @@ const CHANGE_LETTERS: Readonly<Record<FileChange['kind'], string>> = {
 /** Docker's column width for `top`. */
 const TOP_COLUMN_WIDTH = 20;
 
-/** The top-level command also shows the tasks of the swarm. */
+/** Adds `top`. Unlike `skep container top`, `skep top` can also show the tasks of the swarm. */
 function addTop(parent: SkepCommand, context: Context): void {
   const isTopLevel = parent.parent === null;
   const showProcesses = async (reference: string, psArguments: readonly string[]) => {
@@ -101,7 +101,7 @@ function addCommit(parent: SkepCommand, context: Context): void {
   });
 }
 
-/** Returns the images of containers that still exist. */
+/** Returns the images of the containers by ID, omitting images that were removed. */
 async function imagesOf(
   context: Context,
   containers: readonly LocalContainerMessage[],
@@ -144,7 +144,7 @@ function addInspect(parent: SkepCommand, context: Context): void {
       containerInspection(container, { image: images.get(container.imageId), task: undefined, networks }),
     );
     context.terminal.writeOut(
-      formatInspection(inspections, options.format, (one) => inspected('container', one)),
+      formatInspection(inspections, options.format, (inspection) => inspected('container', inspection)),
     );
   });
 }
@@ -153,16 +153,18 @@ async function port(context: Context, reference: string, requestedPort: string |
   const { name, ports } = await context.containers().inspect({ reference, size: false });
   const key =
     requestedPort === undefined || requestedPort.includes('/') ? requestedPort : `${requestedPort}/tcp`;
-  const kept = ports.filter((each) => key === undefined || `${each.containerPort}/${each.protocol}` === key);
-  if (key !== undefined && kept.length === 0) {
+  const matching = ports.filter(
+    (binding) => key === undefined || `${binding.containerPort}/${binding.protocol}` === key,
+  );
+  if (key !== undefined && matching.length === 0) {
     throw new SkepError('NOT_FOUND', `port ${key} of ${name} is not published`, {
       help: `list the published ports with skep port ${name}`,
     });
   }
-  const lines = kept.map((each) =>
+  const lines = matching.map((binding) =>
     key === undefined
-      ? `${each.containerPort}/${each.protocol} -> ${hostEndpoint(each)}\n`
-      : `${hostEndpoint(each)}\n`,
+      ? `${binding.containerPort}/${binding.protocol} -> ${hostEndpoint(binding)}\n`
+      : `${hostEndpoint(binding)}\n`,
   );
   context.terminal.writeOut(lines.join(''));
 }
@@ -223,7 +225,7 @@ interface StatsOptions {
   readonly format?: string;
 }
 
-/** Returns the measured containers, and those of `known` that are not running. */
+/** Returns a row for each container in `usages`, then for each other container in `known`. */
 function rowsOf(usages: readonly ContainerUsage[], known: readonly UsageRow[]): readonly UsageRow[] {
   const measured = usages.map((usage) => ({ id: usage.id, name: usage.name, usage }));
   const others = known.filter(({ id }) => !usages.some((usage) => usage.id === id));
@@ -263,7 +265,7 @@ export function addStats(parent: SkepCommand, context: Context): void {
 const PERCENT = 100;
 const UNKNOWN = '--';
 
-/** A container with its usage; undefined when it is not running. */
+/** A container in the output of `stats`. `usage` is absent when the container is not running. */
 interface UsageRow {
   readonly id: string;
   readonly name: string;
@@ -282,13 +284,13 @@ function pair(left: string, right: string): string {
   return `${left} / ${right}`;
 }
 
-function usageColumns(whole: boolean): readonly Column<UsageRow>[] {
+function usageColumns(noTrunc: boolean): readonly Column<UsageRow>[] {
   const cell = (show: (usage: ContainerUsage) => string, missing = UNKNOWN) => {
     return ({ usage }: UsageRow) => (usage === undefined ? missing : show(usage));
   };
   const none = pair(UNKNOWN, UNKNOWN);
   return [
-    { title: 'CONTAINER ID', field: 'ID', cell: ({ id }) => (whole ? id : shortId(id)) },
+    { title: 'CONTAINER ID', field: 'ID', cell: ({ id }) => (noTrunc ? id : shortId(id)) },
     { title: 'NAME', field: 'Name', cell: ({ name }) => name },
     { title: 'CPU %', field: 'CPUPerc', cell: cell(({ cpuRatio }) => percent(cpuRatio)) },
     {
@@ -314,8 +316,8 @@ function usageColumns(whole: boolean): readonly Column<UsageRow>[] {
   ];
 }
 
-function formatUsage(rows: readonly UsageRow[], format: string | undefined, whole: boolean): string {
-  const columns = usageColumns(whole);
+function formatUsage(rows: readonly UsageRow[], format: string | undefined, noTrunc: boolean): string {
+  const columns = usageColumns(noTrunc);
   const templateColumns = columns.concat({ title: 'CONTAINER', field: 'Container', cell: ({ id }) => id });
   const isTable = format === undefined || format === 'table';
   return formatList(isTable ? columns : templateColumns, rows, { format }, ({ id }) => id);

@@ -20,7 +20,7 @@ const MAX_AT_ONCE = 50;
  * Calls `act` for up to {@link MAX_AT_ONCE} containers concurrently, as stopping takes seconds. Prints the results in
  * the order of the command line; one failure does not affect the others.
  */
-async function forAll(
+async function runConcurrently(
   context: Context,
   references: readonly string[],
   act: (reference: string) => Promise<string>,
@@ -53,7 +53,7 @@ function addStopping(
       signal: textFlag(flags, 'signal') ?? '',
       ...(seconds === undefined ? {} : { graceMs: seconds < 0 ? -1 : seconds * 1_000 }),
     };
-    await forAll(context, references, async (reference) => {
+    await runConcurrently(context, references, async (reference) => {
       await context.containers()[name]({ ...request, reference }, NO_TIMEOUT);
       return reference;
     });
@@ -89,7 +89,7 @@ function addRemove(parent: SkepCommand, context: Context): void {
     .option('-v, --volumes', 'Remove anonymous volumes associated with the container');
   command.action(async (references: string[], flags: Flags) => {
     const request = { force: flags.force === true, volumes: flags.volumes === true };
-    await forAll(context, references, async (reference) => {
+    await runConcurrently(context, references, async (reference) => {
       try {
         await context.containers().remove({ ...request, reference }, NO_TIMEOUT);
       } catch (thrown) {
@@ -119,7 +119,7 @@ function addWait(parent: SkepCommand, context: Context): void {
     .description('Wait until containers stop, then print their exit codes');
   command.argument('<container...>');
   command.action((references: string[]) =>
-    forAll(context, references, (reference) => exitCodeAfter(context.containers(), reference)),
+    runConcurrently(context, references, (reference) => exitCodeAfter(context.containers(), reference)),
   );
 }
 
@@ -161,17 +161,17 @@ export function addUpdate(parent: SkepCommand, context: Context): void {
   });
 }
 
-const ENDED: readonly LocalContainerMessage['state'][] = ['created', 'exited', 'dead'];
+const STOPPED_STATES: readonly LocalContainerMessage['state'][] = ['created', 'exited', 'dead'];
 
 export async function pruneContainers(context: Context, filters: readonly string[]): Promise<Pruned> {
   const { containers } = await context.containers().list({ all: true, size: true });
-  // The containers of tasks belong to their service, which keeps them as history.
-  const ended = containers.filter(({ state, taskId }) => ENDED.includes(state) && taskId === '');
+  // The containers of tasks are not pruned, because their service keeps them as task history.
+  const stopped = containers.filter(({ state, taskId }) => STOPPED_STATES.includes(state) && taskId === '');
   const tests = pruneTests(context.terminal.nowMs(), ({ createdAtMs, spec }: LocalContainerMessage) => ({
     createdAtMs,
     labels: spec.container.labels,
   }));
-  const chosen = filterRows(ended, filters, tests);
+  const chosen = filterRows(stopped, filters, tests);
   const sizes = new Map(chosen.map(({ id, writableBytes = 0 }) => [id, writableBytes]));
   const removed = await forEachReference(
     context,

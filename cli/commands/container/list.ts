@@ -16,7 +16,7 @@ import {
   filterRows,
   formatList,
   isTable,
-  type ListChoices,
+  type ListFormat,
   labelsColumn,
   type RawLines,
 } from '../../format/list.ts';
@@ -31,8 +31,8 @@ interface ContainerListOptions extends ListOptions {
   readonly size?: boolean;
 }
 
-/** Reports whether the filters only match stopped containers, which must be listed then. */
-function asksForEnded(filters: readonly string[]): boolean {
+/** Reports whether a filter selects by status or exit code. Such a filter implies `--all`. */
+function hasStatusFilter(filters: readonly string[]): boolean {
   return filters.some((filter) => /^(?:status|exited)=/.test(filter));
 }
 
@@ -40,16 +40,16 @@ async function list(context: Context, options: ContainerListOptions, flags: Flag
   const last = options.latest === true ? 1 : (integerFlag(flags, 'last') ?? -1);
   const filters = options.filter ?? [];
   const size = options.size === true;
-  // Containers that another filter refers to may be stopped.
-  const compares = filters.some((filter) => /^(?:before|since)=/.test(filter));
-  const showsEnded = options.all === true || last >= 0 || asksForEnded(filters);
-  const answer = await context.containers().list({ all: showsEnded || compares, size });
+  // `before` and `since` may name a stopped container, so all containers must be fetched.
+  const hasTimeFilter = filters.some((filter) => /^(?:before|since)=/.test(filter));
+  const showsStopped = options.all === true || last >= 0 || hasStatusFilter(filters);
+  const answer = await context.containers().list({ all: showsStopped || hasTimeFilter, size });
   const all = newestFirst(answer.containers);
   const live = all.filter(({ state }) => ['running', 'paused', 'restarting'].includes(state));
-  const matching = filterRows(showsEnded ? all : live, filters, containerFilters(all));
-  const kept = last >= 0 ? matching.slice(0, last) : matching;
-  const choices = { ...options, whole: !options.trunc, size };
-  context.terminal.writeOut(formatContainers(kept, choices, context.terminal.nowMs()));
+  const matching = filterRows(showsStopped ? all : live, filters, containerFilters(all));
+  const listed = last >= 0 ? matching.slice(0, last) : matching;
+  const choices = { ...options, noTrunc: !options.trunc, size };
+  context.terminal.writeOut(formatContainers(listed, choices, context.terminal.nowMs()));
 }
 
 export function addList(created: SkepCommand, context: Context): void {
@@ -65,9 +65,9 @@ export function addList(created: SkepCommand, context: Context): void {
 
 const MAX_COMMAND_LENGTH = 20;
 
-function commandText(container: LocalContainerMessage, whole: boolean): string {
+function commandText(container: LocalContainerMessage, noTrunc: boolean): string {
   const text = container.argv.join(' ');
-  return JSON.stringify(whole ? text : ellipsis(text, MAX_COMMAND_LENGTH));
+  return JSON.stringify(noTrunc ? text : ellipsis(text, MAX_COMMAND_LENGTH));
 }
 
 function mountNames(container: LocalContainerMessage): readonly string[] {
@@ -76,7 +76,7 @@ function mountNames(container: LocalContainerMessage): readonly string[] {
   );
 }
 
-/** Returns the image's name, or its ID when the name no longer exists. */
+/** Returns the name of the image, or its ID when the container has no image name. */
 function imageName(container: LocalContainerMessage): string {
   return container.spec.container.image === '' ? shortId(container.imageId) : container.spec.container.image;
 }
@@ -84,11 +84,11 @@ function imageName(container: LocalContainerMessage): string {
 /** The columns of the `ps` table; other fields are only for templates. */
 const TABLE_FIELDS = ['ID', 'Image', 'Command', 'RunningFor', 'Status', 'Ports', 'Names'];
 
-function containerColumns(nowMs: number, whole: boolean): readonly Column<LocalContainerMessage>[] {
+function containerColumns(nowMs: number, noTrunc: boolean): readonly Column<LocalContainerMessage>[] {
   return [
-    { title: 'CONTAINER ID', field: 'ID', cell: ({ id }) => (whole ? id : shortId(id)) },
+    { title: 'CONTAINER ID', field: 'ID', cell: ({ id }) => (noTrunc ? id : shortId(id)) },
     { title: 'IMAGE', field: 'Image', cell: imageName },
-    { title: 'COMMAND', field: 'Command', cell: (container) => commandText(container, whole) },
+    { title: 'COMMAND', field: 'Command', cell: (container) => commandText(container, noTrunc) },
     agoColumn('CREATED', 'RunningFor', nowMs, ({ createdAtMs }) => createdAtMs),
     createdAtColumn(({ createdAtMs }) => createdAtMs),
     { title: 'STATUS', field: 'Status', cell: (container) => containerStatus(container, nowMs) },
@@ -121,8 +121,8 @@ const RAW_CONTAINER: RawLines = {
   ports: 'Ports',
 };
 
-interface ContainerListChoices extends ListChoices {
-  readonly whole: boolean;
+interface ContainerListChoices extends ListFormat {
+  readonly noTrunc: boolean;
   readonly size: boolean;
 }
 
@@ -132,11 +132,11 @@ function formatContainers(
   choices: ContainerListChoices,
   nowMs: number,
 ): string {
-  const columns = containerColumns(nowMs, choices.whole);
+  const columns = containerColumns(nowMs, choices.noTrunc);
   const shown = choices.size ? [...TABLE_FIELDS, 'Size'] : TABLE_FIELDS;
   const chosen = isTable(choices) ? columns.filter(({ field }) => shown.includes(field)) : columns;
   const raw = choices.size ? { ...RAW_CONTAINER, size: 'Size' } : RAW_CONTAINER;
-  return formatList(chosen, containers, choices, ({ id }) => (choices.whole ? id : shortId(id)), raw);
+  return formatList(chosen, containers, choices, ({ id }) => (choices.noTrunc ? id : shortId(id)), raw);
 }
 
 function newestFirst(containers: readonly LocalContainerMessage[]): readonly LocalContainerMessage[] {

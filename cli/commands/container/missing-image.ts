@@ -49,25 +49,26 @@ async function pullMissing(context: Context, image: string, flags: Flags): Promi
 }
 
 /** Returns the platform of the local image when it differs from the requested one. */
-async function otherPlatform(context: Context, image: string, flags: Flags): Promise<string | undefined> {
+async function mismatchedPlatform(
+  context: Context,
+  image: string,
+  flags: Flags,
+): Promise<string | undefined> {
   const requested = platformFlag(flags, ownPlatform());
   if (requested === undefined) return undefined;
   try {
     const { os, architecture, variant } = await context.local().inspectImage({ reference: image });
-    const own = { os, architecture, variant: variant || requested.variant };
-    return architecture === '' || platformRank(requested, own) !== undefined
+    const imagePlatform = { os, architecture, variant: variant || requested.variant };
+    return architecture === '' || platformRank(requested, imagePlatform) !== undefined
       ? undefined
-      : formatPlatform(own);
+      : formatPlatform(imagePlatform);
   } catch (thrown) {
     if (isMissingImage(thrown)) return undefined;
     throw thrown;
   }
 }
 
-/**
- * Calls `create` and pulls the image first when `--pull` requires it, or when it is missing and `--pull never` is not
- * set.
- */
+/** Calls `create`, pulling the image as `--pull` specifies: always, never, or when it is missing on the node. */
 export async function withImage<Result>(
   context: Context,
   image: string,
@@ -75,7 +76,7 @@ export async function withImage<Result>(
   create: () => Promise<Result>,
 ): Promise<Result> {
   const policy = textFlag(flags, 'pull') ?? 'missing';
-  const local = await otherPlatform(context, image, flags);
+  const local = await mismatchedPlatform(context, image, flags);
   if (local !== undefined && policy === 'never') {
     const platform = textFlag(flags, 'platform') ?? '';
     throw new SkepError('NOT_FOUND', `the image ${image} on this node is for ${local}, not for ${platform}`, {

@@ -3,7 +3,7 @@ import type { SkepCommand } from '../../usage.ts';
 import { addFlags, addRefusedOptions } from '../options.ts';
 import { RUN_FLAGS } from './core/run-flags.ts';
 
-/** Docker's limits that the kernel does not support. */
+/** Docker's resource limit flags that are rejected for lack of kernel support, with the reasons. */
 export const NO_SUCH_LIMITS = {
   'cpu-rt-period': 'most kernels do not support real-time scheduling per control group',
   'cpu-rt-runtime': 'most kernels do not support real-time scheduling per control group',

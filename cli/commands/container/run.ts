@@ -76,7 +76,7 @@ async function run(context: Context, image: string, args: readonly string[], fla
     await context.containers().start({ reference: id }, NO_TIMEOUT);
     context.terminal.writeOut(`${id}\n`);
   } catch (thrown) {
-    // Only for containers that did not start; the daemon removes the others.
+    // With `--rm`, removes a container that failed to start. The daemon removes a container that has run.
     if (spec.autoRemove && thrown instanceof SkepError && thrown.code === 'FAILED_PRECONDITION') {
       const request = { reference: id, force: true, volumes: true };
       // The daemon may have removed the container already.
@@ -174,7 +174,7 @@ interface AttachRequest {
   readonly stdout: boolean;
   readonly stderr: boolean;
   readonly detachKeys: readonly number[];
-  /** Forwards signals to the container, unless a terminal sends them as keys. */
+  /** Forwards signals to the container. Ignored with a TTY, where Ctrl-C is sent as input. */
   readonly forwardsSignals: boolean;
 }
 
@@ -216,7 +216,7 @@ interface AttachOptions {
   readonly check?: (container: LocalContainerMessage) => void;
 }
 
-/** Attaches the terminal to a container until its output ends; returns its exit code. */
+/** Attaches the terminal to a container until its output ends, then exits with the exit code of the container. */
 async function attachContainer(
   context: Context,
   reference: string,
@@ -235,7 +235,7 @@ async function attachContainer(
   await finishAttached(context, container.id, await attachTo(context, request));
 }
 
-/** If the stream ended without an exit code, asks for the container's state, as it may have just exited. */
+/** Sets the exit code. If the stream ended without one, inspects the container, which may have just exited. */
 async function finishAttached(context: Context, reference: string, end: StreamEnd): Promise<void> {
   if (end.kind === 'exited') return context.exitWith(end.exitCode);
   if (end.kind === 'interrupted') return context.exitWith(signalExitCode(end.signal));

@@ -6,8 +6,8 @@ import type { CallSettings } from '../../../proto/rpc.ts';
 import { createOutbox, type StreamOutbox, streamInput } from '../../../proto/stream-outbox.ts';
 import type { Terminal } from '../../context.ts';
 
-/** Signals forwarded to a container without a terminal; others stop or continue the command line itself. */
-const PROXIED: readonly NodeJS.Signals[] = [
+/** Signals that are forwarded to a container without a TTY. All other signals act on the CLI itself. */
+const PROXIED_SIGNALS: readonly NodeJS.Signals[] = [
   'SIGHUP',
   'SIGINT',
   'SIGQUIT',
@@ -17,11 +17,11 @@ const PROXIED: readonly NodeJS.Signals[] = [
   'SIGALRM',
 ];
 /** Signals that end the command line when they are not forwarded. */
-const ENDING: readonly NodeJS.Signals[] = ['SIGHUP', 'SIGINT', 'SIGQUIT', 'SIGTERM'];
+const EXIT_SIGNALS: readonly NodeJS.Signals[] = ['SIGHUP', 'SIGINT', 'SIGQUIT', 'SIGTERM'];
 
 /** The maximum number of queued signals; more are dropped, as in the kernel. */
 const MAX_WAITING_SIGNALS = 64;
-/** The time for sending input typed just before the detach keys. */
+/** The delay before detaching, so that input typed just before the detach keys is still sent. */
 const DETACH_DELAY_MS = 50;
 
 export interface StreamRequest {
@@ -47,7 +47,7 @@ export type StreamEnd =
   | { readonly kind: 'detached' }
   | { readonly kind: 'interrupted'; readonly signal: NodeJS.Signals };
 
-/** Throws Docker's error, which scripts know. */
+/** Throws when `-it` is used without a terminal. The message is Docker's, because scripts match it. */
 export function checkInputDevice(terminal: Terminal, stdin: boolean, tty: boolean): void {
   if (stdin && tty && !terminal.inputIsTerminal) {
     throw new SkepError('FAILED_PRECONDITION', 'the input device is not a TTY', {
@@ -59,9 +59,9 @@ export function checkInputDevice(terminal: Terminal, stdin: boolean, tty: boolea
 function withSize(terminal: Terminal, request: StreamRequest): StreamInput {
   const size = request.tty ? terminal.size() : undefined;
   const { attach, exec } = request.header;
-  // Programs redraw when the size changes: first sending one row more makes the real size a change.
-  const moreRows = request.redraw === true ? 1 : 0;
-  const sized = size === undefined ? {} : { size: { ...size, rows: size.rows + moreRows } };
+  // Programs redraw only when the size changes. To force a redraw, send one extra row first and the real size later.
+  const extraRows = request.redraw === true ? 1 : 0;
+  const sized = size === undefined ? {} : { size: { ...size, rows: size.rows + extraRows } };
   return streamInput({
     ...(attach === undefined ? {} : { attach: { ...attach, ...sized } }),
     ...(exec === undefined ? {} : { exec: { ...exec, ...sized } }),
@@ -97,17 +97,17 @@ function listenForSignals(
   onEnd: (name: NodeJS.Signals) => void,
 ): () => void {
   const { forward } = request;
-  if (forward === undefined) return terminal.onSignals(ENDING, onEnd);
+  if (forward === undefined) return terminal.onSignals(EXIT_SIGNALS, onEnd);
   let isOpen = false;
   let earlySignals = 0;
   let waiting = 0;
   let previous = opened.then(() => {
     isOpen = true;
   });
-  return terminal.onSignals(PROXIED, (name) => {
+  return terminal.onSignals(PROXIED_SIGNALS, (name) => {
     if (!isOpen) earlySignals++;
     // Before the container has started, a second signal ends the command.
-    if (!isOpen && earlySignals > 1 && ENDING.includes(name)) return onEnd(name);
+    if (!isOpen && earlySignals > 1 && EXIT_SIGNALS.includes(name)) return onEnd(name);
     if (waiting >= MAX_WAITING_SIGNALS) return;
     waiting++;
     previous = previous.then(async () => {
@@ -135,11 +135,11 @@ function watchSize(terminal: Terminal, request: StreamRequest, outbox: StreamOut
 export async function runStream(terminal: Terminal, request: StreamRequest): Promise<StreamEnd> {
   const abort = new AbortController();
   const outbox = createOutbox(withSize(terminal, request));
-  let ownEnd: StreamEnd | undefined;
+  let localEnd: StreamEnd | undefined;
   let onOpened: () => void = () => undefined;
   const cleanups: (() => void)[] = [];
   const endWith = (end: StreamEnd) => {
-    ownEnd = end;
+    localEnd = end;
     abort.abort();
   };
   const onOpen = () => {
@@ -167,15 +167,15 @@ export async function runStream(terminal: Terminal, request: StreamRequest): Pro
         if (message.stream === 'stderr' && request.stderr) await terminal.writeErrorBytes(message.data);
         if (message.stream !== 'stderr' && request.stdout) await terminal.writeBytes(message.data);
       }
-      if (ownEnd !== undefined) return ownEnd;
+      if (localEnd !== undefined) return localEnd;
       if (!message.closed) continue;
       const { exitCode } = message;
       return exitCode === undefined ? { kind: 'closed' } : { kind: 'exited', exitCode };
     }
-    return ownEnd ?? { kind: 'closed' };
+    return localEnd ?? { kind: 'closed' };
   } catch (thrown) {
-    if (ownEnd === undefined) throw thrown;
-    return ownEnd;
+    if (localEnd === undefined) throw thrown;
+    return localEnd;
   } finally {
     outbox.close();
     for (const cleanup of cleanups) cleanup();

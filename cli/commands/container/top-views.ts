@@ -5,20 +5,20 @@ import type { ContainerUsage } from '../../../proto/messages.ts';
 import type { Context } from '../../context.ts';
 import { formatList } from '../../format/list.ts';
 import {
-  chooseByKey,
+  applyKey,
   TOP_ORDERS,
   TOP_VIEWS,
-  type TopChoice,
   type TopData,
   type TopOrder,
+  type TopState,
   type TopView,
   topColumns,
-  topRoom,
+  topPageRows,
   topRows,
   topTable,
   topWindow,
 } from '../../format/top-list.ts';
-import { createLivePicture, untilInterrupted } from '../../terminal.ts';
+import { createLiveDisplay, untilInterrupted } from '../../terminal.ts';
 import { type SkepCommand, UsageError } from '../../usage.ts';
 
 /** Nodes that do not answer in this time are shown without data. */
@@ -49,13 +49,13 @@ async function usagesOf(
     const answers = context.containers().stats({ references, stream: false }, settings);
     for await (const { containers } of answers) usages.push(...containers);
   } catch (thrown) {
-    // A lost node or an ended task does not hide the others.
+    // An unreachable node or a stopped task must not prevent showing the other tasks.
     if (signal.aborted || !(thrown instanceof SkepError)) throw thrown;
   }
   return usages;
 }
 
-/** Returns load averages by node; lost nodes and earlier versions report none. */
+/** Returns load averages by node ID. Nodes that are unreachable or run an earlier version of Skep are omitted. */
 async function loadsOf(
   context: Context,
   nodes: readonly Node[],
@@ -107,30 +107,30 @@ async function showLive(
   signal: AbortSignal,
 ): Promise<void> {
   const { terminal } = context;
-  const screen = createLivePicture((text) => terminal.writeOut(text), terminal.nowMs);
+  const screen = createLiveDisplay((text) => terminal.writeOut(text), terminal.nowMs);
   const rowsOfTerminal = () => terminal.size()?.rows ?? Number.POSITIVE_INFINITY;
   const quit = new AbortController();
   const stop = AbortSignal.any([signal, quit.signal]);
   const hasKeys = terminal.inputIsTerminal;
-  let choice: TopChoice = { order, scrolledRows: 0 };
+  let state: TopState = { order, scrolledRows: 0 };
   let latest: TopData | undefined;
   const draw = (): void => {
     if (latest === undefined) return;
     const width = terminal.columns() - 1;
-    const table = topTable(view, topRows(view, latest, choice.order), width);
-    const lines = topWindow(table, choice, rowsOfTerminal(), hasKeys);
+    const table = topTable(view, topRows(view, latest, state.order), width);
+    const lines = topWindow(table, state, rowsOfTerminal(), hasKeys);
     screen.show(() => lines.map((line) => line.slice(0, width)), true);
   };
   const press = (key: string): void => {
-    const rows = latest === undefined ? 0 : topRows(view, latest, choice.order).length;
-    const next = chooseByKey(choice, key, { rows, room: topRoom(rowsOfTerminal()) });
+    const rows = latest === undefined ? 0 : topRows(view, latest, state.order).length;
+    const next = applyKey(state, key, { rows, pageRows: topPageRows(rowsOfTerminal()) });
     if (next === undefined) quit.abort();
     else {
-      choice = next;
+      state = next;
       draw();
     }
   };
-  const leaveKeys = hasKeys ? terminal.onKeys(press) : () => undefined;
+  const stopReadingKeys = hasKeys ? terminal.onKeys(press) : () => undefined;
   try {
     while (!stop.aborted) {
       latest = await readData(context, view, stop);
@@ -140,7 +140,7 @@ async function showLive(
   } catch (thrown) {
     if (!quit.signal.aborted) throw thrown;
   } finally {
-    leaveKeys();
+    stopReadingKeys();
   }
 }
 
@@ -162,15 +162,15 @@ export async function showTop(context: Context, view: TopView, options: TopOptio
 }
 
 /**
- * Adds `skep top tasks`, `services` and `nodes`. A container with such a name takes precedence for compatibility:
- * `showProcesses` throws NOT_FOUND without one.
+ * Adds `skep top tasks`, `services` and `nodes`. For compatibility with Docker, a container with one of these names
+ * takes precedence: the view is shown only when `showProcesses` throws NOT_FOUND.
  */
 export function addTopViews(
   top: SkepCommand,
   context: Context,
   showProcesses: (reference: string, psArguments: readonly string[]) => Promise<void>,
 ): void {
-  // A container may be called `help`.
+  // Disables the `help` subcommand, because a container may be named `help`.
   top.helpCommand(false);
   for (const view of TOP_VIEWS) {
     const command = top.command(view).description(DESCRIPTIONS[view]);

@@ -16,7 +16,7 @@ const DEFAULT_NAME = 'skep';
 const DEFAULT_PORT = 2376;
 const DEFAULT_EXPIRY_MS = 365 * 24 * 3_600_000;
 
-/** Returns the address of a manager for clients: that of `--address`, or of this node. */
+/** Returns the address that remote clients connect to: the value of `--address`, or else the address of this node. */
 async function addressFor(context: Context, flags: Flags): Promise<string> {
   const address = textFlag(flags, 'address');
   if (address !== undefined) return /:\d+$/.test(address) ? address : `${address}:${DEFAULT_PORT}`;
@@ -63,9 +63,9 @@ async function exportContext(context: Context, name: string, path: string, flags
 
 async function list(context: Context, options: ListOptions): Promise<void> {
   const { contexts } = await context.control().listContexts({});
-  const kept = filterRows(contexts, options.filter ?? [], contextFilters);
+  const matching = filterRows(contexts, options.filter ?? [], contextFilters);
   const columns = contextColumns(context.terminal.nowMs());
-  context.terminal.writeOut(formatList(columns, kept, options, ({ name }) => name));
+  context.terminal.writeOut(formatList(columns, matching, options, ({ name }) => name));
 }
 
 export function addContext(program: SkepCommand, context: Context): void {

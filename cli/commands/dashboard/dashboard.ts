@@ -40,22 +40,22 @@ export function addDashboard(program: SkepCommand, context: Context): void {
     .action(() => printRoot(context));
 }
 
-/** Browsers need some time to start and read the file. */
-const READ_MS = 5_000;
+/** The time that a browser gets to start and read the file before the file is removed. */
+const BROWSER_START_MS = 5_000;
 
 function hasDesktop({ environment }: Pick<Terminal, 'environment'>): boolean {
   return (environment.DISPLAY ?? '') !== '' || (environment.WAYLAND_DISPLAY ?? '') !== '';
 }
 
 /**
- * Opens a file in the browser. Resolves with true after a while, as some browsers keep running, or with false when it
- * fails.
+ * Opens a file in the browser. Resolves with false when xdg-open fails, and with true after BROWSER_START_MS. It does
+ * not wait for xdg-open to exit, because xdg-open may run as long as the browser.
  */
-function show(file: string): Promise<boolean> {
+function openFile(file: string): Promise<boolean> {
   return new Promise((resolve) => {
     const child = spawn('xdg-open', [file], { stdio: 'ignore', detached: true });
     child.unref();
-    const timer = setTimeout(() => resolve(true), READ_MS);
+    const timer = setTimeout(() => resolve(true), BROWSER_START_MS);
     const fail = () => {
       clearTimeout(timer);
       resolve(false);
@@ -68,8 +68,8 @@ function show(file: string): Promise<boolean> {
 }
 
 /**
- * Opens a link in the user's browser; returns false without one. All users of a machine can see program arguments, and
- * the link logs in whoever uses it first, so a private file passes it on.
+ * Opens a login link in the user's browser; returns false when there is no browser. The link is passed in a private
+ * file, because it logs in whoever opens it first, and all users of a machine can see program arguments.
  */
 export async function openBrowser(url: string): Promise<boolean> {
   const folder = await mkdtemp(join(tmpdir(), 'skep-'));
@@ -78,13 +78,13 @@ export async function openBrowser(url: string): Promise<boolean> {
     await writeFile(file, `<!doctype html><meta http-equiv="refresh" content="0;url=${url}">\n`, {
       mode: 0o600,
     });
-    return await show(file);
+    return await openFile(file);
   } finally {
     await rm(folder, { recursive: true, force: true });
   }
 }
 
-/** Hashing a password takes the leader a moment, longer on a busy machine. */
+/** The leader hashes the password, which can be slow on a busy machine. */
 const ADD_TIMEOUT_MS = 60_000;
 
 function userColumns(nowMs: number): readonly Column<DashboardUserSummary>[] {
@@ -119,9 +119,9 @@ async function add(context: Context, name: string, flags: Flags): Promise<void> 
 
 async function list(context: Context, options: ListOptions): Promise<void> {
   const { users } = await context.control().listDashboardUsers({});
-  const kept = filterRows(users, options.filter ?? [], userFilters);
+  const matching = filterRows(users, options.filter ?? [], userFilters);
   const columns = userColumns(context.terminal.nowMs());
-  context.terminal.writeOut(formatList(columns, kept, options, ({ name }) => name));
+  context.terminal.writeOut(formatList(columns, matching, options, ({ name }) => name));
 }
 
 function addDashboardUser(program: SkepCommand, context: Context): void {

@@ -26,7 +26,7 @@ const STACK_FILES = [
   ...COMPOSE_FILE_NAMES,
   ...['docker-stack.yaml', 'docker-stack.yml', 'stack.yaml', 'stack.yml'],
 ];
-/** Flags for the service of a Dockerfile. A stack file has these settings itself. */
+/** Flags that apply only when a Dockerfile is deployed. A stack file contains these settings itself. */
 export const SERVICE_FLAGS: readonly string[] = ['domain', 'env', 'publish', 'replicas'];
 
 export function stackFileIn(names: readonly string[]): string | undefined {
@@ -44,32 +44,32 @@ async function namesIn(folder: string): Promise<readonly string[]> {
   }
 }
 
-/** Returns a valid name for a service or stack from that of a folder. */
+/** Derives a valid service or stack name from the name of a directory. */
 function nameOfFolder(folder: string): string {
   const name = basename(folder)
     .toLowerCase()
     .replaceAll(/[^a-z0-9]+/g, '-')
     .replace(/^-+|-+$/g, '');
-  if (name === '') throw new UsageError(`cannot name a service after ${folder}`, 'use --name NAME');
+  if (name === '') throw new UsageError(`cannot derive a service name from ${folder}`, 'use --name NAME');
   return name;
 }
 
 /**
- * Writes a Dockerfile for the application in a folder. Throws NOT_FOUND when its kind is unknown, or when the file must
- * not be created. `place` names the folder in errors.
+ * Generates a Dockerfile for the application in a directory. Throws NOT_FOUND when the type of application is unknown
+ * or `mayCreate` is false. `folderName` is the name of the directory in errors.
  */
 export async function writeDockerfile(
   folder: string,
   names: readonly string[],
-  { place, mayCreate }: { readonly place: string; readonly mayCreate: boolean },
+  { folderName, mayCreate }: { readonly folderName: string; readonly mayCreate: boolean },
 ): Promise<SuggestedDockerfile> {
   const suggested = suggestDockerfile(names);
-  const message = `${place} has neither a ${DOCKERFILE} nor a stack file (${STACK_FILES.slice(0, 2).join(', ')}, …)`;
+  const message = `${folderName} has neither a ${DOCKERFILE} nor a stack file (${STACK_FILES.slice(0, 2).join(', ')}, …)`;
   if (suggested === undefined) {
     throw new SkepError('NOT_FOUND', message, { help: `add a ${DOCKERFILE} that starts your program` });
   }
   if (!mayCreate) {
-    const help = `--init writes a ${DOCKERFILE} for the application with ${suggested.because}`;
+    const help = `--init writes a ${DOCKERFILE} based on ${suggested.detectedFile}`;
     throw new SkepError('NOT_FOUND', message, { help });
   }
   await writeFile(join(folder, DOCKERFILE), suggested.text, { flag: 'wx' });
@@ -88,11 +88,14 @@ async function buildFolder(context: Context, folder: string, name: string, isQui
   }
 }
 
-/** Adds the port of the image to domains without one, and publishes its ports when there is no domain. */
+/**
+ * Applies the ports that the image exposes. A single exposed port becomes the default port of the domains. Without
+ * `--domain` and `--publish`, all exposed ports are published.
+ */
 async function withImagePorts(context: Context, image: string, flags: Flags): Promise<Flags> {
   const domains = listFlag(flags, 'domain');
   const published = listFlag(flags, 'publish');
-  // Such as `8080/tcp`.
+  // The entries have the form `8080/tcp`.
   const exposed = (await context.local().inspectImage({ reference: image })).config.exposedPorts;
   const [port] = (exposed[0] ?? '').split('/');
   if (domains.length > 0 && exposed.length === 1) {
@@ -154,8 +157,8 @@ async function deployDockerfile(context: Context, folder: string, name: string, 
   const before = await findService(context, name);
   const image = before?.spec.task.container.image;
   if (image !== undefined && image !== `${name}:latest`) {
-    throw new SkepError('ALREADY_EXISTS', `service ${name} runs another image, ${image}`, {
-      help: 'choose another name for this folder with --name',
+    throw new SkepError('ALREADY_EXISTS', `service ${name} already exists with a different image, ${image}`, {
+      help: 'choose another service name with --name',
     });
   }
   await buildFolder(context, folder, name, booleanFlag(flags, 'quiet') === true);
@@ -166,10 +169,10 @@ async function deployDockerfile(context: Context, folder: string, name: string, 
 
 export async function deployFolder(
   context: Context,
-  written: string | undefined,
+  folderArgument: string | undefined,
   flags: Flags,
 ): Promise<void> {
-  const folder = resolve(written ?? '.');
+  const folder = resolve(folderArgument ?? '.');
   const names = await namesIn(folder);
   const name = textFlag(flags, 'name') ?? nameOfFolder(folder);
   const stackFile = stackFileIn(names);
@@ -185,7 +188,10 @@ export async function deployFolder(
     return;
   }
   if (!names.includes(DOCKERFILE)) {
-    await writeDockerfile(folder, names, { place: folder, mayCreate: booleanFlag(flags, 'init') === true });
+    await writeDockerfile(folder, names, {
+      folderName: folder,
+      mayCreate: booleanFlag(flags, 'init') === true,
+    });
     const path = join(folder, DOCKERFILE);
     context.terminal.writeError(`Wrote ${path}; check it, and commit it with your application\n`);
   }
@@ -204,12 +210,12 @@ export function addServiceFlags(command: SkepCommand): void {
   addListOption(
     command,
     '--domain <host[/path][:port]>',
-    'Domain with HTTPS; the port defaults to that of the image',
+    'Domain with HTTPS; the default port is the one that the image exposes',
   );
   addListOption(
     command,
     '-p, --publish <port>',
-    'Publish a port (default without a domain: those of the image)',
+    'Publish a port (default without a domain: the ports that the image exposes)',
   );
   addListOption(command, '-e, --env <KEY=value>', 'Set environment variables');
 }
@@ -220,7 +226,7 @@ export function addDeployFolder(parent: SkepCommand, context: Context): void {
     .description('Build the application in a folder, and run it on the swarm');
   command
     .argument('[folder]', 'folder with a Dockerfile or a stack file (default: the current one)')
-    .option('--name <name>', 'Name of the service or stack (default: that of the folder)')
+    .option('--name <name>', 'Name of the service or stack (default: the name of the folder)')
     .option('--init', 'Write a Dockerfile for a Node.js, Python or static application that has none')
     .option('-d, --detach', 'Exit immediately instead of waiting')
     .option('-q, --quiet', 'Suppress progress output');

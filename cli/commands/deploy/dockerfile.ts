@@ -1,12 +1,12 @@
 export interface SuggestedDockerfile {
-  /** The file from which the kind was detected. */
-  readonly because: string;
+  /** The file that revealed the type of application, such as `package.json`. */
+  readonly detectedFile: string;
   readonly text: string;
 }
 
 const PYTHON_PROGRAMS = ['app.py', 'main.py', 'server.py', 'manage.py'];
 
-function nodeText(hasLock: boolean): string {
+function nodeDockerfile(hasLock: boolean): string {
   return `FROM node:22-slim
 WORKDIR /app
 COPY package*.json ./
@@ -19,7 +19,7 @@ CMD ["npm", "start"]
 `;
 }
 
-function pythonText(program: string, hasRequirements: boolean): string {
+function pythonDockerfile(program: string, hasRequirements: boolean): string {
   const command =
     program === 'manage.py'
       ? '["python", "manage.py", "runserver", "0.0.0.0:8080"]'
@@ -33,15 +33,17 @@ CMD ${command}
 `;
 }
 
-const PAGES_TEXT = `FROM nginx:alpine
+const STATIC_SITE_DOCKERFILE = `FROM nginx:alpine
 COPY . /usr/share/nginx/html
 EXPOSE 80
 `;
 
 export function suggestDockerfile(names: readonly string[]): SuggestedDockerfile | undefined {
   const has = (name: string) => names.includes(name);
-  if (has('package.json')) return { because: 'package.json', text: nodeText(has('package-lock.json')) };
+  if (has('package.json'))
+    return { detectedFile: 'package.json', text: nodeDockerfile(has('package-lock.json')) };
   const program = PYTHON_PROGRAMS.find(has);
-  if (program !== undefined) return { because: program, text: pythonText(program, has('requirements.txt')) };
-  return has('index.html') ? { because: 'index.html', text: PAGES_TEXT } : undefined;
+  if (program !== undefined)
+    return { detectedFile: program, text: pythonDockerfile(program, has('requirements.txt')) };
+  return has('index.html') ? { detectedFile: 'index.html', text: STATIC_SITE_DOCKERFILE } : undefined;
 }

@@ -12,8 +12,8 @@ import { addServiceFlags, SERVICE_FLAGS } from '../deploy/deploy.ts';
 import { pushUrl } from './core/pushed-refs.ts';
 
 /**
- * The program that git runs before it accepts a push. Only one deploy of the repository runs at a time. The next one
- * starts after git has updated the branch, which happens after this program.
+ * The pre-receive hook, which git runs before it accepts a push. A lock allows only one deploy per repository at a
+ * time. Git updates the branch after the hook exits, so a background process holds the lock until git has finished.
  */
 const HOOK = `#!/bin/sh
 # Written by skep git init, which replaces this file.
@@ -36,7 +36,7 @@ Examples:
   ssh root@node1 skep git init shop --domain shop.example.com
 `;
 
-/** Stores the flags for the service of the first push. */
+/** Stores the service flags in the git configuration. They are used when the first push creates the service. */
 async function writeSettings(folder: string, flags: Flags): Promise<void> {
   const git = ['--git-dir', folder, 'config'];
   await askGit([...git, '--remove-section', 'skep']);
@@ -49,19 +49,19 @@ async function writeSettings(folder: string, flags: Flags): Promise<void> {
 
 async function init(context: Context, name: string, flags: Flags): Promise<void> {
   requireName('application', name);
-  // Only managers can deploy.
+  // Fails early on a node that is not a manager, because only managers can deploy.
   await context.control().getCluster({});
   const folder = join(homedir(), `${name}.git`);
   const isNew = !existsSync(folder);
-  // Git would prefer this repository for the same address.
-  const other = join(homedir(), name);
-  if (existsSync(join(other, '.git')) || existsSync(join(other, 'HEAD'))) {
-    throw new SkepError('ALREADY_EXISTS', `${other} is another git repository`, {
+  // For the address `HOST:NAME`, git would use a repository in ~/NAME instead of ~/NAME.git.
+  const shadowingFolder = join(homedir(), name);
+  if (existsSync(join(shadowingFolder, '.git')) || existsSync(join(shadowingFolder, 'HEAD'))) {
+    throw new SkepError('ALREADY_EXISTS', `${shadowingFolder} is another git repository`, {
       help: 'choose another name, or move that repository',
     });
   }
   await runGit(['init', '--quiet', '--bare', '--initial-branch=main', folder]);
-  // Build servers often have only the last commits.
+  // Accepts pushes from shallow clones, which CI servers often use.
   await runGit(['--git-dir', folder, 'config', 'receive.shallowUpdate', 'true']);
   await runGit(['--git-dir', folder, 'config', 'receive.denyDeleteCurrent', 'ignore']);
   await writeSettings(folder, flags);

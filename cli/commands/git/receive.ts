@@ -12,7 +12,7 @@ import { isAbsent, type PushedRef, parsePushedRefs, planPush } from './core/push
 const CHECKOUT = 'skep-checkout';
 const INDEX = 'skep-index';
 
-/** Throws if another push has updated the branch since git compared it. */
+/** Throws if another push has updated the branch while this push waited for the lock. */
 async function requireUnchanged({ ref, before, after }: PushedRef, env: NodeJS.ProcessEnv): Promise<void> {
   const { stdout } = await askGit(['rev-parse', '--verify', '--quiet', ref], { env });
   const current = stdout.trim();
@@ -52,10 +52,13 @@ async function deployCheckout(
     return deployFolder(context, checkout, { name, checkout });
   }
   if (!names.includes('Dockerfile')) {
-    const place = 'the repository';
-    const { because, text: dockerfile } = await writeDockerfile(checkout, names, { place, mayCreate: true });
+    const folderName = 'the repository';
+    const { detectedFile, text: dockerfile } = await writeDockerfile(checkout, names, {
+      folderName,
+      mayCreate: true,
+    });
     terminal.writeOut(
-      `No Dockerfile: using the following for the application with ${because}. To change it, commit your own.\n`,
+      `No Dockerfile: using the following for the application with ${detectedFile}. To change it, commit your own.\n`,
     );
     terminal.writeOut(`\n${dockerfile.replaceAll(/^(?=.)/gm, '  ')}\n`);
   }
@@ -64,12 +67,12 @@ async function deployCheckout(
   return deployFolder(context, checkout, { name, ...(isNew ? settings : {}) });
 }
 
-/** Deploys a push. Git has the new commits in a separate folder until this command succeeds. */
+/** Deploys a push. Runs in the pre-receive hook, so git accepts the new commits only if this command succeeds. */
 async function receive(context: Context): Promise<void> {
   const { environment } = context.terminal;
   const folder = environment.GIT_DIR;
   if (folder === undefined) throw new UsageError('git runs this command during a push', 'use git push');
-  // With this file, which git sets for pushes of shallow clones, git 2.39 cannot check out files.
+  // Git sets GIT_SHALLOW_FILE for pushes from shallow clones, and git 2.39 cannot check out files while it is set.
   const { GIT_SHALLOW_FILE: _, ...others } = environment;
   const env = { ...others, LC_ALL: 'C' };
   const name = basename(await runGit(['rev-parse', '--absolute-git-dir'], { env }))
@@ -83,7 +86,7 @@ async function receive(context: Context): Promise<void> {
   const clear = async () => {
     for (const path of [checkout, index, `${index}.lock`]) await rm(path, { recursive: true, force: true });
   };
-  // An earlier deploy may have been killed.
+  // Removes the leftovers of an earlier deploy that was killed.
   await clear();
   try {
     await mkdir(checkout);

@@ -10,10 +10,10 @@ import { stackFileIn } from '../deploy/deploy.ts';
 import { withImages } from '../stack/build-images.ts';
 import { changesText, compareStack, requireNoFolders, stackRequest } from '../stack/deploy.ts';
 
-/** Longer texts are truncated, because they are stored with the repository. */
+/** Longer diffs are truncated, because the managers store them in the status of the repository. */
 const MAX_DIFFERENCES_LENGTH = 16_384;
 
-/** Returns the stack file at a path of the repository, which may be its folder. */
+/** Returns the stack file at `path` in the repository. `path` names either the file or its directory. */
 async function findStackFile(root: string, path: string): Promise<string> {
   const absolutePath = join(root, path);
   const shown = path === '' || path === '.' ? 'the repository' : path;
@@ -50,7 +50,7 @@ async function compare(context: Context, name: string, flags: Flags): Promise<vo
     const builds = stack.builds.length === 0 ? '' : (textFlag(flags, 'commit') ?? '');
     fingerprint = fingerprintOf(await stackRequest(context, shared, stack), builds);
     serviceCount = stack.services.length;
-    // Only a deploy builds images.
+    // A comparison builds no images, so services with a build section are compared with their current image.
     const built = stack.builds.map(({ service }) => `${stack.name}_${service}`);
     const current = services.flatMap(({ spec }): [string, string][] => {
       const { imageId } = spec.task.container;

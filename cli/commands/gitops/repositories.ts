@@ -79,9 +79,9 @@ async function add(context: Context, url: string, flags: Flags): Promise<void> {
 
 async function list(context: Context, options: ListOptions): Promise<void> {
   const { repositories } = await context.control().listRepositories({});
-  const kept = filterRows(repositories, options.filter ?? [], repositoryFilters);
+  const matching = filterRows(repositories, options.filter ?? [], repositoryFilters);
   const columns = (isTable(options) ? repositoryColumns : repositoryFields)(context.terminal.nowMs());
-  context.terminal.writeOut(formatList(columns, kept, options, ({ spec }) => spec.name));
+  context.terminal.writeOut(formatList(columns, matching, options, ({ spec }) => spec.name));
 }
 
 async function diff(context: Context, name: string): Promise<void> {
@@ -100,12 +100,14 @@ Examples:
 function addRepositoryCommand(parent: SkepCommand, context: Context): void {
   const command = parent
     .command('add')
-    .description('Deploy the stack file of a repository, and each new commit; or change these settings');
+    .description(
+      'Deploy the stack file of a repository, and redeploy it for each new commit; run again to change the settings',
+    );
   command
     .argument('<repository>', 'address as for git clone')
-    .option('--name <stack>', 'Name of the stack (default: that of the repository)')
-    .option('--path <path>', 'Stack file or its folder (default: the top folder)')
-    .option('--branch <name>', 'Branch (default: that of the repository)')
+    .option('--name <stack>', 'Name of the stack (default: the name of the repository)')
+    .option('--path <path>', 'Stack file or its folder (default: the root of the repository)')
+    .option('--branch <name>', 'Branch (default: the default branch of the repository)')
     .option('--interval <duration>', 'How often to look for changes (default 1m)')
     .option('--secret <name>', 'Secret with an SSH key or an access token')
     .option('--self-heal', 'Revert manual changes of the stack')

@@ -3,8 +3,8 @@ import { SkepError } from '../../../lib/errors.ts';
 import type { ImageList, ImageUpload } from '../../../proto/messages.ts';
 import type { Context } from '../../context.ts';
 import { type Flags, listFlag, textFlag } from '../../flag-values.ts';
-import { byteShare, progressBar } from '../../format/image-progress.ts';
-import { createLivePicture, untilInterrupted } from '../../terminal.ts';
+import { formatByteProgress, progressBar } from '../../format/image-progress.ts';
+import { createLiveDisplay, untilInterrupted } from '../../terminal.ts';
 import { type SkepCommand, UsageError } from '../../usage.ts';
 import { addListOption } from '../options.ts';
 import { writeFileAtomically } from '../swarm/whole-file.ts';
@@ -23,7 +23,7 @@ export async function* dataOf(
   for await (const { data } of messages) yield data;
 }
 
-/** Writes an archive to a file, which appears when complete, or to standard output. */
+/** Writes an archive atomically to the file `output`, or to standard output when `output` is undefined. */
 export async function writeArchive(
   context: Context,
   output: string | undefined,
@@ -76,15 +76,15 @@ function loadedNames({ images }: ImageList): readonly string[] {
 
 function uploadBar(context: Context, totalBytes: number) {
   const { terminal } = context;
-  const picture = createLivePicture((text) => terminal.writeError(text), terminal.nowMs);
+  const display = createLiveDisplay((text) => terminal.writeError(text), terminal.nowMs);
   const line = (sentBytes: number) => {
-    const share = byteShare(sentBytes, totalBytes);
-    const room = terminal.columns() - 1 - BAR_LABEL.length - share.length;
-    return `${BAR_LABEL}${progressBar(sentBytes, totalBytes, room)}${share}`;
+    const sizes = formatByteProgress(sentBytes, totalBytes);
+    const barWidth = terminal.columns() - 1 - BAR_LABEL.length - sizes.length;
+    return `${BAR_LABEL}${progressBar(sentBytes, totalBytes, barWidth)}${sizes}`;
   };
   return {
-    move: (sentBytes: number) => picture.show(() => [line(sentBytes)]),
-    clear: () => picture.show(() => [], true),
+    move: (sentBytes: number) => display.show(() => [line(sentBytes)]),
+    clear: () => display.show(() => [], true),
   };
 }
 
@@ -158,7 +158,7 @@ export function addImport(parent: SkepCommand, context: Context): void {
   );
 }
 
-/** Well below the message limit, and large enough for full throughput. */
+/** The size of uploaded chunks: well below the size limit of RPC messages, and large enough for full throughput. */
 const CHUNK_BYTES = 1024 * 1024;
 /** The time limit of an image upload, including the daemon's disk writes. */
 const UPLOAD_TIMEOUT_MS = 30 * 60_000;
@@ -190,7 +190,7 @@ async function openUpload(context: Context, path: string): Promise<UploadInput> 
   }
 }
 
-/** Yields the messages of an upload; `onBytes` gets the number of bytes taken so far. */
+/** Yields the messages of an upload, and reports the number of bytes sent so far to `onBytes`. */
 async function* uploadOf(
   { bytes }: UploadInput,
   header: NonNullable<ImageUpload['header']>,

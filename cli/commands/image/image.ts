@@ -1,6 +1,6 @@
 import { type AddCommands, addCalledCommands, type CommandPart } from '../../command-parts.ts';
 
-/** Commands that Docker has with and without `image` before them. */
+/** Commands that exist both at the top level and below `image`, as in Docker. */
 const SHARED_PARTS: readonly CommandPart[] = [
   { names: ['pull'], load: async () => (await import('./transfer.ts')).addPull },
   { names: ['push'], load: async () => (await import('./transfer.ts')).addPush },

@@ -16,7 +16,7 @@ import {
 } from '../../format/image-list.ts';
 import { inspected } from '../../format/inspection/inspected.ts';
 import { filterRows, formatInspection, formatList } from '../../format/list.ts';
-import { createLivePicture, untilInterrupted } from '../../terminal.ts';
+import { createLiveDisplay, untilInterrupted } from '../../terminal.ts';
 import { FAILURE_EXIT_CODE, type SkepCommand } from '../../usage.ts';
 import { forEachReference } from '../each.ts';
 import {
@@ -33,7 +33,7 @@ interface ImageListOptions extends ListOptions {
   readonly cluster?: boolean;
 }
 
-/** Returns the filters of `--filter`, and one for the repository in the arguments. */
+/** Returns the values of `--filter`, plus a `reference` filter for the repository argument. */
 function filtersOf(repository: string | undefined, { filter = [] }: ListOptions): readonly string[] {
   return repository === undefined ? filter : [...filter, `reference=${repository}`];
 }
@@ -47,9 +47,9 @@ async function list(
   const { images } = await context.local().listImages({});
   const rows = imageRows(images);
   const filters = filtersOf(repository, options);
-  const choices = { ...options, whole: !options.trunc, digests: options.digests === true };
-  const kept = filterRows(rows, filters, imageFilters(rows));
-  context.terminal.writeOut(formatImages(kept, choices, context.terminal.nowMs()));
+  const choices = { ...options, noTrunc: !options.trunc, digests: options.digests === true };
+  const matching = filterRows(rows, filters, imageFilters(rows));
+  context.terminal.writeOut(formatImages(matching, choices, context.terminal.nowMs()));
 }
 
 export function addList(created: SkepCommand, context: Context): void {
@@ -89,7 +89,7 @@ async function history(context: Context, reference: string, flags: Flags): Promi
   const choices = {
     quiet: flags.quiet === true,
     format: textFlag(flags, 'format'),
-    whole: flags.trunc === false,
+    noTrunc: flags.trunc === false,
     human: booleanFlag(flags, 'human') !== false,
   };
   context.terminal.writeOut(formatHistory(entries, choices, context.terminal.nowMs()));
@@ -127,19 +127,19 @@ async function listClusterImages(
 
 async function verify(context: Context, references: readonly string[], flags: Flags): Promise<void> {
   const { terminal } = context;
-  const picture = createLivePicture((text) => terminal.writeError(text), terminal.nowMs);
+  const display = createLiveDisplay((text) => terminal.writeError(text), terminal.nowMs);
   const layers: VerifyImagesMessage['layer'][] = [];
   await untilInterrupted(context.terminal, async (signal) => {
     try {
       for await (const { layer, done, total } of context.images().verify({ references }, { signal })) {
         layers.push(layer);
-        if (terminal.errorIsInteractive) picture.show(() => [`Verifying ${done}/${total}`]);
+        if (terminal.errorIsInteractive) display.show(() => [`Verifying ${done}/${total}`]);
       }
     } finally {
-      if (terminal.errorIsInteractive) picture.show(() => [], true);
+      if (terminal.errorIsInteractive) display.show(() => [], true);
     }
     const choices = { quiet: flags.quiet === true, format: textFlag(flags, 'format') };
-    terminal.writeOut(formatVerified(layers, { ...choices, whole: flags.trunc === false }));
+    terminal.writeOut(formatVerified(layers, { ...choices, noTrunc: flags.trunc === false }));
     if (layers.some(({ ok }) => !ok)) context.exitWith(FAILURE_EXIT_CODE);
   });
 }

@@ -46,19 +46,20 @@ export function pruneRequest(
 ): PruneImagesRequest {
   const labels: string[] = [];
   let untilMs = 0;
-  let takesAll = all;
+  let removesAll = all;
   for (const filter of filters) {
     const [, key, value = ''] = /^(until|label!|label|dangling)=(.+)$/s.exec(filter) ?? [];
     if (key === 'until') untilMs = parseSince(value, nowMs);
     else if (key === 'label') labels.push(value);
     else if (key === 'label!') labels.push(`!${value}`);
-    else if (key === 'dangling' && parseTruth(value) !== undefined) takesAll ||= parseTruth(value) === false;
+    else if (key === 'dangling' && parseTruth(value) !== undefined)
+      removesAll ||= parseTruth(value) === false;
     else throw new UsageError(`invalid filter "${filter}"`, 'use until=, label= or label!=');
   }
-  return { all: takesAll, untilMs, labels, ...what };
+  return { all: removesAll, untilMs, labels, ...what };
 }
 
-/** Returns the removed images in Docker's words. */
+/** Describes the removed images as `docker image prune` does. */
 export function prunedImages(answer: PruneImagesResponse): Pruned {
   const lines = [
     ...answer.untagged.map((name) => `untagged: ${name}`),

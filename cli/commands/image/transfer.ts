@@ -18,11 +18,11 @@ import {
 } from '../../format/image-progress.ts';
 import { ownPlatform } from '../../own-platform.ts';
 import { loginFor } from '../../registry/credentials.ts';
-import { createLivePicture, untilInterrupted } from '../../terminal.ts';
+import { createLiveDisplay, untilInterrupted } from '../../terminal.ts';
 import { type SkepCommand, UsageError } from '../../usage.ts';
 import { platformFlag } from './core/platform.ts';
 
-/** For terminals of unknown size. */
+/** The height of a terminal that does not report its size. */
 const DEFAULT_ROWS = 24;
 
 /** Where to write progress, and whether lines can be redrawn. */
@@ -34,7 +34,7 @@ export interface ProgressOutput {
 
 export interface TransferProgress {
   show(updates: readonly ImageProgress[]): void;
-  /** Draws the final state; the next progress belongs to another image. */
+  /** Draws the final state, and resets the display for the next image. */
   finish(): void;
 }
 
@@ -54,7 +54,7 @@ export function createTransferProgress(
   { terminal, write, redraws }: ProgressOutput,
 ): TransferProgress {
   let state = NO_TRANSFER;
-  let picture = createLivePicture(write, terminal.nowMs);
+  let display = createLiveDisplay(write, terminal.nowMs);
   const draw = () =>
     drawTransfer(transfer, state, {
       columns: terminal.columns(),
@@ -67,14 +67,14 @@ export function createTransferProgress(
       state = applyProgress(state, updates);
       const messages = progressMessages(updates);
       if (redraws) {
-        picture.print(messages);
-        picture.show(draw);
+        display.print(messages);
+        display.show(draw);
       } else writeLines([...messages, ...transferLines(transfer, before, state)]);
     },
     finish: () => {
-      if (redraws) picture.show(draw, true);
+      if (redraws) display.show(draw, true);
       state = NO_TRANSFER;
-      picture = createLivePicture(write, terminal.nowMs);
+      display = createLiveDisplay(write, terminal.nowMs);
     },
   };
 }
@@ -95,7 +95,7 @@ function writeResult(write: (text: string) => void, result: NonNullable<PullImag
   write(`Digest: ${result.digest}\nStatus: ${status}\n`);
 }
 
-export interface PullChoices {
+export interface PullSettings {
   readonly platform?: Platform | undefined;
   readonly allTags: boolean;
   readonly quiet: boolean;
@@ -105,22 +105,22 @@ export interface PullChoices {
 export async function pullImage(
   context: Context,
   text: string,
-  choices: PullChoices,
+  settings: PullSettings,
   output: ProgressOutput,
   signal: AbortSignal,
 ): Promise<void> {
   const reference = parseReference(text);
-  const write = choices.quiet ? () => undefined : output.write;
+  const write = settings.quiet ? () => undefined : output.write;
   const login = await loginFor(reference.domain, context.terminal.environment);
-  if (!choices.allTags && isBareName(text)) write('Using default tag: latest\n');
+  if (!settings.allTags && isBareName(text)) write('Using default tag: latest\n');
   const named = reference.digest ?? reference.tag ?? '';
-  if (!choices.allTags) write(`${named}: Pulling from ${reference.path}\n`);
+  if (!settings.allTags) write(`${named}: Pulling from ${reference.path}\n`);
   else write(`Pulling all tags of ${reference.domain}/${reference.path}\n`);
   const request = {
-    reference: choices.allTags ? repositoryOf(reference) : formatReference(reference),
-    allTags: choices.allTags,
+    reference: settings.allTags ? repositoryOf(reference) : formatReference(reference),
+    allTags: settings.allTags,
     ...(login === null ? {} : { login }),
-    ...(choices.platform === undefined ? {} : { platform: choices.platform }),
+    ...(settings.platform === undefined ? {} : { platform: settings.platform }),
   };
   const progress = createTransferProgress('pull', { ...output, write });
   for await (const { progress: updates, result } of context.images().pull(request, { signal })) {
@@ -140,9 +140,9 @@ function allTagsFlag(text: string, flags: Flags): boolean {
 
 async function pull(context: Context, text: string, flags: Flags): Promise<void> {
   const allTags = allTagsFlag(text, flags);
-  const choices = { allTags, quiet: flags.quiet === true, platform: platformFlag(flags, ownPlatform()) };
+  const settings = { allTags, quiet: flags.quiet === true, platform: platformFlag(flags, ownPlatform()) };
   await untilInterrupted(context.terminal, async (signal) => {
-    await pullImage(context, text, choices, progressOnOutput(context.terminal), signal);
+    await pullImage(context, text, settings, progressOnOutput(context.terminal), signal);
     const reference = parseReference(text);
     const full = formatFullReference(allTags ? { ...reference, tag: null } : reference);
     context.terminal.writeOut(`${full}\n`);

@@ -11,8 +11,8 @@ export interface ListedNetwork {
   readonly network: Network;
   readonly scope: NetworkScope;
   readonly members: readonly NetworkMember[];
-  /** False for a swarm network on a worker, which does not know all properties, such as labels. */
-  readonly isWhole: boolean;
+  /** False for a swarm network on a worker, because workers lack some properties, such as labels. */
+  readonly isComplete: boolean;
 }
 
 /** Reports whether the managers are unavailable, so that the node's own data must be used. */
@@ -26,7 +26,7 @@ async function networksOfNode(context: Context): Promise<readonly ListedNetwork[
   const { networks } = await context.networks().list({});
   return networks.map(({ network, members }) => {
     const scope = network.spec.driver === 'overlay' ? 'swarm' : 'local';
-    return { network, scope, members, isWhole: scope === 'local' };
+    return { network, scope, members, isComplete: scope === 'local' };
   });
 }
 
@@ -34,7 +34,7 @@ async function networksOfNode(context: Context): Promise<readonly ListedNetwork[
 async function networksOfSwarm(context: Context): Promise<readonly Network[] | undefined> {
   try {
     const { networks } = await context.control().listNetworks({});
-    // The swarm's `host` network is the node's.
+    // Omits the `host` network of the swarm, because the node lists its own.
     return networks.filter(({ spec }) => spec.driver !== 'host');
   } catch (thrown) {
     if (!isNoManager(thrown)) throw thrown;
@@ -47,22 +47,22 @@ async function networksOfSwarm(context: Context): Promise<readonly Network[] | u
 
 /** Returns all networks available on this node, sorted by name. */
 export async function everyNetwork(context: Context): Promise<readonly ListedNetwork[]> {
-  const [here, swarm] = await Promise.all([networksOfNode(context), networksOfSwarm(context)]);
-  const known = new Map(here.map((listed) => [listed.network.id, listed]));
+  const [local, swarm] = await Promise.all([networksOfNode(context), networksOfSwarm(context)]);
+  const known = new Map(local.map((listed) => [listed.network.id, listed]));
   const all =
     swarm === undefined
-      ? here
+      ? local
       : [
-          ...here.filter(({ scope }) => scope === 'local'),
+          ...local.filter(({ scope }) => scope === 'local'),
           ...swarm.map((network): ListedNetwork => {
             const members = known.get(network.id)?.members ?? [];
-            return { network, scope: 'swarm', members, isWhole: true };
+            return { network, scope: 'swarm', members, isComplete: true };
           }),
         ];
-  return [...all].sort((one, other) => (one.network.spec.name < other.network.spec.name ? -1 : 1));
+  return [...all].sort((left, right) => (left.network.spec.name < right.network.spec.name ? -1 : 1));
 }
 
-/** Finds a network by name, ID or unique start of an ID; undefined without a single match. */
+/** Finds a network by name, ID or ID prefix; undefined unless exactly one network matches. */
 export function findListed(all: readonly ListedNetwork[], reference: string): ListedNetwork | undefined {
   const named = ({ network }: ListedNetwork) => ({ id: network.id, name: network.spec.name });
   const [only, another] = findNetworks(all, named, reference);

@@ -27,19 +27,19 @@ interface NetworkInspectOptions extends InspectOptions {
 async function list(context: Context, options: NetworkListOptions): Promise<void> {
   const all = await everyNetwork(context);
   const filters = options.filter ?? [];
-  const asksForLabels = filters.some((filter) => filter.startsWith('label'));
-  if (asksForLabels && all.some(({ isWhole }) => !isWhole)) {
+  const hasLabelFilter = filters.some((filter) => filter.startsWith('label'));
+  if (hasLabelFilter && all.some(({ isComplete }) => !isComplete)) {
     context.terminal.writeError('Only managers know the labels of swarm networks.\n');
   }
-  const isFull = !options.trunc;
-  const idOf = ({ network }: ListedNetwork) => (isFull ? network.id : shortId(network.id));
-  const columns = isTable(options) ? networkColumns(isFull) : networkFields(isFull);
-  const kept = filterRows(all, filters, networkFilters);
-  context.terminal.writeOut(formatList(columns, kept, options, idOf, RAW_NETWORK));
+  const noTrunc = !options.trunc;
+  const idOf = ({ network }: ListedNetwork) => (noTrunc ? network.id : shortId(network.id));
+  const columns = isTable(options) ? networkColumns(noTrunc) : networkFields(noTrunc);
+  const matching = filterRows(all, filters, networkFilters);
+  context.terminal.writeOut(formatList(columns, matching, options, idOf, RAW_NETWORK));
 }
 
 /** Returns the managers' data about a swarm network; undefined when no manager answers. */
-async function useOf(context: Context, reference: string): Promise<NetworkUse | undefined> {
+async function fetchUsage(context: Context, reference: string): Promise<NetworkUse | undefined> {
   try {
     return await context.control().networkUse({ reference });
   } catch (thrown) {
@@ -64,7 +64,7 @@ async function inspectOne(
   }
   const { id, spec } = listed.network;
   if (listed.scope === 'local') return networkInspection(listed, undefined, verbose);
-  const use = await useOf(context, id);
+  const use = await fetchUsage(context, id);
   if (use === undefined) {
     context.terminal.writeError(`Network ${spec.name}: only managers know its containers on other nodes.\n`);
   }
@@ -88,6 +88,8 @@ export function addListAndInspect(parent: SkepCommand, context: Context): void {
     const found = await forEachReference(context, references, (reference) =>
       inspectOne(context, all, reference, options.verbose === true),
     );
-    context.terminal.writeOut(formatInspection(found, options.format, (one) => inspected('network', one)));
+    context.terminal.writeOut(
+      formatInspection(found, options.format, (network) => inspected('network', network)),
+    );
   });
 }

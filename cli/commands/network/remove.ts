@@ -57,15 +57,15 @@ function pruneFilters(filters: readonly string[], nowMs: number): PruneFilters {
 async function pruneSwarm(context: Context, filters: readonly string[]): Promise<readonly string[]> {
   const all = await everyNetwork(context);
   const candidates = all.filter(
-    ({ scope, isWhole, network }) => scope === 'swarm' && isWhole && !network.spec.ingress,
+    ({ scope, isComplete, network }) => scope === 'swarm' && isComplete && !network.spec.ingress,
   );
   const tests = pruneTests(context.terminal.nowMs(), ({ network }: ListedNetwork) => ({
     createdAtMs: network.createdAtMs,
     labels: network.spec.labels,
   }));
-  const wanted = filterRows(candidates, filters, tests);
+  const matching = filterRows(candidates, filters, tests);
   return removeUnused(
-    wanted.map(({ network }) => network),
+    matching.map(({ network }) => network),
     (reference) => context.control().removeNetwork({ reference }, REMOVAL_CALL),
   );
 }

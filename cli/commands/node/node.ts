@@ -49,9 +49,9 @@ async function list(context: Context, options: ListOptions): Promise<void> {
   const sorted = [...nodes].sort((left, right) =>
     nodeName(left).localeCompare(nodeName(right), 'en', { numeric: true }),
   );
-  const kept = filterRows(sorted, options.filter ?? [], nodeFilters);
+  const matching = filterRows(sorted, options.filter ?? [], nodeFilters);
   const columns = (isTable(options) ? nodeColumns : nodeFields)(info.nodeId);
-  context.terminal.writeOut(formatList(columns, kept, options, (node) => node.id, RAW_NODE));
+  context.terminal.writeOut(formatList(columns, matching, options, (node) => node.id, RAW_NODE));
 }
 
 function genericLines({ generic }: NodeDescription): readonly string[] {
@@ -134,7 +134,7 @@ export async function changeNode(
       await context.control().updateNode({ reference: node.id, version: node.version, spec });
       return true;
     } catch (thrown) {
-      // Managers also store the node's state in this object, so the user's change is still valid.
+      // Retries after a conflict, which is usually caused by the managers updating the status of the node.
       const isConflict = thrown instanceof SkepError && thrown.code === 'CONFLICT';
       if (!isConflict || attempt === MAX_ATTEMPTS) throw thrown;
     }
@@ -142,8 +142,8 @@ export async function changeNode(
 }
 
 function mergeLabels(existing: Labels, added: Labels, removed: readonly string[]): Labels {
-  const kept = Object.entries(existing).filter(([key]) => !removed.includes(key));
-  return { ...Object.fromEntries(kept), ...added };
+  const remaining = Object.entries(existing).filter(([key]) => !removed.includes(key));
+  return { ...Object.fromEntries(remaining), ...added };
 }
 
 /** Throws UsageError. */
@@ -196,7 +196,7 @@ async function setRole(context: Context, references: readonly string[], role: No
         : `Manager ${reference} demoted in the swarm.`;
     context.terminal.writeOut(`${changed ? done : `Node ${reference} is already a ${role}.`}\n`);
   });
-  // Reading the new role may fail, because this node may no longer be a manager.
+  // Listing the nodes may fail, because this node may have just been demoted.
   const { nodes } = await context
     .control()
     .listNodes({})
@@ -225,7 +225,7 @@ function addReadCommands(node: SkepCommand, context: Context): void {
     const resolved = await Promise.all(named.map((reference) => resolveSelf(context, reference)));
     const find = (reference: string) => context.control().getNode({ reference });
     const nodeReferences = await idsOfKnown(context, resolved, find);
-    // An empty list would mean all.
+    // An empty list would select the tasks of all nodes.
     if (nodeReferences.length === 0) return;
     await printTasks(context, { serviceReferences: [], nodeReferences }, options);
   });
@@ -282,8 +282,8 @@ export function addNode(program: SkepCommand, context: Context): void {
   );
 }
 
-/** Returns the remaining tasks of a drained node. Throws when the drain was canceled. */
-async function check(context: Context, nodeId: string): Promise<OperationState> {
+/** Returns the progress of a drain. Throws when the drain was canceled or the node is down. */
+async function checkDrain(context: Context, nodeId: string): Promise<OperationState> {
   const control = context.control();
   const node = await control.getNode({ reference: nodeId });
   const name = nodeName(node);
@@ -293,13 +293,16 @@ async function check(context: Context, nodeId: string): Promise<OperationState> 
       `the availability of node ${name} changed to ${node.spec.availability}`,
     );
   }
-  const ofNode = { serviceReferences: [], nodeReferences: [nodeId], desiredRunning: false };
-  const left = tasksLeft((await control.listTasks(ofNode)).tasks);
-  if (left.length === 0) return { line: 'the node is empty', isDone: true };
+  const nodeFilter = { serviceReferences: [], nodeReferences: [nodeId], desiredRunning: false };
+  const remaining = remainingTasks((await control.listTasks(nodeFilter)).tasks);
+  if (remaining.length === 0) return { line: 'the node is empty', isDone: true };
   if (node.status.state === 'down') {
-    throw new SkepError('FAILED_PRECONDITION', `node ${name} is down: Skep cannot see when its tasks end`);
+    throw new SkepError(
+      'FAILED_PRECONDITION',
+      `node ${name} is down: cannot tell when its tasks have stopped`,
+    );
   }
-  const serviceReferences = [...new Set(left.map(({ serviceId }) => serviceId))];
+  const serviceReferences = [...new Set(remaining.map(({ serviceId }) => serviceId))];
   const all = await control
     .listTasks({ serviceReferences, nodeReferences: [], desiredRunning: true })
     .catch((thrown: unknown) => {
@@ -307,25 +310,25 @@ async function check(context: Context, nodeId: string): Promise<OperationState> 
       if (thrown instanceof SkepError && thrown.code === 'NOT_FOUND') return { tasks: [] };
       throw thrown;
     });
-  return { line: drainLine(name, left, all.tasks), isDone: false };
+  return { line: drainLine(name, remaining, all.tasks), isDone: false };
 }
 
 export async function awaitEmptyNode(context: Context, nodeId: string): Promise<void> {
-  await awaitDone(context, { name: 'drain', check: () => check(context, nodeId) });
+  await awaitDone(context, { name: 'drain', check: () => checkDrain(context, nodeId) });
 }
 
 const MAX_NAMED = 5;
 
-function tasksLeft(tasks: readonly Task[]): readonly Task[] {
+function remainingTasks(tasks: readonly Task[]): readonly Task[] {
   return tasks.filter(({ status }) => hasReached(status.state, 'ASSIGNED') && !isTerminal(status.state));
 }
 
 /** Returns the remaining tasks of a drained node in one line; `all` are the tasks of the same services on any node. */
-export function drainLine(nodeName: string, left: readonly Task[], all: readonly Task[]): string {
-  const sum = left.length === 1 ? '1 task' : `${left.length} tasks`;
-  const named = left.slice(0, MAX_NAMED).map((task) => `${slotName(task)} (${reasonOf(task, all)})`);
-  const more = left.length > MAX_NAMED ? [`and ${left.length - MAX_NAMED} more`] : [];
-  return `${nodeName} still has ${sum}: ${[...named, ...more].join(', ')}`;
+export function drainLine(nodeName: string, remaining: readonly Task[], all: readonly Task[]): string {
+  const count = remaining.length === 1 ? '1 task' : `${remaining.length} tasks`;
+  const named = remaining.slice(0, MAX_NAMED).map((task) => `${slotName(task)} (${reasonOf(task, all)})`);
+  const more = remaining.length > MAX_NAMED ? [`and ${remaining.length - MAX_NAMED} more`] : [];
+  return `${nodeName} still has ${count}: ${[...named, ...more].join(', ')}`;
 }
 
 function slotName({ serviceName, slot }: Task): string {

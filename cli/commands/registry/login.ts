@@ -3,7 +3,7 @@ import { SkepError } from '../../../lib/errors.ts';
 import type { Context } from '../../context.ts';
 import { type Flags, textFlag } from '../../flag-values.ts';
 import { DEFAULT_REGISTRY, registryHost, registryKey } from '../../registry/core/docker-config.ts';
-import { forgetLogin, keepLogin, loginFor } from '../../registry/credentials.ts';
+import { loginFor, removeLogin, storeLogin } from '../../registry/credentials.ts';
 import { type SkepCommand, UsageError } from '../../usage.ts';
 import { readPasswordInput } from '../../user-file.ts';
 
@@ -30,7 +30,7 @@ function checkFlags(flags: Flags): void {
 async function askForLogin(
   context: Context,
   server: string,
-  known: string,
+  savedUsername: string,
   flags: Flags,
 ): Promise<RegistryLogin> {
   const { terminal } = context;
@@ -44,8 +44,10 @@ async function askForLogin(
     );
   }
   if (username === undefined) {
-    const typed = (await terminal.readLine(known === '' ? 'Username: ' : `Username (${known}): `)).trim();
-    username = typed === '' ? known : typed;
+    const typed = (
+      await terminal.readLine(savedUsername === '' ? 'Username: ' : `Username (${savedUsername}): `)
+    ).trim();
+    username = typed === '' ? savedUsername : typed;
   }
   if (username === '') throw new UsageError('the username is missing');
   password ??= await terminal.readSecret('Password: ');
@@ -70,16 +72,17 @@ async function login(context: Context, text: string | undefined, flags: Flags): 
   if (textFlag(flags, 'password') !== undefined) {
     terminal.writeError('WARNING! Using --password via the CLI is insecure. Use --password-stdin.\n');
   }
-  const isAsking = textFlag(flags, 'username') === undefined && textFlag(flags, 'password') === undefined;
-  const known = isAsking ? await loginFor(server, terminal.environment) : null;
-  if (known !== null) {
+  const hasNoCredentialFlags =
+    textFlag(flags, 'username') === undefined && textFlag(flags, 'password') === undefined;
+  const saved = hasNoCredentialFlags ? await loginFor(server, terminal.environment) : null;
+  if (saved !== null) {
     terminal.writeError('Authenticating with existing credentials...\n');
-    if (await isAccepted(context, known)) return terminal.writeOut('Login Succeeded\n');
+    if (await isAccepted(context, saved)) return terminal.writeOut('Login Succeeded\n');
     terminal.writeError('The stored credentials are no longer valid.\n');
   }
-  const wanted = await askForLogin(context, server, known?.username ?? '', flags);
-  await context.images().checkLogin({ login: wanted }, { timeoutMs: CHECK_TIMEOUT_MS });
-  const path = await keepLogin(wanted, terminal.environment);
+  const entered = await askForLogin(context, server, saved?.username ?? '', flags);
+  await context.images().checkLogin({ login: entered }, { timeoutMs: CHECK_TIMEOUT_MS });
+  const path = await storeLogin(entered, terminal.environment);
   if (path !== undefined) {
     terminal.writeError(`WARNING! Your password will be stored unencrypted in ${path}.\n`);
     terminal.writeError('Configure a credential helper to remove this warning (docs/images.md).\n');
@@ -90,9 +93,9 @@ async function login(context: Context, text: string | undefined, flags: Flags): 
 async function logout(context: Context, text: string | undefined): Promise<void> {
   const server = serverOf(text);
   const key = registryKey(server);
-  const isForgotten = await forgetLogin(server, context.terminal.environment);
+  const wasLoggedIn = await removeLogin(server, context.terminal.environment);
   context.terminal.writeOut(
-    isForgotten ? `Removing login credentials for ${key}\n` : `Not logged in to ${key}\n`,
+    wasLoggedIn ? `Removing login credentials for ${key}\n` : `Not logged in to ${key}\n`,
   );
 }
 

@@ -17,15 +17,15 @@ const DESCRIPTION_LENGTH = 45;
 /** A large registry returns its repositories in many pages. */
 const SEARCH_TIMEOUT_MS = 60_000;
 
-function columnsOf(isWhole: boolean): readonly Column<FoundRepository>[] {
-  const shown = (text: string) => text.replaceAll(/\s+/g, ' ').trim();
+function columnsOf(noTrunc: boolean): readonly Column<FoundRepository>[] {
+  const singleLine = (text: string) => text.replaceAll(/\s+/g, ' ').trim();
   return [
     { title: 'NAME', field: 'Name', cell: ({ name }) => name },
     {
       title: 'DESCRIPTION',
       field: 'Description',
       cell: ({ description }) =>
-        isWhole ? shown(description) : ellipsis(shown(description), DESCRIPTION_LENGTH),
+        noTrunc ? singleLine(description) : ellipsis(singleLine(description), DESCRIPTION_LENGTH),
     },
     { title: 'STARS', field: 'StarCount', cell: ({ stars }) => String(stars) },
     { title: 'OFFICIAL', field: 'IsOfficial', cell: ({ isOfficial }) => (isOfficial ? '[OK]' : '') },
@@ -35,7 +35,7 @@ function columnsOf(isWhole: boolean): readonly Column<FoundRepository>[] {
 const FILTERS: FilterTests<FoundRepository> = {
   stars: ({ stars }, value) => stars >= Number(value),
   'is-official': ({ isOfficial }, value) => isOfficial === parseTruth(value),
-  // Docker's registry no longer builds images.
+  // No image matches `is-automated=true`, because Docker Hub no longer reports automated builds.
   'is-automated': (_, value) => parseTruth(value) === false,
 };
 

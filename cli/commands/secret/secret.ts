@@ -37,7 +37,7 @@ import {
 } from '../options.ts';
 
 const NO_DRIVERS = {
-  driver: 'secret drivers do not exist; provide the content as a file or on standard input',
+  driver: 'Skep has no secret drivers; provide the content as a file or on standard input',
   'template-driver': 'only configs can be templates',
 };
 
@@ -92,9 +92,9 @@ async function update(
 
 async function list(context: Context, kind: FileKind, options: ListOptions): Promise<void> {
   const { files } = await context.control().listFiles({ kind });
-  const kept = filterRows(files, options.filter ?? [], fileFilters);
+  const matching = filterRows(files, options.filter ?? [], fileFilters);
   const columns = (isTable(options) ? fileColumns : fileFields)(kind, context.terminal.nowMs());
-  context.terminal.writeOut(formatList(columns, kept, options, ({ id }) => id));
+  context.terminal.writeOut(formatList(columns, matching, options, ({ id }) => id));
 }
 
 async function inspect(
@@ -202,9 +202,9 @@ function fileInspection(file: StoredFile): Readonly<Record<string, unknown>> {
       ...(data === undefined ? {} : { Data: Buffer.from(data).toString('base64') }),
       ...(templateDriver === undefined ? {} : { Templating: { Name: templateDriver } }),
     },
-    Versions: versions.map(({ number, createdAtMs: madeAtMs, users }) => ({
+    Versions: versions.map(({ number, createdAtMs: versionCreatedAtMs, users }) => ({
       Number: number,
-      CreatedAt: new Date(madeAtMs).toISOString(),
+      CreatedAt: new Date(versionCreatedAtMs).toISOString(),
       Users: users.map(({ serviceId, serviceName, current, tasks, revisions }) => ({
         ServiceID: serviceId,
         ServiceName: serviceName,
@@ -227,8 +227,8 @@ function userText({ serviceId, serviceName, current, tasks, revisions }: FileUse
 }
 
 function versionText({ number, createdAtMs, users }: FileVersion): string {
-  const who = users.length === 0 ? 'no service' : users.map(userText).join(', ');
-  return ` - ${number}, created ${new Date(createdAtMs).toISOString()}: ${who}`;
+  const usedBy = users.length === 0 ? 'no service' : users.map(userText).join(', ');
+  return ` - ${number}, created ${new Date(createdAtMs).toISOString()}: ${usedBy}`;
 }
 
 const ACTIONS: Readonly<Record<FileFollower['action'], (follower: FileFollower) => string>> = {

@@ -12,12 +12,12 @@ import { drawProgress, progressChanges } from '../../format/progress-view.ts';
 import { INTERRUPTED_EXIT_CODE } from '../../usage.ts';
 import { reportFailedCommands } from './deploy-output.ts';
 
-/** The polling interval when the watch stays silent. */
+/** The polling interval while the watch stream reports no changes. */
 export const POLL_MS = 1_000;
-/** Combines changes that come in a burst. */
+/** The minimum time between polls, so that a burst of changes causes only one poll. */
 const MIN_PAUSE_MS = 100;
-/** The time to wait for a silent daemon, which is enough for a restart. */
-export const MAX_SILENCE_MS = 30_000;
+/** How long an unavailable daemon is retried. This is enough for a restart. */
+export const MAX_OUTAGE_MS = 30_000;
 
 export interface ServiceWait extends ProgressQuestion {
   readonly serviceName: string;
@@ -26,18 +26,18 @@ export interface ServiceWait extends ProgressQuestion {
   readonly check?: () => Promise<void>;
 }
 
-/** Wakes up one waiting caller. A ring before the wait ends it immediately. */
-interface Bell {
-  ring(): void;
+/** Wakes up one waiting caller. After `notify`, the current or next `wait` returns immediately. */
+interface Notifier {
+  notify(): void;
   wait(timeoutMs: number): Promise<void>;
 }
 
-function createBell(): Bell {
-  let rung = false;
+function createNotifier(): Notifier {
+  let isNotified = false;
   let wakeUp: (() => void) | undefined;
   return {
-    ring: () => {
-      rung = true;
+    notify: () => {
+      isNotified = true;
       wakeUp?.();
     },
     wait: (timeoutMs) =>
@@ -45,32 +45,32 @@ function createBell(): Bell {
         const finish = () => {
           clearTimeout(timer);
           wakeUp = undefined;
-          rung = false;
+          isNotified = false;
           resolve();
         };
         const timer = setTimeout(finish, timeoutMs);
-        if (rung) finish();
+        if (isNotified) finish();
         else wakeUp = finish;
       }),
   };
 }
 
-/** Tolerates a silent daemon for a while, because it may be restarting. */
-export function tolerateSilence(thrown: unknown, silentMs: number): undefined {
+/** Rethrows the error, unless the daemon has been unavailable only briefly and may be restarting. */
+export function ignoreBriefOutage(thrown: unknown, outageMs: number): undefined {
   const code = thrown instanceof SkepError ? thrown.code : undefined;
-  if (code !== 'UNAVAILABLE' || silentMs > MAX_SILENCE_MS) throw thrown;
+  if (code !== 'UNAVAILABLE' || outageMs > MAX_OUTAGE_MS) throw thrown;
 }
 
-/** Rings when the daemon reports a change. Reopens a broken stream. */
-async function ringOnChanges(
+/** Calls `notify` whenever the daemon reports a change of the service. Reopens a broken stream. */
+async function notifyOnChanges(
   control: ControlClient,
   serviceId: string,
-  bell: Bell,
+  notifier: Notifier,
   signal: AbortSignal,
 ): Promise<void> {
   while (!signal.aborted) {
     try {
-      for await (const _ of control.watch({ serviceReferences: [serviceId] }, { signal })) bell.ring();
+      for await (const _ of control.watch({ serviceReferences: [serviceId] }, { signal })) notifier.notify();
     } catch {
       // The next poll reports the error.
     }
@@ -84,48 +84,49 @@ function createPainter(context: Context, { quiet, serviceName }: ServiceWait) {
   let before: ServiceProgress | undefined;
   let drawnLines = 0;
   let drawn = '';
-  let isAdvised = false;
-  /** The notes printed since the number of running tasks changed, so that a failing task does not repeat itself. */
-  let shown = new Set<string>();
+  let isHintPrinted = false;
+  /** The lines printed since the number of running tasks last changed. A task that keeps failing is reported once. */
+  let printed = new Set<string>();
   return {
-    /** `advice` explains how to stop a wait without progress; empty to print nothing. */
-    paint: (view: ServiceProgress, verifying: boolean, advice: string) => {
-      const showsAdvice = advice !== '' && !isAdvised;
-      isAdvised ||= showsAdvice;
+    /** `hint` tells the user how to stop waiting; it is empty while the service makes progress. */
+    paint: (view: ServiceProgress, verifying: boolean, hint: string) => {
+      const showsHint = hint !== '' && !isHintPrinted;
+      isHintPrinted ||= showsHint;
       if (quiet) {
-        if (showsAdvice) terminal.writeError(`${quietWaitingHint(serviceName, view)}\n`);
+        if (showsHint) terminal.writeError(`${quietWaitingHint(serviceName, view)}\n`);
         return;
       }
       if (!terminal.interactive) {
-        if (before?.running !== view.running) shown = new Set();
-        const news = progressChanges(before, view).filter((line) => !shown.has(line));
-        for (const line of news) terminal.writeOut(`${line}\n`);
-        shown = new Set([...shown, ...news]);
-        if (showsAdvice) terminal.writeOut(`${advice}\n`);
+        if (before?.running !== view.running) printed = new Set();
+        const newLines = progressChanges(before, view).filter((line) => !printed.has(line));
+        for (const line of newLines) terminal.writeOut(`${line}\n`);
+        printed = new Set([...printed, ...newLines]);
+        if (showsHint) terminal.writeOut(`${hint}\n`);
         before = view;
         return;
       }
       const lines = [...drawProgress(view, terminal.columns())];
       if (verifying)
         lines.push(`verify: Waiting ${STABILITY_MS / 1_000} seconds to verify that tasks are stable...`);
-      else if (advice !== '') lines.push(advice);
-      const picture = lines.map((line) => `${line}\n`).join('');
-      if (picture === drawn) return;
-      const back = drawnLines > 0 ? `\x1b[${drawnLines}A` : '';
-      terminal.writeOut(`${back}\x1b[J${picture}`);
-      drawn = picture;
+      else if (hint !== '') lines.push(hint);
+      const text = lines.map((line) => `${line}\n`).join('');
+      if (text === drawn) return;
+      const cursorUp = drawnLines > 0 ? `\x1b[${drawnLines}A` : '';
+      terminal.writeOut(`${cursorUp}\x1b[J${text}`);
+      drawn = text;
       drawnLines = lines.length;
     },
     finish: (line: string) => {
       if (quiet) return;
-      const back = terminal.interactive && drawnLines > 0 && line.startsWith('verify') ? '\x1b[1A\x1b[J' : '';
-      terminal.writeOut(`${back}${line}\n`);
+      const cursorUp =
+        terminal.interactive && drawnLines > 0 && line.startsWith('verify') ? '\x1b[1A\x1b[J' : '';
+      terminal.writeOut(`${cursorUp}${line}\n`);
     },
   };
 }
 
-/** Removed services are omitted. */
-export async function askProgress(
+/** Fetches the progress of services from the managers. Removed services are omitted. */
+export async function queryProgress(
   control: ControlClient,
   questions: readonly ProgressQuestion[],
 ): Promise<readonly ServiceProgress[]> {
@@ -136,18 +137,18 @@ export async function askProgress(
     progress: questions,
   });
   if (progress.length > 0) return progress;
-  // An earlier version answers with the tasks, or all services were removed.
+  // Either all services were removed, or the managers run an earlier version that returns only tasks.
   const { services } = await control.listServices({});
   return questions.flatMap((question) => {
     const service = services.find(({ id }) => id === question.serviceId);
-    const own = tasks.filter(({ serviceId }) => serviceId === question.serviceId);
-    return service === undefined ? [] : [countProgress(question, service, own)];
+    const serviceTasks = tasks.filter(({ serviceId }) => serviceId === question.serviceId);
+    return service === undefined ? [] : [countProgress(question, service, serviceTasks)];
   });
 }
 
-async function observe(context: Context, wait: ServiceWait): Promise<ServiceProgress> {
+async function fetchProgress(context: Context, wait: ServiceWait): Promise<ServiceProgress> {
   const { serviceName, quiet: _, check: _check, ...question } = wait;
-  const [progress] = await askProgress(context.control(), [question]);
+  const [progress] = await queryProgress(context.control(), [question]);
   if (progress !== undefined) return progress;
   throw new SkepError('NOT_FOUND', `service ${serviceName} was removed while waiting for its tasks`);
 }
@@ -159,15 +160,15 @@ async function observe(context: Context, wait: ServiceWait): Promise<ServiceProg
  */
 export async function awaitConvergence(context: Context, wait: ServiceWait): Promise<boolean> {
   const abort = new AbortController();
-  const bell = createBell();
+  const notifier = createNotifier();
   const painter = createPainter(context, wait);
   const stopListening = context.terminal.onInterrupt(() => {
     abort.abort();
-    bell.ring();
+    notifier.notify();
   });
-  void ringOnChanges(context.control(), wait.serviceId, bell, abort.signal);
+  void notifyOnChanges(context.control(), wait.serviceId, notifier, abort.signal);
   let state: ProgressState = { stableSinceMs: undefined };
-  let patience: Patience | undefined;
+  let lastProgress: LastProgress | undefined;
   let answeredAtMs = context.terminal.nowMs();
   const reportCommands = async () => {
     const service = await context.control().getService({ reference: wait.serviceId });
@@ -175,16 +176,16 @@ export async function awaitConvergence(context: Context, wait: ServiceWait): Pro
   };
   try {
     for (;;) {
-      const progress = await observe(context, wait).catch((thrown: unknown) =>
-        tolerateSilence(thrown, context.terminal.nowMs() - answeredAtMs),
+      const progress = await fetchProgress(context, wait).catch((thrown: unknown) =>
+        ignoreBriefOutage(thrown, context.terminal.nowMs() - answeredAtMs),
       );
       if (progress !== undefined) {
         answeredAtMs = context.terminal.nowMs();
         const step = stepProgress(state, progress, answeredAtMs);
         state = step.state;
-        patience = stepPatience(patience, progress, answeredAtMs);
+        lastProgress = trackProgress(lastProgress, progress, answeredAtMs);
         const isVerifying = step.verdict === 'verifying' || step.verdict === 'converged';
-        painter.paint(progress, isVerifying, isVerifying ? '' : waitingHint(patience, answeredAtMs));
+        painter.paint(progress, isVerifying, isVerifying ? '' : waitingHint(lastProgress, answeredAtMs));
         if (step.verdict === 'converged') {
           painter.finish(`verify: Service ${wait.serviceName} converged`);
           await reportCommands();
@@ -197,7 +198,7 @@ export async function awaitConvergence(context: Context, wait: ServiceWait): Pro
         await wait.check?.();
       }
       const stableInMs = untilStableMs(state, context.terminal.nowMs());
-      if (!abort.signal.aborted) await bell.wait(Math.max(0, Math.min(POLL_MS, stableInMs)));
+      if (!abort.signal.aborted) await notifier.wait(Math.max(0, Math.min(POLL_MS, stableInMs)));
       if (abort.signal.aborted) {
         painter.finish('Operation continuing in background.');
         painter.finish(`Use \`skep service ps ${wait.serviceName}\` to check progress.`);
@@ -213,29 +214,33 @@ export async function awaitConvergence(context: Context, wait: ServiceWait): Pro
 }
 
 /** The time without a new running replica before the user is told how to stop waiting. */
-export const PATIENCE_MS = 30_000;
+export const HINT_DELAY_MS = 30_000;
 
 const STOP_HINT = 'press Ctrl-C to stop waiting, and the service continues';
 
-/** The time since which the number of running tasks has not changed. */
-interface Patience {
+/** The number of running tasks, and the time at which it last changed. */
+interface LastProgress {
   readonly running: number;
   readonly sinceMs: number;
 }
 
-export function stepPatience(before: Patience | undefined, view: ServiceProgress, nowMs: number): Patience {
+export function trackProgress(
+  before: LastProgress | undefined,
+  view: ServiceProgress,
+  nowMs: number,
+): LastProgress {
   return before?.running === view.running ? before : { running: view.running, sinceMs: nowMs };
 }
 
-/** Returns the hint after PATIENCE_MS without progress; empty before. */
-export function waitingHint({ sinceMs }: Patience, nowMs: number): string {
-  return nowMs - sinceMs < PATIENCE_MS ? '' : `still waiting; ${STOP_HINT}`;
+/** Returns the hint on how to stop waiting after HINT_DELAY_MS without progress, and an empty string until then. */
+export function waitingHint({ sinceMs }: LastProgress, nowMs: number): string {
+  return nowMs - sinceMs < HINT_DELAY_MS ? '' : `still waiting; ${STOP_HINT}`;
 }
 
 /** Returns the hint with the current state, for `--quiet`. */
 export function quietWaitingHint(serviceName: string, view: ServiceProgress): string {
   const slot = view.slots.find(({ done, reason }) => !done && reason !== '');
   const reason = view.note !== '' || slot === undefined ? view.note : `${slot.label}: ${slot.reason}`;
-  const sum = `${view.running} out of ${view.desired} tasks`;
-  return `still waiting for service ${serviceName}: ${sum}${reason === '' ? '' : `; ${reason}`} (${STOP_HINT})`;
+  const count = `${view.running} out of ${view.desired} tasks`;
+  return `still waiting for service ${serviceName}: ${count}${reason === '' ? '' : `; ${reason}`} (${STOP_HINT})`;
 }

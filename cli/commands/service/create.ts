@@ -9,7 +9,7 @@ import { addCreateOptions, specOfCreate } from './core/service-flags.ts';
 import { registryOptions, SERVICE_CALL, withRegistryNotice } from './registry-flags.ts';
 
 /** Returns the specification of a `service create` command, after reading its inputs. Throws UsageError. */
-export async function wantedService(
+export async function prepareCreate(
   context: Context,
   image: string,
   args: readonly string[],
@@ -26,7 +26,7 @@ export async function createService(
   args: readonly string[],
   flags: Flags,
 ): Promise<void> {
-  const request = await wantedService(context, image, args, flags);
+  const request = await prepareCreate(context, image, args, flags);
   const answer = context.control().createService(request, SERVICE_CALL);
   const { service, warnings } = await withRegistryNotice(context, request, answer);
   for (const warning of warnings) context.terminal.writeError(`Warning: ${warning}\n`);

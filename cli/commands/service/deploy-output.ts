@@ -41,36 +41,36 @@ async function printLastLines({ terminal }: Context, read: () => Promise<readonl
 
 /** A new service restarts failed tasks forever. After this number of failures, a deploy no longer waits for it. */
 const MAX_FAILURES = 3;
-/** The default timeout of stacks. */
+/** The same timeout as the default of `stack deploy`. */
 const MAX_DEPLOY_MS = 10 * 60_000;
 
 /**
- * Runs a deploy of a service, which calls `check` while it waits. If the deploy fails or takes too long, or the tasks fail
- * again and again, prints the last lines of the newest failed task and throws.
+ * Runs `deploy`, which must call `check` while it waits for the service. When the deploy fails or times out, or its
+ * tasks fail repeatedly, prints the last log lines of the newest failed task and throws.
  */
 export async function withOutputOfFailure(
   context: Context,
   before: Service | undefined,
   deploy: (check: (serviceId: string) => Promise<void>) => Promise<void>,
 ): Promise<void> {
-  const earlier = new Set(
+  const earlierTaskIds = new Set(
     (before === undefined ? [] : await tasksOf(context, before.id)).map(({ id }) => id),
   );
   const failed = new Map<string, Task>();
   let id = before?.id;
-  let untilMs: number | undefined;
-  const noteFailures = async (serviceId: string): Promise<void> => {
+  let deadlineMs: number | undefined;
+  const recordFailures = async (serviceId: string): Promise<void> => {
     for (const task of await tasksOf(context, serviceId)) {
-      if (!earlier.has(task.id) && task.status.state === 'FAILED') failed.set(task.id, task);
+      if (!earlierTaskIds.has(task.id) && task.status.state === 'FAILED') failed.set(task.id, task);
     }
   };
   const check = async (serviceId: string): Promise<void> => {
     id = serviceId;
-    await noteFailures(serviceId);
+    await recordFailures(serviceId);
     const nowMs = context.terminal.nowMs();
-    untilMs ??= nowMs + MAX_DEPLOY_MS;
-    if (nowMs >= untilMs) {
-      throw new SkepError('DEADLINE_EXCEEDED', 'the service does not run after 10 minutes', {
+    deadlineMs ??= nowMs + MAX_DEPLOY_MS;
+    if (nowMs >= deadlineMs) {
+      throw new SkepError('DEADLINE_EXCEEDED', 'the service is still not running after 10 minutes', {
         help: 'skep service ps shows the reason',
       });
     }
@@ -83,7 +83,7 @@ export async function withOutputOfFailure(
     await deploy(check);
   } catch (thrown) {
     // The last task may have failed since the last check.
-    if (id !== undefined) await noteFailures(id).catch(() => undefined);
+    if (id !== undefined) await recordFailures(id).catch(() => undefined);
     const newest = [...failed.values()].sort((left, right) => right.createdAtMs - left.createdAtMs)[0];
     if (newest !== undefined) {
       context.terminal.writeError(`Output of ${taskName(newest)}:\n`);
@@ -93,7 +93,7 @@ export async function withOutputOfFailure(
   }
 }
 
-/** Prints which command before or after the latest deploy failed, with the last lines of its output. */
+/** Reports each failed `--before-deploy` or `--after-deploy` command, with the last lines of its output. */
 export async function reportFailedCommands(context: Context, services: readonly Service[]): Promise<void> {
   const { terminal } = context;
   for (const { spec, deployment } of services) {

@@ -42,14 +42,15 @@ export async function printServices(
     .filter(isWanted)
     .map((service) => ({ service, status: byId.get(service.id) }))
     .sort((left, right) => (left.service.spec.name < right.service.spec.name ? -1 : 1));
-  const kept = filterRows(rows, options.filter ?? [], serviceFilters);
+  const matching = filterRows(rows, options.filter ?? [], serviceFilters);
   const nowMs = context.terminal.nowMs();
-  const isTimed = !isTable(options) || kept.some(({ service }) => scheduleOf(service.spec) !== undefined);
+  const showsSchedules =
+    !isTable(options) || matching.some(({ service }) => scheduleOf(service.spec) !== undefined);
   const columns = [
     ...(isTable(options) ? serviceColumns : serviceFields),
-    ...(isTimed ? scheduleColumns(nowMs) : []),
+    ...(showsSchedules ? scheduleColumns(nowMs) : []),
   ];
-  context.terminal.writeOut(formatList(columns, kept, options, ({ service }) => service.id, RAW_SERVICE));
+  context.terminal.writeOut(formatList(columns, matching, options, ({ service }) => service.id, RAW_SERVICE));
 }
 
 export interface TaskListOptions extends ListOptions {
@@ -74,9 +75,9 @@ export async function printTasks(
     (id) => (options.resolve ? (names.get(id) ?? id) : id),
     (id) => down.has(id),
   );
-  const kept = filterRows(rows, options.filter ?? [], taskFilters);
+  const matching = filterRows(rows, options.filter ?? [], taskFilters);
   const columns = taskColumns(context.terminal.nowMs(), !options.trunc);
-  context.terminal.writeOut(formatList(columns, kept, options, ({ task }) => task.id, RAW_TASK));
+  context.terminal.writeOut(formatList(columns, matching, options, ({ task }) => task.id, RAW_TASK));
 }
 
 /** Describes the last automatic change of the number of tasks. */
@@ -92,7 +93,7 @@ export function addTaskListOptions(command: SkepCommand): SkepCommand {
   return command;
 }
 
-/** Returns services for templates, with the subnets of their networks in the addresses. */
+/** Returns a function that converts a service for `--format`. Networks are fetched for the prefix lengths of VIPs. */
 async function serviceView(
   context: Context,
   services: readonly Service[],
@@ -130,18 +131,19 @@ export function addReadCommands(parent: SkepCommand, context: Context): void {
     const find = async (reference: string) => {
       const service = await context.control().getService({ reference });
       const nowMs = context.terminal.nowMs();
-      const own = [scheduleSentence(service, nowMs), scalingSentence(service, nowMs)];
-      sentences.push(...own.filter((text) => text !== undefined));
+      const summaries = [scheduleSentence(service, nowMs), scalingSentence(service, nowMs)];
+      sentences.push(...summaries.filter((text) => text !== undefined));
       services.push(service);
       return service;
     };
     const serviceReferences = await idsOfKnown(context, references, find);
-    // An empty list would mean all.
+    // An empty list would select the tasks of all services.
     if (serviceReferences.length === 0) return;
     await printTasks(context, { serviceReferences, nodeReferences: [] }, options);
     if (!isTable(options) || options.quiet === true) return;
-    // Adds the sentences about a single service. Errors do not matter, because the list is complete.
-    if (references.length === 1) for (const one of references) await find(one).catch(() => undefined);
+    // `idsOfKnown` does not call `find` for a single service. Errors are ignored, because the list is already printed.
+    if (references.length === 1)
+      for (const reference of references) await find(reference).catch(() => undefined);
     for (const sentence of sentences) context.terminal.writeError(`${sentence}\n`);
     await reportFailedCommands(context, services);
   });

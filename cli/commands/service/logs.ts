@@ -31,8 +31,8 @@ async function selectorOf(context: Context, reference: string): Promise<LogsRequ
   }
 }
 
-/** Returns the names of tasks and nodes, refreshed when a line comes from an unknown one. */
-function createNames(context: Context, flags: ServiceLogFlags) {
+/** Returns a function that gives the `task@node` prefix of a line. It reloads the names when a task is unknown. */
+function createPrefixer(context: Context, flags: ServiceLogFlags) {
   const tasks = new Map<string, Task>();
   const nodes = new Map<string, string>();
   const refresh = async (serviceId: string) => {
@@ -49,13 +49,14 @@ function createNames(context: Context, flags: ServiceLogFlags) {
     if (!tasks.has(line.taskId)) await refresh(line.serviceId).catch(() => undefined);
     const task = tasks.get(line.taskId);
     const id = flags.trunc ? shortId(line.taskId) : line.taskId;
-    const place = task === undefined ? '' : `${task.serviceName}.${task.slot > 0 ? task.slot : task.nodeId}`;
-    const name = place === '' ? id : flags.taskIds ? `${place}.${id}` : place;
+    const slotName =
+      task === undefined ? '' : `${task.serviceName}.${task.slot > 0 ? task.slot : task.nodeId}`;
+    const name = slotName === '' ? id : flags.taskIds ? `${slotName}.${id}` : slotName;
     return `${name}@${flags.resolve ? (nodes.get(line.nodeId) ?? line.nodeId) : line.nodeId}`;
   };
 }
 
-function shownLine(line: LogLine, name: string | undefined, withTime: boolean): string {
+function formatLine(line: LogLine, name: string | undefined, withTime: boolean): string {
   const text = Buffer.from(line.data)
     .toString('utf8')
     .replace(/\r?\n$/, '');
@@ -71,15 +72,15 @@ export async function printTaskLogs(
 ): Promise<void> {
   const { terminal } = context;
   const options = logOptions(flags, terminal.nowMs());
-  const nameOf = createNames(context, flags);
+  const prefixOf = createPrefixer(context, flags);
   let width = 0;
   await untilInterrupted(terminal, async (signal) => {
     for await (const message of context.control().logs({ selector, options }, { signal })) {
       if (message.warning !== '') terminal.writeError(`Warning: ${message.warning}\n`);
       for (const line of message.lines) {
-        const name = flags.raw === true ? undefined : await nameOf(line);
+        const name = flags.raw === true ? undefined : await prefixOf(line);
         width = Math.max(width, name?.length ?? 0);
-        const output = shownLine(line, name?.padEnd(width), flags.timestamps === true);
+        const output = formatLine(line, name?.padEnd(width), flags.timestamps === true);
         if (line.stream === 'stderr') terminal.writeError(output);
         else terminal.writeOut(output);
       }

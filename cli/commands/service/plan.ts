@@ -8,15 +8,15 @@ import type { Flags } from '../../flag-values.ts';
 import type { SkepCommand } from '../../usage.ts';
 import { type PlannedChange, planWith, printPlans } from '../print-plan.ts';
 import { addCreateOptions, addUpdateOptions } from './core/service-flags.ts';
-import { wantedService } from './create.ts';
+import { prepareCreate } from './create.ts';
 import {
   addRevisionOption,
   parseScale,
+  prepareRollback,
+  prepareScale,
+  prepareUpdate,
   revisionFlag,
-  type WantedChange,
-  wantedRollback,
-  wantedScale,
-  wantedUpdate,
+  type ServiceChange,
 } from './update.ts';
 
 function nextRunOf(spec: ServiceSpec, nowMs: number): { readonly nextRun?: string } {
@@ -27,7 +27,7 @@ function nextRunOf(spec: ServiceSpec, nowMs: number): { readonly nextRun?: strin
   return { nextRun: `${localTimeText(nextAtMs, timeZone)} ${timeZone}` };
 }
 
-const plannedUpdate = ({ before, request }: WantedChange, nowMs: number, to?: number): PlannedChange => ({
+const plannedUpdate = ({ before, request }: ServiceChange, nowMs: number, to?: number): PlannedChange => ({
   request:
     to === undefined
       ? { updateService: request }
@@ -37,7 +37,7 @@ const plannedUpdate = ({ before, request }: WantedChange, nowMs: number, to?: nu
   service: before,
 });
 
-/** Returns the properties to show for a new service; a list of all would be long. */
+/** Returns the few properties to show for a new service, because the full specification is long. */
 function mainProperties({ service }: PlanResponse, nowMs: number): unknown {
   if (service === undefined) return {};
   const { name, mode, task, schedule } = service.spec;
@@ -59,7 +59,7 @@ export function addPlans(parent: SkepCommand, context: Context): void {
   addCreateOptions(createCommand);
   createCommand.endFlagsAtOperand();
   createCommand.action(async (image: string, args: string[], flags: Flags) => {
-    const createService = await wantedService(context, image, args, flags);
+    const createService = await prepareCreate(context, image, args, flags);
     await printPlans(
       context,
       [{ request: { createService }, before: {}, after: (answer) => mainProperties(answer, nowMs()) }],
@@ -70,13 +70,13 @@ export function addPlans(parent: SkepCommand, context: Context): void {
   const updateCommand = planWith(plan.command('update').description('Plan the update of a service'));
   addUpdateOptions(updateCommand.argument('<service>'));
   updateCommand.action(async (reference: string, flags: Flags) =>
-    printPlans(context, [plannedUpdate(await wantedUpdate(context, reference, flags), nowMs())], flags),
+    printPlans(context, [plannedUpdate(await prepareUpdate(context, reference, flags), nowMs())], flags),
   );
 
   const scaleCommand = planWith(plan.command('scale').description('Plan a new number of replicas'));
   scaleCommand.argument('<service=replicas...>');
   scaleCommand.action(async (words: string[], flags: Flags) => {
-    const wanted = await Promise.all(words.map((word) => wantedScale(context, parseScale(word))));
+    const wanted = await Promise.all(words.map((word) => prepareScale(context, parseScale(word))));
     await printPlans(
       context,
       wanted.map((change) => plannedUpdate(change, nowMs())),
@@ -90,6 +90,6 @@ export function addPlans(parent: SkepCommand, context: Context): void {
   addRevisionOption(rollbackCommand.argument('<service>'));
   rollbackCommand.action(async (reference: string, flags: Flags) => {
     const to = revisionFlag(flags);
-    await printPlans(context, [plannedUpdate(await wantedRollback(context, reference), nowMs(), to)], flags);
+    await printPlans(context, [plannedUpdate(await prepareRollback(context, reference), nowMs(), to)], flags);
   });
 }

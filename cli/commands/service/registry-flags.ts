@@ -9,8 +9,8 @@ import { loginFor } from '../../registry/credentials.ts';
 /** The managers may wait up to 15 seconds for a registry, and forward the call to their leader. */
 export const SERVICE_CALL: CallSettings = { timeoutMs: 60_000 };
 
-/** The time before a message explains the wait. */
-const SILENT_MS = 700;
+/** The delay after which a message tells the user that the registry is being queried. */
+const NOTICE_DELAY_MS = 700;
 
 /** Sends a request that may query a registry, and prints a message when this takes long. */
 export async function withRegistryNotice<Answer>(
@@ -23,7 +23,7 @@ export async function withRegistryNotice<Answer>(
   const timer = setTimeout(() => {
     const { domain } = parseReference(image);
     terminal.writeError(`asking ${domain} for ${imageWithoutDigest(image)} …\n`);
-  }, SILENT_MS);
+  }, NOTICE_DELAY_MS);
   return request.finally(() => clearTimeout(timer));
 }
 

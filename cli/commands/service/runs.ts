@@ -35,13 +35,13 @@ export function formatRuns(service: Service, options: ListOptions, nowMs: number
     { title: 'RESULT', field: 'Result', cell: ({ state }) => state },
     { title: 'REASON', field: 'Reason', cell: runReason },
   ];
-  const more: readonly Column<ServiceRun>[] = [
+  const templateColumns: readonly Column<ServiceRun>[] = [
     { title: 'ENDED', field: 'Ended', cell: ({ endedAtMs }) => isoText(endedAtMs) },
     { title: 'EXIT CODE', field: 'ExitCode', cell: ({ exitCode }) => String(exitCode ?? '') },
     { title: 'MANUAL', field: 'Manual', cell: ({ manual }) => String(manual === true) },
   ];
   const rows = (service.runs?.items ?? []).toReversed();
-  const shown = isTable(options) ? columns : [...columns, ...more];
+  const shown = isTable(options) ? columns : [...columns, ...templateColumns];
   return formatList(shown, rows, options, ({ plannedAtMs }) => isoText(plannedAtMs));
 }
 
@@ -60,7 +60,7 @@ async function printRuns(context: Context, reference: string, options: ListOptio
 
 function runLine(service: Service, plannedAtMs: number, nowMs: number): OperationState {
   const { name } = service.spec;
-  const run = service.runs?.items.find((one) => one.plannedAtMs === plannedAtMs);
+  const run = service.runs?.items.find((item) => item.plannedAtMs === plannedAtMs);
   if (run === undefined) return { line: `The run of ${name} is no longer known`, isDone: true };
   if (run.state === 'running') return { line: `${name} is running`, isDone: false };
   const reason = runReason(run);

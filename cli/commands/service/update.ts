@@ -45,12 +45,12 @@ async function networkIds(context: Context, flags: Flags): Promise<NetworkIds> {
   return Object.fromEntries(networks.map((network) => [network.spec.name, network.id]));
 }
 
-export interface WantedChange {
+export interface ServiceChange {
   readonly before: Service;
   readonly request: UpdateServiceRequest;
 }
 
-export async function wantedRollback(context: Context, reference: string): Promise<WantedChange> {
+export async function prepareRollback(context: Context, reference: string): Promise<ServiceChange> {
   const before = await context.control().getService({ reference });
   return { before, request: { reference: before.id, version: before.version, rollback: true } };
 }
@@ -67,7 +67,7 @@ export function revisionFlag(flags: Flags): number | undefined {
 
 async function rollBack(context: Context, reference: string, flags: Flags): Promise<void> {
   const number = revisionFlag(flags);
-  const { before, request } = await wantedRollback(context, reference);
+  const { before, request } = await prepareRollback(context, reference);
   const { id, version } = before;
   const { warnings } = await (number === undefined
     ? context.control().updateService(request)
@@ -81,11 +81,15 @@ async function rollBack(context: Context, reference: string, flags: Flags): Prom
 const FLAGS_WITH_ROLLBACK: readonly string[] = ['rollback', 'detach', 'quiet', 'format'];
 
 /** Throws UsageError. */
-export async function wantedUpdate(context: Context, reference: string, flags: Flags): Promise<WantedChange> {
+export async function prepareUpdate(
+  context: Context,
+  reference: string,
+  flags: Flags,
+): Promise<ServiceChange> {
   if (booleanFlag(flags, 'rollback') === true) {
     if (Object.keys(flags).some((key) => !FLAGS_WITH_ROLLBACK.includes(key) && flags[key] !== undefined))
       throw new UsageError('--rollback cannot be combined with flags that change the service');
-    return wantedRollback(context, reference);
+    return prepareRollback(context, reference);
   }
   const before = await context.control().getService({ reference });
   const inputs = await readInputs(context, flags);
@@ -99,11 +103,11 @@ export async function wantedUpdate(context: Context, reference: string, flags: F
 }
 
 export async function updateService(context: Context, reference: string, flags: Flags): Promise<void> {
-  const { before, request } = await wantedUpdate(context, reference, flags);
+  const { before, request } = await prepareUpdate(context, reference, flags);
   const answer = context.control().updateService(request, SERVICE_CALL);
-  // Other changes keep the resolved image.
-  const isOtherImage = request.spec?.task.container.image !== before.spec.task.container.image;
-  const { warnings } = await (isOtherImage ? withRegistryNotice(context, request, answer) : answer);
+  // The managers query the registry only when the image changes.
+  const isImageChanged = request.spec?.task.container.image !== before.spec.task.container.image;
+  const { warnings } = await (isImageChanged ? withRegistryNotice(context, request, answer) : answer);
   for (const warning of warnings) context.terminal.writeError(`Warning: ${warning}\n`);
   context.terminal.writeOut(`${reference}\n`);
   await awaitUpdate(context, before, request.rollback ? 'rollback' : 'update', waitOptions(flags));
@@ -122,7 +126,7 @@ export function parseScale(text: string): Scale {
   return { reference: match[1] ?? '', replicas: Number(match[2]) };
 }
 
-export async function wantedScale(context: Context, { reference, replicas }: Scale): Promise<WantedChange> {
+export async function prepareScale(context: Context, { reference, replicas }: Scale): Promise<ServiceChange> {
   const before = await context.control().getService({ reference });
   const { mode } = before.spec;
   if (mode.kind !== 'replicated' && mode.kind !== 'replicated-job') {
@@ -135,7 +139,7 @@ export async function wantedScale(context: Context, { reference, replicas }: Sca
 }
 
 async function scaleOne(context: Context, wanted: Scale): Promise<Service> {
-  const { before, request } = await wantedScale(context, wanted);
+  const { before, request } = await prepareScale(context, wanted);
   const { service } = await context.control().updateService(request);
   const { mode, autoscale } = service.spec;
   const replicas = autoscale !== undefined && 'replicas' in mode ? mode.replicas : wanted.replicas;
@@ -216,10 +220,11 @@ export function addMaintenance(parent: SkepCommand, context: Context): void {
 
 function rebalanceLine({ spec, rebalancing }: Service): OperationState {
   const { state = 'completed', taskIds = [], moved = 0, message = '' } = rebalancing ?? {};
-  const sum = `${moved} ${moved === 1 ? 'task' : 'tasks'} of ${spec.name} moved`;
-  if (state === 'completed') return { line: message === '' ? sum : `${sum}; ${message}`, isDone: true };
+  const summary = `${moved} ${moved === 1 ? 'task' : 'tasks'} of ${spec.name} moved`;
+  if (state === 'completed')
+    return { line: message === '' ? summary : `${summary}; ${message}`, isDone: true };
   const next = taskIds.length === 0 ? 'waiting until all tasks are running' : `moving ${taskIds.length}`;
-  return { line: `${sum}, ${next}`, isDone: false };
+  return { line: `${summary}, ${next}`, isDone: false };
 }
 
 async function rebalance(context: Context, reference: string, flags: Flags): Promise<void> {
@@ -241,7 +246,7 @@ export function addRebalance(parent: SkepCommand, context: Context): void {
   command.action((reference: string, flags: Flags) => rebalance(context, reference, flags));
 }
 
-/** Returns how far the latest step of a release is. */
+/** Returns the progress of the current step of a canary or blue-green update. */
 function releaseLine(service: Service): OperationState {
   const { updateStatus, release } = service;
   if (!isReleasing(service)) return { line: updateStatus?.message ?? 'update completed', isDone: true };
@@ -282,7 +287,7 @@ function parseRevision(text: string): number {
   throw new UsageError(`invalid revision "${text}"`, 'list the revisions with skep service history SERVICE');
 }
 
-/** Returns the current and the previous revision. Throws FAILED_PRECONDITION when there is only one. */
+/** Returns the numbers of the previous and the current revision. Throws FAILED_PRECONDITION without a previous one. */
 async function lastTwo(context: Context, reference: string): Promise<readonly [number, number]> {
   const { revisions } = await context.control().listRevisions({ reference });
   const [previous, current] = revisions.slice(-2);

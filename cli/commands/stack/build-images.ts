@@ -58,7 +58,7 @@ async function imageOfFolder(context: Context, folder: string, options: BuildOpt
   return (await runBuild(context, choices, source, [])).imageId;
 }
 
-/** Images made from directories are temporary: remove them after the build. */
+/** Returns the image for each named build context. The caller must remove the `temporary` images after the build. */
 async function contextImages(
   context: Context,
   contexts: readonly NamedContext[],
@@ -93,7 +93,7 @@ async function buildOne(
     return (await runBuild(context, choices, { ...source, dockerfile }, build.secrets)).imageId;
   } finally {
     await source.discard();
-    // The built image and the cache contain the files that were copied from these images.
+    // The temporary images are no longer needed: the files copied from them are in the new image and the cache.
     for (const reference of temporary) {
       await context
         .local()
@@ -152,7 +152,7 @@ export function withImages(stack: DesiredStack, images: ReadonlyMap<string, stri
     const { spec } = service;
     const imageId = images.get(spec.name);
     if (imageId === undefined) return service;
-    // Without the image policy, because other nodes cannot look up the name of an image that was built here.
+    // Drops the image policy, because other nodes cannot resolve the name of an image that was built here.
     const { imagePolicy: _, ...container } = spec.task.container;
     return { ...service, spec: { ...spec, task: { ...spec.task, container: { ...container, imageId } } } };
   });
@@ -170,7 +170,7 @@ export async function localImageId(context: Context, reference: string): Promise
 
 /** Waits until the managers know the images of this node, so that services can use them. */
 async function awaitReported(context: Context, imageIds: readonly string[]): Promise<void> {
-  const endMs = systemClock.nowMs() + REPORT_TIMEOUT_MS;
+  const deadlineMs = systemClock.nowMs() + REPORT_TIMEOUT_MS;
   for (;;) {
     const { nodes } = await context.control().listNodes({});
     const known = new Set(
@@ -178,7 +178,7 @@ async function awaitReported(context: Context, imageIds: readonly string[]): Pro
     );
     const missing = imageIds.find((id) => !known.has(id));
     if (missing === undefined) return;
-    if (systemClock.nowMs() > endMs) {
+    if (systemClock.nowMs() > deadlineMs) {
       throw new SkepError('UNAVAILABLE', `the managers do not know the image ${missing} of this node yet`, {
         help: 'check with skep node ls that the node is ready, then deploy again',
       });
@@ -187,7 +187,7 @@ async function awaitReported(context: Context, imageIds: readonly string[]): Pro
   }
 }
 
-/** Returns the local images with the names of the builds. */
+/** Finds the images of earlier builds on this node; returns their IDs by service name. */
 async function localImages(
   context: Context,
   stack: DesiredStack,
@@ -242,7 +242,7 @@ export async function withLastImages(context: Context, stack: DesiredStack): Pro
   return withImages(stack, images);
 }
 
-/** A name in a Dockerfile, whose only regular expression character is the dot. */
+/** A valid name of a build context. Only its dots need escaping in a regular expression. */
 const NAME = /^[a-z0-9][a-z0-9._-]*$/i;
 
 /**

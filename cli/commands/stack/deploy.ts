@@ -25,8 +25,8 @@ import { withBuiltImages, withLastImages } from './build-images.ts';
 import { addFileOptions, composeRequest, readStackFiles } from './read-files.ts';
 import { addWaitOptions, awaitStack, deadlineOf } from './wait.ts';
 
-/** Docker's words for the outcomes that are printed. */
-const WORDS: Partial<Readonly<Record<StackPart['outcome'], string>>> = {
+/** The verbs that `docker stack deploy` prints for each outcome. Other outcomes have no such line. */
+const VERBS: Partial<Readonly<Record<StackPart['outcome'], string>>> = {
   created: 'Creating',
   updated: 'Updating',
   removed: 'Removing',
@@ -34,9 +34,9 @@ const WORDS: Partial<Readonly<Record<StackPart['outcome'], string>>> = {
 
 export function printParts({ terminal }: Context, parts: readonly StackPart[]): void {
   for (const { kind, id, name, outcome } of parts) {
-    const word = WORDS[outcome];
-    const which = outcome === 'updated' ? ` (id: ${id})` : '';
-    if (word !== undefined) terminal.writeOut(`${word} ${kind} ${name}${which}\n`);
+    const verb = VERBS[outcome];
+    const idSuffix = outcome === 'updated' ? ` (id: ${id})` : '';
+    if (verb !== undefined) terminal.writeOut(`${verb} ${kind} ${name}${idSuffix}\n`);
     if (outcome === 'left')
       terminal.writeError(
         `Warning: the ${kind} ${name} is no longer in the stack file; use --prune to remove it\n`,
@@ -45,8 +45,8 @@ export function printParts({ terminal }: Context, parts: readonly StackPart[]): 
 }
 
 /**
- * Sends a request about the stack in the files to the managers. Prints all errors in the files and throws
- * INVALID_ARGUMENT. `withImages` prepares the built images.
+ * Reads the stack files, lets `withImages` select the images of services with a build section, and passes the request
+ * to `send`. If the files are invalid, prints all errors and throws INVALID_ARGUMENT.
  */
 export async function sendStack<Answer>(
   context: Context,
@@ -78,7 +78,7 @@ export function addDeployOptions(command: SkepCommand): void {
     .option('--with-registry-auth', 'Send registry authentication details to swarm agents');
 }
 
-/** Throws for folders of the repository that containers would use: they exist only on one node, for a short time. */
+/** Rejects bind mounts from a git checkout, because the checkout is temporary and exists on only one node. */
 export function requireNoFolders(root: string, { services }: DesiredStack): void {
   const isInside = (source: string) => source === root || source.startsWith(`${root}/`);
   for (const { spec } of services) {
@@ -86,7 +86,7 @@ export function requireNoFolders(root: string, { services }: DesiredStack): void
       if (mount.kind !== 'bind' || !isInside(mount.source)) continue;
       const path = relative(root, mount.source) || 'the top folder';
       throw new SkepError('INVALID_ARGUMENT', `service ${spec.name} mounts ${path} of the repository`, {
-        help: 'the nodes do not have it; use a config or a volume',
+        help: 'the nodes do not have the files of the repository; use a config or a volume',
       });
     }
   }
@@ -106,7 +106,7 @@ export async function deployStack(context: Context, name: string, flags: Flags):
   const checkTime = deadlineOf(context, flags);
   for (const warning of warnings) terminal.writeError(`Warning: ${warning}\n`);
   printParts(context, parts);
-  if (parts.every(({ outcome }) => WORDS[outcome] === undefined))
+  if (parts.every(({ outcome }) => VERBS[outcome] === undefined))
     terminal.writeOut(`No changes in ${name}\n`);
   if (booleanFlag(flags, 'detach') === true) return;
   await awaitStack(context, name, parts, { checkTime, isQuiet: booleanFlag(flags, 'quiet') === true });
@@ -140,7 +140,7 @@ function withFiles({ spec, secrets, configs }: DesiredService): ServiceSpec {
   return { ...spec, task: { ...spec.task, container } };
 }
 
-/** Returns the secrets and configs to create. Those without content must already exist. */
+/** Returns the secrets and configs to create. External secrets and configs have no content and are skipped. */
 function filesToCreate({ secrets, configs }: DesiredStack): readonly CreateFileRequest[] {
   const all = [
     ...secrets.map((file) => ({ kind: 'secret', file }) as const),
@@ -205,8 +205,8 @@ export async function stackRequest(
 }
 
 /**
- * Adds the position in the stack file to an error about one of its parts. Managers of earlier versions do not tell which
- * part an error is about.
+ * Prefixes an error about an object of the stack with its position in the stack file. Errors from managers of earlier
+ * versions do not name the object, and are unchanged.
  */
 function withPlace(thrown: unknown, stack: DesiredStack): unknown {
   if (!(thrown instanceof SkepError)) return thrown;
@@ -232,7 +232,7 @@ export function addConfig(parent: SkepCommand, context: Context): void {
   command.action((flags: Flags) => printStack(context, flags));
 }
 
-/** Returns the properties to show for a new service; a list of all would be long. */
+/** Returns the few properties to show for a new service, because the full specification is long. */
 function mainProperties({ mode, task }: ServiceSpec) {
   return { mode, image: task.container.image };
 }

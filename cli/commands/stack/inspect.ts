@@ -47,14 +47,14 @@ export function addReadCommands(parent: SkepCommand, context: Context): void {
 /** Throws NOT_FOUND when the stack has no services. */
 export async function servicesOf(context: Context, stack: string): Promise<readonly Service[]> {
   const { services } = await context.control().listServices({});
-  const own = services.filter((service) => stackOf(service) === stack);
-  if (own.length > 0) return own;
+  const stackServices = services.filter((service) => stackOf(service) === stack);
+  if (stackServices.length > 0) return stackServices;
   throw new SkepError('NOT_FOUND', `nothing found in stack: ${stack}`, {
     help: 'list the stacks with skep stack ls',
   });
 }
 
-/** Returns the named services of a stack, by short or full name; all without names. */
+/** Selects services of a stack by short or full name. Returns all services when `names` is empty. */
 export function namedServices(
   stack: string,
   services: readonly Service[],
@@ -63,13 +63,15 @@ export function namedServices(
   if (names.length === 0) return services;
   return names.map((name) => {
     const found = services.find(({ spec }) =>
-      [name, `${stack}_${name}`].some((one) => isSameName(one, spec.name)),
+      [name, `${stack}_${name}`].some((candidate) => isSameName(candidate, spec.name)),
     );
     if (found !== undefined) return found;
     const known = services.map(({ spec }) => spec.name.replace(`${stack}_`, ''));
-    const near = nearestWord(name, known);
+    const suggestion = nearestWord(name, known);
     const help =
-      near === null ? `available services: ${known.slice(0, 10).join(', ')}` : `did you mean ${near}?`;
+      suggestion === null
+        ? `available services: ${known.slice(0, 10).join(', ')}`
+        : `did you mean ${suggestion}?`;
     throw new SkepError('NOT_FOUND', `no such service in the stack ${stack}: ${name}`, { help });
   });
 }

@@ -75,19 +75,22 @@ export function composeRequest(context: Context, flags: Flags): ComposeRequest {
   };
 }
 
-/** Reads files while `ask` requests more, then prints all findings. Throws INVALID_ARGUMENT for errors. */
+/**
+ * Calls `parse` repeatedly, each time with the files that it has requested so far, until it requests no more. Then
+ * prints all warnings and errors, and throws INVALID_ARGUMENT if there are errors.
+ */
 export async function readStackFiles<Result>(
   context: Context,
-  ask: (contents: Contents) => StackAnswer<Result>,
+  parse: (contents: Contents) => StackAnswer<Result>,
 ): Promise<Result> {
   const contents = new Map<string, Uint8Array | null>();
   for (;;) {
-    const { wanted, findings, result } = ask(contents);
+    const { wanted, findings, result } = parse(contents);
     for (const file of wanted) contents.set(file.path, await readBytes(context, file));
     if (wanted.length > 0) continue;
     const errors = findings.filter(({ severity }) => severity === 'error');
     const [first] = errors;
-    // A single error is thrown like that of any command; several are printed before their number.
+    // A single error is thrown. Several errors are printed here, and the thrown error only states their number.
     report(context, errors.length === 1 ? findings.filter((finding) => finding !== first) : findings);
     if (result !== undefined) return result;
     if (first === undefined || errors.length > 1) {

@@ -8,7 +8,7 @@ import { forEachReference } from '../each.ts';
 import { printParts } from './deploy.ts';
 import { addWaitOptions, deadlineOf } from './wait.ts';
 
-/** A missing stack is only a warning, which helps scripts. */
+/** Starts the removal of a stack. A missing stack only causes a warning, so that scripts can repeat the command. */
 async function startRemoval(context: Context, name: string): Promise<string | undefined> {
   try {
     printParts(context, (await context.control().removeStack({ reference: name })).parts);
@@ -28,10 +28,12 @@ async function remove(context: Context, names: readonly string[], flags: Flags):
   if (booleanFlag(flags, 'detach') === true || removed.length === 0) return;
   const check = async () => {
     const { stacks } = await context.control().listStacks({});
-    const left = stacks.filter(({ name }) => removed.some((removedName) => isSameName(removedName, name)));
-    const [first] = left;
+    const remaining = stacks.filter(({ name }) =>
+      removed.some((removedName) => isSameName(removedName, name)),
+    );
+    const [first] = remaining;
     if (first === undefined) return { line: `removed ${removed.join(', ')}`, isDone: true };
-    const redeployed = left.find(({ removing }) => !removing);
+    const redeployed = remaining.find(({ removing }) => !removing);
     if (redeployed !== undefined)
       throw new SkepError(
         'FAILED_PRECONDITION',

@@ -5,7 +5,7 @@ import { booleanFlag, durationFlag, type Flags } from '../../flag-values.ts';
 import { type ProgressState, STABILITY_MS, stepProgress } from '../../format/progress.ts';
 import type { SkepCommand } from '../../usage.ts';
 import { awaitDone } from '../await-done.ts';
-import { askProgress } from '../service/convergence.ts';
+import { queryProgress } from '../service/convergence.ts';
 import { reportFailedCommands } from '../service/deploy-output.ts';
 import { addTaskLogOptions, printTaskLogs, type ServiceLogFlags } from '../service/logs.ts';
 import { namedServices, servicesOf } from './inspect.ts';
@@ -25,18 +25,18 @@ export function addTimeoutOptions(command: SkepCommand): SkepCommand {
     .failWith((thrown) => (thrown instanceof SkepError ? EXIT_CODES[thrown.code] : undefined));
 }
 
-/** Returns a check that throws DEADLINE_EXCEEDED with the current state after the user's timeout. */
+/** Returns a function that throws DEADLINE_EXCEEDED, with the given progress line, once `--wait-timeout` has passed. */
 export function deadlineOf({ terminal }: Context, flags: Flags): (stack: string, line: string) => void {
-  const endMs = terminal.nowMs() + (durationFlag(flags, 'waitTimeout') ?? DEFAULT_TIMEOUT_MS);
+  const deadlineMs = terminal.nowMs() + (durationFlag(flags, 'waitTimeout') ?? DEFAULT_TIMEOUT_MS);
   return (stack, line) => {
-    if (terminal.nowMs() < endMs) return;
+    if (terminal.nowMs() < deadlineMs) return;
     throw new SkepError('DEADLINE_EXCEEDED', `timeout while waiting for the stack ${stack}: ${line}`, {
       help: `it continues in the background; check its state with skep stack ps ${stack}`,
     });
   };
 }
 
-/** Waits until all services of a stack are running or completed. Throws when one cannot be, or after the timeout. */
+/** Waits until all services of a stack are running or completed. Throws when a service fails, or after the timeout. */
 export async function awaitStack(
   context: Context,
   stack: string,
@@ -50,7 +50,7 @@ export async function awaitStack(
   const control = context.control();
   const existing = new Map((await control.listServices({})).services.map((service) => [service.id, service]));
   let progress: StackProgress = {
-    open: services.map(({ id, name, outcome }) => {
+    pending: services.map(({ id, name, outcome }) => {
       const state = { stableSinceMs: undefined };
       if (outcome === 'created') return { serviceId: id, name, state, operation: 'create' };
       // The earlier update of an unchanged service does not matter for this deploy.
@@ -65,11 +65,11 @@ export async function awaitStack(
   };
   const check = async () => {
     const questions = servicesToAwait(progress).map(({ name: _, state: __, ...question }) => question);
-    progress = updateProgress(progress, await askProgress(control, questions), context.terminal.nowMs());
-    const { open, total, running, line, failure } = progress;
+    progress = updateProgress(progress, await queryProgress(control, questions), context.terminal.nowMs());
+    const { pending, total, running, line, failure } = progress;
     if (failure !== '') throw new SkepError('FAILED_PRECONDITION', failure);
     if (running < total) checkTime(stack, line);
-    return { line, isDone: open.length === 0 };
+    return { line, isDone: pending.length === 0 };
   };
   try {
     await awaitDone(context, { name: 'deploy', check, isQuiet });
@@ -86,7 +86,7 @@ export async function awaitStack(
 export async function waitForStack(context: Context, stack: string, flags: Flags): Promise<void> {
   const checkTime = deadlineOf(context, flags);
   const services = await servicesOf(context, stack);
-  // The result of the last update matters here too.
+  // Treats all services as updated, so that a failure of their last update is reported.
   const parts = services.map(
     ({ id, spec }): StackPart => ({ kind: 'service', id, name: spec.name, outcome: 'updated' }),
   );
@@ -116,7 +116,7 @@ export function addFollowing(parent: SkepCommand, context: Context): void {
   );
 }
 
-/** The maximum number of services observed at a time; others follow when some are running. */
+/** The maximum number of services polled at a time. The rest are polled as the first services converge. */
 const MAX_AT_ONCE = 100;
 const MAX_SHOWN = 3;
 
@@ -126,18 +126,18 @@ interface AwaitedService extends ProgressQuestion {
 }
 
 interface StackProgress {
-  /** Services that are not running yet. */
-  readonly open: readonly AwaitedService[];
+  /** Services that have not converged yet. */
+  readonly pending: readonly AwaitedService[];
   readonly total: number;
-  /** The number of all services that are running, even if only for a moment. */
+  /** The number of running services, including those that are not stable yet. */
   readonly running: number;
   readonly line: string;
-  /** The reason why a service will not run; empty without one. */
+  /** The reasons why services have failed; empty when none has failed. */
   readonly failure: string;
 }
 
-function servicesToAwait({ open }: StackProgress): readonly AwaitedService[] {
-  return open.slice(0, MAX_AT_ONCE);
+function servicesToAwait({ pending }: StackProgress): readonly AwaitedService[] {
+  return pending.slice(0, MAX_AT_ONCE);
 }
 
 function serviceLine(name: string, { running, desired, slots, note }: ServiceProgress): string {
@@ -151,7 +151,7 @@ function updateProgress(
   nowMs: number,
 ): StackProgress {
   const polled = servicesToAwait(before);
-  const open: AwaitedService[] = [];
+  const pending: AwaitedService[] = [];
   const waiting: string[] = [];
   const failures: string[] = [];
   for (const awaited of polled) {
@@ -163,18 +163,18 @@ function updateProgress(
     }
     const { state, verdict } = stepProgress(awaited.state, progress, nowMs);
     if (progress.outcome === 'failed') failures.push(`service ${name}: ${progress.message}`);
-    if (verdict !== 'converged') open.push({ ...awaited, state });
+    if (verdict !== 'converged') pending.push({ ...awaited, state });
     if (verdict === 'waiting') waiting.push(serviceLine(name, progress));
   }
-  const all = [...open, ...before.open.slice(polled.length)];
+  const all = [...pending, ...before.pending.slice(polled.length)];
   const more = waiting.length > MAX_SHOWN ? ` and ${waiting.length - MAX_SHOWN} more` : '';
   const shown = waiting.length === 0 ? '' : `; waiting for ${waiting.slice(0, MAX_SHOWN).join(', ')}${more}`;
   const { total } = before;
-  const running = total - waiting.length - (before.open.length - polled.length);
+  const running = total - waiting.length - (before.pending.length - polled.length);
   const isVerifying = running === total && all.length > 0;
   const verification = `; waiting ${STABILITY_MS / 1_000} seconds to verify that tasks are stable`;
   return {
-    open: all,
+    pending: all,
     total,
     running,
     failure: failures.join('; '),

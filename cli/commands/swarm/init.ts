@@ -66,7 +66,7 @@ export function joinInstructions(role: string, token: string, managerAddress: st
 
 const ACME_FLAGS = ['acmeServer', 'acmeEmail', 'acmeSecondServer', 'acmeDnsProvider'];
 
-/** Flags that only apply to a new swarm, which keeps its settings otherwise. */
+/** Flags that apply only to a new swarm. `--force-new-cluster` rejects them, because it keeps the existing settings. */
 const NEW_SWARM_FLAGS = [
   'autolock',
   'store',
@@ -170,7 +170,9 @@ function addressFlag(flags: Flags, key: string): string | undefined {
   );
 }
 
-/** Applies the flags about the authority for web sites. `none` removes a setting. Throws UsageError. */
+/**
+ * Applies the `--acme-*` flags, which select the certificate authority. `none` removes a setting. Throws UsageError.
+ */
 export function applyAcmeFlags(existing: AcmeSpec | undefined, flags: Flags): AcmeSpec | undefined {
   if (ACME_FLAGS.every((key) => flags[key] === undefined)) return existing;
   const server = addressFlag(flags, 'acmeServer') ?? existing?.server;
@@ -192,14 +194,14 @@ export function applyAcmeFlags(existing: AcmeSpec | undefined, flags: Flags): Ac
   };
 }
 
-/** Reads the credentials for an authority that only serves its customers; undefined without them. */
+/** Reads the external account binding, which some ACME authorities require; undefined when the flags are absent. */
 export async function readAcmeBinding(flags: Flags): Promise<AcmeBinding | undefined> {
   const keyId = textFlag(flags, 'acmeKeyId');
   const path = textFlag(flags, 'acmeKey');
   if (keyId === undefined && path === undefined) return undefined;
   if (keyId === undefined || path === undefined) {
     throw new UsageError(
-      '--acme-key-id and --acme-key belong together',
+      '--acme-key-id and --acme-key must be used together',
       'specify both, as provided by the authority',
     );
   }
@@ -216,6 +218,6 @@ function addAcmeOptions(command: SkepCommand): void {
     .option('--acme-second-server <authority>', 'Authority to use when the first one fails')
     .option(
       '--acme-dns-provider <name>',
-      'Prove domains with the executable of this name in /etc/skep/dns-providers; wildcards need it',
+      'Validate domains with this program in /etc/skep/dns-providers; required for wildcard domains',
     );
 }

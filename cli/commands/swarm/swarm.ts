@@ -6,7 +6,7 @@ import type { RootRotationStatus, RotateRootRequest, SwarmRestoreRequest } from 
 import { type Context, SWARM_CALL_TIMEOUT_MS } from '../../context.ts';
 import { booleanFlag, durationFlag, type Flags, flagName, textFlag } from '../../flag-values.ts';
 import { ellipsis } from '../../format/table.ts';
-import { createLivePicture } from '../../terminal.ts';
+import { createLiveDisplay } from '../../terminal.ts';
 import { INTERRUPTED_EXIT_CODE, type SkepCommand, UsageError } from '../../usage.ts';
 import { readNamedFile } from '../../user-file.ts';
 import { addRefusedOption } from '../options.ts';
@@ -130,8 +130,8 @@ export function addSwarm(program: SkepCommand, context: Context): void {
 }
 
 const POLL_MS = 300;
-/** The time to wait for a silent daemon, which is enough for a restart. */
-const MAX_SILENCE_MS = 30_000;
+/** How long an unavailable daemon is retried. This is enough for a restart. */
+const MAX_OUTAGE_MS = 30_000;
 
 const ROTATION_FLAGS = ['caCert', 'caKey', 'certExpiry'];
 
@@ -156,11 +156,11 @@ async function readRequest(flags: Flags): Promise<RotateRootRequest> {
 
 /** Redraws on a terminal, or prints one line per change. */
 function createPainter({ terminal }: Context, quiet: boolean): (status: RootRotationStatus) => void {
-  const picture = createLivePicture(terminal.writeOut, terminal.nowMs);
+  const display = createLiveDisplay(terminal.writeOut, terminal.nowMs);
   let before: RootRotationStatus | undefined;
   return (status) => {
     if (quiet) return;
-    if (terminal.interactive) picture.show(() => drawRotation(status, terminal.columns()), true);
+    if (terminal.interactive) display.show(() => drawRotation(status, terminal.columns()), true);
     else for (const line of rotationChanges(before, status)) terminal.writeOut(`${line}\n`);
     before = status;
   };
@@ -185,7 +185,7 @@ async function awaitRotation(context: Context, first: RootRotationStatus, quiet:
       } catch (thrown) {
         const isTemporary =
           thrown instanceof SkepError && ['UNAVAILABLE', 'NOT_LEADER'].includes(thrown.code);
-        if (!isTemporary || terminal.nowMs() - answeredAtMs > MAX_SILENCE_MS) throw thrown;
+        if (!isTemporary || terminal.nowMs() - answeredAtMs > MAX_OUTAGE_MS) throw thrown;
       }
     }
   } finally {
@@ -203,7 +203,7 @@ async function showRoot(context: Context): Promise<void> {
   context.terminal.writeOut(`${rootCertificatePem.trimEnd()}\n`);
 }
 
-/** Standard output contains only the certificate. */
+/** Prints the root certificate. The progress of a rotation goes to standard error. */
 async function showCurrentRoot(context: Context): Promise<void> {
   await showRoot(context);
   const status = await context.control().getRootRotation({});
@@ -247,14 +247,14 @@ function addCa(parent: SkepCommand, context: Context): void {
 
 /** The time limit of a backup or restore; the largest state takes minutes on a slow disk. */
 const BACKUP_TIMEOUT_MS = 30 * 60_000;
-/** Well below the message limit, and large enough for full throughput. */
+/** The size of uploaded chunks: well below the size limit of RPC messages, and large enough for full throughput. */
 const CHUNK_BYTES = 1024 * 1024;
 
-/** Throws when the stream breaks. */
+/** Yields the data of a backup, then passes its size to `onSize`. Throws when the stream breaks. */
 async function* backupParts(
   context: Context,
   signal: AbortSignal,
-  count: (bytes: number) => void,
+  onSize: (bytes: number) => void,
 ): AsyncGenerator<Uint8Array> {
   let total = 0;
   for await (const { data } of context.control().saveBackup({}, { signal, timeoutMs: BACKUP_TIMEOUT_MS })) {
@@ -262,7 +262,7 @@ async function* backupParts(
     if (data.length > 0) yield data;
   }
   if (total === 0) throw new SkepError('DATA_LOSS', 'the managers sent an empty backup');
-  count(total);
+  onSize(total);
 }
 
 async function saveTo(context: Context, path: string, flags: Flags, signal: AbortSignal): Promise<void> {
@@ -361,7 +361,7 @@ function addSnapshot(parent: SkepCommand, context: Context): void {
     .action((path: string, flags: Flags) => restore(context, path, flags));
 }
 
-/** Returns the progress of the nodes, and the reasons of those that delay it. */
+/** Returns the progress of a root rotation, and the reason for each node that delays it. */
 function rotationLines(status: RootRotationStatus): readonly string[] {
   const { nodes, trusting, certified, awaited } = status;
   const total = `of ${nodes} ${nodes === 1 ? 'node' : 'nodes'}`;
@@ -372,12 +372,12 @@ function rotationLines(status: RootRotationStatus): readonly string[] {
   ];
 }
 
-/** Truncates the lines for redrawing: none may reach the last column. */
+/** Returns the lines for a terminal, truncated so that they do not wrap. */
 function drawRotation(status: RootRotationStatus, columns: number): readonly string[] {
   return rotationLines(status).map((line) => ellipsis(line, Math.max(1, columns - 1)));
 }
 
-/** Returns the new lines for a log. */
+/** Returns the lines that changed since the previous status, for output that is not a terminal. */
 function rotationChanges(
   before: RootRotationStatus | undefined,
   after: RootRotationStatus,

@@ -15,7 +15,7 @@ export function unlockInstructions(unlockKey: string): string {
   );
 }
 
-/** Reads a key from the terminal without echo, or from standard input. `what` is its name: `unlock key`. */
+/** Reads a key from the terminal without echo, or from standard input. `what` names the key in the prompt. */
 export async function readKeyInput(context: Context, what: string): Promise<string> {
   const { terminal } = context;
   if (terminal.inputIsTerminal) return terminal.readSecret(`Enter ${what}: `);

@@ -38,7 +38,7 @@ async function publish(temporary: string, path: string, overwrite: boolean): Pro
   } catch (thrown) {
     const { code } = thrown as NodeJS.ErrnoException;
     if (code === 'EEXIST') throw alreadyExists(path);
-    // Without hard links, as on USB sticks, the name is checked again instead.
+    // Some file systems, such as FAT, have no hard links. There, check that the name is free, then rename.
     if (code !== 'EPERM' && code !== 'EOPNOTSUPP' && code !== 'ENOTSUP') throw thrown;
     await requireNewFile(path);
     return rename(temporary, path);
@@ -47,9 +47,9 @@ async function publish(temporary: string, path: string, overwrite: boolean): Pro
 }
 
 /**
- * Writes parts to a file that only its owner may read, completely and synced, or not at all. On any failure, an
- * existing file is unchanged and nothing else remains. Passes on errors of `parts`; disk errors are RESOURCE_EXHAUSTED
- * or FAILED_PRECONDITION, an existing file without `overwrite` is ALREADY_EXISTS.
+ * Writes and syncs a file that only its owner can read. After a failure, an existing file is unchanged and no temporary
+ * file remains. Throws RESOURCE_EXHAUSTED or FAILED_PRECONDITION for disk errors, and ALREADY_EXISTS for an existing
+ * file without `overwrite`. A SkepError from `parts` is rethrown.
  */
 export async function writeFileAtomically(
   path: string,

@@ -4,7 +4,7 @@ import { renewalMs } from '../../../lib/ingress/site-certificates.ts';
 import { readHostFacts } from '../../../platform/host-facts/read-host-facts.ts';
 import { UnreachableDaemon } from '../../../proto/local-call.ts';
 import type { NodeInfo } from '../../../proto/messages.ts';
-import { type Context, requireOwnMachine } from '../../context.ts';
+import { type Context, requireLocalDaemon } from '../../context.ts';
 import { type Column, formatList } from '../../format/list.ts';
 import { FAILURE_EXIT_CODE, type SkepCommand } from '../../usage.ts';
 
@@ -26,7 +26,7 @@ export async function askDaemon(context: Context): Promise<NodeInfo | null> {
 }
 
 /** Returns networks and pools, which only managers know. */
-async function askManagers(context: Context): Promise<Pick<SwarmFacts, 'pools' | 'networks'>> {
+async function fetchNetworks(context: Context): Promise<Pick<SwarmFacts, 'pools' | 'networks'>> {
   const settings = { timeoutMs: MANAGERS_TIMEOUT_MS };
   try {
     const [{ spec }, { networks }] = await Promise.all([
@@ -42,8 +42,8 @@ async function askManagers(context: Context): Promise<Pick<SwarmFacts, 'pools' |
   }
 }
 
-/** Managers of earlier versions do not know certificates. */
-async function askForCertificates(context: Context): Promise<readonly SiteFacts[]> {
+/** Returns no certificates when the call fails, as it does with managers of earlier versions. */
+async function fetchCertificates(context: Context): Promise<readonly SiteFacts[]> {
   try {
     return (await context.control().listCertificates({}, { timeoutMs: MANAGERS_TIMEOUT_MS })).certificates;
   } catch {
@@ -56,7 +56,7 @@ async function readSwarm(context: Context, info: NodeInfo | null): Promise<Swarm
   const isWorker = info.role !== 'manager';
   const [checked, cluster] = await Promise.all([
     context.local().checkPeers({}, { timeoutMs: PEERS_TIMEOUT_MS }),
-    isWorker ? NO_SWARM : askManagers(context),
+    isWorker ? NO_SWARM : fetchNetworks(context),
   ]);
   const { apiPort: api, dataPathPort: dataPath, transferPort: transfer, peers } = checked;
   return {
@@ -98,11 +98,11 @@ interface CheckFlags {
 }
 
 async function check(context: Context, { format, dataRoot }: CheckFlags): Promise<void> {
-  requireOwnMachine(context, 'skep system check');
+  requireLocalDaemon(context, 'skep system check');
   const info = await askDaemon(context);
   const swarm = await readSwarm(context, info);
   const host = await readHostFacts(dataRoot ?? info?.dataRoot ?? DEFAULT_DATA_ROOT, swarm.ports);
-  const sites = info?.role === 'manager' ? await askForCertificates(context) : [];
+  const sites = info?.role === 'manager' ? await fetchCertificates(context) : [];
   const findings = [
     daemonFinding(info),
     ...checkHost(host, swarm),
@@ -134,7 +134,7 @@ const COLUMNS: readonly Column<Finding>[] = [
   { title: 'REMEDY', field: 'Remedy', cell: ({ remedy }) => remedy },
 ];
 
-/** Words for the text output; `--format` uses the original states. */
+/** The names of the states in the text output. `--format` prints the states unchanged. */
 const WORDS: Readonly<Record<FindingState, string>> = { fine: 'ok', worse: 'warning', fails: 'error' };
 const STATE_WIDTH = 'warning  '.length;
 
@@ -174,8 +174,8 @@ export function certificateFindings(sites: readonly SiteFacts[], nowMs: number):
         : `skep certificate renew ${name}`;
     if (state === 'expired') return [worse(subject, 'it has expired: browsers refuse the site', remedy)];
     if (state === 'failed') return [worse(subject, message, remedy)];
-    const isLate = nowMs > Math.max(renewalMs({ notBeforeMs, notAfterMs }), notAfterMs - WEEK_MS);
-    if (state !== 'issued' || !isLate) return [];
+    const isRenewalOverdue = nowMs > Math.max(renewalMs({ notBeforeMs, notAfterMs }), notAfterMs - WEEK_MS);
+    if (state !== 'issued' || !isRenewalOverdue) return [];
     return [worse(subject, `it expires at ${new Date(notAfterMs).toISOString()}`, remedy)];
   });
   return findings.length > 0 ? findings : [fine('certificates', 'all web sites have a valid one')];

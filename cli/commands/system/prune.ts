@@ -43,7 +43,10 @@ function warningOf({ all, volumes, filters }: PruneOptions): string {
   return `This will remove:\n${list(kinds)}${filtered}`;
 }
 
-/** Removes users before what they use. The build cache has no labels, so a filter by label skips it. */
+/**
+ * Prunes containers first, so that their networks, volumes and images become unused. The build cache has no labels, so
+ * it is skipped when there is a label filter.
+ */
 async function pruneAll(
   context: Context,
   { all, volumes, filters }: PruneOptions,

@@ -8,13 +8,13 @@ import { SkepError } from '../../../lib/errors.ts';
 import { shortList } from '../../../lib/lists.ts';
 import { pathExists } from '../../../platform/files.ts';
 import type { NodeInfo } from '../../../proto/messages.ts';
-import { type Context, requireOwnMachine, SWARM_CALL_TIMEOUT_MS } from '../../context.ts';
+import { type Context, requireLocalDaemon, SWARM_CALL_TIMEOUT_MS } from '../../context.ts';
 import { projectRoot } from '../../project.ts';
 import type { SkepCommand } from '../../usage.ts';
 import { confirm } from '../confirm.ts';
 import { askDaemon } from './check.ts';
 
-/** After its containers have stopped, the daemon only closes connections. */
+/** The time for the daemon to exit after its containers have stopped. */
 const END_TIMEOUT_MS = 30_000;
 const END_POLL_MS = 100;
 
@@ -34,8 +34,8 @@ interface NodePaths {
 /** Returns the parent control group from the daemon's command line, the only place that has it. */
 async function cgroupParentOf(pid: number): Promise<string | undefined> {
   const argv = (await readFile(`/proc/${pid}/cmdline`, 'utf8').catch(() => '')).split('\0');
-  const place = argv.findIndex((word) => word === '--cgroup-parent' || word.startsWith('--cgroup-parent='));
-  return place < 0 ? undefined : (argv[place]?.split('=')[1] ?? argv[place + 1]);
+  const index = argv.findIndex((word) => word === '--cgroup-parent' || word.startsWith('--cgroup-parent='));
+  return index < 0 ? undefined : (argv[index]?.split('=')[1] ?? argv[index + 1]);
 }
 
 async function findPaths(info: NodeInfo | null, flags: ResetFlags): Promise<NodePaths> {
@@ -47,8 +47,8 @@ async function findPaths(info: NodeInfo | null, flags: ResetFlags): Promise<Node
   };
 }
 
-/** Stops all containers and the daemon, which would recreate what is removed. */
-async function endDaemon(context: Context, { pid, swarmState }: NodeInfo): Promise<void> {
+/** Stops all containers and the daemon. A running daemon would recreate what the reset removes. */
+async function stopDaemon(context: Context, { pid, swarmState }: NodeInfo): Promise<void> {
   if (swarmState !== 'inactive') {
     await context.local().swarmLeave({ force: true }, { timeoutMs: SWARM_CALL_TIMEOUT_MS });
     context.terminal.writeOut('left the swarm\n');
@@ -85,7 +85,7 @@ async function clearKernel({ terminal }: Context, { cgroupParent, runRoot }: Nod
 }
 
 async function reset(context: Context, flags: ResetFlags): Promise<void> {
-  requireOwnMachine(context, 'skep system reset');
+  requireLocalDaemon(context, 'skep system reset');
   const { terminal } = context;
   if (process.getuid?.() !== 0) {
     throw new SkepError('PERMISSION_DENIED', 'only root can reset this machine', {
@@ -100,7 +100,7 @@ async function reset(context: Context, flags: ResetFlags): Promise<void> {
   const loss: ResetLoss = { info, dataRoot: paths.dataRoot, volumes, removesVolumes };
   if (flags.force === true) for (const line of swarmWarnings(loss)) terminal.writeError(`${line}\n`);
   else if (!(await confirm(terminal, resetQuestion(loss)))) return;
-  if (info !== null) await endDaemon(context, info);
+  if (info !== null) await stopDaemon(context, info);
   await clearKernel(context, paths);
   await removeData(paths.dataRoot, removesVolumes, (path) => terminal.writeOut(`removed ${path}\n`));
   terminal.writeOut('All data of Skep was removed. To start again: systemctl start skepd\n');
@@ -121,6 +121,7 @@ export function addReset(parent: SkepCommand, context: Context): void {
   command.action((flags: ResetFlags) => reset(context, flags));
 }
 
+/** What a reset would delete, for the confirmation prompt. */
 export interface ResetLoss {
   /** Null when the daemon does not answer. */
   readonly info: Pick<NodeInfo, 'swarmState' | 'role' | 'nodeId' | 'containersRunning' | 'quorum'> | null;
@@ -147,7 +148,7 @@ function managerWarning({ quorum }: NonNullable<ResetLoss['info']>): string {
   return `This node is one of ${voters} managers: ${consequence}. Demote it first: skep node demote NODE`;
 }
 
-/** Returns the consequences for the swarm; none outside of one. */
+/** Returns warnings about the effect on the swarm; empty when the node is not in a swarm. */
 export function swarmWarnings({ info }: Pick<ResetLoss, 'info'>): readonly string[] {
   if (info === null || info.swarmState === 'inactive') return [];
   if (info.role === 'manager' || info.swarmState === 'locked') return [managerWarning(info)];
@@ -157,13 +158,14 @@ export function swarmWarnings({ info }: Pick<ResetLoss, 'info'>): readonly strin
 export function resetQuestion(loss: ResetLoss): string {
   const { info, dataRoot, volumes, removesVolumes } = loss;
   const running = info?.containersRunning ?? 0;
-  const kept = volumes.length === 0 ? '' : `Its ${volumes.length} volumes remain in ${dataRoot}/volumes.`;
+  const keptVolumesText =
+    volumes.length === 0 ? '' : `Its ${volumes.length} volumes remain in ${dataRoot}/volumes.`;
   const lines = [
     ...swarmWarnings(loss),
     `This removes ${running === 0 ? 'all' : `all ${running} running`} containers of this node, with images, logs and networks.`,
     removesVolumes && volumes.length > 0
       ? `It permanently deletes ${volumes.length} volumes with their content: ${shortList(volumes)}.`
-      : kept,
+      : keptVolumesText,
   ];
   return `${lines.filter(Boolean).join('\n')}\nDo you want to continue? [y/N] `;
 }
@@ -177,7 +179,7 @@ const SKEP_FILES: readonly string[] = [
   ),
 ];
 
-/** Returns the names of the volumes; without a daemon from their directories. */
+/** Returns the names of the volumes from their directories, because the daemon may not be running. */
 async function volumeNames(dataRoot: string): Promise<readonly string[]> {
   const names = await readdir(join(dataRoot, VOLUMES)).catch((): string[] => []);
   return names.filter((name) => !name.startsWith('.'));
@@ -203,8 +205,8 @@ async function lockOwnerOf(dataRoot: string): Promise<string | undefined> {
 }
 
 /**
- * Throws FAILED_PRECONDITION when the daemon sees another data directory under the same path, as in a test host or a
- * container.
+ * Throws FAILED_PRECONDITION when the path of the data directory leads to different files for the daemon and for this
+ * command. That happens when the daemon runs in a playground host or a container.
  */
 export async function requireSameFiles({ dataRoot, pid }: Pick<NodeInfo, 'dataRoot' | 'pid'>): Promise<void> {
   if ((await lockOwnerOf(dataRoot)) === String(pid)) return;
@@ -243,7 +245,7 @@ async function removeData(
   }
 }
 
-/** Longer than usual grace periods: a shutdown has its own limit. */
+/** The timeout for stopping all containers. It is long, because their grace periods may be long. */
 const STOP_TIMEOUT_MS = 60 * 60_000;
 
 export function addStop(parent: SkepCommand, context: Context): void {

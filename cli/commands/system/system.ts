@@ -32,16 +32,16 @@ import { addCheck, formatFindings } from './check.ts';
 import { addPrune } from './prune.ts';
 import { addReset, addStop } from './reset.ts';
 
-/** Managers wait for a leader, but the user wants an answer before that. */
+/** The timeout for calls to managers that have no leader. By default, such calls would wait for an election. */
 const LEADERLESS_TIMEOUT_MS = 2_000;
 
 async function version(context: Context, format: string | undefined): Promise<void> {
   const client = { version: clientVersion(), node: process.version, platform: `${platform()}/${arch()}` };
   const { terminal } = context;
   const clientText = `Client:\n Version:\t${client.version}\n Node:\t\t${client.node}\n Platform:\t${client.platform}\n`;
-  const fill = format === undefined ? undefined : readObjectFormat(format);
+  const render = format === undefined ? undefined : readObjectFormat(format);
   const write = (info: NodeInfo | undefined) => {
-    if (fill !== undefined) terminal.writeOut(`${fill(versionView(client, info))}\n`);
+    if (render !== undefined) terminal.writeOut(`${render(versionView(client, info))}\n`);
     else
       terminal.writeOut(
         `${clientText}${info === undefined ? '' : `\nServer:\n Version:\t${info.version}\n`}`,
@@ -51,14 +51,14 @@ async function version(context: Context, format: string | undefined): Promise<vo
   try {
     info = await context.local().info({});
   } catch (thrown) {
-    // Output that needs the daemon fails with its error.
-    if (fill === undefined || !/server/i.test(format ?? '')) write(undefined);
+    // Prints the client version before failing, unless the template refers to the server.
+    if (render === undefined || !/server/i.test(format ?? '')) write(undefined);
     throw thrown;
   }
   write(info);
 }
 
-/** Returns the managers' information; without a leader, the node's own is still shown. */
+/** Returns the cluster lines of `skep info`. When the managers fail to answer, the cluster ID is still shown. */
 async function managerLines(context: Context, { clusterId, quorum }: NodeInfo): Promise<readonly string[]> {
   const settings = quorum?.leaderId === '' ? { timeoutMs: LEADERLESS_TIMEOUT_MS } : {};
   try {
@@ -103,8 +103,8 @@ async function swarmLines(context: Context, info: NodeInfo): Promise<readonly st
 async function info(context: Context, format: string | undefined): Promise<void> {
   const answer = await context.local().info({});
   if (format !== undefined) {
-    const fill = readObjectFormat(format);
-    context.terminal.writeOut(`${fill(await infoView(context, answer, LEADERLESS_TIMEOUT_MS))}\n`);
+    const render = readObjectFormat(format);
+    context.terminal.writeOut(`${render(await infoView(context, answer, LEADERLESS_TIMEOUT_MS))}\n`);
     return;
   }
   const lines = [
@@ -201,7 +201,7 @@ async function swarmOf(context: Context, info: NodeInfo, timeoutMs: number): Pro
   }
 }
 
-/** Returns the node for templates of `info`. `timeoutMs` limits the wait for managers. */
+/** Returns the data for `info --format`. `timeoutMs` limits the wait for managers. */
 async function infoView(context: Context, info: NodeInfo, timeoutMs: number): Promise<TemplateObject> {
   const [{ containers }, swarm, system] = await Promise.all([
     context.containers().list({ all: true, size: false }),
@@ -222,11 +222,11 @@ interface ClientVersion {
   readonly platform: string;
 }
 
-/** Returns client and daemon for templates of `version`; without a daemon, `.Server` is missing. */
+/** Returns the data for `version --format`. `.Server` is missing when the daemon does not answer. */
 function versionView(client: ClientVersion, info: NodeInfo | undefined): TemplateObject {
   const machine = ownMachine();
   const api = formatApiVersion(MAX_API_VERSION);
-  const shown = {
+  const dockerClient = {
     Version: client.version,
     ApiVersion: api,
     DefaultAPIVersion: api,
@@ -234,14 +234,14 @@ function versionView(client: ClientVersion, info: NodeInfo | undefined): Templat
     Arch: machine.architecture,
     Context: 'default',
   };
-  const own = { client, ...(info === undefined ? {} : { server: { version: info.version } }) };
-  return inspected('version', own, {
-    Client: shown,
+  const skepFields = { client, ...(info === undefined ? {} : { server: { version: info.version } }) };
+  return inspected('version', skepFields, {
+    Client: dockerClient,
     Server: info === undefined ? null : versionJson(info, machine),
   });
 }
 
-/** Returns a test for events that match a value of each filter. Throws UsageError. */
+/** Returns a predicate for `--filter`: an event must match at least one value of each key. Throws UsageError. */
 function eventTest(filters: readonly string[]): (event: Event) => boolean {
   const wanted = new Map<string, string[]>();
   for (const filter of filters) {
@@ -255,8 +255,8 @@ function eventTest(filters: readonly string[]): (event: Event) => boolean {
 }
 
 /** Formats an event in one line, or with a template using Docker's field names. */
-function eventLine(event: Event, fill?: Filler): string {
-  if (fill !== undefined) return fill(inspected('event', eventJson(event)));
+function eventLine(event: Event, render?: Filler): string {
+  if (render !== undefined) return render(inspected('event', eventJson(event)));
   const { type, action, id, attributes, timeMs } = event;
   const details = Object.entries(attributes).map(([name, value]) => `${name}=${value}`);
   return `${new Date(timeMs).toISOString()} ${type} ${action} ${id} (${details.sort().join(', ')})`;
@@ -272,10 +272,10 @@ async function events(context: Context, flags: Flags): Promise<void> {
     ...(since === undefined ? {} : { sinceMs: parseSince(since, terminal.nowMs()) }),
     ...(until === undefined ? {} : { untilMs: parseSince(until, terminal.nowMs(), '--until') }),
   };
-  const fill = format === undefined ? undefined : readObjectFormat(format);
+  const render = format === undefined ? undefined : readObjectFormat(format);
   await untilInterrupted(terminal, async (signal) => {
     for await (const message of context.local().events(period, { signal })) {
-      for (const event of message.events.filter(isWanted)) terminal.writeOut(`${eventLine(event, fill)}\n`);
+      for (const event of message.events.filter(isWanted)) terminal.writeOut(`${eventLine(event, render)}\n`);
     }
   });
 }
@@ -343,12 +343,12 @@ async function upgrade(context: Context, { plan: wantsPlan, format }: UpgradeFla
       'show the order first: skep system upgrade --plan',
     );
   }
-  const fill = format === undefined ? undefined : readObjectFormat(format);
+  const render = format === undefined ? undefined : readObjectFormat(format);
   const plan = await readPlan(context);
   context.terminal.writeOut(
-    fill === undefined
+    render === undefined
       ? planText(plan)
-      : `${fill({ Done: plan.isDone, Steps: plan.steps, Findings: plan.findings })}\n`,
+      : `${render({ Done: plan.isDone, Steps: plan.steps, Findings: plan.findings })}\n`,
   );
   if (plan.findings.some(({ state }) => state === 'fails')) context.exitWith(FAILURE_EXIT_CODE);
 }

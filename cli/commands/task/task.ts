@@ -33,7 +33,7 @@ export function addTask(program: SkepCommand, context: Context): void {
   );
 }
 
-/** The reason why a task is pending or where it is, with node names instead of IDs. */
+/** The explanation of a task's placement, with node names instead of IDs. */
 interface ShownExplanation extends Omit<TaskExplanation, 'nodeId' | 'filters'> {
   /** Empty until a node is chosen. */
   readonly node: string;
@@ -41,7 +41,7 @@ interface ShownExplanation extends Omit<TaskExplanation, 'nodeId' | 'filters'> {
 }
 
 interface ShownVerdict extends Omit<FilterVerdict, 'exampleNodeId'> {
-  /** A rejected node; empty without one. */
+  /** The name of one node that the filter rejected; empty when it rejected none. */
   readonly example: string;
 }
 

@@ -15,34 +15,34 @@ import { addListOptions, type ListOptions } from '../options.ts';
 import { readKeyInput } from '../swarm/unlock.ts';
 import { addDuringOptions, copiedLine, duringFlag, printRestored, untilDone } from './volume-progress.ts';
 
-/** Without a flag, the settings of an earlier backup to the same storage are kept. */
+/** Returns the backup settings for the flags. Omitted flags keep the values of the last backup to the same storage. */
 function backupSpecOf(volume: string, flags: Flags, known: readonly BackupState[]): BackupSpec {
-  const own = known.filter(({ spec }) => spec.volume === volume);
+  const existing = known.filter(({ spec }) => spec.volume === volume);
   const to = textFlag(flags, 'to');
   const address = to === undefined ? undefined : formatDestination(parseDestination(to));
-  if (address === undefined && own.length !== 1) {
-    const places = own.map(({ spec }) => spec.to).join(', ');
+  if (address === undefined && existing.length !== 1) {
+    const places = existing.map(({ spec }) => spec.to).join(', ');
     const reason =
-      own.length === 0
-        ? 'the storage for the backup is missing'
-        : `volume ${volume} has backups in ${places}`;
+      existing.length === 0
+        ? 'no storage is specified for the backup'
+        : `volume ${volume} is backed up to several storages: ${places}`;
     throw new UsageError(
       reason,
-      'specify it with --to /folder, sftp:user@host:/folder or s3:https://host/bucket',
+      'specify the storage with --to /folder, sftp:user@host:/folder or s3:https://host/bucket',
     );
   }
-  const before = own.find(({ spec }) => address === undefined || spec.to === address)?.spec;
+  const before = existing.find(({ spec }) => address === undefined || spec.to === address)?.spec;
   const schedule = textFlag(flags, 'schedule');
   const keep = textFlag(flags, 'keep');
   const isNewSchedule = schedule !== undefined || before === undefined;
-  const ownZone = Intl.DateTimeFormat().resolvedOptions().timeZone;
+  const localZone = Intl.DateTimeFormat().resolvedOptions().timeZone;
   let retention = before?.keep ?? KEEP_ALL;
   if (keep !== undefined) retention = keep === 'all' ? KEEP_ALL : parseRetention(keep);
   return {
     volume,
     to: address ?? before?.to ?? '',
     schedule: schedule === 'none' ? '' : (schedule ?? before?.schedule ?? ''),
-    timeZone: textFlag(flags, 'timeZone') ?? (isNewSchedule ? ownZone : before.timeZone),
+    timeZone: textFlag(flags, 'timeZone') ?? (isNewSchedule ? localZone : before.timeZone),
     keep: retention,
     before: textFlag(flags, 'before') ?? before?.before ?? '',
     during: flags.live === true ? 'run' : (duringFlag(flags) ?? before?.during ?? 'run'),
@@ -54,7 +54,7 @@ async function awaitRun(context: Context, { id, run }: BackupState): Promise<Bac
   let state: BackupState | undefined;
   const check = async (): Promise<OperationState> => {
     const { backups } = await context.control().listBackups({});
-    state = backups.find((one) => one.id === id);
+    state = backups.find((backup) => backup.id === id);
     if (state === undefined) throw new SkepError('NOT_FOUND', 'the backup was removed while it ran');
     const { doing = 'starting', copiedBytes = 0, totalBytes = 0 } = state;
     const isDone = state.run?.id !== run?.id;
@@ -79,18 +79,18 @@ async function backUp(context: Context, volume: string, flags: Flags): Promise<v
   const last = state?.last;
   if (state === undefined || last === undefined) return;
   if (last.problem !== undefined) {
-    // If the first backup fails, its settings are probably wrong, and are removed.
+    // When the first backup fails, the settings are probably wrong, so they are not kept.
     if (started.last === undefined) await context.control().removeBackup({ volume, to: spec.to });
     throw new SkepError('FAILED_PRECONDITION', `volume ${volume} was not backed up: ${last.problem}`);
   }
   if (last.warning !== undefined) terminal.writeError(`Warning: ${last.warning}\n`);
   const size = `${last.fileCount} files, ${formatByteSize(last.totalBytes)}`;
   terminal.writeOut(`${last.backupId.slice(0, 8)}: ${size}, in ${spec.to}\n`);
-  const kept = formatRetention(spec.keep);
+  const limits = formatRetention(spec.keep);
   if (state.nextAtMs === undefined) return;
   const next = new Date(state.nextAtMs).toISOString();
   terminal.writeError(
-    `The next backup starts at ${next}.${kept === '' ? ' All backups are kept; --keep limits their number.' : ''}\n`,
+    `The next backup starts at ${next}.${limits === '' ? ' All backups are kept; --keep limits their number.' : ''}\n`,
   );
 }
 
@@ -103,13 +103,13 @@ export function addBackup(parent: SkepCommand, context: Context): void {
       '--schedule <cron>',
       'Repeat the backup: "0 3 * * *" is every night at three (none = no schedule)',
     )
-    .option('--time-zone <zone>', 'Time zone of the schedule (default: the one of this terminal)')
+    .option('--time-zone <zone>', 'Time zone of the schedule (default: the local time zone)')
     .option(
       '--keep <numbers>',
       'Number of backups to keep: 7, or 7,daily=14,weekly=8,monthly=12 (default all)',
     )
     .option('--before <command>', 'Command to run first in a container that uses the volume: "pg_dump …"')
-    .option('--live', 'Copy while the containers run; ends an earlier --pause or --stop');
+    .option('--live', 'Copy while the containers run; overrides an earlier --pause or --stop');
   addDuringOptions(backup);
   addCredentialOptions(backup);
   backup.option('-d, --detach', 'Exit immediately instead of waiting for the result');
@@ -126,7 +126,7 @@ function printNewKey({ terminal }: Context, key: string): void {
   );
 }
 
-/** The key is read from standard input, because other users can see the arguments of a program. */
+/** Adds `key`. `--set` reads standard input, because other users can see the arguments of a program. */
 function addBackupKey(parent: SkepCommand, context: Context): void {
   const keyCommand = parent.command('key').description('Show the key that encrypts the backups');
   keyCommand.option('--set', 'Read the key of another cluster from standard input, to restore its backups');
@@ -139,7 +139,7 @@ function addBackupKey(parent: SkepCommand, context: Context): void {
     }
     const { key } = await context.control().backupKey({ key: '' });
     if (key === '') {
-      throw new SkepError('FAILED_PRECONDITION', 'there is no key yet', {
+      throw new SkepError('FAILED_PRECONDITION', 'the cluster has no backup key yet', {
         help: 'the first backup creates one: skep volume backup VOLUME --to STORAGE',
       });
     }
@@ -151,10 +151,10 @@ const FROM = ['--from <storage>', 'Storage of the backup, if the volume uses sev
 
 async function restore(
   context: Context,
-  place: { readonly volume: string; readonly id: string; readonly verify: boolean },
+  source: { readonly volume: string; readonly id: string; readonly verify: boolean },
   flags: Flags,
 ): Promise<void> {
-  const { volume, id, verify } = place;
+  const { volume, id, verify } = source;
   const request = {
     id,
     verify,
@@ -281,10 +281,13 @@ function storedColumns(nowMs: number): readonly Column<StoredBackup>[] {
   ];
 }
 
-/** Adds `ls`: where volumes are backed up, or the backups of one. */
+/** Adds `ls`, which lists the volumes that have backups, or the backups of one volume. */
 function addBackupList(parent: SkepCommand, context: Context): void {
   const listCommand = addListOptions(
-    parent.command('ls').alias('list').description('List the backed up volumes, or the backups of one'),
+    parent
+      .command('ls')
+      .alias('list')
+      .description('List the volumes that have backups, or the backups of one volume'),
   );
   listCommand
     .argument('[volume]')
@@ -298,8 +301,8 @@ function addBackupList(parent: SkepCommand, context: Context): void {
       terminal.writeOut(formatList(columns(nowMs), rows, options, ({ spec }) => spec.volume));
       return;
     }
-    const place = { volume, to: textFlag(options, 'from') ?? '' };
-    for await (const { backups } of context.control().listStoredBackups(place)) {
+    const source = { volume, to: textFlag(options, 'from') ?? '' };
+    for await (const { backups } of context.control().listStoredBackups(source)) {
       terminal.writeOut(formatList(storedColumns(nowMs), backups, options, ({ id }) => id));
     }
   });

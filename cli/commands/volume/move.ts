@@ -6,15 +6,15 @@ import { type Flags, textFlag } from '../../flag-values.ts';
 import type { SkepCommand } from '../../usage.ts';
 import { awaitDone, type OperationState } from '../await-done.ts';
 
-/** Returns the progress of a move: `copying data, 45% of 1.2GB`. */
+/** Returns the progress of a move, such as `copying data, 45% of 1.2GB`. */
 export function movingLine({ volume, name, copiedBytes = 0, totalBytes = 0 }: ClusterVolume): OperationState {
   if (volume?.move === undefined) {
     const problem = volume?.lastMove?.problem;
     return { line: problem === undefined ? `${name} has moved` : `${name}: ${problem}`, isDone: true };
   }
   if (volume.move.phase === 'switching') return { line: `starting tasks with ${name} there`, isDone: false };
-  const share = totalBytes === 0 ? 0 : Math.min(100, Math.round((copiedBytes / totalBytes) * 100));
-  const amount = totalBytes === 0 ? '' : `, ${share}% of ${formatByteSize(totalBytes)}`;
+  const percent = totalBytes === 0 ? 0 : Math.min(100, Math.round((copiedBytes / totalBytes) * 100));
+  const amount = totalBytes === 0 ? '' : `, ${percent}% of ${formatByteSize(totalBytes)}`;
   return { line: `copying ${name}${amount}`, isDone: false };
 }
 
@@ -55,14 +55,16 @@ async function moveService(context: Context, reference: string, toNode: string, 
   const names = spec.task.container.mounts.flatMap((mount) =>
     mount.kind === 'volume' ? [mount.source] : [],
   );
-  const own = volumes.find(({ name, volume }) => names.includes(name) && volume?.spec.scope !== 'each-node');
-  if (own === undefined) {
+  const movable = volumes.find(
+    ({ name, volume }) => names.includes(name) && volume?.spec.scope !== 'each-node',
+  );
+  if (movable === undefined) {
     throw new SkepError('FAILED_PRECONDITION', `service "${spec.name}" has no volume to move`, {
       help: `to choose the node of its tasks, use a constraint: skep service update --constraint-add node.hostname==${toNode}`,
     });
   }
   // Volumes that a task mounts together move together.
-  await moveVolume(context, own.name, toNode, flags);
+  await moveVolume(context, movable.name, toNode, flags);
 }
 
 function addMove(

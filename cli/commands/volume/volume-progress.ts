@@ -5,7 +5,7 @@ import type { Context } from '../../context.ts';
 import type { Flags } from '../../flag-values.ts';
 import type { SkepCommand } from '../../usage.ts';
 
-/** Returns what happens to the containers of a volume during a copy; undefined without a flag. */
+/** Returns whether the containers of a volume are paused or stopped during a copy; undefined without these flags. */
 export function duringFlag({ pause, stop }: Flags): 'pause' | 'stop' | undefined {
   if (pause === true && stop === true) throw new UsageError('choose either --pause or --stop');
   if (pause === true) return 'pause';
@@ -21,8 +21,8 @@ export function addDuringOptions(command: SkepCommand): void {
 /** Returns how much is copied: `copying, 45% of 1.2GB`. */
 export function copiedLine(doing: string, copiedBytes: number, totalBytes: number): string {
   if (totalBytes === 0) return doing;
-  const share = Math.min(100, Math.floor((copiedBytes / totalBytes) * 100));
-  return `${doing}, ${share}% of ${formatByteSize(totalBytes)}`;
+  const percent = Math.min(100, Math.floor((copiedBytes / totalBytes) * 100));
+  return `${doing}, ${percent}% of ${formatByteSize(totalBytes)}`;
 }
 
 /** Prints the progress on standard error when it changes, and returns the result. */
@@ -40,7 +40,7 @@ export async function untilDone(
   return undefined;
 }
 
-/** Prints the restored volume, and the volume with its previous content. */
+/** Prints the name of the restored volume, and tells the user which volume holds the previous content. */
 export function printRestored({ terminal }: Context, result: VolumeProgress | undefined): void {
   if (result === undefined) return;
   terminal.writeOut(`${result.volume}\n`);

@@ -39,7 +39,7 @@ import { addDuringOptions, duringFlag, printRestored, untilDone } from './volume
 /** The daemon measures and removes all data before it answers. */
 export const REMOVE_TIMEOUT_MS = 30 * 60_000;
 
-/** Creates a volume that the managers know: on one node, or with a scope of each node. */
+/** Creates a cluster volume, which the managers track: either on one node, or separately on each node. */
 async function createInCluster(context: Context, name: string, flags: Flags): Promise<void> {
   const [node = '', scope = 'one-node'] = [textFlag(flags, 'node'), textFlag(flags, 'scope')];
   if (scope !== 'one-node' && scope !== 'each-node') {
@@ -47,14 +47,17 @@ async function createInCluster(context: Context, name: string, flags: Flags): Pr
   }
   if ((scope === 'one-node') === (node === '')) {
     const help = '--node NODE for a volume on one node, --scope each-node for a volume on each';
-    throw new UsageError('choose either a node or a scope', help);
+    throw new UsageError('specify either --node or --scope each-node', help);
   }
   if (name === '') throw new UsageError('the volume needs a name', 'services mount it by its name');
   if (listFlag(flags, 'opt').length > 0) {
-    throw new UsageError('--opt cannot be combined with --node or --scope', 'all nodes can mount storage');
+    throw new UsageError(
+      '--opt cannot be combined with --node or --scope',
+      'omit --node and --scope: any node can mount external storage',
+    );
   }
   if ((textFlag(flags, 'driver') ?? LOCAL_DRIVER) !== LOCAL_DRIVER) {
-    const help = 'create the volume on its node, without these flags';
+    const help = 'run this command on the node, without --node and --scope';
     throw new UsageError('--driver cannot be combined with --node or --scope', help);
   }
   const labels = parseLabels('label', listFlag(flags, 'label'));
@@ -95,7 +98,8 @@ async function clusterVolumes(context: Context): Promise<ClusterVolumes | undefi
 
 async function list(context: Context, options: ListOptions): Promise<void> {
   const { volumes } = await context.local().listVolumes({});
-  // Scripts pass names from -q, --filter and --format to commands for this node, so these list only its volumes.
+  // Only the plain table lists the volumes of other nodes. Scripts pass the output of -q, --filter and --format to
+  // commands that work only on this node.
   const isPlainTable = isTable(options) && options.quiet !== true && (options.filter ?? []).length === 0;
   const cluster = isPlainTable ? await clusterVolumes(context) : undefined;
   if (cluster !== undefined) {
@@ -104,25 +108,25 @@ async function list(context: Context, options: ListOptions): Promise<void> {
     return;
   }
   const sorted = [...volumes].sort((left, right) => (left.name < right.name ? -1 : 1));
-  const kept = filterRows(sorted, options.filter ?? [], volumeFilters);
+  const matching = filterRows(sorted, options.filter ?? [], volumeFilters);
   const columns = isTable(options) ? volumeColumns : volumeFields;
-  context.terminal.writeOut(formatList(columns, kept, options, ({ name }) => name, RAW_VOLUME));
+  context.terminal.writeOut(formatList(columns, matching, options, ({ name }) => name, RAW_VOLUME));
 }
 
-/** Removes the volume of that name that the managers know, or else that of this node. */
+/** Removes the cluster volume with this name, or else the local volume. */
 async function removeVolume(
   context: Context,
   request: { readonly reference: string; readonly force: boolean },
 ): Promise<void> {
-  const wait = { timeoutMs: REMOVE_TIMEOUT_MS };
+  const settings = { timeoutMs: REMOVE_TIMEOUT_MS };
   const { volumes } = await context.local().listVolumes({});
-  const isHere = volumes.some(({ name }) => name === request.reference);
+  const isLocal = volumes.some(({ name }) => name === request.reference);
   const cluster = await clusterVolumes(context);
   const inCluster = cluster?.all.filter(({ name }) => name === request.reference) ?? [];
-  const isOfCluster = inCluster.some(({ volume }) => volume !== undefined);
-  if (isOfCluster || (!isHere && inCluster.length > 0)) {
-    await context.control().removeClusterVolume(request, wait);
-  } else await context.local().removeVolume(request, wait);
+  const isClusterVolume = inCluster.some(({ volume }) => volume !== undefined);
+  if (isClusterVolume || (!isLocal && inCluster.length > 0)) {
+    await context.control().removeClusterVolume(request, settings);
+  } else await context.local().removeVolume(request, settings);
 }
 
 export function prunedVolumes({ deleted, reclaimedBytes }: PruneVolumesResponse): Pruned {
@@ -258,7 +262,7 @@ const volumeColumns: readonly Column<VolumeMessage>[] = [
   { title: 'VOLUME NAME', field: 'Name', cell: ({ name }) => name },
 ];
 
-/** Docker's words for unmeasured values and cluster volumes. */
+/** Docker's placeholder for values that are not available. */
 const UNKNOWN = 'N/A';
 
 const volumeFields: readonly Column<VolumeMessage>[] = [
@@ -298,16 +302,16 @@ function statusOf({ volume, nodeId, nodeState }: ClusterVolume): string {
 }
 
 function volumeRows(
-  own: readonly VolumeMessage[],
+  localVolumes: readonly VolumeMessage[],
   all: readonly ClusterVolume[],
   hostname: string,
 ): readonly VolumeRow[] {
   const statuses = new Map(all.map((row) => [`${row.nodeName}/${row.name}`, statusOf(row)]));
-  const here = own.map(({ name, driver, users }) => {
+  const localRows = localVolumes.map(({ name, driver, users }) => {
     const status = statuses.get(`${hostname}/${name}`) ?? '';
     return { name, driver, node: hostname, users, status };
   });
-  const names = new Set(own.map(({ name }) => name));
+  const names = new Set(localVolumes.map(({ name }) => name));
   const others = all
     .filter(({ name, nodeName }) => nodeName !== hostname || !names.has(name))
     .map((row) => ({
@@ -317,7 +321,7 @@ function volumeRows(
       users: row.users,
       status: statusOf(row),
     }));
-  return [...here, ...others].sort(
+  return [...localRows, ...others].sort(
     (left, right) => left.name.localeCompare(right.name, 'en') || left.node.localeCompare(right.node, 'en'),
   );
 }

@@ -1,7 +1,7 @@
 import { type DockerType, type Fields, list, map, pointer, struct } from './docker-type.ts';
 
-// The types of Docker's API 1.50 (github.com/docker/docker/api/types) as templates see them; fields that may be missing
-// in the JSON must be listed here.
+// The Go types of Docker's API 1.50 (github.com/docker/docker/api/types), for templates. Every field that the JSON may
+// omit must be listed here, so that a template prints its zero value.
 
 const META: Fields = {
   ID: 'text',

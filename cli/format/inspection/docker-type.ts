@@ -45,16 +45,16 @@ export function goTime(text: string): string {
 export function goDuration(nanoseconds: number): string {
   if (nanoseconds === 0) return '0s';
   const sign = nanoseconds < 0 ? '-' : '';
-  let left = Math.abs(nanoseconds);
+  let remaining = Math.abs(nanoseconds);
   const { h, m, s, ms, µs } = NANOSECONDS;
-  if (left < s) {
-    const [size, unit] = left >= ms ? [ms, 'ms'] : left >= µs ? [µs, 'µs'] : [1, 'ns'];
-    return `${sign}${left / size}${unit}`;
+  if (remaining < s) {
+    const [size, unit] = remaining >= ms ? [ms, 'ms'] : remaining >= µs ? [µs, 'µs'] : [1, 'ns'];
+    return `${sign}${remaining / size}${unit}`;
   }
-  const hours = Math.floor(left / h);
-  left -= hours * h;
-  const minutes = Math.floor(left / m);
-  left -= minutes * m;
+  const hours = Math.floor(remaining / h);
+  remaining -= hours * h;
+  const minutes = Math.floor(remaining / m);
+  remaining -= minutes * m;
   const hoursText = hours > 0 ? `${hours}h` : '';
-  return `${sign}${hoursText}${hours > 0 || minutes > 0 ? `${minutes}m` : ''}${left / s}s`;
+  return `${sign}${hoursText}${hours > 0 || minutes > 0 ? `${minutes}m` : ''}${remaining / s}s`;
 }

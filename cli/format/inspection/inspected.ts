@@ -13,7 +13,7 @@ import { DOCKER_OBJECTS, type DockerObject } from './docker-objects.ts';
 import { type DockerType, type Fields, goDuration, goTime } from './docker-type.ts';
 
 const ZERO_TIME = '0001-01-01T00:00:00Z';
-/** A missing field of Skep's own objects, which prints as nothing, like its subfields. */
+/** The value of a missing field in a Skep object. It prints as an empty string, and so do its subfields. */
 const ABSENT = new FormattedValue(undefined, '');
 
 /** Finds a key, ignoring case. */
@@ -22,10 +22,10 @@ function keyLike(table: Table, name: string): string | undefined {
   return Object.keys(table).find((key) => key.toLowerCase() === name.toLowerCase());
 }
 
-/** Returns a value of Skep's `inspect` by name, ignoring case; undefined without one. */
-function ownValue(own: unknown, name: string): unknown {
-  const key = isTable(own) ? keyLike(own, name) : undefined;
-  return key === undefined || !isTable(own) ? undefined : own[key];
+/** Returns a field of a Skep object, ignoring case; undefined when the field does not exist. */
+function skepField(skep: unknown, name: string): unknown {
+  const key = isTable(skep) ? keyLike(skep, name) : undefined;
+  return key === undefined || !isTable(skep) ? undefined : skep[key];
 }
 
 /** An object with Skep's own field names, ignoring case; it prints as JSON. */
@@ -38,8 +38,8 @@ class SkepObject extends TemplateObject {
   }
 
   field(name: string): unknown {
-    const value = ownValue(this.#fields, name);
-    return value === undefined || value === null ? ABSENT : ownView(value);
+    const value = skepField(this.#fields, name);
+    return value === undefined || value === null ? ABSENT : skepView(value);
   }
 
   names(): readonly string[] {
@@ -48,7 +48,7 @@ class SkepObject extends TemplateObject {
 
   entries(): readonly (readonly [string, unknown])[] {
     const defined = Object.entries(this.#fields).filter(([, value]) => value !== undefined);
-    return defined.map(([name, value]) => [name, ownView(value)]);
+    return defined.map(([name, value]) => [name, skepView(value)]);
   }
 
   override text(): string {
@@ -56,11 +56,11 @@ class SkepObject extends TemplateObject {
   }
 }
 
-/** Wraps a value of Skep's `inspect`. */
-function ownView(value: unknown): unknown {
+/** Wraps a value of a Skep object for use in templates. */
+function skepView(value: unknown): unknown {
   if (isTable(value)) return new SkepObject(value);
   if (!isList(value)) return value;
-  const items = value.map(ownView);
+  const items = value.map(skepView);
   return new FormattedValue(items, jsonText(items));
 }
 
@@ -80,47 +80,47 @@ function bytesOf(value: unknown): unknown {
   return new FormattedValue(value, value, new TextDecoder().decode(Buffer.from(value, 'base64')));
 }
 
-/** Returns a value of Docker's JSON as its client sees it. `own` is the equivalent in Skep's `inspect`. */
-function viewOf(value: unknown, type: DockerType | undefined, own?: unknown): unknown {
+/** Converts a value of Docker's JSON to its Go type. `skep` is the corresponding value in the Skep object. */
+function viewOf(value: unknown, type: DockerType | undefined, skep?: unknown): unknown {
   if (type === undefined) return value;
   if (value === undefined || value === null) return zeroOf(type);
   if (type === 'time' && typeof value === 'string') return new FormattedValue(value, goTime(value));
   if (type === 'duration') return new FormattedValue(value, goDuration(Number(value)));
   if (type === 'bytes') return bytesOf(value);
   if (typeof type !== 'object') return value;
-  if ('pointer' in type) return viewOf(value, type.pointer, own);
+  if ('pointer' in type) return viewOf(value, type.pointer, skep);
   if ('list' in type) return isList(value) ? value.map((item) => viewOf(item, type.list)) : value;
   if (!isTable(value)) return value;
-  if ('fields' in type) return new Inspected(value, type.fields, own);
+  if ('fields' in type) return new Inspected(value, type.fields, skep);
   return Object.fromEntries(Object.entries(value).map(([key, item]) => [key, viewOf(item, type.map)]));
 }
 
 /**
- * An object for `inspect --format`: Docker's JSON with the names, defaults and formats of Docker's client. Unknown
- * fields are looked up in Skep's `inspect`, ignoring case.
+ * An object for `inspect --format`: Docker's JSON with the names, defaults and formats of Docker's client. Fields that
+ * Docker does not have are looked up in the Skep object, ignoring case.
  */
 export class Inspected extends TemplateObject {
   readonly #docker: Table;
   readonly #fields: Fields;
-  readonly #own: unknown;
+  readonly #skep: unknown;
 
-  constructor(docker: Table, fields: Fields = {}, own?: unknown) {
+  constructor(docker: Table, fields: Fields = {}, skep?: unknown) {
     super();
     this.#docker = docker;
     this.#fields = fields;
-    this.#own = own;
+    this.#skep = skep;
   }
 
   field(name: string): unknown {
-    const [docker, fields, own] = [this.#docker, this.#fields, this.#own];
+    const [docker, fields, skep] = [this.#docker, this.#fields, this.#skep];
     const type = Object.hasOwn(fields, name) ? fields[name] : undefined;
     if (Object.hasOwn(docker, name) || type !== undefined) {
-      return viewOf(Object.hasOwn(docker, name) ? docker[name] : undefined, type, ownValue(own, name));
+      return viewOf(Object.hasOwn(docker, name) ? docker[name] : undefined, type, skepField(skep, name));
     }
-    if (isTable(own) && Object.hasOwn(own, name)) return ownView(own[name]) ?? ABSENT;
-    // Go's names differ from the JSON only in case: `ID` is `Id` there.
+    if (isTable(skep) && Object.hasOwn(skep, name)) return skepView(skep[name]) ?? ABSENT;
+    // Go's field names may differ in case from the JSON keys: `ID` in Go is `Id` in JSON.
     const key = keyLike({ ...fields, ...docker }, name);
-    return key === undefined ? ownView(ownValue(own, name)) : this.field(key);
+    return key === undefined ? skepView(skepField(skep, name)) : this.field(key);
   }
 
   names(): readonly string[] {
@@ -136,32 +136,32 @@ export class Inspected extends TemplateObject {
   }
 }
 
-/** A complete object: `{{json .}}` has the fields of Docker's JSON and of Skep's. */
+/** A top-level object, for which `{{json .}}` prints both Docker's fields and Skep's fields. */
 class CompleteObject extends Inspected {
-  readonly #whole: Table;
+  readonly #skep: Table;
 
-  constructor(docker: Table, fields: Fields, own: Table) {
-    super(docker, fields, own);
-    this.#whole = own;
+  constructor(docker: Table, fields: Fields, skep: Table) {
+    super(docker, fields, skep);
+    this.#skep = skep;
   }
 
   override names(): readonly string[] {
-    return [...new Set([...super.names(), ...Object.keys(this.#whole)])];
+    return [...new Set([...super.names(), ...Object.keys(this.#skep)])];
   }
 
   override entries(): readonly (readonly [string, unknown])[] {
     const known = super.entries();
     const names = new Set(known.map(([name]) => name));
-    return [...known, ...new SkepObject(this.#whole).entries().filter(([name]) => !names.has(name))];
+    return [...known, ...new SkepObject(this.#skep).entries().filter(([name]) => !names.has(name))];
   }
 }
 
-/** Returns an object for `--format` from Skep's (`own`) and Docker's JSON. */
-export function inspected(kind: DockerObject, own: object, docker: object = own): TemplateObject {
-  return new CompleteObject({ ...docker }, DOCKER_OBJECTS[kind], { ...own });
+/** Combines a Skep object and its equivalent in Docker's JSON for `--format`. */
+export function inspected(kind: DockerObject, skep: object, docker: object = skep): TemplateObject {
+  return new CompleteObject({ ...docker }, DOCKER_OBJECTS[kind], { ...skep });
 }
 
-/** Returns an object that only Skep has for `--format`: names ignore case, and missing subfields print nothing. */
-export function ownObject(own: object): TemplateObject {
-  return new CompleteObject({}, {}, { ...own });
+/** Wraps an object without a Docker equivalent for `--format`. Names ignore case, and missing fields print nothing. */
+export function skepOnlyObject(skep: object): TemplateObject {
+  return new CompleteObject({}, {}, { ...skep });
 }

@@ -2,7 +2,7 @@ import { UsageError } from '../../usage.ts';
 
 export const DEFAULT_PLAYGROUND = 'default';
 export const CLIENT_HOST = 'client';
-/** Every test host runs a daemon; a larger number is a typo. */
+/** A sanity limit, because every test host runs a daemon. */
 export const MAX_HOSTS = 64;
 
 /** Data and logs of all playgrounds. */

@@ -20,19 +20,19 @@ function recordAt(config: DockerConfig, key: string): Readonly<Record<string, un
     : {};
 }
 
-/** Returns the credential helper of a registry, or the default one; undefined when the file has the login. */
+/** Returns the credential helper for a registry, or else the default helper; undefined when neither is configured. */
 export function helperFor(config: DockerConfig, server: string): string | undefined {
   const helpers = recordAt(config, 'credHelpers');
-  const own = Object.keys(helpers).find((key) => registryHost(key) === server);
-  const name = own === undefined ? textAt(config, 'credsStore') : textAt(helpers, own);
+  const serverKey = Object.keys(helpers).find((key) => registryHost(key) === server);
+  const name = serverKey === undefined ? textAt(config, 'credsStore') : textAt(helpers, serverKey);
   return name === '' ? undefined : name;
 }
 
-/** Returns the keys of `auths` for a registry, the usual one first; old files have addresses with paths. */
+/** Returns the keys of `auths` for a registry, the standard key first. Old files use URLs with paths as keys. */
 function keysFor(auths: Readonly<Record<string, unknown>>, server: string): readonly string[] {
   const keys = Object.keys(auths).filter((key) => registryHost(key) === server);
-  const usual = registryKey(server);
-  return keys.includes(usual) ? [usual, ...keys.filter((key) => key !== usual)] : keys;
+  const standardKey = registryKey(server);
+  return keys.includes(standardKey) ? [standardKey, ...keys.filter((key) => key !== standardKey)] : keys;
 }
 
 function decodeEntry(entry: Readonly<Record<string, unknown>>): StoredLogin | undefined {
@@ -60,7 +60,7 @@ export function knowsLogin(config: DockerConfig, server: string): boolean {
   return keysFor(recordAt(config, 'auths'), server).length > 0;
 }
 
-/** Returns the configuration with another login; null as a login means that a helper stores it. */
+/** Returns the configuration with the login for `server` replaced. `login` is null when a helper stores the login. */
 export function withLogin(config: DockerConfig, server: string, login: StoredLogin | null): DockerConfig {
   const { username, password, identityToken } = login ?? { username: '', password: '', identityToken: '' };
   const entry =
@@ -76,10 +76,10 @@ export function withLogin(config: DockerConfig, server: string, login: StoredLog
 
 export function withoutLogin(config: DockerConfig, server: string): DockerConfig {
   const auths = recordAt(config, 'auths');
-  const gone = keysFor(auths, server);
+  const removedKeys = keysFor(auths, server);
   return {
     ...config,
-    auths: Object.fromEntries(Object.entries(auths).filter(([key]) => !gone.includes(key))),
+    auths: Object.fromEntries(Object.entries(auths).filter(([key]) => !removedKeys.includes(key))),
   };
 }
 

@@ -221,8 +221,8 @@ describe('privileges, devices and control groups of a service', () => {
     [['--blkio-weight', '9'], /blkio-weight must be between 10 and 1000/],
     [['--generic-resource', 'GPU=UUID1'], /service "web": generic resource "GPU=UUID1": a service can only/],
     [['--generic-resource', 'GPU'], /neither a count nor a name/],
-    [['--gpus', 'all'], /--gpus works only with single containers: tasks would share GPUs/],
-    [['--gpus', '--init'], /--gpus works only with single containers: tasks would share GPUs/],
+    [['--gpus', 'all'], /--gpus works only with single containers: several tasks could get the same GPU/],
+    [['--gpus', '--init'], /--gpus works only with single containers: several tasks could get the same GPU/],
   ] as const) {
     it(`refuse ${words.join(' ')}`, () => {
       assert.throws(() => create(...words, 'web:1'), message);

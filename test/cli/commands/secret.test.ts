@@ -79,7 +79,7 @@ describe('skep secret and skep config', () => {
     const large = await run(['secret', 'create', 'key', '-'], { input: Buffer.alloc(512_001) });
     assert.match(large.stderr, /the content of the secret is larger than 512000 bytes/);
     const driver = await run(['secret', 'create', '--driver', 'vault', 'key', '-'], { input: 'x' });
-    assert.match(driver.stderr, /secret drivers do not exist; provide the content as a file or on/);
+    assert.match(driver.stderr, /Skep has no secret drivers; provide the content as a file or on/);
     assert.deepEqual(
       [missing, large, driver].flatMap(({ created }) => created),
       [],

@@ -13,7 +13,7 @@ import { filterRows } from '../../../cli/format/list.ts';
 import { sampleImage, THEN_MS } from '../sample-objects.ts';
 
 const DIGEST = `sha256:${'d'.repeat(64)}`;
-const CHOICES = { whole: false, digests: false };
+const CHOICES = { noTrunc: false, digests: false };
 const HOUR_MS = 3_600_000;
 
 const old = sampleImage({
@@ -109,7 +109,7 @@ describe('the history of an image', () => {
   const history = [{ ...entry, imageId: old.id, createdBy: 'CMD x', sizeBytes: 0 }, entry];
 
   it('is readable by default', () => {
-    const lines = formatHistory(history, { whole: false, human: true }, THEN_MS).split('\n');
+    const lines = formatHistory(history, { noTrunc: false, human: true }, THEN_MS).split('\n');
     assert.match(lines[0] ?? '', /^IMAGE +CREATED +CREATED BY +SIZE +COMMENT$/);
     assert.match(lines[1] ?? '', /^010101010101 +about an hour ago +CMD x +0B +by hand$/i);
     assert.match(lines[2] ?? '', /^<missing> +about an hour ago +RUN (make ){8}…? *.*12\.3MB/i);
@@ -117,11 +117,11 @@ describe('the history of an image', () => {
   });
 
   it('contains exact and complete values on request', () => {
-    const text = formatHistory(history, { whole: true, human: false }, THEN_MS);
+    const text = formatHistory(history, { noTrunc: true, human: false }, THEN_MS);
     assert.ok(text.includes(entry.createdBy.trimEnd()) && text.includes('12300000'));
     assert.ok(text.includes('2026-07-31T23:00:00.000Z') && text.includes(old.id));
     assert.equal(
-      formatHistory(history, { whole: true, human: true, quiet: true }, THEN_MS),
+      formatHistory(history, { noTrunc: true, human: true, quiet: true }, THEN_MS),
       `${old.id}\n<missing>\n`,
     );
   });
@@ -137,10 +137,10 @@ describe('the list of verified layers', () => {
   };
 
   it('shows the problem and images of each layer, and only damaged ones with -q', () => {
-    const lines = formatVerified([good, bad], { whole: false }).split('\n');
+    const lines = formatVerified([good, bad], { noTrunc: false }).split('\n');
     assert.match(lines[1] ?? '', /^dddddddddddd +ok +web:1$/);
     assert.match(lines[2] ?? '', /^eeeeeeeeeeee +damaged +a:1, b:2 +etc\/passwd differs$/);
-    assert.equal(formatVerified([good, bad], { whole: false, quiet: true }), `${bad.digest}\n`);
+    assert.equal(formatVerified([good, bad], { noTrunc: false, quiet: true }), `${bad.digest}\n`);
   });
 });
 

@@ -4,8 +4,8 @@ import fc from 'fast-check';
 
 import {
   applyProgress,
-  byteShare,
   drawTransfer,
+  formatByteProgress,
   NO_TRANSFER,
   progressBar,
   progressMessages,
@@ -78,7 +78,7 @@ describe('the progress of a transfer on a terminal', () => {
     assert.equal(progressBar(10, 10, 14), '[==========>] ');
     assert.equal(progressBar(99, 10, 14), '[==========>] ');
     assert.equal(progressBar(5, 0, 60), '');
-    assert.equal(byteShare(1_500, 0), '1.5kB');
+    assert.equal(formatByteProgress(1_500, 0), '1.5kB');
   });
 });
 

@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import {
-  PATIENCE_MS,
+  HINT_DELAY_MS,
   quietWaitingHint,
-  stepPatience,
+  trackProgress,
   waitingHint,
 } from '../../../cli/commands/service/convergence.ts';
 import { countProgress, STABILITY_MS, stepProgress, untilStableMs } from '../../../cli/format/progress.ts';
@@ -82,13 +82,13 @@ describe('waiting without progress', () => {
     );
 
   it('suggests Ctrl-C after some time without another replica', () => {
-    const first = stepPatience(undefined, viewOf(0), 0);
-    assert.equal(waitingHint(first, PATIENCE_MS - 1), '');
+    const first = trackProgress(undefined, viewOf(0), 0);
+    assert.equal(waitingHint(first, HINT_DELAY_MS - 1), '');
     assert.match(
-      waitingHint(stepPatience(first, viewOf(0), PATIENCE_MS), PATIENCE_MS),
+      waitingHint(trackProgress(first, viewOf(0), HINT_DELAY_MS), HINT_DELAY_MS),
       /still waiting; press Ctrl-C to stop waiting, and the service continues/,
     );
-    assert.equal(waitingHint(stepPatience(first, viewOf(1), PATIENCE_MS), PATIENCE_MS), '');
+    assert.equal(waitingHint(trackProgress(first, viewOf(1), HINT_DELAY_MS), HINT_DELAY_MS), '');
   });
 
   it('shows the reason if no progress is printed', () => {

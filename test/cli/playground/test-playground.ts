@@ -5,6 +5,7 @@ import { readdir, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { readHierarchies, subgroupNames } from '../../../cli/playground/cgroup.ts';
 import { runCommand } from '../../../cli/playground/command.ts';
+import type { ConfigOptions } from '../../../cli/playground/config.ts';
 import {
   CGROUP_ROOT,
   DATA_ROOT,
@@ -13,7 +14,6 @@ import {
   RUN_ROOT,
 } from '../../../cli/playground/core/names.ts';
 import { down, execInHost, spawnInHost, up } from '../../../cli/playground/playground.ts';
-import type { ShapeOptions } from '../../../cli/playground/shape.ts';
 import { closeInAnyCase } from '../../harness/ended-early.ts';
 
 /** Replaces skepd: records its start, and leaves a child process behind. */
@@ -66,7 +66,7 @@ export async function withPlayground(
   name: string,
   workers: number,
   use: () => Promise<void>,
-  options: ShapeOptions = {},
+  options: ConfigOptions = {},
 ): Promise<void> {
   const close = closeInAnyCase(() => down(name));
   try {

@@ -6,9 +6,9 @@ import { inspect } from 'node:util';
 import { registryHost } from '../../../cli/registry/core/docker-config.ts';
 import {
   createCredentialHelper,
-  forgetLogin,
-  keepLogin,
   loginFor,
+  removeLogin,
+  storeLogin,
 } from '../../../cli/registry/credentials.ts';
 import { makeFolder } from '../../harness/folder.ts';
 
@@ -105,7 +105,7 @@ describe("a login in Docker's configuration file", () => {
 
   it('is read below HOME without DOCKER_CONFIG', async () => {
     const home = { HOME: join(folder, 'home') };
-    await keepLogin(login('r.example'), home);
+    await storeLogin(login('r.example'), home);
     assert.equal((await stat(join(folder, 'home/.docker'))).mode & 0o777, 0o700);
     assert.deepEqual(await loginFor('r.example', home), login('r.example'));
   });
@@ -118,7 +118,7 @@ describe("a login in Docker's configuration file", () => {
       await writeFile(path, bytes);
       assert.deepEqual(await loginFor('r.example', environment), login('r.example', 'ann', 'käse'));
     }
-    await keepLogin(login('s.example'), environment);
+    await storeLogin(login('s.example'), environment);
     assert.deepEqual(Object.keys((await readConfig()).auths ?? {}), ['r.example', 's.example']);
     await writeFile(path, text, 'latin1');
     await assert.rejects(loginFor('r.example', environment), (thrown: Error) => {
@@ -135,7 +135,7 @@ describe("a login in Docker's configuration file", () => {
       assert.doesNotMatch(String(thrown.cause), /c2VjcmV0|auths/);
       return true;
     });
-    await assert.rejects(keepLogin(login('r.example'), environment), /cannot read the logins/);
+    await assert.rejects(storeLogin(login('r.example'), environment), /cannot read the logins/);
   });
 });
 
@@ -144,7 +144,7 @@ describe('keepLogin', () => {
     const others = { auths: { 'other.example': { auth: encoded('a:b') } }, proxies: { x: 1 }, psFormat: 'p' };
     await writeConfig(others);
     await chmod(join(folder, 'config.json'), 0o644);
-    assert.equal(await keepLogin(login('docker.io'), environment), join(folder, 'config.json'));
+    assert.equal(await storeLogin(login('docker.io'), environment), join(folder, 'config.json'));
     assert.deepEqual(await readConfig(), {
       ...others,
       auths: { ...others.auths, [KEY]: { auth: encoded('ann:pa:ss') } },
@@ -155,24 +155,24 @@ describe('keepLogin', () => {
 
   it('replaces other spellings of the same registry', async () => {
     await writeConfig({ auths: { 'https://r.example/v1/': { auth: encoded('old:old') } } });
-    await keepLogin(login('r.example'), environment);
+    await storeLogin(login('r.example'), environment);
     assert.deepEqual(await readConfig(), { auths: { 'r.example': { auth: encoded('ann:pa:ss') } } });
   });
 
   it('writes to the target of a symbolic link', async () => {
     await writeFile(join(folder, 'real.json'), '{}');
     await symlink('real.json', join(folder, 'config.json'));
-    await keepLogin(login('r.example'), environment);
+    await storeLogin(login('r.example'), environment);
     assert.match(await readFile(join(folder, 'real.json'), 'utf8'), /r\.example/);
     assert.deepEqual((await readdir(folder)).sort(), ['config.json', 'real.json']);
   });
 
   it('is reversed by forgetLogin', async () => {
     await writeConfig({ auths: { 'other.example': {} } });
-    await keepLogin(login('r.example'), environment);
-    assert.equal(await forgetLogin('r.example', environment), true);
+    await storeLogin(login('r.example'), environment);
+    assert.equal(await removeLogin('r.example', environment), true);
     assert.deepEqual(await readConfig(), { auths: { 'other.example': {} } });
-    assert.equal(await forgetLogin('r.example', environment), false);
+    assert.equal(await removeLogin('r.example', environment), false);
   });
 });
 
@@ -181,10 +181,10 @@ describe('a credential helper', () => {
     await installHelper('vault', HELPER);
     await writeConfig({ credsStore: 'vault' });
     assert.equal(await loginFor('docker.io', environment), null);
-    assert.equal(await keepLogin(login('docker.io'), environment), undefined);
+    assert.equal(await storeLogin(login('docker.io'), environment), undefined);
     assert.deepEqual(await readConfig(), { credsStore: 'vault', auths: { [KEY]: {} } });
     assert.deepEqual(await loginFor('docker.io', environment), login('docker.io'));
-    assert.equal(await forgetLogin('docker.io', environment), true);
+    assert.equal(await removeLogin('docker.io', environment), true);
     assert.equal(await loginFor('docker.io', environment), null);
     assert.deepEqual(await readConfig(), { credsStore: 'vault', auths: {} });
   });
@@ -192,7 +192,7 @@ describe('a credential helper', () => {
   it('for one registry has priority over the general one', async () => {
     await installHelper('vault', HELPER);
     await writeConfig({ credsStore: 'missing', credHelpers: { 'r.example': 'vault' } });
-    await keepLogin({ ...login('r.example', '', ''), identityToken: 'long' }, environment);
+    await storeLogin({ ...login('r.example', '', ''), identityToken: 'long' }, environment);
     assert.deepEqual(await loginFor('r.example', environment), {
       ...login('r.example', '', ''),
       identityToken: 'long',

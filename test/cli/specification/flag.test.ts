@@ -78,10 +78,10 @@ describe('a flag', () => {
     assert.deepEqual([changed.flowers, changed.notes], [['lime'], { color: 'blue', old: '' }]);
     const [, , , flower] = rows;
     assert.deepEqual(flower?.create, [
-      { written: '-f, --flower <name>', help: 'Add a flower nearby', kind: 'repeated' },
+      { declaration: '-f, --flower <name>', help: 'Add a flower nearby', kind: 'repeated' },
     ]);
     assert.deepEqual(
-      flower?.update.map(({ written, help }) => [written, help]),
+      flower?.update.map(({ declaration, help }) => [declaration, help]),
       [
         ['--flower-add <name>', 'Add or replace a flower nearby'],
         ['--flower-rm <name>', 'Remove a flower nearby'],
@@ -124,7 +124,7 @@ describe('the flags of services and containers', () => {
   ] as const) {
     it(`have unique names, and values that the help can show: ${command}`, () => {
       const names = texts.map(
-        ({ written }) => /^(?:-[a-zA-Z], )?(--[a-z0-9-]+)(?: <.+>| \[.+\])?$/.exec(written)?.[1],
+        ({ declaration }) => /^(?:-[a-zA-Z], )?(--[a-z0-9-]+)(?: <.+>| \[.+\])?$/.exec(declaration)?.[1],
       );
       assert.deepEqual(
         names.filter((name, index) => name === undefined || names.indexOf(name) !== index),

@@ -16,8 +16,8 @@ export interface SecretSource {
 
 export type BuildProgress = 'auto' | 'plain' | 'tty' | 'quiet';
 
-/** The options of a build before files are read. */
-export interface BuildChoices {
+/** The parsed flags of a build. The files that they name have not been read yet. */
+export interface BuildSettings {
   readonly references: readonly string[];
   readonly buildArgs: Readonly<Record<string, string>>;
   readonly target: string;
@@ -37,9 +37,9 @@ const EPOCH_NAME = 'SOURCE_DATE_EPOCH';
 const NETWORKS: readonly string[] = ['default', 'none', 'host'];
 /** The permissions of Docker's `--allow`. Skep always allows the host network. */
 const PERMISSIONS: readonly string[] = ['security.insecure', 'network.host'];
-const PROGRESSES: readonly BuildProgress[] = ['auto', 'plain', 'tty', 'quiet'];
+const PROGRESS_MODES: readonly BuildProgress[] = ['auto', 'plain', 'tty', 'quiet'];
 
-/** Returns `NAME=value` unchanged; `NAME` alone takes the value from the environment, if it is set. */
+/** Parses `--build-arg`. `NAME` without a value takes the value of that environment variable, if it is set. */
 function buildArguments(flags: Flags, environment: Environment): Readonly<Record<string, string>> {
   const epoch = environment[EPOCH_NAME];
   const args: Record<string, string> = epoch === undefined || epoch === '' ? {} : { [EPOCH_NAME]: epoch };
@@ -100,7 +100,11 @@ function oneOf<Word extends string>(flag: string, word: string, words: readonly 
 }
 
 /** Throws UsageError. */
-export function parseBuildFlags(flags: Flags, environment: Environment, own: Platform): BuildChoices {
+export function parseBuildFlags(
+  flags: Flags,
+  environment: Environment,
+  nodePlatform: Platform,
+): BuildSettings {
   const buildArgs = buildArguments(flags, environment);
 
   const references = listFlag(flags, 'tag').map((text) => {
@@ -121,8 +125,10 @@ export function parseBuildFlags(flags: Flags, environment: Environment, own: Pla
     sourceDateEpoch: epochOf(buildArgs),
     addHosts: listFlag(flags, 'addHost'),
     allow: listFlag(flags, 'allow').map((permission) => oneOf('allow', permission, PERMISSIONS)),
-    platform: platformFlag(flags, own),
+    platform: platformFlag(flags, nodePlatform),
     progress:
-      flags.quiet === true ? 'quiet' : oneOf('progress', textFlag(flags, 'progress') ?? 'auto', PROGRESSES),
+      flags.quiet === true
+        ? 'quiet'
+        : oneOf('progress', textFlag(flags, 'progress') ?? 'auto', PROGRESS_MODES),
   };
 }

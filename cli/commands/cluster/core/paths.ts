@@ -1,17 +1,17 @@
 import { isPrivateAddress, markedLines, type ServerFacts } from './server-facts.ts';
 
-/** The port of managers, through which nodes join. */
+/** The port at which managers accept joining nodes. */
 export const MANAGER_PORT = 2377;
 const CONNECT_TIMEOUT_S = 3;
 
 /** The state of another server's port. `closed` means that packets reach the server, but no program listens. */
 export type PortState = 'open' | 'closed' | 'blocked';
 
-/** The state of the managers' port by address, as seen from one server. */
-export type Paths = ReadonlyMap<string, PortState>;
+/** The result of connecting from one server to the manager port at each address of the other servers. */
+export type PortStates = ReadonlyMap<string, PortState>;
 
-/** Returns a shell script that connects to the managers' port of addresses. It uses perl, which every Debian has. */
-export function pathsScript(addresses: readonly string[]): string {
+/** Returns a shell script that tests the manager port at each address. It uses perl, which is part of every Debian. */
+export function portTestScript(addresses: readonly string[]): string {
   return `for address in ${addresses.join(' ')}; do
   perl -MSocket -MErrno -e '
     $SIG{ALRM} = sub { print "skep:path=$ARGV[0] blocked\\n"; exit };
@@ -24,7 +24,7 @@ wait
 `;
 }
 
-export function readPaths(output: string): Paths {
+export function readPortStates(output: string): PortStates {
   const lines = markedLines(output).get('path') ?? [];
   return new Map(lines.map((line) => line.split(' ') as [string, PortState]));
 }
@@ -33,7 +33,7 @@ export function readPaths(output: string): Paths {
 export interface Neighbor {
   readonly name: string;
   readonly facts: Pick<ServerFacts, 'addresses' | 'ufwIsActive'>;
-  readonly paths: Paths;
+  readonly paths: PortStates;
 }
 
 /** Returns the addresses that only this server has, private ones first. */
@@ -43,17 +43,17 @@ export function candidateAddresses(
 ): readonly string[] {
   const isUnique = (address: string) =>
     all.filter((each) => each.facts.addresses.includes(address)).length === 1;
-  const own = facts.addresses.filter(isUnique);
-  return [...own.filter(isPrivateAddress), ...own.filter((address) => !isPrivateAddress(address))];
+  const unique = facts.addresses.filter(isUnique);
+  return [...unique.filter(isPrivateAddress), ...unique.filter((address) => !isPrivateAddress(address))];
 }
 
 export interface ChosenAddress {
   readonly address: string;
-  /** Names of the servers that do not reach it. */
+  /** The names of the servers that cannot reach this address. */
   readonly blocked: readonly string[];
 }
 
-/** Returns the address that most other servers reach; undefined when the server has no address of its own. */
+/** Returns the address that the most other servers can reach; undefined when the server has no unique address. */
 export function chooseAddress(server: Neighbor, all: readonly Neighbor[]): ChosenAddress | undefined {
   const others = all.filter((each) => each !== server);
   const choices = candidateAddresses(server, all).map((address) => ({

@@ -3,20 +3,21 @@ import type { Refusal } from './server-facts.ts';
 
 const DEFAULT_MANAGERS = 3;
 
-/** The default is never two, because a quorum would need both. */
+/** Returns the number of managers. The default is never two, because losing either manager would lose the quorum. */
 export function managerCount(servers: number, requested?: number): number {
   return Math.min(requested ?? (servers < DEFAULT_MANAGERS ? 1 : DEFAULT_MANAGERS), servers);
 }
 
+/** A server with the swarm state that its daemon reports. */
 export interface Member {
   readonly name: string;
   readonly info: Pick<NodeInfo, 'swarmState' | 'clusterId' | 'role' | 'error'>;
 }
 
 export interface SetUpPlan<Server extends Member> {
-  /** A manager of the swarm that exists already. */
+  /** A manager of the existing swarm, if there is one. */
   readonly manager: Server | undefined;
-  /** The server that starts a new swarm, if there is none. */
+  /** The server that starts a new swarm when no swarm exists. */
   readonly first: Server | undefined;
   readonly joining: readonly { readonly server: Server; readonly role: 'manager' | 'worker' }[];
   /** Workers that become managers. */
@@ -25,20 +26,20 @@ export interface SetUpPlan<Server extends Member> {
 }
 
 function refusalOf({ info, name }: Member, clusterId: string): Refusal | undefined {
-  const leave = `let it leave: ssh ${name} skep swarm leave --force`;
+  const leaveHelp = `remove it from that swarm: ssh ${name} skep swarm leave --force`;
   switch (info.swarmState) {
     case 'inactive':
       return undefined;
     case 'active':
       return info.clusterId === clusterId
         ? undefined
-        : { reason: 'it is a node of another swarm', help: leave };
+        : { reason: 'it is a node of another swarm', help: leaveHelp };
     case 'locked':
       return { reason: 'its manager is locked after a restart', help: 'unlock it with skep swarm unlock' };
     case 'pending':
-      return { reason: 'it is a node of a swarm whose managers do not answer', help: leave };
+      return { reason: 'it is a node of a swarm whose managers do not answer', help: leaveHelp };
     default:
-      return { reason: info.error === '' ? 'its daemon reports an error' : info.error, help: leave };
+      return { reason: info.error === '' ? 'its daemon reports an error' : info.error, help: leaveHelp };
   }
 }
 
@@ -57,14 +58,14 @@ export function planSetUp<Server extends Member>(
   const usable = servers.filter((server) => refused.every((each) => each.server !== server));
   const newServers = usable.filter(({ info }) => info.swarmState === 'inactive');
   const first = manager === undefined ? newServers[0] : undefined;
-  const missing =
+  const missingManagers =
     managerCount(usable.length, requestedManagers) -
     usable.filter(isManager).length -
     (first === undefined ? 0 : 1);
   const others = newServers.filter((server) => server !== first);
   const workers = usable.filter((server) => server.info.swarmState === 'active' && !isManager(server));
-  const promoted = workers.slice(0, Math.max(missing, 0));
-  const newManagers = Math.max(missing, 0) - promoted.length;
+  const promoted = workers.slice(0, Math.max(missingManagers, 0));
+  const newManagers = Math.max(missingManagers, 0) - promoted.length;
   return {
     manager,
     first,

@@ -1,5 +1,6 @@
 import { blockContains, parseAddress } from '../../../../lib/network/ip-address.ts';
 
+/** A program that listens on a port that Skep needs. */
 export interface PortHolder {
   readonly port: string;
   readonly program: string;
@@ -12,11 +13,11 @@ export interface ServerFacts {
   readonly kernel: string;
   readonly hasApt: boolean;
   readonly hasSystemd: boolean;
-  /** The installed version of Skep; empty without one. */
+  /** The installed version of Skep; empty when Skep is not installed. */
   readonly version: string;
   readonly freeKibibytes: number;
   readonly ufwIsActive: boolean;
-  /** The IPv4 addresses of its network devices, the one of the default route first. */
+  /** The IPv4 addresses of the server, starting with the source address of its default route. */
   readonly addresses: readonly string[];
   readonly holders: readonly PortHolder[];
 }
@@ -28,8 +29,8 @@ const PORTS = [2377, 2378, 7946, 4789];
 export type RootAccess = 'is-root' | 'sudo' | 'password' | 'none';
 
 /**
- * A script for `sh` that prints {@link ServerFacts}, as root. Each line starts with a mark, because shells of users may
- * print something too.
+ * A shell script that prints {@link ServerFacts}; it must run as root. Each line starts with `skep:`, to tell it from
+ * the output of the user's shell profile.
  */
 export const FACTS_SCRIPT = `
 say() { printf '${MARK}%s=%s\\n' "$1" "$2"; }
@@ -62,7 +63,7 @@ ${FACTS_SCRIPT}
 END
 esac`;
 
-/** Reads the marked lines of a script; returns all values of each name. */
+/** Parses the `skep:NAME=VALUE` lines in the output of a script; returns all values of each name. */
 export function markedLines(output: string): ReadonlyMap<string, readonly string[]> {
   const values = new Map<string, string[]>();
   for (const line of output.split('\n')) {
@@ -101,8 +102,8 @@ export interface Refusal {
 
 const OLDEST_KERNEL = [5, 12] as const;
 const NEEDED_KIBIBYTES = 1024 * 1024;
-/** Skep's own processes, and the kernel, which has no name. */
-const OWN_PROGRAMS = ['skepd', 'node', 'haproxy', ''];
+/** Programs that may use the ports: Skep's processes, and the kernel, whose sockets have no program name. */
+const ALLOWED_PROGRAMS = ['skepd', 'node', 'haproxy', ''];
 
 /** Returns why Skep cannot be installed on a server; undefined when it can. */
 export function refusalOf(facts: ServerFacts): Refusal | undefined {
@@ -115,12 +116,12 @@ export function refusalOf(facts: ServerFacts): Refusal | undefined {
     return { reason: `its kernel ${facts.kernel} is older than 5.12`, help: 'upgrade the system' };
   }
   if (facts.version !== '') return undefined;
-  const holder = facts.holders.find(({ program }) => !OWN_PROGRAMS.includes(program));
+  const holder = facts.holders.find(({ program }) => !ALLOWED_PROGRAMS.includes(program));
   if (holder !== undefined) {
     const help =
       holder.program === 'dockerd'
         ? "leave Docker's swarm first: docker swarm leave"
-        : `stop ${holder.program}, or let it use another port`;
+        : `stop ${holder.program}, or configure it to use another port`;
     return { reason: `${holder.program} uses port ${holder.port}`, help };
   }
   if (facts.freeKibibytes < NEEDED_KIBIBYTES) {

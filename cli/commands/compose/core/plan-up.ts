@@ -1,4 +1,4 @@
-/** Docker Compose's labels for finding containers again. */
+/** The labels by which Docker Compose identifies the containers of a project. */
 export const LABELS = {
   project: 'com.docker.compose.project',
   service: 'com.docker.compose.service',
@@ -31,7 +31,7 @@ export interface WantedContainers {
   readonly joins: readonly string[];
 }
 
-export interface UpChoices {
+export interface UpSettings {
   readonly recreate: 'changed' | 'always' | 'never';
 }
 
@@ -56,7 +56,7 @@ interface Dependent {
   readonly dependsOn: readonly string[];
 }
 
-/** Sorts services by dependency; cycles keep the given order. */
+/** Sorts services so that dependencies come first. A cycle does not cause an error. */
 export function byDependency<Item extends Dependent>(items: readonly Item[]): readonly Item[] {
   const ordered = new Set<Item>();
   const visited = new Set<Item>();
@@ -70,34 +70,37 @@ export function byDependency<Item extends Dependent>(items: readonly Item[]): re
   return [...ordered];
 }
 
-/** Returns the actions that turn the existing containers into the wanted ones. `known` are all services in the files. */
+/**
+ * Returns the actions that turn the existing containers into the wanted containers. `definedServices` lists all
+ * services in the Compose files, including those that are not started.
+ */
 export function planUp(
   wanted: readonly WantedContainers[],
   existing: readonly ExistingContainer[],
-  known: readonly string[],
-  { recreate }: UpChoices,
+  definedServices: readonly string[],
+  { recreate }: UpSettings,
 ): UpPlan {
   const changed = new Set<string>();
   const services = byDependency(
     wanted.map((service) => ({ ...service, dependsOn: [...service.dependsOn, ...service.joins] })),
   ).map(({ service, names, hash, imageId, joins }): ServicePlan => {
-    const own = existing.filter((container) => container.service === service);
+    const current = existing.filter((container) => container.service === service);
     const isJoinChanged = joins.some((other) => changed.has(other));
     const isStale = (container: ExistingContainer) =>
       recreate !== 'never' &&
       (recreate === 'always' || isJoinChanged || container.hash !== hash || container.imageId !== imageId);
-    const kept = own.filter((container) => names.includes(container.name) && !isStale(container));
-    const keptNames = new Set(kept.map(({ name }) => name));
+    const upToDate = current.filter((container) => names.includes(container.name) && !isStale(container));
+    const upToDateNames = new Set(upToDate.map(({ name }) => name));
     const plan = {
       service,
-      remove: own.filter((container) => !kept.includes(container)),
-      create: names.filter((name) => !keptNames.has(name)),
-      start: kept.filter(({ isRunning }) => !isRunning),
+      remove: current.filter((container) => !upToDate.includes(container)),
+      create: names.filter((name) => !upToDateNames.has(name)),
+      start: upToDate.filter(({ isRunning }) => !isRunning),
     };
     if (plan.create.length + plan.start.length > 0) changed.add(service);
     return plan;
   });
-  return { services, orphans: existing.filter(({ service }) => !known.includes(service)) };
+  return { services, orphans: existing.filter(({ service }) => !definedServices.includes(service)) };
 }
 
 /** Returns groups of containers to stop one after another, dependents first. */

@@ -22,7 +22,7 @@ export interface ContainerInputs extends Inputs {
   readonly platform: Platform;
 }
 
-/** `--entrypoint` is a single word; an empty one removes the entrypoint of the image. */
+/** `--entrypoint` is not split into words. An empty value removes the entrypoint of the image. */
 function commandOf(flags: Flags, args: readonly string[]): Pick<ContainerSpec, 'command' | 'args'> {
   const entrypoint = textFlag(flags, 'entrypoint');
   if (entrypoint === undefined) return { command: [], args };
@@ -62,16 +62,16 @@ function portsOf(flags: Flags, network: string): readonly PortBinding[] {
   return [...published, ...exposed.filter((port) => !isPublished(port))];
 }
 
-function checkImageFlags(flags: Flags, own: Platform): void {
+function checkImageFlags(flags: Flags, nodePlatform: Platform): void {
   const pull = textFlag(flags, 'pull') ?? 'missing';
   if (!['missing', 'always', 'never'].includes(pull)) {
     throw new UsageError(`invalid value "${pull}" for --pull`, 'use missing, always or never');
   }
-  const platform = platformFlag(flags, own);
-  if (platform !== undefined && platformRank(own, platform) === undefined) {
+  const platform = platformFlag(flags, nodePlatform);
+  if (platform !== undefined && platformRank(nodePlatform, platform) === undefined) {
     throw new UsageError(
       `this node cannot run --platform ${textFlag(flags, 'platform')}`,
-      `the platform of this node is ${formatPlatform(own)}`,
+      `the platform of this node is ${formatPlatform(nodePlatform)}`,
     );
   }
 }
@@ -166,7 +166,7 @@ export function networksOf(flags: Flags): {
   ) {
     throw new UsageError(
       `network ${mode.network} does not support aliases and fixed addresses`,
-      'create a network of your own: skep network create NAME',
+      'use a user-defined network: skep network create NAME',
     );
   }
   if (mode !== undefined && mode.network !== 'bridge' && requested.length > 1) {

@@ -7,7 +7,7 @@ export type CopySide =
   | { readonly kind: 'local'; readonly path: string }
   | { readonly kind: 'container'; readonly reference: string; readonly path: string };
 
-/** Parses `-`, `CONTAINER:PATH` or a path, which may start with `/` or `.` to be unambiguous. */
+/** Parses `-`, `CONTAINER:PATH` or a local path. A path that starts with `/` or `.` is local even if it has a colon. */
 export function parseCopySide(text: string): CopySide {
   if (text === '-') return { kind: 'archive' };
   const colon = text.indexOf(':');
@@ -30,7 +30,7 @@ export function meansFolder(path: string): boolean {
 }
 
 export interface CopySource {
-  /** As given by the user. */
+  /** The path as the user wrote it. */
   readonly written: string;
   readonly name: string;
   readonly isFolder: boolean;
@@ -46,11 +46,11 @@ export interface CopyDestination {
 export interface CopyPlan {
   /** The existing directory to extract to. */
   readonly folder: string;
-  /** The new name of the source; empty = its content is extracted to the directory. */
+  /** The name of the copy in `folder`. Empty when only the content of a directory is copied. */
   readonly rootName: string;
 }
 
-function impossible(message: string, help = ''): SkepError {
+function copyError(message: string, help = ''): SkepError {
   return new SkepError('FAILED_PRECONDITION', message, { help });
 }
 
@@ -62,36 +62,36 @@ function impossible(message: string, help = ''): SkepError {
 export function planCopy(source: CopySource, destination: CopyDestination): CopyPlan {
   const { path, written, kind } = destination;
   if (meansFolder(source.written) && !source.isFolder)
-    throw impossible(`${source.written} is not a directory`);
+    throw copyError(`${source.written} is not a directory`);
   if (kind === 'folder') {
     return { folder: path, rootName: meansContent(source.written) ? '' : source.name };
   }
   const inPlace = { folder: folderOf(path) || '/', rootName: lastName(path) };
   if (source.isFolder) {
     if (kind === 'other')
-      throw impossible(`cannot copy the directory ${source.written} to the file ${written}`);
+      throw copyError(`cannot copy the directory ${source.written} to the file ${written}`);
     return inPlace;
   }
   if (meansFolder(written)) {
-    throw impossible(`${written} is not a directory`, 'create it first, or omit the trailing slash');
+    throw copyError(`${written} is not a directory`, 'create it first, or omit the trailing slash');
   }
   return inPlace;
 }
 
 /**
- * Returns a function that renames the members of an archive: `rootName` replaces the first member's name, also as a
- * prefix. Names are byte strings. Throws INVALID_ARGUMENT for members elsewhere.
+ * Returns a function that renames the members of an archive. The first member is the root, and `rootName` replaces its
+ * name in all paths. Names are byte strings. The function throws INVALID_ARGUMENT for members outside the root.
  */
 export function renameRoot(rootName: string): (name: string) => string {
-  let from: string | undefined;
+  let oldRoot: string | undefined;
   return (written) => {
     const name = written.replace(/^(?:\.\/)+/, '').replace(/\/+$/, '');
     const clean = name === '.' ? '' : name;
-    from ??= clean;
-    if (from !== '' && clean !== from && !clean.startsWith(`${from}/`)) {
+    oldRoot ??= clean;
+    if (oldRoot !== '' && clean !== oldRoot && !clean.startsWith(`${oldRoot}/`)) {
       throw new SkepError('INVALID_ARGUMENT', 'the archive contains unexpected files');
     }
-    const below = from === '' ? clean : clean.slice(from.length + 1);
+    const below = oldRoot === '' ? clean : clean.slice(oldRoot.length + 1);
     return [rootName, below].filter((part) => part !== '').join('/');
   };
 }

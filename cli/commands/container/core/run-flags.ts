@@ -45,7 +45,7 @@ const PROGRAM: RunFlags = [
   ),
   commandFlag('-a, --attach <stream>', 'Attach to stdin, stdout or stderr', 'repeated'),
   switchFlag('--rm', 'Automatically remove the container when it exits', runFields.autoRemove),
-  // Forms the command together with the arguments after the image.
+  // `container-spec.ts` combines this flag with the arguments after the image.
   commandFlag('--entrypoint <program>', 'Overwrite the default entrypoint of the image'),
   ...ofContainer(
     repeatedFlag('-e, --env <KEY=value>', 'Set environment variables', environment),

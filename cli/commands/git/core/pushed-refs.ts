@@ -11,7 +11,7 @@ export interface PushedRef {
 export interface PushPlan {
   /** Absent when the push has nothing to deploy. */
   readonly deployed?: PushedRef;
-  /** The message about the other branches. */
+  /** Messages for the user about the refs that are not deployed. */
   readonly notes: readonly string[];
 }
 
@@ -43,7 +43,7 @@ export function planPush(name: string, refs: readonly PushedRef[]): PushPlan {
 
 const SSH_PORT = '22';
 
-export interface PushPlace {
+export interface PushTarget {
   /** The user who owns the repository. */
   readonly user: string;
   /** SSH_CONNECTION: addresses and ports of client and server; empty without SSH. */
@@ -53,7 +53,7 @@ export interface PushPlace {
 }
 
 /** Returns the address of a repository in the home folder of a user, for `git remote add`. */
-export function pushUrl(name: string, { user, connection, nodeAddress }: PushPlace): string {
+export function pushUrl(name: string, { user, connection, nodeAddress }: PushTarget): string {
   const [, , address = nodeAddress, port = SSH_PORT] = connection === '' ? [] : connection.split(' ');
   const host = address.includes(':') && !address.startsWith('[') ? `[${address}]` : address;
   return port === SSH_PORT ? `${user}@${host}:${name}` : `ssh://${user}@${host}:${port}/~/${name}`;

@@ -4,10 +4,10 @@ import { parsePlatform as readPlatform } from '../../../../lib/images/platform.t
 import { type Flags, textFlag } from '../../../flag-values.ts';
 import { UsageError } from '../../../usage.ts';
 
-/** Parses `--platform`; `own` is the node's platform. Throws UsageError. */
-function parsePlatform(text: string, own: Platform): Platform {
+/** Parses the value of `--platform`. Throws UsageError. */
+function parsePlatform(text: string, nodePlatform: Platform): Platform {
   try {
-    return readPlatform(text, own);
+    return readPlatform(text, nodePlatform);
   } catch (thrown) {
     if (thrown instanceof SkepError) throw new UsageError(thrown.message, thrown.help);
     throw thrown;
@@ -15,7 +15,7 @@ function parsePlatform(text: string, own: Platform): Platform {
 }
 
 /** Returns the value of `--platform`; undefined without it. Throws UsageError. */
-export function platformFlag(flags: Flags, own: Platform): Platform | undefined {
+export function platformFlag(flags: Flags, nodePlatform: Platform): Platform | undefined {
   const text = textFlag(flags, 'platform');
-  return text === undefined ? undefined : parsePlatform(text, own);
+  return text === undefined ? undefined : parsePlatform(text, nodePlatform);
 }

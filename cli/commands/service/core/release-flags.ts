@@ -4,28 +4,28 @@ import { type Flag, onOffFlag, valueFlag } from '../../../specification/flag.ts'
 
 type ServiceFlags = readonly Flag<ServiceSpec>[];
 
-function judgementFlags(kind: 'canary' | 'blue-green'): ServiceFlags {
+function promotionFlags(kind: 'canary' | 'blue-green'): ServiceFlags {
   const fields = serviceFields[kind === 'canary' ? 'canary' : 'blueGreen'];
   return [
     valueFlag(
       `--${kind}-promote <word>`,
-      'Start of the next step: auto, or manual with skep service promote (default auto)',
+      'How the next step starts: auto, or manual with skep service promote (default auto)',
       fields.promote,
     ),
     valueFlag(
       `--${kind}-success-rate <percentage>`,
-      'Minimum share of successful answers of the new version (default 99%)',
+      'Minimum percentage of successful responses from the new version (default 99%)',
       fields.successRate,
     ),
     valueFlag(
       `--${kind}-latency <duration>`,
-      'Maximum time until 95% of the answers of the new version begin',
+      'Maximum response time of the new version, at the 95th percentile',
       fields.latency,
     ),
   ];
 }
 
-/** Flags for updates that run two versions at the same time. They precede --update-order, which may conflict. */
+/** Flags for canary and blue-green updates. They are applied before --update-order, which may conflict with them. */
 export const RELEASES: ServiceFlags = [
   valueFlag(
     '--canary <percentages>',
@@ -37,7 +37,7 @@ export const RELEASES: ServiceFlags = [
     'Minimum time between the steps of a canary (default 5m)',
     serviceFields.canary.pause,
   ),
-  ...judgementFlags('canary'),
+  ...promotionFlags('canary'),
   onOffFlag(
     '--blue-green',
     'Start all tasks of a new version before it gets traffic',
@@ -48,5 +48,5 @@ export const RELEASES: ServiceFlags = [
     'Time to keep the old tasks after the switch (default 5m)',
     serviceFields.blueGreen.keep,
   ),
-  ...judgementFlags('blue-green'),
+  ...promotionFlags('blue-green'),
 ];

@@ -57,7 +57,7 @@ const DOMAINS: ServiceFlags = [
   onOffFlag('--domain-http', 'Serve plain HTTP instead of redirecting to HTTPS', ingress.plainHttp),
   itemsFlag(
     '--domain-auth <name:password>',
-    'user who can open the domains, with a password or a hash of htpasswd',
+    'user who can open the domains, with a password or an htpasswd hash',
     ingress.users,
   ),
   itemsFlag(
@@ -72,15 +72,15 @@ const DOMAINS: ServiceFlags = [
   ),
   valueFlag(
     '--domain-sticky [cookie|true|false]',
-    'Send a client to the same task again, by a cookie',
+    'Use a cookie to send each client to the same task',
     ingress.sticky,
   ),
   valueFlag(
     '--domain-timeout <duration>',
-    'Maximum time for a task to begin its answer (default 1m)',
+    'Maximum time for a task to start its response (default 1m)',
     ingress.timeout,
   ),
-  itemsFlag('--domain-header <name:value>', 'header of all answers: "Name: value"', ingress.headers),
+  itemsFlag('--domain-header <name:value>', 'header for all responses: "Name: value"', ingress.headers),
 ];
 
 /** List flags: a plain name in `create`, `-add` and `-rm` in `update`. */
@@ -411,7 +411,7 @@ export function addUpdateOptions(command: SkepCommand): void {
   addRefusedOptions(command, REFUSED);
 }
 
-/** Throws for update flags, as jobs are not rolled out. */
+/** Rejects update and rollback flags for a job, because jobs have no rolling updates. */
 function refuseUpdateFlags(flags: Flags): void {
   const key = Object.keys(flags).find((name) => /^(update|rollback|canary|blueGreen)(?:[A-Z]|$)/.test(name));
   if (key === undefined) return;
@@ -439,7 +439,7 @@ function modeOf(flags: Flags): ServiceMode {
   return { kind };
 }
 
-/** Without `--name` the name is empty, and the managers generate one. Throws UsageError. */
+/** Returns the specification for `service create`. Without `--name`, the managers choose a name. Throws UsageError. */
 export function specOfCreate(
   image: string,
   args: readonly string[],
@@ -453,7 +453,7 @@ export function specOfCreate(
   return applyFlags(base, CREATE_FLAGS, flags, inputs);
 }
 
-/** Pure: files, environment and network names are in `inputs`. Throws UsageError. */
+/** Applies the flags of `service update` to a specification. Throws UsageError. */
 export function applyUpdateFlags(existing: ServiceSpec, flags: Flags, inputs: Inputs): ServiceSpec {
   checkContainerFlags(existing.task.container, flags);
   checkJoinedNamespaces(flags);

@@ -3,7 +3,11 @@ import { describe, it } from 'node:test';
 import { suggestDockerfile } from '../../../../cli/commands/deploy/dockerfile.ts';
 
 describe('the suggested Dockerfile', () => {
-  const cases: readonly (readonly [files: readonly string[], because: string | undefined, part: RegExp])[] = [
+  const cases: readonly (readonly [
+    files: readonly string[],
+    detectedFile: string | undefined,
+    part: RegExp,
+  ])[] = [
     [['package.json', 'index.html'], 'package.json', /npm install .*CMD \["npm", "start"\]/s],
     [['package.json', 'package-lock.json'], 'package.json', /npm ci /],
     [['main.py', 'requirements.txt'], 'main.py', /pip install .*CMD \["python", "main\.py"\]/s],
@@ -11,10 +15,10 @@ describe('the suggested Dockerfile', () => {
     [['index.html', 'style.css'], 'index.html', /nginx/],
     [['main.go'], undefined, /^$/],
   ];
-  for (const [files, because, part] of cases) {
-    it(`for ${files.join(' and ')} is based on ${because ?? 'nothing'}`, () => {
+  for (const [files, detectedFile, part] of cases) {
+    it(`for ${files.join(' and ')} is based on ${detectedFile ?? 'nothing'}`, () => {
       const suggested = suggestDockerfile(files);
-      assert.equal(suggested?.because, because);
+      assert.equal(suggested?.detectedFile, detectedFile);
       assert.match(suggested?.text ?? '', part);
     });
   }

@@ -32,31 +32,31 @@ import {
 import {
   change,
   inContainer,
+  type KeyContext,
+  type KeyHandler,
+  listHandler,
   listInContainer,
-  listRow,
-  type Row,
-  type RowContext,
-  valueRow,
-} from './rows.ts';
+  valueHandler,
+} from './key-handlers.ts';
 import { sharedWith } from './scope.ts';
 import { applySteps } from './steps.ts';
 
-export function command(field: Field<ServiceSpec, readonly string[]>): Row {
+export function command(field: Field<ServiceSpec, readonly string[]>): KeyHandler {
   return (value) => {
     const words = itemsOf(value).map((item) => textOf(item) ?? '');
     return [change(value.place, (spec) => field.set(spec, words))];
   };
 }
 
-/** Returns a row that gets the list that `write` makes of the value. */
-function listFrom(write: (value: Value) => List, row: Row): Row {
-  return (value, context) => row(write(value), context);
+/** Returns a handler that converts its value to a list with `toList`, then passes the list to `handler`. */
+function listFrom(toList: (value: Value) => List, handler: KeyHandler): KeyHandler {
+  return (value, context) => handler(toList(value), context);
 }
 
-const variables = listRow(listInContainer(environment));
+const variables = listHandler(listInContainer(environment));
 
 /** Sorted by name, so that the order in the file does not cause a change. */
-const environmentRow: Row = listFrom((value) => {
+const environmentHandler: KeyHandler = listFrom((value) => {
   const pairs = entriesOf(value).filter(([, item]) => textOf(item) !== undefined);
   const sorted = pairs.sort(([left], [right]) => (left < right ? -1 : 1));
   return list(
@@ -65,7 +65,7 @@ const environmentRow: Row = listFrom((value) => {
   );
 }, variables);
 
-const ulimits: Row = listFrom(
+const ulimits: KeyHandler = listFrom(
   (value) => {
     const texts = entriesOf(value).map(([name, item]) => {
       const range =
@@ -76,43 +76,50 @@ const ulimits: Row = listFrom(
     });
     return list(texts, value.place);
   },
-  listRow(listInContainer(processFields.ulimits)),
+  listHandler(listInContainer(processFields.ulimits)),
 );
 
-const hosts = listRow(listInContainer(containerFields.hosts), (text) => text.replace(/^([^:=]+)=/, '$1:'));
+const hosts = listHandler(listInContainer(containerFields.hosts), (text) =>
+  text.replace(/^([^:=]+)=/, '$1:'),
+);
 
-/** The conditions of the swarm for Docker's restart policies; the others mean `any`. */
+/** Maps Docker's restart policies to the restart conditions of services. All other policies map to `any`. */
 const RESTART_CONDITIONS: Readonly<Record<string, 'none' | 'on-failure'>> = {
   no: 'none',
   'on-failure': 'on-failure',
 };
 
 /** Converts `no`, `always`, `unless-stopped`, `on-failure[:TIMES]` to the swarm's restart policy. */
-const restart: Row = (value, context) => {
+const restart: KeyHandler = (value, context) => {
   const { scope, path } = context;
   if (valueAt(scope.content, 'services', path.split('.')[1] ?? '', 'deploy', 'restart_policy') !== undefined)
     return [];
-  const read = valueRow({ read: runFields.restart.read, set: (spec: ServiceSpec) => spec })(value, context);
+  const read = valueHandler({ read: runFields.restart.read, set: (spec: ServiceSpec) => spec })(
+    value,
+    context,
+  );
   if (read.length === 0) return [];
-  const [name, times = '0'] = (textOf(value) ?? '').split(':');
+  const [name, maxAttempts = '0'] = (textOf(value) ?? '').split(':');
   const condition = RESTART_CONDITIONS[name ?? ''] ?? 'any';
   return [
     change(value.place, (spec) => {
       const changed = serviceFields.restartCondition.set(spec, condition);
-      return times === '0' ? changed : serviceFields.restartMaxAttempts.set(changed, Number(times));
+      return maxAttempts === '0'
+        ? changed
+        : serviceFields.restartMaxAttempts.set(changed, Number(maxAttempts));
     }),
   ];
 };
 
 const HEALTH_TIMES = {
-  interval: valueRow(inContainer(healthFields.interval)),
-  timeout: valueRow(inContainer(healthFields.timeout)),
-  retries: valueRow(inContainer(healthFields.retries)),
-  start_period: valueRow(inContainer(healthFields.startPeriod)),
-  start_interval: valueRow(inContainer(healthFields.startInterval)),
+  interval: valueHandler(inContainer(healthFields.interval)),
+  timeout: valueHandler(inContainer(healthFields.timeout)),
+  retries: valueHandler(inContainer(healthFields.retries)),
+  start_period: valueHandler(inContainer(healthFields.startPeriod)),
+  start_interval: valueHandler(inContainer(healthFields.startInterval)),
 };
 
-const healthcheck: Row = (value, context) => {
+const healthcheck: KeyHandler = (value, context) => {
   if (isTrue(valueAt(value, 'disable'))) {
     return [change(value.place, (spec) => inContainer(healthFields.enabled).set(spec, false))];
   }
@@ -123,9 +130,9 @@ const healthcheck: Row = (value, context) => {
       context.scope.findings.warn(value.place, `${context.path} needs a test`, help);
     return [];
   }
-  const times = Object.entries(HEALTH_TIMES).flatMap(([key, row]) => {
+  const times = Object.entries(HEALTH_TIMES).flatMap(([key, handler]) => {
     const item = valueAt(value, key);
-    return item === undefined ? [] : row(item, { ...context, path: `${context.path}.${key}` });
+    return item === undefined ? [] : handler(item, { ...context, path: `${context.path}.${key}` });
   });
   const isNone = textOf(itemsOf(test)[0])?.toUpperCase() === 'NONE';
   if (isNone)
@@ -133,9 +140,9 @@ const healthcheck: Row = (value, context) => {
   return [...command(inContainer(healthFields.test))(test, context), ...times];
 };
 
-/** Returns the supported options of a log driver; Docker's have more. */
-function knownOptions(options: Value, names: readonly string[], context: RowContext): Value {
-  const kept = entriesOf(options).filter(([key, value]) => {
+/** Drops the log options that Skep's driver does not support, with a warning for each. */
+function knownOptions(options: Value, names: readonly string[], context: KeyContext): Value {
+  const supported = entriesOf(options).filter(([key, value]) => {
     const isKnown = names.includes(key);
     const help = `use ${listOr(names)}`;
     if (!isKnown)
@@ -146,10 +153,10 @@ function knownOptions(options: Value, names: readonly string[], context: RowCont
       );
     return isKnown;
   });
-  return mapping(kept, options.place);
+  return mapping(supported, options.place);
 }
 
-const logging: Row = (value, context) => {
+const logging: KeyHandler = (value, context) => {
   const driver = valueAt(value, 'driver');
   const options = valueAt(value, 'options');
   const name = logDriverNamed(textOf(driver) ?? 'json-file');
@@ -160,39 +167,39 @@ const logging: Row = (value, context) => {
     return [];
   }
   const steps = [
-    ...(driver === undefined ? [] : valueRow(inContainer(logDriver))(driver, context)),
+    ...(driver === undefined ? [] : valueHandler(inContainer(logDriver))(driver, context)),
     ...(options === undefined
       ? []
-      : listRow(listInContainer(logOptions))(knownOptions(options, names, context), context)),
+      : listHandler(listInContainer(logOptions))(knownOptions(options, names, context), context)),
   ];
-  // Some drivers require options.
+  // Applies the driver and its options in one step, because some drivers are invalid without options.
   return [change(value.place, (spec) => applySteps(spec, steps))];
 };
 
-function rates(key: string, row: Row): readonly [string, Row] {
-  const write = (value: Value) =>
+function rates(key: string, handler: KeyHandler): readonly [string, KeyHandler] {
+  const toList = (value: Value) =>
     list(
       itemsOf(value).map((item) =>
         scalar(`${textOf(valueAt(item, 'path'))}:${textOf(valueAt(item, 'rate'))}`, item.place),
       ),
       value.place,
     );
-  return [key, listFrom(write, row)];
+  return [key, listFrom(toList, handler)];
 }
 
-const BLOCK_DEVICES: ReadonlyMap<string, Row> = new Map([
-  ['weight', valueRow(inContainer(controlGroupFields.blockWeight))],
-  rates('device_read_bps', listRow(listInContainer(controlGroupFields.readBytesPerSecond))),
-  rates('device_write_bps', listRow(listInContainer(controlGroupFields.writeBytesPerSecond))),
-  rates('device_read_iops', listRow(listInContainer(controlGroupFields.readOperationsPerSecond))),
-  rates('device_write_iops', listRow(listInContainer(controlGroupFields.writeOperationsPerSecond))),
+const BLOCK_DEVICES: ReadonlyMap<string, KeyHandler> = new Map([
+  ['weight', valueHandler(inContainer(controlGroupFields.blockWeight))],
+  rates('device_read_bps', listHandler(listInContainer(controlGroupFields.readBytesPerSecond))),
+  rates('device_write_bps', listHandler(listInContainer(controlGroupFields.writeBytesPerSecond))),
+  rates('device_read_iops', listHandler(listInContainer(controlGroupFields.readOperationsPerSecond))),
+  rates('device_write_iops', listHandler(listInContainer(controlGroupFields.writeOperationsPerSecond))),
 ]);
 
-const blockDevices: Row = (value, context) =>
+const blockDevices: KeyHandler = (value, context) =>
   entriesOf(value).flatMap(([key, item]) => {
-    const row = BLOCK_DEVICES.get(key);
+    const handler = BLOCK_DEVICES.get(key);
     const path = `${context.path}.${key}`;
-    if (row !== undefined) return row(item, { ...context, path });
+    if (handler !== undefined) return handler(item, { ...context, path });
     context.scope.findings.warn(item.place, `${path} is not supported: the weight applies to all devices`);
     return [];
   });
@@ -203,10 +210,10 @@ const POLICIES: Readonly<Record<string, string>> = {
   if_not_present: 'pinned',
 };
 
-const pullPolicy: Row = (value, context) => {
+const pullPolicy: KeyHandler = (value, context) => {
   const policy = POLICIES[textOf(value) ?? ''];
   if (policy !== undefined)
-    return valueRow(inContainer(containerFields.imagePolicy), () => policy)(value, context);
+    return valueHandler(inContainer(containerFields.imagePolicy), () => policy)(value, context);
   const help = 'use always, missing or if_not_present';
   context.scope.findings.warn(
     value.place,
@@ -217,12 +224,12 @@ const pullPolicy: Row = (value, context) => {
 };
 
 /** Tasks run on any node, so they cannot share namespaces with another service. */
-function namespace(field: Field<ContainerSpec, string>): Row {
-  const row = valueRow(inContainer(field));
+function namespace(field: Field<ContainerSpec, string>): KeyHandler {
+  const handler = valueHandler(inContainer(field));
   return (value, context) => {
     if (context.scope.isOneNode === true)
-      return row(scalar(sharedWith(context.scope, textOf(value) ?? ''), value.place), context);
-    if (!/^(?:service|container):/.test(textOf(value) ?? '')) return row(value, context);
+      return handler(scalar(sharedWith(context.scope, textOf(value) ?? ''), value.place), context);
+    if (!/^(?:service|container):/.test(textOf(value) ?? '')) return handler(value, context);
     const help = 'the other container is only on one node, and a task may run on any';
     context.scope.findings.warn(
       value.place,
@@ -235,43 +242,43 @@ function namespace(field: Field<ContainerSpec, string>): Row {
 
 const namespaces = namespaceFields(true);
 
-export const CONTAINER_ROWS: Readonly<Record<string, Row>> = {
+export const CONTAINER_HANDLERS: Readonly<Record<string, KeyHandler>> = {
   entrypoint: command(inContainer(containerFields.command)),
   command: command(inContainer(containerFields.args)),
-  environment: environmentRow,
-  labels: listRow(listInContainer(containerFields.labels)),
-  working_dir: valueRow(inContainer(containerFields.workdir)),
-  user: valueRow(inContainer(containerFields.user)),
-  hostname: valueRow(inContainer(containerFields.hostname)),
+  environment: environmentHandler,
+  labels: listHandler(listInContainer(containerFields.labels)),
+  working_dir: valueHandler(inContainer(containerFields.workdir)),
+  user: valueHandler(inContainer(containerFields.user)),
+  hostname: valueHandler(inContainer(containerFields.hostname)),
   extra_hosts: hosts,
-  dns: listRow(listInContainer(containerFields.dns)),
-  dns_search: listRow(listInContainer(containerFields.dnsSearch)),
-  dns_opt: listRow(listInContainer(containerFields.dnsOptions)),
-  stop_signal: valueRow(inContainer(containerFields.stopSignal)),
-  stop_grace_period: valueRow(inContainer(containerFields.stopGracePeriod)),
+  dns: listHandler(listInContainer(containerFields.dns)),
+  dns_search: listHandler(listInContainer(containerFields.dnsSearch)),
+  dns_opt: listHandler(listInContainer(containerFields.dnsOptions)),
+  stop_signal: valueHandler(inContainer(containerFields.stopSignal)),
+  stop_grace_period: valueHandler(inContainer(containerFields.stopGracePeriod)),
   healthcheck,
-  read_only: valueRow(inContainer(containerFields.readOnlyRoot)),
-  init: valueRow(inContainer(containerFields.init)),
-  tty: valueRow(inContainer(containerFields.tty)),
-  stdin_open: valueRow(inContainer(containerFields.openStdin)),
-  cap_drop: listRow(listInContainer(containerFields.capabilityDrop)),
-  cap_add: listRow(listInContainer(containerFields.capabilityAdd)),
-  group_add: listRow(listInContainer(processFields.groups)),
+  read_only: valueHandler(inContainer(containerFields.readOnlyRoot)),
+  init: valueHandler(inContainer(containerFields.init)),
+  tty: valueHandler(inContainer(containerFields.tty)),
+  stdin_open: valueHandler(inContainer(containerFields.openStdin)),
+  cap_drop: listHandler(listInContainer(containerFields.capabilityDrop)),
+  cap_add: listHandler(listInContainer(containerFields.capabilityAdd)),
+  group_add: listHandler(listInContainer(processFields.groups)),
   ulimits,
-  sysctls: listRow(listInContainer(processFields.sysctls)),
-  oom_score_adj: valueRow(inContainer(processFields.oomScoreAdj)),
-  shm_size: valueRow(inContainer(processFields.shmSize)),
-  security_opt: listRow(listInContainer(securityOptions)),
-  privileged: valueRow(inContainer(controlGroupFields.privileged)),
-  devices: listRow(listInContainer(controlGroupFields.devices)),
-  device_cgroup_rules: listRow(listInContainer(controlGroupFields.deviceRules)),
-  cpu_shares: valueRow(inContainer(controlGroupFields.cpuShares)),
-  cpu_period: valueRow(inContainer(controlGroupFields.cpuPeriod)),
-  cpu_quota: valueRow(inContainer(controlGroupFields.cpuQuota)),
-  cpuset: valueRow(inContainer(controlGroupFields.cpusetCpus)),
-  memswap_limit: valueRow(inContainer(controlGroupFields.memorySwap)),
-  mem_swappiness: valueRow(inContainer(controlGroupFields.memorySwappiness)),
-  oom_kill_disable: valueRow(inContainer(controlGroupFields.oomKillDisable)),
+  sysctls: listHandler(listInContainer(processFields.sysctls)),
+  oom_score_adj: valueHandler(inContainer(processFields.oomScoreAdj)),
+  shm_size: valueHandler(inContainer(processFields.shmSize)),
+  security_opt: listHandler(listInContainer(securityOptions)),
+  privileged: valueHandler(inContainer(controlGroupFields.privileged)),
+  devices: listHandler(listInContainer(controlGroupFields.devices)),
+  device_cgroup_rules: listHandler(listInContainer(controlGroupFields.deviceRules)),
+  cpu_shares: valueHandler(inContainer(controlGroupFields.cpuShares)),
+  cpu_period: valueHandler(inContainer(controlGroupFields.cpuPeriod)),
+  cpu_quota: valueHandler(inContainer(controlGroupFields.cpuQuota)),
+  cpuset: valueHandler(inContainer(controlGroupFields.cpusetCpus)),
+  memswap_limit: valueHandler(inContainer(controlGroupFields.memorySwap)),
+  mem_swappiness: valueHandler(inContainer(controlGroupFields.memorySwappiness)),
+  oom_kill_disable: valueHandler(inContainer(controlGroupFields.oomKillDisable)),
   blkio_config: blockDevices,
   pid: namespace(namespaces.pid),
   ipc: namespace(namespaces.ipc),

@@ -11,15 +11,15 @@ import { entriesOf, itemsOf, textOf, type Value } from '../text/tree.ts';
 import type { Scope } from './scope.ts';
 import type { Item, Step } from './steps.ts';
 
-export interface RowContext {
+export interface KeyContext {
   readonly scope: Scope;
-  /** `services.web.deploy.replicas`. */
+  /** The path of the key, such as `services.web.deploy.replicas`. */
   readonly path: string;
   readonly inputs: Inputs;
 }
 
-/** Applies the value of a key to the specification. */
-export type Row = (value: Value, context: RowContext) => readonly Step[];
+/** Converts the value of one Compose key to the steps that apply it to a service specification. */
+export type KeyHandler = (value: Value, context: KeyContext) => readonly Step[];
 
 /** Calls a parser; reports its error at the position and returns undefined. */
 export function attempt<Result>(
@@ -70,7 +70,7 @@ export function change(place: Place, apply: (spec: ServiceSpec) => ServiceSpec):
   return { items: [{ place, value: undefined }], apply };
 }
 
-/** Errors about conflicts with other fields name flags, so this removes `--`. */
+/** Sets a field. The setters are shared with the CLI and name flags in their errors, so a leading `--` is removed. */
 function setField<Parsed>(
   field: Field<ServiceSpec, Parsed>,
   spec: ServiceSpec,
@@ -85,15 +85,15 @@ function setField<Parsed>(
   }
 }
 
-export function valueRow<Parsed>(
+export function valueHandler<Parsed>(
   field: Field<ServiceSpec, Parsed>,
-  write: (text: string) => string = (text) => text,
-): Row {
+  normalize: (text: string) => string = (text) => text,
+): KeyHandler {
   return (value, { scope, path, inputs }) => {
     const text = textOf(value);
     if (text === undefined) return [];
     const read = attempt(value.place, path, scope.findings, () => ({
-      parsed: field.read(write(text), refusal(path, text), inputs),
+      parsed: field.read(normalize(text), refusal(path, text), inputs),
     }));
     if (read === undefined) return [];
     return [change(value.place, (spec) => setField(field, spec, read.parsed, path))];
@@ -112,11 +112,11 @@ function textsOf(value: Value): readonly (readonly [text: string, place: Place])
   });
 }
 
-/** Returns a row for a list field; a mapping counts as a list of `KEY=value`. */
-export function listRow<Parsed>(
+/** Returns a handler for a list field. A mapping is treated as a list of `KEY=value`. */
+export function listHandler<Parsed>(
   field: GrowingField<ServiceSpec, Parsed>,
-  write: (text: string) => string = (text) => text,
-): Row {
+  normalize: (text: string) => string = (text) => text,
+): KeyHandler {
   return (value, { scope, path, inputs }) => {
     const texts = textsOf(value);
     if (texts.length > MAX_LIST_LENGTH) {
@@ -128,7 +128,7 @@ export function listRow<Parsed>(
     }
     const items: Item[] = texts.flatMap(([text, place]) => {
       const read = attempt(place, path, scope.findings, () =>
-        field.read(write(text), refusal(path, text), inputs),
+        field.read(normalize(text), refusal(path, text), inputs),
       );
       return (read ?? []).map((parsed) => ({ place, value: parsed }));
     });

@@ -1,6 +1,6 @@
 import { serviceFields } from '../../lib/specification/service-fields.ts';
 import { itemsOf, list, scalar, textListOf, textOf, type Value, valueAt } from '../text/tree.ts';
-import { listRow, type Row, valueRow } from './rows.ts';
+import { type KeyHandler, listHandler, valueHandler } from './key-handlers.ts';
 
 const UNLIMITED = '-1';
 const GPU = 'GPU';
@@ -10,30 +10,30 @@ function withoutLimit(text: string): string {
   return text === UNLIMITED ? '0' : text;
 }
 
-function updatePolicy(side: 'update' | 'rollback'): Readonly<Record<string, Row>> {
+function updatePolicy(side: 'update' | 'rollback'): Readonly<Record<string, KeyHandler>> {
   const fields = serviceFields[side];
   return {
-    parallelism: valueRow(fields.parallelism),
-    delay: valueRow(fields.delay),
-    failure_action: valueRow(fields.failureAction),
-    monitor: valueRow(fields.monitor),
-    max_failure_ratio: valueRow(fields.maxFailureRatio),
-    order: valueRow(fields.order),
+    parallelism: valueHandler(fields.parallelism),
+    delay: valueHandler(fields.delay),
+    failure_action: valueHandler(fields.failureAction),
+    monitor: valueHandler(fields.monitor),
+    max_failure_ratio: valueHandler(fields.maxFailureRatio),
+    order: valueHandler(fields.order),
   };
 }
 
-function promotion(kind: 'canary' | 'blueGreen'): Readonly<Record<string, Row>> {
+function promotion(kind: 'canary' | 'blueGreen'): Readonly<Record<string, KeyHandler>> {
   const fields = serviceFields[kind];
   return {
-    promote: valueRow(fields.promote),
-    'success-rate': valueRow(fields.successRate),
-    latency: valueRow(fields.latency),
+    promote: valueHandler(fields.promote),
+    'success-rate': valueHandler(fields.successRate),
+    latency: valueHandler(fields.latency),
   };
 }
 
-const genericTexts = listRow(serviceFields.genericResources);
+const genericTexts = listHandler(serviceFields.genericResources);
 
-const genericResources: Row = (value, context) => {
+const genericResources: KeyHandler = (value, context) => {
   const texts = itemsOf(value).flatMap((item) => {
     const spec = valueAt(item, 'discrete_resource_spec') ?? valueAt(item, 'named_resource_spec');
     if (spec === undefined) return [];
@@ -57,14 +57,14 @@ function gpuTexts(
   if (/^\d+$/.test(count)) return [scalar(`${GPU}=${count}`, request.place)];
   warn(
     request.place,
-    `${path}: "all" differs from node to node: reserving one ${GPU}`,
+    `${path}: "all" is not supported in a swarm: reserving one ${GPU}`,
     'use count: 1 or more',
   );
   return [scalar(`${GPU}=1`, request.place)];
 }
 
 /** GPUs are generic resources of nodes: `skepd --node-generic-resource GPU=1`. */
-export const gpus: Row = (value, context) => {
+export const gpus: KeyHandler = (value, context) => {
   const { scope, path } = context;
   const requests = value.kind === 'list' ? value.items : [value];
   const mayListOtherDevices = value.kind === 'list' && path.endsWith('devices');
@@ -79,74 +79,76 @@ export const gpus: Row = (value, context) => {
   return genericTexts(list(texts, value.place), context);
 };
 
-const preferences: Row = (value, context) => {
+const preferences: KeyHandler = (value, context) => {
   const items = itemsOf(value).flatMap((item) => {
     const spread = valueAt(item, 'spread');
     return spread === undefined ? [] : [scalar(`spread=${textOf(spread)}`, spread.place)];
   });
-  return listRow(serviceFields.placementPreferences)(list(items, value.place), context);
+  return listHandler(serviceFields.placementPreferences)(list(items, value.place), context);
 };
 
 /** The keys below `deploy`, except for the mode, which is read first. */
-export const DEPLOY_ROWS = {
+export const DEPLOY_HANDLERS = {
   // These keys are read before `update_config`, because its order may conflict with them.
   'x-canary': {
-    steps: valueRow(serviceFields.canary.steps),
-    pause: valueRow(serviceFields.canary.pause),
+    steps: valueHandler(serviceFields.canary.steps),
+    pause: valueHandler(serviceFields.canary.pause),
     ...promotion('canary'),
   },
   'x-blue-green': {
-    on: valueRow(serviceFields.blueGreen.isOn),
-    keep: valueRow(serviceFields.blueGreen.keep),
+    on: valueHandler(serviceFields.blueGreen.isOn),
+    keep: valueHandler(serviceFields.blueGreen.keep),
     ...promotion('blueGreen'),
   },
-  replicas: valueRow(serviceFields.replicas),
-  endpoint_mode: valueRow(serviceFields.endpointMode),
-  labels: listRow(serviceFields.labels),
+  replicas: valueHandler(serviceFields.replicas),
+  endpoint_mode: valueHandler(serviceFields.endpointMode),
+  labels: listHandler(serviceFields.labels),
   update_config: updatePolicy('update'),
   rollback_config: updatePolicy('rollback'),
   resources: {
     limits: {
-      cpus: valueRow(serviceFields.limitCpu),
-      memory: valueRow(serviceFields.limitMemory),
-      pids: valueRow(serviceFields.limitPids, withoutLimit),
+      cpus: valueHandler(serviceFields.limitCpu),
+      memory: valueHandler(serviceFields.limitMemory),
+      pids: valueHandler(serviceFields.limitPids, withoutLimit),
     },
     reservations: {
-      cpus: valueRow(serviceFields.reserveCpu),
-      memory: valueRow(serviceFields.reserveMemory),
+      cpus: valueHandler(serviceFields.reserveCpu),
+      memory: valueHandler(serviceFields.reserveMemory),
       generic_resources: genericResources,
       devices: gpus,
     },
   },
   restart_policy: {
-    condition: valueRow(serviceFields.restartCondition),
-    delay: valueRow(serviceFields.restartDelay),
-    max_attempts: valueRow(serviceFields.restartMaxAttempts),
-    window: valueRow(serviceFields.restartWindow),
+    condition: valueHandler(serviceFields.restartCondition),
+    delay: valueHandler(serviceFields.restartDelay),
+    max_attempts: valueHandler(serviceFields.restartMaxAttempts),
+    window: valueHandler(serviceFields.restartWindow),
   },
   placement: {
-    constraints: listRow(serviceFields.constraints),
+    constraints: listHandler(serviceFields.constraints),
     preferences,
-    max_replicas_per_node: valueRow(serviceFields.maxReplicasPerNode),
+    max_replicas_per_node: valueHandler(serviceFields.maxReplicasPerNode),
   },
 };
 
-/** Older keys for the limits, used when `deploy` has none. */
-export const OLDER_LIMITS: Readonly<Record<string, readonly [row: Row, instead: readonly string[]]>> = {
-  cpus: [valueRow(serviceFields.limitCpu), ['limits', 'cpus']],
-  mem_limit: [valueRow(serviceFields.limitMemory), ['limits', 'memory']],
-  pids_limit: [valueRow(serviceFields.limitPids, withoutLimit), ['limits', 'pids']],
-  mem_reservation: [valueRow(serviceFields.reserveMemory), ['reservations', 'memory']],
+/** Service-level keys of Compose version 2, each with the key below `deploy.resources` that takes precedence. */
+export const OLDER_LIMITS: Readonly<
+  Record<string, readonly [handler: KeyHandler, instead: readonly string[]]>
+> = {
+  cpus: [valueHandler(serviceFields.limitCpu), ['limits', 'cpus']],
+  mem_limit: [valueHandler(serviceFields.limitMemory), ['limits', 'memory']],
+  pids_limit: [valueHandler(serviceFields.limitPids, withoutLimit), ['limits', 'pids']],
+  mem_reservation: [valueHandler(serviceFields.reserveMemory), ['reservations', 'memory']],
 };
 
 const { autoscale } = serviceFields;
 
 /** The keys below `deploy.x-autoscale`. `max` is read first, because the other keys need it. */
-export const AUTOSCALE_ROWS = {
-  max: valueRow(autoscale.maxReplicas),
-  min: valueRow(autoscale.minReplicas),
-  cpu: valueRow(autoscale.cpu),
-  memory: valueRow(autoscale.memory),
-  requests: valueRow(autoscale.requests),
-  connections: valueRow(autoscale.connections),
+export const AUTOSCALE_HANDLERS = {
+  max: valueHandler(autoscale.maxReplicas),
+  min: valueHandler(autoscale.minReplicas),
+  cpu: valueHandler(autoscale.cpu),
+  memory: valueHandler(autoscale.memory),
+  requests: valueHandler(autoscale.requests),
+  connections: valueHandler(autoscale.connections),
 };

@@ -14,7 +14,7 @@ import {
 import { usedSubnets } from './wires.ts';
 
 /** The requested configuration of a playground, stored in a file. */
-export interface PlaygroundShape {
+export interface PlaygroundConfig {
   readonly name: string;
   readonly managers: number;
   readonly workers: number;
@@ -27,55 +27,55 @@ export interface PlaygroundShape {
   readonly daemonOptions?: readonly string[];
 }
 
-export interface ShapeOptions {
+export interface ConfigOptions {
   readonly managers?: number;
   readonly workers?: number;
   readonly daemon?: readonly string[];
   readonly dataLimitBytes?: number;
-  /** Only for a new playground. */
+  /** Additional flags for skepd; ignored for an existing playground. */
   readonly daemonOptions?: readonly string[];
 }
 
-/** A daemon needs room for its identity and its log. */
+/** A daemon needs disk space for its identity and its log. */
 export const MIN_DATA_LIMIT_BYTES = 1024 * 1024;
 
-function shapeFile(name: string): string {
+function configFile(name: string): string {
   return join(RUN_ROOT, name, 'playground.json');
 }
 
-async function readShape(name: string): Promise<PlaygroundShape | undefined> {
-  const text = await readFile(shapeFile(name), 'utf8').catch(() => undefined);
-  return text === undefined ? undefined : (JSON.parse(text) as PlaygroundShape);
+async function loadConfig(name: string): Promise<PlaygroundConfig | undefined> {
+  const text = await readFile(configFile(name), 'utf8').catch(() => undefined);
+  return text === undefined ? undefined : (JSON.parse(text) as PlaygroundConfig);
 }
 
 /** Throws NOT_FOUND when the playground does not exist. */
-export async function requireShape(name: string): Promise<PlaygroundShape> {
+export async function requireConfig(name: string): Promise<PlaygroundConfig> {
   requirePlaygroundName(name);
-  const shape = await readShape(name);
-  if (shape === undefined) {
+  const config = await loadConfig(name);
+  if (config === undefined) {
     throw new SkepError('NOT_FOUND', `no such playground: ${name}`, {
       help: 'start a playground: skep playground up',
     });
   }
-  return shape;
+  return config;
 }
 
 /** Throws NOT_FOUND unless the playground has the host. */
-export async function requireHost(name: string, host: string): Promise<PlaygroundShape> {
-  const shape = await requireShape(name);
-  const hosts = hostNames(shape.managers + shape.workers);
+export async function requireHost(name: string, host: string): Promise<PlaygroundConfig> {
+  const config = await requireConfig(name);
+  const hosts = hostNames(config.managers + config.workers);
   if (!hosts.includes(host)) {
     throw new SkepError('NOT_FOUND', `no such host in the playground ${name}: ${host}`, {
       help: `available hosts: ${hosts.join(', ')}`,
     });
   }
-  return shape;
+  return config;
 }
 
 /** Writes a configuration atomically. */
-export async function writeShape(shape: PlaygroundShape): Promise<void> {
-  await mkdir(join(RUN_ROOT, shape.name), { recursive: true });
-  await replaceFile(shapeFile(shape.name), JSON.stringify(shape), { durably: false, mode: 0o644 });
+export async function savePlaygroundConfig(config: PlaygroundConfig): Promise<void> {
+  await mkdir(join(RUN_ROOT, config.name), { recursive: true });
+  await replaceFile(configFile(config.name), JSON.stringify(config), { durably: false, mode: 0o644 });
 }
 
 function checkOptions(managers: number, workers: number, dataLimitBytes: number | undefined): void {
@@ -89,8 +89,8 @@ function checkOptions(managers: number, workers: number, dataLimitBytes: number 
 }
 
 /** Returns the target configuration for `up`: the existing one, with workers added if requested. */
-export async function planShape(name: string, options: ShapeOptions): Promise<PlaygroundShape> {
-  const existing = await readShape(name);
+export async function planConfig(name: string, options: ConfigOptions): Promise<PlaygroundConfig> {
+  const existing = await loadConfig(name);
   const managers = options.managers ?? existing?.managers ?? 1;
   const workers = options.workers ?? existing?.workers ?? 2;
   const dataLimitBytes = options.dataLimitBytes ?? existing?.dataLimitBytes;
@@ -105,10 +105,14 @@ export async function planShape(name: string, options: ShapeOptions): Promise<Pl
   if (managers !== existing.managers || workers < existing.workers || !sameDisks) {
     const disks =
       existing.dataLimitBytes === undefined ? '' : `, ${existing.dataLimitBytes} bytes of data each`;
-    const has = `${existing.managers} managers and ${existing.workers} workers${disks}`;
-    throw new SkepError('FAILED_PRECONDITION', `the playground "${name}" is already running with ${has}`, {
-      help: 'you can only add workers; for other changes, remove it first: skep playground down',
-    });
+    const description = `${existing.managers} managers and ${existing.workers} workers${disks}`;
+    throw new SkepError(
+      'FAILED_PRECONDITION',
+      `the playground "${name}" is already running with ${description}`,
+      {
+        help: 'you can only add workers; for other changes, remove it first: skep playground down',
+      },
+    );
   }
   return { ...existing, managers, workers };
 }
@@ -116,7 +120,7 @@ export async function planShape(name: string, options: ShapeOptions): Promise<Pl
 /** One file per subnet in use, named after its third byte and containing the playground's name. */
 const CLAIMS = join(RUN_ROOT, '.subnets');
 
-/** Creates the claim atomically, so that two playgrounds never share a subnet. */
+/** Tries to reserve a subnet. The file is created exclusively, so that two playgrounds never share a subnet. */
 async function claim(subnet: number, name: string): Promise<boolean> {
   const path = join(CLAIMS, String(subnet));
   await mkdir(CLAIMS, { recursive: true });
