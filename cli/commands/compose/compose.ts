@@ -193,6 +193,11 @@ function addExec(compose: SkepCommand, context: Context, mergeFlags: MergeFlags)
       number === undefined
         ? containers.find((container) => existingContainer(container).isRunning)
         : containers.find(({ spec }) => spec.container.labels[LABELS.number] === String(number));
+    if (chosen === undefined && number !== undefined) {
+      throw new SkepError('NOT_FOUND', `service ${service} has no container with the index ${number}`, {
+        help: 'list the containers with skep compose ps -a',
+      });
+    }
     const { inputIsTerminal, outputIsTerminal } = context.terminal;
     const tty = flags.tty !== false && inputIsTerminal && outputIsTerminal;
     const reference = (chosen ?? containers[0])?.id ?? service;

@@ -70,6 +70,14 @@ describe('skep compose on a node', { skip: skipReason }, () => {
     assert.equal(bytes.toString(), 'built\npage\nhidden');
   });
 
+  it('executes a command only in the container with the given index', async () => {
+    assert.equal((await compose('exec', '--index', '1', 'web', 'echo', 'hi')).bytes.toString(), 'hi\n');
+    const { exitCode, stderr, bytes } = await run({ input: '' }, 'exec', '--index', '7', 'web', 'echo', 'hi');
+    assert.notEqual(exitCode, 0);
+    assert.match(stderr, /service web has no container with the index 7/);
+    assert.equal(bytes.length, 0);
+  });
+
   it('lists containers and prints their logs', async () => {
     const { stdout } = await compose('ps', '--format', '{{.Name}} {{.Service}}');
     assert.equal(stdout, 'shop-db-1 db\nshop-web-1 web\n');
