@@ -240,6 +240,7 @@ function scheduleLines(service: Service, nowMs: number): readonly string[] {
 function releaseLines({ spec, release }: Service): readonly string[] {
   const policy = spec.release;
   const { numbers, failure } = release ?? {};
+  const measured = numbers?.requests === 0 ? undefined : numbers;
   return [
     ...(release === undefined
       ? []
@@ -247,8 +248,8 @@ function releaseLines({ spec, release }: Service): readonly string[] {
           ['State', release.state],
           ['Traffic of the new version', isReleasing({ release }) ? `${release.share} %` : undefined],
           ['Requests', numbers?.requests],
-          ['Succeeded', numbers === undefined ? undefined : `${successRateOf(numbers)} %`],
-          ['Latency (95 %)', numbers === undefined ? undefined : formatDuration(numbers.latencyMs)],
+          ['Succeeded', measured && `${successRateOf(measured)} %`],
+          ['Latency (95 %)', measured && formatDuration(measured.latencyMs)],
           [
             'Withdrawn because of',
             failure === undefined ? undefined : (failureText(failure) ?? failure.cause),
@@ -315,10 +316,9 @@ export function formatServicePretty(service: Service, nowMs: number): string {
     ...block('ControlGroup:', controlGroupLines(spec.task.container.controlGroup)),
     ...block('Limits:', resourceLines(spec.task.limits)),
     ...block('Reservations:', resourceLines(spec.task.reservations)),
-    ...(spec.task.sidecars?.items ?? []).flatMap((sidecar) => [
-      `Sidecar:\t${sidecar.name}`,
-      ...containerLines(sidecar.container).map(([name, value]) => ` ${name}:\t${value}`),
-    ]),
+    ...(spec.task.sidecars?.items ?? []).flatMap(({ name, container }) =>
+      block(`Sidecar:\t${name}`, containerLines(container)),
+    ),
     ...block('Networks:', [['Ids', spec.task.networks.map(({ target }) => target).join(' ')]]),
     `Endpoint Mode:\t${spec.endpoint.mode}`,
     ...(ports.length === 0 ? [] : ['Ports:']),

@@ -1,6 +1,8 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
+import { formatServicePretty } from '../../cli/format/service-pretty.ts';
 import { formatFinding } from '../../stack/text/findings.ts';
+import { sampleService } from '../cli/sample-objects.ts';
 import { desired } from './reading.ts';
 
 function read(text: string) {
@@ -16,6 +18,14 @@ function read(text: string) {
 }
 
 describe('the sidecars of a service', () => {
+  it('appear in inspect --pretty with only the settings that they have', () => {
+    const { result } = read('services: {web: {image: "web:1", x-sidecars: {proxy: {image: "envoy:1"}}}}');
+    const spec = result?.services[0]?.spec;
+    assert.ok(spec);
+    const text = formatServicePretty(sampleService({}, { spec }), 0);
+    assert.match(text, /^Sidecar:\tproxy\n Image:\tenvoy:1\n Init:\tfalse\n\S/m);
+  });
+
   it('are the services in x-sidecars and those that share its network', () => {
     const { services, result, messages } = read(`
 services:

@@ -4,6 +4,7 @@ import type { Service } from '../../../lib/domain/objects.ts';
 import type { TemplateObject } from '../../../lib/go-template/values.ts';
 import { scheduleSentence } from '../../../lib/schedules/run-text.ts';
 import { scheduleOf } from '../../../lib/schedules/schedule.ts';
+import { isReleasing, releaseText } from '../../../lib/services/release.ts';
 import { formatScaling } from '../../../lib/specification/autoscale-fields.ts';
 import { formatAgo } from '../../../lib/text/units.ts';
 import type { Context } from '../../context.ts';
@@ -86,6 +87,11 @@ function scalingSentence({ spec, scaling }: Service, nowMs: number): string | un
   return `${spec.name} scaled ${formatAgo(scaling.changedAtMs, nowMs)} from ${formatScaling(scaling)}`;
 }
 
+/** Explains why two versions of a service are running. */
+function releaseSentence(service: Service): string | undefined {
+  return isReleasing(service) ? `${service.spec.name}: ${releaseText(service)}` : undefined;
+}
+
 export function addTaskListOptions(command: SkepCommand): SkepCommand {
   addListOptions(command);
   command.option('--no-trunc', 'Do not truncate output');
@@ -131,7 +137,11 @@ export function addReadCommands(parent: SkepCommand, context: Context): void {
     const find = async (reference: string) => {
       const service = await context.control().getService({ reference });
       const nowMs = context.terminal.nowMs();
-      const summaries = [scheduleSentence(service, nowMs), scalingSentence(service, nowMs)];
+      const summaries = [
+        scheduleSentence(service, nowMs),
+        scalingSentence(service, nowMs),
+        releaseSentence(service),
+      ];
       sentences.push(...summaries.filter((text) => text !== undefined));
       services.push(service);
       return service;

@@ -2,7 +2,8 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { applyUpdateFlags, specOfCreate } from '../../../cli/commands/service/core/service-flags.ts';
 import type { Flags } from '../../../cli/flag-values.ts';
-import type { ReleasePolicy, ServiceSpec } from '../../../lib/domain/objects.ts';
+import { formatServicePretty } from '../../../cli/format/service-pretty.ts';
+import type { Release, ReleasePolicy, Service, ServiceSpec } from '../../../lib/domain/objects.ts';
 import { SkepError } from '../../../lib/errors.ts';
 import { validateServiceSpec } from '../../../lib/validation/service-spec.ts';
 import { desired } from '../../stack/reading.ts';
@@ -88,6 +89,21 @@ describe('the settings of canary and blue-green updates', () => {
   }
 });
 
+describe('a canary update in inspect --pretty', () => {
+  it('has a success rate and a latency only after a request', () => {
+    const shown = (requests: number) => {
+      const release: Release = {
+        ...{ state: 'watching', sinceMs: 0, startedAtMs: 0, newVersion: 2, step: 0, share: 10 },
+        policy: { kind: 'canary', steps: [10] },
+        numbers: { requests, errors: 0, slow: 0, latencyMs: 5 },
+      };
+      return formatServicePretty(sampleService({}, { release }), 0);
+    };
+    assert.match(shown(4), / Requests:\t4\n Succeeded:\t100 %\n Latency \(95 %\):\t5ms\n/);
+    assert.match(shown(0), / Requests:\t0\nUpdateConfig:/);
+  });
+});
+
 describe('skep service promote and abort', () => {
   const watching = sampleService(
     {},
@@ -113,6 +129,20 @@ describe('skep service promote and abort', () => {
       assert.deepEqual([exitCode, stdout], [0, 'web\nverify: canary with 50 % of the traffic\n']);
     });
     assert.deepEqual(asked, [{ reference: 'web', full: true }]);
+  });
+
+  it('are suggested by service ps while the update waits', async () => {
+    const policy = { kind: 'canary', steps: [10, 50], promote: 'manual' } as const;
+    const waiting = { ...watching, release: watching.release && { ...watching.release, policy } } as Service;
+    const control = {
+      getService: async () => waiting,
+      listTasks: async () => ({ tasks: [] }),
+      listNodes: async () => ({ nodes: [] }),
+    };
+    await withDaemon({ control }, async ({ run }) => {
+      const { stderr } = await run(['service', 'ps', 'web']);
+      assert.equal(stderr, 'web: canary with 50 % of the traffic: waiting for skep service promote web\n');
+    });
   });
 
   it('explain that no update is in progress', async () => {
