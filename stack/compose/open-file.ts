@@ -37,9 +37,9 @@ export function openFile(path: string, shown: string, place: Place, project: Pro
   const content = sources.text(path, place, { allowsBadBytes: true });
   const documents = content === undefined ? undefined : readYaml(shown, content, findings);
   if (documents === undefined) return [];
+  const interpolator = new Interpolator(lookUp, findings);
   const opened = documents.flatMap((document): readonly OpenFile[] => {
-    const content =
-      document.kind === 'mapping' ? new Interpolator(lookUp, findings).fill(document) : document;
+    const content = document.kind === 'mapping' ? interpolator.fill(document) : document;
     if (content.kind === 'mapping') return [{ path, content, project }];
     const isEmpty = document.kind === 'scalar' && document.value === null;
     if (!isEmpty)
@@ -76,10 +76,10 @@ class Interpolator {
       this.#length += filled.length;
       if (this.#length > MAX_FILLED_LENGTH) {
         throw new SubstitutionError(
-          `the stack is longer than ${MAX_FILLED_LENGTH} characters after replacing variables`,
+          `the file is longer than ${MAX_FILLED_LENGTH} characters after replacing variables`,
         );
       }
-      return { ...value, kind: 'scalar', value: filled, isFilled: true };
+      return { ...value, kind: 'scalar', value: filled };
     } catch (thrown) {
       if (!(thrown instanceof SubstitutionError)) throw thrown;
       this.#findings.refuse(value.place, thrown.message, thrown.help);

@@ -14,8 +14,6 @@ export interface Scalar extends Placed {
   readonly value: string | number | boolean | null;
   /** The spelling of a number when it matters: `0440`, `1.50`. */
   readonly written?: string;
-  /** True when variables were replaced in the value. The result is always a string. */
-  readonly isFilled?: boolean;
 }
 
 export interface List extends Placed {
