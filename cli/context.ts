@@ -87,7 +87,7 @@ function socketPathOf(host: string): string {
   return path;
 }
 
-function isRemote(host: string): boolean {
+export function isRemote(host: string): boolean {
   return host.startsWith('ssh://');
 }
 

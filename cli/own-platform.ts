@@ -1,7 +1,7 @@
 import type { Platform } from '../lib/domain/image.ts';
 import { normalArchitecture } from '../lib/images/platform.ts';
 
-/** Returns the platform of this machine, which is also that of the node. */
+/** Returns the platform of this machine. A node that is reached over SSH can have another one. */
 export function ownPlatform(): Platform {
   return { os: 'linux', architecture: normalArchitecture(process.arch), variant: '' };
 }

@@ -8,6 +8,8 @@ import { SkepError } from '../../lib/errors.ts';
 import type { PeerFacts } from '../../lib/host-check/peer-check.ts';
 import { OVERLAY_LINK } from '../../lib/network/link-names.ts';
 import type { Clock } from '../../lib/seams.ts';
+import { ownMachine } from '../../platform/machine.ts';
+import { ownOperatingSystem } from '../../platform/operating-system.ts';
 import { runToEnd } from '../../platform/run-program.ts';
 import { createSlots } from '../../platform/slots.ts';
 import { systemClock } from '../../platform/system-clock.ts';
@@ -90,6 +92,8 @@ async function describeNode({
     dataRoot: options.dataRoot,
     runRoot: options.runRoot,
     pid: process.pid,
+    machine: ownMachine(),
+    system: await ownOperatingSystem(),
     ...(quorum === undefined ? {} : { quorum }),
     ...(active?.manager && options.dockerTcp !== ''
       ? { dockerAddress: addressForClients(options.dockerTcp, active.state.advertiseAddress) }

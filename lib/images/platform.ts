@@ -145,5 +145,6 @@ export interface OperatingSystem {
   readonly name: string;
   /** Empty when the system has no versions. */
   readonly version: string;
-  readonly cgroupVersion: '1' | '2';
+  /** `1` or `2` */
+  readonly cgroupVersion: string;
 }

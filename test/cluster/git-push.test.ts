@@ -142,6 +142,26 @@ describe('git push to a node', { skip }, () => {
     assert.match(stderr, /^remote: Creating service blog_web/m);
   });
 
+  it('is also reached by skep, which creates the directories of bind mounts on the node only', async () => {
+    const bin = join(cluster.folder, 'bin');
+    await mkdir(bin);
+    await writeFile(join(bin, 'ssh'), `#!/bin/sh\nPATH=/usr/bin exec ${ssh.client} "$@"\n`, { mode: 0o755 });
+    const file = join(cluster.folder, 'compose.yaml');
+    await writeFile(file, 'services: {a: {image: "hello-web:1", volumes: ["/run/by-compose:/x"]}}');
+    const remote = `PATH=${bin}:$PATH HOME=/run skep --host ssh://root@${ssh.address}`;
+    const lines = [
+      `${remote} run --rm -v /run/by-run:/x hello-web:1 echo`,
+      `${remote} compose -f ${file} -p a up -d`,
+    ];
+    for (const line of lines) {
+      const { exitCode, stderr } = await client(['sh', '-c', line]);
+      assert.equal(exitCode, 0, stderr);
+    }
+    const created = async (host: string) =>
+      (await execInHost(cluster.name, host, ['ls', '/run'])).stdout.match(/^by-.*/gm);
+    assert.deepEqual([await created('h1'), await created(CLIENT_HOST)], [['by-compose', 'by-run'], null]);
+  });
+
   it('works for members of the group skep, and without a Dockerfile', async () => {
     const alice = `alice@${ssh.address}`;
     const created = await client([ssh.client, alice, 'skep git init pages --replicas 2']);

@@ -11,7 +11,7 @@ import type { Context } from '../../context.ts';
 import { NO_TIMEOUT } from '../../context.ts';
 import { booleanFlag, countFlag, type Flags, listFlag, textFlag } from '../../flag-values.ts';
 import { INTERRUPTED_EXIT_CODE, UsageError } from '../../usage.ts';
-import { makeBindSource } from '../container/create.ts';
+import { withBindSources } from '../container/create.ts';
 import { withImage } from '../container/missing-image.ts';
 import { buildImages, localImageId } from '../stack/build-images.ts';
 import { containersOf, existingContainer, inStopOrder, stopAndRemove } from './containers.ts';
@@ -414,9 +414,8 @@ async function createContainer(
   spec: LocalContainerSpec,
   files: readonly PlacedFile[],
 ): Promise<string> {
-  // As in Docker Compose, missing directories are created.
-  for (const mount of spec.container.mounts) if (mount.kind === 'bind') await makeBindSource(mount.source);
-  const { id, warnings } = await context.containers().create({ spec }, NO_TIMEOUT);
+  const request = { spec: await withBindSources(context, spec) };
+  const { id, warnings } = await context.containers().create(request, NO_TIMEOUT);
   for (const warning of warnings) context.terminal.writeError(`WARNING: ${warning}\n`);
   for (const file of files) await putFile(context, id, file);
   return id;

@@ -1,9 +1,10 @@
 import { mkdir, open, rm } from 'node:fs/promises';
 import { resolve } from 'node:path';
+import type { Platform } from '../../../lib/domain/image.ts';
 import type { LocalContainerSpec } from '../../../lib/domain/local-container.ts';
 import { SkepError, systemCodeOf } from '../../../lib/errors.ts';
 import type { Context } from '../../context.ts';
-import { NO_TIMEOUT } from '../../context.ts';
+import { isRemote, NO_TIMEOUT } from '../../context.ts';
 import { type Flags, listFlag, textFlag } from '../../flag-values.ts';
 import { ownPlatform } from '../../own-platform.ts';
 import { type SkepCommand, UsageError } from '../../usage.ts';
@@ -11,6 +12,15 @@ import { readInputs } from '../read-inputs.ts';
 import { specOfContainer } from './core/container-spec.ts';
 import { withImage } from './missing-image.ts';
 import { addContainerOptions } from './run-options.ts';
+
+async function nodePlatform(context: Context): Promise<Platform> {
+  // If the daemon does not answer, the next call reports why.
+  const info = await context
+    .local()
+    .info({})
+    .catch(() => undefined);
+  return { ...ownPlatform(), ...(info?.machine && { architecture: info.machine.architecture }) };
+}
 
 /** Returns the specification for a command line of `run` or `create`, and reads the files that it refers to. */
 export async function readContainerSpec(
@@ -22,14 +32,14 @@ export async function readContainerSpec(
   const spec = specOfContainer(image, args, flags, {
     ...(await readInputs(context, flags)),
     resolvePath: (path) => resolve(path),
-    platform: ownPlatform(),
+    platform: textFlag(flags, 'platform') === undefined ? ownPlatform() : await nodePlatform(context),
   });
   // As in Docker, stdin closes when the attached client disconnects. A detached container keeps stdin open.
   return spec.container.openStdin === true && flags.detach !== true ? { ...spec, stdinOnce: true } : spec;
 }
 
 /** Creates the directory for a bind mount if it is missing. */
-export async function makeBindSource(path: string): Promise<void> {
+async function makeBindSource(path: string): Promise<void> {
   try {
     await mkdir(path, { recursive: true });
   } catch (cause) {
@@ -37,6 +47,25 @@ export async function makeBindSource(path: string): Promise<void> {
     if (systemCodeOf(cause) === 'EEXIST') return;
     throw new SkepError('FAILED_PRECONDITION', `cannot create the directory ${path}`, { cause });
   }
+}
+
+/**
+ * Creates the missing directories of all bind mounts, as Docker Compose does. For a remote node, returns a specification
+ * that makes the node create them.
+ */
+export async function withBindSources(
+  context: Context,
+  spec: LocalContainerSpec,
+): Promise<LocalContainerSpec> {
+  const { container } = spec;
+  if (isRemote(context.host())) {
+    const mounts = container.mounts.map((mount) =>
+      mount.kind === 'bind' ? { ...mount, createMountpoint: true } : mount,
+    );
+    return { ...spec, container: { ...container, mounts } };
+  }
+  for (const mount of container.mounts) if (mount.kind === 'bind') await makeBindSource(mount.source);
+  return spec;
 }
 
 /** Creates missing directories for `--volume`, as Docker does; `--mount` rejects them. */
@@ -84,7 +113,8 @@ export async function createContainer(
 ): Promise<string> {
   const idFile = await openIdFile(textFlag(flags, 'cidfile'));
   try {
-    await makeVolumeSources(spec, flags);
+    // A remote node creates the directories itself when the container starts.
+    if (!isRemote(context.host())) await makeVolumeSources(spec, flags);
     const { id, warnings } = await withImage(context, spec.container.image, flags, () =>
       context.containers().create({ spec }, NO_TIMEOUT),
     );

@@ -206,12 +206,12 @@ async function infoView(context: Context, info: NodeInfo, timeoutMs: number): Pr
   const [{ containers }, swarm, system] = await Promise.all([
     context.containers().list({ all: true, size: false }),
     swarmOf(context, info, timeoutMs),
-    ownOperatingSystem(),
+    info.system ?? ownOperatingSystem(),
   ]);
   return inspected(
     'info',
     info,
-    infoJson(info, containers, swarm, { machine: ownMachine(), system, nowMs: Date.now() }),
+    infoJson(info, containers, swarm, { machine: info.machine ?? ownMachine(), system, nowMs: Date.now() }),
   );
 }
 
@@ -237,7 +237,7 @@ function versionView(client: ClientVersion, info: NodeInfo | undefined): Templat
   const skepFields = { client, ...(info === undefined ? {} : { server: { version: info.version } }) };
   return inspected('version', skepFields, {
     Client: dockerClient,
-    Server: info === undefined ? null : versionJson(info, machine),
+    Server: info === undefined ? null : versionJson(info, info.machine ?? machine),
   });
 }
 
