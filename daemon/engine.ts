@@ -23,7 +23,7 @@ import { createNodeIngress, type NodeIngress } from './ingress/node-ingress.ts';
 import { createNodeNetwork, type NodeNetwork, RESOLVER_ADDRESS } from './networks/node-network.ts';
 import type { DaemonOptions } from './options.ts';
 
-/** The version for nodes and `skep version`; must match package.json. */
+/** The version that nodes report and `skep version` prints; must match package.json. */
 export const VERSION = '0.3.0';
 
 export type NodeExecutor = Awaited<ReturnType<typeof createExecutor>>;
@@ -34,7 +34,7 @@ export interface Engine {
   readonly images: ImageStore & ImageExchange;
   /** Opens no connection before the first use. */
   readonly registry: RegistryClient;
-  /** Reaches authorities for certificates. Opens no connection before the first use. */
+  /** The client for ACME certificate authorities. Opens no connection before the first use. */
   readonly authorities: AuthorityConnection;
   readonly puller: CountingPuller;
   readonly volumes: VolumeStore;
@@ -47,7 +47,7 @@ export interface Engine {
   close(): Promise<void>;
 }
 
-/** Returns the keeper's folder for running containers, which is in memory if /run is. */
+/** Returns the folder in which the keeper, the process that supervises containers, stores their runtime state. */
 export function stateFolder({ runRoot }: DaemonOptions): string {
   return join(runRoot, 'containers');
 }
@@ -67,7 +67,7 @@ export const UNPACK_BINARY = join(PROJECT_ROOT, 'build', 'skep-unpack');
 
 const KEEPER_BINARY = join(PROJECT_ROOT, 'build', 'skep-keeper');
 
-/** Returns the folder with the containers that are paused while their volume is copied. */
+/** Returns the folder that records which containers are paused while their volume is copied. */
 export function pausedFolder({ runRoot }: Pick<DaemonOptions, 'runRoot'>): string {
   return join(runRoot, 'paused');
 }
@@ -97,7 +97,7 @@ export async function startEngine(options: DaemonOptions, log: Log): Promise<Eng
     cgroupParent,
     log,
   });
-  // Leftovers belong to a single run; the permanent files of local containers are elsewhere.
+  // Remove containers that the keeper does not know. Standalone containers keep their permanent files elsewhere.
   await executor.cleanLeftovers([]);
   await resumeLeftovers(executor, pausedFolder(options), log);
   const forwarding = createLogForwarding({ hostname: options.hostname, clock: systemClock, log });
@@ -146,7 +146,7 @@ export interface NodeSeams extends Seams {
   readonly engine: Engine;
 }
 
-/** The longest time without data in an answer. */
+/** How long a response may go without data. */
 const STALL_TIMEOUT_MS = 30_000;
 /** A chain of certificates has a few kilobytes. */
 const MAX_ANSWER_BYTES = 1024 * 1024;
@@ -157,8 +157,8 @@ interface AuthorityConnection {
 }
 
 /**
- * Connects to authorities for certificates, like to registries: through the proxies of the environment, with the roots of
- * the system, and those in the folders of the settings.
+ * Connects to ACME certificate authorities in the same way as to registries: through the proxies set in the
+ * environment, trusting the system's root certificates and those in `certificateFolders`.
  */
 export function connectAuthorities({
   certificateFolders,

@@ -4,19 +4,19 @@ import { releaseIdleMemory } from '../platform/idle-memory.ts';
 import { parseDaemonOptions } from './options.ts';
 import { type Daemon, startDaemon } from './skepd.ts';
 
-/** A longer stop is aborted; containers do not depend on it. */
+/** The daemon exits after this time even if its shutdown has not finished. Containers are not affected. */
 const STOP_TIMEOUT_MS = 10_000;
 /** Tells the supervisor not to restart the daemon; also in docs/skepd.service. */
 const STOPPED_EXIT_CODE = 80;
-const ANSWER_MS = 200;
+const RESPONSE_GRACE_MS = 200;
 const COLLECT_AFTER_MS = 10_000;
 const MAX_COLLECTED_BYTES = 64_000_000;
-const ORDER: Readonly<Record<LogLevel, number>> = { debug: 0, info: 1, warn: 2, error: 3 };
+const LEVEL_ORDER: Readonly<Record<LogLevel, number>> = { debug: 0, info: 1, warn: 2, error: 3 };
 
 /** Writes each message as a line to standard error: time, level, sentence, then `key=value` fields. */
 function createDaemonLog(minimum: LogLevel): Log {
   return (level, message, fields = {}) => {
-    if (ORDER[level] < ORDER[minimum]) return;
+    if (LEVEL_ORDER[level] < LEVEL_ORDER[minimum]) return;
     const rest = Object.entries(fields)
       .filter(([, value]) => value !== undefined)
       .map(([key, value]) => ` ${key}=${typeof value === 'string' ? JSON.stringify(value) : value}`);
@@ -24,7 +24,7 @@ function createDaemonLog(minimum: LogLevel): Log {
   };
 }
 
-/** After the first signal, the daemon finishes its work. */
+/** Shuts the daemon down cleanly on the first signal, or when the node is stopped. Further signals are ignored. */
 function stopOnSignal(daemon: Daemon): void {
   let stopping = false;
   const stop = (message: string, fields: Readonly<Record<string, string>>, exitCode: number) => {
@@ -44,15 +44,17 @@ function stopOnSignal(daemon: Daemon): void {
     process.on(signal, () => stop('The daemon is stopping; containers keep running.', { signal }, 0));
   }
   void daemon.stopped.then(() => {
-    // The client should get the answer first.
+    // Wait a moment, so that the client gets the response to its stop request.
     setTimeout(
-      () => stop('The daemon stops because the node was told to stop.', {}, STOPPED_EXIT_CODE),
-      ANSWER_MS,
+      () => stop('The daemon is stopping because the node was stopped.', {}, STOPPED_EXIT_CODE),
+      RESPONSE_GRACE_MS,
     );
   });
 }
 
-/** An idle daemon would keep the garbage of its start for hours. With a large state, the collection would take too long. */
+/**
+ * Frees the garbage from startup, which an idle daemon would keep for hours. Skips a large heap, which takes too long.
+ */
 function collectGarbage(): void {
   if (process.memoryUsage().heapUsed < MAX_COLLECTED_BYTES) globalThis.gc?.();
 }

@@ -31,7 +31,7 @@ export interface DaemonOptions extends ImageOptions {
   /** `host:port` of Docker's API for remote clients with a certificate, on managers; empty = none. */
   readonly dockerTcp: string;
   readonly dashboard: DashboardSettings;
-  /** The parent of every container's group, in each hierarchy. */
+  /** The parent cgroup of all containers, in each cgroup hierarchy. */
   readonly cgroupParent: string;
   /** Default of `swarm init` and `swarm join`. */
   readonly listenAddress: string;
@@ -43,9 +43,9 @@ export interface DaemonOptions extends ImageOptions {
   /** Resources that the node cannot detect itself. */
   readonly genericResources: readonly GenericResource[];
   readonly genericDevices: readonly GenericDevices[];
-  /** For containers without a log driver. */
+  /** The default for containers that specify no log driver. */
   readonly logDriver: LogDriver;
-  /** The default for containers. */
+  /** The default of the security option `no-new-privileges`. */
   readonly noNewPrivileges: boolean;
   /** File of the default seccomp profile, or `unconfined`; empty = the built-in profile. */
   readonly seccompProfile: string;
@@ -77,14 +77,14 @@ function parseLevel(text: string): LogLevel {
   return level;
 }
 
-/** Parses `GPU=UUID1:/dev/nvidia0,/dev/nvidiactl`, a text for each of the node's resources. Throws INVALID_ARGUMENT. */
+/** Parses the values of `--generic-device`: `GPU=UUID1:/dev/nvidia0,/dev/nvidiactl`. Throws INVALID_ARGUMENT. */
 export function parseGenericDevices(
   texts: readonly string[],
   resources: readonly GenericResource[],
 ): readonly GenericDevices[] {
   return texts.map((text) => {
-    const invalid = (why: string): SkepError =>
-      new SkepError('INVALID_ARGUMENT', `generic device "${text}": ${why}`, {
+    const invalid = (reason: string): SkepError =>
+      new SkepError('INVALID_ARGUMENT', `generic device "${text}": ${reason}`, {
         help: 'for example --node-generic-resource GPU=UUID1 --generic-device GPU=UUID1:/dev/nvidia0,/dev/nvidiactl',
       });
     const colon = text.indexOf(':');
@@ -212,7 +212,7 @@ export function parseDaemonOptions(argv: readonly string[]): DaemonOptions {
 }
 
 interface WebOptions {
-  /** Networks of load balancers before this node, which report the addresses of clients. */
+  /** The networks of load balancers in front of this node, which are trusted to report client addresses. */
   readonly trustedProxies: readonly string[];
   /** True when these load balancers send the PROXY protocol. */
   readonly usesProxyProtocol: boolean;
@@ -222,14 +222,14 @@ function addWebOptions(command: Command): Command {
   return command
     .option(
       '--trusted-proxy <network>',
-      'load balancer before this node, whose X-Forwarded-For names the client: 10.0.0.0/24 (repeatable)',
+      'load balancer in front of this node, whose X-Forwarded-For is trusted: 10.0.0.0/24 (repeatable)',
       append,
       [],
     )
     .option('--proxy-protocol', 'web requests from the trusted proxies begin with the PROXY protocol');
 }
 
-/** Adds the length that stands for a single address. */
+/** Converts a single address to CIDR notation; a network is unchanged. */
 function asNetwork(text: string): string {
   if (text.includes('/')) return text;
   return `${text}/${text.includes(':') ? 128 : 32}`;
@@ -242,12 +242,12 @@ function webOptionsOf(command: Command): WebOptions {
     readonly proxyProtocol?: boolean;
   }>();
   const trustedProxies = trustedProxy.map(asNetwork);
-  const wrong = trustedProxies.findIndex(
+  const invalidIndex = trustedProxies.findIndex(
     (network) => parseBlock(network) === undefined && parseBlock6(network) === undefined,
   );
-  if (wrong !== -1) {
+  if (invalidIndex !== -1) {
     command.error(
-      `--trusted-proxy ${trustedProxy[wrong]}: expected an address or a network, such as 10.0.0.0/24`,
+      `--trusted-proxy ${trustedProxy[invalidIndex]}: expected an address or a network, such as 10.0.0.0/24`,
     );
   }
   if (proxyProtocol === true && trustedProxies.length === 0) {

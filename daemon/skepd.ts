@@ -53,7 +53,7 @@ import type { DaemonOptions } from './options.ts';
 type NodeAnswers = Handlers<typeof calledNodeMethods>;
 
 export interface Daemon {
-  /** Resolves when the node was told to stop, and all its containers have ended. */
+  /** Resolves when the node was asked to stop and all its containers have exited. */
   readonly stopped: Promise<void>;
   /** Stops serving. The containers keep running. */
   close(): Promise<void>;
@@ -64,12 +64,12 @@ function taskOnNode(membership: Membership, taskId: string): Task | undefined {
   return containers.find(({ task }) => task.id === taskId)?.task;
 }
 
-/** Starts everything that uses the engine. `ends` gets the cleanup of each part, in order. */
+/** Starts everything that uses the engine. Appends a cleanup function for each component to `cleanups`. */
 async function serveNode(
   options: DaemonOptions,
   engine: Engine,
   socketPath: string,
-  ends: (() => Promise<unknown>)[],
+  cleanups: (() => Promise<unknown>)[],
   log: Log,
   onStopped: () => void,
 ): Promise<void> {
@@ -82,16 +82,16 @@ async function serveNode(
     random: systemRandom,
     log,
   });
-  ends.push(() => membership.close());
+  cleanups.push(() => membership.close());
   const seams = { clock: systemClock, random: systemRandom, log };
   const networks = await openNodeNetworks({ options, engine, membership, ...seams });
-  ends.push(async () => networks.close());
+  cleanups.push(async () => networks.close());
   const containers = await openNodeContainers({ options, engine, membership, networks, ...seams });
-  ends.push(async () => containers.close());
+  cleanups.push(async () => containers.close());
   const server = createLocalServer();
   const onThisNode = { engine, membership, networks, containers: containers.context };
   const events = followNode({ ...onThisNode, nowMs: systemClock.nowMs });
-  ends.push(async () => events.close());
+  cleanups.push(async () => events.close());
   const stop = createStop({ engine, membership, containers, clock: systemClock, log }, onStopped);
   const control = refuseNamesOfNode(
     controlOnSocket(membership.requireManager, async () => membership.active()?.agent.session.described()),
@@ -99,20 +99,23 @@ async function serveNode(
   );
   server.serve(controlMethods, control);
   const { context } = containers;
-  const ownContainers = containerHandlers({ context, fileHandlers: containerFileHandlers(engine, context) });
+  const localContainers = containerHandlers({
+    context,
+    fileHandlers: containerFileHandlers(engine, context),
+  });
   const remoteContainers = () => remoteContainersOf(membership);
-  const routedContainers = routeContainers(ownContainers, remoteContainers);
+  const routedContainers = routeContainers(localContainers, remoteContainers);
   server.serve(containerMethods, routedContainers);
   const builder = await openNodeBuilder({ options, engine, ...seams });
   const buildCache = buildCacheOf(builder);
   const pulling = pullHandlers({ engine, clock: systemClock });
-  const others = { ...pulling, ...buildHandlers(builder) };
-  const images = imageHandlers({ engine, membership, containers, buildCache }, others);
+  const transferHandlers = { ...pulling, ...buildHandlers(builder) };
+  const images = imageHandlers({ engine, membership, containers, buildCache }, transferHandlers);
   server.serve(imageMethods, images);
   const networkCalls = networkHandlers({ engine, networks, containers: context });
   server.serve(nodeNetworksMethods, networkCalls);
-  const ownHoldings = holdingsOfNode({
-    containers: ownContainers,
+  const localHoldings = holdingsOfNode({
+    containers: localContainers,
     volumes: volumeHandlers(engine, membership),
     networks: networkCalls,
     images,
@@ -120,21 +123,21 @@ async function serveNode(
     layerFolders: [context.taskLayersFolder, context.folder],
     nowMs: systemClock.nowMs,
   });
-  answers = { ...ownContainers, ...ownHoldings };
-  const holdings = holdingsOfNodes({ control, own: ownHoldings, remoteContainers });
+  answers = { ...localContainers, ...localHoldings };
+  const holdings = holdingsOfNodes({ control, own: localHoldings, remoteContainers });
   server.serve(holdingsMethods, holdings);
   const services = { control, containers: routedContainers, holdings };
   const dashboard = createDashboard({ options, membership, services, ...seams });
-  ends.push(() => dashboard.close());
+  cleanups.push(() => dashboard.close());
   const local = localHandlers({ options, engine, membership, containers, events, dashboard, stop });
   server.serve(localMethods, local);
   await membership.resume();
   if (membership.isLocked()) engine.network.expectSwarm();
   containers.begin();
   const upkeep = startImageUpkeep({ options, engine, membership, containers, clock: systemClock, log });
-  ends.push(async () => upkeep.close());
+  cleanups.push(async () => upkeep.close());
   await listenOnSocket(server.listener, socketPath, { groupId: await findGroupId(USER_GROUP) });
-  ends.push(async () => {
+  cleanups.push(async () => {
     server.close();
     await rm(socketPath, { force: true });
   });
@@ -153,13 +156,13 @@ async function serveNode(
     volumeBytes: engine.volumes.usedBytes,
   };
   const dockerSockets = await openDockerSockets(options, calls, { membership, ...seams });
-  ends.push(() => dockerSockets.close());
+  cleanups.push(() => dockerSockets.close());
   await dashboard.open();
   const metrics = await openMetrics({ ...onThisNode, options, log });
-  ends.push(() => metrics.close());
+  cleanups.push(() => metrics.close());
 }
 
-/** Starts the daemon: engine, remembered membership and local socket. Rejects with a single sentence. */
+/** Starts the daemon: the engine, the stored cluster membership and the local socket. */
 export async function startDaemon(options: DaemonOptions, log: Log): Promise<Daemon> {
   requireSupportedMachine({ kernelRelease: release(), nftVersion: await readNftVersion() });
   return start(options, log).catch(async (thrown: unknown) => {
@@ -176,19 +179,19 @@ async function start(options: DaemonOptions, log: Log): Promise<Daemon> {
     await unlock();
     throw thrown;
   });
-  const ends: (() => Promise<unknown>)[] = [unlock, () => engine.close()];
+  const cleanups: (() => Promise<unknown>)[] = [unlock, () => engine.close()];
   async function close(): Promise<void> {
-    for (const end of ends.splice(0).reverse()) await end();
+    for (const cleanUp of cleanups.splice(0).reverse()) await cleanUp();
   }
   let onStopped: () => void = () => undefined;
   const stopped = new Promise<void>((resolve) => {
     onStopped = resolve;
   });
   try {
-    await serveNode(options, engine, socketPath, ends, log, onStopped);
+    await serveNode(options, engine, socketPath, cleanups, log, onStopped);
   } catch (thrown) {
-    await close().catch((again: unknown) => {
-      log('warn', 'The daemon could not stop cleanly.', { error: describeError(again) });
+    await close().catch((closeError: unknown) => {
+      log('warn', 'The daemon could not stop cleanly.', { error: describeError(closeError) });
     });
     throw thrown;
   }
@@ -196,7 +199,7 @@ async function start(options: DaemonOptions, log: Log): Promise<Daemon> {
   return { close, stopped };
 }
 
-const ATTEMPTS = 3;
+const LOCK_ATTEMPTS = 3;
 
 /** Returns a process's start in clock ticks since boot (proc(5), field 22 of stat); null when it has ended. */
 async function startTimeOf(pid: number): Promise<string | null> {
@@ -211,17 +214,22 @@ async function startTimeOf(pid: number): Promise<string | null> {
   }
 }
 
-/** Takes over the lock of a dead process. Throws FAILED_PRECONDITION with the process that holds the lock. */
+/**
+ * Locks the data root, taking over the lock of a dead process. Throws FAILED_PRECONDITION if a live process holds it.
+ */
 export async function lockDataRoot(dataRoot: string): Promise<() => Promise<void>> {
   await mkdir(dataRoot, { recursive: true, mode: 0o700 });
   const path = join(dataRoot, 'skepd.lock');
-  const ownLock = `${path}.${process.pid}`;
-  await writeFile(ownLock, JSON.stringify({ pid: process.pid, startTime: await startTimeOf(process.pid) }));
+  const temporaryPath = `${path}.${process.pid}`;
+  await writeFile(
+    temporaryPath,
+    JSON.stringify({ pid: process.pid, startTime: await startTimeOf(process.pid) }),
+  );
   try {
-    for (let attempt = 0; attempt < ATTEMPTS; attempt++) {
+    for (let attempt = 0; attempt < LOCK_ATTEMPTS; attempt++) {
       try {
         // Creating a link is atomic, so two daemons that start at once cannot both get the lock.
-        await link(ownLock, path);
+        await link(temporaryPath, path);
         return () => rm(path, { force: true });
       } catch (thrown) {
         if ((thrown as NodeJS.ErrnoException).code !== 'EEXIST') throw thrown;
@@ -237,7 +245,7 @@ export async function lockDataRoot(dataRoot: string): Promise<() => Promise<void
       await rm(path, { force: true });
     }
   } finally {
-    await rm(ownLock, { force: true });
+    await rm(temporaryPath, { force: true });
   }
   throw new SkepError('UNAVAILABLE', `cannot lock data root ${dataRoot}: other processes keep locking it`);
 }
@@ -250,15 +258,15 @@ async function readHolder(path: string): Promise<{ pid: number; startTime: strin
   }
 }
 
-/** Managers inform all nodes within moments; otherwise a shutdown does not wait for them. */
+/** How long a shutdown waits for the managers to take this node's tasks out of load balancing. */
 const MAX_WITHDRAWAL_MS = 5_000;
 const CHECK_PERIOD_MS = 50;
 
 type StoppingNode = Omit<UpkeepDependencies, 'options'>;
 
-/** Waits until the managers' network state, which all nodes get at once, no longer has this node's tasks. */
+/** Waits until the network state, which all nodes get at the same time, lists no task of this node as ready. */
 async function untilWithdrawn({ engine, clock }: StoppingNode): Promise<void> {
-  const untilMs = clock.nowMs() + MAX_WITHDRAWAL_MS;
+  const deadlineMs = clock.nowMs() + MAX_WITHDRAWAL_MS;
   const { network } = engine;
   const isServing = () =>
     network
@@ -266,7 +274,7 @@ async function untilWithdrawn({ engine, clock }: StoppingNode): Promise<void> {
       .backends.some(
         ({ nodeId, serviceId, ready }) => nodeId === network.nodeId() && serviceId !== '' && ready,
       );
-  while (isServing() && clock.nowMs() < untilMs) await pause(clock, CHECK_PERIOD_MS);
+  while (isServing() && clock.nowMs() < deadlineMs) await pause(clock, CHECK_PERIOD_MS);
   await pause(clock, TRANSIT_MS);
 }
 
@@ -284,9 +292,9 @@ async function drain(clock: Clock, { task, container }: TaskContainer): Promise<
 }
 
 /**
- * Stops everything on this node, as for a shutdown: tasks leave the mesh, then each container gets its stop signal and
- * grace period. The desired state stays: the next daemon starts them again, unless the managers moved them to other
- * nodes.
+ * Stops everything on this node, as for a shutdown: tasks leave the routing mesh, then each container gets its stop
+ * signal and grace period. The desired state is unchanged, so the next daemon starts the containers again, unless the
+ * managers have moved their tasks to other nodes.
  */
 async function stopNode(node: StoppingNode): Promise<void> {
   const { engine, membership, containers, clock, log } = node;
@@ -300,7 +308,7 @@ async function stopNode(node: StoppingNode): Promise<void> {
   const withdrawn = tasks.some(({ task }) => task.attachments.length > 0)
     ? untilWithdrawn(node)
     : Promise.resolve();
-  const ofTasks = tasks.map(
+  const taskContainers = tasks.map(
     (entry): StoppedContainer => ({
       id: entry.container.id,
       signal: entry.stopSignal,
@@ -308,7 +316,7 @@ async function stopNode(node: StoppingNode): Promise<void> {
       drained: withdrawn.then(() => drain(clock, entry)),
     }),
   );
-  const ofNode = [...context.records.values()].filter(runs).map(
+  const standaloneContainers = [...context.records.values()].filter(runs).map(
     ({ stored }): StoppedContainer => ({
       id: stored.id,
       signal: stopSignalOf(context, stored),
@@ -316,9 +324,11 @@ async function stopNode(node: StoppingNode): Promise<void> {
       drained: Promise.resolve(),
     }),
   );
-  await stopAll(engine.executor, clock, [...ofTasks, ...ofNode]);
+  await stopAll(engine.executor, clock, [...taskContainers, ...standaloneContainers]);
   await engine.ingress.leave();
-  log('info', 'Everything on this node has stopped.', { containers: ofTasks.length + ofNode.length });
+  log('info', 'Everything on this node has stopped.', {
+    containers: taskContainers.length + standaloneContainers.length,
+  });
 }
 
 /** Returns a function that stops the node only once; calls `onStopped` when nothing is running any more. */

@@ -1,8 +1,8 @@
 import type { ClusterSpec, RestartPolicy, UpdatePolicy } from './domain/objects.ts';
 
 /**
- * The address of the node for containers with a network: it reaches the node's own programs and published ports. Docker
- * calls it `host-gateway`, and uses the gateway of the network `bridge`.
+ * The address at which containers reach the node's programs and published ports. Docker calls this address
+ * `host-gateway`, and uses the gateway of the network `bridge` for it.
  */
 export const HOST_GATEWAY = '169.254.1.2';
 

@@ -24,7 +24,7 @@ export class SkepError extends Error {
   readonly code: ErrorCode;
   /** What the user can do about it; may be empty. */
   readonly help: string;
-  /** The exit code of a program that did not start, as in a shell: 126 and 127, or 125 when its container failed. */
+  /** For a program that did not start: 126 or 127 as in a shell, or 125 if its container failed. */
   readonly exitCode: number | undefined;
   /** The object that the error is about, when a request names several. */
   readonly subject: string | undefined;
@@ -62,7 +62,7 @@ export function notFound(message: string, options?: ErrorOptions): SkepError {
   return new SkepError('NOT_FOUND', message, options);
 }
 
-/** A command that exited with a code other than 0: the cause of a SkepError with more context. */
+/** A command that exited with a nonzero code. Used as the cause of a SkepError, which adds the context. */
 export class CommandFailure extends Error {
   readonly argv: readonly string[];
   readonly exitCode: number;

@@ -29,7 +29,7 @@ interface PlacedTask {
   readonly sidecar?: string;
 }
 
-/** Returns the place of a task in its service, which commands resolve to its newest task: `web.3`, `web.3.SIDECAR`. */
+/** Returns the name of a task's slot: `web.3`, or `web.3.SIDECAR`. Commands resolve it to the slot's newest task. */
 export function taskPlace({ serviceName, slot, nodeId, sidecar }: PlacedTask): string {
   const place = `${serviceName}.${slot > 0 ? slot : nodeId}`;
   return sidecar === undefined ? place : `${place}.${sidecar}`;

@@ -1,12 +1,12 @@
-/** The items that only one of two lists has, by identity. An item that moved may be in both parts. */
+/** The items that are in only one of two lists, compared by identity. An item that moved may be listed as both. */
 export interface ListDifference<T> {
   readonly removed: readonly T[];
   readonly added: readonly T[];
 }
 
 /**
- * Compares the lists item by item, because they usually differ only in a few places. From the first larger
- * difference on, compares them as sets.
+ * Compares the lists item by item, because they usually differ in only a few places. After the first difference of more
+ * than one item, compares the rest as sets.
  */
 export function listDifference<T extends object>(
   before: readonly T[],
@@ -53,9 +53,9 @@ export function addValue<K, V>(map: Multimap<K, V>, key: K, value: V): void {
 }
 
 export function removeValue<K, V>(map: Multimap<K, V>, key: K, value: V): void {
-  const left = map.get(key)?.filter((other) => other !== value) ?? [];
-  if (left.length === 0) map.delete(key);
-  else map.set(key, left);
+  const remaining = map.get(key)?.filter((other) => other !== value) ?? [];
+  if (remaining.length === 0) map.delete(key);
+  else map.set(key, remaining);
 }
 
 /** The maximum number of names in a sentence. */

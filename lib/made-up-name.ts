@@ -19,7 +19,7 @@ function pick(words: readonly string[], fraction: number): string {
   return words[Math.floor(fraction * words.length)] ?? words[0] ?? '';
 }
 
-/** Returns an unused name: `merry_clover`, with a number when those are taken. */
+/** Returns an unused name such as `merry_clover`. Appends a number if several such names are already taken. */
 export function makeUpName(fraction: () => number, isTaken: (name: string) => boolean): string {
   let name = '';
   for (let attempt = 0; attempt < PLAIN_TRIES; attempt++) {

@@ -1,6 +1,6 @@
 import { isRecord } from './text/json-fields.ts';
 
-/** Deeper nesting never occurs; such values count as different. */
+/** Real data is never nested this deeply; values that are count as different. */
 const MAX_DEPTH = 64;
 
 type Fields = Readonly<Record<string, unknown>>;
@@ -17,17 +17,21 @@ export function isSameData(left: unknown, right: unknown, depth = 0): boolean {
     if (!Array.isArray(left) || !Array.isArray(right) || left.length !== right.length) return false;
     return left.every((item, index) => isSameData(item, right[index], depth + 1));
   }
-  const [one, other] = [left as Fields, right as Fields];
+  const [leftFields, rightFields] = [left as Fields, right as Fields];
   return (
-    Object.keys(one).every((name) => isSameData(one[name], ownEntry(other, name), depth + 1)) &&
-    Object.keys(other).every((name) => other[name] === undefined || Object.hasOwn(one, name))
+    Object.keys(leftFields).every((name) =>
+      isSameData(leftFields[name], ownEntry(rightFields, name), depth + 1),
+    ) &&
+    Object.keys(rightFields).every(
+      (name) => rightFields[name] === undefined || Object.hasOwn(leftFields, name),
+    )
   );
 }
 
 export interface DataDifference {
   /** Field names from the top, separated by dots: `task.container.image`. */
   readonly path: string;
-  /** Undefined when there is none. */
+  /** Undefined if the field did not exist. */
   readonly before: unknown;
   readonly after: unknown;
 }

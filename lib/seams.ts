@@ -1,4 +1,4 @@
-/** The interfaces between decisions and the outside world. The simulator replaces them. */
+/** The interfaces through which the code reaches time, randomness and the log. The simulator replaces them. */
 
 export interface Clock {
   /** Milliseconds since the epoch. */

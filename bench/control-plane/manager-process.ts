@@ -4,7 +4,7 @@ import { mkdir } from 'node:fs/promises';
 import {
   type ManagerRole,
   managerFolder,
-  secretsPlace,
+  secretsPaths,
   startManager,
 } from '../../daemon/cluster/manager-role.ts';
 import { channelCredentials } from '../../daemon/identity/channel-credentials.ts';
@@ -79,7 +79,7 @@ async function startRole(settings: ManagerSettings): Promise<ManagerRole> {
   const isFirst = joinAt === '';
   const { raftId, peers } = isFirst ? { raftId: 1, peers: [] } : await joinManagers(settings);
   await mkdir(managerFolder(folder), { recursive: true });
-  const secrets = newNodeSecrets(secretsPlace(folder));
+  const secrets = newNodeSecrets(secretsPaths(folder));
   await secrets.save(identity);
   await secrets.addKeys(null);
   // The registry client is not used, because no service follows a tag.

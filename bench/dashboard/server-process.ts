@@ -69,8 +69,12 @@ serveQuestions(async (settings: ServerSettings) => {
   const { store, tasks } = await fill(settings);
   const sessions = noSessions();
   const seams = { clock: systemClock, random: systemRandom };
-  const managerNow = () => ({ nodeId: 'bench', store });
-  const pageConnections = createPageConnections({ managerNow, services: NO_SERVICES, clock: systemClock });
+  const currentManager = () => ({ nodeId: 'bench', store });
+  const pageConnections = createPageConnections({
+    currentManager,
+    services: NO_SERVICES,
+    clock: systemClock,
+  });
   const gate = createGate({
     ...{ sessions, pageConnections, ...seams },
     cookie: { name: () => 'skep', isSecure: false },

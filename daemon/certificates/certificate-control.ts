@@ -26,7 +26,7 @@ function issuerOf({ chainPem }: SiteCertificate): string {
   return chainPem === '' ? '' : commonNameOf(new X509Certificate(chainPem).issuer);
 }
 
-/** Answers never contain keys. */
+/** Returns the control API handlers for site certificates. Responses never contain private keys. */
 export function certificateControl({
   store,
   clock,
@@ -34,27 +34,27 @@ export function certificateControl({
   log,
 }: Seams & { readonly store: Store }): CertificateControl {
   const context = () => ({ nowMs: clock.nowMs(), newId: () => newId(random) });
-  const show = (certificate: SiteCertificate): CertificateSummary => {
+  const summarize = (certificate: SiteCertificate): CertificateSummary => {
     const stored = store.view().certificates.get(certificate.id) ?? certificate;
     return showCertificate(store.view(), stored, clock.nowMs(), issuerOf(stored));
   };
   return {
     listCertificates: async () => ({
       certificates: [...store.view().certificates.values()]
-        .map(show)
+        .map(summarize)
         .sort((left, right) => (left.name < right.name ? -1 : 1)),
     }),
     async getCertificate({ reference }) {
       const certificate = findCertificate(store.view(), reference);
-      return { ...show(certificate), chainPem: certificate.chainPem };
+      return { ...summarize(certificate), chainPem: certificate.chainPem };
     },
     async addCertificate({ name, certificates, key }) {
-      const { certificate: given, warnings } = readOwnCertificate(certificates, key, clock.nowMs());
+      const { certificate: uploaded, warnings } = readOwnCertificate(certificates, key, clock.nowMs());
       const { certificate, created } = await commit(store, (view) =>
-        addCertificateRule(view, context(), name, given),
+        addCertificateRule(view, context(), name, uploaded),
       );
-      log('info', 'Stored a certificate of a user.', { name, created });
-      return { certificate: show(certificate), warnings, created };
+      log('info', 'Stored a user-provided certificate.', { name, created });
+      return { certificate: summarize(certificate), warnings, created };
     },
     async removeCertificate({ reference }) {
       const certificate = await commit(store, (view) => removeCertificateRule(view, reference));
@@ -62,6 +62,6 @@ export function certificateControl({
       return {};
     },
     renewCertificate: async ({ reference }) =>
-      show(await commit(store, (view) => renewCertificateRule(view, context(), reference))),
+      summarize(await commit(store, (view) => renewCertificateRule(view, context(), reference))),
   };
 }

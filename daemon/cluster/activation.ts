@@ -18,9 +18,9 @@ import { inTurn, type MembershipContext } from './membership-context.ts';
 import { type NodeState, saveNodeState } from './node-state.ts';
 
 /** The pause before a manager that failed is restarted. */
-const START_AGAIN_MS = 5_000;
+const RESTART_DELAY_MS = 5_000;
 
-/** Reports whether the node is a manager that was admitted. */
+/** Reports whether the node is a manager that the other managers have admitted to the Raft group or etcd store. */
 export function takesPart({ role, raftId, storeAddress }: NodeState): boolean {
   return role === 'manager' && (raftId > 0 || storeAddress !== '');
 }
@@ -32,16 +32,16 @@ export function raftAddressOf({ advertiseAddress, storeAddress }: NodeState): st
   return `${host}:${port + RAFT_PORT_OFFSET}`;
 }
 
-/** The node's own manager is reached over the loopback device. */
-function ownAddress(state: NodeState): ManagerAddress {
+/** Returns the address at which a node reaches its local manager: loopback if the manager listens on all addresses. */
+function localManagerAddress(state: NodeState): ManagerAddress {
   const { host, port } = splitHostPort(state.listenAddress, DEFAULT_API_PORT);
   return { nodeId: state.nodeId, address: `${host === '0.0.0.0' ? '127.0.0.1' : host}:${port}` };
 }
 
-/** Returns the managers' addresses: this node's own first, then the last known ones. */
+/** Returns the addresses of the managers: the local manager first, then the last known addresses of the others. */
 export function managersFor(state: NodeState, hasManager: boolean): readonly ManagerAddress[] {
   const others = state.managers.filter(({ nodeId }) => nodeId !== state.nodeId);
-  return hasManager ? [ownAddress(state), ...others] : others;
+  return hasManager ? [localManagerAddress(state), ...others] : others;
 }
 
 export function startManagerOf(
@@ -67,7 +67,7 @@ export function startManagerOf(
       await context.active?.renewal.renewNow();
     },
     ...start,
-    onFailure: (error: SkepError) => startAgain(context, error),
+    onFailure: (error: SkepError) => restartManager(context, error),
     registry: context.engine.registry,
     askAuthority: context.engine.authorities.ask,
     clock,
@@ -77,7 +77,7 @@ export function startManagerOf(
 }
 
 /** Restarts the manager after any failure, because the cause may disappear, such as a full disk. */
-function startAgain(context: MembershipContext, error: SkepError): void {
+function restartManager(context: MembershipContext, error: SkepError): void {
   context.log('error', 'The manager of this node failed; restarting it.', {
     error: describeError(error),
   });
@@ -89,7 +89,7 @@ function startAgain(context: MembershipContext, error: SkepError): void {
     active.managerFailure = describeError(error);
     await manager.close();
     context.cancelRoleCheck();
-    context.cancelRoleCheck = context.clock.schedule(START_AGAIN_MS, context.checkRole);
+    context.cancelRoleCheck = context.clock.schedule(RESTART_DELAY_MS, context.checkRole);
   });
 }
 
@@ -104,11 +104,11 @@ async function rememberManagers(
   await saveNodeState(context.options.dataRoot, active.state);
 }
 
-/** Checks the ports before the start, because the errors of a failed start do not name the program that uses a port. */
-async function requirePortsOf(state: NodeState): Promise<void> {
+/** Checks the ports in advance, because the error of a failed listen does not name the program that uses the port. */
+async function requireFreeNodePorts(state: NodeState): Promise<void> {
   const { host, port: api } = splitHostPort(state.listenAddress, DEFAULT_API_PORT);
   const { dataPathPort: dataPath } = state;
-  // An overlay of an earlier daemon already has its port.
+  // If a previous daemon created the overlay interface, that interface already holds the data path port.
   const hasOverlay = OVERLAY_LINK in networkInterfaces();
   // The ports for images and encrypted networks are optional.
   const needed = nodePorts({ api, dataPath, transfer: 0 }).filter(({ port, ofManagers }) =>
@@ -118,8 +118,8 @@ async function requirePortsOf(state: NodeState): Promise<void> {
 }
 
 /**
- * Starts everything that a node in a cluster runs. `first` has the objects of a new cluster. A manager that was not
- * admitted yet starts as a worker and asks for admission.
+ * Starts everything that a node in a cluster runs. `first` contains the initial objects of a new cluster, and is null
+ * for an existing cluster. A manager that has not been admitted yet starts as a worker and requests admission.
  */
 export async function activate(
   context: MembershipContext,
@@ -128,7 +128,7 @@ export async function activate(
   first: readonly StoreObject[] | null,
 ): Promise<void> {
   const { options, engine, clock, random, log } = context;
-  await requirePortsOf(state);
+  await requireFreeNodePorts(state);
   const identities = createIdentityHolder(identity);
   const manager = takesPart(state)
     ? await startManagerOf(context, state, { identities, secrets }, { first, peers: [] })

@@ -28,14 +28,14 @@ function usableAddresses(
   interfaces: Interfaces,
 ): readonly { readonly name: string; readonly address: string }[] {
   return Object.entries(interfaces).flatMap(([name, infos]) =>
-    // Addresses of the overlay itself are unreachable for new nodes.
+    // Skip the overlay interface: a node that has not joined yet cannot reach its addresses.
     (name === OVERLAY_LINK ? [] : (infos ?? []))
       .filter((info) => info.family === 'IPv4' && !info.internal && !info.address.startsWith('169.254.'))
       .map((info) => ({ name, address: info.address })),
   );
 }
 
-/** Returns an address, or the first IPv4 address of the interface with this name. */
+/** Returns `host` if it is an IP address, or else the first IPv4 address of the interface named `host`. */
 function resolveHost(host: string, interfaces: Interfaces): string {
   if (isIP(host) !== 0) return host;
   const found = usableAddresses(interfaces).find(({ name }) => name === host);
@@ -48,13 +48,13 @@ function resolveHost(host: string, interfaces: Interfaces): string {
 }
 
 /**
- * Returns the address at which other nodes reach this one: `wanted`, a specific listen address, or the machine's only
- * address. Throws FAILED_PRECONDITION with all addresses when there are several.
+ * Returns the address at which other nodes reach this node: `requested` if set, else a specific listen address, else
+ * the machine's only address. Throws FAILED_PRECONDITION, listing the addresses, if the machine has several.
  */
-export function advertiseAddress(wanted: string, listenAddress: string, interfaces: Interfaces): HostPort {
+export function advertiseAddress(requested: string, listenAddress: string, interfaces: Interfaces): HostPort {
   const listen = splitHostPort(listenAddress, DEFAULT_API_PORT);
-  if (wanted !== '') {
-    const { host, port } = splitHostPort(wanted, listen.port);
+  if (requested !== '') {
+    const { host, port } = splitHostPort(requested, listen.port);
     return { host: resolveHost(host, interfaces), port };
   }
   if (listen.host !== '0.0.0.0') return { host: resolveHost(listen.host, interfaces), port: listen.port };
@@ -72,27 +72,27 @@ export function advertiseAddress(wanted: string, listenAddress: string, interfac
 }
 
 /** Returns the IPv4 address for packets between nodes. Throws INVALID_ARGUMENT. */
-function dataPathAddress(wanted: string, interfaces: Interfaces): string {
-  const address = resolveHost(wanted, interfaces);
+function dataPathAddress(requested: string, interfaces: Interfaces): string {
+  const address = resolveHost(requested, interfaces);
   if (isIP(address) === 4 && address !== '0.0.0.0') return address;
-  throw new SkepError('INVALID_ARGUMENT', `"${wanted}" cannot be used for the traffic of containers`, {
+  throw new SkepError('INVALID_ARGUMENT', `"${requested}" cannot be used as the data path address`, {
     help: 'set --data-path-addr to an IPv4 address of this node, or to an interface with one',
   });
 }
 
-/** All but the last are `host:port`. */
-export interface OwnAddresses {
+/** The addresses of this node. `dataPathAddress` is an IP address; the other two are `host:port`. */
+export interface NodeAddresses {
   readonly listenAddress: string;
   readonly advertiseAddress: string;
   readonly dataPathAddress: string;
 }
 
-/** Empty values have defaults. Throws the errors of `advertiseAddress`. */
+/** Returns the requested addresses, with defaults for the empty fields. Throws the errors of `advertiseAddress`. */
 export function ownAddresses(
-  defaults: Pick<OwnAddresses, 'listenAddress' | 'advertiseAddress'>,
-  requested: OwnAddresses,
+  defaults: Pick<NodeAddresses, 'listenAddress' | 'advertiseAddress'>,
+  requested: NodeAddresses,
   interfaces: Interfaces,
-): OwnAddresses {
+): NodeAddresses {
   const listenAddress = requested.listenAddress || defaults.listenAddress;
   const wanted = requested.advertiseAddress || defaults.advertiseAddress;
   const { host, port } = advertiseAddress(wanted, listenAddress, interfaces);

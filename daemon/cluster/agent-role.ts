@@ -49,17 +49,17 @@ import type { NodeNetwork } from '../networks/node-network.ts';
 import { splitHostPort } from './addresses.ts';
 import type { NodeState } from './node-state.ts';
 
-/** The longest wait for containers of a node that leaves. */
+/** How long a node that leaves the swarm waits for its tasks to stop. */
 const LEAVE_TIMEOUT_MS = 30_000;
 const LEAVE_POLL_MS = 50;
-/** The longest wait for the current digest of a tag. */
+/** How long to wait for a registry to resolve a tag to a digest. */
 const REGISTRY_TIMEOUT_MS = 5_000;
 
 export interface AgentDependencies extends NodeSeams {
   readonly state: NodeState;
   readonly identities: IdentityHolder;
   readonly managers: () => readonly ManagerAddress[];
-  /** The handlers for managers' requests to this node; null when there are none. */
+  /** Returns the handlers for requests from managers to this node; null while the daemon is starting. */
   readonly answers: () => Handlers<typeof calledNodeMethods> | null;
   readonly onSession: (message: SessionMessage) => void;
   readonly onRejected: (error: SkepError) => void;
@@ -71,7 +71,7 @@ export interface AgentRole {
   readonly transfer: NodeTransfer;
   /** Connects containers of this node to networks of the cluster. */
   readonly networkBroker: NetworkBrokerClient;
-  /** Closes the session. Containers continue. */
+  /** Closes the session. Containers keep running. */
   close(): Promise<void>;
   /** Stops all tasks and removes the node's network. Called instead of `close`. */
   leave(): Promise<void>;
@@ -88,7 +88,7 @@ function networkFor(network: NodeNetwork, task: Task): ContainerNetwork {
   return network.linkFor(task);
 }
 
-/** Returns the ports for other nodes, including those of managers, because the node may become one. */
+/** Returns the TCP ports that other nodes connect to. Includes the manager ports, because the node may be promoted. */
 function tcpPortsOf({ options, state }: AgentDependencies): readonly number[] {
   const { port: api } = splitHostPort(state.advertiseAddress, DEFAULT_API_PORT);
   const chosen = { api, dataPath: state.dataPathPort, transfer: options.transferPort };
@@ -105,10 +105,10 @@ export async function startAgent(dependencies: AgentDependencies): Promise<Agent
     dataPathPort: state.dataPathPort,
     tcpPorts: tcpPortsOf(dependencies),
   });
-  // A session without the earlier keys would make other nodes discard them.
+  // Load the existing encryption keys first. If the session reported no keys, other nodes would discard them.
   await engine.network.encryption()?.applied();
   const moves = createVolumeMoves({ volumes: engine.volumes, identity: identities.current, clock, log });
-  const copies = await copiesOfVolumes(dependencies);
+  const copies = await openVolumeCopies(dependencies);
   const transfer = await startNodeTransfer({
     ...dependencies,
     images: engine.images,
@@ -116,12 +116,12 @@ export async function startAgent(dependencies: AgentDependencies): Promise<Agent
   });
   const hostRoutes = await followHostRoutes(clock);
   const networkBroker = createNetworkBrokerClient(identities);
-  const secrets = secretsOfTasks(dependencies, transfer);
+  const secrets = openTaskSecrets(dependencies, transfer);
   const worker = await createWorker({
     executor: engine.executor,
     keeperInstance: engine.executor.keeperInstance,
     images: engine.images,
-    supply: taskImages(dependencies, transfer),
+    supply: createTaskImageSupply(dependencies, transfer),
     holdImage: engine.images.hold,
     volumes: engine.volumes,
     secrets,
@@ -206,7 +206,7 @@ function followIdentity(identities: IdentityHolder, session: Session): () => voi
   });
 }
 
-function taskImages(
+function createTaskImageSupply(
   { engine, identities, clock, log }: AgentDependencies,
   { broker, fetcher }: NodeTransfer,
 ): ImageSupply {
@@ -226,13 +226,19 @@ function taskImages(
   });
 }
 
-function secretsOfTasks({ options, log }: AgentDependencies, { broker }: NodeTransfer): TaskSecrets {
+function openTaskSecrets({ options, log }: AgentDependencies, { broker }: NodeTransfer): TaskSecrets {
   const { runRoot, hostname } = options;
   const contentOf = createContentOf(broker);
   return createTaskSecrets({ folder: join(runRoot, 'secrets'), hostname, contentOf, log });
 }
 
-function copiesOfVolumes({ options, engine, answers, clock, log }: AgentDependencies): Promise<VolumeCopies> {
+function openVolumeCopies({
+  options,
+  engine,
+  answers,
+  clock,
+  log,
+}: AgentDependencies): Promise<VolumeCopies> {
   const { dataRoot, runRoot, hostname } = options;
   const containers = () => {
     const handlers = answers();
@@ -251,7 +257,7 @@ function copiesOfVolumes({ options, engine, answers, clock, log }: AgentDependen
   });
 }
 
-/** Returns the load of some services: the web requests at this node, and the use of its own tasks. */
+/** Returns the load of the services: the web requests that reached this node, and the resource usage of its tasks. */
 async function readLoad(
   { engine, options }: AgentDependencies,
   worker: Worker,
@@ -317,7 +323,7 @@ function describeNode(
       })),
     dataPathAddress: state.dataPathAddress,
     hostRoutes,
-    volumes: ownVolumes(engine.volumes.list()),
+    volumes: localVolumeNames(engine.volumes.list()),
     ...describeRoots(identities.current()),
     ...(encryptionKeys.length === 0 ? {} : { encryptionKeys }),
     ...(transferPort === undefined ? {} : { transferPort }),
@@ -326,11 +332,11 @@ function describeNode(
   };
 }
 
-/** More are not reported to the managers. */
+/** A node reports at most this many volumes to the managers. */
 const MAX_REPORTED_VOLUMES = 1_000;
 
-/** Returns the names of complete volumes with a name on the disk of this node. */
-function ownVolumes(volumes: readonly Volume[]): readonly string[] {
+/** Returns the named volumes on the disk of this node, except volumes that are still being copied here. */
+function localVolumeNames(volumes: readonly Volume[]): readonly string[] {
   return volumes
     .filter((volume) => !isAnonymous(volume) && volume.options === undefined && !isArriving(volume))
     .map(({ name }) => name)
@@ -380,8 +386,8 @@ async function untilTasksEnded(worker: Worker, clock: Clock): Promise<void> {
   }
 }
 
-/** Routes change rarely, and nothing waits for them. */
-const CHECK_PERIOD_MS = 60_000;
+/** How often the host's routes are read. Routes change rarely, and no operation waits for a change. */
+const ROUTE_CHECK_PERIOD_MS = 60_000;
 
 /** The subnets that this node reaches without Skep. */
 interface HostRoutes {
@@ -390,20 +396,20 @@ interface HostRoutes {
   close(): void;
 }
 
-/** A kernel without IPv6 has no such table. */
-async function read(path: string): Promise<string> {
+/** Returns an empty string for a missing file: a kernel without IPv6 has no IPv6 route table. */
+async function readRouteTable(path: string): Promise<string> {
   return readFile(path, 'utf8').catch(() => '');
 }
 
 async function readRoutes(): Promise<readonly string[]> {
-  return hostRoutesOf(await read('/proc/net/route'), await read('/proc/net/ipv6_route'));
+  return hostRoutesOf(await readRouteTable('/proc/net/route'), await readRouteTable('/proc/net/ipv6_route'));
 }
 
-/** Resolves after the first reading. */
+/** Polls the host's routes. Resolves once they have been read for the first time. */
 async function followHostRoutes(clock: Clock): Promise<HostRoutes> {
   const listeners = createListeners<[]>();
   let current = await readRoutes();
-  const stop = runPeriodically(clock, CHECK_PERIOD_MS, async () => {
+  const stop = runPeriodically(clock, ROUTE_CHECK_PERIOD_MS, async () => {
     const next = await readRoutes();
     if (next.join() === current.join()) return;
     current = next;

@@ -14,7 +14,7 @@ function callerOf(peer: AuthenticatedPeer, call: Call) {
   return { nodeId: peer.nodeId, address: call.peerAddress, signal: call.signal };
 }
 
-/** Returns the calling node, which must have a session here. `method` is for messages. */
+/** Returns the calling node, which must have a session with this leader. `method` names the call in error messages. */
 export function requireSession(
   toLeader: ToLeader,
   authorize: CallAuthorizer,
@@ -27,7 +27,9 @@ export function requireSession(
   return callerOf(peer, call);
 }
 
-/** Returns the dispatcher's calls, which every node may make for itself. All except `leader` need the leader. */
+/**
+ * Returns the dispatcher's handlers. Any node may call them for itself. Only the leader serves them, except `leader`.
+ */
 export function dispatcherHandlers(
   toLeader: ToLeader,
   authorize: CallAuthorizer,
@@ -70,7 +72,7 @@ export function logBrokerHandlers(
   };
 }
 
-/** Returns the calls for the nodes' ends of tunnels, for nodes with a session. */
+/** Returns the handlers for the agent side of tunnels, through which the leader sends requests to a node. */
 export function tunnelAgentHandlers(
   toLeader: ToLeader,
   authorize: CallAuthorizer,
@@ -87,7 +89,7 @@ export function tunnelAgentHandlers(
   };
 }
 
-/** Returns the calls for the callers' ends of tunnels, for managers that forward users' requests. */
+/** Returns the handlers for the caller side of tunnels, which managers use to forward user requests to a node. */
 export function tunnelHandlers(
   toLeader: ToLeader,
   authorize: CallAuthorizer,
@@ -100,7 +102,7 @@ export function tunnelHandlers(
   };
 }
 
-/** The leader signs, whichever manager was asked. */
+/** Returns the handlers of the certificate authority. Signing requests are forwarded to the leader. */
 export function certificateAuthorityCalls(
   authority: Handlers<typeof certificateAuthorityMethods>,
   toLeader: ToLeader,
@@ -133,7 +135,7 @@ export function managersCalls(
       toLeader.answer(
         call,
         async ({ managers }) => {
-          // A manager that leaves is a worker in the store by the time of its second request.
+          // Workers may call this too: if a leaving manager retries, the store already lists it as a worker.
           await managers.leave(authorize.node(call, 'Leave').nodeId);
           return {};
         },

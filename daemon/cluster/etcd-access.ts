@@ -3,7 +3,7 @@ import type { Command } from 'commander';
 import type { EtcdAccess } from '../../manager/etcd/etcd-client.ts';
 import { readOptionFile } from '../option-file.ts';
 
-/** Files with credentials for etcd; empty for none. */
+/** The paths of the credential files for etcd, and the user name. An empty string means not set. */
 export interface EtcdFiles {
   readonly ca: string;
   readonly certificate: string;
@@ -21,7 +21,7 @@ export function addEtcdOptions(command: Command): Command {
     .option('--etcd-password-file <file>', 'file with the password of --etcd-user', '');
 }
 
-/** Exits when a required option is missing. */
+/** Reads the etcd options. Exits if an option is set without another option that it needs. */
 export function etcdFilesOf(command: Command): EtcdFiles {
   const {
     etcdCa: ca,
@@ -44,8 +44,8 @@ const HELP = 'every manager needs this file while etcd stores the state: provide
 const read = (option: string, path: string): Promise<string> => readOptionFile(option, path, HELP);
 
 /**
- * Reads the files at each start of a manager, because certificates are renewed. Throws FAILED_PRECONDITION with the
- * invalid file.
+ * Reads the credential files. Called at each start of a manager, because certificates may have been renewed. Throws
+ * FAILED_PRECONDITION, naming the file that cannot be read.
  */
 export async function readEtcdAccess(files: EtcdFiles): Promise<EtcdAccess> {
   const { ca, certificate, key, user, passwordFile } = files;

@@ -12,11 +12,11 @@ import type { ActiveMember, MembershipContext } from './membership-context.ts';
 import { type NodeState, saveNodeState } from './node-state.ts';
 
 /** A transaction of the store has at most 2,000 changes. */
-const CHANGES_AT_ONCE = 1_000;
+const CHANGES_PER_TRANSACTION = 1_000;
 
 /**
- * Continues with this manager alone when most managers are lost for good. Its disk has the state, and all other nodes
- * become workers. Throws FAILED_PRECONDITION on a node that is not a manager.
+ * Makes this node the only manager after the quorum is permanently lost. The cluster continues with the state on this
+ * node's disk, and all other nodes become workers. Throws FAILED_PRECONDITION on a node that is not a manager.
  */
 export async function forceNewCluster(
   context: MembershipContext,
@@ -36,7 +36,7 @@ export async function forceNewCluster(
     throw new SkepError(
       'FAILED_PRECONDITION',
       `this swarm stores its state in ${active.state.storeAddress}`,
-      { help: 'repair a lost quorum of etcd with the tools of etcd' },
+      { help: '--force-new-cluster does not apply to etcd: restore its quorum with etcdctl' },
     );
   }
   const { options, log } = context;
@@ -77,7 +77,7 @@ function withAddresses(
   return { ...state, ...ownAddresses(context.options, addresses, networkInterfaces()) };
 }
 
-/** Records in the store that there is only one manager. This is the leader's first action, and can be repeated. */
+/** Waits for leadership, then records this node in the store as the only manager. Safe to repeat. */
 async function becomeOnlyManager(
   { clock }: MembershipContext,
   { state, identities, manager }: ActiveMember,
@@ -93,8 +93,8 @@ async function becomeOnlyManager(
     endpoints: { address: advertiseAddress, raftAddress: raftAddressOf(state) },
     certificateExpiresAtMs: identities.current().expiresAtMs,
   });
-  for (let at = 0; at < changes.length; at += CHANGES_AT_ONCE) {
-    const batch: readonly Change[] = changes.slice(at, at + CHANGES_AT_ONCE);
+  for (let offset = 0; offset < changes.length; offset += CHANGES_PER_TRANSACTION) {
+    const batch: readonly Change[] = changes.slice(offset, offset + CHANGES_PER_TRANSACTION);
     await store.update(() => batch);
   }
   const { cluster } = store.view();

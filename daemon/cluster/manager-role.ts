@@ -49,7 +49,7 @@ import { PROJECT_ROOT } from '../engine.ts';
 import { withAnyManager } from '../identity/ask-managers.ts';
 import { followClusterLock } from '../identity/cluster-lock.ts';
 import type { IdentityHolder, NodeIdentity } from '../identity/node-identity.ts';
-import type { NodeSecrets, SecretsPlace } from '../identity/node-secrets.ts';
+import type { NodeSecrets, SecretsPaths } from '../identity/node-secrets.ts';
 import { serverCredentials } from '../identity/server-credentials.ts';
 import { imageBrokerHandlers } from '../images/image-broker.ts';
 import { createImageResolver } from '../images/registry-answers.ts';
@@ -72,7 +72,7 @@ import { type EtcdFiles, readEtcdAccess } from './etcd-access.ts';
 import { membersInStore, membersOf, quorumControlOf } from './raft-quorum.ts';
 import { until } from './until.ts';
 
-/** The timeout for the first manager of a new cluster, which leads immediately. */
+/** How long the only manager of a cluster may take to become the leader. Normally it does so immediately. */
 const FIRST_LEAD_TIMEOUT_MS = 15_000;
 
 export interface ManagerDependencies {
@@ -84,21 +84,21 @@ export interface ManagerDependencies {
   /** `etcd://…`; empty when the managers store the state. */
   readonly storeAddress: string;
   readonly etcd: EtcdFiles;
-  /** The members at the time when this manager joined; empty for others. */
+  /** The Raft members, if this manager has just joined; otherwise empty. */
   readonly peers: readonly RaftPeer[];
   readonly listen: HostPort;
-  /** The address of the API and of replication for other managers. */
+  /** The addresses at which other managers reach the API and the Raft port of this manager. */
   readonly address: string;
   readonly raftAddress: string;
   readonly identities: IdentityHolder;
-  /** The data keys, which already exist. */
+  /** The node's secrets. The keys that encrypt the manager's data must already exist. */
   readonly secrets: NodeSecrets;
   /** Requests a certificate for a new key and saves it. */
   readonly renew: () => Promise<void>;
   /** The first objects of a new cluster; null for an existing one. */
   readonly first: readonly StoreObject[] | null;
   readonly onFailure: (error: SkepError) => void;
-  /** Resolves tags. */
+  /** Resolves image tags to digests. */
   readonly registry: RegistryClient;
   readonly askAuthority: AskAuthority;
   readonly clock: Clock;
@@ -113,10 +113,10 @@ export interface ManagerRole {
   readonly toLeader: ToLeader;
   /** Returns the state of replication for `node inspect`. */
   quorumInfo(): Promise<QuorumInfo>;
-  /** Returns the same for metrics; null when etcd stores the state. */
+  /** Returns the Raft status for metrics; null when etcd stores the state. */
   consensus(): Promise<MemberStatus | null>;
   readonly counts: ManagerCounts;
-  /** Resolves when the others continue without this manager. */
+  /** Resolves when this manager has been removed from the quorum. */
   leaveQuorum(): Promise<void>;
   close(): Promise<void>;
 }
@@ -132,7 +132,7 @@ export function raftFolder(dataRoot: string): string {
 }
 
 /** Returns where a node keeps its certificate and data keys. */
-export function secretsPlace(dataRoot: string): SecretsPlace {
+export function secretsPaths(dataRoot: string): SecretsPaths {
   return { dataRoot, keyFile: join(managerFolder(dataRoot), 'log.key') };
 }
 
@@ -172,7 +172,7 @@ async function openEtcdReplica(dependencies: ManagerDependencies): Promise<OpenR
 
 async function openRaftReplica(dependencies: ManagerDependencies): Promise<OpenReplica> {
   const { raftId, nodeId, peers, raftAddress, listen, first, clock, log } = dependencies;
-  const known = peers.map((peer) => [
+  const peerEntries = peers.map((peer) => [
     String(peer.raftId),
     { address: peer.raftAddress, commonName: peer.nodeId },
   ]);
@@ -181,7 +181,7 @@ async function openRaftReplica(dependencies: ManagerDependencies): Promise<OpenR
     key: dataKeysOf(dependencies.secrets),
     raftId,
     nodeId,
-    peers: { ...Object.fromEntries(known), [raftId]: { address: raftAddress, commonName: nodeId } },
+    peers: { ...Object.fromEntries(peerEntries), [raftId]: { address: raftAddress, commonName: nodeId } },
     isFirst: first !== null,
     listen: `${listen.host}:${listen.port + RAFT_PORT_OFFSET}`,
     tls: memberTls(dependencies.identities.current()),
@@ -207,7 +207,7 @@ async function openReplica(dependencies: ManagerDependencies): Promise<OpenRepli
   }
 }
 
-/** Resolves when this manager leads, which the only one does immediately. Throws UNAVAILABLE after a timeout. */
+/** Resolves when this manager becomes the leader, which a sole manager does at once. Throws UNAVAILABLE on timeout. */
 export function untilLeading(replica: Replica, clock: Clock): Promise<void> {
   return until(clock, FIRST_LEAD_TIMEOUT_MS, {
     condition: () => replica.leadership().isLeader,
@@ -284,7 +284,7 @@ export async function startManager(dependencies: ManagerDependencies): Promise<M
     program: [process.execPath, '--', join(PROJECT_ROOT, 'bin', 'skep')],
     socket: join(dependencies.runRoot, 'skep.sock'),
   });
-  // A killed daemon leaves copies, and may not lead again.
+  // Remove the git working copies that a killed daemon left behind: this manager may never lead again to clean up.
   await copies.clear();
   const leading = followLeadership({ ...dependencies, replica, quorum, resolve, copies });
   const toLeader = createToLeader({ replica, identities, leading: leading.current, clock });
@@ -329,7 +329,7 @@ export async function startManager(dependencies: ManagerDependencies): Promise<M
   const { secrets, renew } = dependencies;
   const lock = followClusterLock({ secrets, replica, member, renew, clock, log });
   const unwatch = identities.watch((identity) => {
-    // With a worker's certificate, this manager was demoted and stops soon.
+    // A worker certificate means that this manager was demoted and is about to stop.
     if (identity.role !== 'manager' || member === null) return;
     member.renew(memberTls(identity)).catch((thrown: unknown) => {
       log('warn', 'Connections to other managers still use the old certificate of this manager.', {
@@ -345,7 +345,7 @@ export async function startManager(dependencies: ManagerDependencies): Promise<M
     unwatch();
     lock.close();
     counts.close();
-    // The next leader should take over before callers look for it.
+    // Close the replica first, so that a new leader can take over before clients reconnect.
     await replica.close();
     leading.close();
     toLeader.close();
@@ -381,21 +381,23 @@ async function quorumInfoOf(
   const { store } = replica;
   const shared = { storeAddress, raftId, term, appliedIndex: store.view().index, leaderId: leaderId ?? '' };
   if (member === null) return { ...shared, members: membersInStore(store.view()) };
-  const members = membersOf(await member.status()).map(({ isVoter, isReachable, isCaughtUp: _, ...one }) => ({
-    ...one,
-    voter: isVoter,
-    ...(isLeader ? { reachable: isReachable } : {}),
-  }));
+  const members = membersOf(await member.status()).map(
+    ({ isVoter, isReachable, isCaughtUp: _, ...quorumMember }) => ({
+      ...quorumMember,
+      voter: isVoter,
+      ...(isLeader ? { reachable: isReachable } : {}),
+    }),
+  );
   return { ...shared, members };
 }
 
-/** The file with the newest format in the log (docs/upgrades.md). */
-function pathOf(folder: string): string {
+/** Returns the path of the file that records the newest format that the log may contain (docs/upgrades.md). */
+function formatFilePath(folder: string): string {
   return join(folder, 'format');
 }
 
 async function readStoredFormat(folder: string): Promise<number> {
-  const text = await nullIfMissing(readFile(pathOf(folder), 'utf8'));
+  const text = await nullIfMissing(readFile(formatFilePath(folder), 'utf8'));
   return Number(text ?? 0) || 0;
 }
 
@@ -410,14 +412,14 @@ async function requireKnownFormat(folder: string): Promise<void> {
   );
 }
 
-/** Records each format when all managers support it, because it may be written from then on. */
+/** Records a log format on disk as soon as all managers support it, because entries may use it from then on. */
 function recordFormats(folder: string, { store }: Pick<Replica, 'store'>, log: Log): () => void {
   let recorded = 0;
   const check = () => {
     const format = commonFormat(store.view());
     if (format <= recorded) return;
     recorded = format;
-    replaceFile(pathOf(folder), `${format}\n`).catch((thrown: unknown) => {
+    replaceFile(formatFilePath(folder), `${format}\n`).catch((thrown: unknown) => {
       recorded = 0;
       log('warn', 'Cannot record the format of the log.', { reason: describeError(thrown) });
     });
@@ -428,8 +430,8 @@ function recordFormats(folder: string, { store }: Pick<Replica, 'store'>, log: L
   });
 }
 
-/** The interval of repeated announcements until the store has the new addresses. */
-const RETRY_MS = 2_000;
+/** How often a manager repeats the announcement of its new addresses until the store has them. */
+const ANNOUNCE_RETRY_MS = 2_000;
 
 interface AnnounceDependencies extends ManagerDependencies {
   readonly replica: Replica;
@@ -437,16 +439,16 @@ interface AnnounceDependencies extends ManagerDependencies {
 }
 
 /**
- * Compares the stored addresses of this manager with its current ones, and tells the leader about changes. A
- * manager is identified by its certificate, so it may move.
+ * Notifies the leader when the current addresses of this manager differ from the stored addresses. A manager is
+ * identified by its certificate, so its addresses may change.
  */
 function announceWhenMoved(dependencies: AnnounceDependencies): () => void {
   const { nodeId, address, raftAddress, replica, clock, log } = dependencies;
   let isBusy = false;
 
   const hasMoved = (): boolean => {
-    const known = replica.store.view().nodes.get(nodeId)?.manager;
-    return known !== undefined && (known.address !== address || known.raftAddress !== raftAddress);
+    const stored = replica.store.view().nodes.get(nodeId)?.manager;
+    return stored !== undefined && (stored.address !== address || stored.raftAddress !== raftAddress);
   };
   const check = async (): Promise<void> => {
     if (isBusy || !hasMoved()) return;
@@ -461,7 +463,7 @@ function announceWhenMoved(dependencies: AnnounceDependencies): () => void {
       });
     }
     isBusy = false;
-    next.in(RETRY_MS);
+    next.in(ANNOUNCE_RETRY_MS);
   };
   const next = createDelayedRun(clock, check);
   const unwatch = replica.store.watch(() => void check());
@@ -472,7 +474,7 @@ function announceWhenMoved(dependencies: AnnounceDependencies): () => void {
   };
 }
 
-/** Tells the leader through any manager, because a moved manager may not know who leads. */
+/** Sends the new addresses to the leader through any manager, because a moved manager may not know the leader. */
 async function announce({
   nodeId,
   address,

@@ -10,11 +10,11 @@ import type { ManagerRole } from './manager-role.ts';
 import type { NodeState } from './node-state.ts';
 
 export interface MembershipDependencies extends NodeSeams {
-  /** The handlers for requests to this node; null when there are none. */
+  /** Returns the handlers for requests from managers to this node; null while the daemon is starting. */
   readonly answers: () => Handlers<typeof calledNodeMethods> | null;
 }
 
-/** A node in a cluster, with everything that runs for it. */
+/** The running components of a node that is in a cluster. */
 export interface ActiveMember {
   readonly identities: IdentityHolder;
   readonly secrets: NodeSecrets;
@@ -22,12 +22,12 @@ export interface ActiveMember {
   readonly agent: AgentRole;
   /** Null on a worker, and on a manager that was not admitted yet. */
   manager: ManagerRole | null;
-  /** Why the manager is not running although it should; empty when it is. */
+  /** Why the manager failed to start or stopped; empty if it has not failed. */
   managerFailure: string;
   state: NodeState;
 }
 
-/** The state that all transitions of the membership share. */
+/** The state shared by all membership transitions: init, join, leave, unlock and role changes. */
 export interface MembershipContext extends MembershipDependencies {
   active: ActiveMember | null;
   /** True while a manager waits for the unlock key. */
@@ -40,7 +40,7 @@ export interface MembershipContext extends MembershipDependencies {
   cancelRoleCheck: () => void;
 }
 
-/** Runs a transition after the earlier ones. */
+/** Runs a transition after all earlier transitions have finished. */
 export function inTurn<T>(context: MembershipContext, transition: () => Promise<T>): Promise<T> {
   const result = context.queue.then(transition, transition);
   context.queue = result.catch(() => undefined);
@@ -61,9 +61,9 @@ export function requireManager({
     );
   }
   if (active.manager === null && active.state.role === 'manager') {
-    const why =
+    const reason =
       active.managerFailure === '' ? 'it is still joining the other managers' : active.managerFailure;
-    throw new SkepError('UNAVAILABLE', `the manager of this node is not running: ${why}`, {
+    throw new SkepError('UNAVAILABLE', `the manager of this node is not running: ${reason}`, {
       help: 'this node keeps trying; use another manager until then',
     });
   }

@@ -35,7 +35,7 @@ import { activate, raftAddressOf } from './activation.ts';
 import { advertiseAddress, ownAddresses, splitHostPort } from './addresses.ts';
 import { workerFolder } from './agent-role.ts';
 import { forceNewCluster } from './force-new-cluster.ts';
-import { dataKeysOf, type ManagerRole, managerFolder, raftFolder, secretsPlace } from './manager-role.ts';
+import { dataKeysOf, type ManagerRole, managerFolder, raftFolder, secretsPaths } from './manager-role.ts';
 import {
   type ActiveMember,
   inTurn,
@@ -66,9 +66,9 @@ export interface Membership {
   unlock(unlockKey: string): Promise<void>;
   /** Creates a cluster from a backup, with this node as its only manager. */
   restore(request: RestoreRequest, backup: AsyncIterable<Uint8Array>): Promise<SwarmInitResponse>;
-  /** Continues with the state on disk. */
+  /** Rejoins the cluster with the state on disk, after a start of the daemon. */
   resume(): Promise<void>;
-  /** Stops taking part in the cluster. Containers continue. */
+  /** Disconnects from the cluster without leaving it. Containers keep running. */
   close(): Promise<void>;
 }
 
@@ -140,14 +140,14 @@ async function join(context: MembershipContext, request: SwarmJoinRequest): Prom
     dataPathPort: identity.dataPathPort,
     managers: [{ nodeId: '', address: remoteAddress }],
   };
-  // Saved first, because the managers know the node now, and a restarted daemon must have the same identity.
-  const secrets = newNodeSecrets(secretsPlace(options.dataRoot));
+  // Save the identity first: the managers already know the node, so a restarted daemon must use the same identity.
+  const secrets = newNodeSecrets(secretsPaths(options.dataRoot));
   await secrets.save(identity);
   await saveNodeState(options.dataRoot, state);
   try {
     await activate(context, state, { identity, secrets }, null);
   } catch (thrown) {
-    await forget(context);
+    await removeClusterData(context);
     throw thrown;
   }
   if (identity.role === 'manager') await enterQuorum(context);
@@ -155,8 +155,8 @@ async function join(context: MembershipContext, request: SwarmJoinRequest): Prom
 }
 
 /**
- * Waits until a node that joined as a manager is ready as one. After a failure, the node keeps trying, and the command
- * prints a warning.
+ * Waits until a node that joined as a manager is ready. If that fails, the node keeps trying in the background, and the
+ * join command reports the failure.
  */
 async function enterQuorum(context: MembershipContext): Promise<void> {
   const { active } = context;
@@ -167,7 +167,7 @@ async function enterQuorum(context: MembershipContext): Promise<void> {
   } catch (thrown) {
     context.cancelRoleCheck = context.clock.schedule(0, () => checkRole(context));
     throw new SkepError('UNAVAILABLE', 'this node joined the swarm, but is not ready as a manager yet', {
-      help: 'it keeps trying; skep info shows its progress',
+      help: 'the node keeps trying; skep info shows its progress',
       cause: thrown,
     });
   }
@@ -180,7 +180,7 @@ async function leave(context: MembershipContext, force: boolean): Promise<void> 
     throw new SkepError('FAILED_PRECONDITION', 'this node is not part of a swarm');
   }
   const managers = active.manager === null ? 0 : countManagers(active);
-  if (managers > 0 && !force) throw managerLeaves(managers);
+  if (managers > 0 && !force) throw managerLeaveError(managers);
   if (managers > 1) await leaveQuorum(context, active);
   context.cancelRoleCheck();
   active.renewal.stop();
@@ -188,28 +188,28 @@ async function leave(context: MembershipContext, force: boolean): Promise<void> 
   await active.manager?.close();
   context.active = null;
   context.rejection = '';
-  await forget(context);
+  await removeClusterData(context);
 }
 
-/** A locked manager can only delete its own state. The other managers remove it from the quorum later. */
+/** Leaves while locked, which only deletes the local state. The other managers must remove the node from the quorum. */
 async function leaveLocked(context: MembershipContext, force: boolean): Promise<void> {
   if (!force) throw managerIsLocked();
   context.isLocked = false;
   await context.engine.network.leave();
-  await forget(context);
+  await removeClusterData(context);
 }
 
-/** A failure is only logged, because the other managers may be unreachable. */
+/** Removes this manager from the quorum. A failure is only logged, because the other managers may be unreachable. */
 async function leaveQuorum({ clock, log }: MembershipContext, { manager }: ActiveMember): Promise<void> {
-  const untilMs = clock.nowMs() + LEAVE_QUORUM_TIMEOUT_MS;
+  const deadlineMs = clock.nowMs() + LEAVE_QUORUM_TIMEOUT_MS;
   for (;;) {
     try {
       await manager?.leaveQuorum();
       return;
     } catch (thrown) {
-      // A leader transfers the lead first, and the next leader removes it.
+      // A leader transfers leadership first, and the new leader then removes this manager.
       const mayRetry = thrown instanceof SkepError && thrown.code === 'UNAVAILABLE';
-      if (mayRetry && clock.nowMs() < untilMs) {
+      if (mayRetry && clock.nowMs() < deadlineMs) {
         await pause(clock, LEAVE_QUORUM_RETRY_MS);
         continue;
       }
@@ -226,7 +226,7 @@ function countManagers({ manager }: ActiveMember): number {
   return Math.max(1, nodes.filter((node) => node.manager !== undefined).length);
 }
 
-function managerLeaves(managers: number): SkepError {
+function managerLeaveError(managers: number): SkepError {
   if (managers === 1) {
     return new SkepError(
       'FAILED_PRECONDITION',
@@ -234,30 +234,30 @@ function managerLeaves(managers: number): SkepError {
       { help: 'to leave anyway, use --force' },
     );
   }
-  const left = managers - 1;
-  const losses = Math.floor((left - 1) / 2);
+  const remaining = managers - 1;
+  const toleratedFailures = Math.floor((remaining - 1) / 2);
   return new SkepError(
     'FAILED_PRECONDITION',
-    `this node is one of ${managers} managers; without it, ${left} remain, of which ${losses} may fail`,
+    `this node is one of ${managers} managers; if it leaves, ${remaining} remain, and ${toleratedFailures} of them can fail without losing the quorum`,
     { help: 'demote it first with skep node demote, or use --force to leave anyway' },
   );
 }
 
 /** Removes everything on disk that belongs to the cluster. */
-async function forget({ options: { dataRoot } }: MembershipContext): Promise<void> {
+async function removeClusterData({ options: { dataRoot } }: MembershipContext): Promise<void> {
   await removeNodeState(dataRoot);
   await removeIdentity(dataRoot);
   await rm(managerFolder(dataRoot), { recursive: true, force: true });
   await rm(workerFolder(dataRoot), { recursive: true, force: true });
 }
 
-/** Continues with the state on disk, if it can be opened with this unlock key. */
+/** Rejoins the cluster with the state on disk. A locked manager stays locked if `unlockKey` is null. */
 async function resume(context: MembershipContext, unlockKey: Uint8Array | null): Promise<void> {
   const { options, log } = context;
   const { dataRoot } = options;
   const stored = await loadNodeState(dataRoot);
   if (stored === null) return;
-  const opened = await openNodeSecrets(secretsPlace(dataRoot), stored.role === 'manager', unlockKey);
+  const opened = await openNodeSecrets(secretsPaths(dataRoot), stored.role === 'manager', unlockKey);
   if (opened === undefined) {
     throw new SkepError(
       'DATA_LOSS',
@@ -289,12 +289,14 @@ async function unlock(context: MembershipContext, text: string): Promise<void> {
   await resume(context, parseUnlockKey(text));
 }
 
-/** The machine's address may have changed while the daemon was down. The managers are informed later. */
+/** Updates the advertised address if it changed while the daemon was down. The managers are notified later. */
 function withCurrentAddress({ options, log }: MembershipContext, state: NodeState): NodeState {
   const { host, port } = splitHostPort(state.advertiseAddress, DEFAULT_API_PORT);
   const interfaces = networkInterfaces();
-  const isHere = Object.values(interfaces).some((infos) => infos?.some(({ address }) => address === host));
-  if (isHere && options.advertiseAddress === '') return state;
+  const isLocalAddress = Object.values(interfaces).some((infos) =>
+    infos?.some(({ address }) => address === host),
+  );
+  if (isLocalAddress && options.advertiseAddress === '') return state;
   try {
     const found = advertiseAddress(options.advertiseAddress, `0.0.0.0:${port}`, interfaces);
     const advertise = `${found.host}:${found.port}`;
@@ -303,7 +305,7 @@ function withCurrentAddress({ options, log }: MembershipContext, state: NodeStat
     const dataPathAddress = state.dataPathAddress === host ? found.host : state.dataPathAddress;
     return { ...state, advertiseAddress: advertise, dataPathAddress };
   } catch (thrown) {
-    // Behind a router, the stored address may still be correct.
+    // Behind NAT, the stored address may be correct although no interface has it.
     log('debug', 'Keeping the advertised address of this node.', { reason: describeError(thrown) });
     return state;
   }
@@ -314,7 +316,7 @@ async function close(context: MembershipContext): Promise<void> {
   if (active === null) return;
   context.cancelRoleCheck();
   active.renewal.stop();
-  // The manager is closed first, so that another one can lead without delay.
+  // Close the manager first, so that another manager can become the leader without delay.
   await active.manager?.close();
   await active.agent.close();
 }
@@ -352,7 +354,7 @@ type RestoreRequest = NonNullable<SwarmRestoreRequest['header']>;
 
 /**
  * Creates a cluster from a backup, with this node as its only manager. The cluster keeps its certificate authority, so
- * that the old nodes are accepted. Throws DATA_LOSS for a damaged backup, and stores nothing then.
+ * that the old nodes are accepted. For a damaged backup, throws DATA_LOSS before anything is stored.
  */
 async function restoreBackup(
   context: MembershipContext,
@@ -393,8 +395,11 @@ async function restoreBackup(
     certificateExpiresAtMs: identity.expiresAtMs,
   };
   const prepared = preparedForRestore(objects, self, { version, nowMs });
-  const own = prepared.find(({ id }) => id === nodeId);
-  const state = { ...stateWithoutRaftId, raftId: own?.kind === 'node' ? (own.manager?.raftId ?? 0) : 0 };
+  const thisNode = prepared.find(({ id }) => id === nodeId);
+  const state = {
+    ...stateWithoutRaftId,
+    raftId: thisNode?.kind === 'node' ? (thisNode.manager?.raftId ?? 0) : 0,
+  };
   const seed = (secrets: NodeSecrets) =>
     seedMember({
       folder: raftFolder(options.dataRoot),
@@ -417,15 +422,15 @@ interface FirstManager {
   readonly seed?: (secrets: NodeSecrets) => Promise<void>;
 }
 
-/** Returns what other nodes need to join. */
+/** Starts the first manager of a new cluster. Returns the token and address that other nodes need to join. */
 async function becomeFirstManager(
   context: MembershipContext,
   { state, identity, cluster, objects, seed }: FirstManager,
 ): Promise<SwarmInitResponse> {
   const { dataRoot } = context.options;
-  // Files of an earlier attempt would be taken for this cluster's log.
+  // Files left by an earlier attempt would be mistaken for this cluster's log.
   await rm(managerFolder(dataRoot), { recursive: true, force: true });
-  const secrets = newNodeSecrets(secretsPlace(dataRoot));
+  const secrets = newNodeSecrets(secretsPaths(dataRoot));
   await secrets.addKeys(lockOf(cluster).unlockKey);
   await seed?.(secrets);
   await activate(context, state, { identity, secrets }, objects);

@@ -19,7 +19,7 @@ export interface NewClusterFacts {
   readonly clusterId: string;
   readonly nodeId: string;
   readonly advertiseAddress: string;
-  /** 0 and an empty text when etcd stores the state. */
+  /** When etcd stores the state, `raftId` is 0 and `raftAddress` is empty. */
   readonly raftId: number;
   readonly raftAddress: string;
   /** Empty without autolock. */

@@ -5,12 +5,12 @@ import { nullIfMissing, replaceFile } from '../../platform/files.ts';
 import type { ManagerAddress } from '../../proto/messages.ts';
 import { FIRST_RAFT_ID } from './new-cluster.ts';
 
-/** The membership of a node on disk. */
+/** The cluster membership of a node, as stored on disk. */
 export interface NodeState {
   readonly nodeId: string;
   readonly clusterId: string;
   readonly role: 'worker' | 'manager';
-  /** The Raft ID of a manager that stores the state; 0 for others. */
+  /** The Raft ID of a manager; 0 on a worker, or when etcd stores the state. */
   readonly raftId: number;
   /** `etcd://…` on a manager whose state is in etcd; otherwise empty. */
   readonly storeAddress: string;
@@ -23,7 +23,7 @@ export interface NodeState {
   readonly managers: readonly ManagerAddress[];
 }
 
-function pathOf(dataRoot: string): string {
+function stateFilePath(dataRoot: string): string {
   return join(dataRoot, 'node.json');
 }
 
@@ -32,20 +32,20 @@ type StoredState = Omit<NodeState, 'raftId' | 'storeAddress'> & {
   readonly storeAddress?: string;
 };
 
-/** Before managers had Raft IDs, a cluster had only one manager. */
-function complete(stored: StoredState): NodeState {
+/** Fills in the fields that older versions did not store. Those versions had only one manager per cluster. */
+function withDefaults(stored: StoredState): NodeState {
   const raftId = stored.raftId ?? (stored.role === 'manager' ? FIRST_RAFT_ID : 0);
   return { ...stored, raftId, storeAddress: stored.storeAddress ?? '' };
 }
 
 /** Returns the stored membership; null outside a cluster. Throws DATA_LOSS when the file is unreadable. */
 export async function loadNodeState(dataRoot: string): Promise<NodeState | null> {
-  const text = await nullIfMissing(readFile(pathOf(dataRoot), 'utf8'));
+  const text = await nullIfMissing(readFile(stateFilePath(dataRoot), 'utf8'));
   if (text === null) return null;
   try {
-    return complete(JSON.parse(text) as StoredState);
+    return withDefaults(JSON.parse(text) as StoredState);
   } catch (cause) {
-    throw new SkepError('DATA_LOSS', `cannot read ${pathOf(dataRoot)}`, {
+    throw new SkepError('DATA_LOSS', `cannot read ${stateFilePath(dataRoot)}`, {
       help: 'move the file away and join the cluster again',
       cause,
     });
@@ -54,9 +54,9 @@ export async function loadNodeState(dataRoot: string): Promise<NodeState | null>
 
 /** Replaces the stored membership atomically and durably. */
 export async function saveNodeState(dataRoot: string, state: NodeState): Promise<void> {
-  await replaceFile(pathOf(dataRoot), `${JSON.stringify(state, null, 2)}\n`);
+  await replaceFile(stateFilePath(dataRoot), `${JSON.stringify(state, null, 2)}\n`);
 }
 
 export async function removeNodeState(dataRoot: string): Promise<void> {
-  await rm(pathOf(dataRoot), { force: true });
+  await rm(stateFilePath(dataRoot), { force: true });
 }

@@ -7,7 +7,7 @@ import type { QuorumMember } from '../../proto/messages.ts';
 /** A learner with at most this many missing entries can become a voter. */
 const CAUGHT_UP_ENTRIES = 256;
 
-/** Facts that only the leader knows are false elsewhere. */
+/** Returns the Raft members. Only the leader tracks progress; on a follower, others appear unreachable and behind. */
 export function membersOf(status: MemberStatus): readonly QuorumMemberState[] {
   const { voters, votersOutgoing, learners, learnersNext } = status.confState;
   const ids = new Set([...voters, ...votersOutgoing, ...learners, ...learnersNext]);
@@ -29,7 +29,7 @@ export function membersOf(status: MemberStatus): readonly QuorumMemberState[] {
     });
 }
 
-/** Returns the managers in the store, which are all equal when etcd stores the state. */
+/** Returns the managers in the store as voters. Used when etcd stores the state, so that there is no Raft status. */
 export function membersInStore({ nodes }: StoreView): readonly QuorumMember[] {
   return [...nodes.values()].flatMap(({ id, manager }) => {
     if (manager === undefined) return [];
@@ -54,18 +54,18 @@ export function quorumControlOf(member: Member, raftId: number): QuorumControl {
       });
     },
     transfer: async (to) => {
-      await member.transferLeadership(to ?? (await furthestVoter(member)));
+      await member.transferLeadership(to ?? (await mostUpToDateVoter(member)));
     },
   };
 }
 
-/** Returns the voter with the most entries besides the leader; 0 without one. */
-async function furthestVoter(member: Member): Promise<number> {
+/** Returns the active follower with the longest log among the voters; 0 if there is none. */
+async function mostUpToDateVoter(member: Member): Promise<number> {
   const { id, confState, progress } = await member.status();
   let best = { id: 0, match: -1 };
-  for (const [other, { match, isRecentlyActive }] of progress) {
-    if (other === id || !confState.voters.includes(other) || !isRecentlyActive) continue;
-    if (match > best.match) best = { id: other, match };
+  for (const [voterId, { match, isRecentlyActive }] of progress) {
+    if (voterId === id || !confState.voters.includes(voterId) || !isRecentlyActive) continue;
+    if (match > best.match) best = { id: voterId, match };
   }
   return best.id;
 }

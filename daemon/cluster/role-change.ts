@@ -12,38 +12,38 @@ import { type NodeState, saveNodeState } from './node-state.ts';
 import { until } from './until.ts';
 
 const RETRY_MS = 2_000;
-/** The longest wait until a new manager has the state. */
+/** How long to wait for a new manager to receive the cluster state. */
 const CATCH_UP_TIMEOUT_MS = 30_000;
 
-function wantedRole(active: ActiveMember): NodeRole {
+function desiredRole(active: ActiveMember): NodeRole {
   return active.agent.session.node()?.spec.role ?? active.state.role;
 }
 
-function hasWantedRole(active: ActiveMember): boolean {
-  return (wantedRole(active) === 'manager') === (active.manager !== null);
+function hasDesiredRole(active: ActiveMember): boolean {
+  return (desiredRole(active) === 'manager') === (active.manager !== null);
 }
 
 /**
- * Compares the wanted role of this node with the current one, and retries the change until it succeeds. Called for
- * every message from the managers.
+ * Changes the role of this node if it differs from the desired role, and retries until the change succeeds. Called for
+ * every session message from the managers.
  */
 export function checkRole(context: MembershipContext): void {
   context.cancelRoleCheck();
   void inTurn(context, async () => {
     const { active, clock, log } = context;
-    if (active === null || hasWantedRole(active)) return;
+    if (active === null || hasDesiredRole(active)) return;
     try {
-      if (wantedRole(active) === 'manager') await becomeManager(context, active);
+      if (desiredRole(active) === 'manager') await becomeManager(context, active);
       else await becomeWorker(context, active);
     } catch (thrown) {
       const reason = describeError(thrown);
-      if (wantedRole(active) === 'manager') active.managerFailure = reason;
+      if (desiredRole(active) === 'manager') active.managerFailure = reason;
       log('warn', 'Cannot change the role of this node yet; retrying.', {
-        wanted: wantedRole(active),
+        wanted: desiredRole(active),
         reason,
       });
     }
-    if (!hasWantedRole(active)) context.cancelRoleCheck = clock.schedule(RETRY_MS, () => checkRole(context));
+    if (!hasDesiredRole(active)) context.cancelRoleCheck = clock.schedule(RETRY_MS, () => checkRole(context));
   });
 }
 
@@ -63,11 +63,11 @@ export async function becomeManager(context: MembershipContext, active: ActiveMe
   }
   let peers: JoinManagersResponse['peers'] = [];
   if (!takesPart(active.state)) {
-    // Data from an earlier time as a manager does not match the new Raft ID.
+    // If the node was a manager before, its old data does not match the new Raft ID.
     await rm(managerFolder(context.options.dataRoot), { recursive: true, force: true });
     const answer = await requestAdmission(active);
     peers = answer.peers;
-    // From now on the key file decides how the identity is encrypted.
+    // Save the role before adding keys: at startup, only a manager reads the key file that decrypts the identity.
     await setState(context, active, { ...active.state, role: 'manager' });
     await secrets.addKeys(answer.unlockKey === '' ? null : parseUnlockKey(answer.unlockKey));
     await setState(context, active, {
@@ -90,7 +90,7 @@ async function requestAdmission({ state, identities }: ActiveMember): Promise<Jo
   );
 }
 
-/** The certificate changes after the node has left the quorum. */
+/** Demotes this node. The managers issue a worker certificate only after the node has left the quorum. */
 async function becomeWorker(context: MembershipContext, active: ActiveMember): Promise<void> {
   const { identities, secrets, renewal } = active;
   if (identities.current().role !== 'worker') await renewal.renewNow();
@@ -111,12 +111,12 @@ async function becomeWorker(context: MembershipContext, active: ActiveMember): P
 export function untilCaughtUp({ clock }: MembershipContext, { replica }: ManagerRole): Promise<void> {
   return until(clock, CATCH_UP_TIMEOUT_MS, {
     condition: () => replica.store.view().cluster !== undefined,
-    watch: (look) => replica.store.watch(look),
+    watch: (check) => replica.store.watch(check),
     error: () =>
       new SkepError(
         'UNAVAILABLE',
         'this node is a manager, but has not received the state of the swarm yet',
-        { help: 'it keeps trying; check that the other managers can reach its replication port' },
+        { help: 'the node keeps trying; check that the other managers can reach its replication port' },
       ),
   });
 }

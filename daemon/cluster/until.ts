@@ -1,7 +1,7 @@
 import type { SkepError } from '../../lib/errors.ts';
 import type { Clock } from '../../lib/seams.ts';
 
-/** Resolves when `condition` returns true, now or when `watch` calls its listener. Rejects with `error` after a timeout. */
+/** Resolves as soon as `condition` is true; `watch` triggers each new check. Rejects with `error` on timeout. */
 export function until(
   clock: Clock,
   timeoutMs: number,

@@ -26,7 +26,7 @@ async function readProfile(option: string): Promise<string | undefined> {
     return text;
   } catch (thrown) {
     throw new SkepError('INVALID_ARGUMENT', `--seccomp-profile ${option}: ${ensureError(thrown).message}`, {
-      help: 'give the file of a profile in JSON form, or unconfined',
+      help: 'use the path of a JSON seccomp profile, or unconfined',
       cause: thrown,
     });
   }
@@ -43,14 +43,14 @@ async function readAccounts(): Promise<AccountFiles> {
   return { subuid, subgid, passwd, group };
 }
 
-function checked(idMap: IdMap): IdMap {
+function validatedIdMap(idMap: IdMap): IdMap {
   checkIdMap(idMap);
   return idMap;
 }
 
 /**
- * Throws INVALID_ARGUMENT or FAILED_PRECONDITION when this node cannot apply the defaults, so that a daemon
- * never starts without requested restrictions.
+ * Reads the daemon's security defaults for containers. Throws INVALID_ARGUMENT or FAILED_PRECONDITION if this node
+ * cannot apply them, so that the daemon never starts without the requested restrictions.
  */
 export async function readContainerDefaults(options: DefaultOptions): Promise<ContainerDefaults> {
   const accounts = await readAccounts();
@@ -60,9 +60,9 @@ export async function readContainerDefaults(options: DefaultOptions): Promise<Co
     ...(seccompProfile === undefined ? {} : { seccompProfile }),
   };
   if (options.usernsRemap !== '') {
-    const idMap = checked(remapOf(options.usernsRemap, accounts));
+    const idMap = validatedIdMap(remapOf(options.usernsRemap, accounts));
     return { ...base, idMap, privateIdMap: idMap };
   }
   const privateIdMap = rootIdMap(accounts);
-  return privateIdMap === undefined ? base : { ...base, privateIdMap: checked(privateIdMap) };
+  return privateIdMap === undefined ? base : { ...base, privateIdMap: validatedIdMap(privateIdMap) };
 }

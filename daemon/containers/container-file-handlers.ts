@@ -33,12 +33,12 @@ async function diff(
   signal: AbortSignal,
 ): Promise<readonly FileChange[]> {
   await prepareWritable(container);
-  const pieces: Buffer[] = [];
-  // The native program limits the number of changes.
-  const words = changesArguments(container);
-  for await (const piece of fileHelper.read(words, `compare ${container.name} with its image`, signal))
-    pieces.push(piece);
-  return readChanges(Buffer.concat(pieces), mountPointsOf(container));
+  const chunks: Buffer[] = [];
+  // Buffering the output is safe, because the helper program limits the number of changes.
+  const args = changesArguments(container);
+  for await (const chunk of fileHelper.read(args, `compare ${container.name} with its image`, signal))
+    chunks.push(chunk);
+  return readChanges(Buffer.concat(chunks), mountPointsOf(container));
 }
 
 function recordEvent(

@@ -28,9 +28,9 @@ import type { StopContainerRequest } from '../../proto/messages.ts';
 import type { Handlers } from '../../proto/rpc.ts';
 import type { containerMethods } from '../../proto/services.ts';
 
-type All = Handlers<typeof containerMethods>;
+type ContainerHandlers = Handlers<typeof containerMethods>;
 export type FileHandlers = Pick<
-  All,
+  ContainerHandlers,
   'diff' | 'top' | 'commit' | 'stats' | 'statPath' | 'copyFrom' | 'copyTo'
 >;
 
@@ -42,51 +42,61 @@ export interface ContainerHandlersDependencies {
 const DONE = {};
 
 /** Returns a standalone container. Throws for a task's container, which only its service may change. */
-function ownRecord(context: LocalContext, reference: string, verb: string): LocalRecord {
+function requireStandalone(context: LocalContext, reference: string, verb: string): LocalRecord {
   const found = findOnNode(context, reference);
   if (found.kind === 'task') throw serviceTaskError(found.entry, verb);
   return found.record;
 }
 
-/** Handles standalone containers and those of tasks differently. */
-async function act(
+/** Calls `onStandalone` for a standalone container, and `onTask` for the container of a task. */
+async function dispatchByKind(
   found: FoundContainer,
-  own: (record: LocalRecord) => Promise<void>,
-  ofTask: (entry: TaskContainer) => Promise<void>,
+  onStandalone: (record: LocalRecord) => Promise<void>,
+  onTask: (entry: TaskContainer) => Promise<void>,
 ): Promise<typeof DONE> {
-  await (found.kind === 'local' ? own(found.record) : ofTask(found.entry));
+  await (found.kind === 'local' ? onStandalone(found.record) : onTask(found.entry));
   return DONE;
 }
 
-function stopping(context: LocalContext): Pick<All, 'stop' | 'restart' | 'kill' | 'pause' | 'unpause'> {
+function stopHandlers(
+  context: LocalContext,
+): Pick<ContainerHandlers, 'stop' | 'restart' | 'kill' | 'pause' | 'unpause'> {
   const find = ({ reference }: { readonly reference: string }) => findOnNode(context, reference);
   const { executor } = context;
   const endTask = (request: StopContainerRequest) => (entry: TaskContainer) =>
     stopTask(context, entry, request);
-  const running = (work: (id: string) => Promise<void>) => async (entry: TaskContainer) => {
+  const onRunningTask = (work: (id: string) => Promise<void>) => async (entry: TaskContainer) => {
     requireTaskRunning(entry);
     await work(entry.task.id);
   };
   return {
     stop: (request) =>
-      act(find(request), (record) => stopContainer(context, record, request), endTask(request)),
+      dispatchByKind(find(request), (record) => stopContainer(context, record, request), endTask(request)),
     // The service replaces the task instead of restarting its container.
     restart: (request) =>
-      act(find(request), (record) => restartContainer(context, record, request), endTask(request)),
+      dispatchByKind(find(request), (record) => restartContainer(context, record, request), endTask(request)),
     kill: (request) =>
-      act(
+      dispatchByKind(
         find(request),
         (record) => killContainer(context, record, request),
         (entry) => killTask(context, entry, request.signal),
       ),
     pause: (request) =>
-      act(find(request), (record) => pauseContainer(context, record), running(executor.pause)),
+      dispatchByKind(
+        find(request),
+        (record) => pauseContainer(context, record),
+        onRunningTask(executor.pause),
+      ),
     unpause: (request) =>
-      act(find(request), (record) => unpauseContainer(context, record), running(executor.unpause)),
+      dispatchByKind(
+        find(request),
+        (record) => unpauseContainer(context, record),
+        onRunningTask(executor.unpause),
+      ),
   };
 }
 
-function waiting(context: LocalContext): Pick<All, 'wait'> {
+function waitHandlers(context: LocalContext): Pick<ContainerHandlers, 'wait'> {
   return {
     wait: async ({ reference, condition }, { signal }) => {
       const found = findOnNode(context, reference);
@@ -102,27 +112,30 @@ function waiting(context: LocalContext): Pick<All, 'wait'> {
   };
 }
 
-/** Unknown references throw NOT_FOUND. */
-export function containerHandlers({ context, fileHandlers }: ContainerHandlersDependencies): All {
+/** Returns the handlers for the containers of this node. They throw NOT_FOUND for an unknown container. */
+export function containerHandlers({
+  context,
+  fileHandlers,
+}: ContainerHandlersDependencies): ContainerHandlers {
   return {
     ...fileHandlers,
-    ...stopping(context),
-    ...waiting(context),
+    ...stopHandlers(context),
+    ...waitHandlers(context),
     create: ({ spec }) => createContainer(context, spec),
     start: async ({ reference }) => {
-      await startContainer(context, ownRecord(context, reference, 'started'), null);
+      await startContainer(context, requireStandalone(context, reference, 'started'), null);
       return DONE;
     },
     remove: async (request) => {
-      await removeContainer(context, ownRecord(context, request.reference, 'removed'), request);
+      await removeContainer(context, requireStandalone(context, request.reference, 'removed'), request);
       return DONE;
     },
     rename: async ({ reference, name }) => {
-      await renameContainer(context, ownRecord(context, reference, 'renamed'), name);
+      await renameContainer(context, requireStandalone(context, reference, 'renamed'), name);
       return DONE;
     },
     update: async (request) => {
-      await updateContainer(context, ownRecord(context, request.reference, 'changed'), request);
+      await updateContainer(context, requireStandalone(context, request.reference, 'changed'), request);
       return DONE;
     },
     list: async (request) => ({ containers: await listContainers(context, request) }),

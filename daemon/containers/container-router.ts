@@ -25,7 +25,7 @@ export type CallNode = (
   signal: AbortSignal,
 ) => AsyncIterable<Uint8Array>;
 
-/** The access of a node to containers on other nodes. */
+/** How this node reaches containers on other nodes. Only a manager can, and only the containers of tasks. */
 export type RemoteContainers =
   | { readonly kind: 'nothing'; readonly help: string }
   | {
@@ -35,8 +35,8 @@ export type RemoteContainers =
       readonly callNode: CallNode;
     };
 
-type Name = keyof typeof containerMethods;
-type Method = (typeof containerMethods)[Name];
+type MethodName = keyof typeof containerMethods;
+type Method = (typeof containerMethods)[MethodName];
 type AnyCall = (request: unknown, call: Call) => unknown;
 type Location =
   | { readonly kind: 'local'; readonly reference: string }
@@ -56,20 +56,20 @@ export function remoteContainersOf(membership: Membership): RemoteContainers {
     return { kind: 'tasks', nodeId: state.nodeId, replica: manager.replica, callNode };
   }
   const managers = state.managers.map(({ address }) => address).join(', ');
-  const why =
+  const reason =
     state.role === 'manager'
       ? 'the manager on this node is not running, so only containers of this node are available'
       : 'this node is a worker and only has its own containers';
-  return { kind: 'nothing', help: `${why}; managers can access the containers of all nodes: ${managers}` };
+  return { kind: 'nothing', help: `${reason}; managers can access the containers of all nodes: ${managers}` };
 }
 
 /**
- * Returns the container calls for users. Containers of this node are handled here; on a manager, those of tasks are
- * handled on their node. `create` and `list` concern only this node.
+ * Returns the container handlers for users. Calls for a container on this node are handled locally. A manager forwards
+ * calls for the container of a task to the task's node. `create` and `list` are never forwarded.
  */
 export function routeContainers(local: Containers, remoteContainers: () => RemoteContainers): Containers {
   const entries = Object.entries(containerMethods).map(([key, method]) => {
-    const name = key as Name;
+    const name = key as MethodName;
     return [name, route({ local, remoteContainers }, name, method)];
   });
   return Object.fromEntries(entries) as Containers;
@@ -80,51 +80,56 @@ interface Router {
   readonly remoteContainers: () => RemoteContainers;
 }
 
-function route(router: Router, name: Name, method: Method): unknown {
-  const callHere = router.local[name] as AnyCall;
-  if (name === 'create' || name === 'list') return callHere;
+function route(router: Router, name: MethodName, method: Method): unknown {
+  const callLocal = router.local[name] as AnyCall;
+  if (name === 'create' || name === 'list') return callLocal;
   if (name === 'stats') return (request: ContainerStatsRequest, call: Call) => stats(router, request, call);
   switch (method.kind) {
     case 'unary':
-      return (request: Referring, call: Call) => answerOne(router, name, request, call);
+      return (request: ContainerRequest, call: Call) => handleUnary(router, name, request, call);
     case 'serverStream':
-      return (request: Referring, call: Call) => answerMany(router, name, request, call);
+      return (request: ContainerRequest, call: Call) => handleServerStream(router, name, request, call);
     case 'clientStream':
       return async (requests: AsyncIterable<unknown>, call: Call) => {
         const { location, locatedRequests } = await locateForStream(router, requests, call);
-        if (location.kind === 'local') return callHere(locatedRequests, call);
+        if (location.kind === 'local') return callLocal(locatedRequests, call);
         return lastOf(callOtherNode(location, name, locatedRequests, call.signal));
       };
     case 'bidi':
       return async function* (requests: AsyncIterable<unknown>, call: Call) {
         const { location, locatedRequests } = await locateForStream(router, requests, call);
-        if (location.kind === 'local') yield* callHere(locatedRequests, call) as AsyncIterable<unknown>;
+        if (location.kind === 'local') yield* callLocal(locatedRequests, call) as AsyncIterable<unknown>;
         else yield* callOtherNode(location, name, locatedRequests, call.signal);
       };
   }
 }
 
-interface Referring {
+interface ContainerRequest {
   readonly reference: string;
 }
 
-/** Asks this node first, because that costs least. */
-async function answerOne(router: Router, name: Name, request: Referring, call: Call): Promise<unknown> {
-  const callHere = router.local[name] as AnyCall;
+/** Handles a unary call. Tries this node first, because that is cheapest. */
+async function handleUnary(
+  router: Router,
+  name: MethodName,
+  request: ContainerRequest,
+  call: Call,
+): Promise<unknown> {
+  const callLocal = router.local[name] as AnyCall;
   try {
-    return await callHere(request, call);
+    return await callLocal(request, call);
   } catch (thrown) {
     const location = await locateAfterError(router, request.reference, thrown, call);
     const locatedRequest = { ...request, reference: location.reference };
-    if (location.kind === 'local') return callHere(locatedRequest, call);
+    if (location.kind === 'local') return callLocal(locatedRequest, call);
     return lastOf(callOtherNode(location, name, only(locatedRequest), call.signal));
   }
 }
 
-async function* answerMany(
+async function* handleServerStream(
   router: Router,
-  name: Name,
-  request: Referring,
+  name: MethodName,
+  request: ContainerRequest,
   call: Call,
 ): AsyncGenerator<unknown> {
   const location = await locate(router, request.reference, call);
@@ -133,7 +138,7 @@ async function* answerMany(
   else yield* (router.local[name] as AnyCall)(locatedRequest, call) as AsyncIterable<unknown>;
 }
 
-/** Returns the location of the container in the first request, and the requests with its ID there. */
+/** Locates the container named in the first request. Returns the requests with the reference that its node knows. */
 async function locateForStream(router: Router, requests: AsyncIterable<unknown>, call: Call) {
   const source = requests[Symbol.asyncIterator]();
   const first = await source.next();
@@ -143,7 +148,7 @@ async function locateForStream(router: Router, requests: AsyncIterable<unknown>,
       yield* { [Symbol.asyncIterator]: () => source };
     })();
   const reference = first.done === true ? undefined : referenceOf(first.value as FirstRequest);
-  // The node's own handler describes a missing reference best.
+  // Without a reference, let the local handler report the error.
   if (first.done === true || reference === undefined) {
     const location: Location = { kind: 'local', reference: '' };
     return { location, locatedRequests: withFirst(first.done === true ? [] : [first.value]) };
@@ -180,7 +185,7 @@ async function locate(router: Router, reference: string, call: Call): Promise<Lo
   return { kind: 'local', reference };
 }
 
-/** Like {@link locate}, after this node refused a call. Throws that error unless the container is unknown here. */
+/** Like {@link locate}, after a local call failed. Rethrows the error unless the container is unknown on this node. */
 async function locateAfterError(
   router: Router,
   reference: string,
@@ -198,23 +203,23 @@ function isNotFound(thrown: unknown): thrown is SkepError {
   return thrown instanceof SkepError && thrown.code === 'NOT_FOUND';
 }
 
-/** Throws `thrown` with a hint when no task has this name either. */
+/** Finds the task with this name. Rethrows `thrown` if there is none, with a hint if this node cannot look up tasks. */
 async function locateTask(router: Router, reference: string, thrown: SkepError): Promise<Location> {
-  const known = router.remoteContainers();
-  if (known.kind === 'nothing') {
-    if (known.help === '') throw thrown;
-    throw new SkepError('NOT_FOUND', thrown.message, { help: known.help });
+  const remote = router.remoteContainers();
+  if (remote.kind === 'nothing') {
+    if (remote.help === '') throw thrown;
+    throw new SkepError('NOT_FOUND', thrown.message, { help: remote.help });
   }
-  await known.replica.readBarrier();
-  const task: Task | undefined = findTaskOfContainer(known.replica.store.view(), reference);
+  await remote.replica.readBarrier();
+  const task: Task | undefined = findTaskOfContainer(remote.replica.store.view(), reference);
   if (task === undefined) throw thrown;
-  if (task.nodeId === known.nodeId) return { kind: 'local', reference: task.id };
-  return { kind: 'remote', reference: task.id, nodeId: task.nodeId, callNode: known.callNode };
+  if (task.nodeId === remote.nodeId) return { kind: 'local', reference: task.id };
+  return { kind: 'remote', reference: task.id, nodeId: task.nodeId, callNode: remote.callNode };
 }
 
 async function* callOtherNode(
   { nodeId, callNode }: Extract<Location, { kind: 'remote' }>,
-  name: Name,
+  name: MethodName,
   requests: AsyncIterable<unknown>,
   signal: AbortSignal,
 ): AsyncGenerator<unknown> {
@@ -228,12 +233,12 @@ async function* callOtherNode(
   }
 }
 
-/** Returns the requests of a call with a single one. */
+/** Wraps a single request in a stream. */
 export async function* only<Request>(request: Request): AsyncGenerator<Request> {
   yield request;
 }
 
-/** Returns the only answer of a call, and reads to the end so that the other side is not interrupted. */
+/** Returns the single response of a call. Reads the stream to its end, so that the sender is not interrupted. */
 export async function lastOf<Answer>(answers: AsyncIterable<Answer>): Promise<Answer> {
   let last: { readonly answer: Answer } | undefined;
   for await (const answer of answers) last = { answer };
@@ -243,7 +248,7 @@ export async function lastOf<Answer>(answers: AsyncIterable<Answer>): Promise<An
 
 /** Returns the usage of containers on several nodes as one stream. */
 async function* stats(router: Router, request: ContainerStatsRequest, call: Call): AsyncGenerator<unknown> {
-  const { references, ...how } = request;
+  const { references, ...statsOptions } = request;
   if (references.length === 0) {
     yield* router.local.stats(request, call);
     return;
@@ -257,7 +262,7 @@ async function* stats(router: Router, request: ContainerStatsRequest, call: Call
     groups.set(key, group);
   }
   const sources = [...groups.values()].map(({ location, references: ofNode }) => {
-    const groupRequest: ContainerStatsRequest = { references: ofNode, ...how };
+    const groupRequest: ContainerStatsRequest = { references: ofNode, ...statsOptions };
     if (location.kind === 'local') return router.local.stats(groupRequest, call);
     return callOtherNode(location, 'stats', only(groupRequest), call.signal) as ReturnType<
       Containers['stats']
@@ -268,46 +273,46 @@ async function* stats(router: Router, request: ContainerStatsRequest, call: Call
   else yield* mergeStats(sources);
 }
 
-type Source = AsyncIterable<ContainerStatsMessage>;
+type StatsStream = AsyncIterable<ContainerStatsMessage>;
 
-/** The latest message of one node's stream, and whether it was passed on. */
-interface Part {
+/** The latest message of one node's stream. `isFresh` is true until the message has been sent to the client. */
+interface NodeStats {
   latest: ContainerStatsMessage | undefined;
   isFresh: boolean;
 }
 
 /**
- * Merges the streams of several nodes: a message is sent when every node has new values, or one has them twice, so that
- * slow nodes do not delay others. Ends with the last stream, and throws the first error.
+ * Merges the stats streams of several nodes. Sends a message when every node has new values, or when one node reports
+ * again before that, so that slow nodes do not delay the others. Ends with the last stream, and throws the first error.
  */
-export async function* mergeStats(sources: readonly Source[]): AsyncGenerator<ContainerStatsMessage> {
+export async function* mergeStats(sources: readonly StatsStream[]): AsyncGenerator<ContainerStatsMessage> {
   const iterators = sources.map((source) => source[Symbol.asyncIterator]());
-  const parts = new Map<number, Part>(
+  const parts = new Map<number, NodeStats>(
     iterators.map((_, index) => [index, { latest: undefined, isFresh: false }]),
   );
-  const take = (place: number) => {
-    const taken = (async () => ({ place, result: await iterators[place]?.next() }))();
-    // This promise may reject after all callers have left.
+  const readNext = (sourceIndex: number) => {
+    const taken = (async () => ({ sourceIndex, result: await iterators[sourceIndex]?.next() }))();
+    // The promise may reject when nobody awaits it any more.
     taken.catch(() => undefined);
     return taken;
   };
-  const pending = new Map(iterators.map((_, index) => [index, take(index)]));
+  const pending = new Map(iterators.map((_, index) => [index, readNext(index)]));
   try {
     while (pending.size > 0) {
-      const { place, result } = await Promise.race(pending.values());
+      const { sourceIndex, result } = await Promise.race(pending.values());
       if (result === undefined || result.done === true) {
-        pending.delete(place);
-        const part = parts.get(place);
-        // The last values of a node are shown once.
-        if (part?.isFresh !== true) parts.delete(place);
-        if (isRoundComplete(parts, pending)) yield closeRound(parts, pending);
+        pending.delete(sourceIndex);
+        const part = parts.get(sourceIndex);
+        // When a stream ends, keep its last values only if they have not been sent yet.
+        if (part?.isFresh !== true) parts.delete(sourceIndex);
+        if (isRoundComplete(parts, pending)) yield finishRound(parts, pending);
         continue;
       }
-      const part = parts.get(place);
-      if (part?.isFresh === true) yield closeRound(parts, pending);
-      parts.set(place, { latest: result.value, isFresh: true });
-      pending.set(place, take(place));
-      if (isRoundComplete(parts, pending)) yield closeRound(parts, pending);
+      const part = parts.get(sourceIndex);
+      if (part?.isFresh === true) yield finishRound(parts, pending);
+      parts.set(sourceIndex, { latest: result.value, isFresh: true });
+      pending.set(sourceIndex, readNext(sourceIndex));
+      if (isRoundComplete(parts, pending)) yield finishRound(parts, pending);
     }
   } finally {
     for (const iterator of iterators) endSource(iterator);
@@ -317,16 +322,16 @@ export async function* mergeStats(sources: readonly Source[]): AsyncGenerator<Co
 type Pending = ReadonlyMap<number, unknown>;
 
 /** Reports whether every connected node has new values. */
-function isRoundComplete(parts: ReadonlyMap<number, Part>, pending: Pending): boolean {
+function isRoundComplete(parts: ReadonlyMap<number, NodeStats>, pending: Pending): boolean {
   const isAnyFresh = [...parts.values()].some(({ isFresh }) => isFresh);
-  return isAnyFresh && [...pending.keys()].every((place) => parts.get(place)?.isFresh === true);
+  return isAnyFresh && [...pending.keys()].every((sourceIndex) => parts.get(sourceIndex)?.isFresh === true);
 }
 
-function closeRound(parts: Map<number, Part>, pending: Pending): ContainerStatsMessage {
+function finishRound(parts: Map<number, NodeStats>, pending: Pending): ContainerStatsMessage {
   const containers = [...parts.values()].flatMap(({ latest }) => latest?.containers ?? []);
-  for (const [place, part] of [...parts]) {
+  for (const [sourceIndex, part] of [...parts]) {
     part.isFresh = false;
-    if (!pending.has(place)) parts.delete(place);
+    if (!pending.has(sourceIndex)) parts.delete(sourceIndex);
   }
   return { containers };
 }
@@ -336,11 +341,12 @@ interface TunnelOpenerDependencies {
   readonly replica: Replica;
 }
 
-type Open = (frames: AsyncIterable<TunnelFrame>) => AsyncIterable<TunnelFrame>;
+type OpenTunnel = (frames: AsyncIterable<TunnelFrame>) => AsyncIterable<TunnelFrame>;
 
 /**
- * Calls a method of a node through the leader, with encoded requests and answers. Without a leader it waits. A call
- * that has started is never repeated. Throws the node's errors, or UNAVAILABLE when the leader or the node is lost.
+ * Calls a method of a node through the leader, with encoded requests and responses. Waits for a leader if there is
+ * none. A call that has started is never retried. Throws the node's errors, or UNAVAILABLE if the leader or node is
+ * lost.
  */
 export async function* openTunnel(
   { toLeader, replica }: TunnelOpenerDependencies,
@@ -350,22 +356,22 @@ export async function* openTunnel(
 ): AsyncGenerator<Uint8Array> {
   const source = watchFailure(requests);
   const abort = new AbortController();
-  const giveUp = () => abort.abort();
-  signal.addEventListener('abort', giveUp, { once: true });
-  if (signal.aborted) giveUp();
+  const cancel = () => abort.abort();
+  signal.addEventListener('abort', cancel, { once: true });
+  if (signal.aborted) cancel();
   let unwatch = (): void => undefined;
   try {
     const first = await source.next();
-    const begin = (open: Open) => beginTunnel(target, first, source, abort.signal, open);
+    const begin = (open: OpenTunnel) => beginTunnel(target, first, source, abort.signal, open);
     const { leaderId } = replica.leadership();
     const answers = await toLeader.run(
       (leading) => begin((frames) => leading.tunnels.open(frames, abort.signal)),
       (calls) => begin((frames) => calls.openTunnel(frames, { signal: abort.signal })),
     );
-    const followed = leaderId ?? replica.leadership().leaderId;
-    // Connections to a lost machine stay open; the other managers notice the loss first.
+    const initialLeaderId = leaderId ?? replica.leadership().leaderId;
+    // Abort when the leader changes: a connection to a dead leader stays open long after a new leader is elected.
     unwatch = replica.onLeadership((now) => {
-      if (now.leaderId !== followed) abort.abort();
+      if (now.leaderId !== initialLeaderId) abort.abort();
     });
     yield* messagesOf(answers);
   } catch (thrown) {
@@ -377,7 +383,7 @@ export async function* openTunnel(
     throw thrown;
   } finally {
     unwatch();
-    signal.removeEventListener('abort', giveUp);
+    signal.removeEventListener('abort', cancel);
     abort.abort();
     endSource(source);
   }
@@ -394,7 +400,7 @@ function leaderLost(cause: unknown): SkepError {
   );
 }
 
-/** Remembers the error of the source, because the other end learns only that the caller is gone. */
+/** Records an error of the request stream, because the tunnel would report it only as a closed connection. */
 function watchFailure(requests: AsyncIterable<Uint8Array>) {
   const source = requests[Symbol.asyncIterator]();
   let failure: { readonly thrown: unknown } | undefined;
@@ -413,19 +419,19 @@ function watchFailure(requests: AsyncIterable<Uint8Array>) {
 }
 
 /**
- * Opens one tunnel. Resolves with its answers when the node has accepted it. Only the first request is sent before
- * that, so that nothing is lost if the leader refuses.
+ * Opens a tunnel, and resolves with its responses once the node has accepted it. Until then only the first request is
+ * sent, so that the call can be retried if the leader refuses it.
  */
 async function beginTunnel(
   target: TunnelTarget,
   first: IteratorResult<Uint8Array>,
   source: AsyncIterator<Uint8Array>,
   signal: AbortSignal,
-  open: Open,
+  open: OpenTunnel,
 ): Promise<AsyncIterable<TunnelFrame>> {
-  let decide: (isAccepted: boolean) => void = () => undefined;
+  let resolveAccepted: (isAccepted: boolean) => void = () => undefined;
   const accepted = new Promise<boolean>((resolve) => {
-    decide = resolve;
+    resolveAccepted = resolve;
   });
   const frames = async function* (): AsyncGenerator<TunnelFrame> {
     yield { ...BLANK_FRAME, target };
@@ -434,7 +440,7 @@ async function beginTunnel(
       return;
     }
     yield* piecesOf(first.value);
-    // Closing these frames must not end the source, because another leader may be asked.
+    // Closing this generator must not close `source`, because the call may be retried with another leader.
     if (await accepted) yield* framesOf({ [Symbol.asyncIterator]: () => ({ next: () => source.next() }) });
   };
   if (signal.aborted) throw new SkepError('CANCELLED', 'the call was cancelled');
@@ -444,9 +450,9 @@ async function beginTunnel(
     if (head.done === true || !head.value.accepted) {
       throw new SkepError('UNAVAILABLE', 'the leader did not confirm the connection to the node');
     }
-    decide(true);
+    resolveAccepted(true);
   } finally {
-    decide(false);
+    resolveAccepted(false);
   }
   return { [Symbol.asyncIterator]: () => answers };
 }

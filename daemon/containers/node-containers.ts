@@ -15,14 +15,16 @@ export interface NodeContainersDependencies extends NodeSeams {
   readonly networks: NodeNetworks;
 }
 
+/** Returns the ports of this node that services publish, which standalone containers therefore cannot use. */
 export function swarmPorts({ balancers, backends }: NetworkState, nodeId: string): readonly HeldPort[] {
-  const here = new Set(
+  const localServiceIds = new Set(
     backends.filter((backend) => backend.nodeId === nodeId).map(({ serviceId }) => serviceId),
   );
   return balancers.flatMap(({ id, name, ports }) =>
     ports
       .filter(
-        ({ publishMode, publishedPort }) => publishedPort > 0 && (publishMode === 'ingress' || here.has(id)),
+        ({ publishMode, publishedPort }) =>
+          publishedPort > 0 && (publishMode === 'ingress' || localServiceIds.has(id)),
       )
       .map(({ protocol, publishedPort }) => ({
         protocol,
@@ -33,7 +35,7 @@ export function swarmPorts({ balancers, backends }: NetworkState, nodeId: string
   );
 }
 
-/** Loads the standalone containers of this node. Nothing happens to them until `begin`. */
+/** Loads the standalone containers of this node. They are not restarted or changed until `begin` is called. */
 export async function openNodeContainers(dependencies: NodeContainersDependencies): Promise<LocalContainers> {
   const { options, engine, membership, networks, clock, random, log } = dependencies;
   const { executor, images, volumes, network } = engine;

@@ -11,7 +11,7 @@ import type { localMethods } from '../../proto/services.ts';
 import type { Membership } from '../cluster/membership.ts';
 import type { Engine } from '../engine.ts';
 
-/** The length of Docker's generated names. */
+/** The number of random bytes in a generated volume name, as in Docker. */
 const RANDOM_NAME_BYTES = 32;
 
 type VolumeHandlers = Pick<
@@ -20,25 +20,25 @@ type VolumeHandlers = Pick<
 >;
 
 function toMessage(volume: Volume): VolumeMessage {
-  const { taskId: _, begun: _begun, options = {}, driver = LOCAL_DRIVER, ...shown } = volume;
-  return { ...shown, options, driver, scope: 'local', anonymous: isAnonymous(volume) };
+  const { taskId: _, begun: _begun, options = {}, driver = LOCAL_DRIVER, ...fields } = volume;
+  return { ...fields, options, driver, scope: 'local', anonymous: isAnonymous(volume) };
 }
 
 /**
- * Throws FAILED_PRECONDITION while the node waits for its unlock key or cluster, because containers of unknown tasks
- * may use the object to remove. `what` is `volume` or `image`.
+ * Throws FAILED_PRECONDITION if task containers exist while the node is locked or not in a cluster. The node then does
+ * not know which volumes and images these containers use, so it must not remove any. `kind` is `volume` or `image`.
  */
 export async function requireKnownUsers(
   { executor }: Pick<Engine, 'executor'>,
   membership: Pick<Membership, 'active'>,
-  what: string,
+  kind: string,
 ): Promise<void> {
   if (membership.active() !== null) return;
-  // The users of standalone containers' volumes are always known.
+  // The node always knows what its standalone containers use.
   if ((await executor.list()).every(({ id }) => isLocalContainerId(id))) return;
   throw new SkepError(
     'FAILED_PRECONDITION',
-    `cannot remove a ${what} yet: this node does not know which ${what}s its running containers use`,
+    `cannot remove ${kind}s yet: this node does not know which ${kind}s its running containers use`,
     { help: 'try again when the manager is unlocked, or when the node has joined its swarm' },
   );
 }
@@ -56,7 +56,7 @@ export function volumeHandlers(engine: Engine, membership: Membership): VolumeHa
           : { name, labels };
       return toMessage(await volumes.create({ ...named, driver, options }));
     },
-    // Unfinished copies are of no use to anybody yet.
+    // Hide volumes that are still being copied to this node.
     listVolumes: async () => ({
       volumes: volumes
         .list()

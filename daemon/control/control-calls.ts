@@ -10,13 +10,13 @@ import { TASKS_END_TIMEOUT_MS } from './control-handlers.ts';
 import type { ToLeader } from './to-leader.ts';
 
 type Control = Handlers<typeof controlMethods>;
-type Name = keyof Control;
+type MethodName = keyof Control;
 
-/** Answers a call to the named method with one answer or a stream. */
-export type ControlAnswer = (name: Name, request: unknown, call: Call) => Promise<unknown>;
+/** Handles a call to the named control method. Resolves with a single response or a stream. */
+export type ControlAnswer = (name: MethodName, request: unknown, call: Call) => Promise<unknown>;
 
 /** Methods whose requests name images, which may have just been built on this node. */
-const NAMES_IMAGES: ReadonlySet<Name> = new Set<Name>([
+const METHODS_WITH_IMAGES: ReadonlySet<MethodName> = new Set<MethodName>([
   'createService',
   'updateService',
   'deployStack',
@@ -29,22 +29,22 @@ export function controlOnSocket(
   localManager: () => { readonly answerControl: ControlAnswer },
   imagesReported: () => Promise<void>,
 ): Control {
-  return everyMethod(async (name, request, call) => {
-    if (NAMES_IMAGES.has(name)) await imagesReported();
+  return handleEveryMethod(async (name, request, call) => {
+    if (METHODS_WITH_IMAGES.has(name)) await imagesReported();
     return localManager().answerControl(name, request, call);
   });
 }
 
 export function controlOnClusterPort(answer: ControlAnswer, authorize: CallAuthorizer): Control {
-  return everyMethod(async (name, request, call) => {
+  return handleEveryMethod(async (name, request, call) => {
     authorize.manager(call, name.charAt(0).toUpperCase() + name.slice(1));
     return answer(name, request, call);
   });
 }
 
-function everyMethod(answer: ControlAnswer): Control {
+function handleEveryMethod(answer: ControlAnswer): Control {
   const handlers = Object.entries(controlMethods).map(([key, { kind }]) => {
-    const name = key as Name;
+    const name = key as MethodName;
     if (kind !== 'serverStream') return [name, (request: unknown, call: Call) => answer(name, request, call)];
     return [
       name,
@@ -56,8 +56,8 @@ function everyMethod(answer: ControlAnswer): Control {
   return Object.fromEntries(handlers) as Control;
 }
 
-/** Calls that any manager answers from its own copy of the store, once that is as new as the call. */
-const READS: ReadonlySet<Name> = new Set<Name>([
+/** Methods that any manager serves from its local copy of the store, after a read barrier. */
+const READ_METHODS: ReadonlySet<MethodName> = new Set<MethodName>([
   'getService',
   'planChange',
   'planRollBack',
@@ -89,8 +89,8 @@ const READS: ReadonlySet<Name> = new Set<Name>([
   'events',
 ]);
 
-/** How long the leader may wait for a registry, or for tasks that are ending, before it executes the call. */
-const WAITING_MS: Readonly<Partial<Record<Name, number>>> = {
+/** Extra time for methods in which the leader may first wait for a registry, or for tasks that are stopping. */
+const EXTRA_TIMEOUT_MS: Readonly<Partial<Record<MethodName, number>>> = {
   createService: RESOLVE_TIMEOUT_MS,
   updateService: RESOLVE_TIMEOUT_MS,
   deployStack: RESOLVE_TIMEOUT_MS,
@@ -98,7 +98,7 @@ const WAITING_MS: Readonly<Partial<Record<Name, number>>> = {
 };
 
 /** Throws for a request with fields that a leader of an earlier version would ignore. */
-function requireKnownRequest(view: StoreView, name: Name, request: unknown): void {
+function requireKnownRequest(view: StoreView, name: MethodName, request: unknown): void {
   if (name === 'createService' || name === 'updateService') {
     const { spec } = request as UpdateServiceRequest;
     if (spec !== undefined) requireKnownSettings(view, spec);
@@ -111,7 +111,7 @@ function requireKnownRequest(view: StoreView, name: Name, request: unknown): voi
 type AnyHandler = (request: unknown, call: Call) => unknown;
 type AnyCaller = (request: unknown, settings: CallSettings) => unknown;
 
-/** Returns handlers for any manager: reads use `handlers` here, all others run on the leader. */
+/** Returns the control API of a manager: reads are served locally, and all other calls run on the leader. */
 export function answerAtManager(
   handlers: Control,
   replica: Pick<Replica, 'readBarrier' | 'store'>,
@@ -119,12 +119,13 @@ export function answerAtManager(
 ): ControlAnswer {
   return async (name, request, call) => {
     const handle = handlers[name] as AnyHandler;
-    if (READS.has(name)) {
+    if (READ_METHODS.has(name)) {
       await replica.readBarrier();
       return handle(request, call);
     }
-    const waitingMs = WAITING_MS[name];
-    const timeout = waitingMs === undefined ? {} : { timeoutMs: DEFAULT_CALL_TIMEOUT_MS + waitingMs };
+    const extraTimeoutMs = EXTRA_TIMEOUT_MS[name];
+    const timeout =
+      extraTimeoutMs === undefined ? {} : { timeoutMs: DEFAULT_CALL_TIMEOUT_MS + extraTimeoutMs };
     return toLeader.answer(
       call,
       async () => handle(request, call),

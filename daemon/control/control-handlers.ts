@@ -55,8 +55,8 @@ export const TASKS_END_TIMEOUT_MS = 60_000;
 const POLL_INTERVAL_MS = 100;
 
 async function untilUnused(store: Store, networkId: string, signal: AbortSignal): Promise<void> {
-  const untilMs = Date.now() + TASKS_END_TIMEOUT_MS;
-  while (!signal.aborted && Date.now() < untilMs) {
+  const deadlineMs = Date.now() + TASKS_END_TIMEOUT_MS;
+  while (!signal.aborted && Date.now() < deadlineMs) {
     const view = store.view();
     const network = view.networks.get(networkId);
     if (network === undefined || !isSoonUnused(view, network)) return;
@@ -133,13 +133,13 @@ const WATCH_PAUSE_MS = 20;
 function nextChange(store: Store, serviceIds: ReadonlySet<string>, signal: AbortSignal): Promise<void> {
   return new Promise((resolve) => {
     const unwatch = store.watch((changes) => {
-      const touches = changes.some((change) => {
+      const isAffected = changes.some((change) => {
         if (change.kind === 'remove') return serviceIds.size === 0 || serviceIds.has(change.id);
         const { object } = change;
         const serviceId = object.kind === 'task' ? object.serviceId : object.id;
         return serviceIds.size === 0 || serviceIds.has(serviceId);
       });
-      if (touches) finish();
+      if (isAffected) finish();
     });
     function finish(): void {
       unwatch();
@@ -193,7 +193,7 @@ function planRollBack(
   return planRule(store, rule, context, signal);
 }
 
-/** Plans in steps, so that the manager can do other work in between. */
+/** Simulates the change in steps, so that the manager can do other work in between. */
 async function planRule(
   store: Store,
   rule: Rule<ServiceResponse | undefined>,
@@ -214,7 +214,7 @@ async function planRule(
   }
 }
 
-/** Returns the rule with which the change itself would be decided, even if the object has changed meanwhile. */
+/** Returns the rule that the real change would use. Skips the version check, so a plan never fails with a conflict. */
 async function ruleOf(
   { store, resolve }: PlanDependencies,
   { createService, updateService, updateNode }: PlanRequest,
@@ -242,19 +242,19 @@ async function ruleOf(
 /** Returns the events of the cluster's objects, from the changes that this manager applies. */
 export function followObjects(store: Pick<Store, 'view' | 'watch'>): EventLog['read'] {
   const log = createEventLog();
-  // Earlier versions of the objects, which are no longer in the store after a change.
-  const known = new Map<string, StoreObject>();
+  // The last seen version of each object, because the store no longer has it when a change is reported.
+  const previousVersions = new Map<string, StoreObject>();
   const { services, tasks, nodes, networks, secrets, configs, repositories } = store.view();
   for (const table of [services, tasks, nodes, networks, secrets, configs, repositories]) {
-    for (const object of table.values()) known.set(object.id, object);
+    for (const object of table.values()) previousVersions.set(object.id, object);
   }
   store.watch((changes, _index, decidedAtMs) => {
     const events = changes.flatMap((change) => {
       const id = change.kind === 'put' ? change.object.id : change.id;
-      const before = known.get(id);
+      const before = previousVersions.get(id);
       const after = change.kind === 'put' ? change.object : undefined;
-      if (after === undefined) known.delete(id);
-      else known.set(id, after);
+      if (after === undefined) previousVersions.delete(id);
+      else previousVersions.set(id, after);
       return objectEvent(before, after, decidedAtMs) ?? [];
     });
     log.add(events);

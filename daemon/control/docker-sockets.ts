@@ -15,7 +15,7 @@ export interface DockerSockets {
   close(): Promise<void>;
 }
 
-/** Opens the sockets of Docker's API: one in the run folder, others from the options, and those passed by systemd. */
+/** Opens the sockets of Docker's API: `docker.sock` in the run folder, those set by options, and those from systemd. */
 export async function openDockerSockets(
   { runRoot, dockerSocket, dockerTcp }: Pick<DaemonOptions, 'runRoot' | 'dockerSocket' | 'dockerTcp'>,
   calls: Omit<NodeCalls, 'sessions'>,
@@ -30,14 +30,14 @@ export async function openDockerSockets(
   const node: NodeCalls = { ...calls, sessions };
   const groupId = await findGroupId(USER_GROUP);
   if (groupId !== null) {
-    // Members may pass through the folder to the socket but cannot list it.
+    // Members of the group may traverse the folder to reach the socket, but cannot list it.
     await chown(runRoot, 0, groupId);
     await chmod(runRoot, 0o710);
   }
   const paths = [join(runRoot, 'docker.sock'), ...(dockerSocket === '' ? [] : [dockerSocket])];
-  const closing: (() => Promise<void>)[] = [];
+  const cleanups: (() => Promise<void>)[] = [];
   const close = async () => {
-    for (const end of closing.splice(0)) await end();
+    for (const cleanUp of cleanups.splice(0)) await cleanUp();
   };
   const options = { node, version: VERSION, log: seams.log };
   const passed = await passedSockets();
@@ -47,16 +47,16 @@ export async function openDockerSockets(
       const descriptor = passed.get(path);
       if (descriptor === undefined) await listenOnSocket(server, path, { groupId }, HELP);
       else await listenOnPassed(server, descriptor);
-      closing.push(async () => {
+      cleanups.push(async () => {
         server.close();
         server.closeAllConnections();
-        // A passed socket stays open, and clients wait there for the next daemon.
+        // A socket from systemd stays open, so that clients can wait on it for the next daemon.
         if (descriptor === undefined) await rm(path, { force: true });
       });
     }
     if (dockerTcp !== '') {
       const { close: closeTcp } = await openDockerTcp({ ...options, ...seams, address: dockerTcp });
-      closing.push(closeTcp);
+      cleanups.push(closeTcp);
     }
   } catch (thrown) {
     await close();
@@ -66,7 +66,7 @@ export async function openDockerSockets(
 }
 
 /** The first descriptor passed by a supervisor (sd_listen_fds(3)). */
-const FIRST_PASSED = 3;
+const FIRST_PASSED_DESCRIPTOR = 3;
 
 /** Returns the descriptors of the sockets that the supervisor passed to this process. */
 export function passedDescriptors(
@@ -77,11 +77,11 @@ export function passedDescriptors(
   const count = Number(LISTEN_PID) === pid ? Number(LISTEN_FDS) : 0;
   return Array.from(
     { length: Number.isInteger(count) && count > 0 ? count : 0 },
-    (_, index) => FIRST_PASSED + index,
+    (_, index) => FIRST_PASSED_DESCRIPTOR + index,
   );
 }
 
-/** Finds a socket in the text of /proc/net/unix, whose lines end with inode and path. */
+/** Returns the path of a socket from the content of /proc/net/unix, whose lines end with the inode and the path. */
 export function pathOfSocket(unixSockets: string, inode: string): string | undefined {
   return new RegExp(`^\\S+:(?: \\S+){5} +${inode} (/.*)$`, 'm').exec(unixSockets)?.[1];
 }

@@ -11,9 +11,9 @@ import { createCertifier } from '../identity/node-identity.ts';
 import { listenOnAddress } from './local-socket.ts';
 
 const DEFAULT_PORT = 2376;
-/** Changes of the allowed clients take effect at once; the node's role and the time are checked this often. */
-const CHECK_MS = 1_000;
-const EVERYWHERE = '0.0.0.0';
+/** How often the node's role and certificate expiry are checked. Changes to the allowed clients apply at once. */
+const CHECK_PERIOD_MS = 1_000;
+const ALL_ADDRESSES = '0.0.0.0';
 
 export interface DockerTcpOptions extends DockerServerOptions {
   /** `host[:port]` from the user. */
@@ -23,10 +23,10 @@ export interface DockerTcpOptions extends DockerServerOptions {
   readonly random: Random;
 }
 
-/** Returns the `host:port` for clients of a manager that listens on `address`; other nodes use `own`. */
-export function addressForClients(address: string, own: string): string {
+/** Returns the `host:port` that clients connect to. If `address` is 0.0.0.0, uses the host of `advertised`. */
+export function addressForClients(address: string, advertised: string): string {
   const { host, port } = splitHostPort(address, DEFAULT_PORT);
-  return `${host === EVERYWHERE ? splitHostPort(own, port).host : host}:${port}`;
+  return `${host === ALL_ADDRESSES ? splitHostPort(advertised, port).host : host}:${port}`;
 }
 
 /** Calls `check` after changes of the allowed clients, and regularly. */
@@ -47,7 +47,7 @@ async function followAccess(
       followed = current;
     }
     await check();
-    const cancel = clock.schedule(CHECK_MS, wakeup.wake);
+    const cancel = clock.schedule(CHECK_PERIOD_MS, wakeup.wake);
     await wakeup.next();
     cancel();
   }
@@ -63,17 +63,17 @@ function warnOnce(log: Log): (thrown: unknown) => void {
   };
 }
 
-/** Serves Docker's API to the remote clients in the store while this node is a manager. */
+/** Serves Docker's API over TLS while this node is a manager. The store lists the clients that may connect. */
 export async function openDockerTcp(options: DockerTcpOptions): Promise<{ close(): Promise<void> }> {
   const { address, membership, clock, log } = options;
   const store = () => membership.active()?.manager?.replica.store;
-  const accessNow = () => store()?.view().cluster?.dockerAccess;
-  const refusalNow = (socket: TLSSocket) =>
-    refusalOfClient(accessNow(), socket.getPeerX509Certificate(), clock.nowMs());
+  const currentAccess = () => store()?.view().cluster?.dockerAccess;
+  const currentRefusal = (socket: TLSSocket) =>
+    refusalOfClient(currentAccess(), socket.getPeerX509Certificate(), clock.nowMs());
   /** Connections whose certificate was valid at their last use. */
   const admitted = new Set<TLSSocket>();
   const server = createSecureDockerServer(options, (socket) => {
-    const refusal = refusalNow(socket);
+    const refusal = currentRefusal(socket);
     if (refusal === null && !admitted.has(socket)) {
       admitted.add(socket);
       socket.once('close', () => admitted.delete(socket));
@@ -89,15 +89,18 @@ export async function openDockerTcp(options: DockerTcpOptions): Promise<{ close(
   const warn = warnOnce(log);
   const stop = new AbortController();
   const check = async (): Promise<void> => {
-    const own = addressForClients(address, membership.active()?.state.advertiseAddress ?? EVERYWHERE);
-    const access = accessNow();
+    const clientAddress = addressForClients(
+      address,
+      membership.active()?.state.advertiseAddress ?? ALL_ADDRESSES,
+    );
+    const access = currentAccess();
     const names = [
-      splitHostPort(own, DEFAULT_PORT).host,
+      splitHostPort(clientAddress, DEFAULT_PORT).host,
       ...(access === undefined ? [] : dockerHosts(access)),
     ];
     await certify(access?.authority, names).catch(warn);
-    // A single request can follow events and logs for days.
-    for (const socket of admitted) if (refusalNow(socket) !== null) socket.destroy();
+    // Close the connections of clients that lost access, because a request for events or logs can last for days.
+    for (const socket of admitted) if (currentRefusal(socket) !== null) socket.destroy();
   };
   const wakeup = createWakeup(stop.signal);
   const following = followAccess(store, check, { clock, wakeup, signal: stop.signal });

@@ -28,7 +28,7 @@ import type { WorkingCopies } from '../repositories/working-copies.ts';
 import { startVolumeBackups, type VolumeBackups } from '../volumes/volume-backups.ts';
 import { startVolumeMover, type VolumeMover } from '../volumes/volume-mover.ts';
 
-/** The pause before a leader restarts after it could not announce itself in the store. */
+/** The delay before the leader's services are restarted after the dispatcher failed to start. */
 const RESTART_MS = 1_000;
 
 /** The services that run only on the leader. */
@@ -60,7 +60,7 @@ export function managerAddresses(store: Store, nodeId: string): readonly Manager
     .sort((left, right) => Number(right.nodeId === nodeId) - Number(left.nodeId === nodeId));
 }
 
-/** Returns a cached `managerAddresses`, because thousands of sessions ask after each change of the store. */
+/** Caches `managerAddresses`, because thousands of sessions request the list after each change of the store. */
 function followManagers(store: Store, nodeId: string) {
   let addresses: readonly ManagerAddress[] | undefined;
   const unwatch = store.watch((changes) => {
@@ -75,12 +75,12 @@ function followManagers(store: Store, nodeId: string) {
 
 /** Returns the root certificates for agents, computed once for each state of the cluster. */
 function createRootsOf(store: Store): () => ClusterRoots | undefined {
-  let known: Cluster | undefined;
+  let cachedFor: Cluster | undefined;
   let roots: ClusterRoots | undefined;
   return () => {
     const { cluster, nodes } = store.view();
-    if (cluster !== known) roots = cluster === undefined ? undefined : rootsForNodes(cluster, nodes.size);
-    known = cluster;
+    if (cluster !== cachedFor) roots = cluster === undefined ? undefined : rootsForNodes(cluster, nodes.size);
+    cachedFor = cluster;
     return roots;
   };
 }
@@ -160,13 +160,13 @@ function beginLeading(dependencies: LeadingDependencies, onFailure: () => void):
   };
 }
 
-export interface LeadingPump {
+export interface LeadershipWatcher {
   current(): Leading | null;
   close(): void;
 }
 
-/** Runs a new {@link Leading} for each term in which this manager leads. */
-export function followLeadership(dependencies: LeadingDependencies): LeadingPump {
+/** Starts the leader's services for each term in which this manager leads, and stops them when the term ends. */
+export function followLeadership(dependencies: LeadingDependencies): LeadershipWatcher {
   const { replica, clock, log } = dependencies;
   let current: { readonly term: number; readonly leading: Leading } | null = null;
   let cancelRestart: () => void = () => undefined;
@@ -208,7 +208,7 @@ export function followLeadership(dependencies: LeadingDependencies): LeadingPump
 
 /** Changes of nodes within this time are handled together. */
 const COALESCE_MS = 100;
-/** Needed because certificates of absent nodes expire without a change in the store, and to retry errors. */
+/** How often a rotation is checked without a store change: to retry errors, and to notice expired node certificates. */
 const CHECK_EVERY_MS = 30_000;
 
 interface RotationLoopDependencies {
@@ -218,7 +218,7 @@ interface RotationLoopDependencies {
   readonly log: Log;
 }
 
-/** Runs the steps of a root rotation on the leader. Idle without a rotation. */
+/** Runs the steps of a root certificate rotation on the leader. Does nothing while no rotation is in progress. */
 export function startRotationLoop({ store, newJoinToken, clock, log }: RotationLoopDependencies): () => void {
   const isRunning = () => store.view().cluster?.rootRotation !== undefined;
   let isDue = false;

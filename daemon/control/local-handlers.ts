@@ -35,7 +35,7 @@ export interface LocalDependencies {
   readonly containers: LocalContainers;
   readonly events: Pick<NodeEvents, 'stream'>;
   readonly dashboard: Pick<Dashboard, 'link'>;
-  /** Ends all containers, and after the answer the daemon. */
+  /** Stops all containers. The daemon exits after it has sent the response. */
   readonly stop: () => Promise<void>;
 }
 
@@ -146,19 +146,19 @@ export function localHandlers(dependencies: LocalDependencies): Handlers<typeof 
   };
 }
 
-const PEERS_AT_ONCE = 16;
+const MAX_CONCURRENT_PEER_CHECKS = 16;
 /** The other node tests ports for a few seconds before it answers. */
 const ANSWER_TIMEOUT_MS = 10_000;
 const PING_TIMEOUT_MS = 10_000;
 /** The size of the IPv4 and ICMP headers. */
-const ECHO_HEAD_BYTES = 28;
+const ECHO_HEADER_BYTES = 28;
 
-/** Reports whether an ICMP echo of this size is answered; undefined without `ping`. */
-async function echo(address: string, bytes: number): Promise<boolean | undefined> {
-  const size = String(Math.max(0, bytes - ECHO_HEAD_BYTES));
-  // Three packets, because one may be lost. Fragmentation is off, or they would always fit.
-  const words = ['-n', '-q', '-c', '3', '-i', '0.2', '-W', '3', '-M', 'do', '-s', size, address];
-  const end = await runToEnd('ping', words, { timeoutMs: PING_TIMEOUT_MS }).catch(() => null);
+/** Reports whether an ICMP echo request of this size is answered; undefined if `ping` cannot be run. */
+async function ping(address: string, bytes: number): Promise<boolean | undefined> {
+  const size = String(Math.max(0, bytes - ECHO_HEADER_BYTES));
+  // Send three packets, because one may be lost. Forbid fragmentation, which would hide an MTU that is too small.
+  const args = ['-n', '-q', '-c', '3', '-i', '0.2', '-W', '3', '-M', 'do', '-s', size, address];
+  const end = await runToEnd('ping', args, { timeoutMs: PING_TIMEOUT_MS }).catch(() => null);
   return end === null ? undefined : end.code === 0;
 }
 
@@ -179,7 +179,7 @@ function managerPorts({ state }: ActiveMember, peerId: string): readonly number[
 }
 
 /** Returns the ports of this node that a peer uses. */
-function ownPorts({ active, transferPort }: PeerCheckContext, peerIsManager: boolean): readonly number[] {
+function localPorts({ active, transferPort }: PeerCheckContext, peerIsManager: boolean): readonly number[] {
   const { state } = active;
   const transfer = transferPort === 0 ? [] : [transferPort];
   if (state.role !== 'manager') return transfer;
@@ -191,7 +191,7 @@ function ownPorts({ active, transferPort }: PeerCheckContext, peerIsManager: boo
 async function checkPeer(context: PeerCheckContext, peer: PeerItem): Promise<PeerFacts> {
   const { active, clock, transferPort, largeBytes } = context;
   const { id: nodeId, hostname, dataPathAddress: address, routerAddress } = peer;
-  // The managers know ports that a node chose itself. Other nodes assume the default.
+  // A manager knows the transfer port that each node reported. A worker assumes that the peer uses its own port number.
   const reportedPort = active.manager?.replica.store.view().nodes.get(nodeId)?.description?.transferPort;
   const peerTransferPort = reportedPort ?? (transferPort || undefined);
   const peerManagerPorts = managerPorts(active, nodeId);
@@ -199,16 +199,16 @@ async function checkPeer(context: PeerCheckContext, peer: PeerItem): Promise<Pee
     if (peerTransferPort === undefined) return null;
     const source = { nodeId, hostname, address: `${address}:${peerTransferPort}` };
     const askedAtMs = clock.nowMs();
-    const ports = ownPorts(context, peerManagerPorts.length > 0);
+    const ports = localPorts(context, peerManagerPorts.length > 0);
     const answer = await active.agent.transfer.reach(source, ports, AbortSignal.timeout(ANSWER_TIMEOUT_MS));
-    return { ports: answer.ports, clockAheadMs: aheadMs(answer.nowMs, askedAtMs, clock.nowMs()) };
+    return { ports: answer.ports, clockAheadMs: clockOffsetMs(answer.nowMs, askedAtMs, clock.nowMs()) };
   };
   const portsToTest = [...(peerTransferPort === undefined ? [] : [peerTransferPort]), ...peerManagerPorts];
   const [there, resultOfPeer, smallPacket, largePacket] = await Promise.all([
     tryPorts(address, portsToTest),
     testFromPeer().catch(() => null),
-    echo(routerAddress, 0),
-    echo(routerAddress, largeBytes),
+    ping(routerAddress, 0),
+    ping(routerAddress, largeBytes),
   ]);
   return {
     hostname,
@@ -223,8 +223,8 @@ async function checkPeer(context: PeerCheckContext, peer: PeerItem): Promise<Pee
   };
 }
 
-/** Returns how far the clock of the other node is ahead; 0 if its time is between the request and the answer. */
-function aheadMs(peerMs: number, askedAtMs: number, answeredAtMs: number): number {
+/** Returns how far the peer's clock is ahead; 0 if the peer's time lies between the request and the response. */
+function clockOffsetMs(peerMs: number, askedAtMs: number, answeredAtMs: number): number {
   if (peerMs < askedAtMs) return peerMs - askedAtMs;
   return Math.max(0, peerMs - answeredAtMs);
 }
@@ -243,7 +243,7 @@ async function checkPeers(
   const overlay = parseLinks(links?.messages ?? []).find(({ name }) => name === OVERLAY_LINK);
   const largeBytes = overlay?.mtu ?? 0;
   const context = { active, clock, transferPort, largeBytes };
-  const slots = createSlots(PEERS_AT_ONCE);
+  const slots = createSlots(MAX_CONCURRENT_PEER_CHECKS);
   const others = network.networkState().peers.filter(({ id }) => id !== state.nodeId);
   return {
     peers: await Promise.all(others.map((peer) => slots.run(() => checkPeer(context, peer)))),

@@ -33,14 +33,14 @@ export async function requireUnusedSocket(
 }
 
 export interface SocketAccess {
-  /** Null = only root. */
+  /** The group that may use the socket; null = only root. */
   readonly groupId: number | null;
 }
 
 /**
- * Listens on a unix socket at `path` with the right permissions from the start: the socket is created in a private
- * folder and then moved. Replaces the socket of a dead daemon. Throws FAILED_PRECONDITION, with `help`, when a running
- * one answers.
+ * Listens on a unix socket at `path`. The socket is created in a private folder and then moved, so that it never has
+ * the wrong permissions. Replaces the socket of a dead daemon. Throws FAILED_PRECONDITION, with `help`, if a running
+ * daemon answers on the socket.
  */
 export async function listenOnSocket(
   server: Server,
@@ -49,26 +49,26 @@ export async function listenOnSocket(
   help?: string,
 ): Promise<void> {
   await requireUnusedSocket(path, help);
-  // The length of socket paths is limited: this one is as long as `skep.sock`.
+  // Socket paths have a length limit, so the temporary name (`.XXXXXX/s`) is no longer than `skep.sock`.
   const folder = await mkdtemp(`${dirname(path)}/.`);
   try {
-    const first = join(folder, 's');
+    const temporaryPath = join(folder, 's');
     await new Promise<void>((resolve, reject) => {
       server.once('error', reject);
-      server.listen(first, () => {
+      server.listen(temporaryPath, () => {
         server.off('error', reject);
         resolve();
       });
     });
-    if (groupId !== null) await chown(first, 0, groupId);
-    await chmod(first, groupId === null ? 0o600 : 0o660);
-    await rename(first, path);
+    if (groupId !== null) await chown(temporaryPath, 0, groupId);
+    await chmod(temporaryPath, groupId === null ? 0o600 : 0o660);
+    await rename(temporaryPath, path);
   } finally {
     await rm(folder, { recursive: true, force: true });
   }
 }
 
-/** Serves on a socket that another process opened and that outlives this one. */
+/** Listens on a socket that the supervisor opened, and that outlives this process. */
 export function listenOnPassed(server: Server, descriptor: number): Promise<void> {
   return new Promise((resolve, reject) => {
     server.once('error', reject);

@@ -13,7 +13,7 @@ import type { Leading } from './leading.ts';
 /** How long a request waits for a leader: several elections, but less than the timeout of a call. */
 const LEADER_WAIT_MS = 10_000;
 /** The interval of retries when the known leader does not answer. */
-const CHECK_AGAIN_MS = 100;
+const RETRY_MS = 100;
 
 const FORWARDED_METHODS = {
   ...controlMethods,
@@ -31,7 +31,7 @@ type Local<T> = (leading: Leading) => Promise<T>;
 type Remote<T> = (calls: LeaderCalls, settings: CallSettings) => Promise<T>;
 
 export interface ToLeader {
-  /** Like `run`, for a call with `headers` to forward. Calls from other managers are never forwarded again. */
+  /** Like `run`, for an incoming call; `headers` selects the headers to forward. A call is forwarded at most once. */
   answer<T>(
     call: Call,
     local: Local<T>,
@@ -39,9 +39,9 @@ export interface ToLeader {
     headers?: (call: Call) => CallSettings['headers'],
   ): Promise<T>;
   /**
-   * Runs on the leader: here with `local`, or with the remote call `remote`. Waits for a leader, and retries when the
-   * previous one lost the lead without changing anything. Throws NOT_LEADER when there was none for LEADER_WAIT_MS, and
-   * the errors of `local` and `remote`.
+   * Calls `local` if this manager is the leader, or else `remote` with a connection to the leader. Waits for a leader,
+   * and retries if the leader lost leadership without changing anything. Throws NOT_LEADER if there is no leader for
+   * LEADER_WAIT_MS, and rethrows the errors of `local` and `remote`.
    */
   run<T>(local: Local<T>, remote: Remote<T>): Promise<T>;
   isLeading(): boolean;
@@ -86,8 +86,8 @@ export function createToLeader(options: ToLeaderOptions): ToLeader {
   };
 
   const run = async <T>(local: Local<T>, remote: Remote<T>): Promise<T> => {
-    const untilMs = clock.nowMs() + LEADER_WAIT_MS;
-    let unreached: SkepError | undefined;
+    const deadlineMs = clock.nowMs() + LEADER_WAIT_MS;
+    let lastError: SkepError | undefined;
     for (;;) {
       let usedConnection: typeof connection;
       try {
@@ -98,17 +98,17 @@ export function createToLeader(options: ToLeaderOptions): ToLeader {
           const calls = callsTo(address);
           usedConnection = connection;
           return await remote(calls, { headers: { [FORWARDED_HEADER]: '1' } }).catch((thrown: unknown) => {
-            throw withVersion(withUnknownOutcome(thrown), replica);
+            throw withUpgradeHint(withUnknownOutcome(thrown), replica);
           });
         }
       } catch (thrown) {
         if (!changedNothing(thrown)) throw thrown;
-        unreached = thrown;
-        // Retry with a new connection, because this one would wait before it reconnects.
+        lastError = thrown;
+        // Retry with a new connection, because the failed connection would back off before it reconnects.
         if (thrown instanceof ConnectionError && connection === usedConnection) disconnect();
       }
-      if (clock.nowMs() >= untilMs) throw noLeader(replica, unreached);
-      await changeOfLeadership(replica, clock);
+      if (clock.nowMs() >= deadlineMs) throw noLeaderError(replica, lastError);
+      await waitForLeaderChange(replica, clock);
     }
   };
 
@@ -133,7 +133,7 @@ export function createToLeader(options: ToLeaderOptions): ToLeader {
   };
 }
 
-/** Errors that are correct even if this manager has an old state. */
+/** Errors that are valid even if the state of this manager is stale. */
 const STATE_INDEPENDENT_ERRORS: ReadonlySet<string> = new Set([
   'NOT_LEADER',
   'UNAVAILABLE',
@@ -142,9 +142,9 @@ const STATE_INDEPENDENT_ERRORS: ReadonlySet<string> = new Set([
 ]);
 
 /**
- * Runs a request on the leader. A leader that was cut off works with an old state for a moment. Its commits are safe,
- * but its refusals may be wrong, so they count only when it still leads afterwards. Otherwise throws NOT_LEADER, and
- * the request is repeated on the new leader.
+ * Runs a request on the leader. A partitioned leader briefly works with stale state. Its commits are safe, but it may
+ * reject a request wrongly, so an error is returned only if this manager is still the leader afterwards. Otherwise
+ * throws NOT_LEADER, and the request is retried on the new leader.
  */
 async function whileLeading<T>(replica: Replica, handle: () => Promise<T>): Promise<T> {
   const { term } = replica.leadership();
@@ -170,8 +170,8 @@ function withUnknownOutcome(thrown: unknown): unknown {
   });
 }
 
-/** During an upgrade, the leader may not support a request of this manager. */
-function withVersion(thrown: unknown, { store, leadership }: Replica): unknown {
+/** Explains an UNIMPLEMENTED error: during an upgrade, the leader may be older than this manager. */
+function withUpgradeHint(thrown: unknown, { store, leadership }: Replica): unknown {
   if (!(thrown instanceof SkepError) || thrown.code !== 'UNIMPLEMENTED') return thrown;
   const leader = store.view().nodes.get(leadership().leaderId ?? '');
   const name = leader === undefined ? '' : ` "${nodeName(leader)}"`;
@@ -189,27 +189,27 @@ function changedNothing(thrown: unknown): thrown is SkepError {
 }
 
 /** Resolves when the leader changes, or after a short time. */
-function changeOfLeadership(replica: Replica, clock: Clock): Promise<void> {
+function waitForLeaderChange(replica: Replica, clock: Clock): Promise<void> {
   return new Promise((resolve) => {
     const finish = (): void => {
       cancel();
       unwatch();
       resolve();
     };
-    const cancel = clock.schedule(CHECK_AGAIN_MS, finish);
+    const cancel = clock.schedule(RETRY_MS, finish);
     const unwatch = replica.onLeadership(finish);
   });
 }
 
-/** Returns the error without a quorum, or when this manager cannot reach the leader. */
-function noLeader({ store, leadership }: Replica, unreached: SkepError | undefined): SkepError {
+/** Returns the error for a swarm without a quorum, or for a leader that this manager cannot reach. */
+function noLeaderError({ store, leadership }: Replica, lastError: SkepError | undefined): SkepError {
   const { leaderId } = leadership();
-  if (leaderId !== null && unreached !== undefined) {
+  if (leaderId !== null && lastError !== undefined) {
     const leader = store.view().nodes.get(leaderId);
     return new SkepError(
       'NOT_LEADER',
-      `cannot reach the leader ${leader?.description?.hostname ?? leaderId}; nothing was changed: ${unreached.message}`,
-      { help: 'try again, or send the request to that manager', cause: unreached },
+      `cannot reach the leader ${leader?.description?.hostname ?? leaderId}; nothing was changed: ${lastError.message}`,
+      { help: 'try again, or send the request to that manager', cause: lastError },
     );
   }
   const managers = [...store.view().nodes.values()].filter(({ manager }) => manager !== undefined).length;

@@ -4,53 +4,54 @@ import type { Call, Handlers, Method } from '../../proto/method.ts';
 import { type controlMethods, holdingsMethods } from '../../proto/services.ts';
 import { lastOf, only, type RemoteContainers } from '../containers/container-router.ts';
 
+/** The handlers for what a node holds: containers, volumes, networks and disk usage. */
 export type Holdings = Handlers<typeof holdingsMethods>;
 
 export interface AskNodeDependencies {
   readonly control: Pick<Handlers<typeof controlMethods>, 'getNode'>;
-  /** This node's answers about itself. */
+  /** The handlers that report on this node. */
   readonly own: Holdings;
   readonly remoteContainers: () => RemoteContainers;
 }
 
-type Name = keyof typeof holdingsMethods;
+type MethodName = keyof typeof holdingsMethods;
 type Ask = (request: NodeReference, call: Call) => Promise<unknown>;
 
 async function ask(
   { control, own, remoteContainers }: AskNodeDependencies,
-  name: Name,
+  name: MethodName,
   nodeRequest: NodeReference,
   call: Call,
 ): Promise<unknown> {
   const node = await control.getNode({ reference: nodeRequest.reference }, call);
-  const known = remoteContainers();
-  if (known.kind === 'nothing') {
-    throw new SkepError('UNAVAILABLE', 'this node cannot reach other nodes', { help: known.help });
+  const remote = remoteContainers();
+  if (remote.kind === 'nothing') {
+    throw new SkepError('UNAVAILABLE', 'this node cannot reach other nodes', { help: remote.help });
   }
   const request = { ...nodeRequest, reference: node.id };
-  if (node.id === known.nodeId) return (own[name] as Ask)(request, call);
+  if (node.id === remote.nodeId) return (own[name] as Ask)(request, call);
   const method: Method = holdingsMethods[name];
   const target = { nodeId: node.id, method: method.path };
   try {
-    const answers = known.callNode(target, only(method.request.encode(request)), call.signal);
+    const answers = remote.callNode(target, only(method.request.encode(request)), call.signal);
     return method.response.decode(await lastOf(answers));
   } catch (thrown) {
     if (!(thrown instanceof SkepError) || thrown.code !== 'UNIMPLEMENTED') throw thrown;
     const { hostname = node.id, engineVersion = '' } = node.description ?? {};
-    const message = `node ${hostname} does not support this: its version ${engineVersion} of Skep is older than that of this manager`;
+    const message = `node ${hostname} does not support this request: it runs Skep ${engineVersion}, which is older than this manager`;
     throw new SkepError('UNIMPLEMENTED', message, {
-      help: 'upgrade the node, or use the command line on it',
+      help: 'upgrade the node, or run the skep command on that node',
       cause: thrown,
     });
   }
 }
 
-/** Returns the handlers that request the containers, volumes and disk usage from a node. */
+/** Returns handlers that forward each request to the node that it names. */
 export function holdingsOfNodes(dependencies: AskNodeDependencies): Holdings {
-  const names = Object.keys(holdingsMethods) as Name[];
-  const asking = names.map((name): [Name, Ask] => [
+  const names = Object.keys(holdingsMethods) as MethodName[];
+  const handlers = names.map((name): [MethodName, Ask] => [
     name,
     (request, call) => ask(dependencies, name, request, call),
   ]);
-  return Object.fromEntries(asking) as unknown as Holdings;
+  return Object.fromEntries(handlers) as unknown as Holdings;
 }

@@ -4,11 +4,11 @@ import { append } from '../images/image-options.ts';
 
 /** How managers serve the dashboard to users. */
 export interface DashboardSettings {
-  /** In the form `host[:port]`; empty when it is not served. */
+  /** `host[:port]`; empty when the dashboard is not served to remote users. */
   readonly address: string;
   /** Additional host names, besides those of the node and its certificate. */
   readonly names: readonly string[];
-  /** PEM files; empty for a certificate of the cluster's own authority. */
+  /** Paths of PEM files; empty when the cluster's certificate authority issues the certificate. */
   readonly certificateFile: string;
   readonly keyFile: string;
 }

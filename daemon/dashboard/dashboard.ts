@@ -9,17 +9,17 @@ import type { Membership } from '../cluster/membership.ts';
 import { PROJECT_ROOT } from '../engine.ts';
 import type { DaemonOptions } from '../options.ts';
 import { LINK_PATH } from './core/request-rules.ts';
-import { addLink, isExpecting, LINK_MS, noSessions } from './core/sessions.ts';
+import { addLink, hasValidToken, LINK_MS, noSessions } from './core/sessions.ts';
 import { createGate, newToken } from './gate.ts';
 import type { PageServices } from './page-calls.ts';
-import { createPageConnections, type ManagerHere } from './page-connections.ts';
+import { createPageConnections, type LocalManager } from './page-connections.ts';
 import { createPageServer, type PageFile, readPageFiles } from './page-server.ts';
 import { openTeamServer } from './team-server.ts';
 
 const LOOPBACK = '127.0.0.1';
 /** If this port is in use, another one is chosen. */
 const DEFAULT_PORT = 8947;
-const CHECK_MS = 1_000;
+const CHECK_PERIOD_MS = 1_000;
 
 export interface DashboardDependencies extends Seams {
   readonly options: Pick<DaemonOptions, 'dashboard' | 'hostname'>;
@@ -33,9 +33,9 @@ export interface DashboardLink {
 }
 
 export interface Dashboard {
-  /** Starts serving users if the options say so. Throws FAILED_PRECONDITION when the address is in use. */
+  /** Starts the TLS server if `--dashboard` is set. Throws FAILED_PRECONDITION when the address is in use. */
   open(): Promise<void>;
-  /** Returns a link for one browser on this machine. Throws on a node that is not a manager. */
+  /** Returns a single-use login link for a browser on this machine. Throws on a node that is not a manager. */
   link(role: Role): Promise<DashboardLink>;
   close(): Promise<void>;
 }
@@ -63,27 +63,27 @@ async function listenOnAnyPort(server: Server): Promise<number> {
   }
 }
 
-interface Listening {
+interface LoopbackServer {
   readonly port: number;
   close(): void;
 }
 
-/** The loopback port is open only from the first link to the end of the last session. */
+/** Creates the dashboard. Its loopback port is open only while a login link or a session is valid. */
 export function createDashboard(dependencies: DashboardDependencies): Dashboard {
   const { options, membership, services, clock, random, log } = dependencies;
   const { dashboard: settings, hostname } = options;
   const sessions = noSessions();
-  const managerNow = (): ManagerHere | undefined => {
+  const currentManager = (): LocalManager | undefined => {
     const active = membership.active();
     if (active === null || active.manager === null) return undefined;
     return { nodeId: active.state.nodeId, store: active.manager.replica.store };
   };
-  const pageConnections = createPageConnections({ managerNow, services, clock });
+  const pageConnections = createPageConnections({ currentManager, services, clock });
   const gate = createGate({
     sessions,
     // Browsers share cookies between all ports of a host, so each manager needs its own cookie name.
     cookie: { name: () => `skep-${membership.active()?.state.nodeId.slice(0, 8)}`, isSecure: false },
-    hasManager: () => managerNow() !== undefined,
+    hasManager: () => currentManager() !== undefined,
     isKnown: () => true,
     pageConnections,
     clock,
@@ -95,15 +95,15 @@ export function createDashboard(dependencies: DashboardDependencies): Dashboard 
     return files;
   };
   let teamServer: { close(): void } | undefined;
-  let listening: Promise<Listening> | undefined;
+  let listening: Promise<LoopbackServer> | undefined;
 
-  const begin = async (): Promise<Listening> => {
+  const startLoopbackServer = async (): Promise<LoopbackServer> => {
     const pageAddress = { scheme: 'http', isKnownName: () => false } as const;
     const server = createPageServer({ pageAddress, gate, files: await readFiles(), log });
     const port = await listenOnAnyPort(server);
-    const stopChecking = runPeriodically(clock, CHECK_MS, async () => {
+    const stopChecking = runPeriodically(clock, CHECK_PERIOD_MS, async () => {
       pageConnections.check();
-      if (!isExpecting(sessions, clock.nowMs())) await end();
+      if (!hasValidToken(sessions, clock.nowMs())) await stopLoopbackServer();
     });
     return {
       port,
@@ -114,7 +114,7 @@ export function createDashboard(dependencies: DashboardDependencies): Dashboard 
       },
     };
   };
-  const end = async (): Promise<void> => {
+  const stopLoopbackServer = async (): Promise<void> => {
     const ending = listening;
     listening = undefined;
     await ending?.then(({ close }) => close()).catch(() => undefined);
@@ -137,7 +137,7 @@ export function createDashboard(dependencies: DashboardDependencies): Dashboard 
       const token = newToken(random);
       const nowMs = clock.nowMs();
       addLink(sessions, token, role, nowMs);
-      listening ??= begin().catch((thrown: unknown) => {
+      listening ??= startLoopbackServer().catch((thrown: unknown) => {
         listening = undefined;
         throw thrown;
       });
@@ -147,7 +147,7 @@ export function createDashboard(dependencies: DashboardDependencies): Dashboard 
     async close() {
       pageConnections.close();
       teamServer?.close();
-      await end();
+      await stopLoopbackServer();
     },
   };
 }

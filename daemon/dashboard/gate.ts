@@ -33,7 +33,7 @@ export interface GateOptions {
   readonly random: Random;
 }
 
-/** Accepts links and passwords, and identifies browsers by a cookie. */
+/** Creates the dashboard's authentication: users log in with a link or a password, and then get a session cookie. */
 export function createGate(options: GateOptions): Gate {
   const { sessions, cookie, hasManager, isKnown, identify, pageConnections, clock, random } = options;
   const help =
@@ -52,15 +52,15 @@ export function createGate(options: GateOptions): Gate {
     beginSession(sessions, token, visitor, clock.nowMs());
     return cookieOf(token, SESSION_MS);
   };
-  /** Strangers learn neither the reason nor the addresses of other managers. */
+  /** The error is deliberately vague: unauthenticated clients must not learn the addresses of other managers. */
   const requireManager = (): void => {
     if (hasManager()) return;
     throw new SkepError('UNAVAILABLE', 'This node is not a manager.', {
       help: 'Open the dashboard of a manager.',
     });
   };
-  const tokenIn = (cookies: string | undefined) => readCookie(cookies, cookie.name()) ?? '';
-  const visitorBy = (token: string): Visitor | undefined => {
+  const sessionToken = (cookies: string | undefined) => readCookie(cookies, cookie.name()) ?? '';
+  const findVisitor = (token: string): Visitor | undefined => {
     const visitor = visitorOf(sessions, token, clock.nowMs());
     return visitor !== undefined && isKnown(visitor) ? visitor : undefined;
   };
@@ -68,7 +68,7 @@ export function createGate(options: GateOptions): Gate {
     useLink(token, cookies) {
       const visitor = takeLink(sessions, token, clock.nowMs());
       if (visitor !== undefined) return createSession(visitor);
-      if (visitorBy(tokenIn(cookies)) !== undefined) return undefined;
+      if (findVisitor(sessionToken(cookies)) !== undefined) return undefined;
       throw new SkepError('UNAUTHENTICATED', 'This link was already used, or has expired.', { help });
     },
     ...(identify === undefined
@@ -80,18 +80,18 @@ export function createGate(options: GateOptions): Gate {
           },
         }),
     logOut(cookies) {
-      endSession(sessions, tokenIn(cookies));
+      endSession(sessions, sessionToken(cookies));
       pageConnections.check();
       return cookieOf('', 0);
     },
     requireVisitor(cookies) {
       requireManager();
-      if (visitorBy(tokenIn(cookies)) !== undefined) return;
+      if (findVisitor(sessionToken(cookies)) !== undefined) return;
       throw new SkepError('UNAUTHENTICATED', 'Log in to see the dashboard.', { help });
     },
     receive(socket: WebSocket, { headers, socket: { remoteAddress = '' } }) {
-      const token = tokenIn(headers.cookie);
-      pageConnections.receive(socket, remoteAddress, () => visitorBy(token));
+      const token = sessionToken(headers.cookie);
+      pageConnections.receive(socket, remoteAddress, () => findVisitor(token));
     },
   };
 }

@@ -22,13 +22,13 @@ import type {
   nodeNetworksMethods,
 } from '../../proto/services.ts';
 
-/** The limit for containers, volumes and networks on the page. The node's command line lists all. */
+/** The dashboard lists at most this many containers, volumes or networks of a node. The command line lists all. */
 export const MAX_ENTRIES = 500;
-/** The limit for users of a volume, or members of a network. */
+/** The maximum number of containers listed for each volume or network. */
 export const MAX_NAMES = 50;
-/** The time for measuring all volumes. The remaining ones are listed without their size. */
-const VOLUMES_PATIENCE_MS = 2_000;
-const DISK_PATIENCE_MS = 10_000;
+/** The time limit for measuring all volumes. Volumes not measured in time are listed without a size. */
+const VOLUMES_TIMEOUT_MS = 2_000;
+const DISK_TIMEOUT_MS = 10_000;
 
 export interface HoldingsSources {
   readonly containers: Pick<Handlers<typeof containerMethods>, 'list'>;
@@ -36,7 +36,7 @@ export interface HoldingsSources {
   readonly networks: Pick<Handlers<typeof nodeNetworksMethods>, 'list'>;
   readonly images: Pick<Handlers<typeof imageMethods>, 'diskUsage'>;
   readonly dataRoot: string;
-  /** The folders of containers' writable layers: those of tasks, and those of standalone containers with their logs. */
+  /** The folders with the writable layers of tasks and of standalone containers. The latter also contain the logs. */
   readonly layerFolders: readonly string[];
   readonly nowMs: () => number;
 }
@@ -71,13 +71,13 @@ function toNetwork({ network, members }: NodeNetworkMessage, ofCluster: boolean)
     driver: spec.driver,
     ofCluster,
     problem,
-    subnets: [subnet, ...moreSubnets, subnet6].filter((one) => one !== ''),
+    subnets: [subnet, ...moreSubnets, subnet6].filter((block) => block !== ''),
     members: members.slice(0, MAX_NAMES),
     totalMembers: members.length,
   };
 }
 
-const CALL_OF_NODE: Call = {
+const INTERNAL_CALL: Call = {
   peerCertificate: null,
   peerAddress: 'the dashboard',
   header: () => undefined,
@@ -88,11 +88,11 @@ async function measureVolumes(
   volumes: readonly VolumeMessage[],
   nowMs: () => number,
 ): Promise<readonly HeldVolume[]> {
-  const untilMs = nowMs() + VOLUMES_PATIENCE_MS;
+  const deadlineMs = nowMs() + VOLUMES_TIMEOUT_MS;
   const measured: HeldVolume[] = [];
   for (const volume of volumes) {
-    const leftMs = untilMs - nowMs();
-    const usedBytes = leftMs > 0 ? await folderBytes([volume.mountpoint], leftMs) : undefined;
+    const remainingMs = deadlineMs - nowMs();
+    const usedBytes = remainingMs > 0 ? await folderBytes([volume.mountpoint], remainingMs) : undefined;
     measured.push({ ...toVolume(volume), ...(usedBytes === undefined ? {} : { usedBytes }) });
   }
   return measured;
@@ -102,16 +102,16 @@ async function measureDisk(sources: HoldingsSources): Promise<HeldDisk> {
   const { dataRoot, layerFolders } = sources;
   const [space, images, { containers }, { volumes }] = await Promise.all([
     diskSpaceOf(dataRoot),
-    sources.images.diskUsage({}, CALL_OF_NODE),
-    sources.containers.list({ all: true, size: false }, CALL_OF_NODE),
-    sources.volumes.listVolumes({}, CALL_OF_NODE),
+    sources.images.diskUsage({}, INTERNAL_CALL),
+    sources.containers.list({ all: true, size: false }, INTERNAL_CALL),
+    sources.volumes.listVolumes({}, INTERNAL_CALL),
   ]);
   const logsOf = (isOfTask: boolean) =>
     containers
       .filter(({ logPath, taskId }) => logPath !== '' && (taskId !== '') === isOfTask)
       .map(({ logPath }) => dirname(logPath));
-  const measure = (folders: readonly string[]) => folderBytes(folders, DISK_PATIENCE_MS);
-  const [layers, ownLogs, taskLogs, data] = await Promise.all([
+  const measure = (folders: readonly string[]) => folderBytes(folders, DISK_TIMEOUT_MS);
+  const [layers, standaloneLogs, taskLogs, data] = await Promise.all([
     measure(layerFolders),
     measure(logsOf(false)),
     measure(logsOf(true)),
@@ -128,28 +128,35 @@ async function measureDisk(sources: HoldingsSources): Promise<HeldDisk> {
       { kind: 'volumes', ...used(data) },
       {
         kind: 'containers',
-        ...used(layers === undefined || ownLogs === undefined ? undefined : Math.max(0, layers - ownLogs)),
+        ...used(
+          layers === undefined || standaloneLogs === undefined
+            ? undefined
+            : Math.max(0, layers - standaloneLogs),
+        ),
       },
       {
         kind: 'logs',
-        ...used(ownLogs === undefined || taskLogs === undefined ? undefined : ownLogs + taskLogs),
+        ...used(
+          standaloneLogs === undefined || taskLogs === undefined ? undefined : standaloneLogs + taskLogs,
+        ),
       },
       { kind: 'build-cache', usedBytes: buildCacheBytes, reclaimableBytes: buildCacheBytes },
     ],
   };
 }
 
+/** Returns the handlers that show the dashboard what this node holds: containers, volumes, networks and disk usage. */
 export function holdingsOfNode(sources: HoldingsSources): Handlers<typeof holdingsMethods> {
   const volumes = sharedAnswer(async () => {
-    const all = (await sources.volumes.listVolumes({}, CALL_OF_NODE)).volumes;
+    const all = (await sources.volumes.listVolumes({}, INTERNAL_CALL)).volumes;
     return { volumes: await measureVolumes(all.slice(0, MAX_ENTRIES), sources.nowMs), total: all.length };
   });
   const disk = sharedAnswer(() => measureDisk(sources));
   return {
     nodeContainers: async (_, call) => {
       const { containers } = await sources.containers.list({ all: true, size: false }, call);
-      const own = containers.filter(({ taskId }) => taskId === '');
-      return { containers: own.slice(0, MAX_ENTRIES).map(toContainer), total: own.length };
+      const standalone = containers.filter(({ taskId }) => taskId === '');
+      return { containers: standalone.slice(0, MAX_ENTRIES).map(toContainer), total: standalone.length };
     },
     nodeVolumes: volumes,
     nodeNetworks: async (_, call) => {
@@ -157,7 +164,7 @@ export function holdingsOfNode(sources: HoldingsSources): Handlers<typeof holdin
       return {
         networks: networks
           .slice(0, MAX_ENTRIES)
-          .map((one) => toNetwork(one, one.network.spec.driver === 'overlay')),
+          .map((entry) => toNetwork(entry, entry.network.spec.driver === 'overlay')),
         total: networks.length,
       };
     },
@@ -174,7 +181,7 @@ export function holdingsOfNode(sources: HoldingsSources): Handlers<typeof holdin
   };
 }
 
-/** The length of the output line without its path. */
+/** The maximum length of an output line of `du`, without the path. */
 const LINE_CHARACTERS = 32;
 
 /** Returns the disk usage of all folders together; undefined after a timeout. A missing folder counts as empty. */
@@ -184,11 +191,11 @@ export async function folderBytes(
 ): Promise<number | undefined> {
   if (folders.length === 0) return 0;
   // `du` gets the lowest priority, because it reads the whole disk.
-  const words = ['-n', '19', 'du', '-sx', '--block-size=1', '--null', '--files0-from=-'];
+  const args = ['-n', '19', 'du', '-sx', '--block-size=1', '--null', '--files0-from=-'];
   const input = folders.join('\0');
   const maxCharacters = input.length + folders.length * LINE_CHARACTERS;
   // `du` fails if files disappear meanwhile, but still prints a size.
-  const { signal, stdout } = await runToEnd('nice', words, { input, timeoutMs, maxCharacters });
+  const { signal, stdout } = await runToEnd('nice', args, { input, timeoutMs, maxCharacters });
   if (signal !== null) return undefined;
   return stdout.split('\0').reduce((sum, line) => sum + (Number.parseInt(line, 10) || 0), 0);
 }

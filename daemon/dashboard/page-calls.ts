@@ -6,12 +6,12 @@ import { rejectWhenAborted } from '../../platform/system-clock.ts';
 import type { Call, Handlers, Method } from '../../proto/method.ts';
 import { endSource } from '../../proto/send-requests.ts';
 import { containerMethods, controlMethods, holdingsMethods } from '../../proto/services.ts';
-import { hasHidden, withoutPasswords, withPasswords } from './core/hidden-secrets.ts';
+import { hasHiddenPasswords, withoutPasswords, withPasswords } from './core/hidden-secrets.ts';
 import { messageText, readMessage } from './core/message-json.ts';
 
 /** The limit for concurrent calls and streams of a page. */
 const MAX_CALLS = 64;
-/** The timeout of calls with one answer, which may involve a registry. */
+/** The timeout of unary calls, which may have to wait for a registry. */
 const ANSWER_TIMEOUT_MS = 60_000;
 const MAX_UNREAD_MESSAGES = 1_000;
 
@@ -44,13 +44,13 @@ export function requireCall(name: string, role: Role): CallName {
       help: 'use the command line',
     });
   }
-  const known = name as CallName;
-  if (CALLS[known] === 'operator' && role !== 'operator') {
+  const callName = name as CallName;
+  if (CALLS[callName] === 'operator' && role !== 'operator') {
     throw new SkepError('PERMISSION_DENIED', `viewers cannot call "${name}"`, {
       help: 'log in as an operator',
     });
   }
-  return known;
+  return callName;
 }
 
 function serviceOf({ control, containers, holdings }: PageServices, name: CallName) {
@@ -67,7 +67,7 @@ function findCall(services: PageServices, name: CallName): readonly [Method, Any
   throw new SkepError('INTERNAL', `no service has the call "${name}"`);
 }
 
-/** The input of a call, in order. */
+/** The queue of messages that the page has sent for a streaming call. */
 interface Input {
   /** Throws RESOURCE_EXHAUSTED when too much is unread. */
   add(message: unknown): void;
@@ -98,9 +98,9 @@ function createInput(first: unknown, signal: AbortSignal): Input {
   };
 }
 
-interface Running {
+interface RunningCall {
   readonly end: (reason?: SkepError) => void;
-  readonly say: (value: unknown) => void;
+  readonly addInput: (value: unknown) => void;
 }
 
 async function answerStream(
@@ -142,9 +142,9 @@ function readClientMessage(text: string): ClientMessage {
 
 export function createPageCalls(options: PageCallsOptions): PageCalls {
   const { services, role, peerAddress, send, clock } = options;
-  const running = new Map<number, Running>();
+  const running = new Map<number, RunningCall>();
 
-  const refuse = (call: number, thrown: unknown): void => {
+  const sendError = (call: number, thrown: unknown): void => {
     const { code, message, help } = toSkepError(thrown);
     void send(messageText({ kind: 'refused', call, code, message, help }));
   };
@@ -169,13 +169,13 @@ export function createPageCalls(options: PageCallsOptions): PageCalls {
     await send(messageText({ kind: 'end', call }));
   };
 
-  const begin = (call: number, name: string, given: unknown): void => {
+  const startCall = (call: number, name: string, payload: unknown): void => {
     if (running.size >= MAX_CALLS)
       throw new SkepError('RESOURCE_EXHAUSTED', `too many calls: ${MAX_CALLS} are already in progress`);
-    const known = requireCall(name, role);
-    const found = findCall(services, known);
+    const callName = requireCall(name, role);
+    const found = findCall(services, callName);
     const [method] = found;
-    const request = readMessage(method.request, given);
+    const request = readMessage(method.request, payload);
     const abort = new AbortController();
     const input = createInput(request, abort.signal);
     const end = (reason = new SkepError('CANCELLED', 'the page ended the call')) => abort.abort(reason);
@@ -185,14 +185,14 @@ export function createPageCalls(options: PageCallsOptions): PageCalls {
             end(new SkepError('DEADLINE_EXCEEDED', `"${name}" was not answered in time`)),
           )
         : () => undefined;
-    const say = (value: unknown): void => {
+    const addInput = (value: unknown): void => {
       if (method.kind !== 'bidi')
         throw new SkepError('INVALID_ARGUMENT', `"${name}" accepts only one message`);
       input.add(readMessage(method.request, value));
     };
-    running.set(call, { end, say });
-    void run(found, { call, name: known, request }, abort.signal, input)
-      .catch((thrown: unknown) => refuse(call, thrown))
+    running.set(call, { end, addInput });
+    void run(found, { call, name: callName, request }, abort.signal, input)
+      .catch((thrown: unknown) => sendError(call, thrown))
       .finally(() => {
         cancelTimeout();
         running.delete(call);
@@ -207,13 +207,13 @@ export function createPageCalls(options: PageCallsOptions): PageCalls {
       if (message.kind === 'call' && running.has(call))
         throw new SkepError('INVALID_ARGUMENT', `call ${call} is still in progress`);
       try {
-        if (message.kind === 'call') begin(call, String(message.method), message.request);
+        if (message.kind === 'call') startCall(call, String(message.method), message.request);
         else if (message.kind === 'cancel') running.get(call)?.end();
         // Input after the end of a program is discarded.
-        else running.get(call)?.say(message.value);
+        else running.get(call)?.addInput(message.value);
       } catch (thrown) {
         if (message.kind === 'say') running.get(call)?.end(toSkepError(thrown));
-        else refuse(call, thrown);
+        else sendError(call, thrown);
       }
     },
     close() {
@@ -236,12 +236,12 @@ async function restore<Request extends ServiceRequest>(
   call: Call,
 ): Promise<Request> {
   const { spec, reference } = request;
-  if (spec === undefined || !hasHidden(spec)) return request;
+  if (spec === undefined || !hasHiddenPasswords(spec)) return request;
   const current = reference === undefined ? undefined : await control.getService({ reference }, call);
   return { ...request, spec: withPasswords(spec, current?.spec) };
 }
 
-/** Returns a request of the page, which sees no passwords of volumes, with those that its service has. */
+/** Restores the volume passwords in a request from the stored service, because the page only sees them masked. */
 async function restorePasswords(
   control: Control,
   name: CallName,

@@ -5,51 +5,51 @@ import type { Clock } from '../../lib/seams.ts';
 import type { Store } from '../../manager/store/store.ts';
 import { VERSION } from '../engine.ts';
 import {
-  countDue,
+  countDirtyRows,
   emptyTables,
   formatAll,
   type LiveTables,
-  noteChanges,
-  noteEverything,
-  noteHeld,
+  markAllRows,
+  markChangedRows,
+  markWaitingTasks,
   takeChanges,
 } from './core/live-tables.ts';
 import type { Visitor } from './core/sessions.ts';
 import { createPageCalls, type PageServices } from './page-calls.ts';
 
 const MAX_PAGES = 200;
-/** WebSocket close codes after which the page may reconnect: the manager stops, or has too many pages. */
+/** WebSocket close codes after which the page may reconnect: the manager is stopping, or too many pages are open. */
 const RESTARTING = 1012;
-const FULL = 1013;
+const TOO_MANY_PAGES = 1013;
 
 interface PageConnection {
   readonly page: OpenPage;
   /** Returns undefined when the session has ended. */
-  readonly visitorNow: () => Visitor | undefined;
+  readonly currentVisitor: () => Visitor | undefined;
   readonly store: Store;
 }
 
 /** The manager whose state the pages show. */
-export interface ManagerHere {
+export interface LocalManager {
   readonly nodeId: string;
   readonly store: Store;
 }
 
 export interface PageConnections {
-  /** `visitorNow` returns the user of the page while the session lasts. */
-  receive(socket: WebSocket, peerAddress: string, visitorNow: () => Visitor | undefined): void;
-  /** Closes pages without a session, manager or browser. */
+  /** Accepts the WebSocket of a page. `currentVisitor` returns the page's user, or undefined once the session ends. */
+  receive(socket: WebSocket, peerAddress: string, currentVisitor: () => Visitor | undefined): void;
+  /** Closes the connections whose session has ended, whose manager has stopped, or whose browser no longer responds. */
   check(): void;
   close(): void;
 }
 
 export function createPageConnections(options: {
   /** Returns undefined when this node is not a manager. */
-  readonly managerNow: () => ManagerHere | undefined;
+  readonly currentManager: () => LocalManager | undefined;
   readonly services: PageServices;
   readonly clock: Clock;
 }): PageConnections {
-  const { managerNow, services, clock } = options;
+  const { currentManager, services, clock } = options;
   const pageConnections = new Set<PageConnection>();
   const hubs = new WeakMap<Store, PageHub>();
   const hubOf = (store: Store): PageHub => {
@@ -58,12 +58,13 @@ export function createPageConnections(options: {
     return hub;
   };
   return {
-    receive(socket, peerAddress, visitorNow) {
-      const visitor = visitorNow();
-      const manager = managerNow();
+    receive(socket, peerAddress, currentVisitor) {
+      const visitor = currentVisitor();
+      const manager = currentManager();
       if (visitor === undefined) return socket.close(SESSION_ENDED, 'the session is over');
       if (manager === undefined) return socket.close(RESTARTING, 'there is no manager');
-      if (pageConnections.size >= MAX_PAGES) return socket.close(FULL, `${MAX_PAGES} pages are open`);
+      if (pageConnections.size >= MAX_PAGES)
+        return socket.close(TOO_MANY_PAGES, `${MAX_PAGES} pages are open`);
       const { nodeId, store } = manager;
       const page = openPage(socket, {
         hello: {
@@ -81,13 +82,13 @@ export function createPageConnections(options: {
         clock,
         onClosed: () => pageConnections.delete(connection),
       });
-      const connection: PageConnection = { page, visitorNow, store };
+      const connection: PageConnection = { page, currentVisitor, store };
       pageConnections.add(connection);
     },
     check() {
-      for (const { page, visitorNow, store } of pageConnections) {
-        if (visitorNow() === undefined) page.close(SESSION_ENDED, 'the session is over');
-        else if (store !== managerNow()?.store) page.close(RESTARTING, 'this manager has stopped');
+      for (const { page, currentVisitor, store } of pageConnections) {
+        if (currentVisitor() === undefined) page.close(SESSION_ENDED, 'the session is over');
+        else if (store !== currentManager()?.store) page.close(RESTARTING, 'this manager has stopped');
         else page.check(clock.nowMs());
       }
     },
@@ -97,7 +98,7 @@ export function createPageConnections(options: {
   };
 }
 
-/** A silent page is pinged after this time, and closed after the same time again. */
+/** A page is pinged after this long without a message, and closed after twice as long. */
 const SILENCE_MS = 30_000;
 const INVALID_MESSAGE = 1008;
 
@@ -121,8 +122,8 @@ function openPage(socket: WebSocket, options: OpenPageOptions): OpenPage {
   const { hello, hub, services, peerAddress, clock, onClosed } = options;
   let lastMessageAtMs = clock.nowMs();
   let lastPingAtMs = lastMessageAtMs;
-  const sendText = (text: Buffer | string, onTaken: () => void): void =>
-    socket.send(text, { binary: false }, onTaken);
+  const sendText = (text: Buffer | string, onSent: () => void): void =>
+    socket.send(text, { binary: false }, onSent);
   const send = (text: string): Promise<void> => new Promise((resolve) => sendText(text, resolve));
   const calls = createPageCalls({ services, role: hello.role, peerAddress, send, clock });
   socket.on('error', () => undefined);
@@ -159,34 +160,34 @@ function openPage(socket: WebSocket, options: OpenPageOptions): OpenPage {
 }
 
 /** The shortest interval between updates. */
-const PAUSE_MS = 250;
-/** The limits for one turn of the event loop: some milliseconds. */
-const ROWS_IN_TURN = 250;
-const TEXTS_IN_TURN = 1_000;
+const UPDATE_INTERVAL_MS = 250;
+/** How many rows are checked or sent in one turn of the event loop, so that a turn takes only a few milliseconds. */
+const ROWS_PER_TURN = 250;
+const TEXTS_PER_TURN = 1_000;
 
 /** Sends a text message. Calls back when the connection has accepted it. */
-export type SendText = (text: Buffer, onTaken: () => void) => void;
+export type SendText = (text: Buffer, onSent: () => void) => void;
 
 interface PageHub {
-  /** Sends the whole state, then its changes. */
+  /** Adds a page, which gets the whole state and then the changes. Returns a function that removes the page. */
   add(send: SendText): () => void;
 }
 
-/** The state while there are pages. */
+/** The state of a hub while at least one page is open. */
 interface LiveState {
   readonly tables: LiveTables;
   /** True when every row was checked once. */
   isComplete: boolean;
-  /** Marked rows that are left in this pass. Changes in the meantime belong to the next one. */
-  left: number;
-  /** The message with the whole state while it is current. Pages that open together share it. */
+  /** The number of dirty rows left in this pass. Rows that change in the meantime belong to the next pass. */
+  remainingRows: number;
+  /** The message with the whole state, until a row changes. Pages that open at the same time share the message. */
   snapshot: Buffer | undefined;
-  /** The unfinished parts of that message. No rows are checked until it is complete. */
+  /** The snapshot that is being built. No rows are checked until it is complete. */
   parts: { readonly texts: Generator<string, void>; readonly done: Buffer[] } | undefined;
   readonly unwatch: () => void;
 }
 
-/** The hub watches the store only while there are pages, and works in small steps. */
+/** Creates the hub that sends the cluster state to pages. It watches the store only while pages are open. */
 export function createPageHub(store: Pick<Store, 'view' | 'watch'>, clock: Clock): PageHub {
   const readers = new Map<SendText, Reader>();
   let live: LiveState | undefined;
@@ -221,7 +222,7 @@ export function createPageHub(store: Pick<Store, 'view' | 'watch'>, clock: Clock
 
   /** Adds a part to the message with the whole state. */
   const extendSnapshot = (state: LiveState): void => {
-    state.parts ??= { texts: formatAll(state.tables, TEXTS_IN_TURN), done: [] };
+    state.parts ??= { texts: formatAll(state.tables, TEXTS_PER_TURN), done: [] };
     const { texts, done } = state.parts;
     const next = texts.next();
     if (next.done !== true) {
@@ -234,7 +235,7 @@ export function createPageHub(store: Pick<Store, 'view' | 'watch'>, clock: Clock
 
   /** Returns true while there is more to do. */
   const takeTurn = (state: LiveState): boolean => {
-    // One page at a time, because the kernel would copy too long for many.
+    // Send the snapshot to one page per turn, because copying it to many sockets would block the event loop.
     const waiting = [...readers].find(([, reader]) => needsSnapshot(reader))?.[0];
     if (
       state.parts !== undefined ||
@@ -253,16 +254,16 @@ export function createPageHub(store: Pick<Store, 'view' | 'watch'>, clock: Clock
 
   /** Returns true while this pass is unfinished, or pages wait for its end. */
   const checkRows = (state: LiveState): boolean => {
-    if (state.left === 0) state.left = countDue(state.tables);
-    const limit = Math.min(state.left, ROWS_IN_TURN);
+    if (state.remainingRows === 0) state.remainingRows = countDirtyRows(state.tables);
+    const limit = Math.min(state.remainingRows, ROWS_PER_TURN);
     const message = takeChanges(state.tables, store.view(), limit);
-    state.left -= limit;
+    state.remainingRows -= limit;
     if (message !== undefined) {
       state.snapshot = undefined;
       if (state.isComplete) sendChanges(message);
     }
-    if (state.left > 0) return true;
-    if (countDue(state.tables) > 0) scheduleTurn(PAUSE_MS);
+    if (state.remainingRows > 0) return true;
+    if (countDirtyRows(state.tables) > 0) scheduleTurn(UPDATE_INTERVAL_MS);
     const isFirst = !state.isComplete;
     state.isComplete = true;
     return isFirst;
@@ -270,16 +271,16 @@ export function createPageHub(store: Pick<Store, 'view' | 'watch'>, clock: Clock
 
   const begin = (): LiveState => {
     const tables = emptyTables();
-    noteEverything(tables, store.view());
+    markAllRows(tables, store.view());
     const unwatch = store.watch((changes) => {
       // A snapshot replaced the whole state.
-      if (changes.length === 0) noteEverything(tables, store.view());
-      else noteChanges(tables, store.view(), changes);
-      if (countDue(tables) === 0) return;
-      noteHeld(tables);
-      scheduleTurn(PAUSE_MS);
+      if (changes.length === 0) markAllRows(tables, store.view());
+      else markChangedRows(tables, store.view(), changes);
+      if (countDirtyRows(tables) === 0) return;
+      markWaitingTasks(tables);
+      scheduleTurn(UPDATE_INTERVAL_MS);
     });
-    return { tables, isComplete: false, left: 0, snapshot: undefined, parts: undefined, unwatch };
+    return { tables, isComplete: false, remainingRows: 0, snapshot: undefined, parts: undefined, unwatch };
   };
 
   return {
@@ -298,7 +299,7 @@ export function createPageHub(store: Pick<Store, 'view' | 'watch'>, clock: Clock
   };
 }
 
-/** A page with more unread data gets nothing until it has read that, and then the whole state. */
+/** A page with more unread data than this gets no updates until it has caught up, and then gets a new snapshot. */
 export const MAX_UNREAD_BYTES = 1024 ** 2;
 
 /** Tracks how much of the updates a page has read. */
@@ -313,7 +314,7 @@ interface Reader {
 
 export const NEW_READER: Reader = { unreadBytes: 0, maxUnreadBytes: MAX_UNREAD_BYTES, isBehind: true };
 
-/** The update must be sent unless the reader is behind. */
+/** Returns the reader after an update of `bytes`. The caller sends the update unless the result is behind. */
 export function afterUpdate(reader: Reader, bytes: number): Reader {
   if (reader.isBehind) return reader;
   const unreadBytes = reader.unreadBytes + bytes;

@@ -37,10 +37,11 @@ const STATUS: Readonly<Partial<Record<ErrorCode, number>>> = {
   FAILED_PRECONDITION: 503,
 };
 
+/** Authenticates the users of the dashboard. */
 export interface Gate {
   /**
-   * Returns the cookie for the user of a link; undefined for a browser with a session, because some pages are loaded
-   * twice. Throws UNAUTHENTICATED for an invalid link.
+   * Returns a session cookie for a login link. Returns undefined if the link is used up but the browser has a session,
+   * because browsers sometimes load a link twice. Throws UNAUTHENTICATED for an invalid link.
    */
   useLink(token: string, cookies: string | undefined): string | undefined;
   /**
@@ -48,7 +49,7 @@ export interface Gate {
    * are accepted.
    */
   readonly logIn?: (name: string, password: string, address: string) => Promise<string>;
-  /** Returns the cookie that replaces the old one. */
+  /** Ends the session, and returns a cookie that clears the session cookie. */
   logOut(cookies: string | undefined): string;
   /** Throws UNAUTHENTICATED without a valid session, and UNAVAILABLE without a manager. */
   requireVisitor(cookies: string | undefined): void;
@@ -73,7 +74,7 @@ function sendPlain(
   response: ServerResponse,
   status: number,
   text: string,
-  more: Readonly<Record<string, string>> = {},
+  extraHeaders: Readonly<Record<string, string>> = {},
 ): void {
   response.writeHead(status, {
     ...COMMON_HEADERS,
@@ -83,7 +84,7 @@ function sendPlain(
     // Without a referrer, browsers would not send the origin of the login form.
     'Referrer-Policy': 'same-origin',
     'Cache-Control': 'no-store',
-    ...more,
+    ...extraHeaders,
   });
   response.end(text);
 }
@@ -167,18 +168,18 @@ async function answer(
   }
 }
 
-function refuse({ gate, log }: PageServerOptions, response: ServerResponse, thrown: unknown): void {
+function sendError({ gate, log }: PageServerOptions, response: ServerResponse, thrown: unknown): void {
   const error = toSkepError(thrown);
   const status = STATUS[error.code] ?? 500;
   if (status === 500) log('warn', 'A request to the dashboard failed.', { error: describeError(error) });
   const mayLogIn = gate.logIn !== undefined && (status === 401 || status === 429);
   // Closes the connection, because the rest of the body is not read.
-  const more = { Connection: 'close' };
+  const extraHeaders = { Connection: 'close' };
   sendPlain(
     response,
     status,
     mayLogIn ? loginPage(error.message) : refusalPage(error.message, error.help),
-    more,
+    extraHeaders,
   );
 }
 
@@ -208,7 +209,7 @@ function serveOn(server: Server | SecureServer, options: PageServerOptions): voi
     response.on('error', () => undefined);
     void (async () =>
       answer(options, findRoute(headOf(request, false), pageAddress), request, response))().catch(
-      (thrown: unknown) => refuse(options, response, thrown),
+      (thrown: unknown) => sendError(options, response, thrown),
     );
   });
   server.on('upgrade', (request: IncomingMessage, socket: Socket, head: Buffer) => {
@@ -252,9 +253,9 @@ const TYPES: Readonly<Record<string, string>> = {
   '.woff2': 'font/woff2',
 };
 /** Formats that are already compressed. */
-const PACKED = ['.png', '.woff2'];
-/** Files that the compiler leaves beside the page for the daemon. */
-const NOT_OF_PAGE = ['protocol.js'];
+const COMPRESSED_EXTENSIONS = ['.png', '.woff2'];
+/** Compiler output in the dashboard folder that only the daemon uses, and that is not served. */
+const EXCLUDED_FILES = ['protocol.js'];
 
 type Encoding = 'br' | 'gzip' | 'identity';
 
@@ -265,7 +266,7 @@ export interface PageFile {
   readonly bodies: Readonly<Partial<Record<Encoding, Buffer>>> & { readonly identity: Buffer };
 }
 
-/** Higher levels take ten times as long for a few bytes less. */
+/** Higher quality levels take ten times as long and save only a few bytes. */
 const BROTLI = { params: { [constants.BROTLI_PARAM_QUALITY]: 9 } };
 
 const NO_PAGE = `<!doctype html><html lang="en"><meta charset="utf-8"><title>Skep</title>
@@ -274,17 +275,19 @@ const NO_PAGE = `<!doctype html><html lang="en"><meta charset="utf-8"><title>Ske
 
 function brotli(bytes: Buffer): Promise<Buffer> {
   return new Promise((resolve, reject) => {
-    brotliCompress(bytes, BROTLI, (error, packed) => (error === null ? resolve(packed) : reject(error)));
+    brotliCompress(bytes, BROTLI, (error, compressed) =>
+      error === null ? resolve(compressed) : reject(error),
+    );
   });
 }
 
 async function prepare(name: string, identity: Buffer): Promise<PageFile> {
   const extension = extname(name);
   const tag = `"${createHash('sha256').update(identity).digest('base64url').slice(0, 22)}"`;
-  const packed = PACKED.includes(extension)
+  const compressed = COMPRESSED_EXTENSIONS.includes(extension)
     ? {}
     : { br: await brotli(identity), gzip: await promisify(gzip)(identity) };
-  return { type: TYPES[extension] ?? '', tag, bodies: { ...packed, identity } };
+  return { type: TYPES[extension] ?? '', tag, bodies: { ...compressed, identity } };
 }
 
 /** Returns the page's files by name, each compressed once. */
@@ -292,7 +295,7 @@ export async function readPageFiles(folder: string): Promise<ReadonlyMap<string,
   const names = await readdir(folder).catch(() => []);
   const files = new Map([['index.html', await prepare('index.html', Buffer.from(NO_PAGE))]]);
   for (const name of names) {
-    if (!Object.hasOwn(TYPES, extname(name)) || NOT_OF_PAGE.includes(name)) continue;
+    if (!Object.hasOwn(TYPES, extname(name)) || EXCLUDED_FILES.includes(name)) continue;
     files.set(name, await prepare(name, await readFile(join(folder, name))));
   }
   return files;
@@ -300,7 +303,7 @@ export async function readPageFiles(folder: string): Promise<ReadonlyMap<string,
 
 /** Returns the smallest encoding that the browser accepts. */
 function chooseBody({ bodies }: PageFile, acceptEncoding: string | undefined): readonly [Encoding, Buffer] {
-  const accepted = (acceptEncoding ?? '').split(',').map((one) => one.trim().split(';')[0]);
+  const accepted = (acceptEncoding ?? '').split(',').map((entry) => entry.trim().split(';')[0]);
   for (const encoding of ['br', 'gzip'] as const) {
     const body = bodies[encoding];
     if (body !== undefined && accepted.includes(encoding)) return [encoding, body];
@@ -314,7 +317,7 @@ border-radius:10px;background:light-dark(#fff,#1c2024)}h1{font-size:1.3rem}label
 input{display:block;box-sizing:border-box;width:100%;font:inherit;padding:.4rem}button{font:inherit;padding:.4rem 1.2rem}`;
 const STYLE_HASH = createHash('sha256').update(STYLE).digest('base64');
 
-/** The policy of the pages below: only their own style, and a form to the same origin. */
+/** The Content-Security-Policy of the pages below. It allows only their inline style and forms to the same origin. */
 const PLAIN_POLICY = `default-src 'none'; style-src 'sha256-${STYLE_HASH}'; form-action 'self'; frame-ancestors 'none'; base-uri 'none'`;
 
 function page(head: string, body: string): string {
@@ -324,10 +327,12 @@ function page(head: string, body: string): string {
 }
 
 function escapeText(text: string): string {
-  return text.replaceAll(/[&<>"']/g, (mark) => `&#${mark.charCodeAt(0)};`);
+  return text.replaceAll(/[&<>"']/g, (character) => `&#${character.charCodeAt(0)};`);
 }
 
-/** The page after a link. A redirect would arrive without the new cookie if another site shows the link. */
+/**
+ * The response to a login link. After an HTTP redirect from another site, the browser would not send the new cookie.
+ */
 const CONTINUE_PAGE = page(
   '<meta http-equiv="refresh" content="0;url=/">',
   '<p><a href="/">Continue</a></p>',

@@ -19,9 +19,9 @@ import type { PageConnections } from './page-connections.ts';
 import { createSecurePageServer, type PageFile } from './page-server.ts';
 
 const DEFAULT_PORT = 8443;
-const CHECK_MS = 1_000;
+const CHECK_PERIOD_MS = 1_000;
 const HOOK_TIMEOUT_MS = 20_000;
-const EVERYWHERE = '0.0.0.0';
+const ALL_ADDRESSES = '0.0.0.0';
 
 export interface TeamServerOptions extends Seams {
   readonly settings: DashboardSettings;
@@ -32,7 +32,9 @@ export interface TeamServerOptions extends Seams {
   readonly files: ReadonlyMap<string, PageFile>;
 }
 
-/** Reloads the user's certificate files when they change. */
+/**
+ * Returns `check`, which reloads the user's certificate files if they changed, and `knows`, which tests a host name.
+ */
 function createFileCertifier(server: Server, { certificateFile, keyFile }: DashboardSettings) {
   let loaded = '';
   let certificate: X509Certificate | undefined;
@@ -48,23 +50,26 @@ function createFileCertifier(server: Server, { certificateFile, keyFile }: Dashb
   };
 }
 
-/** Returns the server's certificate, and the host names that browsers may use. */
+/** Returns `check`, which keeps the server's certificate up to date, and `knows`, which tests a host name. */
 function certificateOf(server: Server, options: TeamServerOptions) {
   const { settings, hostname, membership } = options;
-  const own = [hostname.toLowerCase(), ...settings.names.map((name) => name.toLowerCase())];
+  const hostNames = [hostname.toLowerCase(), ...settings.names.map((name) => name.toLowerCase())];
   if (settings.certificateFile !== '') {
     const { knows, check } = createFileCertifier(server, settings);
-    return { check, knows: (name: string) => own.includes(name) || knows(name) };
+    return { check, knows: (name: string) => hostNames.includes(name) || knows(name) };
   }
   const certify = createCertifier(server, options);
   const check = async (): Promise<void> => {
     const active = membership.active();
     const { host } = splitHostPort(settings.address, DEFAULT_PORT);
-    const reached = splitHostPort(active?.state.advertiseAddress ?? EVERYWHERE, DEFAULT_PORT).host;
+    const advertisedHost = splitHostPort(active?.state.advertiseAddress ?? ALL_ADDRESSES, DEFAULT_PORT).host;
     const cluster = active?.manager?.replica.store.view().cluster;
-    await certify(cluster?.dashboardAccess?.authority, [host === EVERYWHERE ? reached : host, ...own]);
+    await certify(cluster?.dashboardAccess?.authority, [
+      host === ALL_ADDRESSES ? advertisedHost : host,
+      ...hostNames,
+    ]);
   };
-  return { check, knows: (name: string) => own.includes(name) };
+  return { check, knows: (name: string) => hostNames.includes(name) };
 }
 
 /**
@@ -103,7 +108,7 @@ export async function openTeamServer(options: TeamServerOptions): Promise<{ clos
     help: 'choose another address with --dashboard',
   });
   let lastError = '';
-  const stopChecking = runPeriodically(clock, CHECK_MS, async () => {
+  const stopChecking = runPeriodically(clock, CHECK_PERIOD_MS, async () => {
     pageConnections.check();
     await certificate.check().then(
       () => {
@@ -126,7 +131,7 @@ export async function openTeamServer(options: TeamServerOptions): Promise<{ clos
   };
 }
 
-/** The hash for unknown users. Checking it takes as long as for others, so that user names cannot be probed. */
+/** A dummy hash for unknown users. Checking it takes as long as a real hash, so timing does not reveal user names. */
 const UNKNOWN_USER_HASH = `scrypt$32768$8$3$${'A'.repeat(22)}$${'A'.repeat(43)}`;
 
 /** Reports whether the user still exists with the same role and password. */
@@ -147,27 +152,27 @@ function createIdentification(
     const attempt = { name, address };
     const refusal = beginAttempt(attempts, attempt, clock.nowMs());
     if (refusal !== undefined) throw new SkepError('RESOURCE_EXHAUSTED', refusal);
-    const user = access()?.users.find((one) => one.name === name);
+    const user = access()?.users.find((candidate) => candidate.name === name);
     const checking = last.then(() => isPassword(password, user?.passwordHash ?? UNKNOWN_USER_HASH));
     last = checking.catch(() => undefined);
-    const isRight = await checking.then(
+    const isCorrect = await checking.then(
       (same) => same && user !== undefined,
       () => false,
     );
-    endAttempt(attempts, attempt, isRight, clock.nowMs());
-    if (!isRight || user === undefined) throw new SkepError('UNAUTHENTICATED', 'Wrong name or password.');
+    endAttempt(attempts, attempt, isCorrect, clock.nowMs());
+    if (!isCorrect || user === undefined) throw new SkepError('UNAUTHENTICATED', 'Wrong name or password.');
     return { user: name, role: user.role, passwordHash: user.passwordHash };
   };
 }
 
-/** Passwords that wait to be checked. Each check takes a quarter of a second. */
+/** The maximum number of passwords that wait to be checked. Each check takes a quarter of a second. */
 const MAX_WAITING = 20;
-/** The limit for one address, so that nobody can block others. */
+/** The limit for each client address, so that one client cannot block the others. */
 const MAX_WAITING_FROM_ADDRESS = 4;
 
 /**
- * Login attempts. Failures count for a name and address together, so that an attacker cannot lock out a user. Only
- * functions in this file modify it.
+ * Login attempts. Failures are counted per pair of name and address, so that an attacker cannot lock out a user. Only
+ * functions in this file modify the tables.
  */
 interface LoginAttempts {
   readonly failures: FailureTable;
@@ -188,8 +193,8 @@ export function noAttempts(): LoginAttempts {
 }
 
 /**
- * Starts an attempt. Returns why it is refused; undefined when the password will be checked, followed by {@link
- * endAttempt}.
+ * Starts a login attempt. Returns the reason if the attempt is refused. Otherwise returns undefined, and the caller
+ * must check the password and call {@link endAttempt}.
  */
 export function beginAttempt(
   { failures, waiting }: LoginAttempts,
@@ -198,23 +203,23 @@ export function beginAttempt(
 ): string | undefined {
   if (isBlocked(failures, callerOf(attempt), nowMs))
     return 'There were too many wrong passwords: wait a minute.';
-  const own = waiting.get(attempt.address) ?? 0;
+  const fromAddress = waiting.get(attempt.address) ?? 0;
   const all = [...waiting.values()].reduce((sum, count) => sum + count, 0);
-  if (own >= MAX_WAITING_FROM_ADDRESS || all >= MAX_WAITING)
-    return 'Too many log in at the same time: try again in a moment.';
-  waiting.set(attempt.address, own + 1);
+  if (fromAddress >= MAX_WAITING_FROM_ADDRESS || all >= MAX_WAITING)
+    return 'Too many logins are in progress: try again in a moment.';
+  waiting.set(attempt.address, fromAddress + 1);
   return undefined;
 }
 
 export function endAttempt(
   { failures, waiting }: LoginAttempts,
   attempt: Attempt,
-  isRight: boolean,
+  isCorrect: boolean,
   nowMs: number,
 ): void {
-  const own = (waiting.get(attempt.address) ?? 1) - 1;
-  if (own === 0) waiting.delete(attempt.address);
-  else waiting.set(attempt.address, own);
-  if (isRight) failures.delete(callerOf(attempt));
+  const fromAddress = (waiting.get(attempt.address) ?? 1) - 1;
+  if (fromAddress === 0) waiting.delete(attempt.address);
+  else waiting.set(attempt.address, fromAddress);
+  if (isCorrect) failures.delete(callerOf(attempt));
   else recordFailure(failures, callerOf(attempt), nowMs);
 }

@@ -2,16 +2,16 @@ import type { Event } from '../../lib/domain/objects.ts';
 import { SkepError } from '../../lib/errors.ts';
 import type { EventsMessage, EventsRequest } from '../../proto/messages.ts';
 
-const MAX_REMEMBERED = 1_000;
+const MAX_HISTORY = 1_000;
 /** A reader with more unread events is disconnected. */
-const MAX_WAITING = 10_000;
+const MAX_UNREAD = 10_000;
 
-/** The last events, with readers that wait for the next ones. */
+/** Keeps recent events, and passes new events on to readers. */
 export interface EventLog {
   add(events: readonly Event[]): void;
   /**
-   * Returns the events from `sinceMs` on, or only new ones. Ends when the signal aborts. Throws RESOURCE_EXHAUSTED for
-   * slow readers.
+   * Returns the events from `sinceMs` on, or only new events if `sinceMs` is undefined. Ends when the signal aborts.
+   * Throws RESOURCE_EXHAUSTED if the reader is too slow.
    */
   read(sinceMs: number | undefined, signal: AbortSignal): AsyncGenerator<readonly Event[]>;
   readers(): number;
@@ -24,18 +24,18 @@ interface Reader {
 
 export function createEventLog(): EventLog {
   const readers = new Set<Reader>();
-  let remembered: readonly Event[] = [];
+  let history: readonly Event[] = [];
   return {
     add(events) {
       if (events.length === 0) return;
-      remembered = [...remembered, ...events].slice(-MAX_REMEMBERED);
+      history = [...history, ...events].slice(-MAX_HISTORY);
       for (const reader of readers) {
-        reader.waiting.push(...events.slice(0, MAX_WAITING + 1 - reader.waiting.length));
+        reader.waiting.push(...events.slice(0, MAX_UNREAD + 1 - reader.waiting.length));
         reader.wakeUp();
       }
     },
     async *read(sinceMs, signal) {
-      const past = sinceMs === undefined ? [] : remembered.filter(({ timeMs }) => timeMs >= sinceMs);
+      const past = sinceMs === undefined ? [] : history.filter(({ timeMs }) => timeMs >= sinceMs);
       const reader: Reader = { waiting: [...past], wakeUp: () => undefined };
       readers.add(reader);
       const end = () => reader.wakeUp();
@@ -43,7 +43,7 @@ export function createEventLog(): EventLog {
       try {
         for (;;) {
           const events = reader.waiting;
-          if (events.length > MAX_WAITING) {
+          if (events.length > MAX_UNREAD) {
             throw new SkepError('RESOURCE_EXHAUSTED', 'the client reads events too slowly');
           }
           reader.waiting = [];
@@ -72,9 +72,9 @@ export async function* messagesOf(
   const end = new AbortController();
   const stop = () => end.abort();
   signal.addEventListener('abort', stop);
-  // The longest delay of setTimeout.
-  const leftMs = untilMs === undefined ? undefined : Math.min(untilMs - Date.now(), 2 ** 31 - 1);
-  const timer = leftMs === undefined ? undefined : setTimeout(stop, Math.max(leftMs, 0));
+  // setTimeout supports delays of at most 2 ** 31 - 1 ms.
+  const remainingMs = untilMs === undefined ? undefined : Math.min(untilMs - Date.now(), 2 ** 31 - 1);
+  const timer = remainingMs === undefined ? undefined : setTimeout(stop, Math.max(remainingMs, 0));
   if (signal.aborted) stop();
   try {
     for await (const all of read(sinceMs, end.signal)) {

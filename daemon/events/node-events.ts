@@ -34,8 +34,9 @@ export interface NodeEvents {
 }
 
 /** The interval at which containers of tasks are checked while somebody reads events. */
-const CHECK_MS = 500;
+const CHECK_PERIOD_MS = 500;
 
+/** Returns the networks and volumes that a standalone container uses. */
 function usesOf(
   { containers, networks }: Pick<NodeEventsDependencies, 'containers' | 'networks'>,
   { stored }: LocalRecord,
@@ -55,7 +56,9 @@ function usesOf(
     return { type: 'volume', id: name, attributes, attributesAfter: { driver: 'local' } };
   });
   return [
-    ...builtIn.map(({ id, spec: own }) => network(id, own.name, own.driver === 'none' ? 'null' : own.driver)),
+    ...builtIn.map(({ id, spec: networkSpec }) =>
+      network(id, networkSpec.name, networkSpec.driver === 'none' ? 'null' : networkSpec.driver),
+    ),
     ...joined.map(({ networkId, name, kind }) =>
       network(
         networkId,
@@ -108,24 +111,26 @@ function taskObjects({ active }: NodeEventsDependencies['membership']): readonly
   }));
 }
 
-const PLAIN = { state: '', health: '' };
+const NO_STATE = { state: '', health: '' };
 
 function volumeObject(name: string): NodeObject {
-  return { type: 'volume', id: name, attributes: { driver: 'local' }, ...PLAIN };
+  return { type: 'volume', id: name, attributes: { driver: 'local' }, ...NO_STATE };
 }
 
 function networkObject({ id, spec }: Network): NodeObject {
-  return { type: 'network', id, attributes: { name: spec.name, type: spec.driver }, ...PLAIN };
+  return { type: 'network', id, attributes: { name: spec.name, type: spec.driver }, ...NO_STATE };
 }
 
-/** Returns all objects of the node that are compared as a whole. */
+/**
+ * Returns the objects of the node other than standalone containers. Their events come from comparing two such lists.
+ */
 function otherObjects({ engine, networks, membership }: NodeEventsDependencies): readonly NodeObject[] {
   return [
     ...taskObjects(membership),
     ...engine.images
       .list()
       .flatMap(({ id, references }) =>
-        references.map((name) => ({ type: 'image' as const, id, attributes: { name }, ...PLAIN })),
+        references.map((name) => ({ type: 'image' as const, id, attributes: { name }, ...NO_STATE })),
       ),
     ...engine.volumes.list().map(({ name }) => volumeObject(name)),
     ...networks.own.list().map(networkObject),
@@ -139,32 +144,32 @@ function keyOf({ type, id, attributes }: NodeObject): string {
 export function followNode(dependencies: NodeEventsDependencies): NodeEvents {
   const { engine, membership, networks, containers, nowMs } = dependencies;
   const log = createEventLog();
-  const known = new Map(
+  const lastSeen = new Map(
     [
       ...[...containers.records.values()].map((record) => containerObject(dependencies, record)),
       ...otherObjects(dependencies),
     ].map((object) => [keyOf(object), object]),
   );
-  const note = (key: string, after: NodeObject | undefined): readonly Event[] => {
-    const before = known.get(key);
-    if (after === undefined) known.delete(key);
-    else known.set(key, after);
+  const applyChange = (key: string, after: NodeObject | undefined): readonly Event[] => {
+    const before = lastSeen.get(key);
+    if (after === undefined) lastSeen.delete(key);
+    else lastSeen.set(key, after);
     return nodeEvents(before, after, nowMs());
   };
   const check = (): void => {
     const now = new Map(otherObjects(dependencies).map((object) => [keyOf(object), object]));
-    const gone = [...known].filter(([key, { id }]) => !now.has(key) && !containers.records.has(id));
+    const gone = [...lastSeen].filter(([key, { id }]) => !now.has(key) && !containers.records.has(id));
     log.add([
-      ...gone.flatMap(([key]) => note(key, undefined)),
-      ...[...now].flatMap(([key, object]) => note(key, object)),
+      ...gone.flatMap(([key]) => applyChange(key, undefined)),
+      ...[...now].flatMap(([key, object]) => applyChange(key, object)),
     ]);
   };
   const recordObject = (object: NodeObject, exists: boolean): void => {
-    log.add(note(keyOf(object), exists ? object : undefined));
+    log.add(applyChange(keyOf(object), exists ? object : undefined));
   };
   const recordContainer = (record: LocalRecord): void => {
     const object = containerObject(dependencies, record);
-    log.add(note(keyOf(object), record.isGone ? undefined : object));
+    log.add(applyChange(keyOf(object), record.isGone ? undefined : object));
   };
   const logAction = ({ record, action, attributes }: ContainerAction): void => {
     const all = { ...attributesOf(record), ...attributes };
@@ -180,14 +185,14 @@ export function followNode(dependencies: NodeEventsDependencies): NodeEvents {
   ];
   const timer = setInterval(() => {
     if (log.readers() > 0) check();
-  }, CHECK_MS);
+  }, CHECK_PERIOD_MS);
   timer.unref();
   return {
     stream(request, call) {
       check();
-      const here = messagesOf(log.read, request, call.signal);
-      if (membership.active()?.manager === null || membership.active() === null) return here;
-      return merged([here, clusterMessages(membership, request, call)]);
+      const localMessages = messagesOf(log.read, request, call.signal);
+      if (membership.active()?.manager === null || membership.active() === null) return localMessages;
+      return mergeStreams([localMessages, clusterMessages(membership, request, call)]);
     },
     close() {
       clearInterval(timer);
@@ -206,8 +211,8 @@ async function* clusterMessages(
   yield* (await requireManager().answerControl('events', request, call)) as AsyncIterable<EventsMessage>;
 }
 
-/** Merges streams. Ends with the last, or with the first error. */
-async function* merged<Message>(streams: readonly AsyncGenerator<Message>[]): AsyncGenerator<Message> {
+/** Merges streams. Ends when all streams have ended, and throws the first error. */
+async function* mergeStreams<Message>(streams: readonly AsyncGenerator<Message>[]): AsyncGenerator<Message> {
   const next = (stream: AsyncGenerator<Message>) => stream.next().then((result) => ({ stream, result }));
   const waiting = new Map(streams.map((stream) => [stream, next(stream)]));
   while (waiting.size > 0) {

@@ -42,7 +42,7 @@ export function channelCredentials(identities: IdentityHolder): ChannelCredentia
   });
 }
 
-/** Returns credentials for a joining node: the server must be a manager below the known root. */
+/** Returns credentials for a joining node. The server needs a manager certificate signed by the given root. */
 export function joiningCredentials(rootCertificatePem: string): ChannelCredentials {
   const secureContext = createSecureContext({ ca: rootCertificatePem, minVersion: 'TLSv1.3' });
   return new HandshakeCredentials(() => ({ secureContext, checkServerIdentity: managerCheck(undefined) }));
@@ -65,8 +65,8 @@ function managerCheck(clusterId: string | undefined): ServerNameCheck {
 }
 
 /**
- * A class, because gRPC requires one. It requests options for each handshake, so that new connections use a renewed
- * certificate.
+ * Gets the TLS options anew for each handshake, so that new connections use a renewed certificate. This is a class
+ * because gRPC requires one.
  */
 class HandshakeCredentials extends ChannelCredentials {
   readonly #options: () => ConnectionOptions;
@@ -108,7 +108,7 @@ function handshake(
       ...options(),
       socket,
       ALPNProtocols: ['h2'],
-      // A fixed name, because addresses are not allowed here, and identities are checked instead.
+      // SNI does not allow IP addresses. Any name will do, because the role in the certificate is checked instead.
       servername: 'swarm-manager',
     });
     const timer = setTimeout(

@@ -13,7 +13,7 @@ import type { NodeSecrets } from './node-secrets.ts';
 
 const RETRY_MS = 5_000;
 
-/** Without encrypted data, old keys are not needed. */
+/** Stands in for the Raft member when etcd stores the state, so that there is no local data to encrypt again. */
 const NO_DATA: KeyedMember = { rotateDataKey: () => Promise.resolve() };
 
 export interface ClusterLockOptions {
@@ -33,14 +33,15 @@ export interface ClusterLockFollower {
 }
 
 /**
- * Starts when this manager has the current state, because its log may contain old unlock keys. The key file and the
- * identity change immediately; the data follows as fast as it can be rewritten.
+ * Applies the cluster's autolock setting to this manager. Waits for the current state first, because the log may
+ * contain old unlock keys. The key file and the identity change immediately; the data is re-encrypted in the
+ * background.
  */
 export function followClusterLock(options: ClusterLockOptions): ClusterLockFollower {
   const { secrets, replica, member, clock, log } = options;
   let hasCaughtUp = false;
 
-  const fileUpdate = createRepeated(
+  const fileUpdate = createRetryingJob(
     clock,
     async () => {
       if (!hasCaughtUp) await replica.readBarrier();
@@ -54,19 +55,19 @@ export function followClusterLock(options: ClusterLockOptions): ClusterLockFollo
       dataUpdate.wake();
       if (secrets.mustRenew()) await options.renew();
     },
-    failed('Cannot update the lock of this manager; retrying.'),
+    logFailure('Cannot update the lock of this manager; retrying.'),
   );
 
-  const dataUpdate = createRepeated(
+  const dataUpdate = createRetryingJob(
     clock,
     async () => {
       const keys = secrets.keys();
       if (keys !== null) await finishDataKeyRotation(keys, member ?? NO_DATA);
     },
-    failed('Cannot encrypt the data of this manager with the new key; retrying.'),
+    logFailure('Cannot encrypt the data of this manager with the new key; retrying.'),
   );
 
-  function failed(message: string): (thrown: unknown) => void {
+  function logFailure(message: string): (thrown: unknown) => void {
     return (thrown) => log('warn', message, { reason: describeError(thrown) });
   }
 
@@ -88,17 +89,17 @@ export function lockOf({ unlockKey, version }: Cluster): ClusterLock {
   return { unlockKey: unlockKey === '' ? null : parseUnlockKey(unlockKey), version };
 }
 
-/** Work that runs after each wake, one run at a time, and again after a failure. */
-interface Repeated {
+/** A job that runs after each call to `wake`, never concurrently, and is retried after a failure. */
+interface RetryingJob {
   wake(): void;
   close(): void;
 }
 
-function createRepeated(
+function createRetryingJob(
   clock: Clock,
   work: () => Promise<void>,
   onFailure: (thrown: unknown) => void,
-): Repeated {
+): RetryingJob {
   let isDue = false;
   let isRunning = false;
   let isClosed = false;

@@ -12,13 +12,13 @@ const FOLDER = 'certificates';
 /** One file for root certificates, node certificate and key, so that a crash cannot separate them. */
 const FILE = 'node.pem';
 const SECTION_PATTERN = /-----BEGIN ([A-Z ]+)-----[\s\S]+?-----END \1-----\n?/g;
-/** The lines around an encrypted key in base64: salt, key check and encrypted PEM text. */
+/** The markers around an encrypted key. The base64 between them holds the salt, a key check and the encrypted PEM. */
 const SEALED_BEGIN = '-----BEGIN SEALED KEY-----\n';
 const SEALED_END = '\n-----END SEALED KEY-----\n';
 
 /**
  * Writes the identity durably and atomically, readable only by its owner. The private key is encrypted with
- * `sealingKey` (32 bytes) unless that is null. One writer at a time.
+ * `sealingKey` (32 bytes) unless `sealingKey` is null. Must not be called concurrently.
  */
 export async function saveIdentity(
   dataRoot: string,
@@ -28,7 +28,7 @@ export async function saveIdentity(
   const folder = join(dataRoot, FOLDER);
   await mkdir(folder, { recursive: true, mode: 0o700 });
   const { keyPem, certificatePem } = identity;
-  const keyText = sealingKey === null ? keyPem : sealedKey(keyPem, certificatePem, sealingKey);
+  const keyText = sealingKey === null ? keyPem : sealKey(keyPem, certificatePem, sealingKey);
   await replaceFile(join(folder, FILE), identity.rootCertificatePem + certificatePem + keyText);
 }
 
@@ -62,19 +62,19 @@ export async function loadStoredIdentity(
   const [certificate = '', key = ''] = sections.slice(-2);
   const roots = sections.slice(0, -2).join('');
   const isSealed = key.startsWith(SEALED_BEGIN);
-  const keyPem = isSealed ? openedKey(path, key, certificate, sealingKey) : key;
+  const keyPem = isSealed ? unsealKey(path, key, certificate, sealingKey) : key;
   return { identity: readIdentity(roots, certificate, keyPem), isSealed };
 }
 
-/** The certificate is authenticated together with the key, so that neither can be exchanged. */
-function sealedKey(keyPem: string, certificatePem: string, sealingKey: Uint8Array): string {
+/** Encrypts the private key. The certificate is authenticated with it, so that neither can be swapped out. */
+function sealKey(keyPem: string, certificatePem: string, sealingKey: Uint8Array): string {
   const sealer = createSealer(sealingKey, newSalt());
   const text = sealer.seal(Buffer.from(keyPem), Buffer.from(certificatePem));
   const base64 = Buffer.concat([sealer.salt, sealer.keyCheck, text]).toString('base64');
   return `${SEALED_BEGIN}${base64}${SEALED_END}`;
 }
 
-function openedKey(
+function unsealKey(
   path: string,
   section: string,
   certificatePem: string,
@@ -91,15 +91,15 @@ function openedKey(
   }
   const base64 = section.slice(SEALED_BEGIN.length, -SEALED_END.length);
   const bytes = Buffer.from(base64, 'base64');
-  const textAt = SALT_BYTES + KEY_CHECK_BYTES;
-  if (bytes.byteLength <= textAt || bytes.toString('base64') !== base64) {
+  const ciphertextOffset = SALT_BYTES + KEY_CHECK_BYTES;
+  if (bytes.byteLength <= ciphertextOffset || bytes.toString('base64') !== base64) {
     throw new SkepError('DATA_LOSS', `the key in ${path} is damaged`, {
       help: 'leave and join again: skep swarm leave --force, then skep swarm join',
     });
   }
   const salt = bytes.subarray(0, SALT_BYTES);
-  const sealer = sealerOfFile(sealingKey, path, salt, bytes.subarray(SALT_BYTES, textAt));
-  return Buffer.from(sealer.open(bytes.subarray(textAt), Buffer.from(certificatePem))).toString();
+  const sealer = sealerOfFile(sealingKey, path, salt, bytes.subarray(SALT_BYTES, ciphertextOffset));
+  return Buffer.from(sealer.open(bytes.subarray(ciphertextOffset), Buffer.from(certificatePem))).toString();
 }
 
 export async function removeIdentity(dataRoot: string): Promise<void> {
@@ -109,7 +109,7 @@ export async function removeIdentity(dataRoot: string): Promise<void> {
 /** Creates the identity of the first manager, signed by the new root. */
 export async function createFirstIdentity(options: {
   readonly authority: RootAuthority;
-  /** All valid roots in PEM; only the signing one when absent. */
+  /** All trusted root certificates in PEM; defaults to the certificate of `authority`. */
   readonly rootsPem?: string;
   readonly clusterId: string;
   readonly nodeId: string;

@@ -14,7 +14,7 @@ import {
   rootHashes,
 } from './node-identity.ts';
 
-/** Long enough for a slow quorum, short enough for a user. */
+/** Long enough for a slow quorum, but short enough for a waiting user. */
 const CALL_TIMEOUT_MS = 15_000;
 
 export interface JoinRequest {
@@ -25,15 +25,16 @@ export interface JoinRequest {
   readonly signal?: AbortSignal;
 }
 
-/** A new node, with the facts about its cluster. */
+/** The identity of a node that has just joined, with the cluster settings that it needs. */
 export interface JoinedNode extends NodeIdentity {
   /** The UDP port of the overlay. */
   readonly dataPathPort: number;
 }
 
 /**
- * The root certificate must match the hash in the token, which is sent only after that. Throws
- * INVALID_ARGUMENT for an invalid token, PERMISSION_DENIED for a wrong root or token, and UNAVAILABLE.
+ * Requests a node certificate from a manager. The token is sent only after the manager's root certificate has matched
+ * the hash in the token. Throws INVALID_ARGUMENT for a malformed token, PERMISSION_DENIED for a wrong root or token,
+ * and UNAVAILABLE if the manager cannot be reached.
  */
 export async function joinCluster(request: JoinRequest): Promise<JoinedNode> {
   const { address, token } = request;
@@ -57,7 +58,7 @@ export async function joinCluster(request: JoinRequest): Promise<JoinedNode> {
   });
 }
 
-/** Returns the root in the token, and those that it has signed during a replacement. */
+/** Returns the root certificate whose hash is in the token and, during a rotation, the roots that it has signed. */
 async function fetchRoots(address: string, rootHash: string, settings: CallSettings): Promise<string> {
   const credentials = unverifiedCredentials();
   const answer = await withManager(certificateAuthorityMethods, address, credentials, (calls) =>
@@ -68,14 +69,14 @@ async function fetchRoots(address: string, rootHash: string, settings: CallSetti
     const vouched = others.filter((other) => isVouchedFor(other, certificatePem));
     return [certificatePem, ...vouched.map((other) => other.certificatePem)].join('');
   }
-  // The server is not authenticated yet. It can only cause a hint about the token.
+  // The server is not authenticated yet, but a false `formerRoots` could only change the error message.
   if (formerRoots.includes(rootHash)) throw rootWasReplaced();
   throw new SkepError('PERMISSION_DENIED', `the root certificate of ${address} does not match the token`, {
     help: 'check that the address and the token belong to the same cluster: skep swarm join-token worker',
   });
 }
 
-/** Asks the managers in turn for a certificate for a new key, authenticated by the current one. */
+/** Asks the managers in turn to certify a new key. The current certificate authenticates the request. */
 export async function renewIdentity(
   identities: IdentityHolder,
   managerAddresses: readonly string[],

@@ -28,26 +28,26 @@ export interface NodeIdentity {
   readonly expiresAtMs: number;
 }
 
-/** Throws DATA_LOSS when the texts are invalid, do not match, or are not those of a node. */
+/** Parses an identity. Throws DATA_LOSS if the PEM texts are invalid, do not match, or do not belong to a node. */
 export function readIdentity(
   rootCertificatePem: string,
   certificatePem: string,
   keyPem: string,
 ): NodeIdentity {
-  const refuse = (why: string, cause?: unknown) =>
-    new SkepError('DATA_LOSS', `the certificate of this node ${why}`, {
+  const invalidCertificate = (reason: string, cause?: unknown) =>
+    new SkepError('DATA_LOSS', `the certificate of this node ${reason}`, {
       help: 'leave and join again: skep swarm leave --force, then skep swarm join',
       cause,
     });
   try {
     const certificate = new X509Certificate(certificatePem);
     if (signerOf(certificate, rootCertificatePem) === undefined)
-      throw refuse('is not signed by the root of its cluster');
+      throw invalidCertificate('is not signed by the root of its cluster');
     if (!certificate.checkPrivateKey(createPrivateKey(keyPem)))
-      throw refuse('does not match its private key');
+      throw invalidCertificate('does not match its private key');
     const { CN, OU, O } = subjectOf(certificate);
     const role = roleOfUnit(OU);
-    if (CN === '' || O === '' || role === undefined) throw refuse('is not a node certificate');
+    if (CN === '' || O === '' || role === undefined) throw invalidCertificate('is not a node certificate');
     return {
       nodeId: CN,
       clusterId: O,
@@ -59,7 +59,7 @@ export function readIdentity(
       expiresAtMs: Date.parse(certificate.validTo),
     };
   } catch (thrown) {
-    throw thrown instanceof SkepError ? thrown : refuse('cannot be read', thrown);
+    throw thrown instanceof SkepError ? thrown : invalidCertificate('cannot be read', thrown);
   }
 }
 
@@ -68,25 +68,25 @@ export function rootHashes(rootsPem: string): readonly string[] {
   return certificatesIn(rootsPem).map(rootCertificateHash);
 }
 
-export function ownRoot({ certificatePem, rootCertificatePem }: NodeIdentity): string {
+export function issuingRoot({ certificatePem, rootCertificatePem }: NodeIdentity): string {
   return signerOf(new X509Certificate(certificatePem), rootCertificatePem) ?? '';
 }
 
-/** Returns the hashes of the trusted roots and of the signing one for the managers. */
+/** Returns the hashes that a node reports to the managers: of its trusted roots, and of the root that signed it. */
 export function describeRoots(identity: NodeIdentity): {
   readonly trustedRoots: readonly string[];
   readonly certificateRoot: string;
 } {
   return {
     trustedRoots: rootHashes(identity.rootCertificatePem),
-    certificateRoot: rootCertificateHash(ownRoot(identity)),
+    certificateRoot: rootCertificateHash(issuingRoot(identity)),
   };
 }
 
-/** The current identity. Credentials follow when it is replaced. */
+/** Holds the current identity. TLS credentials use a replacement automatically. */
 export interface IdentityHolder {
   current(): NodeIdentity;
-  /** Applies to all new connections. */
+  /** Replaces the identity for all new connections. */
   replace(next: NodeIdentity): void;
   /**
    * Calls the listener after each replacement. Open connections keep their old certificate, which managers
@@ -112,7 +112,8 @@ export function createIdentityHolder(identity: NodeIdentity): IdentityHolder {
 const RENEW_BEFORE_MS = 30 * 24 * 3_600_000;
 
 /**
- * Keeps a server's certificate up to date with the signing root and the host names. Without a root, handshakes fail.
+ * Returns a function that gives the server a new certificate when the signing root or the host names change, or when
+ * the certificate is about to expire. Without a root, handshakes fail.
  */
 export function createCertifier(
   server: Server,
@@ -130,9 +131,14 @@ export function createCertifier(
       loaded = { key, renewAtMs: Number.POSITIVE_INFINITY };
       return;
     }
-    const made = await certifyDockerServer({ authority }, { hosts, nowMs, random });
-    server.setSecureContext({ ca, cert: made.certificatePem, key: made.keyPem, minVersion: MIN_TLS_VERSION });
-    loaded = { key, renewAtMs: made.expiresAtMs - RENEW_BEFORE_MS };
+    const issued = await certifyDockerServer({ authority }, { hosts, nowMs, random });
+    server.setSecureContext({
+      ca,
+      cert: issued.certificatePem,
+      key: issued.keyPem,
+      minVersion: MIN_TLS_VERSION,
+    });
+    loaded = { key, renewAtMs: issued.expiresAtMs - RENEW_BEFORE_MS };
   };
 }
 

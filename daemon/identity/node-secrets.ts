@@ -10,32 +10,33 @@ import { loadStoredIdentity, saveIdentity } from './identity-file.ts';
 import type { NodeIdentity } from './node-identity.ts';
 
 /**
- * The secrets on a node's disk: its identity and, on a manager, the data keys. With autolock both need the unlock key.
- * The key file is authoritative and changes in one write; the identity is encrypted with a key from it, and follows.
- * After a crash at any point, everything opens with the key of the key file, and is repaired at the next start.
+ * The secrets on a node's disk: its identity and, on a manager, the keys that encrypt its data. With autolock, reading
+ * either needs the unlock key. The key file is replaced in one atomic write. The identity is encrypted with a key from
+ * that file and is updated afterwards. After a crash at any point, the key file therefore still opens everything, and
+ * the next start completes the change.
  */
 export interface NodeSecrets {
   /** Null on a worker. */
   keys(): ManagerKeys | null;
-  /** Saves the identity, encrypted while the manager is locked. */
+  /** Saves the identity, encrypted if autolock is on. */
   save(identity: NodeIdentity): Promise<void>;
   /** Creates new data keys for a new manager, locked if the cluster has an unlock key. */
   addKeys(unlockKey: Uint8Array | null): Promise<ManagerKeys>;
   /** Forgets the keys of a former manager. The key file and the data may be removed only after that. */
   dropKeys(): Promise<void>;
   /**
-   * Applies the cluster's lock; does nothing on a worker. Called at each change of the cluster, and again after an
-   * error. Afterwards finishDataKeyRotation is due; see also `mustRenew`.
+   * Applies the cluster's autolock setting; does nothing on a worker. Called at each change of the cluster, and again
+   * after an error. Afterwards, the caller must run finishDataKeyRotation and check `mustRenew`.
    */
   follow(lock: ClusterLock): Promise<void>;
   /**
-   * Reports whether a locked manager needs a new certificate, because its private key was stored unencrypted before. A
-   * restart forgets this, and the next renewal fixes it.
+   * Reports whether a locked manager needs a new certificate because its private key was once stored unencrypted. A
+   * restart forgets this need; the next regular renewal then replaces the key.
    */
   mustRenew(): boolean;
 }
 
-export interface SecretsPlace {
+export interface SecretsPaths {
   readonly dataRoot: string;
   readonly keyFile: string;
 }
@@ -46,31 +47,31 @@ export type OpenedSecrets =
   | { readonly kind: 'locked' };
 
 /** Creates the secrets of a node outside a cluster. Nothing is written before `save`. */
-export function newNodeSecrets(place: SecretsPlace): NodeSecrets {
-  return runningSecrets(place, { keys: null, identity: null, isSealed: false, openKeyPem: '' });
+export function newNodeSecrets(paths: SecretsPaths): NodeSecrets {
+  return createNodeSecrets(paths, { keys: null, identity: null, isSealed: false, plaintextKeyPem: '' });
 }
 
 /**
- * Opens the stored secrets; undefined without any. `isManager` is the node's last role; the key file of a former
+ * Opens the stored secrets; undefined if there are none. `isManager` is the node's last role; the key file of a former
  * manager is ignored. Throws PERMISSION_DENIED for a wrong `unlockKey` (32 bytes), and the errors of openManagerKeys
  * and loadStoredIdentity.
  */
 export async function openNodeSecrets(
-  place: SecretsPlace,
+  paths: SecretsPaths,
   isManager: boolean,
   unlockKey: Uint8Array | null,
 ): Promise<OpenedSecrets | undefined> {
-  const opened = isManager ? await openManagerKeys(place.keyFile, unlockKey) : undefined;
+  const opened = isManager ? await openManagerKeys(paths.keyFile, unlockKey) : undefined;
   if (opened?.kind === 'locked') return opened;
   const keys = opened?.keys ?? null;
-  const stored = await loadStoredIdentity(place.dataRoot, keys?.current().identityKey ?? null);
+  const stored = await loadStoredIdentity(paths.dataRoot, keys?.current().identityKey ?? null);
   if (stored === undefined) return undefined;
   const { identity, isSealed } = stored;
-  const secrets = runningSecrets(place, {
+  const secrets = createNodeSecrets(paths, {
     keys,
     identity,
     isSealed,
-    openKeyPem: isSealed ? '' : identity.keyPem,
+    plaintextKeyPem: isSealed ? '' : identity.keyPem,
   });
   if (isSealed !== (keys?.isLocked() ?? false)) await secrets.save(identity);
   return { kind: 'open', secrets, identity };
@@ -81,16 +82,16 @@ interface StoredSecrets {
   identity: NodeIdentity | null;
   isSealed: boolean;
   /** The last private key that was stored unencrypted. */
-  openKeyPem: string;
+  plaintextKeyPem: string;
 }
 
-function runningSecrets({ dataRoot, keyFile }: SecretsPlace, state: StoredSecrets): NodeSecrets {
+function createNodeSecrets({ dataRoot, keyFile }: SecretsPaths, state: StoredSecrets): NodeSecrets {
   const inTurn = createTurns();
   const write = async (identity: NodeIdentity, sealingKey: Uint8Array | null): Promise<void> => {
     await saveIdentity(dataRoot, identity, sealingKey);
     state.identity = identity;
     state.isSealed = sealingKey !== null;
-    if (sealingKey === null) state.openKeyPem = identity.keyPem;
+    if (sealingKey === null) state.plaintextKeyPem = identity.keyPem;
   };
   const sealingKey = (): Uint8Array | null =>
     state.keys?.isLocked() === true ? state.keys.current().identityKey : null;
@@ -128,7 +129,7 @@ function runningSecrets({ dataRoot, keyFile }: SecretsPlace, state: StoredSecret
         await keys.follow(lock);
         await updateEncryption();
       }),
-    mustRenew: () => state.keys?.isLocked() === true && state.identity?.keyPem === state.openKeyPem,
+    mustRenew: () => state.keys?.isLocked() === true && state.identity?.keyPem === state.plaintextKeyPem,
   };
 }
 
@@ -137,7 +138,7 @@ export function managerIsLocked(): SkepError {
     'FAILED_PRECONDITION',
     'this manager is locked: it needs the unlock key after each start',
     {
-      help: 'skep swarm unlock asks for it; skep swarm unlock-key prints it on a manager that is unlocked',
+      help: 'run skep swarm unlock; to get the key, run skep swarm unlock-key on an unlocked manager',
     },
   );
 }

@@ -4,11 +4,13 @@ import { pauseAfterMs, type RetryPauses } from '../../lib/time/timing.ts';
 import { BACKDATE_MS, certificatesIn } from '../../manager/ca/root-authority.ts';
 import { createTurns } from '../../platform/slots.ts';
 import type { ClusterRoots } from '../../proto/messages.ts';
-import { describeRoots, type IdentityHolder, type NodeIdentity, ownRoot } from './node-identity.ts';
+import { describeRoots, type IdentityHolder, issuingRoot, type NodeIdentity } from './node-identity.ts';
 
-/** A random point between these parts of the lifetime, as in swarmkit `ca/certificates.go`. */
-const EARLIEST_PART = 0.5;
-const LATEST_PART = 0.8;
+/**
+ * A certificate is renewed at a random point between these fractions of its lifetime (swarmkit `ca/certificates.go`).
+ */
+const EARLIEST_FRACTION = 0.5;
+const LATEST_FRACTION = 0.8;
 /** Checks at least once a day, because timers are limited to 24 days and clocks change. */
 const MAX_WAIT_MS = 24 * 3_600_000;
 const RETRIES: RetryPauses = { firstMs: 1_000, longestMs: 300_000 };
@@ -26,9 +28,7 @@ export interface RenewalOptions extends Seams {
 export interface Renewal {
   /** Renews now, for example after a role change. Rejects with the error. */
   renewNow(): Promise<void>;
-  /**
-   * Trusts the given roots, and requests a certificate from the signing one at a random time within the given period.
-   */
+  /** Trusts `roots`. If another root now signs certificates, renews at a random time within `roots.renewWithinMs`. */
   follow(roots: ClusterRoots): void;
   stop(): void;
 }
@@ -50,7 +50,7 @@ export function startRenewal(options: RenewalOptions): Renewal {
   }
 
   /** Replaces the identity, on disk first. */
-  const change = (decide: (current: NodeIdentity) => NodeIdentity): Promise<void> =>
+  const updateIdentity = (decide: (current: NodeIdentity) => NodeIdentity): Promise<void> =>
     inTurn(async () => {
       const current = identities.current();
       const next = decide(current);
@@ -62,7 +62,7 @@ export function startRenewal(options: RenewalOptions): Renewal {
   async function renewOnce(): Promise<void> {
     const next = await options.renew();
     // The roots may have changed during the request.
-    await change(({ rootCertificatePem }) => withRoots(next, rootCertificatePem));
+    await updateIdentity(({ rootCertificatePem }) => withRoots(next, rootCertificatePem));
     if (isStopped) return;
     failures = 0;
     dueAtMs = dueTime();
@@ -101,7 +101,7 @@ export function startRenewal(options: RenewalOptions): Renewal {
   }
 
   async function trustRoots({ certificatesPem, signingRoot, renewWithinMs }: ClusterRoots): Promise<void> {
-    await change((current) => withRoots(current, certificatesPem));
+    await updateIdentity((current) => withRoots(current, certificatesPem));
     const { certificateRoot } = describeRoots(identities.current());
     const latestMs = clock.nowMs() + renewWithinMs;
     if (signingRoot === '' || certificateRoot === signingRoot || dueAtMs <= latestMs) return;
@@ -133,18 +133,18 @@ export function startRenewal(options: RenewalOptions): Renewal {
   };
 }
 
-/** Returns the identity with these roots, and with the one that signed its certificate. */
+/** Returns the identity with these trusted roots, plus the root that signed its certificate. */
 function withRoots(identity: NodeIdentity, rootsPem: string): NodeIdentity {
   if (identity.rootCertificatePem === rootsPem) return identity;
-  const own = ownRoot(identity);
-  const rootCertificatePem = certificatesIn(rootsPem).includes(own) ? rootsPem : rootsPem + own;
+  const issuer = issuingRoot(identity);
+  const rootCertificatePem = certificatesIn(rootsPem).includes(issuer) ? rootsPem : rootsPem + issuer;
   return rootCertificatePem === identity.rootCertificatePem ? identity : { ...identity, rootCertificatePem };
 }
 
 /** Returns when to renew a certificate; `fraction` is random, 0…1. */
 export function renewAtMs(issuedAtMs: number, expiresAtMs: number, fraction: number): number {
   const lifetimeMs = Math.max(0, expiresAtMs - issuedAtMs);
-  return issuedAtMs + lifetimeMs * (EARLIEST_PART + (LATEST_PART - EARLIEST_PART) * fraction);
+  return issuedAtMs + lifetimeMs * (EARLIEST_FRACTION + (LATEST_FRACTION - EARLIEST_FRACTION) * fraction);
 }
 
 export function nextAttemptMs(nowMs: number, dueAtMs: number, failures: number): number {

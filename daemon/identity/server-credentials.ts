@@ -20,8 +20,8 @@ function contextOf(identity: NodeIdentity): SecureContextOptions {
 }
 
 /**
- * A class, because gRPC requires one. Client certificates are requested but optional, because joining nodes have none.
- * Each call is authorized separately.
+ * Requests a client certificate but does not require one, because joining nodes have none. Each call is authorized
+ * separately. This is a class because gRPC requires one.
  */
 class NodeServerCredentials extends ServerCredentials {
   constructor(identities: IdentityHolder) {
@@ -44,36 +44,33 @@ interface CallOnStream {
 
 type AuthContext = ReturnType<ServerInterceptingCall['getAuthContext']>;
 
-/** Client certificates by connection, because reading them takes time. */
-const shownCertificates = new WeakMap<object, AuthContext>();
+/** Caches the client certificate of each connection, because reading a certificate is slow. */
+const peerCertificates = new WeakMap<object, AuthContext>();
 
 /**
- * gRPC hides certificates that OpenSSL rejects, such as expired ones, and the caller would be told that it has none.
- * This returns the certificate of the handshake, which `authenticatePeer` checks.
+ * Exposes the certificate of the handshake, for `authenticatePeer` to check. gRPC hides certificates that OpenSSL
+ * rejects, so a caller with an expired certificate would otherwise get the error that it sent none.
  */
-const showPeerCertificate: ServerInterceptor = (_method, call) => {
+const exposePeerCertificate: ServerInterceptor = (_method, call) => {
   const wrapped = new ServerInterceptingCall(call);
   const session = (call as unknown as CallOnStream).stream?.session;
   const socket = session?.socket;
   if (session === undefined || !(socket instanceof TLSSocket)) return wrapped;
   wrapped.getAuthContext = () => {
-    const known = shownCertificates.get(session);
-    if (known !== undefined) return known;
+    const cached = peerCertificates.get(session);
+    if (cached !== undefined) return cached;
     const certificate = socket.getPeerCertificate();
     if (certificate?.raw === undefined) return call.getAuthContext();
     const context: AuthContext = { transportSecurityType: 'ssl', sslPeerCertificate: certificate };
-    shownCertificates.set(session, context);
+    peerCertificates.set(session, context);
     return context;
   };
   return wrapped;
 };
 
-/**
- * Returns credentials for the cluster port with TLS 1.3 and the current certificate. After a renewal, new connections
- * use the new one.
- */
+/** Returns TLS 1.3 credentials for the cluster port. After a renewal, new connections use the new certificate. */
 export function serverCredentials(identities: IdentityHolder): ServerCredentials {
   return experimental.createServerCredentialsWithInterceptors(new NodeServerCredentials(identities), [
-    showPeerCertificate,
+    exposePeerCertificate,
   ]);
 }

@@ -15,8 +15,11 @@ import { type Engine, type NodeSeams, UNPACK_BINARY } from '../engine.ts';
 import type { ImageDependencies } from './image-handlers.ts';
 import { registrySettings } from './image-options.ts';
 
-/** Reports whether an image on this node fits a platform. A registry may have a better match than an older variant. */
-function fits({ os, architecture, variant, localReferences }: Image, wanted: Platform): boolean {
+/**
+ * Reports whether an image on this node can be used for a platform. A merely compatible image, such as an older
+ * variant, is used only if it is local, because a registry may have an exact match.
+ */
+function matchesPlatform({ os, architecture, variant, localReferences }: Image, wanted: Platform): boolean {
   const isSame = normalArchitecture(architecture) === normalArchitecture(wanted.architecture);
   // Many images omit their variant.
   const rank = platformRank(wanted, { os, architecture, variant: variant || (isSame ? wanted.variant : '') });
@@ -33,14 +36,19 @@ function findImage({ images }: Engine, reference: string): Image | null {
 }
 
 /** Returns the image of a FROM instruction from this node or its registry. */
-async function supply(
+async function getBaseImage(
   { engine }: NodeSeams,
   reference: string,
   { platform: text, pull, logins, onProgress, signal }: SupplyOptions,
 ): Promise<Image> {
   const platform = parsePlatform(text, machinePlatform());
-  const here = findImage(engine, reference);
-  if (here !== null && fits(here, platform) && !(pull && here.digests.length > 0)) return here;
+  const localImage = findImage(engine, reference);
+  if (
+    localImage !== null &&
+    matchesPlatform(localImage, platform) &&
+    !(pull && localImage.digests.length > 0)
+  )
+    return localImage;
   const { domain } = parseReference(reference);
   const login = logins.find(({ server }) => server === domain) ?? null;
   const pulled = await engine.puller.pull({ reference, login, platform }, { onProgress, signal });
@@ -55,7 +63,7 @@ export function openNodeBuilder(dependencies: NodeSeams): Promise<Builder> {
     executor: engine.executor,
     network: engine.network,
     facts: engine.facts,
-    supplyImage: (reference, settings) => supply(dependencies, reference, settings),
+    supplyImage: (reference, settings) => getBaseImage(dependencies, reference, settings),
     registrySettings: registrySettings(options),
     unpackBinaryPath: UNPACK_BINARY,
     folder: join(options.dataRoot, 'build'),
@@ -81,7 +89,7 @@ async function openInput(
       if (input.data.length > 0) yield input.data;
       if (input.end) return;
       const next = await iterator.next();
-      // An incomplete context would build something else.
+      // A build with an incomplete context would produce a wrong image.
       if (next.done === true) throw new SkepError('CANCELLED', 'the build context is incomplete');
       input = next.value;
     }
@@ -89,7 +97,7 @@ async function openInput(
   return { header, context: context() };
 }
 
-const NOTHING: BuildMessage = { totalSteps: 0, progress: [], warnings: [] };
+const EMPTY_MESSAGE: BuildMessage = { totalSteps: 0, progress: [], warnings: [] };
 
 async function* build(
   builder: Builder,
@@ -97,22 +105,25 @@ async function* build(
   signal: AbortSignal,
 ): AsyncGenerator<BuildMessage> {
   const { header, context } = await openInput(inputs);
-  const leaving = new AbortController();
+  const readerGone = new AbortController();
   const queue = createMessageQueue<BuildMessage>();
   async function* requestedContext(): AsyncGenerator<Uint8Array> {
-    if (header.contextKey !== '') await queue.push({ ...NOTHING, contextWanted: true });
+    if (header.contextKey !== '') await queue.push({ ...EMPTY_MESSAGE, contextWanted: true });
     yield* context;
   }
   const built = builder
-    .build(header, requestedContext(), queue.push, AbortSignal.any([signal, leaving.signal]))
+    .build(header, requestedContext(), queue.push, AbortSignal.any([signal, readerGone.signal]))
     .finally(() => queue.end());
   built.catch(() => undefined);
   try {
     yield* queue.read();
     const { id, references } = await built;
-    yield { ...NOTHING, result: { imageId: id, references: header.references.length > 0 ? references : [] } };
+    yield {
+      ...EMPTY_MESSAGE,
+      result: { imageId: id, references: header.references.length > 0 ? references : [] },
+    };
   } finally {
-    leaving.abort();
+    readerGone.abort();
   }
 }
 

@@ -11,6 +11,7 @@ import type { imageBrokerMethods } from '../../proto/services.ts';
 import { requireSession } from '../cluster/cluster-handlers.ts';
 import type { ToLeader } from '../control/to-leader.ts';
 
+/** The range of the random number that spreads downloads over the nodes that have an image. */
 const TURNS = 2 ** 20;
 
 export interface ImageBrokerOptions {

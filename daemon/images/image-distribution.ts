@@ -11,7 +11,7 @@ import type { BlobDescriptor, RegistryCall, RegistryClient } from '../../registr
 import type { Engine } from '../engine.ts';
 import { RESOLVE_TIMEOUT_MS } from './registry-answers.ts';
 
-/** The limit for configuration documents, as on nodes. */
+/** The maximum size of an image configuration; the same limit as for pulls. */
 const MAX_CONFIG_BYTES = 4 << 20;
 
 type NamedImage = Pick<NodeImage, 'localReferences'>;
@@ -32,23 +32,23 @@ export function findOwnImages(images: Pick<Engine['images'], 'list'>): NodeCalls
   };
 }
 
-/** Returns the images of this node, and of others if a manager knows them. */
+/** Returns the images of this node and, on a manager, those of all other nodes. */
 async function imagesOfNodes(
   { engine, control }: DistributionDependencies,
   call: Call,
 ): Promise<readonly NamedImage[]> {
-  const here = engine.images.list();
+  const localImages = engine.images.list();
   try {
     const { nodes } = await control.listNodes({}, call);
-    return [...here, ...nodes.flatMap(({ description }) => description?.images ?? [])];
+    return [...localImages, ...nodes.flatMap(({ description }) => description?.images ?? [])];
   } catch (thrown) {
     // There may be no manager to ask.
-    if (thrown instanceof SkepError) return here;
+    if (thrown instanceof SkepError) return localImages;
     throw thrown;
   }
 }
 
-/** The platform of a single image is in its configuration. */
+/** Reads the platform of a single-platform image from its configuration. */
 async function platformOf(
   registry: Pick<RegistryClient, 'blob'>,
   reference: ImageReference,
@@ -67,7 +67,10 @@ async function platformOf(
   };
 }
 
-/** Throws NOT_FOUND for names of the nodes' own images, because services use those instead. */
+/**
+ * Returns a function that looks up an image in its registry. The function throws NOT_FOUND for the name of a local
+ * image of any node, because services use the local image instead.
+ */
 export function findDistributions(dependencies: DistributionDependencies): NodeCalls['distribution'] {
   return async (reference, login, call): Promise<ImageDistribution> => {
     const parsed = parseReference(reference);

@@ -27,16 +27,16 @@ export type OtherImageHandlers = Pick<
 
 type ImageHandlers = Handlers<typeof imageMethods>;
 
-/** Docker's name for the format. */
+/** The accepted values of `format`. Both select Docker's archive format. */
 const ARCHIVE_FORMATS: readonly string[] = ['', 'docker-archive'];
 /** Large enough that the overhead of messages is small. */
 const CHUNK_BYTES = 256 * 1024;
 const NOTHING_PRUNED: PrunedImages = { untagged: [], deleted: [], reclaimedBytes: 0 };
 
 async function* chunks(bytes: AsyncIterable<Uint8Array>): AsyncGenerator<ImageChunk> {
-  for await (const piece of bytes) {
-    for (let at = 0; at < piece.length; at += CHUNK_BYTES)
-      yield { data: piece.subarray(at, at + CHUNK_BYTES) };
+  for await (const chunk of bytes) {
+    for (let offset = 0; offset < chunk.length; offset += CHUNK_BYTES)
+      yield { data: chunk.subarray(offset, offset + CHUNK_BYTES) };
   }
 }
 

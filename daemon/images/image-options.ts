@@ -15,7 +15,7 @@ export interface ImageOptions {
   readonly transferRateBytes: number;
   /** Registries and networks that need no verified TLS. */
   readonly insecureRegistries: readonly string[];
-  /** Addresses that are asked before docker.io. */
+  /** Mirrors that are tried before docker.io. */
   readonly registryMirrors: readonly string[];
 }
 
@@ -129,7 +129,7 @@ export function imageOptionsOf(command: Command): ImageOptions {
   };
 }
 
-/** Docker's folder for certificates, and Skep's own, whose client certificate has priority. */
+/** Docker's and Skep's folders for registry certificates. A client certificate in Skep's folder takes priority. */
 const CERTIFICATE_FOLDERS: readonly string[] = ['/etc/docker/certs.d', '/etc/skep/certs.d'];
 
 export function registrySettings(options: ImageOptions): RegistrySettings {

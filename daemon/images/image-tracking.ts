@@ -5,7 +5,7 @@ import { dueLookups, type TagLookup } from '../../manager/images/tracking.ts';
 import type { Store } from '../../manager/store/store.ts';
 import type { ImageResolver } from './registry-answers.ts';
 
-/** How often the leader checks which tags are due. */
+/** How often the leader checks which tags need to be resolved again. */
 const CHECK_PERIOD_MS = 15_000;
 const MAX_CONCURRENT_LOOKUPS = 4;
 
@@ -38,15 +38,15 @@ export function startImageTracking(dependencies: TrackingDependencies): () => vo
   }
   function check(): void {
     cancel = clock.schedule(CHECK_PERIOD_MS, check);
-    for (const each of dueLookups(store.view(), clock.nowMs(), pending)) {
+    for (const lookup of dueLookups(store.view(), clock.nowMs(), pending)) {
       if (pending.size >= MAX_CONCURRENT_LOOKUPS) return;
-      pending.add(each.key);
-      lookUp(each)
+      pending.add(lookup.key);
+      lookUp(lookup)
         .catch((thrown: unknown) => {
           const error = describeError(thrown);
           log('warn', 'Cannot store the digest that a registry returned for a tag.', { error });
         })
-        .finally(() => pending.delete(each.key));
+        .finally(() => pending.delete(lookup.key));
     }
   }
   cancel = clock.schedule(CHECK_PERIOD_MS, check);

@@ -36,25 +36,25 @@ export interface NodeTransferOptions extends Seams, Pick<TransferServerOptions, 
 export interface NodeTransfer {
   readonly fetcher: ImageFetcher;
   readonly broker: ImageBrokerLink;
-  /** The port that serves images; undefined when this node does not. */
+  /** The port on which this node serves images; undefined if it does not serve them. */
   readonly port: number | undefined;
-  /** Asks another node to connect to ports of this one. */
+  /** Asks another node to test whether it can connect to ports of this node. */
   readonly reach: PeerClient['reach'];
   /** Returns the bytes of layers that were exchanged since the node joined. */
   exchangedBytes(): { readonly sent: number; readonly received: number };
-  /** Runs while a session with the leader is open. The leader knows which nodes have an image. */
+  /** Connects to the leader's image broker, which knows the nodes that have an image, until the signal aborts. */
   whileOpen(address: string, sessionId: string, signal: AbortSignal): Promise<void>;
   close(): Promise<void>;
 }
 
-/** Returns all addresses if the cluster API listens on all, or else the address for traffic between nodes. */
+/** Returns 0.0.0.0 if the cluster API listens on all addresses, or else the data path address. */
 function listenHost({ listenAddress, dataPathAddress }: NodeState): string {
   const { host } = splitHostPort(listenAddress, DEFAULT_API_PORT);
   return host === '0.0.0.0' ? host : dataPathAddress;
 }
 
-/** A node that cannot serve images continues without that. */
-async function serve({
+/** Starts the transfer server. Returns null if it is disabled or fails to start, because a node can run without it. */
+async function startServer({
   options,
   state,
   images,
@@ -91,8 +91,8 @@ function countingClient(client: PeerClient): { readonly client: PeerClient; rece
     receivedBytes: () => receivedBytes,
     client: {
       ...client,
-      part: async (...question) => {
-        const answer = await client.part(...question);
+      part: async (...args) => {
+        const answer = await client.part(...args);
         if (answer.kind === 'part') receivedBytes += answer.bytes.byteLength;
         return answer;
       },
@@ -100,9 +100,9 @@ function countingClient(client: PeerClient): { readonly client: PeerClient; rece
   };
 }
 
-export async function startNodeTransfer(parts: NodeTransferOptions): Promise<NodeTransfer> {
-  const { images, identities, clock, random, log } = parts;
-  const server = await serve(parts);
+export async function startNodeTransfer(dependencies: NodeTransferOptions): Promise<NodeTransfer> {
+  const { images, identities, clock, random, log } = dependencies;
+  const server = await startServer(dependencies);
   const { clusterId } = identities.current();
   const { client, receivedBytes } = countingClient(
     createPeerClient({ clusterId, tls: identities.current, onTlsChange: identities.watch }),

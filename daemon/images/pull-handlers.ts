@@ -39,7 +39,7 @@ function pull(
   return reportProgress<PullImageMessage['result']>(work, { clock, signal });
 }
 
-function tagsHere(images: ImageStore, reference: string): readonly string[] {
+function localTags(images: ImageStore, reference: string): readonly string[] {
   const wanted = repositoryOf(parseReference(reference));
   const names = images.list().flatMap((image) => image.references);
   const found = names.filter((name) => repositoryOf(parseReference(name)) === wanted);
@@ -54,7 +54,7 @@ function push(
 ): AsyncIterable<PushImageMessage> {
   const login = request.login ?? null;
   const work = async (options: TransferOptions) => {
-    const references = request.allTags ? tagsHere(images, request.reference) : [request.reference];
+    const references = request.allTags ? localTags(images, request.reference) : [request.reference];
     const results: NonNullable<PushImageMessage['result']>[] = [];
     for (const reference of references) {
       results.push({
@@ -85,26 +85,26 @@ export function pullHandlers(
 }
 
 const REPORT_INTERVAL_MS = 100;
-const MAX_WAITING_SENTENCES = 100;
+const MAX_BUFFERED_NOTICES = 100;
 
 interface ProgressMessage<Result> {
   readonly progress: readonly ImageProgress[];
   readonly result?: NonNullable<Result>;
 }
 
-/** Collects the changes since the last message: the latest state of each layer, and all sentences. */
-function createGathering() {
-  let sentences: ImageProgress[] = [];
+/** Collects the progress since the last message: the latest state of each layer, and all notices for the user. */
+function createProgressBuffer() {
+  let notices: ImageProgress[] = [];
   const newest = new Map<string, ImageProgress>();
   return {
     add(progress: ImageProgress): void {
-      if (progress.message !== '' && sentences.length < MAX_WAITING_SENTENCES) sentences.push(progress);
+      if (progress.message !== '' && notices.length < MAX_BUFFERED_NOTICES) notices.push(progress);
       else if (progress.message === '') newest.set(progress.layer, progress);
     },
-    isEmpty: () => sentences.length === 0 && newest.size === 0,
+    isEmpty: () => notices.length === 0 && newest.size === 0,
     take(): readonly ImageProgress[] {
-      const taken = [...sentences, ...newest.values()];
-      sentences = [];
+      const taken = [...notices, ...newest.values()];
+      notices = [];
       newest.clear();
       return taken;
     },
@@ -112,27 +112,27 @@ function createGathering() {
 }
 
 /**
- * Runs a transfer, reports its progress at most ten times a second, and then returns its results. The transfer ends
- * when the reader leaves.
+ * Runs a transfer, reports its progress at most ten times a second, and then returns its results. The transfer is
+ * cancelled when the client stops reading.
  */
 export async function* reportProgress<Result>(
   work: (options: TransferOptions) => Promise<readonly NonNullable<Result>[]>,
   { clock, signal }: { readonly clock: Clock; readonly signal: AbortSignal },
 ): AsyncGenerator<ProgressMessage<Result>> {
-  const leaving = new AbortController();
-  const gathering = createGathering();
-  let isOver = false;
+  const readerGone = new AbortController();
+  const buffer = createProgressBuffer();
+  let isFinished = false;
   let wake = () => {};
   const results = work({
-    onProgress: (progress) => gathering.add(progress),
-    signal: AbortSignal.any([signal, leaving.signal]),
+    onProgress: (progress) => buffer.add(progress),
+    signal: AbortSignal.any([signal, readerGone.signal]),
   }).finally(() => {
-    isOver = true;
+    isFinished = true;
     wake();
   });
   results.catch(() => undefined);
   try {
-    while (!isOver) {
+    while (!isFinished) {
       await new Promise<void>((resolve) => {
         const cancel = clock.schedule(REPORT_INTERVAL_MS, resolve);
         wake = () => {
@@ -140,12 +140,12 @@ export async function* reportProgress<Result>(
           resolve();
         };
       });
-      if (!gathering.isEmpty()) yield { progress: gathering.take() };
+      if (!buffer.isEmpty()) yield { progress: buffer.take() };
     }
-    if (!gathering.isEmpty()) yield { progress: gathering.take() };
+    if (!buffer.isEmpty()) yield { progress: buffer.take() };
     for (const result of await results) yield { progress: [], result };
   } finally {
-    leaving.abort();
+    readerGone.abort();
     await results.catch(() => undefined);
   }
 }

@@ -13,7 +13,7 @@ import { rejectWhenAborted } from '../../platform/system-clock.ts';
 import type { CreateServiceRequest, DeployStackRequest, UpdateServiceRequest } from '../../proto/messages.ts';
 import type { RegistryClient } from '../../registry/registry-client.ts';
 
-/** The longest time until nodes report new images. */
+/** The longest time that a node takes to report a new image to the managers. */
 const NODE_REPORT_MS = 400;
 
 /** Asks the registry for the current digest of a reference. Never throws; the answer has the reason of a failure. */
@@ -23,7 +23,7 @@ export type ImageResolver = (
   signal?: AbortSignal,
 ) => Promise<RegistryAnswer>;
 
-/** Resolves when `isTrue` returns true, or when a node would have reported the image. */
+/** Resolves when `isTrue` returns true, or at the latest after NODE_REPORT_MS. */
 function untilTrue(store: Store, isTrue: () => boolean, signal: AbortSignal): Promise<void> {
   return new Promise((resolve) => {
     const end = (): void => {
@@ -41,13 +41,13 @@ function untilTrue(store: Store, isTrue: () => boolean, signal: AbortSignal): Pr
   });
 }
 
-/** Returns the new image ID that a request contains in addition to the name; undefined when it has not changed. */
-function namedId({ task }: ServiceSpec, before: Service | undefined): string | undefined {
+/** Returns the image ID that a request specifies besides the image name; undefined if the ID is unchanged. */
+function changedImageId({ task }: ServiceSpec, before: Service | undefined): string | undefined {
   const imageId = task?.container?.imageId;
   return imageId === before?.spec.task.container.imageId ? undefined : imageId;
 }
 
-function isHeld({ nodes }: StoreView, wanted: string): boolean {
+function isOnAnyNode({ nodes }: StoreView, wanted: string): boolean {
   return [...nodes.values()].some(({ description }) =>
     description?.images.some(({ imageId }) => imageId === wanted),
   );
@@ -64,13 +64,13 @@ export async function answerForRequest(
   if (spec === undefined) return undefined;
   const before = 'reference' in request ? findService(store.view(), request.reference) : undefined;
   // A node may have received the image just now, and not have reported it yet.
-  const imageId = namedId(spec, before);
-  if (imageId !== undefined) await untilTrue(store, () => isHeld(store.view(), imageId), signal);
+  const imageId = changedImageId(spec, before);
+  if (imageId !== undefined) await untilTrue(store, () => isOnAnyNode(store.view(), imageId), signal);
   if (noResolveImage === true) return undefined;
-  const ask = () => imageQuestion(store.view(), spec, before);
-  if (ask() === null) return undefined;
-  await untilTrue(store, () => ask() === null, signal);
-  const question = ask();
+  const referenceToResolve = () => imageQuestion(store.view(), spec, before);
+  if (referenceToResolve() === null) return undefined;
+  await untilTrue(store, () => referenceToResolve() === null, signal);
+  const question = referenceToResolve();
   if (question === null) return undefined;
   return resolve(question, registryLogin ?? before?.registryLogin ?? null, signal);
 }
@@ -85,11 +85,11 @@ export async function answersForStack(
   if (imageQuestions(store.view(), request).some(({ isRefresh }) => !isRefresh)) {
     await new Promise((resume) => setTimeout(resume, NODE_REPORT_MS));
   }
-  const known = new Map<string, Promise<RegistryAnswer>>();
+  const lookups = new Map<string, Promise<RegistryAnswer>>();
   const answers = imageQuestions(store.view(), request).map(async ({ service, reference, login }) => {
     const key = `${login?.username ?? ''} ${reference}`;
-    const answer = known.get(key) ?? resolve(reference, login ?? null, signal);
-    known.set(key, answer);
+    const answer = lookups.get(key) ?? resolve(reference, login ?? null, signal);
+    lookups.set(key, answer);
     return [service, await answer] as const;
   });
   return new Map(await Promise.all(answers));
@@ -97,7 +97,7 @@ export async function answersForStack(
 
 export const RESOLVE_TIMEOUT_MS = 8_000;
 
-/** Logins are sent only to their own registry. */
+/** Creates a resolver. It sends a login only to the registry that the login is for. */
 export function createImageResolver(
   registry: Pick<RegistryClient, 'resolve'>,
   clock: Clock,
@@ -105,19 +105,19 @@ export function createImageResolver(
 ): ImageResolver {
   return async (reference, login, signal) => {
     const abort = new AbortController();
-    const giveUp = () => {
-      const waited = `it did not answer within ${timeoutMs / MS_PER_SECOND} seconds`;
-      abort.abort(new SkepError('DEADLINE_EXCEEDED', waited));
+    const onTimeout = () => {
+      const message = `it did not answer within ${timeoutMs / MS_PER_SECOND} seconds`;
+      abort.abort(new SkepError('DEADLINE_EXCEEDED', message));
     };
-    const cancel = clock.schedule(timeoutMs, giveUp);
+    const cancel = clock.schedule(timeoutMs, onTimeout);
     const end = () => abort.abort(new SkepError('CANCELLED', 'the answer is no longer needed'));
     signal?.addEventListener('abort', end);
     if (signal?.aborted === true) end();
     try {
       abort.signal.throwIfAborted();
       const parsed = parseReference(reference);
-      const ownLogin = login !== null && login.server === parsed.domain ? login : null;
-      const resolving = registry.resolve(parsed, { login: ownLogin, signal: abort.signal });
+      const matchingLogin = login !== null && login.server === parsed.domain ? login : null;
+      const resolving = registry.resolve(parsed, { login: matchingLogin, signal: abort.signal });
       // Limits the user's wait even if the client ignores the signal.
       const digest = await Promise.race([resolving, rejectWhenAborted(abort.signal)]);
       return { kind: 'digest', reference, digest };

@@ -17,13 +17,15 @@ import { textOrNull } from '../../platform/host-facts/text-or-null.ts';
 import type { TaskRequests } from '../../proto/messages.ts';
 import type { DaemonOptions } from '../options.ts';
 
-/** The interval of checks whether HAProxy was installed, upgraded or removed. */
+/** How often to check whether HAProxy was installed, upgraded or removed. */
 const VERSION_PERIOD_MS = 30_000;
 
-/** The web requests at this node. Outlives the membership in a swarm. */
+/**
+ * The web server (HAProxy) of this node, which routes requests to services. This object also exists outside a swarm.
+ */
 export interface NodeIngress {
   apply(state: IngressState): void;
-  /** Resolves when requests are treated as in the latest state. */
+  /** Resolves when the web server routes requests according to the latest state. */
   applied(): Promise<void>;
   /** Returns `HAProxy 2.6.12`; undefined when no usable version is installed. */
   webServer(): string | undefined;
@@ -31,18 +33,15 @@ export interface NodeIngress {
   onChange(listener: () => void): () => void;
   facts(): Promise<readonly IngressFacts[]>;
   /**
-   * Returns the requests for some services by ID and task, which are counted from the first call on. Services without
-   * web requests at this node are left out.
+   * Returns the request counts of the services, by service ID and task. Counting starts with the first call. Services
+   * that this node does not route are left out.
    */
   load(serviceIds: readonly string[]): Promise<ReadonlyMap<string, IngressLoad>>;
-  /**
-   * Calls the listener with the ID of a service while web requests wait for its first task, again every
-   * second.
-   */
+  /** Calls the listener every second with the ID of each service whose web requests are waiting for a first task. */
   onNeeded(listener: (serviceId: string) => void): () => void;
-  /** Ends the web server. The next state starts it again. */
+  /** Stops the web server. The next call to `apply` starts it again. */
   leave(): Promise<void>;
-  /** Stops the updates. The web server continues. */
+  /** Stops updating the web server, which keeps running. */
   close(): Promise<void>;
 }
 
@@ -58,7 +57,7 @@ export interface NodeIngressOptions extends Seams {
   readonly keeperBinaryPath: string;
 }
 
-/** The usual limit, when the kernel reports none. */
+/** The limit to assume if /proc/self/limits cannot be read. */
 const DEFAULT_MAX_OPEN_FILES = 4_096;
 
 async function readVersion(): Promise<string | undefined> {
@@ -66,7 +65,7 @@ async function readVersion(): Promise<string | undefined> {
   return version !== null && isUsableHaproxy(version) ? version : undefined;
 }
 
-/** Opens the ingress after it has looked for HAProxy. */
+/** Looks for HAProxy, then creates the ingress. */
 export async function createNodeIngress({
   options,
   keeperBinaryPath,
@@ -127,7 +126,10 @@ export async function createNodeIngress({
         accessLog.requests(),
         ingress.openRequests().catch(() => new Map<string, number>()),
       ]);
-      return counted.map((each) => ({ ...each, open: openCounts.get(each.service) ?? 0 }));
+      return counted.map((serviceFacts) => ({
+        ...serviceFacts,
+        open: openCounts.get(serviceFacts.service) ?? 0,
+      }));
     },
     load: (serviceIds) =>
       loadOf({ accessLog, ingress, clock }, version === undefined ? undefined : latest, serviceIds),

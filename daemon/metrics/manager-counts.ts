@@ -2,14 +2,14 @@ import { type Change, isTerminal, type Task } from '../../lib/domain/objects.ts'
 import { createHistogram, type Distribution } from '../../lib/time/histogram.ts';
 import type { Replica } from '../../manager/store/replica.ts';
 
-/** From a start with the image present to one that waits for resources. */
-const TASK_SECONDS = [0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30, 60, 300, 1_800];
+/** Histogram buckets, wide enough for a task that starts at once and for a task that waits for resources. */
+const BUCKET_SECONDS = [0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30, 60, 300, 1_800];
 const MS_PER_SECOND = 1_000;
 
 /** Counters of a manager that are not stored elsewhere. */
 export interface ManagerCounts {
   leaderChanges(): number;
-  /** Returns the durations from creation to RUNNING, while this manager led. */
+  /** Returns how long tasks took from creation to ASSIGNED, and `startSeconds` to RUNNING, while this manager led. */
   schedulingSeconds(): Distribution;
   startSeconds(): Distribution;
   close(): void;
@@ -20,14 +20,14 @@ export function countAtManager({
   leadership,
   onLeadership,
 }: Pick<Replica, 'store' | 'leadership' | 'onLeadership'>): ManagerCounts {
-  const schedulingSeconds = createHistogram(TASK_SECONDS);
-  const startSeconds = createHistogram(TASK_SECONDS);
-  /** Assigned tasks that are not running yet, so that each counts once. */
+  const schedulingSeconds = createHistogram(BUCKET_SECONDS);
+  const startSeconds = createHistogram(BUCKET_SECONDS);
+  /** Assigned tasks that are not running yet. The set ensures that each task is counted once. */
   const starting = new Set<string>();
   let leaderChanges = 0;
   let { term, isLeader } = leadership();
 
-  const noteTask = (task: Task): void => {
+  const observeTask = (task: Task): void => {
     const { state } = task.status;
     if (state === 'ASSIGNED') {
       if (starting.has(task.id)) return;
@@ -38,13 +38,13 @@ export function countAtManager({
         startSeconds.observe((task.updatedAtMs - task.createdAtMs) / MS_PER_SECOND);
     } else if (isTerminal(state)) starting.delete(task.id);
   };
-  const note = (change: Change): void => {
+  const observeChange = (change: Change): void => {
     if (change.kind === 'remove') starting.delete(change.id);
-    else if (change.object.kind === 'task') noteTask(change.object);
+    else if (change.object.kind === 'task') observeTask(change.object);
   };
   const unwatch = [
     store.watch((changes) => {
-      if (isLeader) changes.forEach(note);
+      if (isLeader) changes.forEach(observeChange);
     }),
     onLeadership((now) => {
       ({ isLeader } = now);

@@ -7,11 +7,11 @@ export const DEFAULT_METRICS_PORT = 9323;
 const DEFAULT_ADDRESS = `127.0.0.1:${DEFAULT_METRICS_PORT}`;
 const OFF = 'off';
 
-/** The address of the metrics, and the required credentials. Empty files mean none. */
+/** The address of the metrics server, and the paths of its credential files. An empty path means not set. */
 export interface MetricsOptions {
   /** In the form `host:port`; empty when metrics are off. */
   readonly address: string;
-  /** False for the default address: without it, the daemon starts even if the port is in use. */
+  /** True if the user set the address. With the default address, the daemon starts even if the port is in use. */
   readonly isExplicit: boolean;
   readonly certificate: string;
   readonly key: string;
@@ -43,7 +43,7 @@ function hostOf(command: Command, address: string): string {
   }
 }
 
-/** Exits when the metrics would be open to others. */
+/** Reads the metrics options. Exits if other machines could read the metrics without TLS and a token. */
 export function metricsOptionsOf(command: Command): MetricsOptions {
   const {
     metrics: address,

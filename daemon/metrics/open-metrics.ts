@@ -51,12 +51,12 @@ export interface OpenMetricsOptions extends MetricsSources {
   readonly log: Log;
 }
 
-/** Throws FAILED_PRECONDITION when a requested address is unavailable; the default address is optional. */
+/** Starts the metrics server. Throws FAILED_PRECONDITION if the address is unavailable, unless it is the default. */
 export async function openMetrics(sources: OpenMetricsOptions): Promise<{ close(): Promise<void> }> {
   const { options, log } = sources;
   const { address, isExplicit } = options.metrics;
-  const nothing = { close: async () => undefined };
-  if (address === '') return nothing;
+  const noServer = { close: async () => undefined };
+  if (address === '') return noServer;
   const access = await readScrapeAccess(options.metrics);
   const listen = splitHostPort(address, DEFAULT_METRICS_PORT);
   try {
@@ -64,7 +64,7 @@ export async function openMetrics(sources: OpenMetricsOptions): Promise<{ close(
   } catch (thrown) {
     if (isExplicit) throw thrown;
     log('warn', 'The metrics of this node are not available.', { error: describeError(thrown) });
-    return nothing;
+    return noServer;
   }
 }
 
@@ -83,7 +83,7 @@ function networkItems({ peers, networks, balancers, backends }: NetworkState): N
   return Object.entries(kinds).map(([kind, { length: count }]) => ({ kind, count }));
 }
 
-/** Omits services without connections, because every node knows all services. */
+/** Returns the connections of each service. Omits services without any, or every node would list all services. */
 async function serviceConnections(network: Engine['network']): Promise<NodeFacts['serviceConnections']> {
   const counted = await network.serviceConnections().catch(() => new Map<string, number>());
   return network.networkState().balancers.flatMap(({ id, name: service }) => {
@@ -92,7 +92,7 @@ async function serviceConnections(network: Engine['network']): Promise<NodeFacts
   });
 }
 
-async function trackingNumber(name: 'count' | 'max'): Promise<number | undefined> {
+async function readConntrack(name: 'count' | 'max'): Promise<number | undefined> {
   const text = await readFile(`/proc/sys/net/netfilter/nf_conntrack_${name}`, 'utf8').catch(() => undefined);
   return text === undefined ? undefined : Number(text);
 }
@@ -101,7 +101,7 @@ async function readNodeFacts({ options, engine, membership }: MetricsSources): P
   const active = membership.active();
   const exchanged = active?.agent.transfer.exchangedBytes() ?? { sent: 0, received: 0 };
   const data = await statfs(options.dataRoot).catch(() => undefined);
-  const [connections, maxConnections] = await Promise.all([trackingNumber('count'), trackingNumber('max')]);
+  const [connections, maxConnections] = await Promise.all([readConntrack('count'), readConntrack('max')]);
   const { user, system } = process.cpuUsage();
   return {
     version: VERSION,
@@ -130,8 +130,8 @@ async function readContainers({ engine, containers }: MetricsSources): Promise<r
   const running = runningContainers(containers);
   const toRead = running.map(({ id, pid, cgroupPath }) => ({ id, pid, cgroupPath }));
   const readings = await engine.usage.read(toRead, false);
-  const factsOf = ({ name, task }: MeasuredContainer, place: number): readonly ContainerFacts[] => {
-    const reading = readings[place];
+  const factsOf = ({ name, task }: MeasuredContainer, index: number): readonly ContainerFacts[] => {
+    const reading = readings[index];
     return reading === undefined
       ? []
       : [{ ...reading, name, service: task?.serviceName ?? '', task: task?.id ?? '' }];
@@ -140,10 +140,10 @@ async function readContainers({ engine, containers }: MetricsSources): Promise<r
 }
 
 async function gatherAtManager({ replica, consensus, counts }: ManagerRole): Promise<readonly Family[]> {
-  // A manager that failed still reports that it has no leader.
+  // If the Raft status cannot be read, report that the manager has no leader.
   const status = await consensus().catch(() => undefined);
   const { isLeader, leaderId, term } = replica.leadership();
-  const own = managerFamilies({
+  const managerMetrics = managerFamilies({
     isLeader,
     hasLeader: status !== undefined && leaderId !== null,
     term,
@@ -153,8 +153,8 @@ async function gatherAtManager({ replica, consensus, counts }: ManagerRole): Pro
       consensus: { committedIndex: status.commit, diskWriteSeconds: status.diskWriteSeconds },
     }),
   });
-  if (!isLeader || status === undefined) return own;
-  return [...own, ...clusterFamilies(await readClusterFacts(replica.store, status, counts))];
+  if (!isLeader || status === undefined) return managerMetrics;
+  return [...managerMetrics, ...clusterFamilies(await readClusterFacts(replica.store, status, counts))];
 }
 
 async function gatherMetrics(sources: MetricsSources): Promise<readonly Family[]> {
@@ -168,8 +168,8 @@ async function gatherMetrics(sources: MetricsSources): Promise<readonly Family[]
   return families.flat();
 }
 
-/** The number of tasks in one turn of the event loop. */
-const TASKS_IN_A_TURN = 2_000;
+/** How many tasks are counted in one turn of the event loop. */
+const TASKS_PER_TURN = 2_000;
 
 function tally(view: StoreView, serviceId: string): ServiceTally | undefined {
   const service = view.services.get(serviceId);
@@ -217,7 +217,7 @@ export async function readClusterFacts(
     const tallied = tally(latestView, serviceId);
     if (tallied !== undefined) services.push(tallied);
     objectsInTurn += 1 + tasks.length;
-    if (objectsInTurn < TASKS_IN_A_TURN) continue;
+    if (objectsInTurn < TASKS_PER_TURN) continue;
     objectsInTurn = 0;
     await nextTurn();
   }
@@ -243,9 +243,9 @@ const MAX_HEADER_BYTES = 8 * 1024;
 const REQUEST_TIMEOUT_MS = 10_000;
 /** Longer than the usual scrape interval, so that connections are reused. */
 const IDLE_TIMEOUT_MS = 90_000;
-/** The amount of text in one turn of the event loop. */
-const CHARACTERS_IN_A_TURN = 64 * 1024;
-const PLAIN = 'text/plain; charset=utf-8';
+/** How many characters are encoded in one turn of the event loop. */
+const CHARACTERS_PER_TURN = 64 * 1024;
+const PLAIN_TEXT = 'text/plain; charset=utf-8';
 
 interface MetricsServerOptions {
   readonly listen: HostPort;
@@ -259,13 +259,13 @@ interface MetricsServer {
   close(): Promise<void>;
 }
 
-function refuse(response: ServerResponse, status: number, sentence: string): void {
+function sendError(response: ServerResponse, status: number, message: string): void {
   response.writeHead(status, {
-    'content-type': PLAIN,
+    'content-type': PLAIN_TEXT,
     ...(status === 401 ? { 'www-authenticate': 'Bearer' } : {}),
     ...(status === 405 ? { allow: 'GET, HEAD' } : {}),
   });
-  response.end(`${sentence}\n`);
+  response.end(`${message}\n`);
 }
 
 async function encode(families: readonly Family[], format: TextFormat): Promise<Buffer> {
@@ -274,7 +274,7 @@ async function encode(families: readonly Family[], format: TextFormat): Promise<
   for (const piece of metricsPieces(families, format)) {
     pieces.push(Buffer.from(piece));
     characters += piece.length;
-    if (characters < CHARACTERS_IN_A_TURN) continue;
+    if (characters < CHARACTERS_PER_TURN) continue;
     characters = 0;
     await nextTurn();
   }
@@ -285,11 +285,11 @@ function createListener({ access, gather, log }: MetricsServerOptions): RequestL
   const gatherOnce = sharedAnswer(gather);
   const answer = async ({ method, url, headers }: IncomingMessage, response: ServerResponse) => {
     if (!access.admits(headers.authorization)) {
-      return refuse(response, 401, 'the request needs the token of --metrics-token-file');
+      return sendError(response, 401, 'the request needs the token of --metrics-token-file');
     }
-    if (url?.split('?')[0] !== PATH) return refuse(response, 404, `not found: metrics are at ${PATH}`);
+    if (url?.split('?')[0] !== PATH) return sendError(response, 404, `not found: metrics are at ${PATH}`);
     if (method !== 'GET' && method !== 'HEAD')
-      return refuse(response, 405, 'only GET and HEAD are supported');
+      return sendError(response, 405, 'only GET and HEAD are supported');
     const format = formatFor(headers.accept);
     const body = await encode(await gatherOnce(), format);
     response.writeHead(200, {
@@ -303,7 +303,7 @@ function createListener({ access, gather, log }: MetricsServerOptions): RequestL
       const error = describeError(thrown);
       log('warn', 'Cannot collect the metrics.', { error });
       if (response.headersSent) response.destroy();
-      else refuse(response, 500, error);
+      else sendError(response, 500, error);
     });
   };
 }
@@ -311,7 +311,7 @@ function createListener({ access, gather, log }: MetricsServerOptions): RequestL
 /** Throws FAILED_PRECONDITION when the address is unavailable. */
 export async function serveMetrics(options: MetricsServerOptions): Promise<MetricsServer> {
   const { access, log } = options;
-  const bounds = {
+  const limits = {
     maxHeaderSize: MAX_HEADER_BYTES,
     headersTimeout: REQUEST_TIMEOUT_MS,
     requestTimeout: REQUEST_TIMEOUT_MS,
@@ -320,8 +320,8 @@ export async function serveMetrics(options: MetricsServerOptions): Promise<Metri
   const listener = createListener(options);
   const server: Server =
     access.tls === null
-      ? createServer(bounds, listener)
-      : createSecureServer({ ...bounds, ...access.tls, handshakeTimeout: REQUEST_TIMEOUT_MS }, listener);
+      ? createServer(limits, listener)
+      : createSecureServer({ ...limits, ...access.tls, handshakeTimeout: REQUEST_TIMEOUT_MS }, listener);
   server.maxConnections = MAX_CONNECTIONS;
   await listenOnAddress(server, options.listen, {
     subject: 'metrics',
@@ -371,7 +371,7 @@ async function readToken(path: string): Promise<string> {
   );
 }
 
-/** Throws FAILED_PRECONDITION with the invalid file. */
+/** Reads the TLS files and the token. Throws FAILED_PRECONDITION, naming the file that is invalid. */
 export async function readScrapeAccess({
   certificate,
   key,
@@ -387,6 +387,6 @@ export async function readScrapeAccess({
         };
   if (tokenFile === '') return { tls, admits: () => true };
   // Hashes have equal lengths, so that the comparison reveals nothing about the token.
-  const wanted = digest(`Bearer ${await readToken(tokenFile)}`);
-  return { tls, admits: (authorization) => timingSafeEqual(digest(authorization ?? ''), wanted) };
+  const expected = digest(`Bearer ${await readToken(tokenFile)}`);
+  return { tls, admits: (authorization) => timingSafeEqual(digest(authorization ?? ''), expected) };
 }

@@ -4,7 +4,7 @@ import type { Task } from '../../lib/domain/objects.ts';
 import type { Clock } from '../../lib/seams.ts';
 import { runPeriodically } from '../../lib/time/timing.ts';
 
-/** The node's resolv.conf changes when it moves to another network. */
+/** How often resolv.conf is read again. The file changes when the node moves to another network. */
 const REREAD_MS = 10_000;
 
 /** The name servers for a container's queries: its own (`--dns`), or the node's. */
@@ -12,7 +12,7 @@ export interface ContainerResolvers {
   /** Returns the servers for the container with this IPv4 address. */
   of(client: string): readonly Resolver[];
   setTasks(tasks: Iterable<Task>): void;
-  /** Sets the addresses and name servers of a standalone container; none for the node's. */
+  /** Sets the addresses and name servers of a standalone container. With no `servers`, it uses those of the node. */
   setContainer(containerId: string, addresses: readonly string[], servers: readonly string[]): void;
   forgetContainer(containerId: string): void;
   /** Returns the last known resolv.conf of the node. */
@@ -24,12 +24,12 @@ export interface ContainerResolversOptions {
   /** The last known resolv.conf of the node, and its path. */
   readonly hostResolvConf: string;
   readonly path: string;
-  /** The name server's own address, which is excluded. */
+  /** The address of Skep's name server, which must not forward queries to itself. */
   readonly ownAddress: string;
   readonly clock: Clock;
 }
 
-interface Named {
+interface ContainerDns {
   readonly addresses: readonly string[];
   readonly resolvers: readonly Resolver[];
 }
@@ -38,9 +38,9 @@ interface Named {
 export function createContainerResolvers(options: ContainerResolversOptions): ContainerResolvers {
   const { path, ownAddress, clock } = options;
   let { hostResolvConf } = options;
-  let own = parseResolvers(hostResolvConf, ownAddress);
+  let hostResolvers = parseResolvers(hostResolvConf, ownAddress);
   let ofTasks: ReadonlyMap<string, readonly Resolver[]> = new Map();
-  const containers = new Map<string, Named>();
+  const containers = new Map<string, ContainerDns>();
   let ofContainers: ReadonlyMap<string, readonly Resolver[]> = new Map();
 
   async function reread(): Promise<void> {
@@ -48,7 +48,7 @@ export function createContainerResolvers(options: ContainerResolversOptions): Co
     const text = await readFile(path, 'utf8').catch(() => null);
     if (text !== null) {
       hostResolvConf = text;
-      own = parseResolvers(text, ownAddress);
+      hostResolvers = parseResolvers(text, ownAddress);
     }
   }
 
@@ -56,9 +56,9 @@ export function createContainerResolvers(options: ContainerResolversOptions): Co
     ofContainers = byAddress([...containers.values()]);
   };
   return {
-    of: (client) => ofTasks.get(client) ?? ofContainers.get(client) ?? own,
+    of: (client) => ofTasks.get(client) ?? ofContainers.get(client) ?? hostResolvers,
     setTasks: (tasks) => {
-      ofTasks = byAddress([...tasks].map((task) => namedBy(task, ownAddress)));
+      ofTasks = byAddress([...tasks].map((task) => dnsOfTask(task, ownAddress)));
     },
     setContainer: (containerId, addresses, servers) => {
       containers.set(containerId, { addresses, resolvers: resolversAt(servers, ownAddress) });
@@ -72,8 +72,8 @@ export function createContainerResolvers(options: ContainerResolversOptions): Co
   };
 }
 
-function namedBy(task: Task, ownAddress: string): Named {
-  // The address of an ended task may have a new owner.
+function dnsOfTask(task: Task, ownAddress: string): ContainerDns {
+  // Skip the addresses of an ended task, because they may have been reassigned.
   const addresses =
     task.status.state === 'RUNNING' || task.desiredState === 'RUNNING' ? task.attachments : [];
   return {
@@ -82,7 +82,7 @@ function namedBy(task: Task, ownAddress: string): Named {
   };
 }
 
-function byAddress(all: readonly Named[]): ReadonlyMap<string, readonly Resolver[]> {
+function byAddress(all: readonly ContainerDns[]): ReadonlyMap<string, readonly Resolver[]> {
   return new Map(
     all
       .filter(({ resolvers }) => resolvers.length > 0)

@@ -25,26 +25,29 @@ export interface NetworkBrokerOptions extends Seams {
   readonly store: Store;
 }
 
-/** Returns the attachment when it has an address. Throws the reason, and removes the attachment, when it gets none. */
+/** Waits until the attachment has an address, and returns it. On failure, removes the attachment and throws. */
 async function withAddress(
   { store, clock }: NetworkBrokerOptions,
   attachment: Attachment,
 ): Promise<Attachment> {
   const { id, nodeId, containerId, networkId, containerName } = attachment;
-  const now = () => store.view().attachments.get(id);
+  const currentAttachment = () => store.view().attachments.get(id);
   try {
     await until(clock, ADDRESS_WAIT_MS, {
-      condition: () => now() === undefined || now()?.address !== '' || now()?.problem !== undefined,
-      watch: (look) => store.watch(look),
+      condition: () =>
+        currentAttachment() === undefined ||
+        currentAttachment()?.address !== '' ||
+        currentAttachment()?.problem !== undefined,
+      watch: (check) => store.watch(check),
       error: () =>
         new SkepError('UNAVAILABLE', `container "${containerName}" did not get an address in time`, {
           help: 'try again in a moment',
         }),
     });
-    const current = now();
+    const current = currentAttachment();
     if (current !== undefined && current.address !== '') return current;
-    const why = current?.problem ?? 'it was disconnected from the network in the meantime';
-    throw new SkepError('FAILED_PRECONDITION', `container "${containerName}": ${why}`);
+    const reason = current?.problem ?? 'it was disconnected from the network in the meantime';
+    throw new SkepError('FAILED_PRECONDITION', `container "${containerName}": ${reason}`);
   } catch (thrown) {
     // If this fails too, the node's next `keep` releases the address.
     await store
@@ -54,7 +57,7 @@ async function withAddress(
   }
 }
 
-/** Returns the network calls for nodes with a session, which concern their own containers. */
+/** Returns the handlers with which a node that has a session attaches its standalone containers to swarm networks. */
 export function networkBrokerHandlers(
   toLeader: ToLeader,
   authorize: CallAuthorizer,
@@ -75,9 +78,9 @@ export function networkBrokerHandlers(
     },
     keep: async ({ sessionId, containerIds }, call) => {
       const { nodeId } = requireSession(toLeader, authorize, sessionId, call, 'Keep');
-      const gone = await commit(store, (view) => keepAttachmentsRule(view, nodeId, containerIds));
-      if (gone.length > 0)
-        log('info', 'Released the addresses of removed containers.', { count: gone.length });
+      const released = await commit(store, (view) => keepAttachmentsRule(view, nodeId, containerIds));
+      if (released.length > 0)
+        log('info', 'Released the addresses of removed containers.', { count: released.length });
       return {};
     },
   };
@@ -91,18 +94,18 @@ interface NetworkBrokerSession {
 
 /** Connects containers of this node to networks of the cluster. All calls throw UNAVAILABLE without a session. */
 export interface NetworkBrokerClient {
-  /** Returns the attachment with its address. Throws the leader's reason. */
+  /** Returns the attachment with its address. Throws the leader's error if no address can be assigned. */
   attach(request: Omit<AttachRequest, 'sessionId'>): Promise<Attachment>;
   /** Releases the addresses of a container in one network, or in all when `networkId` is empty. */
   detach(containerId: string, networkId: string): Promise<void>;
   /**
-   * Releases the addresses of all other containers, except those that are being attached. The IDs are read at the time
-   * of the call, and no container is attached meanwhile.
+   * Releases the addresses of this node's containers, except those in `containerIds` and those that are being attached.
+   * New attachments wait until this call has finished.
    */
   keep(containerIds: () => readonly string[]): Promise<void>;
-  /** Calls the listener when a session has opened, which is the time to call `keep`. */
+  /** Calls the listener when a session has opened. The listener should then call `keep`. */
   onOpen(listener: () => void): () => void;
-  /** Starts using a session. The returned function stops that. */
+  /** Starts using a session. Returns a function that stops using it. */
   open(session: NetworkBrokerSession): () => void;
   /** Uses the session with a manager until the signal aborts. */
   whileOpen(address: string, sessionId: string, signal: AbortSignal): Promise<void>;
@@ -122,20 +125,20 @@ export function createNetworkBrokerClient(identities: IdentityHolder): NetworkBr
       { help: 'skep info shows whether this node is connected to the managers' },
     );
   };
-  const count = (containerId: string, by: number): void => {
-    const left = (attaching.get(containerId) ?? 0) + by;
-    if (left > 0) attaching.set(containerId, left);
+  const countAttaching = (containerId: string, delta: number): void => {
+    const total = (attaching.get(containerId) ?? 0) + delta;
+    if (total > 0) attaching.set(containerId, total);
     else attaching.delete(containerId);
   };
   const client: NetworkBrokerClient = {
     async attach(request) {
-      count(request.containerId, 1);
+      countAttaching(request.containerId, 1);
       try {
         await keeping.catch(() => undefined);
         const { calls, sessionId } = session();
         return await calls.attach({ ...request, sessionId });
       } finally {
-        count(request.containerId, -1);
+        countAttaching(request.containerId, -1);
       }
     },
     async detach(containerId, networkId) {

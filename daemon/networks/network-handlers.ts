@@ -24,7 +24,7 @@ export interface NetworkHandlersOptions {
   readonly containers: LocalContext;
 }
 
-function deviceOf({ id, runBy, spec }: StoredContainer): Pick<NetworkMember, 'macAddress'> {
+function macAddressOf({ id, runBy, spec }: StoredContainer): Pick<NetworkMember, 'macAddress'> {
   return runBy === '' ? {} : { macAddress: spec.macAddress ?? taskMac(taskLinkName(id)) };
 }
 
@@ -33,19 +33,19 @@ function builtInMembers({ records }: LocalContext, name: string): readonly Netwo
     if (stored.runBy === '') return [];
     const isIn = name === 'bridge' ? isOnBridge(stored.spec) : stored.spec.network === name;
     const address = name === 'bridge' ? (stored.bridgeAddress ?? '') : '';
-    return isIn ? [{ containerId: stored.id, name: stored.spec.name, address, ...deviceOf(stored) }] : [];
+    return isIn ? [{ containerId: stored.id, name: stored.spec.name, address, ...macAddressOf(stored) }] : [];
   });
 }
 
 /** Returns the containers in a network of the node, including stopped ones. */
-function ownMembers({ records }: LocalContext, networkId: string): readonly NetworkMember[] {
+function localMembers({ records }: LocalContext, networkId: string): readonly NetworkMember[] {
   return [...records.values()].flatMap(({ stored }) => {
-    const joined = stored.joined?.find((one) => one.networkId === networkId);
+    const joined = stored.joined?.find((candidate) => candidate.networkId === networkId);
     if (joined === undefined) return [];
     const { address, address6 } = joined;
     const { id, spec } = stored;
     const address6Of = address6 === undefined ? {} : { address6 };
-    return [{ containerId: id, name: spec.name, address, ...address6Of, ...deviceOf(stored) }];
+    return [{ containerId: id, name: spec.name, address, ...address6Of, ...macAddressOf(stored) }];
   });
 }
 
@@ -92,13 +92,13 @@ function clusterMembers(
   });
 }
 
-/** A network that overlaps with a network of the swarm is disabled, with a warning. */
-function ownNetworks(networks: NodeNetworks, networkState: NetworkState): readonly Network[] {
-  const own = networks.own.list();
+/** Returns the networks of this node. A network that overlaps a swarm network is disabled, and gets a `problem`. */
+function localNetworks(networks: NodeNetworks, networkState: NetworkState): readonly Network[] {
+  const local = networks.own.list();
   const overlapped = new Set(
-    overlappedNetworks(own, { ...networkState, networks: networks.cluster() }).map(({ id }) => id),
+    overlappedNetworks(local, { ...networkState, networks: networks.cluster() }).map(({ id }) => id),
   );
-  return own.map((network) =>
+  return local.map((network) =>
     overlapped.has(network.id)
       ? {
           ...network,
@@ -108,25 +108,25 @@ function ownNetworks(networks: NodeNetworks, networkState: NetworkState): readon
   );
 }
 
-function everyNetwork({
+function allNetworks({
   engine,
   networks,
   containers,
 }: NetworkHandlersOptions): readonly NodeNetworkMessage[] {
   const networkState = engine.network.networkState();
-  const here = new Set([engine.network.nodeId()]);
+  const localNodeIds = new Set([engine.network.nodeId()]);
   return [
     ...builtInNetworks(LOCAL_POOL).map((network) => ({
       network,
       members: builtInMembers(containers, network.spec.name),
     })),
-    ...ownNetworks(networks, networkState).map((network) => ({
+    ...localNetworks(networks, networkState).map((network) => ({
       network,
-      members: ownMembers(containers, network.id),
+      members: localMembers(containers, network.id),
     })),
     ...networks.cluster().map((item) => ({
       network: clusterNetwork(item),
-      members: clusterMembers(networkState, item.id, here),
+      members: clusterMembers(networkState, item.id, localNodeIds),
     })),
   ];
 }
@@ -135,11 +135,11 @@ function find(all: readonly NodeNetworkMessage[], reference: string): NodeNetwor
   return findNetwork(all, ({ network }) => ({ id: network.id, name: network.spec.name }), reference);
 }
 
-function removable(options: NetworkHandlersOptions, reference: string): Network {
-  const { network } = find(everyNetwork(options), reference);
+function requireRemovable(options: NetworkHandlersOptions, reference: string): Network {
+  const { network } = find(allNetworks(options), reference);
   const { name } = network.spec;
-  const own = options.networks.own.get(network.id);
-  if (own !== undefined) return own;
+  const local = options.networks.own.get(network.id);
+  if (local !== undefined) return local;
   if (options.networks.cluster().some(({ id }) => id === network.id)) {
     throw new SkepError('FAILED_PRECONDITION', `network ${name} belongs to the swarm`, {
       help: 'remove it on a manager: skep network rm',
@@ -149,12 +149,12 @@ function removable(options: NetworkHandlersOptions, reference: string): Network 
 }
 
 /** Returns a standalone container. Throws for tasks, whose networks belong to their service. */
-function recordOf(containers: LocalContext, reference: string): LocalRecord {
+function requireStandalone(containers: LocalContext, reference: string): LocalRecord {
   const found = findOnNode(containers, reference);
   if (found.kind === 'local') return found.record;
   throw new SkepError(
     'FAILED_PRECONDITION',
-    `container ${found.name} belongs to a service, and its networks can only be changed there`,
+    `container ${found.name} belongs to a service: change the networks of the service instead`,
     { help: 'use skep service update --network-add NETWORK SERVICE' },
   );
 }
@@ -163,10 +163,10 @@ export function networkHandlers(options: NetworkHandlersOptions): Handlers<typeo
   const { networks, containers } = options;
   return {
     create: async ({ spec }) => ({ network: await networks.own.create(spec), members: [] }),
-    list: async () => ({ networks: everyNetwork(options) }),
-    inspect: async ({ reference }) => find(everyNetwork(options), reference),
+    list: async () => ({ networks: allNetworks(options) }),
+    inspect: async ({ reference }) => find(allNetworks(options), reference),
     remove: async ({ reference }) => {
-      await networks.own.remove(removable(options, reference));
+      await networks.own.remove(requireRemovable(options, reference));
       return {};
     },
     prune: async ({ labels, untilMs }) => {
@@ -176,17 +176,17 @@ export function networkHandlers(options: NetworkHandlersOptions): Handlers<typeo
       return { names: await networks.own.prune(matches) };
     },
     connect: async (request) => {
-      await connectContainer(containers, recordOf(containers, request.container), request);
+      await connectContainer(containers, requireStandalone(containers, request.container), request);
       return {};
     },
     disconnect: async (request) => {
-      await disconnectContainer(containers, recordOf(containers, request.container), request);
+      await disconnectContainer(containers, requireStandalone(containers, request.container), request);
       return {};
     },
   };
 }
 
-/** Refuses networks of the swarm with the name of a network on this node, because the name would be ambiguous. */
+/** Wraps `createNetwork` to refuse a swarm network with the name of a local network, which would be ambiguous. */
 export function refuseNamesOfNode(
   control: Handlers<typeof controlMethods>,
   { own }: Pick<NodeNetworks, 'own'>,

@@ -23,33 +23,36 @@ const HOST_RESOLV_CONF = '/etc/resolv.conf';
 const EMPTY_NETWORK_STATE: NetworkState = { peers: [], networks: [], balancers: [], backends: [] };
 /** Port 0: the node has no overlay. */
 const NO_SWARM: NodeFacts = { nodeId: '', dataPathAddress: '', dataPathPort: 0 };
-/** The timeout for the kernel while a container waits. */
+/** How long a container waits for the kernel's network to be configured. */
 const READY_TIMEOUT_MS = 30_000;
-const KNOWN_TIMEOUT_MS = 5_000;
-const KNOWN_POLL_MS = 50;
+const NETWORKS_TIMEOUT_MS = 5_000;
+const NETWORKS_POLL_MS = 50;
 
-/** The network of a node, in and outside swarms. Links of standalone containers stay when the node joins or leaves. */
+/**
+ * The network of a node, with or without a swarm. The links (network interfaces) of standalone containers are kept when
+ * the node joins or leaves a swarm.
+ */
 export interface NodeNetwork {
-  /** Called when the node is in a swarm. Network states will follow. */
+  /** Called when the node joins a swarm. Calls to `apply` follow with the network state from the managers. */
   join(facts: NodeFacts): void;
-  /** Called when the node is in a swarm, but cannot take part yet. The swarm's kernel state stays. */
+  /** Called when the node is in a swarm but still locked. The swarm's configuration stays in the kernel. */
   expectSwarm(): void;
   apply(networkState: NetworkState): void;
   /** Resolves when the latest network state is in the kernel. */
   applied(): Promise<void>;
   /** Throws UNAVAILABLE before the first network state is in the kernel. */
   linkFor(task: Task): ContainerNetwork;
-  /** Removes the swarm's part, or everything when no standalone container has a link. */
+  /** Removes the swarm's configuration from the kernel, or everything if no standalone container has a link. */
   leave(): Promise<void>;
   /** Returns a link for a standalone container. Throws UNAVAILABLE when the kernel refuses. */
   link(containerId: string): Promise<{ readonly address: string; readonly network: ContainerNetwork }>;
-  /** Returns a link with networks, after a short wait for them. The address is in the node-local pool, or empty. */
+  /** Returns a link that joins networks, after waiting briefly for them. Its address is in the local pool, or empty. */
   memberLink: LocalNetwork['memberLink'];
   /** Updates the link of a running container. */
   change: LocalNetwork['change'];
-  /** Adds the node's own part to the network state. */
+  /** Registers the source of the node's local networks and containers, which are merged into the network state. */
   addToNetworkState(part: () => Omit<LocalPart, 'nodeId'>): void;
-  /** Called when that part has changed. */
+  /** Called when the local networks or containers have changed. */
   refresh(): void;
   /** Takes over a running container of an earlier daemon. */
   adopt(containerId: string): void;
@@ -67,7 +70,7 @@ export interface NodeNetwork {
   hostResolvConf(): string;
   /** The name servers by client. */
   readonly resolvers: ContainerResolvers;
-  /** Stops the updates. The kernel's state stays. */
+  /** Stops applying changes. The configuration stays in the kernel. */
   close(): Promise<void>;
 }
 
@@ -80,11 +83,11 @@ export interface NodeNetworkOptions {
 interface OpenNetwork {
   readonly network: Network;
   readonly dns: NodeDns;
-  /** The first comparison with the kernel. */
+  /** Resolves when the kernel has been configured for the first time. */
   opening: Promise<void> | null;
 }
 
-interface State {
+interface NodeNetworkState {
   readonly options: NodeNetworkOptions;
   encryption: Encryption | null;
   readonly resolvers: ContainerResolvers;
@@ -99,13 +102,13 @@ interface State {
   hasNetworkState: boolean;
   /** True when the managers have sent a network state. */
   isManaged: boolean;
-  /** True when the managers will send one. */
-  isExpecting: boolean;
+  /** True when the node is in a swarm but still locked, so that a network state will follow. */
+  expectsSwarm: boolean;
   readonly links: Set<string>;
   ports: readonly LocalPort[];
 }
 
-function open(state: State): OpenNetwork {
+function open(state: NodeNetworkState): OpenNetwork {
   if (state.current !== null) return state.current;
   const { executor, clock, log } = state.options;
   const network = createNetwork({ ...state.facts, send: executor.netlink, clock, log });
@@ -122,7 +125,7 @@ function open(state: State): OpenNetwork {
   return state.current;
 }
 
-function apply(state: State, networkState: NetworkState): void {
+function apply(state: NodeNetworkState, networkState: NetworkState): void {
   const { network, dns } = open(state);
   state.managed = networkState;
   state.networkState =
@@ -135,14 +138,14 @@ function apply(state: State, networkState: NetworkState): void {
 }
 
 /**
- * Without a network state the kernel gets an empty one, unless it has an overlay of an earlier daemon. The managers
- * will send their state, and tasks continue until then.
+ * Configures the kernel for the first time. Without a network state, applies an empty state, unless the swarm's overlay
+ * from a previous daemon exists: its tasks must keep working until the managers send their state.
  */
-async function prepareFirstState(state: State, { network, dns }: OpenNetwork): Promise<void> {
+async function prepareFirstState(state: NodeNetworkState, { network, dns }: OpenNetwork): Promise<void> {
   const kernel = await network.readState();
   if (state.hasNetworkState) return network.applied();
   const hasOverlay = kernel.links.some(({ name }) => name === OVERLAY_LINK);
-  if (hasOverlay && (state.isExpecting || state.facts !== NO_SWARM)) return dns.start();
+  if (hasOverlay && (state.expectsSwarm || state.facts !== NO_SWARM)) return dns.start();
   apply(state, EMPTY_NETWORK_STATE);
   return network.applied();
 }
@@ -153,13 +156,13 @@ function noNetworkState(task: Task): SkepError {
   });
 }
 
-function withTimeout(clock: Clock, what: string, work: Promise<void>): Promise<void> {
+function withTimeout(clock: Clock, subject: string, work: Promise<void>): Promise<void> {
   return new Promise((resolve, reject) => {
     const cancel = clock.schedule(READY_TIMEOUT_MS, () =>
       reject(
         new SkepError(
           'UNAVAILABLE',
-          `${what}: the network of this node was not ready within ${READY_TIMEOUT_MS / 1_000} s`,
+          `${subject}: the network of this node was not ready within ${READY_TIMEOUT_MS / 1_000} s`,
           { help: 'see the log of skepd; containers with --network host or none do not need it' },
         ),
       ),
@@ -168,46 +171,49 @@ function withTimeout(clock: Clock, what: string, work: Promise<void>): Promise<v
   });
 }
 
-async function ready(state: State, what: string): Promise<Network> {
+async function waitUntilReady(state: NodeNetworkState, subject: string): Promise<Network> {
   const current = open(state);
   current.opening ??= prepareFirstState(state, current).catch((thrown: unknown) => {
     current.opening = null;
     throw thrown;
   });
-  await withTimeout(state.options.clock, what, current.opening);
+  await withTimeout(state.options.clock, subject, current.opening);
   return current.network;
 }
 
-/** From now on, leaving a swarm must keep the links. */
+/** Creates a link. Records the container first, so that leaving the swarm in the meantime does not remove the link. */
 async function reserveLink<Link>(
-  state: State,
+  state: NodeNetworkState,
   containerId: string,
-  make: (network: Network) => Promise<Link>,
+  createLink: (network: Network) => Promise<Link>,
 ): Promise<Link> {
   state.links.add(containerId);
   try {
-    return await make(await ready(state, `container ${containerId}`));
+    return await createLink(await waitUntilReady(state, `container ${containerId}`));
   } catch (thrown) {
     state.links.delete(containerId);
     throw thrown;
   }
 }
 
-/** Waits for networks that the leader knows a moment before this node. The caller reports networks that stay unknown. */
-async function untilKnown(state: State, { attachments }: LinkMembership): Promise<void> {
+/**
+ * Waits briefly for networks that the leader already knows but this node does not. The caller reports any still
+ * missing.
+ */
+async function waitForNetworks(state: NodeNetworkState, { attachments }: LinkMembership): Promise<void> {
   const { clock } = state.options;
-  const deadlineMs = clock.nowMs() + KNOWN_TIMEOUT_MS;
+  const deadlineMs = clock.nowMs() + NETWORKS_TIMEOUT_MS;
   const isKnown = () =>
     attachments.every(({ networkId }) => state.networkState.networks.some(({ id }) => id === networkId));
   while (!isKnown() && clock.nowMs() < deadlineMs) {
-    await pause(clock, KNOWN_POLL_MS);
+    await pause(clock, NETWORKS_POLL_MS);
   }
 }
 
-async function leave(state: State): Promise<void> {
+async function leave(state: NodeNetworkState): Promise<void> {
   state.facts = NO_SWARM;
   state.isManaged = false;
-  state.isExpecting = false;
+  state.expectsSwarm = false;
   const { current, encryption } = state;
   state.encryption = null;
   await encryption?.removeAll();
@@ -225,7 +231,7 @@ async function leave(state: State): Promise<void> {
   await current.network.removeAll();
 }
 
-/** The kernel stays unchanged until there is a network state or a container with a link. */
+/** Creates the node's network. The kernel is not changed until a network state arrives or a container needs a link. */
 export async function createNodeNetwork(options: NodeNetworkOptions): Promise<NodeNetwork> {
   const hostResolvConf = await readFile(HOST_RESOLV_CONF, 'utf8').catch(() => '');
   const resolvers = createContainerResolvers({
@@ -234,7 +240,7 @@ export async function createNodeNetwork(options: NodeNetworkOptions): Promise<No
     ownAddress: RESOLVER_ADDRESS,
     clock: options.clock,
   });
-  const state: State = {
+  const state: NodeNetworkState = {
     options,
     encryption: null,
     resolvers,
@@ -245,7 +251,7 @@ export async function createNodeNetwork(options: NodeNetworkOptions): Promise<No
     localPart: null,
     hasNetworkState: false,
     isManaged: false,
-    isExpecting: false,
+    expectsSwarm: false,
     links: new Set(),
     ports: [],
   };
@@ -260,7 +266,7 @@ export async function createNodeNetwork(options: NodeNetworkOptions): Promise<No
       state.encryption.moveTo(facts);
     },
     expectSwarm: () => {
-      state.isExpecting = true;
+      state.expectsSwarm = true;
     },
     apply: (networkState) => {
       state.isManaged = true;
@@ -279,12 +285,12 @@ export async function createNodeNetwork(options: NodeNetworkOptions): Promise<No
       ),
     memberLink: (containerId, membership) =>
       reserveLink(state, containerId, async (network) => {
-        await untilKnown(state, membership);
+        await waitForNetworks(state, membership);
         return network.memberLink(containerId, membership);
       }),
     change: async (containerId, before, after) => {
-      const network = await ready(state, `container ${containerId}`);
-      await untilKnown(state, after);
+      const network = await waitUntilReady(state, `container ${containerId}`);
+      await waitForNetworks(state, after);
       await network.attachmentsChanged(containerId, before, after);
     },
     addToNetworkState: (part) => {
@@ -301,10 +307,10 @@ export async function createNodeNetwork(options: NodeNetworkOptions): Promise<No
       state.current?.network.release(containerId);
     },
     publish: async (ports) => {
-      // Containers of an earlier daemon need names and repairs.
+      // Even without ports, adopted containers need the name server and a configured network.
       if (ports.length === 0 && state.ports.length === 0 && state.links.size === 0) return;
       state.ports = ports;
-      const network = await ready(state, 'published ports');
+      const network = await waitUntilReady(state, 'published ports');
       network.publish(ports);
       await withTimeout(options.clock, 'published ports', network.applied());
     },
@@ -324,21 +330,21 @@ export async function createNodeNetwork(options: NodeNetworkOptions): Promise<No
 
 const DNS_PORT = 53;
 const RETRY_MS = 1_000;
-/** The longest delay of an answer for the kernel, which usually takes milliseconds. */
+/** How long a DNS response waits for routes to reach the kernel, which usually takes milliseconds. */
 const MAX_ROUTE_WAIT_MS = 250;
 
 interface NodeDnsOptions {
   readonly address: string;
   readonly network: Network;
   readonly networkState: () => NetworkState;
-  /** The name servers for other names. */
+  /** Returns the upstream name servers, for names outside the cluster. */
   readonly resolvers: (client: string) => readonly Resolver[];
   readonly clock: Clock;
   readonly log: Log;
 }
 
 interface NodeDns {
-  /** Called after a network state was applied, which includes the listen address. */
+  /** Called after a network state was applied, which creates the address that the server listens on. */
   start(): void;
   close(): Promise<void>;
 }

@@ -26,9 +26,9 @@ import type { Membership } from '../cluster/membership.ts';
 import type { Engine, NodeSeams } from '../engine.ts';
 import type { NetworkBrokerClient } from './network-broker.ts';
 
-/** The interval at which the leader learns which containers keep their addresses. */
+/** How often the node sends the leader the list of containers that still need their addresses. */
 const KEEP_PERIOD_MS = 60_000;
-/** A new leader is informed within this time. */
+/** How often the node checks for a new session, so that a new leader gets that list quickly. */
 const BROKER_POLL_MS = 1_000;
 
 export interface NodeNetworksDependencies extends NodeSeams {
@@ -66,16 +66,16 @@ async function hostRoutesOf({ executor }: Engine): Promise<readonly HostRoute[]>
     .map(({ destination, linkIndex }) => ({ destination, link: names.get(linkIndex ?? 0) ?? 'a device' }));
 }
 
-/** Returns the networks with a name or ID: the node's first, then the swarm's. */
-function joinable(own: readonly Network[], cluster: readonly NetworkItem[]): readonly JoinableNetwork[] {
-  const here = own.map(({ id, spec }): JoinableNetwork => {
+/** Returns the networks that a container can join: the local networks first, then the swarm networks. */
+function joinable(local: readonly Network[], cluster: readonly NetworkItem[]): readonly JoinableNetwork[] {
+  const localNetworks = local.map(({ id, spec }): JoinableNetwork => {
     const kind = spec.driver === 'macvlan' ? 'macvlan' : 'local';
     return { id, name: spec.name, kind, internal: spec.internal };
   });
-  const there = cluster.map(
+  const swarmNetworks = cluster.map(
     ({ id, name, internal }): JoinableNetwork => ({ id, name, kind: 'cluster', internal }),
   );
-  return [...here, ...there];
+  return [...localNetworks, ...swarmNetworks];
 }
 
 function findJoinable(candidates: readonly JoinableNetwork[], reference: string): JoinableNetwork {
@@ -101,14 +101,14 @@ function brokerOf(membership: Membership): NetworkBrokerClient {
 /** Tells the leader regularly which containers keep their addresses. */
 function keepAttachments(dependencies: NodeNetworksDependencies, ids: () => readonly string[]): () => void {
   const { membership, clock, log } = dependencies;
-  let known: NetworkBrokerClient | null = null;
+  let currentBroker: NetworkBrokerClient | null = null;
   let unsubscribe: () => void = () => undefined;
   let dueMs = 0;
   const check = async (): Promise<void> => {
     const broker = membership.active()?.agent.networkBroker ?? null;
-    if (broker !== known) {
+    if (broker !== currentBroker) {
       unsubscribe();
-      known = broker;
+      currentBroker = broker;
       dueMs = 0;
       unsubscribe = broker?.onOpen(() => (dueMs = 0)) ?? (() => undefined);
     }
@@ -129,7 +129,7 @@ function keepAttachments(dependencies: NodeNetworksDependencies, ids: () => read
   };
 }
 
-/** The networks join the network state after `begin`. */
+/** Loads the local networks of this node. They become part of the network state when `begin` is called. */
 export async function openNodeNetworks(dependencies: NodeNetworksDependencies): Promise<NodeNetworks> {
   const { options, engine, membership, clock, random, log } = dependencies;
   const { network, executor } = engine;
@@ -166,7 +166,7 @@ export async function openNodeNetworks(dependencies: NodeNetworksDependencies): 
     macvlanLink: async (of, address, mac) => macvlanLink(of, address, await linksOf(engine), mac),
     changed: network.refresh,
   };
-  let endKeeping: () => void = () => undefined;
+  let stopKeeping: () => void = () => undefined;
   return {
     own,
     named,
@@ -180,8 +180,8 @@ export async function openNodeNetworks(dependencies: NodeNetworksDependencies): 
         isContainerId: isLocalContainerId,
       }));
       network.refresh();
-      endKeeping = keepAttachments(dependencies, () => attachedContainers(found));
+      stopKeeping = keepAttachments(dependencies, () => attachedContainers(found));
     },
-    close: () => endKeeping(),
+    close: () => stopKeeping(),
   };
 }

@@ -31,20 +31,20 @@ interface Deploy {
 
 interface LastCheck {
   readonly atMs: number;
-  /** New settings cause another check. */
+  /** The settings at the last check. A change triggers another check. */
   readonly spec: RepositorySpec;
 }
 
-interface Found {
+interface CheckResult {
   readonly finding: Finding;
   readonly knownHosts: string;
 }
 
-async function read(
+async function readRepository(
   { store, copies }: RepositoryLoopOptions,
   { id, spec, status: { knownHosts } }: Repository,
   signal: AbortSignal,
-): Promise<Found> {
+): Promise<CheckResult> {
   try {
     const { secrets } = store.view();
     const secret =
@@ -80,7 +80,9 @@ export interface RepositoryLoop {
   close(): void;
 }
 
-/** Deploys the commits that stacks follow. The store contains the progress, so that the next leader continues. */
+/**
+ * Checks the repositories that stacks follow, and deploys new commits. Progress is stored, so a new leader can resume.
+ */
 export function startRepositoryLoop(options: RepositoryLoopOptions): RepositoryLoop {
   const { store, copies, clock, log } = options;
   const abort = new AbortController();
@@ -115,27 +117,30 @@ export function startRepositoryLoop(options: RepositoryLoopOptions): RepositoryL
 
   const checkRepository = async (repository: Repository): Promise<void> => {
     const { id, spec, syncRequests } = repository;
-    const { finding, knownHosts } = await checkSlots.run(() => read(options, repository, signal), signal);
+    const { finding, knownHosts } = await checkSlots.run(
+      () => readRepository(options, repository, signal),
+      signal,
+    );
     // The settings may have changed meanwhile.
-    const newest = (): Repository | undefined => {
+    const currentIfUnchanged = (): Repository | undefined => {
       const current = store.view().repositories.get(id);
       return current === undefined || !isSameData(current.spec, spec)
         ? undefined
         : { ...current, syncRequests };
     };
-    const current = newest();
+    const current = currentIfUnchanged();
     if (current === undefined) return;
     const step = nextStep(current, finding, clock.nowMs());
     if (step.kind === 'report') await writeStatus(store, repository, () => ({ ...step.status, knownHosts }));
     if (step.kind === 'report' || 'problem' in finding) return;
     await deploySlot.run(async () => {
-      const latest = newest();
+      const latest = currentIfUnchanged();
       if (latest !== undefined)
         await deploy(latest, { comparison: finding, knownHosts, because: step.because });
     }, signal);
   };
 
-  const begin = (repository: Repository): void => {
+  const startCheck = (repository: Repository): void => {
     const { id, spec } = repository;
     busy.add(id);
     requested.delete(id);
@@ -143,7 +148,7 @@ export function startRepositoryLoop(options: RepositoryLoopOptions): RepositoryL
     checkRepository(repository)
       .catch((thrown: unknown) => {
         if (signal.aborted) return;
-        log('warn', 'A repository could not be followed.', {
+        log('warn', 'Cannot check a repository.', {
           stack: spec.name,
           error: describeError(thrown),
         });
@@ -162,32 +167,32 @@ export function startRepositoryLoop(options: RepositoryLoopOptions): RepositoryL
       lastChecks.delete(id);
       requested.delete(id);
       copies.remove(id).catch((thrown: unknown) => {
-        log('warn', 'The copy of a repository was not removed.', { error: describeError(thrown) });
+        log('warn', 'Cannot remove the working copy of a repository.', { error: describeError(thrown) });
       });
     }
-    let untilMs = clock.nowMs() + CHECK_EVERY_MS;
+    let wakeAtMs = clock.nowMs() + CHECK_EVERY_MS;
     for (const repository of repositories.values()) {
       if (busy.has(repository.id)) continue;
       const last = lastChecks.get(repository.id);
       const isSame = last !== undefined && isSameData(last.spec, repository.spec);
       const regularMs = nextCheckMs(repository, isSame ? last.atMs : undefined);
       if (regularMs === undefined) continue;
-      const soonMs = requested.has(repository.id) ? (last?.atMs ?? 0) + MIN_PAUSE_MS : regularMs;
-      const atMs = Math.min(regularMs, soonMs);
-      if (atMs <= clock.nowMs()) begin(repository);
-      else untilMs = Math.min(untilMs, atMs);
+      const requestedAtMs = requested.has(repository.id) ? (last?.atMs ?? 0) + MIN_PAUSE_MS : regularMs;
+      const atMs = Math.min(regularMs, requestedAtMs);
+      if (atMs <= clock.nowMs()) startCheck(repository);
+      else wakeAtMs = Math.min(wakeAtMs, atMs);
     }
-    next.in(untilMs - clock.nowMs());
+    next.in(wakeAtMs - clock.nowMs());
   };
   const unwatch = store.watch((changes) => {
     if (mayAffect(changes, 'repository')) next.in(0);
   });
   const clear = async (): Promise<void> => {
     await copies.clear().catch((thrown: unknown) => {
-      log('warn', 'The copies of repositories were not removed.', { error: describeError(thrown) });
+      log('warn', 'Cannot remove the working copies of repositories.', { error: describeError(thrown) });
     });
   };
-  // A killed daemon leaves copies.
+  // Remove the working copies that a killed daemon may have left behind.
   void clear().then(() => {
     isReady = true;
     next.in(0);

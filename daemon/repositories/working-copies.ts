@@ -30,12 +30,12 @@ export interface WorkingCopiesOptions {
   readonly socket: string;
 }
 
-/** The facts about a repository that are needed to read it. */
+/** The information needed to read a repository. */
 export interface RepositorySource {
   readonly id: string;
   readonly spec: RepositorySpec;
   readonly knownHosts: string;
-  /** The content of its secret; empty without one. */
+  /** The content of the repository's secret; empty if it has none. */
   readonly secret: string;
 }
 
@@ -74,12 +74,14 @@ function problemOf({ signal, stderr, code }: ProgramEnd, files: string): string 
 }
 
 /** The output of `skep gitops compare`. */
-interface Answer extends Omit<Comparison, 'commit'> {
+interface CompareOutput extends Omit<Comparison, 'commit'> {
   readonly file: string;
 }
 
-/** Omits most variables of the daemon: with them, the result of a stack file would depend on the leading manager. */
-function plainEnvironment(): NodeJS.ProcessEnv {
+/**
+ * Returns a minimal environment. With the daemon's variables, a stack file could expand differently on each manager.
+ */
+function minimalEnvironment(): NodeJS.ProcessEnv {
   const names = Object.keys(process.env).filter(
     (name) => name === 'PATH' || /^(?:https?|no|all)_proxy$/i.test(name),
   );
@@ -90,7 +92,7 @@ function plainEnvironment(): NodeJS.ProcessEnv {
   };
 }
 
-interface Places {
+interface CopyPaths {
   readonly repository: string;
   readonly files: string;
   readonly index: string;
@@ -104,9 +106,9 @@ export function createWorkingCopies(options: WorkingCopiesOptions): WorkingCopie
   const commits = new Map<string, string>();
   /** The stack file of that commit. */
   const stackFiles = new Map<string, string>();
-  const environment = plainEnvironment();
+  const environment = minimalEnvironment();
   const inTurn = createTurns();
-  const placesOf = (id: string): Places => ({
+  const pathsOf = (id: string): CopyPaths => ({
     repository: join(folder, id, 'repository'),
     files: join(folder, id, 'files'),
     index: join(folder, id, 'index'),
@@ -114,23 +116,23 @@ export function createWorkingCopies(options: WorkingCopiesOptions): WorkingCopie
     key: join(keyFolder, id),
   });
 
-  const runSkep = async (words: readonly string[], files: string, timeoutMs: number, signal: AbortSignal) => {
+  const runSkep = async (args: readonly string[], files: string, timeoutMs: number, signal: AbortSignal) => {
     const [path, ...first] = program;
-    const end = await runToEnd(path, [...first, ...words], {
+    const result = await runToEnd(path, [...first, ...args], {
       env: { ...environment, SKEP_HOST: `unix://${socket}` },
       cwd: folder,
       maxCharacters: MAX_OUTPUT_CHARACTERS,
       timeoutMs,
       signal,
     });
-    if (end.code !== 0) throw new SkepError('FAILED_PRECONDITION', problemOf(end, files));
-    return end.stdout;
+    if (result.code !== 0) throw new SkepError('FAILED_PRECONDITION', problemOf(result, files));
+    return result.stdout;
   };
 
   /** Checks out the newest commit in the folder, and returns its ID. */
   const checkOut = async (
     { id, spec: { url, branch } }: RepositorySource,
-    places: Places,
+    paths: CopyPaths,
     access: GitAccess,
     signal: AbortSignal,
   ): Promise<string> => {
@@ -139,32 +141,32 @@ export function createWorkingCopies(options: WorkingCopiesOptions): WorkingCopie
     const ref = branch === '' ? 'HEAD' : `refs/heads/${branch}`;
     const listed = await askGit([...access.flags, 'ls-remote', '--exit-code', '--', url, ref], settings);
     if (listed.code === NO_REF_CODE) {
-      const what = branch === '' ? 'no commits on its default branch' : `no branch ${branch}`;
-      throw new SkepError('NOT_FOUND', `the repository has ${what}`);
+      const missing = branch === '' ? 'no commits on its default branch' : `no branch ${branch}`;
+      throw new SkepError('NOT_FOUND', `the repository has ${missing}`);
     }
     if (listed.code !== 0)
       throw new SkepError('UNAVAILABLE', `cannot read the repository: ${gitProblem(listed)}`);
     const newest = listed.stdout.split('\t')[0] ?? '';
     if (commits.get(id) === newest) return newest;
     commits.delete(id);
-    const git = ['--git-dir', places.repository];
+    const git = ['--git-dir', paths.repository];
     try {
       const fetchFlags = ['--quiet', '--depth=1', '--no-tags'];
-      await runGit(['init', '--quiet', '--bare', places.repository], settings);
+      await runGit(['init', '--quiet', '--bare', paths.repository], settings);
       await runGit([...access.flags, ...git, 'fetch', ...fetchFlags, '--', url, ref], settings);
       const commit = (await runGit([...git, 'rev-parse', 'FETCH_HEAD^{commit}'], settings)).trim();
-      await rm(places.files, { recursive: true, force: true });
-      await rm(places.index, { force: true });
-      await mkdir(places.files);
-      await runGit([...git, '--work-tree', places.files, 'read-tree', '--reset', '-u', commit], {
+      await rm(paths.files, { recursive: true, force: true });
+      await rm(paths.index, { force: true });
+      await mkdir(paths.files);
+      await runGit([...git, '--work-tree', paths.files, 'read-tree', '--reset', '-u', commit], {
         ...settings,
-        env: { ...env, GIT_INDEX_FILE: places.index },
+        env: { ...env, GIT_INDEX_FILE: paths.index },
       });
       commits.set(id, commit);
       return commit;
     } catch (thrown) {
-      // An interrupted git leaves locks.
-      await rm(places.repository, { recursive: true, force: true });
+      // Remove the clone, because an interrupted git leaves lock files in it.
+      await rm(paths.repository, { recursive: true, force: true });
       throw thrown;
     }
   };
@@ -172,30 +174,33 @@ export function createWorkingCopies(options: WorkingCopiesOptions): WorkingCopie
   return {
     async read(source, signal) {
       const { id, spec, secret } = source;
-      const places = placesOf(id);
+      const paths = pathsOf(id);
       await mkdir(join(folder, id), { recursive: true, mode: 0o700 });
-      await writeFile(places.knownHosts, source.knownHosts);
-      const access = gitAccess(spec.url, secret, places);
+      await writeFile(paths.knownHosts, source.knownHosts);
+      const access = gitAccess(spec.url, secret, paths);
       let commit: string;
       try {
         if (isSshKey(secret)) {
           await mkdir(keyFolder, { recursive: true, mode: 0o700 });
-          await replaceFile(places.key, `${secret.trim()}\n`, { durably: false });
+          await replaceFile(paths.key, `${secret.trim()}\n`, { durably: false });
         }
-        commit = await checkOut(source, places, access, signal);
+        commit = await checkOut(source, paths, access, signal);
       } finally {
-        await rm(places.key, { force: true });
+        await rm(paths.key, { force: true });
       }
-      const words = ['--root', places.files, '--path', spec.path, '--commit', commit];
+      const args = ['--root', paths.files, '--path', spec.path, '--commit', commit];
       const output = await runSkep(
-        ['gitops', 'compare', ...words, spec.name],
-        places.files,
+        ['gitops', 'compare', ...args, spec.name],
+        paths.files,
         COMPARE_TIMEOUT_MS,
         signal,
       );
-      const { file, ...comparison } = parseJson(Buffer.from(output), 'the comparison of a stack') as Answer;
+      const { file, ...comparison } = parseJson(
+        Buffer.from(output),
+        'the comparison of a stack',
+      ) as CompareOutput;
       stackFiles.set(id, file);
-      const knownHosts = (await nullIfMissing(readFile(places.knownHosts, 'utf8'))) ?? '';
+      const knownHosts = (await nullIfMissing(readFile(paths.knownHosts, 'utf8'))) ?? '';
       return { comparison: { ...comparison, commit }, knownHosts };
     },
     async deploy({ id, spec }, { asksRegistries, signal }) {
@@ -205,7 +210,7 @@ export function createWorkingCopies(options: WorkingCopiesOptions): WorkingCopie
         ...(spec.prune ? ['--prune'] : []),
         ...['--compose-file', stackFiles.get(id) ?? ''],
       ];
-      await runSkep(['stack', 'deploy', ...flags, spec.name], placesOf(id).files, DEPLOY_TIMEOUT_MS, signal);
+      await runSkep(['stack', 'deploy', ...flags, spec.name], pathsOf(id).files, DEPLOY_TIMEOUT_MS, signal);
     },
     async remove(id) {
       commits.delete(id);

@@ -47,16 +47,16 @@ function stateOf({ id, spec, nextAtMs, run, last, lastGood }: Backup): BackupSta
   };
 }
 
-/** Returns the node that can read the backups of a volume: the node of the volume, or that of the last backup. */
+/** Returns a node that can read the backups of a volume: the node that has the volume, or that made the last backup. */
 function readerOf(view: StoreView, volume: string, to: string, reference = ''): Node {
   if (reference !== '') return findNode(view, reference);
-  const known = [...view.backups.values()].find(
+  const backup = [...view.backups.values()].find(
     ({ spec }) => spec.volume === volume && (to === '' || spec.to === to),
   );
-  const lastId = known?.lastGood?.nodeId ?? known?.last?.nodeId ?? '';
+  const lastId = backup?.lastGood?.nodeId ?? backup?.last?.nodeId ?? '';
   const last = view.nodes.get(lastId);
-  // Other nodes may not have the folder.
-  const isFolder = known !== undefined && parseDestination(known.spec.to).kind === 'folder';
+  // Backups in a folder may exist only on the node that made them.
+  const isFolder = backup !== undefined && parseDestination(backup.spec.to).kind === 'folder';
   if (isFolder && last?.status.state === 'ready') return last;
   try {
     return requireNodeOfVolume(view, volume);
@@ -92,8 +92,8 @@ export function backupControl(options: VolumeControlOptions): BackupControl {
     request: Request,
     { volume, signal }: { readonly volume: string; readonly signal: AbortSignal },
   ): AsyncGenerator<VolumeProgress> {
-    for await (const news of callNode({ ...leading(), nodeId: node.id, signal }, method, request)) {
-      const { copiedBytes, totalBytes, done, former, backupId, fileCount } = news;
+    for await (const progress of callNode({ ...leading(), nodeId: node.id, signal }, method, request)) {
+      const { copiedBytes, totalBytes, done, former, backupId, fileCount } = progress;
       const doing = done ? 'done' : 'copying';
       yield { doing, copiedBytes, totalBytes, volume, former, backupId, fileCount };
     }
@@ -141,7 +141,9 @@ export function backupControl(options: VolumeControlOptions): BackupControl {
     async listBackups() {
       const { volumeBackups } = leading();
       const backups = [...store.view().backups.values()];
-      return { backups: backups.map((one) => ({ ...stateOf(one), ...volumeBackups.progressOf(one.id) })) };
+      return {
+        backups: backups.map((stored) => ({ ...stateOf(stored), ...volumeBackups.progressOf(stored.id) })),
+      };
     },
     removeBackup: async ({ volume, to }) =>
       stateOf(await commit(store, (view) => removeBackupRule(view, volume, to))),
@@ -162,13 +164,16 @@ export function backupControl(options: VolumeControlOptions): BackupControl {
         { volume, signal },
       );
     },
-    async *restoreBackup({ backup, id, into, stop, verify, environment, secret, node: wanted }, { signal }) {
+    async *restoreBackup(
+      { backup, id, into, stop, verify, environment, secret, node: requestedNode },
+      { signal },
+    ) {
       const place = { volume: backup?.volume ?? '', to: backup?.to ?? '' };
       const { volume } = place;
       if (into !== '') requireVolumeName('volume', into);
       const view = store.view();
       const storage = storageOf(view, place, { secret, environment });
-      const node = readerOf(view, volume, storage.to, wanted);
+      const node = readerOf(view, volume, storage.to, requestedNode);
       const order = { volume, into, verify, storage, backupId: id, snapshot: '' };
       yield* restore(node, order, stop, signal);
     },
@@ -187,7 +192,7 @@ export function backupControl(options: VolumeControlOptions): BackupControl {
       yield* whileStopped(volume, `a snapshot of volume ${volume} is being made`, signal, steps);
     },
     async listSnapshots({ reference }, { signal }) {
-      // The volume may have moved since.
+      // Ask every node that may have snapshots, because the volume may have moved since they were made.
       const nodes = [...store.view().nodes.values()].filter(
         ({ status, description }) =>
           status.state === 'ready' && description?.volumes?.some((name) => name.startsWith(`${reference}_`)),
@@ -218,21 +223,21 @@ const NO_PROGRESS: VolumeProgress = {
   fileCount: 0,
 };
 
-/** Refuses to restore on another node than the one that has the volume. */
+/** Throws if the volume is on a different node than the node that would restore it. */
 function requireSameNode(view: StoreView, volume: string, node: Node, snapshot: string): void {
-  const known = view.volumes.get(volume);
-  if (known === undefined || known.nodeId === '' || known.nodeId === node.id) return;
-  const [home, source] = [view.nodes.get(known.nodeId), node].map(
-    (one) => one?.description?.hostname ?? one?.id ?? '',
+  const stored = view.volumes.get(volume);
+  if (stored === undefined || stored.nodeId === '' || stored.nodeId === node.id) return;
+  const [volumeHost, source] = [view.nodes.get(stored.nodeId), node].map(
+    (candidate) => candidate?.description?.hostname ?? candidate?.id ?? '',
   );
   throw new SkepError(
     'FAILED_PRECONDITION',
-    `volume ${volume} is on ${home}, and its copies are on ${source}`,
+    `volume ${volume} is on ${volumeHost}, but the backup or snapshot would be restored on ${source}`,
     {
       help:
         snapshot === ''
-          ? `restore into a new volume with --to NAME; if ${home} reaches the storage, add --node ${home}`
-          : `first move the snapshot there: skep volume move ${snapshot} --to ${home}`,
+          ? `restore into a new volume with --to NAME; if ${volumeHost} can reach the backups, add --node ${volumeHost}`
+          : `first move the snapshot there: skep volume move ${snapshot} --to ${volumeHost}`,
     },
   );
 }

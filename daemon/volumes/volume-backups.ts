@@ -15,12 +15,12 @@ import { volumeCopiesMethods } from '../../proto/services.ts';
 import { callNode } from './call-node.ts';
 import type { VolumeMoverOptions } from './volume-mover.ts';
 
-/** A service that takes longer to stop keeps running. */
+/** How long to wait for the services of a volume to stop before giving up. */
 const MAX_STOP_MS = 10 * 60_000;
-const CHECK_AGAIN_MS = 100;
+const POLL_MS = 100;
 /** The number of attempts when the connection to the node is lost. */
-const MAX_TRIES = 3;
-const TRY_AGAIN_MS = 1_000;
+const MAX_ATTEMPTS = 3;
+const RETRY_MS = 1_000;
 
 export interface BackupProgress {
   readonly doing: string;
@@ -28,10 +28,10 @@ export interface BackupProgress {
   readonly totalBytes: number;
 }
 
-/** Stops the services of a volume for a while. */
+/** A request to stop the services that use a volume temporarily. */
 export interface Stopping {
   readonly volume: string;
-  /** Identifies this request, so that several can stop the same services. */
+  /** Identifies this request, so that several requests can stop the same services. */
   readonly id: string;
   /** Why the tasks stop: `volume data is being restored`. */
   readonly reason: string;
@@ -55,8 +55,8 @@ interface Runner extends VolumeMoverOptions {
 }
 
 /**
- * Makes the backups that the store lists as started, also those of an earlier leader. Restarts services that were
- * stopped for a backup that has ended.
+ * Runs the backups that the store lists as started, including those that a previous leader started. Restarts services
+ * that were stopped for a backup that has ended.
  */
 export function startVolumeBackups(options: VolumeMoverOptions): VolumeBackups {
   const { store, clock, log } = options;
@@ -65,28 +65,28 @@ export function startVolumeBackups(options: VolumeMoverOptions): VolumeBackups {
   const progress = new Map<string, BackupProgress>();
   const abort = new AbortController();
 
-  const isOver = (id: string): boolean =>
+  const isHoldOver = (id: string): boolean =>
     !holds.has(id) && ![...store.view().backups.values()].some(({ run }) => run?.id === id);
 
   const stopServices: VolumeBackups['stopServices'] = async ({ volume, id, reason, signal }) => {
     holds.add(id);
     const release = async (): Promise<void> => {
       holds.delete(id);
-      await store.update((view) => endHolds(view, (one) => one === id)).catch(() => undefined);
+      await store.update((view) => endHolds(view, (holdId) => holdId === id)).catch(() => undefined);
     };
     try {
       await store.update((view) => beginHold(view, volume, id, reason, clock.nowMs()));
-      const untilMs = clock.nowMs() + MAX_STOP_MS;
+      const deadlineMs = clock.nowMs() + MAX_STOP_MS;
       for (;;) {
         const user = serviceUsingVolume(store.view(), volume);
         if (signal.aborted)
           throw new SkepError('CANCELLED', `cancelled while the services of volume ${volume} were stopping`);
         if (user === undefined) return release;
-        if (clock.nowMs() >= untilMs) {
+        if (clock.nowMs() >= deadlineMs) {
           const problem = `service ${user} did not stop within ${MAX_STOP_MS / 60_000} minutes`;
           throw new SkepError('DEADLINE_EXCEEDED', problem, { help: 'stop the service, then try again' });
         }
-        await pause(clock, CHECK_AGAIN_MS, signal);
+        await pause(clock, POLL_MS, signal);
       }
     } catch (thrown) {
       await release();
@@ -97,8 +97,8 @@ export function startVolumeBackups(options: VolumeMoverOptions): VolumeBackups {
   const check = (): void => {
     if (abort.signal.aborted) return;
     const view = store.view();
-    if (endHolds(view, isOver).length > 0) {
-      store.update((newest) => endHolds(newest, isOver)).catch(() => undefined);
+    if (endHolds(view, isHoldOver).length > 0) {
+      store.update((newest) => endHolds(newest, isHoldOver)).catch(() => undefined);
     }
     for (const backup of view.backups.values()) {
       const { run } = backup;
@@ -108,7 +108,7 @@ export function startVolumeBackups(options: VolumeMoverOptions): VolumeBackups {
       runBackup(runner, backup, run.id)
         .catch((thrown: unknown) => {
           log('warn', 'This manager stopped working on a backup.', { error: describeError(thrown) });
-          return pause(clock, TRY_AGAIN_MS, abort.signal);
+          return pause(clock, RETRY_MS, abort.signal);
         })
         .finally(() => {
           running.delete(run.id);
@@ -139,21 +139,22 @@ async function callCopies<Request>(
 ): Promise<NodeProgress> {
   for (let attempt = 1; ; attempt++) {
     try {
-      for await (const news of callNode({ tunnels, nodeId, signal }, method, request)) {
-        if (news.done) return news;
-        reportProgress(news);
+      for await (const message of callNode({ tunnels, nodeId, signal }, method, request)) {
+        if (message.done) return message;
+        reportProgress(message);
       }
       throw new SkepError('UNAVAILABLE', 'the node ended the copy before it was complete');
     } catch (thrown) {
-      if (toSkepError(thrown).code !== 'UNAVAILABLE' || signal.aborted || attempt >= MAX_TRIES) throw thrown;
-      await pause(clock, TRY_AGAIN_MS, signal);
+      if (toSkepError(thrown).code !== 'UNAVAILABLE' || signal.aborted || attempt >= MAX_ATTEMPTS)
+        throw thrown;
+      await pause(clock, RETRY_MS, signal);
     }
   }
 }
 
-type MadeBackup = Omit<BackupResult, 'startedAtMs' | 'endedAtMs'>;
+type BackupOutcome = Omit<BackupResult, 'startedAtMs' | 'endedAtMs'>;
 
-async function makeBackup(runner: Runner, { id, spec }: Backup, runId: string): Promise<MadeBackup> {
+async function makeBackup(runner: Runner, { id, spec }: Backup, runId: string): Promise<BackupOutcome> {
   const { store, stopServices, signal, progress } = runner;
   const { volume, during, before, keep, timeZone } = spec;
   const node = requireNodeOfVolume(store.view(), volume);
@@ -179,13 +180,13 @@ async function makeBackup(runner: Runner, { id, spec }: Backup, runId: string): 
     const reason = `volume ${volume} is being backed up`;
     const resume =
       during === 'stop' ? await stopServices({ volume, id: runId, reason, signal }) : async () => undefined;
-    const made = await call(make, order, 'copying').finally(resume);
-    const { backupId, totalBytes, fileCount, warning } = made;
+    const outcome = await call(make, order, 'copying').finally(resume);
+    const { backupId, totalBytes, fileCount, warning } = outcome;
     const problem = await call(removeBackups, removal, 'removing old backups').then(
       () => undefined,
       (thrown: unknown) => `old backups were not removed: ${describeError(thrown)}`,
     );
-    const warnings = [warning, problem].filter((one) => one !== undefined).join('; ');
+    const warnings = [warning, problem].filter((text) => text !== undefined).join('; ');
     return {
       nodeId: node.id,
       backupId,
@@ -195,29 +196,29 @@ async function makeBackup(runner: Runner, { id, spec }: Backup, runId: string): 
     };
   } catch (thrown) {
     if (signal.aborted) throw thrown;
-    // The incomplete copy takes space.
+    // Free the space that the incomplete backup occupies.
     if (toSkepError(thrown).code === 'RESOURCE_EXHAUSTED') {
       await call(removeBackups, removal, 'cleaning up').catch(() => undefined);
     }
-    return failed(thrown, node.id);
+    return failedOutcome(thrown, node.id);
   }
 }
 
-function failed(thrown: unknown, nodeId: string): MadeBackup {
+function failedOutcome(thrown: unknown, nodeId: string): BackupOutcome {
   return { nodeId, backupId: '', totalBytes: 0, fileCount: 0, problem: describeError(thrown) };
 }
 
 async function runBackup(runner: Runner, backup: Backup, runId: string): Promise<void> {
   const { store, clock, log, signal } = runner;
   const startedAtMs = backup.run?.startedAtMs ?? clock.nowMs();
-  const made = await makeBackup(runner, backup, runId).catch((thrown: unknown) => {
+  const outcome = await makeBackup(runner, backup, runId).catch((thrown: unknown) => {
     if (signal.aborted) throw thrown;
-    return failed(thrown, '');
+    return failedOutcome(thrown, '');
   });
-  const result = { ...made, startedAtMs, endedAtMs: clock.nowMs() };
+  const result = { ...outcome, startedAtMs, endedAtMs: clock.nowMs() };
   await store.update((view) => endRun(view, runId, result));
   const { volume, to } = backup.spec;
-  const { problem } = made;
+  const { problem } = outcome;
   if (problem === undefined) log('info', 'A volume was backed up.', { volume, to });
   else log('warn', 'A volume was not backed up.', { volume, to, problem });
 }

@@ -50,20 +50,20 @@ export function volumeControl({ store, leading, clock, random, log }: VolumeCont
     },
     async removeClusterVolume({ reference: name, force }, { signal }) {
       const rows = listClusterVolumes(store.view()).filter((row) => row.name === name);
-      const known = store.view().volumes.get(name);
+      const stored = store.view().volumes.get(name);
       const row =
-        known === undefined ? rows[0] : (rows.find(({ nodeId }) => nodeId === known.nodeId) ?? rows[0]);
+        stored === undefined ? rows[0] : (rows.find(({ nodeId }) => nodeId === stored.nodeId) ?? rows[0]);
       if (row === undefined)
         throw new SkepError('NOT_FOUND', `no such volume: ${name}`, {
           help: 'skep volume ls lists the volumes',
         });
-      if (known?.nodeId === '' || (known === undefined && rows.length > 1)) {
+      if (stored?.nodeId === '' || (stored === undefined && rows.length > 1)) {
         const names = rows.map(({ nodeName: node }) => node).filter((node) => node !== '');
         if (names.length > 0) {
           throw new SkepError(
             'FAILED_PRECONDITION',
             `several nodes have a volume ${name}: ${names.join(', ')}`,
-            { help: 'remove it on each of them' },
+            { help: 'run skep volume rm on each of these nodes' },
           );
         }
       }

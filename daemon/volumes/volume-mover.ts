@@ -20,9 +20,9 @@ import { askNode, callNode } from './call-node.ts';
 const SHORT_COPY_MS = 1_000;
 const MAX_ROUNDS = 6;
 /** The number of attempts when the connection to a node is lost. */
-const MAX_TRIES = 3;
-const TRY_AGAIN_MS = 1_000;
-const CLEAN_UP_MS = 30_000;
+const MAX_ATTEMPTS = 3;
+const RETRY_MS = 1_000;
+const CLEAN_UP_TIMEOUT_MS = 30_000;
 
 export interface VolumeMoverOptions {
   readonly store: Store;
@@ -47,7 +47,7 @@ interface Move extends VolumeMoverOptions {
   readonly progress: Map<string, CopyProgress>;
 }
 
-/** Runs the moves of volumes in the store, also those of an earlier leader. */
+/** Runs the volume moves that the store lists, including those that a previous leader started. */
 export function startVolumeMover(options: VolumeMoverOptions): VolumeMover {
   const { store, log } = options;
   const running = new Set<string>();
@@ -61,7 +61,7 @@ export function startVolumeMover(options: VolumeMoverOptions): VolumeMover {
       runMove(runningMove)
         .catch((thrown: unknown) => {
           log('warn', 'This manager stopped moving a volume.', { error: describeError(thrown) });
-          return pause(options.clock, TRY_AGAIN_MS, abort.signal);
+          return pause(options.clock, RETRY_MS, abort.signal);
         })
         .finally(() => {
           running.delete(runningMove.id);
@@ -120,7 +120,7 @@ async function takeStep(move: Move, volumes: readonly Volume[]): Promise<MoveSte
   return step;
 }
 
-/** Copies a volume in use until the copies take little time. */
+/** Copies a volume while it is in use. Each round copies the new changes, until a round is short. */
 async function copyInUse(move: Move, volume: Volume): Promise<void> {
   for (let round = 0; round < MAX_ROUNDS; round++) {
     const beganAtMs = move.clock.nowMs();
@@ -135,11 +135,11 @@ async function copy(move: Move, volume: Volume, isFinal: boolean): Promise<void>
       return await copyOnce(move, volume, isFinal);
     } catch (thrown) {
       const isLost = toSkepError(thrown).code === 'UNAVAILABLE' && !move.signal.aborted;
-      if (!isLost || attempt >= MAX_TRIES) throw thrown;
+      if (!isLost || attempt >= MAX_ATTEMPTS) throw thrown;
       const view = move.store.view();
       const step = nextMoveStep(view, volumesOfMove(view, move.id), move.clock.nowMs());
       if (step.kind === 'fail') throw new SkepError('UNAVAILABLE', step.problem, { cause: thrown });
-      await pause(move.clock, TRY_AGAIN_MS, move.signal);
+      await pause(move.clock, RETRY_MS, move.signal);
     }
   }
 }
@@ -156,9 +156,9 @@ async function copyOnce(move: Move, volume: Volume, isFinal: boolean): Promise<v
   const abort = new AbortController();
   const signal = AbortSignal.any([move.signal, abort.signal]);
   const node = (nodeId: string) => ({ tunnels, nodeId, signal });
-  let loss: SkepError | undefined;
-  const lose = (cause?: unknown): void => {
-    loss ??= new SkepError('UNAVAILABLE', 'the connection to the old node was lost', { cause });
+  let connectionError: SkepError | undefined;
+  const onConnectionLost = (cause?: unknown): void => {
+    connectionError ??= new SkepError('UNAVAILABLE', 'the connection to the old node was lost', { cause });
     abort.abort();
   };
   try {
@@ -167,7 +167,7 @@ async function copyOnce(move: Move, volume: Volume, isFinal: boolean): Promise<v
     const first = await offers.next();
     const offer: OfferedVolume | undefined = first.done === true ? undefined : first.value;
     // The old node keeps this stream open during the copy, so its end means that the connection was lost.
-    offers.next().then(() => lose(), lose);
+    offers.next().then(() => onConnectionLost(), onConnectionLost);
     const received = { name, moveId: move.id, fromNodeId: volume.nodeId, fromAddress, final: isFinal };
     const copying = callNode(node(toNodeId), volumeMovesMethods.receiveVolume, {
       ...received,
@@ -177,20 +177,20 @@ async function copyOnce(move: Move, volume: Volume, isFinal: boolean): Promise<v
       if (!isFinal) progress.set(name, { copiedBytes, totalBytes: offer?.usedBytes ?? 0 });
     }
   } catch (thrown) {
-    throw loss ?? thrown;
+    throw connectionError ?? thrown;
   } finally {
     progress.delete(name);
     abort.abort();
   }
 }
 
-/** Gives the old volume another name after a move, and removes the unfinished copy after a failure. */
+/** Renames the old volume after a successful move, or removes the unfinished copy after a failure. */
 async function cleanUp(move: Move, volume: Volume, isMoved: boolean): Promise<void> {
   const { tunnels, clock, log, id: moveId } = move;
   const nodeId = isMoved ? volume.nodeId : (volume.move?.toNodeId ?? '');
   const method = isMoved ? volumeMovesMethods.retireVolume : volumeMovesMethods.dropVolume;
   const abort = new AbortController();
-  const cancel = clock.schedule(CLEAN_UP_MS, () => abort.abort());
+  const cancel = clock.schedule(CLEAN_UP_TIMEOUT_MS, () => abort.abort());
   try {
     await askNode({ tunnels, nodeId, signal: abort.signal }, method, { name: volume.spec.name, moveId });
   } catch (thrown) {

@@ -2,11 +2,11 @@ import { invalidArgument, type SkepError } from '../errors.ts';
 
 /** Where backups are stored. */
 export type Destination =
-  /** A folder of the node that has the volume. */
+  /** A folder on the node that has the volume. */
   | { readonly kind: 'folder'; readonly path: string }
   | {
       readonly kind: 'sftp';
-      /** Empty to use the one in the node's SSH configuration. */
+      /** Empty to use the user in the node's SSH configuration. */
       readonly user: string;
       readonly host: string;
       readonly port?: number;
@@ -15,14 +15,14 @@ export type Destination =
   /** `url` is `https://host/bucket/path`. */
   | { readonly kind: 's3'; readonly url: string };
 
-function invalid(text: string, why: string): SkepError {
-  return invalidArgument(`invalid storage for backups "${text}": ${why}`, {
+function invalid(text: string, reason: string): SkepError {
+  return invalidArgument(`invalid backup destination "${text}": ${reason}`, {
     help: 'use /folder, sftp:user@host:/folder or s3:https://host/bucket',
   });
 }
 
 /** Removes repeated and trailing slashes, so that each folder has only one address. */
-function plainPath(text: string, path: string): string {
+function normalizePath(text: string, path: string): string {
   const parts = path.split('/').filter((part) => part !== '');
   if (parts.includes('..') || parts.includes('.')) throw invalid(text, 'its path contains . or ..');
   return `/${parts.join('/')}`;
@@ -38,8 +38,8 @@ function parseSftp(text: string): Destination {
   if (!/^[\w.:%[\]-]+$/.test(host) || host.startsWith('-') || !/^([\w.][\w.-]*)?$/.test(user)) {
     throw invalid(text, 'its user or host contains invalid characters');
   }
-  const place = { user, host: host.replace(/^\[(.*)\]$/, '$1'), path: plainPath(text, path) };
-  return { kind: 'sftp', ...place, ...(port === '' ? {} : { port: Number(port) }) };
+  const location = { user, host: host.replace(/^\[(.*)\]$/, '$1'), path: normalizePath(text, path) };
+  return { kind: 'sftp', ...location, ...(port === '' ? {} : { port: Number(port) }) };
 }
 
 function parseS3(text: string): Destination {
@@ -48,17 +48,17 @@ function parseS3(text: string): Destination {
   const url = URL.canParse(address) ? new URL(address) : undefined;
   if (url === undefined || url.pathname === '/') throw invalid(text, 'it needs a host and a bucket');
   if (url.username !== '' || url.password !== '') {
-    throw invalidArgument('the address of a storage cannot have a password', {
+    throw invalidArgument('the URL of a backup destination cannot have a password', {
       help: 'put AWS_ACCESS_KEY_ID=… and AWS_SECRET_ACCESS_KEY=… into a file, and name it with --credentials',
     });
   }
-  return { kind: 's3', url: `${url.protocol}//${url.host}${plainPath(text, url.pathname)}` };
+  return { kind: 's3', url: `${url.protocol}//${url.host}${normalizePath(text, url.pathname)}` };
 }
 
-/** Throws INVALID_ARGUMENT. */
+/** Parses `/folder`, `sftp:user@host:/folder` or `s3:https://host/bucket`. Throws INVALID_ARGUMENT. */
 export function parseDestination(text: string): Destination {
   if (/[\s\p{Cc}"'\\]/u.test(text)) throw invalid(text, 'it contains spaces, quotes or control characters');
-  if (text.startsWith('/')) return { kind: 'folder', path: plainPath(text, text) };
+  if (text.startsWith('/')) return { kind: 'folder', path: normalizePath(text, text) };
   if (text.startsWith('sftp:')) return parseSftp(text);
   if (text.startsWith('s3:')) return parseS3(text);
   throw invalid(text, 'its type is unknown');
@@ -69,8 +69,8 @@ export function formatDestination(destination: Destination): string {
   if (destination.kind === 'folder') return destination.path;
   if (destination.kind === 's3') return `s3:${destination.url}`;
   const { user, host, port, path } = destination;
-  const place = `${user === '' ? '' : `${user}@`}${host.includes(':') ? `[${host}]` : host}`;
-  return port === undefined ? `sftp:${place}:${path}` : `sftp://${place}:${port}${path}`;
+  const location = `${user === '' ? '' : `${user}@`}${host.includes(':') ? `[${host}]` : host}`;
+  return port === undefined ? `sftp:${location}:${path}` : `sftp://${location}:${port}${path}`;
 }
 
 /** Each volume has its own restic repository, so that volumes do not wait for each other's locks. */

@@ -17,7 +17,7 @@ export function parseRetention(text: string): BackupRetention {
   const keep = { ...KEEP_ALL };
   for (const part of text.split(',')) {
     const [, name = 'last', digits = ''] = /^(?:([a-z]+)=)?(\d+)$/.exec(part.trim()) ?? [];
-    const rule = RULES.find((one) => one === name);
+    const rule = RULES.find((candidate) => candidate === name);
     const count = Number(digits);
     if (digits === '' || rule === undefined || count < 1 || count > MAX_KEPT) {
       throw invalidArgument(`invalid number of backups to keep "${text}"`, {
@@ -41,12 +41,12 @@ function periodsOf(timeZone: string): (timeMs: number) => Record<'daily' | 'week
   return (timeMs) => {
     const date = format.format(timeMs);
     const daily = Date.parse(date) / DAY_MS;
-    // Day 0, the first one of 1970, was a Thursday.
+    // Day 0, 1 January 1970, was a Thursday.
     return { daily, weekly: Math.floor((daily + 3) / 7), monthly: Number(date.slice(0, 7).replace('-', '')) };
   };
 }
 
-/** Returns the IDs of the backups that no rule keeps. The newest one always stays. */
+/** Returns the IDs of the backups that no rule keeps. The newest backup is always kept. */
 export function backupsToRemove(
   backups: readonly DatedBackup[],
   keep: BackupRetention,

@@ -1,8 +1,8 @@
 import type { Change, StoreObject, Task } from '../domain/objects.ts';
 
-/** The next pass of a controller makes the remaining changes. */
+/** The most changes that a controller makes in one pass. Its next pass makes the remaining changes. */
 export const MAX_CHANGES_PER_PASS = 500;
-/** A pass ends at this size, so that its changes fit into one log entry, even if the last object is large. */
+/** A pass ends at this size, which leaves enough space in one log entry for a large last object. */
 export const MAX_BYTES_PER_PASS = 640 * 1_024;
 
 /** The changes of one pass and their total size. */
@@ -18,13 +18,13 @@ export function encodedSizeBound(value: unknown): number {
   return text.length + 2 * (text.match(/[\u0080-\uffff]/g)?.length ?? 0);
 }
 
-/** A cache for parts that many tasks share. Parts are never changed in place. */
+/** Caches the sizes of objects that many tasks share. These objects are immutable. */
 const sizes = new WeakMap<object, number>();
 
 function sizeOfPart(part: object | undefined): number {
   if (part === undefined || (Array.isArray(part) && part.length === 0)) return 0;
-  const known = sizes.get(part);
-  if (known !== undefined) return known;
+  const cached = sizes.get(part);
+  if (cached !== undefined) return cached;
   const size = encodedSizeBound(part);
   sizes.set(part, size);
   return size;
@@ -33,7 +33,7 @@ function sizeOfPart(part: object | undefined): number {
 /** The size of the numbers, constants and IDs in a task, with their separators. */
 const FIXED_TASK_BYTES = 400;
 
-/** Does the same as {@link encodedSizeBound}, but faster, because there are many tasks. */
+/** Like {@link encodedSizeBound} for a task, but faster, because a pass may contain many tasks. */
 function taskSizeBound(task: Task): number {
   const { spec, ports, attachments, status, assignedGeneric, serviceLabels, restarts } = task;
   return (

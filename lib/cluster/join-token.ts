@@ -33,7 +33,7 @@ export function formatJoinToken(token: JoinToken): string {
   return `${PREFIX}-${token.rootHash}-${token.secret}`;
 }
 
-/** Throws INVALID_ARGUMENT without the text, which may contain most of a secret. */
+/** Parses a join token. Throws INVALID_ARGUMENT; the message omits the text, which may contain most of a secret. */
 export function parseJoinToken(text: string): JoinToken {
   const match = TOKEN_PATTERN.exec(text.trim());
   if (match === null) {

@@ -1,7 +1,7 @@
 import type { Node } from '../domain/objects.ts';
 import { failedPrecondition, type SkepError } from '../errors.ts';
 
-/** Earlier versions only stored the time of the last change. */
+/** Returns when a node went down. Earlier versions did not store this time, so the last update stands in for it. */
 export function downSinceMs({ status, updatedAtMs }: Pick<Node, 'status' | 'updatedAtMs'>): number {
   return status.downSinceMs ?? updatedAtMs;
 }
@@ -30,8 +30,8 @@ interface ManagerLoss {
 }
 
 /**
- * Returns the reason why a node cannot stop being a manager: it is the last one, or too few of the others are reachable
- * for a quorum. Managers that never joined the others do not count.
+ * Returns an error if a node must remain a manager: it is the last manager, or too few of the others are reachable for
+ * a quorum. Managers that never joined the quorum do not count.
  */
 export function refuseManagerLoss({
   leaving,

@@ -19,7 +19,7 @@ export function formatUnlockKey(key: Uint8Array): string {
   return PREFIX + Buffer.from(key).toString('base64').slice(0, TEXT_LENGTH);
 }
 
-/** Parses an unlock key into its 32 bytes. Throws INVALID_ARGUMENT without the text, which is secret. */
+/** Parses an unlock key into its 32 bytes. Throws INVALID_ARGUMENT; the message omits the text, which is secret. */
 export function parseUnlockKey(text: string): Uint8Array {
   const trimmed = text.trim();
   const mistake = findMistake(trimmed);

@@ -33,7 +33,7 @@ export interface DetachScan {
   readonly detached: boolean;
 }
 
-/** Returns how many of the bytes at the end of `held` and `byte` are the start of the sequence. */
+/** Returns the length of the longest suffix of `held` plus `byte` that is a prefix of the detach sequence. */
 function matchedWith(keys: readonly number[], held: readonly number[], byte: number): number {
   const typed = [...held, byte];
   for (let length = Math.min(typed.length, keys.length); length > 0; length--) {
@@ -43,8 +43,8 @@ function matchedWith(keys: readonly number[], held: readonly number[], byte: num
 }
 
 /**
- * Searches the typed bytes for the detach sequence, which may span several reads: `matchedBefore` is the result of the
- * previous one, or 0.
+ * Searches the typed bytes for the detach sequence, which may span several reads. `matchedBefore` is `matched` from the
+ * previous scan, or 0.
  */
 export function scanForDetach(keys: readonly number[], matchedBefore: number, typed: Uint8Array): DetachScan {
   if (keys.length === 0) return { matched: 0, passed: typed, detached: false };

@@ -8,7 +8,7 @@ export function isDevicePermissions(text: string): boolean {
   return PERMISSIONS.test(text) && new Set(text).size === text.length;
 }
 
-/** Device numbers have 12 and 20 bits (linux/kdev_t.h). */
+/** Major device numbers have 12 bits, and minor numbers 20 (linux/kdev_t.h). */
 const MAX_MAJOR = 4_095;
 const MAX_MINOR = 1_048_575;
 
@@ -45,8 +45,8 @@ export function formatDevice({ pathOnHost, pathInContainer, permissions }: Devic
 }
 
 /**
- * A device of a vendor's file (Container Device Interface), `vendor.com/class=name`, or GPUs of any vendor: `gpu=name`,
- * `gpu=all`, or a number of them, `gpus=2`.
+ * The name of a device: a CDI (Container Device Interface) name such as `vendor.com/class=name`, or GPUs of any vendor
+ * as `gpu=name`, `gpu=all`, or a count such as `gpus=2`.
  */
 const NAMED_DEVICE = /^(?:[a-z0-9](?:[a-z0-9.-]*[a-z0-9])?\/[a-zA-Z0-9][\w.-]*|gpus?)=[a-zA-Z0-9][\w.:-]*$/;
 
@@ -61,7 +61,7 @@ function csvFields(text: string): readonly string[] {
   );
 }
 
-/** Returns the name for a number of GPUs. */
+/** Returns the device name that requests a number of GPUs; undefined for an invalid count. */
 function countName(text: string): string | undefined {
   if (text === 'all' || text === '-1') return 'gpu=all';
   return /^[1-9]\d{0,3}$/.test(text) ? `gpus=${text}` : undefined;
@@ -69,7 +69,7 @@ function countName(text: string): string | undefined {
 
 /**
  * Parses `--gpus`: `all`, a number, `device=0`, `"device=0,GPU-1234"`, `count=2`. Returns undefined for other values.
- * `capabilities` is ignored: the vendor's file defines them, and the container gets all.
+ * `capabilities` is ignored: the container gets all capabilities in the vendor's CDI file.
  */
 export function parseGpus(text: string): readonly string[] | undefined {
   const names: (string | undefined)[] = [];
@@ -85,6 +85,6 @@ export function parseGpus(text: string): readonly string[] | undefined {
     else if (key !== 'driver' && key !== 'capabilities') return undefined;
   }
   if (names.length === 0) return undefined;
-  const known = names.filter((name) => name !== undefined && isNamedDevice(name));
-  return known.length === names.length ? (known as string[]) : undefined;
+  const valid = names.filter((name) => name !== undefined && isNamedDevice(name));
+  return valid.length === names.length ? (valid as string[]) : undefined;
 }

@@ -45,9 +45,9 @@ export interface SeccompRule {
   readonly names: readonly string[];
   readonly action: SeccompAction;
   readonly conditions: readonly ArgumentCondition[];
-  /** The rule applies only when all of this holds. */
+  /** The rule applies only if all of these conditions hold. */
   readonly includes: RuleScope;
-  /** The rule does not apply when any of this holds. */
+  /** The rule does not apply if any of these conditions holds. */
   readonly excludes: RuleScope;
 }
 
@@ -62,8 +62,8 @@ export const UNCONFINED = 'unconfined';
 /** The maximum length of a profile; Docker's default profile has 17 KB. */
 export const MAX_PROFILE_LENGTH = 128 * 1_024;
 /**
- * The maximum number of comparisons, which count for each system call of their rule. It keeps the filter below the
- * kernel's limit of 4,096 instructions.
+ * The maximum number of argument comparisons; each counts once per system call in its rule. This limit keeps the filter
+ * below the kernel's limit of 4,096 instructions.
  */
 export const MAX_PROFILE_CONDITIONS = 300;
 /** The maximum number of names in all rules. */
@@ -91,8 +91,8 @@ const REFUSED_ACTIONS: Readonly<Record<string, string>> = {
 
 type Entry = Readonly<Record<string, unknown>>;
 
-function invalid(where: string, what: string, help = ''): SkepError {
-  return invalidArgument(`seccomp profile: ${where} ${what}`, { help });
+function invalid(where: string, problem: string, help = ''): SkepError {
+  return invalidArgument(`seccomp profile: ${where} ${problem}`, { help });
 }
 
 function show(value: unknown): string {
@@ -261,7 +261,7 @@ export function parseSeccompProfile(text: string): SeccompProfile {
       `has ${text.length} characters, more than the ${MAX_PROFILE_LENGTH} allowed`,
     );
   }
-  const document = readObject('it', parseJson(text));
+  const document = readObject('the top level', parseJson(text));
   if (document.listenerPath !== undefined && document.listenerPath !== '') {
     throw invalid('listenerPath', 'requests notifications, which Skep does not support');
   }

@@ -8,9 +8,9 @@ export function changesSecurityModules({ apparmorProfile, selinux, mounts }: Con
   return (apparmorProfile ?? selinux) !== undefined || isRelabelled;
 }
 
-/** The default profile of containers. */
+/** Skep's default AppArmor profile for containers. */
 export const OWN_PROFILE = 'skep-default';
-/** Docker's default profile, which does the same. */
+/** Docker's default AppArmor profile, which Skep treats as the same as its default profile. */
 export const DOCKER_PROFILE = 'docker-default';
 
 interface ProfileRequest {
@@ -30,12 +30,12 @@ export function loadedProfiles(listing: string): ReadonlySet<string> {
   return new Set(names.flatMap((name) => name ?? []));
 }
 
-/** The next step before a program can run under a profile; after `load`, check again. */
+/** What to do with an AppArmor profile: use it, load it and check again, or run the container without a profile. */
 type ProfileStep = 'enter' | 'load' | 'go-without';
 
 /**
- * `canLoad` is true if the node has apparmor_parser, and it has not failed. Throws FAILED_PRECONDITION for a
- * user's profile that is not loaded.
+ * Decides how to apply a profile. `canLoad` is true if the node has apparmor_parser and no load has failed. Throws
+ * FAILED_PRECONDITION for a custom profile that is not loaded.
  */
 export function profileStep(wanted: string, loaded: ReadonlySet<string>, canLoad: boolean): ProfileStep {
   if (wanted === UNCONFINED || loaded.has(wanted)) return 'enter';
@@ -50,7 +50,7 @@ export function profileOfLabel(label: string): string {
   return label.trim().replace(/ \(\w+\)$/, '');
 }
 
-/** Returns the profiles outside of containers that may send signals to them, such as that of the daemon. */
+/** Returns the profiles, such as the daemon's, whose processes may send signals into containers. */
 function foreignPeers(daemonProfile: string): readonly string[] {
   return daemonProfile === UNCONFINED || daemonProfile === ''
     ? [UNCONFINED]
@@ -58,9 +58,9 @@ function foreignPeers(daemonProfile: string): readonly string[] {
 }
 
 /**
- * Returns the profile's text for apparmor_parser, which includes no other files. The profile allows everything except
- * changes to the node: mounts, most of /proc and /sys. Patterns cannot express "all but this name", so exceptions are
- * spelled out letter by letter.
+ * Returns the default profile as a self-contained text for apparmor_parser. The profile allows everything except
+ * changes to the node: mounts, and most of /proc and /sys. Patterns cannot express "all but this name", so exceptions
+ * are spelled out letter by letter.
  */
 export function ownProfileText(daemonProfile: string): string {
   const peers = foreignPeers(daemonProfile);
@@ -117,10 +117,10 @@ export interface ContainerContexts {
 }
 
 interface ContainerLabels {
-  /** The label of its processes; absent = that of the process that starts them. */
+  /** The label of the container's processes; absent = inherited from the process that starts them. */
   readonly program?: string;
   readonly file: string;
-  /** The label of its image layers. */
+  /** The label of the container's image layers. */
   readonly layer: string;
 }
 
@@ -128,7 +128,7 @@ interface ContainerLabels {
 const CATEGORIES = 1_024;
 /** The level of files that several containers may use. */
 const SHARED_LEVEL = 's0';
-/** The level of files of containers without a label. Containers with a label cannot access them. */
+/** The level for the files of unlabelled containers. Labelled containers cannot access these files. */
 const UNLABELLED_LEVEL = `s0:c${CATEGORIES - 2},c${CATEGORIES - 1}`;
 
 export function parseContext(text: string): SelinuxContext | undefined {
@@ -173,7 +173,7 @@ const LEVELS = (CATEGORIES * (CATEGORIES - 1)) / 2;
 
 /**
  * Returns a level whose category pair is unused on the node. A container gets the same pair again if possible, so that
- * it can still use files labelled for it alone.
+ * it can still use its privately labelled files.
  */
 export function freeLevel(id: string, taken: ReadonlySet<string>): string {
   let index = 0;
@@ -189,15 +189,15 @@ export function freeLevel(id: string, taken: ReadonlySet<string>): string {
 export interface LabelRequest {
   readonly selinux?: SelinuxLabel;
   readonly privileged?: boolean;
-  /** True when it shares processes or memory with the node. */
+  /** True if the container shares the PID or IPC namespace of the node. */
   readonly isOnNode: boolean;
-  /** The label of the container whose processes or memory it shares. */
+  /** The label of another container whose PID or IPC namespace this container shares. */
   readonly joined?: string;
 }
 
 /**
- * Reports whether labels are off. As in Docker, this is the default for privileged containers, and for those that share
- * processes or memory with the node.
+ * Reports whether labelling is off. As in Docker, it is off by default for privileged containers, and for containers
+ * that share the PID or IPC namespace of the node.
  */
 function isDisabled({ selinux, privileged, isOnNode }: LabelRequest): boolean {
   if (selinux !== undefined) return selinux.disabled === true;
@@ -238,8 +238,7 @@ export function sharedLabel(file: string): string {
 }
 
 /**
- * Returns the label that all files of a process's root were mounted with, from its mountinfo; empty when each file has
- * its own.
+ * Returns the `context=` option of the root mount in a process's mountinfo; empty if the files have individual labels.
  */
 export function labelOfRoot(mountinfo: string): string {
   const root = mountinfo.split('\n').findLast((line) => line.split(' ')[4] === '/') ?? '';
@@ -247,13 +246,13 @@ export function labelOfRoot(mountinfo: string): string {
   return quoted ?? plain ?? '';
 }
 
-/** Directories that the node needs with their labels. Folders inside them may be relabelled. */
+/** Directories that must not be relabelled, although their subdirectories may be. */
 const SHARED_FOLDERS =
   '/ /etc /home /media /mnt /opt /root /run /srv /tmp /var /var/cache /var/lib /var/log /var/run /var/spool /var/tmp';
-/** Directories that the node needs with the labels of all their content. */
+/** Directories in which nothing may be relabelled. */
 const SYSTEM_FOLDERS = '/bin /boot /dev /lib /lib32 /lib64 /proc /sbin /sys /usr';
 
-/** Throws FAILED_PRECONDITION for a directory whose label the node needs. The path must not contain links. */
+/** Throws FAILED_PRECONDITION if relabelling the directory would break the node. `path` must not contain symlinks. */
 export function checkRelabel(path: string): void {
   const isShared = SHARED_FOLDERS.split(' ').includes(path);
   const isSystem = SYSTEM_FOLDERS.split(' ').some((folder) => `${path}/`.startsWith(`${folder}/`));

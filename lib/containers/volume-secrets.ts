@@ -1,10 +1,10 @@
 import type { Labels } from '../domain/objects.ts';
 import { invalidArgument } from '../errors.ts';
 
-// The options of a volume may contain passwords: `o: "username=app,password=…"` of the driver `local`, or `api_key: …` of
-// another driver. `password-secret=smb_password` sets `password` to the content of the task's secret `smb_password`.
+// Volume options may contain passwords: `o: "username=app,password=…"` for the driver `local`, or `api_key: …` for
+// another driver. The option `password-secret=NAME` sets `password` to the content of the task's secret NAME.
 
-/** Replaces passwords in output. */
+/** The placeholder for passwords in output. */
 export const HIDDEN = '********';
 const FROM_SECRET = '-secret';
 const SECRET_NAME =
@@ -46,15 +46,15 @@ export function hideSecrets(options: Labels): Labels {
   return changeOptions(options, (name, value) => [name, isSecret(name) ? HIDDEN : value]);
 }
 
-/** Returns the options with the passwords of `original` in place of {@link HIDDEN}. Throws when `original` has none. */
+/** Replaces each {@link HIDDEN} value with the password in `original`. Throws if `original` lacks that password. */
 export function restoreSecrets(options: Labels, original: Labels): Labels {
-  const known = new Map(flatOptions(original));
+  const originalValues = new Map(flatOptions(original));
   return changeOptions(options, (name, value) => {
     if (value !== HIDDEN) return [name, value];
-    const before = known.get(name);
+    const before = originalValues.get(name);
     if (before !== undefined) return [name, before];
     throw invalidArgument(`the value of ${name} in the options of a volume is hidden`, {
-      help: 'enter it again',
+      help: `replace ${HIDDEN} with the real value`,
     });
   });
 }

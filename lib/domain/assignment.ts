@@ -8,7 +8,7 @@ import type {
   VirtualAddress,
 } from './objects.ts';
 
-/** How to reach another node, outside of the overlay networks and in them. */
+/** The addresses of another node, on the underlying network and in the overlay. */
 export interface PeerItem {
   readonly kind: 'peer';
   /** Node ID. */
@@ -44,11 +44,11 @@ export interface BalancerItem {
   readonly vips: readonly VirtualAddress[];
   /** Includes the published port numbers. */
   readonly ports: readonly PortConfig[];
-  /** The web requests for the service; absent = none. */
+  /** How web requests are routed to the service; absent = it gets none. */
   readonly routing?: Ingress;
   /** Present when an update can divide the web requests between two versions. */
   readonly split?: TrafficSplit;
-  /** True when the service may have no tasks until a web request needs one. */
+  /** True if the service can scale to zero and is woken by a web request. */
   readonly sleeps?: boolean;
 }
 
@@ -66,11 +66,11 @@ export interface CertificateItem {
   readonly id: string;
   /** Host names, with `*.example.com` for all names one level below. */
   readonly names: readonly string[];
-  /** The key and the certificates. */
+  /** The private key and the certificate chain. */
   readonly pem: string;
 }
 
-/** What a node answers to an authority that checks a host name. */
+/** The response to an ACME HTTP challenge, with which a certificate authority validates a host name. */
 export interface ChallengeItem {
   readonly kind: 'challenge';
   /** The token in the path of the request. */
@@ -79,8 +79,8 @@ export interface ChallengeItem {
 }
 
 /**
- * A task with addresses. It is routed to while it exists, and gets new connections while `ready`. Also used for local
- * containers that joined a network, without a service.
+ * A task with addresses. Nodes keep routes to it while this item exists, and send it new connections while `ready`. A
+ * standalone container that joined a network is also a backend, without a service.
  */
 export interface BackendItem {
   readonly kind: 'backend';
@@ -94,16 +94,17 @@ export interface BackendItem {
   readonly attachments: readonly TaskAttachment[];
   /** The host name set with `--hostname`; absent = the first twelve characters of the ID. */
   readonly hostname?: string;
-  /** True when the task is running and should be, on a node that is up. */
+  /** True if both the actual and the desired state of the task are RUNNING, and its node is up. */
   readonly ready: boolean;
   /**
-   * The share of new connections in relation to the other tasks of the service; absent = 4. Lower while health checks
-   * fail occasionally, and different for two versions that divide the connections. Earlier releases use at most 4.
+   * The task's share of new connections, relative to the other tasks of the service; absent = 4. The weight is lower
+   * while health checks fail intermittently, and differs between two versions that split the traffic. Earlier versions
+   * of Skep cap it at 4.
    */
   readonly weight?: number;
   /** True when the task belongs to the new version of a {@link TrafficSplit}. */
   readonly isNew?: boolean;
-  /** Local names for other containers, as `NAME:ALIAS`; absent = none. Known only to the node itself. */
+  /** Aliases for other containers, as `NAME:ALIAS`; absent = none. Known only to the container's node. */
   readonly links?: readonly string[];
   /** The MAC address set by the user; absent = generated. Known only to the node itself. */
   readonly macAddress?: string;
@@ -153,7 +154,7 @@ export interface NetworkState {
   readonly backends: readonly BackendItem[];
 }
 
-/** The part of the assignments about web requests. */
+/** The part of the assignments that routes web requests. */
 export interface IngressState {
   /** The network in which nodes reach the tasks of `backends`; empty = there is none. */
   readonly networkId: string;

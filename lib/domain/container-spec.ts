@@ -17,8 +17,8 @@ export type {
 export type MountPropagation = 'private' | 'rprivate' | 'shared' | 'rshared' | 'slave' | 'rslave';
 
 /**
- * Mounts below the source. enabled: included, read-only as far as the kernel can; disabled: excluded; writable:
- * included unchanged; readonly: included read-only, or the start fails.
+ * How a bind mount treats mounts below its source. `enabled`: included, and read-only if the kernel supports that.
+ * `disabled`: excluded. `writable`: included unchanged. `readonly`: included read-only, or the start fails.
  */
 export type BindRecursion = 'enabled' | 'disabled' | 'writable' | 'readonly';
 
@@ -31,7 +31,7 @@ export type Mount =
       readonly propagation?: MountPropagation;
       /** Absent = `enabled`. */
       readonly recursive?: BindRecursion;
-      /** With SELinux: relabels the source for this container or for all. Absent = unchanged. */
+      /** With SELinux, relabels the source for this container only or for all containers. Absent = no relabelling. */
       readonly relabel?: 'private' | 'shared';
       /** Creates a missing source as a directory; only for local containers. Absent = the source must exist. */
       readonly createMountpoint?: boolean;
@@ -52,7 +52,7 @@ export type Mount =
       readonly source: string;
       readonly target: string;
       readonly readOnly: boolean;
-      /** True when an empty volume does not get the image's files at the target. */
+      /** True if the image's files at the target are not copied into an empty volume. */
       readonly noCopy?: boolean;
       /** An existing file or directory in the volume that is mounted instead of its root. */
       readonly subpath?: string;

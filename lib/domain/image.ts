@@ -9,7 +9,7 @@ export type ImagePolicy =
   /** Whenever a task starts. */
   | 'always';
 
-/** Selects an image behind a name (OCI image specification, image-index.md). */
+/** The platform of an image, which selects one image from an index (OCI image specification, image-index.md). */
 export interface Platform {
   readonly os: string;
   readonly architecture: string;

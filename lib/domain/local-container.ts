@@ -50,16 +50,16 @@ export interface LocalContainerSpec {
   readonly autoRemove: boolean;
   /** The parent control group; absent = the daemon's. */
   readonly cgroupParent?: string;
-  /** `host`; absent = private. */
+  /** The cgroup namespace: `host`; absent = private. */
   readonly cgroupnsMode?: string;
-  /** The domain of its host name, and its NIS domain. */
+  /** The domain part of the container's host name, also used as its NIS domain. */
   readonly domainname?: string;
-  /** The MAC address of its interface, which carries all networks; absent = generated. */
+  /** The MAC address of the container's only interface, which serves all its networks; absent = generated. */
   readonly macAddress?: string;
   readonly annotations?: Labels;
   /** Absent = 022. */
   readonly umask?: number;
-  /** Containers whose volumes and bind mounts it also gets, as `NAME[:ro]`. */
+  /** Containers whose volumes and bind mounts this container shares, as `NAME[:ro]`. */
   readonly volumesFrom?: readonly string[];
   /** Closes stdin when the first attached client disconnects; absent = clients can attach again. */
   readonly stdinOnce?: boolean;

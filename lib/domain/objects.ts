@@ -49,8 +49,8 @@ export type ServiceMode =
 export type PortProtocol = PortConfig['protocol'];
 export type PublishMode = PortConfig['publishMode'];
 /**
- * How a new connection selects a task: any in turn, always the same for a client address, preferably on the receiving
- * node, or only there.
+ * How a new connection selects a task: round robin, by client address, preferably on the receiving node, or only on the
+ * receiving node.
  */
 export type PortPolicy = NonNullable<PortConfig['policy']>;
 

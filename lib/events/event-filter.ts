@@ -6,16 +6,13 @@ const KINDS = ['config', 'container', 'image', 'network', 'node', 'secret', 'ser
 /** The filters for events: types of objects with IDs or names, and event properties. */
 export const EVENT_FILTERS = [...KINDS, 'daemon', 'event', 'label', 'plugin', 'scope', 'task', 'type'];
 
-/**
- * Returns a filter for events from the values of each filter: objects by ID or name, actions with or without the part
- * after a colon.
- */
+/** Returns a predicate for events. Objects match by ID or name, and actions with or without the part after a colon. */
 export function eventFilter(valuesOf: (filter: string) => readonly string[]): (event: Event) => boolean {
   const isOneOf = (name: string, ...words: readonly string[]) => {
     const values = valuesOf(name);
     return values.length === 0 || words.some((word) => values.includes(word));
   };
-  const named = [...KINDS, 'task', 'daemon', 'plugin'].filter((kind) => valuesOf(kind).length > 0);
+  const filteredKinds = [...KINDS, 'task', 'daemon', 'plugin'].filter((kind) => valuesOf(kind).length > 0);
   return ({ type, action, id, attributes, scope }) => {
     const { name = '', image = '' } = attributes;
     const isObject = (kind: string): boolean =>
@@ -29,7 +26,7 @@ export function eventFilter(valuesOf: (filter: string) => readonly string[]): (e
       isOneOf('event', action, action.split(':')[0] ?? '') &&
       isOneOf('scope', scope) &&
       valuesOf('label').every((label) => matchesLabel(attributes, label)) &&
-      (named.length === 0 || named.some(isObject))
+      (filteredKinds.length === 0 || filteredKinds.some(isObject))
     );
   };
 }

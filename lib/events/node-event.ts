@@ -18,7 +18,7 @@ export interface Use {
   readonly type: 'network' | 'volume';
   readonly id: string;
   readonly attributes: Labels;
-  /** Attributes of the event when it ends. */
+  /** The attributes of the `disconnect` or `unmount` event. */
   readonly attributesAfter: Labels;
 }
 
@@ -41,7 +41,7 @@ function actionsBetween(before: string, after: string): readonly string[] {
   if (before === 'paused' && after === 'running') return ['unpause'];
   if (after === 'paused') return before === 'running' ? ['pause'] : ['start', 'pause'];
   if (after === 'running') return ['start'];
-  // A paused container must be resumed before a signal can end it.
+  // A paused container is resumed before a signal can stop it.
   if (before === 'paused') return ['unpause', 'die'];
   return before === 'running' ? ['die'] : [];
 }
@@ -52,8 +52,8 @@ function usesOf(object: NodeObject | undefined): readonly Use[] {
   return object !== undefined && STATES_IN_USE.has(object.state) ? (object.uses ?? []) : [];
 }
 
-function usesOnlyIn(one: readonly Use[], other: readonly Use[]): readonly Use[] {
-  return one.filter(({ type, id }) => !other.some((use) => use.type === type && use.id === id));
+function usesOnlyIn(uses: readonly Use[], excluded: readonly Use[]): readonly Use[] {
+  return uses.filter(({ type, id }) => !excluded.some((use) => use.type === type && use.id === id));
 }
 
 /**
@@ -67,13 +67,13 @@ export function nodeEvents(
   const object = after ?? before;
   if (object === undefined) return [];
   const { type, id, attributes } = object;
-  const at = { scope: 'local' as const, timeMs: nowMs };
-  const event = (action: string, more: Labels = {}): Event => ({
+  const common = { scope: 'local' as const, timeMs: nowMs };
+  const event = (action: string, extraAttributes: Labels = {}): Event => ({
     type,
     action,
     id,
-    attributes: { ...attributes, ...more },
-    ...at,
+    attributes: { ...attributes, ...extraAttributes },
+    ...common,
   });
   const [usesBefore, usesAfter] = [usesOf(before), usesOf(after)];
   const useEvent = (use: Use, action: string, useAttributes: Labels): Event => ({
@@ -81,7 +81,7 @@ export function nodeEvents(
     action,
     id: use.id,
     attributes: { container: id, ...useAttributes },
-    ...at,
+    ...common,
   });
   const begun = usesOnlyIn(usesAfter, usesBefore).map((use) =>
     useEvent(use, use.type === 'network' ? 'connect' : 'mount', use.attributes),
@@ -90,7 +90,7 @@ export function nodeEvents(
     useEvent(use, use.type === 'network' ? 'disconnect' : 'unmount', use.attributesAfter),
   );
   const actions = actionsBetween(before?.state ?? 'created', after?.state ?? 'exited');
-  // The end of a container precedes that of its networks and volumes. Its start follows theirs.
+  // As in Docker, `die` comes before `disconnect` and `unmount`, and `start` comes after `connect` and `mount`.
   const [actionsBefore, actionsAfter] = actions.includes('die') ? [actions, []] : [[], actions];
   const oldName = before?.attributes.name;
   const isRenamed = before !== undefined && oldName !== attributes.name;

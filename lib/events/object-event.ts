@@ -19,35 +19,35 @@ function nameOf(object: EventObject): string {
 }
 
 /** Returns the properties that tools read from an update event, in Docker's words. */
-function factsOf(object: EventObject): Labels {
+function propertiesOf(object: EventObject): Labels {
   switch (object.kind) {
     case 'service':
-      return serviceFacts(object);
+      return serviceProperties(object);
     case 'node':
-      return nodeFacts(object);
+      return nodeProperties(object);
     case 'task':
-      return taskFacts(object);
+      return taskProperties(object);
     case 'repository':
-      return repositoryFacts(object);
+      return repositoryProperties(object);
     default:
       return {};
   }
 }
 
-function serviceFacts({ spec, updateStatus, release }: Service): Labels {
+function serviceProperties({ spec, updateStatus, release }: Service): Labels {
   const { mode, task } = spec;
   const { failure, share } = release ?? {};
   return {
     image: task.container.image,
     ...('replicas' in mode ? { replicas: String(mode.replicas) } : {}),
     ...(updateStatus === undefined ? {} : { updatestate: updateStatus.state }),
-    // The traffic of a new version, or the reason why it was withdrawn.
+    // During a release: the new version's share of the traffic, or the reason why the version was withdrawn.
     ...(isReleasing({ release }) ? { traffic: `${share}%` } : {}),
     ...(failure === undefined ? {} : { withdrawn: failureText(failure) ?? failure.cause }),
   };
 }
 
-function nodeFacts({ spec, status, manager }: Node): Labels {
+function nodeProperties({ spec, status, manager }: Node): Labels {
   return {
     availability: spec.availability,
     role: spec.role,
@@ -56,11 +56,11 @@ function nodeFacts({ spec, status, manager }: Node): Labels {
   };
 }
 
-function taskFacts({ status, desiredState }: Task): Labels {
+function taskProperties({ status, desiredState }: Task): Labels {
   return { state: status.state.toLowerCase(), desiredstate: desiredState.toLowerCase() };
 }
 
-function repositoryFacts({ status }: Repository): Labels {
+function repositoryProperties({ status }: Repository): Labels {
   const { state, commit, message } = status;
   return { state, ...(commit === '' ? {} : { commit }), ...(message === '' ? {} : { message }) };
 }
@@ -88,7 +88,7 @@ function differences(before: Labels, after: Labels): Labels {
   );
 }
 
-/** Returns why the number of replicas of a service that scales itself has changed. */
+/** Returns the cause of a change that autoscaling made to the number of replicas. */
 function scalingOf(before: EventObject, after: EventObject): Labels {
   if (before.kind !== 'service' || after.kind !== 'service' || after.scaling === undefined) return {};
   return before.scaling?.changedAtMs === after.scaling.changedAtMs ? {} : { scaling: after.scaling.cause };
@@ -116,7 +116,7 @@ export function objectEvent(
   if (before === undefined) return { ...common, action: 'create', attributes: named };
   if (after === undefined) return { ...common, action: 'remove', attributes: named };
   if (!hasEvents(before)) return undefined;
-  const changed = differences(factsOf(before), factsOf(object));
+  const changed = differences(propertiesOf(before), propertiesOf(object));
   if (!mattersToUsers(before, object, changed)) return undefined;
   return { ...common, action: 'update', attributes: { ...named, ...changed, ...scalingOf(before, object) } };
 }

@@ -1,4 +1,4 @@
-/** `at` is the offset of the fault in the text. */
+/** An error in a template. `at` is the offset of the error in the template's text. */
 export class TemplateFault extends Error {
   readonly at: number;
   /** A hint; empty when the message is enough. */

@@ -18,7 +18,7 @@ import {
 const VERBS = /%([-+# 0]*)(\*|\d+)?(?:\.(\*|\d+)?)?([\s\S]?)/gu;
 const HAS_PRECISION = /^%[-+# 0]*(?:\*|\d+)?\./;
 const DEFAULT_PRECISION = 6;
-/** The maximum number of digits that JavaScript writes. */
+/** The largest precision that JavaScript's number formatting supports. */
 const MAX_PRECISION = 100;
 
 interface Verb {
@@ -42,20 +42,20 @@ function quote(text: string): string {
   return JSON.stringify(text).replace(/\\u00([0-7][\da-f])/g, '\\x$1');
 }
 
-function signed(text: string, flags: string): string {
+function withSign(text: string, flags: string): string {
   if (text.startsWith('-')) return text;
   return flags.includes('+') ? `+${text}` : flags.includes(' ') ? ` ${text}` : text;
 }
 
 const BASES: Readonly<Record<string, number>> = { d: 10, b: 2, o: 8, x: 16, X: 16 };
-const BASE_MARKS: Readonly<Record<string, string>> = { b: '0b', o: '0', x: '0x', X: '0X' };
+const BASE_PREFIXES: Readonly<Record<string, string>> = { b: '0b', o: '0', x: '0x', X: '0X' };
 
-function wholeNumber(value: number | bigint, { letter, flags, precision }: Verb): string {
+function formatInteger(value: number | bigint, { letter, flags, precision }: Verb): string {
   const number = BigInt(value);
   const digits = (number < 0n ? -number : number).toString(BASES[letter]).padStart(precision ?? 0, '0');
-  const mark = flags.includes('#') ? (BASE_MARKS[letter] ?? '') : '';
-  const text = `${number < 0n ? '-' : ''}${mark}${letter === 'X' ? digits.toUpperCase() : digits}`;
-  return signed(text, flags);
+  const prefix = flags.includes('#') ? (BASE_PREFIXES[letter] ?? '') : '';
+  const text = `${number < 0n ? '-' : ''}${prefix}${letter === 'X' ? digits.toUpperCase() : digits}`;
+  return withSign(text, flags);
 }
 
 function exponential(value: number, precision: number | undefined): string {
@@ -64,16 +64,16 @@ function exponential(value: number, precision: number | undefined): string {
 }
 
 /** Formats a number for %e, %f or %g. */
-function fraction(value: number | bigint, { letter, flags, precision }: Verb): string {
+function formatFloat(value: number | bigint, { letter, flags, precision }: Verb): string {
   const number = Number(value);
   const digits = Math.min(precision ?? DEFAULT_PRECISION, MAX_PRECISION);
-  if (letter === 'f' || letter === 'F') return signed(number.toFixed(digits), flags);
+  if (letter === 'f' || letter === 'F') return withSign(number.toFixed(digits), flags);
   if (letter === 'e' || letter === 'E') {
     const text = exponential(number, digits);
-    return signed(letter === 'E' ? text.toUpperCase() : text, flags);
+    return withSign(letter === 'E' ? text.toUpperCase() : text, flags);
   }
   const rounded = precision === undefined ? number : Number(number.toPrecision(Math.max(1, digits)));
-  return signed(numberText(rounded), flags);
+  return withSign(numberText(rounded), flags);
 }
 
 function hexadecimal(text: string, letter: string): string {
@@ -84,33 +84,33 @@ function hexadecimal(text: string, letter: string): string {
 }
 
 /** Formats a value for a verb of `printf`; undefined if they do not match. */
-function formatted(value: unknown, verb: Verb): string | undefined {
+function formatValue(value: unknown, verb: Verb): string | undefined {
   const { letter, flags, precision } = verb;
   if (value instanceof FormattedValue && value.content !== undefined && letter === 's') return value.content;
   const data = plain(value);
   const isNumber = typeof data === 'number' || typeof data === 'bigint';
   if (letter === 'v') {
     if (flags.includes('#') && typeof data === 'string') return quote(data);
-    return isNumber && data === value ? signed(textOf(value), flags) : textOf(value);
+    return isNumber && data === value ? withSign(textOf(value), flags) : textOf(value);
   }
   if (letter === 'T') return goTypeName(value);
   if (letter === 't') return typeof data === 'boolean' ? String(data) : undefined;
   if (isList(data)) {
-    const parts = data.map((item) => formatted(item, verb) ?? mismatch(item, letter));
+    const parts = data.map((item) => formatValue(item, verb) ?? mismatch(item, letter));
     return `[${parts.join(' ')}]`;
   }
   if (typeof data === 'string') {
-    const cut = precision === undefined ? data : [...data].slice(0, precision).join('');
-    if (letter === 's') return cut;
-    if (letter === 'q') return quote(cut);
-    return letter === 'x' || letter === 'X' ? hexadecimal(cut, letter) : undefined;
+    const shortened = precision === undefined ? data : [...data].slice(0, precision).join('');
+    if (letter === 's') return shortened;
+    if (letter === 'q') return quote(shortened);
+    return letter === 'x' || letter === 'X' ? hexadecimal(shortened, letter) : undefined;
   }
   if (value !== data && letter === 's') return textOf(value);
   if (!isNumber) return undefined;
-  if ('eEfFgG'.includes(letter)) return typeof data === 'bigint' ? undefined : fraction(data, verb);
+  if ('eEfFgG'.includes(letter)) return typeof data === 'bigint' ? undefined : formatFloat(data, verb);
   const isWhole = typeof data === 'bigint' || Number.isInteger(data);
   if (!isWhole) return undefined;
-  if (letter in BASES) return wholeNumber(data, verb);
+  if (letter in BASES) return formatInteger(data, verb);
   if ('cqU'.includes(letter) && data >= 0 && data <= 0x10ffff) {
     const character = String.fromCodePoint(Number(data));
     if (letter === 'U') return `U+${Number(data).toString(16).toUpperCase().padStart(4, '0')}`;
@@ -126,7 +126,7 @@ function mismatch(value: unknown, letter: string): string {
   return `%!${letter}(${goTypeName(value)}=${textOf(value)})`;
 }
 
-function padded(text: string, { flags, width, letter }: Verb): string {
+function padToWidth(text: string, { flags, width, letter }: Verb): string {
   const missing = width - [...text].length;
   if (missing <= 0) return text;
   if (flags.includes('-')) return text + ' '.repeat(missing);
@@ -136,7 +136,7 @@ function padded(text: string, { flags, width, letter }: Verb): string {
 }
 
 /** Implements Go's `fmt.Sprintf`, including the texts for missing, unused and mismatched values. */
-function formatText(format: string, values: readonly unknown[], spend: CountOutput): string {
+function sprintf(format: string, values: readonly unknown[], spend: CountOutput): string {
   let next = 0;
   const numberFor = (text: string | undefined): number | undefined => {
     if (text !== '*') return text === undefined ? undefined : Number(text);
@@ -147,20 +147,20 @@ function formatText(format: string, values: readonly unknown[], spend: CountOutp
   const text = format.replace(VERBS, (whole, flags: string, width?: string, digits?: string, letter = '') => {
     if (letter === '%') return '%';
     if (letter === '') return '%!(NOVERB)';
-    const givenWidth = numberFor(width) ?? 0;
+    const requestedWidth = numberFor(width) ?? 0;
     const precision = numberFor(digits) ?? (HAS_PRECISION.test(whole) ? 0 : undefined);
     const verb: Verb = {
-      flags: givenWidth < 0 ? `${flags}-` : flags,
-      width: Math.abs(givenWidth),
+      flags: requestedWidth < 0 ? `${flags}-` : flags,
+      width: Math.abs(requestedWidth),
       precision: precision === undefined || precision < 0 ? undefined : precision,
       letter,
     };
     spend(verb.width + (verb.precision ?? 0));
     if (next >= values.length) return `%!${letter}(MISSING)`;
     const value = values[next++];
-    const made = padded(formatted(value, verb) ?? mismatch(value, letter), verb);
-    spend(made.length);
-    return made;
+    const result = padToWidth(formatValue(value, verb) ?? mismatch(value, letter), verb);
+    spend(result.length);
+    return result;
   });
   if (next >= values.length) return text;
   const extra = values
@@ -192,19 +192,21 @@ function requireComparable(left: Comparable, right: Comparable): void {
 }
 
 function isEqual(left: unknown, right: unknown): boolean {
-  const [one, other] = [comparableOf(left), comparableOf(right)];
-  if (one === null || other === null) return one === other;
-  requireComparable(one, other);
+  const [leftValue, rightValue] = [comparableOf(left), comparableOf(right)];
+  if (leftValue === null || rightValue === null) return leftValue === rightValue;
+  requireComparable(leftValue, rightValue);
   // A bigint equals the number with the same value.
-  return isNumber(one) && isNumber(other) ? Number(one) === Number(other) : one === other;
+  return isNumber(leftValue) && isNumber(rightValue)
+    ? Number(leftValue) === Number(rightValue)
+    : leftValue === rightValue;
 }
 
 function isLess(left: unknown, right: unknown): boolean {
-  const [one, other] = [comparableOf(left), comparableOf(right)];
-  if (one === null || other === null || typeof one === 'boolean')
+  const [leftValue, rightValue] = [comparableOf(left), comparableOf(right)];
+  if (leftValue === null || rightValue === null || typeof leftValue === 'boolean')
     throw new Misuse(`${typeName(left)} cannot be ordered`);
-  requireComparable(one, other);
-  return one < other;
+  requireComparable(leftValue, rightValue);
+  return leftValue < rightValue;
 }
 
 function comparison(name: string, compare: (left: unknown, right: unknown) => boolean): TemplateFunction {
@@ -249,7 +251,7 @@ function requireCount(values: readonly unknown[], count: number, name: string, e
   throw new Misuse(`${name} takes ${count} value${count === 1 ? '' : 's'}, not ${values.length}: ${example}`);
 }
 
-/** Returns the value of a missing key: an empty string in a table of strings, such as labels. */
+/** Returns the value for a missing key, as in Go: an empty string in a map of strings, such as labels. */
 function missingIn(table: Table): unknown {
   return Object.values(table).every((value) => typeof value === 'string') ? '' : undefined;
 }
@@ -296,7 +298,7 @@ function lengthOf(value: unknown): number {
 }
 
 /** Implements Go's `fmt.Sprint`: adds spaces only between two values that are not strings. */
-function printed(values: readonly unknown[]): string {
+function sprint(values: readonly unknown[]): string {
   const isText = (value: unknown) => typeof value === 'string';
   return values
     .map(
@@ -316,7 +318,7 @@ const HTML_ENTITIES: Readonly<Record<string, string>> = {
 };
 
 /** Escapes text for a JavaScript string, which may be part of an HTML page. */
-function scriptText(text: string): string {
+function escapeJavaScript(text: string): string {
   return text
     .replace(/[\\'"]/g, '\\$&')
     .replace(
@@ -350,23 +352,23 @@ const BUILT_IN: readonly (readonly [name: string, call: TemplateFunction])[] = [
     },
   ],
   ['slice', sliceOf],
-  ['print', printed],
+  ['print', sprint],
   ['println', (values) => `${values.map(textOf).join(' ')}\n`],
-  ['printf', (values, spend) => formatText(textAt(values, 0, 'printf'), values.slice(1), spend)],
-  ['html', (values) => printed(values).replace(/[&<>"'\0]/g, (character) => HTML_ENTITIES[character] ?? '')],
-  ['js', (values) => scriptText(printed(values))],
+  ['printf', (values, spend) => sprintf(textAt(values, 0, 'printf'), values.slice(1), spend)],
+  ['html', (values) => sprint(values).replace(/[&<>"'\0]/g, (character) => HTML_ENTITIES[character] ?? '')],
+  ['js', (values) => escapeJavaScript(sprint(values))],
   [
     'urlquery',
-    (values) => new URLSearchParams([['', printed(values)]]).toString().slice(1).replaceAll('*', '%2A'),
+    (values) => new URLSearchParams([['', sprint(values)]]).toString().slice(1).replaceAll('*', '%2A'),
   ],
 ];
 
 /** Capitalizes the first letter of each word. */
-function titled(text: string): string {
+function titleCase(text: string): string {
   return text.replace(/(?<![\p{L}\p{Nd}_])\p{L}/gu, (letter) => letter.toUpperCase());
 }
 
-function truncated(text: string, length: number): string {
+function truncate(text: string, length: number): string {
   const bytes = new TextEncoder().encode(text);
   if (bytes.length <= length) return text;
   let end = length;
@@ -407,7 +409,7 @@ const DOCKER: readonly (readonly [name: string, call: TemplateFunction])[] = [
       return list.map((_, index) => textAt(list, index, 'join')).join(textAt(values, 1, 'join'));
     },
   ],
-  ['title', textFunction('title', titled)],
+  ['title', textFunction('title', titleCase)],
   ['lower', textFunction('lower', (text) => text.toLowerCase())],
   ['upper', textFunction('upper', (text) => text.toUpperCase())],
   [
@@ -424,7 +426,7 @@ const DOCKER: readonly (readonly [name: string, call: TemplateFunction])[] = [
     'truncate',
     (values) => {
       requireCount(values, 2, 'truncate', 'truncate .ID 12');
-      return truncated(textAt(values, 0, 'truncate'), integerAt(values, 1, 'truncate'));
+      return truncate(textAt(values, 0, 'truncate'), integerAt(values, 1, 'truncate'));
     },
   ],
 ];
@@ -442,7 +444,7 @@ function unchanged([value]: readonly unknown[]): unknown {
   return value;
 }
 
-/** The functions for the headings of a table. They can only align the text, so the others return it unchanged. */
+/** The functions for the headings of a table. Functions that transform values leave a heading unchanged. */
 export const HEADING_FUNCTIONS: Functions = new Map([
   ...FUNCTIONS,
   ...['json', 'split', 'join', 'title', 'lower', 'upper', 'truncate'].map(

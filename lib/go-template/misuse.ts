@@ -1,4 +1,4 @@
-/** A function of a template was called with invalid arguments. */
+/** The error that a template function throws for invalid arguments. */
 export class Misuse extends Error {}
 
 /** Counts characters of the output, and throws when the template has written too many. */

@@ -3,10 +3,10 @@ import { TemplateFault } from './fault.ts';
 import { type Segment, splitTemplate, type Token } from './tokens.ts';
 import type { Choice, Command, Operand, Pipeline, Statement, Template } from './tree.ts';
 
-/** The end of a block: `end`, or `else` with its unread words, such as `if .A`. `text` is the end of the template. */
+/** How a block ended: with `end`, with `else`, or with the end of the text. `rest` has the tokens after the keyword. */
 interface Ending {
   readonly word: 'end' | 'else' | 'text';
-  readonly rest: Words;
+  readonly rest: TokenReader;
 }
 
 interface Block {
@@ -25,7 +25,7 @@ class TemplateParser {
     this.#functions = functions;
   }
 
-  /** `opening` is the offset of the block that must be closed; undefined for the whole template. */
+  /** Parses a block. `opening` is the offset of the action that opened it; undefined for the whole template. */
   readBlock(
     variables: readonly string[],
     opening: number | undefined,
@@ -41,28 +41,28 @@ class TemplateParser {
       if (segment === undefined) {
         if (opening !== undefined)
           throw new TemplateFault('unexpected EOF: unclosed block', opening, 'close it with {{end}}');
-        return { statements, ending: { word: 'text', rest: new Words([], 0) } };
+        return { statements, ending: { word: 'text', rest: new TokenReader([], 0) } };
       }
       if (segment.kind === 'text') {
         statements.push(segment);
         continue;
       }
-      const words = new Words(segment.tokens, segment.end - 2);
-      const first = words.peek();
+      const reader = new TokenReader(segment.tokens, segment.end - 2);
+      const first = reader.peek();
       const word = first?.kind === 'word' ? first.text : '';
       if (word === 'end' || word === 'else') {
         if (opening === undefined)
           throw new TemplateFault(`unexpected {{${word}}}`, segment.at, 'no block is open');
-        words.take();
-        return { statements, ending: { word, rest: words } };
+        reader.take();
+        return { statements, ending: { word, rest: reader } };
       }
-      statements.push(...this.#readStatement(word, words, scope, segment.at, depth, isLoop));
+      statements.push(...this.#readStatement(word, reader, scope, segment.at, depth, isLoop));
     }
   }
 
   #readStatement(
     word: string,
-    words: Words,
+    reader: TokenReader,
     scope: Scope,
     at: number,
     depth: number,
@@ -72,27 +72,27 @@ class TemplateParser {
       case 'if':
       case 'with':
       case 'range':
-        words.take();
-        return [this.#readChoice(word, words, scope, at, depth, isLoop)];
+        reader.take();
+        return [this.#readChoice(word, reader, scope, at, depth, isLoop)];
       case 'break':
       case 'continue':
-        words.take();
+        reader.take();
         if (!isLoop) throw new TemplateFault(`{{${word}}} outside {{range}}`, at);
-        expectEnd(words);
+        expectEnd(reader);
         return [{ kind: word, at }];
       case 'define':
       case 'block':
       case 'template':
-        words.take();
-        return this.#readNamed(word, words, scope, at, depth);
+        reader.take();
+        return this.#readNamed(word, reader, scope, at, depth);
       default:
-        return [{ kind: 'show', pipeline: wholePipeline(words, scope) }];
+        return [{ kind: 'show', pipeline: wholePipeline(reader, scope) }];
     }
   }
 
   #readChoice(
     kind: Choice['kind'],
-    words: Words,
+    reader: TokenReader,
     scope: Scope,
     at: number,
     depth: number,
@@ -100,7 +100,7 @@ class TemplateParser {
   ): Choice {
     // Variables of the condition are visible in both branches, but not after them.
     const inner: Scope = { functions: scope.functions, variables: [...scope.variables] };
-    const pipeline = wholePipeline(words, inner, kind === 'range');
+    const pipeline = wholePipeline(reader, inner, kind === 'range');
     const body = this.readBlock(inner.variables, at, depth + 1, isLoop || kind === 'range');
     if (body.ending.word === 'end') {
       expectEnd(body.ending.rest);
@@ -123,19 +123,19 @@ class TemplateParser {
 
   #readNamed(
     kind: 'define' | 'block' | 'template',
-    words: Words,
+    reader: TokenReader,
     scope: Scope,
     at: number,
     depth: number,
   ): readonly Statement[] {
-    const name = words.take();
+    const name = reader.take();
     if (name?.kind !== 'text')
       throw new TemplateFault(`{{${kind}}} needs a quoted name`, at, `write {{${kind} "name"}}`);
     let data: Pipeline | undefined;
-    if (kind !== 'define' && words.peek() !== undefined) data = readPipeline(words, scope);
+    if (kind !== 'define' && reader.peek() !== undefined) data = readPipeline(reader, scope);
     if (kind === 'block' && data === undefined)
       throw new TemplateFault('{{block}} needs a value', at, 'write {{block "name" .}}');
-    expectEnd(words);
+    expectEnd(reader);
     if (kind !== 'template') {
       if (kind === 'define' && depth > 0) throw new TemplateFault('unexpected {{define}} within a block', at);
       const { statements, ending } = this.readBlock([], at, depth + 1, false);
@@ -147,15 +147,15 @@ class TemplateParser {
   }
 }
 
-function expectEnd(words: Words): void {
-  const rest = words.peek();
+function expectEnd(reader: TokenReader): void {
+  const rest = reader.peek();
   if (rest !== undefined)
     throw new TemplateFault(`unexpected "${rest.text}"`, rest.at, 'remove it, or move it into its own {{ }}');
 }
 
-function wholePipeline(words: Words, scope: Scope, isRange = false): Pipeline {
-  const pipeline = readPipeline(words, scope, 0, isRange);
-  expectEnd(words);
+function wholePipeline(reader: TokenReader, scope: Scope, isRange = false): Pipeline {
+  const pipeline = readPipeline(reader, scope, 0, isRange);
+  expectEnd(reader);
   return pipeline;
 }
 
@@ -165,15 +165,16 @@ export function parseTemplate(
   functions: readonly string[],
   convertText?: (text: string) => string,
 ): Template {
-  const reader = new TemplateParser(splitTemplate(text, convertText), functions);
-  const { statements } = reader.readBlock([], undefined, 0, false);
-  return { body: statements, defined: reader.defined };
+  const parser = new TemplateParser(splitTemplate(text, convertText), functions);
+  const { statements } = parser.readBlock([], undefined, 0, false);
+  return { body: statements, defined: parser.defined };
 }
 
 /** The maximum nesting of parentheses and blocks. */
 const MAX_DEPTH = 100;
 
-class Words {
+/** A cursor over the tokens of one action. */
+class TokenReader {
   readonly #tokens: readonly Token[];
   readonly #end: number;
   #next = 0;
@@ -198,7 +199,7 @@ class Words {
     return isNext;
   }
 
-  /** Returns the offset of the next word. */
+  /** Returns the offset of the next token. */
   get at(): number {
     return this.peek()?.at ?? this.#end;
   }
@@ -207,7 +208,7 @@ class Words {
 /** The names that a pipeline can use. */
 interface Scope {
   readonly functions: readonly string[];
-  /** Visible variables, the latest last; a pipeline adds its own. */
+  /** The visible variables, newest last. A pipeline appends the variables that it declares. */
   readonly variables: string[];
 }
 
@@ -237,22 +238,23 @@ function numberOf({ text, at }: Token): number | bigint {
 }
 
 function unknownFunction({ text, at }: Token, { functions }: Scope): TemplateFault {
-  const near = nearestWord(text, functions);
-  const help = near === null ? `available functions: ${functions.join(', ')}` : `did you mean ${near}?`;
+  const suggestion = nearestWord(text, functions);
+  const help =
+    suggestion === null ? `available functions: ${functions.join(', ')}` : `did you mean ${suggestion}?`;
   return new TemplateFault(`function "${text}" not defined`, at, help);
 }
 
-function readStart(words: Words, scope: Scope, depth: number): Operand {
-  const token = words.take();
-  if (token === undefined) throw new TemplateFault('missing value', words.at, 'use a field such as .ID');
-  const place = { fields: [], at: token.at };
+function readStart(reader: TokenReader, scope: Scope, depth: number): Operand {
+  const token = reader.take();
+  if (token === undefined) throw new TemplateFault('missing value', reader.at, 'use a field such as .ID');
+  const common = { fields: [], at: token.at };
   switch (token.kind) {
     case 'text':
-      return { kind: 'constant', value: token.text, ...place };
+      return { kind: 'constant', value: token.text, ...common };
     case 'number':
-      return { kind: 'constant', value: numberOf(token), ...place };
+      return { kind: 'constant', value: numberOf(token), ...common };
     case 'dot':
-      return { kind: 'dot', ...place };
+      return { kind: 'dot', ...common };
     case 'field':
       return { kind: 'dot', fields: [token.text], at: token.at };
     case 'variable':
@@ -263,37 +265,37 @@ function readStart(words: Words, scope: Scope, depth: number): Operand {
           `declare it first: {{${token.text} := …}}`,
         );
       }
-      return { kind: 'variable', name: token.text, ...place };
+      return { kind: 'variable', name: token.text, ...common };
     case 'word': {
       const value = CONSTANTS.get(token.text);
-      if (value !== undefined) return { kind: 'constant', value, ...place };
+      if (value !== undefined) return { kind: 'constant', value, ...common };
       if (!scope.functions.includes(token.text)) throw unknownFunction(token, scope);
-      return { kind: 'function', name: token.text, ...place };
+      return { kind: 'function', name: token.text, ...common };
     }
     case 'mark': {
       if (token.text !== '(')
         throw new TemplateFault(`unexpected "${token.text}"`, token.at, 'missing value before the pipe');
-      const pipeline = readPipeline(words, scope, depth + 1);
-      if (!words.takeMark(')'))
+      const pipeline = readPipeline(reader, scope, depth + 1);
+      if (!reader.takeMark(')'))
         throw new TemplateFault('unclosed left parenthesis', token.at, 'close it with ")"');
-      return { kind: 'pipeline', pipeline, ...place };
+      return { kind: 'pipeline', pipeline, ...common };
     }
   }
 }
 
 /** Parses `.A.B`, `$x.A`, `(…).A` or a constant. */
-function readOperand(words: Words, scope: Scope, depth: number): Operand {
-  const start = readStart(words, scope, depth);
+function readOperand(reader: TokenReader, scope: Scope, depth: number): Operand {
+  const start = readStart(reader, scope, depth);
   const fields = [...start.fields];
-  for (let next = words.peek(); next?.kind === 'field' && next.glued; next = words.peek()) {
+  for (let next = reader.peek(); next?.kind === 'field' && next.glued; next = reader.peek()) {
     const isDot = start.kind === 'dot' && start.fields.length === 0;
     if (start.kind === 'constant' || start.kind === 'function' || isDot) {
       throw new TemplateFault(`unexpected .${next.text}`, next.at, 'only objects have fields');
     }
     fields.push(next.text);
-    words.take();
+    reader.take();
   }
-  const after = words.peek();
+  const after = reader.peek();
   if (after?.glued === true && !(after.kind === 'mark' && after.text !== '(')) {
     throw new TemplateFault(`unexpected "${after.text}"`, after.at, 'separate values with a space');
   }
@@ -304,44 +306,44 @@ function isEnd(token: Token | undefined): boolean {
   return token === undefined || (token.kind === 'mark' && token.text !== '(');
 }
 
-function readCommand(words: Words, scope: Scope, depth: number): Command {
-  const first = readOperand(words, scope, depth);
+function readCommand(reader: TokenReader, scope: Scope, depth: number): Command {
+  const first = readOperand(reader, scope, depth);
   if (first.kind === 'constant' && first.value === null)
     throw new TemplateFault('nil is not a command', first.at);
   const values: Operand[] = [];
-  while (!isEnd(words.peek())) values.push(readOperand(words, scope, depth));
+  while (!isEnd(reader.peek())) values.push(readOperand(reader, scope, depth));
   return { first, values };
 }
 
 /** Parses `$x :=`, `$x =` or, for a range, `$i, $x :=`. */
 function readVariables(
-  words: Words,
+  reader: TokenReader,
   isRange: boolean,
 ): { readonly variables: readonly string[]; readonly assigns: boolean } {
   const variables: string[] = [];
   const isMark = (ahead: number, ...marks: readonly string[]) => {
-    const token = words.peek(ahead);
+    const token = reader.peek(ahead);
     return token?.kind === 'mark' && marks.includes(token.text);
   };
-  const hasTwo = words.peek(2)?.kind === 'variable' && isMark(1, ',') && isMark(3, ':=', '=');
-  const isDeclaration = words.peek()?.kind === 'variable' && (isMark(1, ':=', '=') || hasTwo);
+  const hasTwo = reader.peek(2)?.kind === 'variable' && isMark(1, ',') && isMark(3, ':=', '=');
+  const isDeclaration = reader.peek()?.kind === 'variable' && (isMark(1, ':=', '=') || hasTwo);
   if (!isDeclaration) return { variables, assigns: false };
-  if (hasTwo && !isRange) throw new TemplateFault('only range can declare two variables', words.at);
+  if (hasTwo && !isRange) throw new TemplateFault('only range can declare two variables', reader.at);
   for (let count = hasTwo ? 2 : 1; count > 0; count--) {
-    variables.push(words.take()?.text ?? '');
-    if (count > 1) words.take();
+    variables.push(reader.take()?.text ?? '');
+    if (count > 1) reader.take();
   }
-  return { variables, assigns: words.take()?.text === '=' };
+  return { variables, assigns: reader.take()?.text === '=' };
 }
 
 /** Parses `$x := a b | c d` up to a closing parenthesis or the end. Throws TemplateFault. */
-function readPipeline(words: Words, scope: Scope, depth = 0, isRange = false): Pipeline {
-  const { at } = words;
+function readPipeline(reader: TokenReader, scope: Scope, depth = 0, isRange = false): Pipeline {
+  const { at } = reader;
   if (depth > MAX_DEPTH) throw new TemplateFault(`parentheses are nested more than ${MAX_DEPTH} deep`, at);
-  const { variables, assigns } = readVariables(words, isRange);
-  const commands = [readCommand(words, scope, depth)];
-  while (words.takeMark('|')) {
-    const command = readCommand(words, scope, depth);
+  const { variables, assigns } = readVariables(reader, isRange);
+  const commands = [readCommand(reader, scope, depth)];
+  while (reader.takeMark('|')) {
+    const command = readCommand(reader, scope, depth);
     if (
       command.first.kind === 'constant' ||
       (command.first.kind === 'dot' && command.first.fields.length === 0)

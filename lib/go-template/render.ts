@@ -35,20 +35,24 @@ function setVariables(
   state: RenderState,
 ): void {
   for (const [index, name] of variables.entries()) {
-    const known = assigns ? state.variables.findLast((variable) => variable.name === name) : undefined;
-    if (known === undefined) state.variables.push({ name, value: values[index] });
-    else known.value = values[index];
+    const existing = assigns ? state.variables.findLast((variable) => variable.name === name) : undefined;
+    if (existing === undefined) state.variables.push({ name, value: values[index] });
+    else existing.value = values[index];
   }
 }
 
 /** Returns the keys and items for `range`. */
-function itemsOf(value: unknown, at: number): Iterable<readonly [place: unknown, item: unknown]> {
-  const found = plain(value);
-  if (found === undefined || found === null) return [];
-  if (isList(found)) return found.entries();
-  if (isTable(found)) return sortedEntries(found);
-  if (typeof found === 'number' && Number.isInteger(found)) return numbersBelow(found);
-  throw new TemplateFault(`range can't iterate over ${typeName(found)}`, at, 'range takes lists and objects');
+function itemsOf(value: unknown, at: number): Iterable<readonly [key: unknown, item: unknown]> {
+  const collection = plain(value);
+  if (collection === undefined || collection === null) return [];
+  if (isList(collection)) return collection.entries();
+  if (isTable(collection)) return sortedEntries(collection);
+  if (typeof collection === 'number' && Number.isInteger(collection)) return numbersBelow(collection);
+  throw new TemplateFault(
+    `range can't iterate over ${typeName(collection)}`,
+    at,
+    'range takes lists and objects',
+  );
 }
 
 function* numbersBelow(count: number): Iterable<readonly [number, number]> {
@@ -58,19 +62,19 @@ function* numbersBelow(count: number): Iterable<readonly [number, number]> {
 function runLoop({ pipeline, body, otherwise }: Choice, dot: unknown, state: RenderState): Outcome {
   const value = evaluate(pipeline, dot, state);
   let isEmpty = true;
-  for (const [place, item] of itemsOf(value, pipeline.at)) {
+  for (const [key, item] of itemsOf(value, pipeline.at)) {
     isEmpty = false;
     const outerCount = state.variables.length;
-    setVariables(pipeline, pipeline.variables.length === 2 ? [place, item] : [item], state);
-    const outcome = runAll(body, item, state);
+    setVariables(pipeline, pipeline.variables.length === 2 ? [key, item] : [item], state);
+    const outcome = runStatements(body, item, state);
     state.variables.length = outerCount;
     if (outcome === 'break') break;
   }
-  return isEmpty ? runAll(otherwise, dot, state) : 'done';
+  return isEmpty ? runStatements(otherwise, dot, state) : 'done';
 }
 
 function runChoice(choice: Choice, dot: unknown, state: RenderState): Outcome {
-  const known = state.variables.length;
+  const outerCount = state.variables.length;
   let outcome: Outcome;
   if (choice.kind === 'range') {
     outcome = runLoop(choice, dot, state);
@@ -79,9 +83,9 @@ function runChoice(choice: Choice, dot: unknown, state: RenderState): Outcome {
     setVariables(choice.pipeline, [value], state);
     const isChosen = isTrue(value);
     const inner = isChosen && choice.kind === 'with' ? value : dot;
-    outcome = runAll(isChosen ? choice.body : choice.otherwise, inner, state);
+    outcome = runStatements(isChosen ? choice.body : choice.otherwise, inner, state);
   }
-  state.variables.length = known;
+  state.variables.length = outerCount;
   return outcome;
 }
 
@@ -96,7 +100,7 @@ function callTemplate(
   if (state.calls >= MAX_CALLS)
     throw new TemplateFault(`template calls are nested more than ${MAX_CALLS} deep`, at);
   const value = data === undefined ? undefined : evaluate(data, dot, state);
-  runAll(body, value, { ...state, variables: [{ name: '$', value }], calls: state.calls + 1 });
+  runStatements(body, value, { ...state, variables: [{ name: '$', value }], calls: state.calls + 1 });
 }
 
 function write(text: string, at: number, state: RenderState): void {
@@ -104,7 +108,7 @@ function write(text: string, at: number, state: RenderState): void {
   state.output.push(text);
 }
 
-function runOne(statement: Statement, dot: unknown, state: RenderState): Outcome {
+function runStatement(statement: Statement, dot: unknown, state: RenderState): Outcome {
   switch (statement.kind) {
     case 'text':
       write(statement.text, 0, state);
@@ -131,10 +135,10 @@ function runOne(statement: Statement, dot: unknown, state: RenderState): Outcome
   }
 }
 
-function runAll(statements: readonly Statement[], dot: unknown, state: RenderState): Outcome {
+function runStatements(statements: readonly Statement[], dot: unknown, state: RenderState): Outcome {
   for (const statement of statements) {
     spend(state, STEP_EFFORT, 0);
-    const outcome = runOne(statement, dot, state);
+    const outcome = runStatement(statement, dot, state);
     if (outcome !== 'done') return outcome;
   }
   return 'done';
@@ -143,7 +147,7 @@ function runAll(statements: readonly Statement[], dot: unknown, state: RenderSta
 export interface RenderOptions {
   /** The available functions; absent = those of the command line. */
   readonly functions?: Functions | undefined;
-  /** The maximum number of steps and characters. */
+  /** The work limit: each character of output costs 1, and each evaluation step costs `STEP_EFFORT`. */
   readonly maxEffort?: number;
   /** True when a missing value is an error; otherwise it prints as `<no value>`. */
   readonly failsOnNil?: boolean;
@@ -158,13 +162,13 @@ export function renderTemplate(
   const output: string[] = [];
   const variables = [{ name: '$', value: data }];
   const state = { functions, variables, effort: { left: maxEffort } };
-  runAll(template.body, data, { ...state, template, output, calls: 0, failsOnNil });
+  runStatements(template.body, data, { ...state, template, output, calls: 0, failsOnNil });
   return output.join('');
 }
 
-/** The default limit of steps and characters for rendering one object. */
+/** The default work limit for rendering one object. */
 const MAX_EFFORT = 50_000_000;
-/** The cost of a step in characters. */
+/** The cost of one evaluation step; one character of output costs 1. */
 const STEP_EFFORT = 25;
 
 /** A variable hides earlier ones with the same name. */
@@ -176,11 +180,11 @@ interface Variable {
 interface EvaluationState {
   readonly functions: Functions;
   readonly variables: Variable[];
-  /** The remaining steps and characters, in characters. */
+  /** The remaining part of the work limit. */
   readonly effort: { left: number };
 }
 
-/** Throws when a template runs too long or writes too much. */
+/** Deducts `cost` from the work limit. Throws when a template runs too long or writes too much. */
 function spend({ effort }: EvaluationState, cost: number, at: number): void {
   effort.left -= cost;
   if (effort.left < 0)
@@ -189,11 +193,11 @@ function spend({ effort }: EvaluationState, cost: number, at: number): void {
 
 function unknownField(name: string, owner: TemplateObject, at: number): TemplateFault {
   const names = owner.names();
-  const near = nearestWord(name, names);
+  const suggestion = nearestWord(name, names);
   const help =
-    near === null
-      ? `available fields: ${names.map((known) => `.${known}`).join(' ')}`
-      : `did you mean .${near}?`;
+    suggestion === null
+      ? `available fields: ${names.map((field) => `.${field}`).join(' ')}`
+      : `did you mean .${suggestion}?`;
   return new TemplateFault(`unknown field .${name}`, at, help);
 }
 
@@ -245,7 +249,7 @@ function startOf(operand: Operand, dot: unknown, state: EvaluationState): unknow
   }
 }
 
-/** If the value is a function, it is called with these arguments. */
+/** Evaluates an operand. If its value is a function, calls the function with `callArguments`. */
 function operandValue(
   operand: Operand,
   dot: unknown,
@@ -290,32 +294,32 @@ function callLogic(name: string, values: readonly (() => unknown)[], at: number)
   return value;
 }
 
-/** The last argument of the command is `before`, the result of the previous command, if there is one. */
+/** Runs a command. `piped` holds the result of the previous command, if any, which becomes the last argument. */
 function runCommand(
   { first, values }: Command,
   dot: unknown,
   state: EvaluationState,
-  before: readonly unknown[],
+  piped: readonly unknown[],
 ): unknown {
   if (first.kind !== 'function') {
     const argumentValues = values.map((value) => operandValue(value, dot, state));
-    return operandValue(first, dot, state, [...argumentValues, ...before]);
+    return operandValue(first, dot, state, [...argumentValues, ...piped]);
   }
   spend(state, STEP_EFFORT, first.at);
   if (first.name === 'and' || first.name === 'or') {
-    const later = [
+    const lazyArguments = [
       ...values.map((value) => () => operandValue(value, dot, state)),
-      ...before.map((value) => () => value),
+      ...piped.map((value) => () => value),
     ];
-    return callLogic(first.name, later, first.at);
+    return callLogic(first.name, lazyArguments, first.at);
   }
   const argumentValues = values.map((value) => operandValue(value, dot, state));
-  return callFunction(first.name, [...argumentValues, ...before], first.at, state);
+  return callFunction(first.name, [...argumentValues, ...piped], first.at, state);
 }
 
 /** Returns the result of a pipeline; the caller sets its variables. Throws TemplateFault. */
 function evaluate({ commands }: Pipeline, dot: unknown, state: EvaluationState): unknown {
-  let before: readonly unknown[] = [];
-  for (const command of commands) before = [runCommand(command, dot, state, before)];
-  return before[0];
+  let piped: readonly unknown[] = [];
+  for (const command of commands) piped = [runCommand(command, dot, state, piped)];
+  return piped[0];
 }

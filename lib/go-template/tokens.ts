@@ -6,7 +6,7 @@ export interface Token {
   /** The content of a string, the name of a field without its dot, or else the source text. */
   readonly text: string;
   readonly at: number;
-  /** True if no space precedes it: `.A.B` is one value, `.A .B` are two. */
+  /** True if no space precedes the token: `.A.B` is one value, but `.A .B` is two. */
   readonly glued: boolean;
 }
 
@@ -53,7 +53,7 @@ function makeTokenPatterns(): readonly TokenPattern[] {
   ];
 }
 
-/** Created for the first template, because this takes longer than the output of most lists. */
+/** Created lazily, because compiling these patterns takes longer than printing most lists. */
 let tokenPatterns: readonly TokenPattern[] | undefined;
 
 function matchAt(pattern: RegExp, text: string, position: number): string | undefined {
@@ -88,9 +88,9 @@ function readToken(
     const found = matchAt(pattern, text, position);
     if (found === undefined) continue;
     const end = position + found.length;
-    const place = { at: position, glued };
-    if (kind === 'quoted') return { token: { kind: 'text', text: unquote(found, position), ...place }, end };
-    if (kind === 'raw') return { token: { kind: 'text', text: found.slice(1, -1), ...place }, end };
+    const common = { at: position, glued };
+    if (kind === 'quoted') return { token: { kind: 'text', text: unquote(found, position), ...common }, end };
+    if (kind === 'raw') return { token: { kind: 'text', text: found.slice(1, -1), ...common }, end };
     if (kind === 'character') {
       const character = unquote(found, position);
       if ([...character].length !== 1)
@@ -99,14 +99,14 @@ function readToken(
           position,
           'write strings in double quotes',
         );
-      return { token: { kind: 'number', text: String(character.codePointAt(0)), ...place }, end };
+      return { token: { kind: 'number', text: String(character.codePointAt(0)), ...common }, end };
     }
     // `1a` and `.A$` are invalid.
     const isComplete =
       !['number', 'field', 'variable', 'word'].includes(kind) ||
       !/[\p{L}\p{Nd}_$"'`]/u.test(text.charAt(end));
     if (!isComplete) break;
-    return { token: { kind, text: kind === 'field' ? found.slice(1) : found, ...place }, end };
+    return { token: { kind, text: kind === 'field' ? found.slice(1) : found, ...common }, end };
   }
   const rest = text.slice(position).split('}}', 1)[0] ?? '';
   if (/^[{}]/.test(rest)) throw new TemplateFault('unclosed action', position, 'close it with "}}"');
@@ -147,8 +147,8 @@ function readComment(text: string, start: number, position: number): Action {
 }
 
 /**
- * `{{- ` and ` -}}` trim the adjacent whitespace; comments are dropped. `convertText` changes the text
- * outside of actions. Throws TemplateFault.
+ * Splits a template into text and actions. `{{- ` and ` -}}` trim the adjacent whitespace; comments are dropped.
+ * `convertText` changes the text outside of actions. Throws TemplateFault.
  */
 export function splitTemplate(
   text: string,
@@ -160,10 +160,10 @@ export function splitTemplate(
   while (position < text.length) {
     const start = text.indexOf('{{', position);
     const between = convertText(text.slice(position, start < 0 ? text.length : start));
-    const kept = isTrimming ? between.replace(/^[ \t\r\n]+/, '') : between;
+    const startTrimmed = isTrimming ? between.replace(/^[ \t\r\n]+/, '') : between;
     const trimsBefore = start >= 0 && /^-[ \t\r\n]/.test(text.slice(start + 2, start + 4));
-    const shown = trimsBefore ? trimEnd(kept) : kept;
-    if (shown !== '') segments.push({ kind: 'text', text: shown });
+    const literal = trimsBefore ? trimEnd(startTrimmed) : startTrimmed;
+    if (literal !== '') segments.push({ kind: 'text', text: literal });
     if (start < 0) break;
     const comment = matchAt(COMMENT, text, start);
     const action =
@@ -178,7 +178,7 @@ export function splitTemplate(
   return segments;
 }
 
-/** A regular expression would take quadratic time. */
+/** Removes trailing whitespace. Uses a loop, because a regular expression would take quadratic time. */
 function trimEnd(text: string): string {
   let end = text.length;
   while (end > 0 && ' \t\r\n'.includes(text.charAt(end - 1))) end--;

@@ -1,13 +1,13 @@
 /** Data with its own field names, like Go's structs; all other data is plain JSON. */
 export abstract class TemplateObject {
-  /** Returns undefined for an unknown field. A function gets the arguments after the field. */
+  /** Returns a field; undefined if it is unknown. A field that is a function is called with the arguments after it. */
   abstract field(name: string): unknown;
   /** Returns the names of the fields, for error messages. */
   abstract names(): readonly string[];
   /** Returns the fields for `json`, in order. */
   abstract entries(): readonly (readonly [name: string, value: unknown])[];
 
-  /** Returns the printed form; without it, a Go struct is printed. */
+  /** Returns the printed form. The default looks like a Go struct. */
   text(): string {
     return `{${this.entries()
       .map(([, field]) => textOf(field))
@@ -67,21 +67,21 @@ export function sortedEntries(table: Table): readonly (readonly [key: string, va
 }
 
 export function typeName(value: unknown): string {
-  const found = plain(value);
-  if (found === undefined || found === null) return 'nil';
-  if (typeof found === 'string') return 'a string';
-  if (typeof found === 'boolean') return 'a boolean';
-  if (typeof found === 'number' || typeof found === 'bigint') return 'a number';
-  if (typeof found === 'function') return 'a function';
-  return isList(found) ? 'a list' : 'an object';
+  const data = plain(value);
+  if (data === undefined || data === null) return 'nil';
+  if (typeof data === 'string') return 'a string';
+  if (typeof data === 'boolean') return 'a boolean';
+  if (typeof data === 'number' || typeof data === 'bigint') return 'a number';
+  if (typeof data === 'function') return 'a function';
+  return isList(data) ? 'a list' : 'an object';
 }
 
 /** Reports whether Go's `if` treats the value as true: everything except false, 0, nil and empty values. */
 export function isTrue(value: unknown): boolean {
-  const found = plain(value);
-  if (isList(found)) return found.length > 0;
-  if (isTable(found)) return Object.keys(found).length > 0;
-  return found !== 0n && Boolean(found);
+  const data = plain(value);
+  if (isList(data)) return data.length > 0;
+  if (isTable(data)) return Object.keys(data).length > 0;
+  return data !== 0n && Boolean(data);
 }
 
 const MIN_EXPONENT = -4;
@@ -120,17 +120,17 @@ function jsonOf(key: string, value: unknown): string {
 
 /** Encodes JSON like Docker's `json`: on one line, maps sorted by key, objects in field order. */
 export function jsonText(value: unknown): string {
-  const found = plain(value);
-  if (typeof found === 'bigint') return found.toString();
-  if (isList(found)) return `[${found.map(jsonText).join(',')}]`;
-  if (found instanceof TemplateObject)
-    return `{${found
+  const data = plain(value);
+  if (typeof data === 'bigint') return data.toString();
+  if (isList(data)) return `[${data.map(jsonText).join(',')}]`;
+  if (data instanceof TemplateObject)
+    return `{${data
       .entries()
       .map(([key, item]) => jsonOf(key, item))
       .join(',')}}`;
-  if (isTable(found))
-    return `{${sortedEntries(found)
+  if (isTable(data))
+    return `{${sortedEntries(data)
       .map(([key, item]) => jsonOf(key, item))
       .join(',')}}`;
-  return (JSON.stringify(found) ?? 'null').replaceAll('\u2028', '\\u2028').replaceAll('\u2029', '\\u2029');
+  return (JSON.stringify(data) ?? 'null').replaceAll('\u2028', '\\u2028').replaceAll('\u2029', '\\u2029');
 }

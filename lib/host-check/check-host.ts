@@ -10,7 +10,7 @@ import { controlGroupFinding, kernelFindings } from './kernel-check.ts';
 import { type PeerFacts, peerFindings } from './peer-check.ts';
 import { portFindings } from './port-check.ts';
 
-/** Facts from a node that runs Skep. Other machines are checked with the defaults. */
+/** The swarm settings of a node that runs Skep. A machine without Skep is checked with the defaults. */
 export interface SwarmFacts {
   readonly ports: ChosenPorts;
   readonly isWorker: boolean;
@@ -75,8 +75,8 @@ function selinuxFinding(selinux: SelinuxFacts | null): Finding {
     return worse(subject, 'the policy has no label for containers: they run without one', LOAD_POLICY);
   const { type } = contexts.program;
   if (canStart) return fine(subject, `containers run as ${type}, each with its own level`);
-  const isOwn = type === OWN_CONTEXTS.program.type;
-  const remedy = isOwn ? 'restorecon -R /usr/lib/skep && systemctl restart skepd' : LOAD_POLICY;
+  const isSkepPolicy = type === OWN_CONTEXTS.program.type;
+  const remedy = isSkepPolicy ? 'restorecon -R /usr/lib/skep && systemctl restart skepd' : LOAD_POLICY;
   return worse(
     subject,
     `the policy does not allow skepd to start ${type}: containers run without a label`,
@@ -84,7 +84,7 @@ function selinuxFinding(selinux: SelinuxFacts | null): Finding {
   );
 }
 
-/** The first version that takes new tasks without a reload. */
+/** The first version of HAProxy that can add backends without a reload. */
 const OLDEST_HAPROXY = [2, 6] as const;
 
 /** Reports whether this version can serve the domains of services. */
@@ -106,10 +106,10 @@ function webServerFinding(version: string | null): Finding {
 
 /** With less free space, managers soon cannot write their log, and nodes cannot pull images. */
 const MIN_FREE_BYTES = 100 * 1024 * 1024;
-/** Skep removes unused images above 85 %. A fuller disk therefore contains other files. */
+/** Skep removes unused images above 85 % disk usage, so a fuller disk is filled by other files. */
 const NEARLY_FULL_SHARE = 0.9;
 
-/** File systems that cannot contain the writable layer of an overlay. */
+/** File systems that cannot hold the writable layer of overlayfs. */
 const UNWRITABLE_BY_OVERLAY = /^(?:nfs4?|cifs|smb3?|vfat|exfat|ntfs3?|fuse.*|9p|overlay|aufs|ecryptfs)$/;
 
 const OTHER_DISK = 'mount a disk with ext4, xfs or btrfs';
@@ -156,16 +156,16 @@ interface NamedSubnet {
 const SET_POOL = 'skep swarm init --default-addr-pool SUBNET';
 
 function overlaps(left: string, right: string): boolean {
-  const [one, other] = [parseBlock(left), parseBlock(right)];
-  return one !== undefined && other !== undefined && blocksOverlap(one, other);
+  const [leftBlock, rightBlock] = [parseBlock(left), parseBlock(right)];
+  return leftBlock !== undefined && rightBlock !== undefined && blocksOverlap(leftBlock, rightBlock);
 }
 
 function covers(route: string, pool: string): boolean {
-  const [one, other] = [parseBlock(route), parseBlock(pool)];
+  const [routeBlock, poolBlock] = [parseBlock(route), parseBlock(pool)];
   return (
-    one !== undefined &&
-    other !== undefined &&
-    one.prefixLength <= other.prefixLength &&
+    routeBlock !== undefined &&
+    poolBlock !== undefined &&
+    routeBlock.prefixLength <= poolBlock.prefixLength &&
     overlaps(route, pool)
   );
 }
@@ -185,16 +185,16 @@ function addressFindings(
       worse(subject, text, `skep network create --subnet OTHER, and move the services of ${name} there`),
     ];
   });
-  const open = pools.filter((pool) => !routes.some((route) => covers(route, pool)));
-  if (open.length === 0 && pools.length > 0) {
+  const usablePools = pools.filter((pool) => !routes.some((route) => covers(route, pool)));
+  if (usablePools.length === 0 && pools.length > 0) {
     const text = `routes of this machine cover ${pools.join(', ')}, the address pool of overlay networks`;
     return [...conflicts, fails(subject, text, SET_POOL)];
   }
   if (conflicts.length > 0) return conflicts;
-  const avoided = routes.filter((route) => open.some((pool) => overlaps(route, pool)));
+  const avoided = routes.filter((route) => usablePools.some((pool) => overlaps(route, pool)));
   const text =
     avoided.length === 0
-      ? `no route of this machine overlaps ${open.join(', ')}`
+      ? `no route of this machine overlaps ${usablePools.join(', ')}`
       : `overlay networks avoid ${avoided.join(', ')}`;
   return [fine(subject, text)];
 }

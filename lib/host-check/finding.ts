@@ -1,13 +1,13 @@
-/** With `worse`, Skep works, but some of its features do not. `fails` means that a main part does not work. */
+/** `fine`: no problem. `worse`: Skep works, but some features do not. `fails`: a main part of Skep does not work. */
 export type FindingState = 'fine' | 'worse' | 'fails';
 
 export interface Finding {
   /** The checked part of the machine: `disk`. */
   readonly subject: string;
   readonly state: FindingState;
-  /** The state and its consequence. */
+  /** What was found, and its consequence. */
   readonly text: string;
-  /** The command or step that fixes it; empty when there is none. */
+  /** The command or step that fixes the problem; empty if there is none. */
   readonly remedy: string;
 }
 

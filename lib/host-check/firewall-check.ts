@@ -2,7 +2,7 @@ import { type ChosenPorts, nodePorts } from '../network/ports.ts';
 import { type Finding, fails, fine, worse } from './finding.ts';
 import type { FilterChain, FirewallFacts, OtherProgramFacts } from './host-facts.ts';
 
-/** The version of Ubuntu 22.04. Earlier ones cannot map a published port to an address with another port. */
+/** The nftables version of Ubuntu 22.04. Earlier versions cannot map a published port to another address and port. */
 const OLDEST_NFT = [1, 0, 2] as const;
 const NEWER_SYSTEM = 'upgrade to Debian 12, Ubuntu 22.04, or another system with nftables 1.0.2 or newer';
 
@@ -30,12 +30,14 @@ function chainName({ family, table, name }: FilterChain): string {
 
 /** Formats ports: `2377,2378,7946/tcp`. */
 function portList(chosen: ChosenPorts, protocol: 'tcp' | 'udp'): string {
-  const ports = nodePorts(chosen).filter((each) => each.protocol === protocol);
+  const ports = nodePorts(chosen).filter((entry) => entry.protocol === protocol);
   return `${ports.map(({ port }) => port).join(',')}/${protocol}`;
 }
 
-/** Returns commands that open a chain of the user. Skep does not change these chains. */
-function openChain(chain: FilterChain, chosen: ChosenPorts): string {
+/**
+ * Returns the commands that let Skep's traffic through a chain of the user, because Skep does not change such chains.
+ */
+function commandsToOpen(chain: FilterChain, chosen: ChosenPorts): string {
   const add = `nft insert rule ${chainName(chain)}`;
   if (chain.hook === 'forward')
     return `${add} iifname '{ "skt*", "skep*" }' accept; ${add} oifname '{ "skt*", "skep*" }' accept`;
@@ -56,16 +58,16 @@ export function firewallFindings(
   const dropping = chains.filter(({ table, policy }) => policy === 'drop' && !OWN_TABLES.includes(table));
   const shared = dropping.filter(isShared);
   const foreign = dropping.filter((chain) => !isShared(chain));
-  const found = [
+  const problems = [
     ...(firewalldBlocks ? [firewalldFinding(chosen)] : []),
     ...(ufwBlocks && !isWorker ? [ufwFinding(chosen)] : []),
     ...foreign.map((chain) => {
-      const lost =
+      const consequence =
         chain.hook === 'forward' ? 'tasks have no network access' : 'other nodes cannot reach this one';
       return fails(
         subject,
-        `${chainName(chain)} drops all traffic that no rule accepts: ${lost}`,
-        openChain(chain, chosen),
+        `${chainName(chain)} drops all traffic that no rule accepts: ${consequence}`,
+        commandsToOpen(chain, chosen),
       );
     }),
     ...(shared.length > 0 && !hasIptables
@@ -78,7 +80,7 @@ export function firewallFindings(
         ]
       : []),
   ];
-  if (found.length > 0) return found;
+  if (problems.length > 0) return problems;
   const text =
     shared.length === 0
       ? 'no other rule drops the traffic of Skep'

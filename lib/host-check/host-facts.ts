@@ -14,9 +14,9 @@ export interface KernelFacts {
 }
 
 export interface ControlGroupFacts {
-  /** Null if none are mounted; 1 if both versions are. */
+  /** Null if cgroups are not mounted; 1 if both versions are mounted. */
   readonly version: 1 | 2 | null;
-  /** The names in this version: `io` is `blkio` in version 1. */
+  /** The names of the controllers, which depend on the version: `io` is `blkio` in version 1. */
   readonly controllers: readonly string[];
 }
 
@@ -27,7 +27,7 @@ export interface DiskFacts {
   readonly isReadOnly: boolean;
   readonly sizeBytes: number;
   readonly freeBytes: number;
-  /** 0 for file systems without a fixed number. */
+  /** The number of inodes; 0 for file systems without a fixed number. */
   readonly files: number;
   readonly freeFiles: number;
 }
@@ -38,11 +38,11 @@ export interface PortHolder {
   readonly port: number;
   /** The local address; empty for all addresses. */
   readonly address: string;
-  /** Null for a socket of the kernel, or when only root can read it. */
+  /** Null for a socket of the kernel, or if the owner cannot be read without root. */
   readonly pid: number | null;
   /** Empty for a socket of the kernel. */
   readonly program: string;
-  /** True when its command line contains the name of Skep's daemon. */
+  /** True if the command line of the process contains the name of Skep's daemon. */
   readonly isSkep: boolean;
 }
 
@@ -60,7 +60,7 @@ export interface FirewallFacts {
   /** The version of `nft`; empty when unknown, null when it cannot be run. */
   readonly nftVersion: string | null;
   readonly hasIptables: boolean;
-  /** Null when they cannot be read: without root, or without nft. */
+  /** Null if the chains cannot be read: without root, or without nft. */
   readonly chains: readonly FilterChain[] | null;
   /** True when ufw is active and blocks new nodes from the managers' port. */
   readonly ufwBlocks: boolean;
@@ -85,7 +85,7 @@ export interface AppArmorFacts {
 
 /** Facts about a machine with SELinux enabled, enforcing or not. */
 export interface SelinuxFacts {
-  /** Null when the policy has none for containers. */
+  /** Null if the policy defines no contexts for containers. */
   readonly contexts: ContainerContexts | null;
   /** True when the policy allows this process to start programs with the contexts. */
   readonly canStart: boolean;

@@ -4,11 +4,11 @@ import type { ControlGroupFacts, KernelFacts, KernelFeature } from './host-facts
 
 /** The first kernel with mount_setattr(2), which every mount of a container needs. */
 const OLDEST_KERNEL = [5, 12] as const;
-/** The first kernel that maps the owners of files in an overlay. */
+/** The first kernel that supports ID-mapped mounts in overlayfs. */
 const MAPPED_OVERLAY_KERNEL = [5, 19] as const;
 
 const NEWER_KERNEL = 'apt-get install linux-image-amd64 && reboot';
-/** A newer system, because the kernel package of the current one may be as old. */
+/** Recommends a newer distribution, because the current distribution may have no newer kernel. */
 const NEWER_SYSTEM = 'upgrade to Debian 12, or boot a kernel 6.1 or newer';
 
 export function versionFinding(release: string): Finding {
@@ -25,27 +25,30 @@ export function versionFinding(release: string): Finding {
 
 /** The consequences of a missing feature. Skep needs all features that are not `optional`. */
 const FEATURES: Readonly<
-  Record<KernelFeature, { readonly lost: string; readonly module: string; optional?: true }>
+  Record<KernelFeature, { readonly consequence: string; readonly module: string; optional?: true }>
 > = {
-  overlay: { lost: 'containers have no root file system', module: 'overlay' },
-  veth: { lost: 'containers have no network', module: 'veth' },
-  nftables: { lost: 'ports cannot be published, and services have no virtual address', module: 'nf_tables' },
-  vxlan: { lost: 'tasks cannot reach tasks on other nodes', module: 'vxlan' },
+  overlay: { consequence: 'containers have no root file system', module: 'overlay' },
+  veth: { consequence: 'containers have no network', module: 'veth' },
+  nftables: {
+    consequence: 'ports cannot be published, and services have no virtual address',
+    module: 'nf_tables',
+  },
+  vxlan: { consequence: 'tasks cannot reach tasks on other nodes', module: 'vxlan' },
   wireguard: {
-    lost: 'tasks on encrypted networks run on other nodes',
+    consequence: 'tasks on encrypted networks run on other nodes',
     module: 'wireguard',
     optional: true,
   },
 };
 
 function featureFinding(feature: KernelFeature, { features, hasModules, release }: KernelFacts): Finding {
-  const { lost, module, optional } = FEATURES[feature];
+  const { consequence, module, optional } = FEATURES[feature];
   const presence = features[feature];
   if (presence === 'here') return fine(feature, 'available');
   if (presence === 'unknown') return fine(feature, 'cannot tell whether the kernel supports it');
   const text = hasModules
-    ? `the kernel has no module ${module}: ${lost}`
-    : `the modules of kernel ${release} are no longer on the disk: ${lost}`;
+    ? `the kernel has no module ${module}: ${consequence}`
+    : `the modules of kernel ${release} are no longer on the disk: ${consequence}`;
   const remedy = hasModules ? NEWER_KERNEL : 'reboot';
   return optional ? worse(feature, text, remedy) : fails(feature, text, remedy);
 }
@@ -56,7 +59,7 @@ export function kernelFindings(kernel: KernelFacts): readonly Finding[] {
 }
 
 /** Controllers by their names in both versions, with the options that need them. */
-const CONTROLLERS: readonly (readonly [names: readonly string[], lost: string, needed: boolean])[] = [
+const CONTROLLERS: readonly (readonly [names: readonly string[], consequence: string, needed: boolean])[] = [
   [['cpu'], '--limit-cpu and --cpus', true],
   [['memory'], '--limit-memory and --memory', true],
   [['pids'], '--limit-pids', true],
@@ -77,7 +80,7 @@ export function controlGroupFinding({ version, controllers }: ControlGroupFacts)
   if (missing.length === 0)
     return fine(subject, `version ${version}, with all the controllers that limits need`);
   const names = missing.map(([[name]]) => name).join(', ');
-  const text = `version ${version} without ${names}: ${missing.map(([, lost]) => lost).join(', ')} have no effect`;
+  const text = `version ${version} without ${names}: ${missing.map(([, consequence]) => consequence).join(', ')} have no effect`;
   const remedy = names.includes('memory') ? ENABLE_MEMORY : '';
   // Without these controllers, containers start in version 2, but not in version 1.
   const isNeeded = missing.some(([, , needed]) => needed);

@@ -1,6 +1,6 @@
 import type { ControlGroupFacts, KernelFacts, KernelFeature, Presence } from './host-facts.ts';
 
-/** Files about the kernel; null for a missing file. */
+/** The contents of the files that describe the kernel; null for a missing file. */
 export interface KernelTexts {
   readonly release: string;
   /** The kernel's configuration: `CONFIG_VXLAN=m`. */
@@ -28,10 +28,10 @@ function presenceOf(feature: KernelFeature, texts: KernelTexts): Presence {
     new RegExp(`^${module} `, 'm').test(loaded) || new RegExp(`\\t${module}$`, 'm').test(fileSystems);
   const onDisk = new RegExp(`/${module}\\.ko`).test(`${modules ?? ''}\n${builtin ?? ''}`);
   if (isInUse || onDisk) return 'here';
-  const chosen =
+  const configValue =
     config === null ? undefined : (new RegExp(`^${option}=([ym])`, 'm').exec(config)?.[1] ?? 'n');
-  if (chosen === 'y') return 'here';
-  return chosen === undefined && modules === null ? 'unknown' : 'missing';
+  if (configValue === 'y') return 'here';
+  return configValue === undefined && modules === null ? 'unknown' : 'missing';
 }
 
 export function kernelFactsOf(texts: KernelTexts): KernelFacts {

@@ -12,18 +12,19 @@ export function mountOf(mountinfo: string, path: string): { fileSystem: string; 
     const mountPoint = escaped.replace(/\\([0-7]{3})/g, (_, octal: string) =>
       String.fromCharCode(Number.parseInt(octal, 8)),
     );
-    const isAbove = mountPoint !== '' && `${path}/`.startsWith(mountPoint === '/' ? '/' : `${mountPoint}/`);
+    const containsPath =
+      mountPoint !== '' && `${path}/`.startsWith(mountPoint === '/' ? '/' : `${mountPoint}/`);
     // A later mount at the same path hides earlier ones.
-    if (!isAbove || mountPoint.length < longestMountPoint) continue;
+    if (!containsPath || mountPoint.length < longestMountPoint) continue;
     longestMountPoint = mountPoint.length;
-    const [fileSystem = '', , ofFileSystem = ''] = after.split(' ');
-    const isReadOnly = [options, ofFileSystem].some((words) => words.split(',').includes('ro'));
+    const [fileSystem = '', , superblockOptions = ''] = after.split(' ');
+    const isReadOnly = [options, superblockOptions].some((words) => words.split(',').includes('ro'));
     found = { fileSystem, isReadOnly };
   }
   return found;
 }
 
-/** Formats an address of /proc/net; empty for all addresses. IPv6 addresses stay as they are. */
+/** Formats a hexadecimal address from /proc/net; empty for the wildcard address. IPv6 addresses stay hexadecimal. */
 function addressText(hex: string): string {
   if (/^0+$/.test(hex)) return '';
   return hex.length === 8 ? formatAddress(numberOfTable(hex)) : hex;

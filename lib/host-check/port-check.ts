@@ -13,7 +13,7 @@ function holderName({ program, pid }: PortHolder): string {
   return pid === null ? program : `${program} (pid ${pid})`;
 }
 
-/** Returns the program that blocks a port. Sockets of the kernel do not block it, because VXLAN devices share one. */
+/** Returns the program that occupies a port. Kernel sockets do not count, because VXLAN devices can share a socket. */
 function holderOf(
   { protocol, port }: NodePort,
   host: string,
@@ -28,8 +28,8 @@ function holderOf(
   );
 }
 
-function howToFree(wanted: NodePort, { pid }: PortHolder): string {
-  return `${pid === null ? 'stop that program' : `kill ${pid}`}, or ${wanted.changeCommand}`;
+function howToFree(nodePort: NodePort, { pid }: PortHolder): string {
+  return `${pid === null ? 'stop that program' : `kill ${pid}`}, or ${nodePort.changeCommand}`;
 }
 
 /** Checks whether each port is free or used by Skep. `isWorker`: the node is in a swarm and not a manager. */
@@ -38,23 +38,23 @@ export function portFindings(
   holders: readonly PortHolder[],
   isWorker: boolean,
 ): readonly Finding[] {
-  return nodePorts(chosen).map((wanted) => {
-    const subject = nameOf(wanted);
-    const holder = holderOf(wanted, ALL_ADDRESSES, holders);
+  return nodePorts(chosen).map((nodePort) => {
+    const subject = nameOf(nodePort);
+    const holder = holderOf(nodePort, ALL_ADDRESSES, holders);
     if (holder === undefined || holder.isSkep) {
       const isUsed = holders.some(
-        ({ protocol, port }) => protocol === wanted.protocol && port === wanted.port,
+        ({ protocol, port }) => protocol === nodePort.protocol && port === nodePort.port,
       );
-      return fine(subject, `${isUsed ? 'used by Skep' : 'free'}, for ${wanted.use}`);
+      return fine(subject, `${isUsed ? 'used by Skep' : 'free'}, for ${nodePort.use}`);
     }
-    const text = `in use by ${holderName(holder)}; Skep needs it for ${wanted.use}`;
-    const remedy = howToFree(wanted, holder);
-    return isWorker && wanted.ofManagers ? worse(subject, text, remedy) : fails(subject, text, remedy);
+    const text = `in use by ${holderName(holder)}; Skep needs it for ${nodePort.use}`;
+    const remedy = howToFree(nodePort, holder);
+    return isWorker && nodePort.ofManagers ? worse(subject, text, remedy) : fails(subject, text, remedy);
   });
 }
 
 /**
- * Throws FAILED_PRECONDITION when another program than `ownPid` uses a port that the node needs. `host` is the address
+ * Throws FAILED_PRECONDITION if a process other than `ownPid` uses a port that the node needs. `host` is the address
  * that managers listen on.
  */
 export function requireFreePorts(
@@ -64,12 +64,12 @@ export function requireFreePorts(
   ownPid: number,
 ): void {
   const others = holders.filter(({ pid }) => pid !== ownPid);
-  for (const wanted of needed) {
-    const holder = holderOf(wanted, wanted.protocol === 'tcp' ? host : ALL_ADDRESSES, others);
+  for (const nodePort of needed) {
+    const holder = holderOf(nodePort, nodePort.protocol === 'tcp' ? host : ALL_ADDRESSES, others);
     if (holder === undefined) continue;
     throw failedPrecondition(
-      `${nameOf(wanted)}, needed for ${wanted.use}, is in use by ${holderName(holder)}`,
-      { help: howToFree(wanted, holder) },
+      `${nameOf(nodePort)}, needed for ${nodePort.use}, is in use by ${holderName(holder)}`,
+      { help: howToFree(nodePort, holder) },
     );
   }
 }

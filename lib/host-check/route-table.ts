@@ -9,7 +9,7 @@ import {
 } from '../network/ip-address.ts';
 import { OVERLAY_LINK, TASK_LINK_PREFIX } from '../network/link-names.ts';
 
-/** Only routers have more. */
+/** The most routes that a node reports. Only routers have more. */
 export const MAX_HOST_ROUTES = 64;
 
 /** Flags of the kernel's tables (linux/route.h, linux/ipv6_route.h). */

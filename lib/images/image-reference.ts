@@ -1,7 +1,7 @@
 import { invalidArgument } from '../errors.ts';
 import { parseAddress6 } from '../network/ip-address.ts';
 
-/** `domain` is `docker.io` when the text has none. */
+/** A parsed image reference. `domain` is `docker.io` if the text names no registry. */
 export interface ImageReference {
   readonly domain: string;
   /** `library/web` for a bare `web` of the default registry. */

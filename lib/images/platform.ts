@@ -12,8 +12,8 @@ const ARCHITECTURES: ReadonlySet<string> = new Set(
   `386 amd64 amd64p32 arm armbe arm64 arm64be loong64 mips mipsle mips64 mips64le mips64p32 mips64p32le ppc ppc64
    ppc64le riscv riscv64 s390 s390x sparc sparc64 wasm`.split(/\s+/),
 );
-/** Other names of architectures, from kernels, distributions and Node. */
-const OTHER_NAMES: Readonly<Record<string, readonly [architecture: string, variant?: string]>> = {
+/** Aliases of architectures, as kernels, distributions and Node.js name them. */
+const ARCHITECTURE_ALIASES: Readonly<Record<string, readonly [architecture: string, variant?: string]>> = {
   x86_64: ['amd64'],
   'x86-64': ['amd64'],
   x64: ['amd64'],
@@ -33,7 +33,7 @@ const MINORS_BETWEEN_ARM_8_AND_9 = 5;
 /** Returns the usual name of an architecture: `x86_64` is `amd64`. */
 export function normalArchitecture(name: string): string {
   const lower = name.toLowerCase();
-  return Object.hasOwn(OTHER_NAMES, lower) ? (OTHER_NAMES[lower]?.[0] ?? lower) : lower;
+  return Object.hasOwn(ARCHITECTURE_ALIASES, lower) ? (ARCHITECTURE_ALIASES[lower]?.[0] ?? lower) : lower;
 }
 
 function normalVariant(architecture: string, variant: string): string {
@@ -47,7 +47,7 @@ function normalVariant(architecture: string, variant: string): string {
 /** Returns the canonical form of a platform: `linux/x86_64` is `linux/amd64`, `linux/arm64/v8` is `linux/arm64`. */
 export function normalPlatform({ os, architecture, variant }: Platform): Platform {
   const system = os.toLowerCase();
-  const [, implied = variant] = OTHER_NAMES[architecture.toLowerCase()] ?? [];
+  const [, implied = variant] = ARCHITECTURE_ALIASES[architecture.toLowerCase()] ?? [];
   const name = normalArchitecture(architecture);
   return {
     os: system === 'macos' ? 'darwin' : system || 'linux',
@@ -69,7 +69,7 @@ function refuse(text: string, reason: string): never {
 }
 
 /**
- * Parses `os/architecture[/variant]`, or only one of the first two with the other from `host`. Throws INVALID_ARGUMENT.
+ * Parses `os/architecture[/variant]`, or an OS or architecture alone, which `host` completes. Throws INVALID_ARGUMENT.
  */
 export function parsePlatform(text: string, host: Platform): Platform {
   const parts = text.trim().split('/');
@@ -110,24 +110,24 @@ function arm64Variants(variant: string): readonly string[] {
  * Returns the platforms that a machine can run, best first: its own, older variants, and the compatible 32-bit
  * architecture.
  */
-function runnable(machine: Platform): readonly Platform[] {
-  const own = normalPlatform(machine);
-  const { architecture, variant } = own;
+function runnablePlatforms(machine: Platform): readonly Platform[] {
+  const native = normalPlatform(machine);
+  const { architecture, variant } = native;
   const platformsFor = (name: string, variants: readonly string[]) =>
-    variants.map((each) => normalPlatform({ ...own, architecture: name, variant: each }));
+    variants.map((candidate) => normalPlatform({ ...native, architecture: name, variant: candidate }));
   if (architecture === 'arm') return platformsFor('arm', armVariants(variant));
   if (architecture === 'arm64')
     return [...platformsFor('arm64', arm64Variants(variant)), ...platformsFor('arm', armVariants('v8'))];
-  if (architecture !== 'amd64') return [own];
+  if (architecture !== 'amd64') return [native];
   const level = Number(/^v([2-9])$/.exec(variant)?.[1] ?? 1);
   const older = Array.from({ length: level - 1 }, (_, index) => `v${level - 1 - index}`);
   return [...platformsFor('amd64', [variant, ...older]), ...platformsFor('386', [''])];
 }
 
-/** Ranks how well an image for `offered` runs on `wanted`: 0 is best, undefined is not at all. */
+/** Ranks how well an image for `offered` runs on `wanted`: 0 is best; undefined means that it does not run. */
 export function platformRank(wanted: Platform, offered: Platform): number | undefined {
   const text = formatPlatform(normalPlatform(offered));
-  const rank = runnable(wanted).findIndex((each) => formatPlatform(each) === text);
+  const rank = runnablePlatforms(wanted).findIndex((candidate) => formatPlatform(candidate) === text);
   return rank < 0 ? undefined : rank;
 }
 

@@ -4,7 +4,7 @@ import { invalid, quote } from '../validation/rule.ts';
 
 /** Text that begins like a hash: `$2y$05$…`, or `{SHA}…` of htpasswd. */
 const HASH_LIKE = /^(?:\$[a-z0-9]+\$|\{SHA\}.{28}$)/i;
-/** The methods of crypt(5) in Debian 12, which HAProxy calls. */
+/** The hash formats of crypt(5) in Debian 12. HAProxy uses crypt to check passwords. */
 const HASHES = [
   /^\$1\$[^$]{0,8}\$[./\w]{22}$/,
   /^\$5\$(?:rounds=\d+\$)?[^$]{0,16}\$[./\w]{43}$/,
@@ -12,7 +12,7 @@ const HASHES = [
   /^\$2[aby]\$\d\d\$[./\w]{53}$/,
   /^\$(?:y|gy|7)\$[./\w$]{40,200}$/,
 ];
-/** The methods that only htpasswd has. */
+/** The hash formats that only Apache's htpasswd has. */
 const APACHE_HASHES = [/^\$apr1\$[./\w]{0,8}\$[./\w]{22}$/, /^\{SHA\}[+/\w]{27}=$/];
 
 export function isPasswordHash(text: string): boolean {
@@ -51,11 +51,15 @@ export function requirePasswordHash(name: string, hash: string): void {
   throw invalid(subject, 'the password is not a hash of htpasswd or crypt(5)', help);
 }
 
-/** Parses a block of client addresses, or a single one. Throws INVALID_ARGUMENT. */
+/** Parses a CIDR block of client addresses, or a single address. Throws INVALID_ARGUMENT. */
 export function parseClients(text: string): string {
-  const typed = text.trim();
-  const isSingle = (parseAddress(typed) ?? parseAddress6(typed)) !== undefined;
-  const block = isSingle ? `${typed}/${typed.includes(':') ? 128 : 32}` : typed;
+  const trimmed = text.trim();
+  const isSingle = (parseAddress(trimmed) ?? parseAddress6(trimmed)) !== undefined;
+  const block = isSingle ? `${trimmed}/${trimmed.includes(':') ? 128 : 32}` : trimmed;
   if ((parseBlock(block) ?? parseBlock6(block)) !== undefined) return block;
-  throw invalid('allowed clients', `${quote(text)} is not a block of addresses`, 'for example 10.0.0.0/8');
+  throw invalid(
+    'allowed clients',
+    `${quote(text)} is not an IP address or CIDR block`,
+    'for example 10.0.0.0/8',
+  );
 }

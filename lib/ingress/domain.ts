@@ -4,12 +4,12 @@ import { parseAddress6 } from '../network/ip-address.ts';
 import { isHostname } from '../validation/name.ts';
 import { invalid, quote } from '../validation/rule.ts';
 
-/** The port of the tasks when a domain has none. */
+/** The port of the tasks when a domain specifies no port. */
 const DEFAULT_PORT = 80;
 const MAX_PATH_LENGTH = 1_000;
 
-function refuse(text: string, why: string, help = ''): SkepError {
-  return invalid(`domain ${quote(text)}`, why, help);
+function invalidDomain(text: string, reason: string, help = ''): SkepError {
+  return invalid(`domain ${quote(text)}`, reason, help);
 }
 
 /**
@@ -17,48 +17,60 @@ function refuse(text: string, why: string, help = ''): SkepError {
  * it: lowercase, international names in ASCII, no dot at the end. Throws INVALID_ARGUMENT.
  */
 export function parseHost(text: string): string {
-  const typed = text.trim();
-  const [, wildcard = '', name = ''] = /^(\*\.)?(.*)$/s.exec(typed) ?? [];
-  if (name === '') throw refuse(text, 'the host name is missing', 'for example shop.example.com');
+  const trimmed = text.trim();
+  const [, wildcard = '', name = ''] = /^(\*\.)?(.*)$/s.exec(trimmed) ?? [];
+  if (name === '') throw invalidDomain(text, 'the host name is missing', 'for example shop.example.com');
   if (name.includes('*'))
-    throw refuse(text, '"*" can only be the first part of a name', 'for example *.example.com');
+    throw invalidDomain(text, '"*" can only be the first part of a name', 'for example *.example.com');
   const help = 'use letters, digits, "-" and dots, for example shop.example.com';
-  // Word processors replace hyphens and quotation marks.
+  // Text pasted from a word processor may contain typographic dashes and quotation marks.
   const [, lookalike] = /([\p{Pd}\p{Pi}\p{Pf}])/u.exec(name.replaceAll('-', '')) ?? [];
   if (lookalike !== undefined)
-    throw refuse(text, `the name contains ${lookalike}, which only looks like "-" or a quotation mark`, help);
+    throw invalidDomain(
+      text,
+      `the name contains ${lookalike}, which only looks like "-" or a quotation mark`,
+      help,
+    );
   // These characters would end the host name in a URL, or be dropped.
-  if (/[\s/?#@:%\\[\]]/.test(name)) throw refuse(text, `${quote(name)} is not a host name`, help);
+  if (/[\s/?#@:%\\[\]]/.test(name)) throw invalidDomain(text, `${quote(name)} is not a host name`, help);
   const url = `http://${name}`;
   const host = URL.canParse(url) ? new URL(url).hostname.replace(/\.$/, '') : '';
-  if (/^\d+(?:\.\d+){3}$/.test(host)) throw refuse(text, 'an IP address is not a domain', PUBLISH);
-  if (!isHostname(host)) throw refuse(text, `${quote(name)} is not a host name`, help);
+  if (/^\d+(?:\.\d+){3}$/.test(host))
+    throw invalidDomain(text, 'an IP address is not a domain', PUBLISH_PORT_HELP);
+  if (!isHostname(host)) throw invalidDomain(text, `${quote(name)} is not a host name`, help);
   return `${wildcard}${host}`;
 }
 
-const PUBLISH = 'publish a port to serve requests for an address';
+const PUBLISH_PORT_HELP = 'publish a port to serve requests for an address';
 
-/** Parses the first segments of a path; empty for all paths. Throws INVALID_ARGUMENT. */
+/** Parses a path prefix. Returns an empty string for a prefix that matches all paths. Throws INVALID_ARGUMENT. */
 export function parsePath(text: string): string {
-  const typed = text.trim().replace(/\/\*$/, '/');
-  if (typed === '' || typed === '/') return '';
-  if (/[?#]/.test(typed)) throw refuse(text, 'a path ends before "?" and "#"');
-  if (/[*,:\s\\]/.test(typed))
-    throw refuse(
+  const trimmed = text.trim().replace(/\/\*$/, '/');
+  if (trimmed === '' || trimmed === '/') return '';
+  if (/[?#]/.test(trimmed)) throw invalidDomain(text, 'a path ends before "?" and "#"');
+  if (/[*,:\s\\]/.test(trimmed))
+    throw invalidDomain(
       text,
       'a path cannot contain spaces, "*", ",", ":" or "\\"',
       '/api matches everything below it too',
     );
-  const path = new URL(`http://host${typed.startsWith('/') ? '' : '/'}${typed}`).pathname.replace(/\/+$/, '');
+  const path = new URL(`http://host${trimmed.startsWith('/') ? '' : '/'}${trimmed}`).pathname.replace(
+    /\/+$/,
+    '',
+  );
   if (path.length > MAX_PATH_LENGTH)
-    throw refuse(text, `the path is longer than ${MAX_PATH_LENGTH} characters`);
+    throw invalidDomain(text, `the path is longer than ${MAX_PATH_LENGTH} characters`);
   return path;
 }
 
 function parsePort(text: string, port: string): number {
   const number = /^\d{1,5}$/.test(port.trim()) ? Number(port) : 0;
   if (number >= 1 && number <= 65_535) return number;
-  throw refuse(text, `${quote(port)} is not a port`, 'use the port that the tasks listen on, 1 to 65535');
+  throw invalidDomain(
+    text,
+    `${quote(port)} is not a port`,
+    'use the port that the tasks listen on, 1 to 65535',
+  );
 }
 
 interface Parts {
@@ -69,29 +81,31 @@ interface Parts {
 }
 
 /** Parses `shop.example.com/api:8080`; the port may also follow the host, as in a URL. */
-function shortParts(text: string, short: string): Parts {
-  const typed = short.trim().replace(/^https?:\/\//i, '');
-  if (parseAddress6(typed.replace(/^\[|\](?::\d*)?$/g, '')) !== undefined)
-    throw refuse(text, 'an IP address is not a domain', PUBLISH);
+function parseShortForm(text: string, short: string): Parts {
+  const trimmed = short.trim().replace(/^https?:\/\//i, '');
+  if (parseAddress6(trimmed.replace(/^\[|\](?::\d*)?$/g, '')) !== undefined)
+    throw invalidDomain(text, 'an IP address is not a domain', PUBLISH_PORT_HELP);
   const [, host = '', port, path = '', last] =
-    /^([^/:]*)(?::([^/:]*))?(\/.*?)?(?::([^/:]*))?$/s.exec(typed) ?? [];
+    /^([^/:]*)(?::([^/:]*))?(\/.*?)?(?::([^/:]*))?$/s.exec(trimmed) ?? [];
   if (host === '' || (port !== undefined && last !== undefined))
-    throw refuse(text, 'expected HOST[/PATH][:PORT]', 'for example shop.example.com/api:8080');
+    throw invalidDomain(text, 'expected HOST[/PATH][:PORT]', 'for example shop.example.com/api:8080');
   const chosen = port ?? last;
   return { host, path, ...(chosen === undefined ? {} : { port: chosen }) };
 }
 
 /** Parses a field such as `path=/api` or `port=8080`. */
-function longPart(text: string, part: string): Parts {
+function parseField(text: string, part: string): Parts {
   const [, name = '', value] = /^\s*([^=]*?)\s*(?:=(.*))?$/s.exec(part) ?? [];
   const word = name.toLowerCase();
   if ((word === 'host' || word === 'path' || word === 'port') && value !== undefined)
     return { [word]: value };
   if (word === 'strip-path' && (value === undefined || /^(?:true|false)$/i.test(value)))
     return { stripPath: value?.toLowerCase() !== 'false' };
-  const isAnother = part.includes('.') && value === undefined;
-  const help = isAnother ? 'give each domain its own --domain' : 'use host=, path=, port= and strip-path';
-  throw refuse(text, `unknown field ${quote(part.trim())}`, help);
+  const isSecondDomain = part.includes('.') && value === undefined;
+  const help = isSecondDomain
+    ? 'give each domain its own --domain'
+    : 'use host=, path=, port= and strip-path';
+  throw invalidDomain(text, `unknown field ${quote(part.trim())}`, help);
 }
 
 /**
@@ -102,18 +116,19 @@ export function parseDomain(text: string): IngressRoute {
   const [first = '', ...others] = text.split(',');
   const isLong = /^\s*(?:host|path|port|strip-path)\s*(?:=|$)/i.test(first);
   const parts: Parts[] = [
-    isLong ? longPart(text, first) : shortParts(text, first),
-    ...others.map((part) => longPart(text, part)),
+    isLong ? parseField(text, first) : parseShortForm(text, first),
+    ...others.map((part) => parseField(text, part)),
   ];
   const { host, path = '', port, stripPath = false }: Parts = Object.assign({}, ...parts);
-  if (host === undefined) throw refuse(text, 'the field "host" is missing');
+  if (host === undefined) throw invalidDomain(text, 'the field "host" is missing');
   const route = {
     host: parseHost(host.replace(/^\s*https?:\/\//i, '').replace(/\/$/, '')),
     path: parsePath(path),
     port: port === undefined ? DEFAULT_PORT : parsePort(text, port),
   };
   if (!stripPath) return route;
-  if (route.path === '') throw refuse(text, 'strip-path needs a path', 'for example path=/api,strip-path');
+  if (route.path === '')
+    throw invalidDomain(text, 'strip-path needs a path', 'for example path=/api,strip-path');
   return { ...route, stripPath };
 }
 
@@ -122,7 +137,9 @@ export function addressOf({ host, path }: Pick<IngressRoute, 'host' | 'path'>): 
   return `${host}${path}`;
 }
 
-/** Returns the address that only one service can have. A route for a single path does not claim the paths below it. */
+/**
+ * Returns the key that a route claims, which no other service may use. An exact path does not claim the paths below it.
+ */
 export function claimOf(route: IngressRoute): string {
   return route.exactPath === true ? `${addressOf(route)} (only this path)` : addressOf(route);
 }

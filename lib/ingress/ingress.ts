@@ -9,20 +9,20 @@ const NO_ROUTES: LabelledRoutes = { ingress: undefined, ignored: [] };
 const routesByLabels = new WeakMap<Labels, LabelledRoutes>();
 
 function labelledRoutes(labels: Labels): LabelledRoutes {
-  const found = routesByLabels.get(labels);
-  if (found !== undefined) return found;
+  const cached = routesByLabels.get(labels);
+  if (cached !== undefined) return cached;
   const isRouted = Object.keys(labels).some((label) => /^traefik\./i.test(label));
-  const read = isRouted ? readLabels(labels) : NO_ROUTES;
-  routesByLabels.set(labels, read);
-  return read;
+  const parsed = isRouted ? readLabels(labels) : NO_ROUTES;
+  routesByLabels.set(labels, parsed);
+  return parsed;
 }
 
-/** Reports whether the service has domains without Traefik labels. These labels are then ignored. */
+/** Reports whether the service specifies domains directly. Its Traefik labels are then ignored. */
 export function hasOwnDomains({ ingress }: Pick<ServiceSpec, 'ingress'>): boolean {
   return ingress !== undefined && ingress.routes.length > 0;
 }
 
-/** Returns which web requests a service gets; undefined for none. */
+/** Returns the routes and web settings of a service, from its specification or its labels; undefined without routes. */
 export function ingressOf(spec: Pick<ServiceSpec, 'ingress' | 'labels'>): Ingress | undefined {
   const { ingress, labels } = spec;
   if (hasOwnDomains(spec)) return ingress;
@@ -39,6 +39,7 @@ export function isBlankIngress(ingress: Ingress): boolean {
   return isSameData({ ...BLANK_INGRESS, ...ingress }, BLANK_INGRESS);
 }
 
+/** Returns `spec` with the maintenance mode of `current`. */
 export function withMaintenanceOf(current: ServiceSpec, spec: ServiceSpec): ServiceSpec {
   const { ingress = BLANK_INGRESS, ...others } = spec;
   const { maintenance, ...settings } = ingress;
@@ -58,13 +59,13 @@ export function urlsOf(spec: Pick<ServiceSpec, 'ingress' | 'labels'>): readonly 
   return ingress === undefined ? [] : ingress.routes.map((route) => urlOf(ingress, route));
 }
 
-/** Returns the hosts with paths that only one service can have. */
+/** Returns the hosts and paths that a service claims, which no other service may use. */
 export function claimedAddresses(spec: Pick<ServiceSpec, 'ingress' | 'labels'>): readonly string[] {
   const ingress = ingressOf(spec);
   return ingress === undefined ? [] : [...ingress.routes.map(claimOf), ...ingress.redirects];
 }
 
-/** Returns the Traefik labels without effect, as sentences for warnings. */
+/** Returns warnings about the Traefik labels that have no effect. */
 export function labelWarnings(spec: Pick<ServiceSpec, 'ingress' | 'labels'>): readonly string[] {
   if (hasOwnDomains(spec)) return [];
   return labelledRoutes(spec.labels).ignored.map(({ labels, reason }) => {

@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto';
 
-/** The default of crypt(5). It does not slow down requests, because HAProxy caches correct passwords. */
+/** The default number of rounds in crypt(5). Requests stay fast, because HAProxy caches correct passwords. */
 const ROUNDS = 5_000;
 const ALPHABET = './0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz';
 /** The order in which the bytes of the digest are encoded, in groups of three. */

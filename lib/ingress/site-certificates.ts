@@ -3,10 +3,10 @@ import { parseAddress, parseAddress6 } from '../network/ip-address.ts';
 import { DAY_MS } from '../text/units.ts';
 import { ingressOf } from './ingress.ts';
 
-/** Shorter certificates are renewed after half of their lifetime, others when a third of it is left. */
+/** Certificates with a shorter lifetime are renewed halfway through it; all others when a third is left. */
 const SHORT_LIFE_MS = 10 * DAY_MS;
 
-/** The directories of well-known authorities, by the names that users know. */
+/** The ACME directory URLs of well-known certificate authorities, by short name. */
 export const AUTHORITIES: ReadonlyMap<string, string> = new Map([
   ['letsencrypt', 'https://acme-v02.api.letsencrypt.org/directory'],
   ['letsencrypt-staging', 'https://acme-staging-v02.api.letsencrypt.org/directory'],
@@ -41,7 +41,7 @@ export function adviceFor(host: string, acme: AcmeSpec | undefined): string {
   }
 }
 
-/** Returns when a certificate should be renewed if its authority does not say. */
+/** Returns when to renew a certificate if its authority suggests no time. */
 export function renewalMs({
   notBeforeMs,
   notAfterMs,
@@ -55,7 +55,7 @@ export function isFromAuthority({ server, notAfterMs }: SiteCertificate, nowMs: 
   return server !== undefined && nowMs < notAfterMs;
 }
 
-/** Names below these have no owner that an authority could check (RFC 6761, RFC 6762, RFC 8375). */
+/** Special-use domains, for which no public authority issues certificates (RFC 6761, RFC 6762, RFC 8375). */
 const LOCAL_ENDINGS = ['localhost', 'internal', 'local', 'test', 'home.arpa'];
 
 /** Reports whether no public authority signs certificates for a host name. */
@@ -77,8 +77,8 @@ const hostsBySpec = new WeakMap<ServiceSpec, readonly string[]>();
 
 /** Returns the host names of a service's web requests, which all need a certificate. */
 export function hostsOf(spec: ServiceSpec): readonly string[] {
-  const known = hostsBySpec.get(spec);
-  if (known !== undefined) return known;
+  const cached = hostsBySpec.get(spec);
+  if (cached !== undefined) return cached;
   const { routes = [], redirects = [] } = ingressOf(spec) ?? {};
   const hosts = new Set([...routes.map(({ host }) => host), ...redirects].map((host) => host.toLowerCase()));
   hostsBySpec.set(spec, [...hosts]);

@@ -6,7 +6,7 @@ import { claimOf } from './domain.ts';
 import { type Effects, type Options, readMiddleware } from './traefik-middlewares.ts';
 import { isBelow, isHostOf, type Match, parseRule } from './traefik-rule.ts';
 
-/** The cookie of a label without a name. */
+/** The name of the cookie for sticky sessions if the user specifies no name. */
 export const DEFAULT_COOKIE = 'skep';
 
 /** Labels without effect, and why. */
@@ -28,7 +28,9 @@ const ROUTER = /^(?:rule|rulesyntax|entrypoints|middlewares|service|tls|tls\.cer
 const SERVICE =
   /^loadbalancer\.(?:server\.(?:port|scheme)|passhostheader|sticky|sticky\.cookie(?:\.(?:name|secure|httponly))?)$/;
 
-/** The usual names of entry points for HTTP (`plain`) and HTTPS (`secure`). The labels do not define them. */
+/**
+ * The conventional names of entry points for HTTP (`plain`) and HTTPS (`secure`). Labels cannot define entry points.
+ */
 const ENTRY_POINTS: Readonly<Record<string, EntryPoint>> = {
   web: 'plain',
   http: 'plain',
@@ -62,10 +64,10 @@ class LabelReader {
   }
 
   #add(part: Part, name: string, option: string, item: { label: string; value: string }): void {
-    const known = part === 'routers' ? ROUTER : part === 'services' ? SERVICE : /./;
-    // Tasks always see the host of the request.
+    const supportedOptions = part === 'routers' ? ROUTER : part === 'services' ? SERVICE : /./;
+    // Skep always passes the Host header on to the tasks.
     const changesHost = option === 'loadbalancer.passhostheader' && parseTruth(item.value) === false;
-    if (changesHost || !known.test(option)) this.ignore(item.label, 'Skep has no such setting');
+    if (changesHost || !supportedOptions.test(option)) this.ignore(item.label, 'Skep has no such setting');
     const group = this.#parts[part].get(name) ?? new Map();
     this.#parts[part].set(name, group.set(option, item));
   }
@@ -91,20 +93,20 @@ class LabelReader {
   }
 }
 
-function refuse(why: string): SkepError {
+function unsupportedError(why: string): SkepError {
   return invalidArgument(why);
 }
 
 /** Removes the provider from `name@swarm`. */
-function nameBefore(reference: string): string {
+function withoutProvider(reference: string): string {
   return reference.trim().toLowerCase().split('@', 1)[0] ?? '';
 }
 
-/** Returns the name without the provider. Throws INVALID_ARGUMENT for names that are defined elsewhere. */
-function ownName(reference: string): string {
+/** Returns the name without its provider. Throws INVALID_ARGUMENT if the name is defined outside of the labels. */
+function requireLocalName(reference: string): string {
   const [, provider = 'swarm'] = reference.trim().toLowerCase().split('@');
-  if (provider === 'swarm' || provider === 'docker') return nameBefore(reference);
-  throw refuse(`${reference.trim()} is defined outside of the labels`);
+  if (provider === 'swarm' || provider === 'docker') return withoutProvider(reference);
+  throw unsupportedError(`${reference.trim()} is defined outside of the labels`);
 }
 
 function namesOf(text: string | undefined): readonly string[] {
@@ -119,31 +121,35 @@ function effectsOf(
   entryPoints: readonly EntryPoint[],
   depth = 0,
 ): readonly Effects[] {
-  if (depth > MAX_CHAIN) throw refuse('the middlewares contain each other');
+  if (depth > MAX_CHAIN)
+    throw unsupportedError('the middleware chains form a cycle or are nested too deeply');
   return namesOf(text).flatMap((reference) => {
-    // Many stacks define the redirect to HTTPS only once, in the labels of Traefik itself.
+    // Accept an undefined redirect to HTTPS, because many stacks define it only in the labels of Traefik itself.
     const isRedirect = !entryPoints.includes('secure') && /redirect|https/i.test(reference);
-    const options = reader.middlewares.get(isRedirect ? nameBefore(reference) : ownName(reference));
+    const options = reader.middlewares.get(
+      isRedirect ? withoutProvider(reference) : requireLocalName(reference),
+    );
     if (options === undefined && isRedirect) return [{ redirectsToHttps: true }];
-    if (options === undefined) throw refuse(`the middleware ${reference.trim()} is not in the same labels`);
+    if (options === undefined)
+      throw unsupportedError(`the middleware ${reference.trim()} is not in the same labels`);
     const chain = options.get('chain.middlewares');
     if (chain !== undefined) return effectsOf(reader, chain.value, entryPoints, depth + 1);
     return [readMiddleware(options, (label) => reader.ignore(label, 'Skep has no such setting'))];
   });
 }
 
-/** Throws INVALID_ARGUMENT. */
+/** Returns the port of the service that a router uses. Throws INVALID_ARGUMENT. */
 function portOf(reader: LabelReader, router: Options): number {
   const named = router.get('service')?.value;
-  const names = named === undefined ? [...reader.services.keys()] : [ownName(named)];
-  if (names.length > 1) throw refuse('the router does not name one of the services');
+  const names = named === undefined ? [...reader.services.keys()] : [requireLocalName(named)];
+  if (names.length > 1) throw unsupportedError('the router does not name one of the services');
   const service = reader.services.get(names[0] ?? '');
   const scheme = service?.get('loadbalancer.server.scheme')?.value.toLowerCase() ?? 'http';
-  if (scheme !== 'http') throw refuse(`tasks must use http, not ${scheme}`);
+  if (scheme !== 'http') throw unsupportedError(`tasks must use http, not ${scheme}`);
   const port = service?.get('loadbalancer.server.port')?.value ?? '';
   const number = /^\d{1,5}$/.test(port) ? Number(port) : 0;
   if (number >= 1 && number <= 65_535) return number;
-  throw refuse('the label traefik.http.services.NAME.loadbalancer.server.port is missing');
+  throw unsupportedError('the label traefik.http.services.NAME.loadbalancer.server.port is missing');
 }
 
 /** Without entry points, a router serves plain HTTP, or HTTPS when it has a setting for TLS. */
@@ -158,7 +164,9 @@ function entryPointsOf(router: Options): readonly EntryPoint[] {
       ? ENTRY_POINTS[name.trim().toLowerCase()]
       : undefined;
     if (entryPoint === undefined)
-      throw refuse(`the entry point ${name.trim()} is neither web (port 80) nor websecure (port 443)`);
+      throw unsupportedError(
+        `the entry point ${name.trim()} is neither web (port 80) nor websecure (port 443)`,
+      );
     return isSecure ? 'secure' : entryPoint;
   });
   return [...new Set(entryPoints)];
@@ -172,7 +180,7 @@ interface SupportedRouter {
   readonly redirects: ReadonlyMap<string, string>;
 }
 
-/** The given paths are stripped from the requests. */
+/** Returns the routes for a match. The prefixes in `strippedPaths` are removed from requests. */
 function routesFor(
   { path, isExact }: Match,
   host: string,
@@ -185,7 +193,8 @@ function routesFor(
     if (strip === '') continue;
     if (strip === path) routes[0] = { ...first, stripPath: true };
     else if (isBelow(strip, path) && !isExact) routes.push({ host, path: strip, port, stripPath: true });
-    else if (isBelow(path, strip)) throw refuse(`only the whole path ${path} can be stripped, not ${strip}`);
+    else if (isBelow(path, strip))
+      throw unsupportedError(`only the whole path ${path} can be stripped, not ${strip}`);
   }
   return routes;
 }
@@ -194,7 +203,7 @@ function routesFor(
 function settingsOf(effects: readonly Effects[]): SupportedRouter['settings'] {
   for (const key of ['users', 'allowed'] as const) {
     if (effects.filter((effect) => effect[key] !== undefined).length > 1)
-      throw refuse('a router cannot have two middlewares of the same kind');
+      throw unsupportedError('a router cannot have two middlewares of the same kind');
   }
   const headers = effects.flatMap((effect) => effect.headers ?? []);
   const { users, allowed, rateLimit }: Effects = Object.assign({}, ...effects);
@@ -214,7 +223,7 @@ function readRouter(
   entryPoints: readonly EntryPoint[],
 ): SupportedRouter | undefined {
   // Throws for services that the labels do not define, such as the dashboard of Traefik.
-  ownName(router.get('service')?.value ?? '');
+  requireLocalName(router.get('service')?.value ?? '');
   const effects = effectsOf(reader, router.get('middlewares')?.value, entryPoints);
   const isOnlyRedirect = effects.some(({ redirectsToHttps }) => redirectsToHttps === true);
   const usedEntryPoints = isOnlyRedirect
@@ -226,7 +235,7 @@ function readRouter(
   const redirects = new Map<string, string>();
   const routes = matches.flatMap((match) => {
     const { host } = match;
-    if (host === undefined) throw refuse('the rule has no Host');
+    if (host === undefined) throw unsupportedError('the rule has no Host');
     const target = host.startsWith('*.')
       ? undefined
       : effects.flatMap(({ redirect }) => redirect?.(host) ?? [])[0];
@@ -236,7 +245,7 @@ function readRouter(
   return { routes, entryPoints: usedEntryPoints, settings: settingsOf(effects), redirects };
 }
 
-/** The requests of unsupported routers. No other route may get them. */
+/** The requests that unsupported routers match. No other route may serve these requests instead. */
 type UnsupportedRequests = readonly { readonly match: Match; readonly entryPoints: readonly EntryPoint[] }[];
 
 function isUnsupported(
@@ -256,7 +265,7 @@ function isUnsupported(
 interface RouteOfRouter {
   readonly route: IngressRoute;
   readonly entryPoints: readonly EntryPoint[];
-  /** The label with its rule. */
+  /** The label that contains the router's rule. */
   readonly label: string;
 }
 
@@ -265,7 +274,7 @@ interface LabelledRouter extends SupportedRouter {
   readonly matches: readonly Match[];
 }
 
-/** Reads all routers, and notes the labels and requests of the unsupported ones. */
+/** Reads all routers. For unsupported routers, records the ignored labels and the requests that they match. */
 function readRouters(reader: LabelReader): {
   readonly supported: readonly LabelledRouter[];
   readonly unsupported: UnsupportedRequests;
@@ -276,12 +285,12 @@ function readRouters(reader: LabelReader): {
     const rule = router.get('rule');
     const label = rule?.label ?? [...router.values()][0]?.label ?? '';
     const { matches, problem } = parseRule(rule?.value ?? '');
-    // This list stays empty for an unknown entry point, which is another port.
+    // An unknown entry point is a port that Skep does not serve, so this list stays empty for it.
     let entryPoints: readonly EntryPoint[] = [];
     try {
-      if (rule === undefined) throw refuse('the router has no rule');
+      if (rule === undefined) throw unsupportedError('the router has no rule');
       entryPoints = entryPointsOf(router);
-      if (problem !== undefined) throw refuse(`the rule is not supported: ${problem}`);
+      if (problem !== undefined) throw unsupportedError(`the rule is not supported: ${problem}`);
       const found = readRouter(reader, router, matches, entryPoints);
       if (found !== undefined) supported.push({ ...found, label, matches });
     } catch (thrown) {
@@ -293,10 +302,13 @@ function readRouters(reader: LabelReader): {
   return { supported, unsupported };
 }
 
-/** Returns the settings of most routes, because Skep has only one set of settings for a service. */
+/** Returns the settings that most routes share, because Skep has only one set of settings per service. */
 function commonSettings(routers: readonly LabelledRouter[]): SupportedRouter['settings'] {
   const count = ({ settings }: LabelledRouter): number =>
-    routers.reduce((sum, one) => sum + (isSameData(one.settings, settings) ? one.routes.length : 0), 0);
+    routers.reduce(
+      (sum, candidate) => sum + (isSameData(candidate.settings, settings) ? candidate.routes.length : 0),
+      0,
+    );
   let best: LabelledRouter | undefined;
   for (const router of routers) if (best === undefined || count(router) > count(best)) best = router;
   return best?.settings ?? {};
@@ -311,13 +323,13 @@ function supportedRoutes(
   for (const { routes, entryPoints, label } of routers) {
     for (const route of routes) {
       const key = claimOf(route);
-      const known = byAddress.get(key);
-      if (known !== undefined && !isSameData(known.route, route))
+      const existing = byAddress.get(key);
+      if (existing !== undefined && !isSameData(existing.route, route))
         reader.ignore(label, 'another router of the service has the same rule');
       else
         byAddress.set(key, {
           route,
-          entryPoints: [...new Set([...(known?.entryPoints ?? []), ...entryPoints])],
+          entryPoints: [...new Set([...(existing?.entryPoints ?? []), ...entryPoints])],
           label,
         });
     }
@@ -332,7 +344,7 @@ function supportedRoutes(
   });
 }
 
-/** Returns the redirected hosts and where they lead. Redirects to a host without a route are noted. */
+/** Returns the redirected hosts and their target. A redirect to a host without a route is recorded as ignored. */
 function redirectsOf(
   reader: LabelReader,
   routers: readonly LabelledRouter[],

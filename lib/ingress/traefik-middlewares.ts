@@ -5,7 +5,7 @@ import { parseDurationMs, parseTruth } from '../text/units.ts';
 import { parseClients, parseUser } from './access.ts';
 import { parseHost, parsePath } from './domain.ts';
 
-/** A label of a router, service or middleware, by the rest of its key in lowercase: `basicauth.users`. */
+/** The labels of one router, service or middleware, by the lowercase end of their key: `basicauth.users`. */
 export type Options = ReadonlyMap<string, { readonly label: string; readonly value: string }>;
 
 /** What the middlewares of a router do with its requests. */
@@ -17,7 +17,7 @@ export interface Effects {
   /** Paths that are stripped from the requests. */
   readonly strip?: readonly string[];
   readonly redirectsToHttps?: boolean;
-  /** Returns the host that requests for another one are redirected to; undefined for the same host. */
+  /** Returns the host to which requests for `host` are redirected; undefined if they are not redirected. */
   readonly redirect?: (host: string) => string | undefined;
 }
 
@@ -26,8 +26,8 @@ interface Middleware {
   readonly read: (value: (option: string) => string | undefined) => Effects;
 }
 
-function refuse(why: string, help = ''): SkepError {
-  return invalidArgument(why, { help });
+function refuse(reason: string, help = ''): SkepError {
+  return invalidArgument(reason, { help });
 }
 
 function listOf(text: string | undefined): readonly string[] {
@@ -39,7 +39,7 @@ const allowList: Middleware = {
   read: (value) => ({ allowed: listOf(value('sourcerange')).map(parseClients) }),
 };
 
-/** Returns the redirect of a pattern for whole URLs. Throws INVALID_ARGUMENT when it changes more than the host. */
+/** Converts a `redirectregex` to a function on hosts. Throws INVALID_ARGUMENT if it changes more than the host. */
 function hostRedirect(regex: string, replacement: string): (host: string) => string | undefined {
   let pattern: RE2JS;
   try {
@@ -62,7 +62,7 @@ function hostRedirect(regex: string, replacement: string): (host: string) => str
   };
 }
 
-/** Options of `headers` for well-known headers, with the value of each. */
+/** The options of the `headers` middleware that set a well-known header, with the value if it is fixed. */
 const SECURITY_HEADERS: Readonly<Record<string, readonly [name: string, value?: string]>> = {
   framedeny: ['X-Frame-Options', 'DENY'],
   customframeoptionsvalue: ['X-Frame-Options'],
@@ -151,8 +151,8 @@ function customHeaders(options: Options): readonly IngressHeader[] {
 }
 
 /**
- * Returns the effects of a middleware, and calls `ignore` for labels without effect. Throws INVALID_ARGUMENT when the
- * router would serve wrong requests without it.
+ * Returns the effects of a middleware, and calls `ignore` for labels without effect. Throws INVALID_ARGUMENT for an
+ * unsupported middleware that cannot be ignored safely.
  */
 export function readMiddleware(options: Options, ignore: (label: string) => void): Effects {
   const kinds = new Set([...options.keys()].map((key) => key.split('.', 1)[0] ?? ''));

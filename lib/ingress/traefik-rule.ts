@@ -1,24 +1,24 @@
 import { invalidArgument, SkepError } from '../errors.ts';
 import { parseHost, parsePath } from './domain.ts';
 
-/** The requests for a host, undefined for all hosts, whose path begins with the segments of `path`. */
+/** Matches requests for `host` (undefined = any host) whose path begins with the segments of `path`. */
 export interface Match {
   readonly host: string | undefined;
   readonly path: string;
-  /** True when the path has no more segments. */
+  /** True if only `path` itself matches, and no path below it. */
   readonly isExact: boolean;
 }
 
 /** A rule as a list of alternatives. */
 export interface Rule {
-  /** With a problem, these include requests that the rule excludes. */
+  /** If `problem` is set, these matches may cover more requests than the rule does. */
   readonly matches: readonly Match[];
-  /** Why the rule is not supported; absent = it is. */
+  /** Why the rule is not supported; absent for a supported rule. */
   readonly problem?: string;
 }
 
 const ANYTHING: Match = { host: undefined, path: '', isExact: false };
-/** Combinations multiply: `(A || B) && (C || D)` has four. */
+/** Limits the alternatives of a rule, which multiply: `(A || B) && (C || D)` has four. */
 const MAX_MATCHES = 200;
 const MAX_DEPTH = 20;
 
@@ -27,7 +27,7 @@ export function isBelow(inner: string, outer: string): boolean {
   return inner === outer || inner.startsWith(`${outer}/`);
 }
 
-/** Reports whether a host is the wildcard, or one of its names. */
+/** Reports whether `host` equals `pattern`, or matches it as a wildcard. */
 export function isHostOf(host: string, pattern: string): boolean {
   if (host === pattern) return true;
   return pattern.startsWith('*.') && host.slice(host.indexOf('.')) === pattern.slice(1);
@@ -51,7 +51,7 @@ function intersection(left: Match, right: Match): Match | undefined {
 const WILDCARD_PATTERN =
   /^(?:\{\w+:|\^?)(?:\[\^\.\]|\[(?:a-zA-Z|a-z)0-9\\?-\])\+\}?\\?\.([a-z0-9\\.-]+?)\$?$/i;
 
-/** Returns the wildcard that has the meaning of a pattern. Throws INVALID_ARGUMENT for other patterns. */
+/** Converts a HostRegexp pattern to the equivalent wildcard. Throws INVALID_ARGUMENT if there is none. */
 function wildcardOf(pattern: string): string {
   const [, domain = ''] = WILDCARD_PATTERN.exec(pattern) ?? [];
   if (domain === '' || /\\[^.]/.test(domain))
@@ -105,7 +105,7 @@ class RuleReader {
     return isNext;
   }
 
-  /** Notes a problem, and returns all requests. */
+  /** Records a problem, and returns a match for all requests. */
   #unsupported(problem: string): readonly Match[] {
     this.problem ??= problem;
     return [ANYTHING];

@@ -178,8 +178,8 @@ export function subnetsOverlap(left: Subnet, right: Subnet): boolean {
 }
 
 /**
- * Returns the IPv6 address of a block that ends with the 32 bits of an IPv4 address. So every IPv4 address of a network
- * has its own IPv6 address. The block is a /96 or larger.
+ * Returns the address in `block` whose last 32 bits are an IPv4 address, so that each IPv4 address of a network maps to
+ * a distinct IPv6 address. The block must be a /96 or larger.
  */
 export function embedAddress(block: AddressBlock6, address: number): bigint {
   return block.first | BigInt(address);
@@ -202,7 +202,7 @@ export function addressWithPrefix(
   if (number === undefined) return '';
   const block = [subnet, ...moreSubnets]
     .map(parseBlock)
-    .find((one) => one !== undefined && blockContains(one, number));
+    .find((candidate) => candidate !== undefined && blockContains(candidate, number));
   return `${address}/${block?.prefixLength ?? 32}`;
 }
 
@@ -255,8 +255,8 @@ export function usableOfNetwork(
   const gateway = parseAddress(spec.gateway ?? '') ?? block.first + 1;
   const others = Object.values(spec.auxAddresses ?? {}).flatMap((text) => parseAddress(text) ?? []);
   const reserved = new Set([gateway, ...others].filter((address) => blockContains(block, address)));
-  const own = usableIn(block, parseBlock(spec.ipRange ?? ''), reserved);
-  return [own, ...moreSubnets.flatMap((text) => parseBlock(text) ?? []).map(usableOfBlock)];
+  const original = usableIn(block, parseBlock(spec.ipRange ?? ''), reserved);
+  return [original, ...moreSubnets.flatMap((text) => parseBlock(text) ?? []).map(usableOfBlock)];
 }
 
 /**

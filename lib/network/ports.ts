@@ -53,8 +53,8 @@ export function shownNumbers(
 }
 
 /**
- * Formats ports for lists: `*:8000-8010->80-90/tcp`, with the policy unless it is the default. Ports in host mode look
- * the same.
+ * Formats ports for lists: `*:8000-8010->80-90/tcp`, with the policy unless it is the default. Ports in host mode have
+ * the same format.
  */
 export function publishedRanges(ports: readonly PortConfig[]): readonly string[] {
   return portRanges(ports).map((range) => {
@@ -76,7 +76,9 @@ export function portsOfMesh({ spec, endpoint }: Pick<Service, 'spec' | 'endpoint
 /** The port for image transfers between nodes: Swarm's gossip port, which firewalls usually allow. */
 export const DEFAULT_TRANSFER_PORT = 7946;
 
-/** Returns the UDP port of one of the two devices for encrypted networks: the two ports after the overlay's. */
+/**
+ * Returns the UDP port of one of the two devices for encrypted networks. They use the two ports after `dataPathPort`.
+ */
 export function encryptedPort(dataPathPort: number, device: 0 | 1): number {
   return dataPathPort + 1 + device;
 }
@@ -87,7 +89,7 @@ export interface NodePort {
   readonly port: number;
   /** The purpose, as part of a sentence. */
   readonly use: string;
-  /** True when only managers serve it. */
+  /** True if only managers listen on the port. */
   readonly ofManagers: boolean;
   readonly changeCommand: string;
 }
@@ -183,9 +185,9 @@ function hostPorts(ports: readonly PortConfig[]): string {
 }
 
 /**
- * Reports whether a task created for `taskPorts` can serve `wanted`. A task keeps its host ports for life, and has an
- * address in the ingress network only if its service published a port when it was created. All other ports of the mesh
- * can change while it runs.
+ * Reports whether a task created for `taskPorts` can serve `wanted`. The host ports of a task never change, and the
+ * task has an address in the ingress network only if its service published a port when the task was created. Ports of
+ * the routing mesh can otherwise change while the task runs.
  */
 export function canServePorts(taskPorts: readonly PortConfig[], wanted: readonly PortConfig[]): boolean {
   if (taskPorts === wanted) return true;

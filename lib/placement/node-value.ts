@@ -11,7 +11,7 @@ export type ConstraintKey =
   | 'node.labels'
   | 'engine.labels';
 
-/** A key, with the name of the label for the two label keys. */
+/** A node attribute. `label` is the label's name for `node.labels` and `engine.labels`, and otherwise empty. */
 export interface NodeProperty {
   readonly key: ConstraintKey;
   readonly label: string;
@@ -29,7 +29,7 @@ const LABEL_KEYS: readonly ConstraintKey[] = ['node.labels', 'engine.labels'];
 
 const LABEL_PATTERN = /^[a-zA-Z0-9_][a-zA-Z0-9._/-]*$/;
 
-/** Throws an error with the reason and the whole text. */
+/** Throws an error that quotes the text being parsed and gives the reason. */
 export type Refuse = (why: string) => never;
 
 /** Parses `node.role` or `node.labels.NAME`; only the label name is case-sensitive. */

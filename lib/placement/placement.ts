@@ -15,7 +15,7 @@ import {
 
 interface Rule extends NodeProperty {
   readonly test: Test;
-  /** The only value that satisfies the rule; absent when there are others. */
+  /** The only value that satisfies the rule; absent if several values do. */
   readonly value?: string;
 }
 
@@ -27,7 +27,7 @@ const MAX_CONSTRAINT_LENGTH = 512;
 const SYMBOL_RULE = /^(.*?)([=!][=~]|[<>]=?)(.*)$/su;
 const LIST_RULE = /^\s*([^\s=!<>~]+)\s+(not\s+)?in\s*\((.*)\)\s*$/isu;
 const PRESENCE_RULE = /^\s*([^\s=!<>~]+)\s+(not\s+)?exists\s*$/iu;
-/** The separator of rules. It must precede a rule, because values may contain `||` too. */
+/** The `||` between rules. It matches only before the start of a rule, because values may contain `||` too. */
 const OR = /\|\|(?=\s*[a-z][\w./-]*(?:\s*(?:[=!][=~]|[<>])|\s+(?:not\s+)?(?:in\s*\(|exists\s*(?:\|\||$))))/iu;
 
 function refuse(text: string, why: string): never {
@@ -41,9 +41,9 @@ function parseRule(text: string, refuseRule: Refuse): Rule {
     const test = isOneOf(property.key, list, refuseRule);
     return { ...property, test: isNotIn === undefined ? test : (actual) => !test(actual) };
   }
-  const [, presentKey, isAbsent] = PRESENCE_RULE.exec(text) ?? [];
-  if (presentKey !== undefined) {
-    const property = parseNodeProperty(presentKey, refuseRule);
+  const [, existsKey, isAbsent] = PRESENCE_RULE.exec(text) ?? [];
+  if (existsKey !== undefined) {
+    const property = parseNodeProperty(existsKey, refuseRule);
     if (property.label === '')
       return refuseRule('every node has this attribute; exists works only with labels');
     return { ...property, test: (actual) => (actual === undefined) === (isAbsent !== undefined) };
@@ -53,15 +53,15 @@ function parseRule(text: string, refuseRule: Refuse): Rule {
 
 function parseSymbolRule(text: string, refuseRule: Refuse): Rule {
   const [, left = '', symbol = '', right = ''] = SYMBOL_RULE.exec(text) ?? [];
-  const compare = SYMBOLS.get(symbol);
-  const known = `${[...SYMBOLS.keys()].join(', ')}, in (…), not in (…), exists or not exists`;
+  const compare = OPERATORS.get(symbol);
+  const operators = `${[...OPERATORS.keys()].join(', ')}, in (…), not in (…), exists or not exists`;
   if (compare === undefined) {
     return refuseRule(
-      `${/[=~!]/.test(text) ? 'the operator must be' : 'the operator is missing; use'} ${known}`,
+      `${/[=~!]/.test(text) ? 'the operator must be' : 'the operator is missing; use'} ${operators}`,
     );
   }
   const value = right.trim();
-  if (/[=!<>~]$/.test(left) || /^[=!<>~]/.test(value)) return refuseRule(`the operator must be ${known}`);
+  if (/[=!<>~]$/.test(left) || /^[=!<>~]/.test(value)) return refuseRule(`the operator must be ${operators}`);
   if (left.trim() === '') return refuseRule('the key before the operator is missing');
   const property = parseNodeProperty(left.trim(), refuseRule);
   const test = compare(property.key, value, refuseRule);
@@ -86,7 +86,7 @@ export function parseConstraints(list: readonly string[]): readonly Constraint[]
   return list.map(parseConstraint);
 }
 
-/** A missing label or description equals no value. */
+/** Reports whether a node satisfies all constraints. A missing label or attribute is not equal to any value. */
 export function nodeMatches(constraints: readonly Constraint[], node: Node): boolean {
   return constraints.every((rules) => rules.some((rule) => rule.test(nodeValue(rule, node))));
 }
@@ -128,7 +128,9 @@ export interface Affinity {
   /** The part that selects the services: `service=db`. */
   readonly services: string;
   readonly matches: (spec: ServiceSpec) => boolean;
-  /** Nodes with the same value of this property count as one place; undefined = each node is a place. */
+  /**
+   * The topology key: nodes with the same value of this property count as one location; undefined = each node alone.
+   */
   readonly per: NodeProperty | undefined;
   /** True if a task may violate the rule when no node satisfies it. */
   readonly isSoft: boolean;
@@ -147,17 +149,17 @@ export function parseAffinity(text: string): Affinity {
   };
   if (text.length > MAX_AFFINITY_LENGTH) return refuse(`it is longer than ${MAX_AFFINITY_LENGTH} characters`);
   const parts = text.split(',').map((part) => part.trim());
-  const places = parts.filter((part) => /^per\s*=/.test(part));
-  const [services, ...more] = parts.filter((part) => part !== 'soft' && !places.includes(part));
+  const perOptions = parts.filter((part) => /^per\s*=/.test(part));
+  const [services, ...more] = parts.filter((part) => part !== 'soft' && !perOptions.includes(part));
   if (services === undefined) return refuse('the service is missing');
   if (more.length > 0) return refuse(`unexpected "${more[0]}": each rule names one service or label`);
-  if (places.length > 1) return refuse('per is given twice');
-  const place = places[0]?.replace(/^per\s*=\s*/, '') ?? 'node';
+  if (perOptions.length > 1) return refuse('per is given twice');
+  const topologyKey = perOptions[0]?.replace(/^per\s*=\s*/, '') ?? 'node';
   return {
     text,
     services,
     matches: servicesOf(services, refuse),
-    per: place === 'node' ? undefined : parseNodeProperty(place, refuse),
+    per: topologyKey === 'node' ? undefined : parseNodeProperty(topologyKey, refuse),
     isSoft: parts.includes('soft'),
   };
 }
@@ -194,7 +196,7 @@ const not =
     return (actual) => !test(actual);
   };
 
-/** Rejects values that can never match, so that a typo is found before a task waits forever. */
+/** The operator `==`. Rejects values that can never match, so that a typo does not leave a task pending forever. */
 const equals: Comparison = (key, value, refuse) => {
   if (value === '') return refuse('the value is missing');
   if (key === 'node.ip') return inBlock(value, refuse);
@@ -255,7 +257,7 @@ const ordered =
   };
 
 /** Operators with two characters come first, because the shorter ones are their prefixes. */
-const SYMBOLS: ReadonlyMap<string, Comparison> = new Map([
+const OPERATORS: ReadonlyMap<string, Comparison> = new Map([
   ['==', equals],
   ['!=', not(equals)],
   ['=~', fitsPattern],
@@ -272,12 +274,12 @@ const VERSION = /^v?(\d{1,15}(?:\.\d{1,15})*)(?:-([0-9a-z.-]+))?$/i;
 interface Version {
   readonly numbers: readonly number[];
   /** The part after `-`: a pre-release comes before its release. */
-  readonly preview: string | undefined;
+  readonly preRelease: string | undefined;
 }
 
 function parseVersion(text: string): Version | undefined {
-  const [, numbers, preview] = VERSION.exec(text.trim()) ?? [];
-  return numbers === undefined ? undefined : { numbers: numbers.split('.').map(Number), preview };
+  const [, numbers, preRelease] = VERSION.exec(text.trim()) ?? [];
+  return numbers === undefined ? undefined : { numbers: numbers.split('.').map(Number), preRelease };
 }
 
 /**
@@ -290,10 +292,10 @@ function compareVersions(left: Version, right: Version): number {
     const difference = (left.numbers[index] ?? 0) - (right.numbers[index] ?? 0);
     if (difference !== 0) return difference;
   }
-  return comparePreviews(left.preview, right.preview);
+  return comparePreReleases(left.preRelease, right.preRelease);
 }
 
-function comparePreviews(left: string | undefined, right: string | undefined): number {
+function comparePreReleases(left: string | undefined, right: string | undefined): number {
   if (left === right) return 0;
   if (left === undefined) return 1;
   if (right === undefined) return -1;

@@ -2,16 +2,16 @@ import type { BackupSpec } from '../domain/objects.ts';
 import { invalidArgument, type SkepError } from '../errors.ts';
 import { DAY_MS, HOUR_MS, MINUTE_MS, parseDurationMs } from '../text/units.ts';
 
-/** The longest time until a schedule is due: the next 29th of February. */
+/** The longest gap between two due times: eight years, for a schedule on 29 February. */
 const MAX_DAYS = 8 * 366;
 
-/** The allowed values of a field, with names for the first ones. */
+/** The allowed values of a field. `names` are aliases for the values from `min` on. */
 interface FieldRange {
   readonly name: string;
   readonly min: number;
   readonly max: number;
   readonly names?: readonly string[];
-  /** The maximum for `H`; absent = `max`. */
+  /** The maximum for `H`, which stands for a value chosen by a hash of the schedule's name; absent = `max`. */
   readonly maxHashed?: number;
 }
 
@@ -54,14 +54,14 @@ type Cron =
       readonly hours: readonly number[];
       /** `dayMs` is the beginning of the day, as if it were in UTC. */
       readonly isDue: (dayMs: number) => boolean;
-      /** True if the schedule is due whenever the clock shows the time. Otherwise, it is due once a day. */
+      /** True if the hour field has `*` or a step. Decides what happens when the clocks change; see `nextTimeMs`. */
       readonly followsClock: boolean;
     };
 
 export interface CronSchedule {
   readonly cron: string;
   readonly timeZone: string;
-  /** The value of `H` depends on this name. */
+  /** The name whose hash chooses the values for `H`. */
   readonly name: string;
 }
 
@@ -98,8 +98,8 @@ function parseSteps(text: string, range: FieldRange, { cron, name }: CronSchedul
   const refuse = (why: string) =>
     invalidSchedule(cron, `"${text}" in the field for the ${range.name}: ${why}`);
   const numberOf = (word: string): number => {
-    const place = names.indexOf(word);
-    const value = place >= 0 ? place + min : Number(/^\d{1,2}$/.exec(word)?.[0] ?? Number.NaN);
+    const nameIndex = names.indexOf(word);
+    const value = nameIndex >= 0 ? nameIndex + min : Number(/^\d{1,2}$/.exec(word)?.[0] ?? Number.NaN);
     if (value >= min && value <= max) return value;
     throw refuse(`use ${min} to ${max}${names.length === 0 ? '' : `, or ${names[0]} to ${names.at(-1)}`}`);
   };
@@ -108,21 +108,21 @@ function parseSteps(text: string, range: FieldRange, { cron, name }: CronSchedul
   if (star === undefined && hashed === undefined && from === '') throw refuse('not a value, range or step');
   const step = Number(stepText ?? 1);
   if (step === 0) throw refuse('the step must be at least 1');
-  const greatest = isWeekday ? 6 : max;
-  if (star !== undefined) return { first: min, last: greatest, step };
+  const highest = isWeekday ? 6 : max;
+  if (star !== undefined) return { first: min, last: highest, step };
   if (hashed !== undefined) {
-    const least = hashedFrom === undefined ? min : numberOf(hashedFrom);
+    const lowest = hashedFrom === undefined ? min : numberOf(hashedFrom);
     const last = hashedTo === undefined ? maxHashed : numberOf(hashedTo);
-    if (last < least) throw refuse('the range ends before it begins');
-    const count = last - least + 1;
+    if (last < lowest) throw refuse('the range ends before it begins');
+    const count = last - lowest + 1;
     const hash = hashOf(`${name} ${range.name}`);
     // With a step, the hash chooses only where the steps begin.
-    if (stepText !== undefined) return { first: least + (hash % Math.min(step, count)), last, step };
-    const chosen = least + (hash % count);
+    if (stepText !== undefined) return { first: lowest + (hash % Math.min(step, count)), last, step };
+    const chosen = lowest + (hash % count);
     return { first: chosen, last: chosen, step };
   }
   const first = numberOf(from);
-  let last = stepText === undefined ? first : greatest;
+  let last = stepText === undefined ? first : highest;
   if (to !== undefined) last = numberOf(to);
   // A week can also end on a Sunday.
   if (isWeekday && to !== undefined && last === 0) last = 7;
@@ -155,7 +155,10 @@ function parse(schedule: CronSchedule): Cron {
     throw invalidSchedule(cron, 'the period must be whole minutes, such as 90m');
   }
   if (text.startsWith('@') && NICKNAMES[text] === undefined)
-    throw invalidSchedule(cron, `the names are ${Object.keys(NICKNAMES).join(', ')} and @every`);
+    throw invalidSchedule(
+      cron,
+      `unknown shortcut; use one of ${Object.keys(NICKNAMES).join(', ')} and @every`,
+    );
   const fields = (NICKNAMES[text] ?? text).split(/\s+/);
   if (fields.length !== RANGES.length) throw invalidSchedule(cron, `${fields.length} fields instead of five`);
   const [minute, hour, day, month, weekday] = RANGES.map((range, index) =>
@@ -171,7 +174,7 @@ function parse(schedule: CronSchedule): Cron {
       if (!month.values.includes(date.getUTCMonth() + 1)) return false;
       const isDay = day.values.includes(date.getUTCDate());
       const isWeekday = weekday.values.includes(date.getUTCDay());
-      // As in crontab(5): with both given, one is enough.
+      // As in crontab(5), if both the day and the weekday are restricted, either may match.
       return day.isAny || weekday.isAny ? isDay && isWeekday : isDay || isWeekday;
     },
   };
@@ -181,7 +184,7 @@ function parse(schedule: CronSchedule): Cron {
 const cache = new Map<string, Cron>();
 const MAX_CACHED = 10_000;
 
-function parsed(schedule: CronSchedule): Cron {
+function parseCached(schedule: CronSchedule): Cron {
   const key = `${schedule.cron}\n${schedule.name}`;
   const found = cache.get(key) ?? parse(schedule);
   if (cache.size >= MAX_CACHED) cache.clear();
@@ -198,8 +201,8 @@ function timesOfChangingDay(
   const times = new Set<number>();
   for (const hour of hours) {
     for (const minute of minutes) {
-      const shownMs = dayMs + hour * HOUR_MS + minute * MINUTE_MS;
-      const [oldClockMs, newClockMs] = [shownMs - beforeMs, shownMs - afterMs];
+      const wallClockMs = dayMs + hour * HOUR_MS + minute * MINUTE_MS;
+      const [oldClockMs, newClockMs] = [wallClockMs - beforeMs, wallClockMs - afterMs];
       const isBeforeChange = oldClockMs < atMs;
       const isAfterChange = newClockMs >= atMs;
       if (isBeforeChange) times.add(oldClockMs);
@@ -225,20 +228,19 @@ function timeOnDay(
   for (const hour of cron.hours) {
     const hourMs = startMs + hour * HOUR_MS;
     if (hourMs + HOUR_MS <= afterMs) continue;
-    const minute = cron.minutes.find((each) => hourMs + each * MINUTE_MS > afterMs);
+    const minute = cron.minutes.find((candidate) => hourMs + candidate * MINUTE_MS > afterMs);
     if (minute !== undefined) return hourMs + minute * MINUTE_MS;
   }
   return undefined;
 }
 
 /**
- * Returns when a schedule is due next after a time; undefined when it never is. Throws INVALID_ARGUMENT.
- *
- * When the clock changes, a fixed hour is due exactly once: if it is skipped, directly afterwards, and if it occurs
- * twice, the first time. An hour with `*` or a step is due whenever the clock shows it.
+ * Returns the next due time after `afterMs`; undefined if there is none. Throws INVALID_ARGUMENT. When the clocks
+ * change, a fixed hour is due exactly once: right after the change if it is skipped, and the first time if it is
+ * repeated. An hour with `*` or a step is due whenever the clock shows it.
  */
 export function nextTimeMs(schedule: CronSchedule, afterMs: number): number | undefined {
-  const cron = parsed(schedule);
+  const cron = parseCached(schedule);
   if (cron.kind === 'every') return (Math.floor(afterMs / cron.periodMs) + 1) * cron.periodMs;
   const { timeZone } = schedule;
   const firstDayMs = Math.floor(localTimeMs(timeZone, afterMs) / DAY_MS) * DAY_MS;
@@ -268,15 +270,15 @@ export function latestTimeMs(schedule: CronSchedule, firstMs: number, untilMs: n
 export function requireSchedule(schedule: CronSchedule, nowMs: number): void {
   localTimeMs(schedule.timeZone, nowMs);
   if (nextTimeMs(schedule, nowMs) !== undefined) return;
-  throw invalidArgument(`the schedule "${schedule.cron}" is never due`);
+  throw invalidArgument(`the schedule "${schedule.cron}" is never due: no date matches it`);
 }
 
 /** A cache, because creating a format is slow. There are a few hundred time zones. */
 const formats = new Map<string, Intl.DateTimeFormat>();
 
 function formatOf(timeZone: string): Intl.DateTimeFormat {
-  const known = formats.get(timeZone);
-  if (known !== undefined) return known;
+  const cached = formats.get(timeZone);
+  if (cached !== undefined) return cached;
   try {
     const format = new Intl.DateTimeFormat('en-US', { timeZone, timeZoneName: 'longOffset' });
     formats.set(timeZone, format);
@@ -301,7 +303,7 @@ export function localTimeMs(timeZone: string, atMs: number): number {
   return atMs + offsetMs(timeZone, atMs);
 }
 
-/** A change of the clocks; without one, both offsets are equal. */
+/** A change of the UTC offset, as for daylight saving time. If there is no change, both offsets are equal. */
 interface ClockChange {
   readonly atMs: number;
   /** The offset from UTC before the change. */

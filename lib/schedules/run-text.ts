@@ -39,7 +39,7 @@ export function runDuration({ startedAtMs, endedAtMs }: ServiceRun, nowMs: numbe
 export interface ScheduleSummary {
   /** With the time zone, unless that is UTC: `0 3 * * * Europe/Berlin`. */
   readonly schedule: string;
-  /** `in 5 hours`, `suspended`; `never` when no time is left. */
+  /** `in 5 hours`, `suspended`, or `never` if the schedule has no further due time. */
   readonly next: string;
   /** `succeeded`, `failed (3)`, `running`; empty before the first run. */
   readonly last: string;

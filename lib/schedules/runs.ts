@@ -4,7 +4,7 @@ import { type ServiceSchedule, scheduleOf } from './schedule.ts';
 
 const NO_RUNS: ServiceRuns = { plannedBy: '', items: [] };
 
-/** Returns the runs that have tasks now. */
+/** Returns the runs that are in progress. */
 export function openRuns({ runs }: Pick<Service, 'runs'>): readonly ServiceRun[] {
   return runs?.items.filter(({ state }) => state === 'running') ?? [];
 }
@@ -20,7 +20,9 @@ export function runVersion({ runs, specVersion }: Pick<Service, 'runs' | 'specVe
   return runs?.items.findLast((run) => run.specVersion !== undefined)?.specVersion ?? specVersion;
 }
 
-/** Returns a job that got its schedule while its tasks were running. They become a run, so that they can end. */
+/**
+ * For a job that got its schedule while its tasks were running: records these tasks as a run, so that they can finish.
+ */
 export function withAdoptedRun(service: Service, startedAtMs: number): Service {
   const { specVersion, runs } = service;
   if (runs !== undefined) return service;
@@ -40,8 +42,10 @@ export function lastResult({ runs }: Pick<Service, 'runs'>): ServiceRun | undefi
   return ended.findLast(({ state }) => state !== 'skipped') ?? ended.at(-1);
 }
 
-/** Keeps the newest runs. Skipped ones are counted separately, so that the results of others stay. */
-function trimmed(items: readonly ServiceRun[], history: number): readonly ServiceRun[] {
+/**
+ * Keeps the newest runs. Skipped runs have a separate limit, so that they do not push out the results of other runs.
+ */
+function trimHistory(items: readonly ServiceRun[], history: number): readonly ServiceRun[] {
   const counts = { skipped: 0, ended: 0 };
   return items
     .toReversed()
@@ -57,7 +61,7 @@ function trimmed(items: readonly ServiceRun[], history: number): readonly Servic
 function withRun(service: Service, run: ServiceRun, history: number): Service {
   const { items, ...runs } = service.runs ?? NO_RUNS;
   const all = [...items, run].sort((left, right) => left.plannedAtMs - right.plannedAtMs);
-  return { ...service, runs: { ...runs, items: trimmed(all, history) } };
+  return { ...service, runs: { ...runs, items: trimHistory(all, history) } };
 }
 
 /** Returns the service with changed runs, which are found by their planned time. */
@@ -67,14 +71,14 @@ export function withChangedRuns(service: Service, changed: readonly ServiceRun[]
   const items = runs.items.map(
     (run) => changed.find(({ plannedAtMs }) => plannedAtMs === run.plannedAtMs) ?? run,
   );
-  return { ...service, runs: { ...runs, items: trimmed(items, history) } };
+  return { ...service, runs: { ...runs, items: trimHistory(items, history) } };
 }
 
 type NewRun = Pick<ServiceRun, 'plannedAtMs' | 'manual' | 'missed'>;
 
 /**
- * Returns the service with a new run, which is skipped if the previous one has not ended and must not be replaced. The
- * run is stored before its first task, so that a new leader continues it.
+ * Returns the service with a new run. If the previous run has not ended, `overlap` decides whether the new run is
+ * skipped or replaces it. The run is stored before its first task, so that a new leader can continue it.
  */
 export function beginRun(
   service: Service,
@@ -90,7 +94,7 @@ export function beginRun(
   const specVersion = service.specVersion + 1;
   const withStoppedRuns = withChangedRuns(
     service,
-    replaced.map((one) => ({ ...one, state: 'stopped', cause: 'replaced', endedAtMs: nowMs })),
+    replaced.map((earlier) => ({ ...earlier, state: 'stopped', cause: 'replaced', endedAtMs: nowMs })),
     history,
   );
   return withRun(
@@ -105,12 +109,12 @@ function planOf({ times: { cron, timeZone } }: ServiceSchedule): string {
   return `${cron} ${timeZone}`;
 }
 
-/** Counting more missed runs would delay a new leader that has many services. */
+/** Missed runs are counted only up to this number, so that counting does not delay a new leader with many services. */
 export const MAX_MISSED = 1_000;
 
 /**
- * Returns the service with its next run if it is due, and with the time of the following one. If several runs were
- * missed, only the latest one starts.
+ * Starts the next run if it is due, and sets the time of the run after it. If several runs were missed, only the latest
+ * starts.
  */
 export function withDueRun(service: Service, schedule: ServiceSchedule, nowMs: number): Service {
   const { times, deadlineMs = Number.POSITIVE_INFINITY } = schedule;
@@ -120,10 +124,10 @@ export function withDueRun(service: Service, schedule: ServiceSchedule, nowMs: n
   const withNextTime = (next: Service): Service => {
     const atMs = suspended === true ? undefined : nextTimeMs(times, nowMs);
     const items = next.runs?.items ?? runs.items;
-    const isOff = suspended === true ? { suspended } : {};
+    const suspension = suspended === true ? { suspended } : {};
     return {
       ...next,
-      runs: { plannedBy, items, ...isOff, ...(atMs === undefined ? {} : { nextAtMs: atMs }) },
+      runs: { plannedBy, items, ...suspension, ...(atMs === undefined ? {} : { nextAtMs: atMs }) },
     };
   };
   if (plannedBy !== runs.plannedBy || suspended === true) {
@@ -137,8 +141,8 @@ export function withDueRun(service: Service, schedule: ServiceSchedule, nowMs: n
     atMs = nextTimeMs(times, atMs) ?? plannedAtMs;
   }
   const run: NewRun = { plannedAtMs, ...(missed === 0 ? {} : { missed }) };
-  // A user can have started a run in the same millisecond.
-  if (runs.items.some((one) => one.plannedAtMs === plannedAtMs)) return withNextTime(service);
+  // A user may have started a run in the same millisecond.
+  if (runs.items.some((earlier) => earlier.plannedAtMs === plannedAtMs)) return withNextTime(service);
   const next =
     nowMs - plannedAtMs > deadlineMs
       ? withRun(service, { ...run, state: 'skipped', cause: 'late' }, schedule.history)
@@ -146,7 +150,7 @@ export function withDueRun(service: Service, schedule: ServiceSchedule, nowMs: n
   return withNextTime(next);
 }
 
-/** Runs that have begun continue. */
+/** Suspends or resumes the schedule. Runs in progress continue. */
 export function withSuspension(service: Service, isSuspended: boolean, nowMs: number): Service {
   const schedule = scheduleOf(service.spec);
   if (schedule === undefined) return service;

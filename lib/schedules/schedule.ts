@@ -20,12 +20,12 @@ type Scheduled = Pick<ServiceSpec, 'name' | 'mode' | 'labels' | 'schedule' | 'ta
 
 const PREFIX = 'swarm.cronjob.';
 
-/** The labels that swarm-cronjob reads from a service, without their prefix. Others have no effect here. */
+/** The labels of the tool swarm-cronjob that Skep supports. Its other labels have no effect. */
 interface CronLabels {
   readonly cron: string;
   readonly overlap: 'skip' | 'replace';
   readonly replicas: number;
-  /** Why the labels have no effect. */
+  /** Why the labels are invalid; absent if they are valid. */
   readonly problem?: string;
 }
 
@@ -42,27 +42,27 @@ function readLabels(labels: Labels): CronLabels | null {
   );
   const replicas = Number(label('replicas') || 1);
   const isSkipping = parseTruth(label('skip-running')) === true;
-  const read: CronLabels = { cron, overlap: isSkipping ? 'skip' : 'replace', replicas };
+  const parsed: CronLabels = { cron, overlap: isSkipping ? 'skip' : 'replace', replicas };
   if (!Number.isInteger(replicas) || replicas < 1)
-    return { ...read, problem: `${PREFIX}replicas must be an integer of at least 1` };
+    return { ...parsed, problem: `${PREFIX}replicas must be an integer of at least 1` };
   try {
     requireSchedule({ cron, timeZone: 'UTC', name: '' }, 0);
-    return read;
+    return parsed;
   } catch (thrown) {
     if (!(thrown instanceof SkepError)) throw thrown;
-    return { ...read, problem: `${PREFIX}schedule: ${thrown.message}` };
+    return { ...parsed, problem: `${PREFIX}schedule: ${thrown.message}` };
   }
 }
 
 function cronLabels(labels: Labels): CronLabels | null {
-  const found = cache.get(labels);
-  if (found !== undefined) return found;
-  const read = labels[`${PREFIX}enable`] === undefined ? null : readLabels(labels);
-  cache.set(labels, read);
-  return read;
+  const cached = cache.get(labels);
+  if (cached !== undefined) return cached;
+  const parsed = labels[`${PREFIX}enable`] === undefined ? null : readLabels(labels);
+  cache.set(labels, parsed);
+  return parsed;
 }
 
-/** Returns the job that swarm-cronjob would make of a service; undefined for a service that serves. */
+/** Returns the job that swarm-cronjob would run for a service; undefined for a long-running service. */
 function labelledJob({ mode, task }: Scheduled, replicas: number): Job | undefined {
   if (isJob(mode)) return mode;
   if (mode.kind === 'replicated')
@@ -91,12 +91,12 @@ export function scheduleOf(spec: Scheduled): ServiceSchedule | undefined {
   return { times, overlap: labels.overlap, history: DEFAULT_RUN_HISTORY, job };
 }
 
-/** Returns the service as a job, also when only its labels make it one; undefined for a service that serves. */
+/** Returns the job mode of a service, also if only its labels make it a job; undefined for a long-running service. */
 export function jobOf(spec: Scheduled): Job | undefined {
   return isJob(spec.mode) ? spec.mode : scheduleOf(spec)?.job;
 }
 
-/** Returns why the labels of swarm-cronjob have no effect, as sentences for warnings. */
+/** Returns warnings that explain why the labels of swarm-cronjob have no effect. */
 export function scheduleWarnings(spec: Scheduled): readonly string[] {
   const labels = spec.schedule === undefined ? cronLabels(spec.labels) : null;
   if (labels === null) return [];

@@ -2,7 +2,7 @@ import type { Autoscale, Scaling, Service, ServiceSpec } from '../domain/objects
 import { withMaintenanceOf } from '../ingress/ingress.ts';
 import { isSameData } from '../same-data.ts';
 
-/** The target of a service without any, as in Kubernetes. */
+/** The CPU target of a service that sets no target, as in Kubernetes. */
 const DEFAULT_CPU = 0.8;
 
 export type ScalingTarget = 'cpu' | 'memory' | 'requests' | 'connections';
@@ -24,8 +24,8 @@ export function mostReplicas({ mode, autoscale }: Pick<ServiceSpec, 'mode' | 'au
 }
 
 /**
- * Returns the specification with the number of replicas of the current one, if the service scales itself: the number is
- * then part of its state. Files, revisions and rollbacks only contain the initial number.
+ * Returns `spec` with the replica count of `current` if the service is autoscaled. The count is then runtime state:
+ * stack files, revisions and rollbacks contain only its initial value.
  */
 export function withReplicasOf(current: ServiceSpec, spec: ServiceSpec): ServiceSpec {
   if (current.autoscale === undefined || spec.autoscale === undefined) return spec;
@@ -34,19 +34,19 @@ export function withReplicasOf(current: ServiceSpec, spec: ServiceSpec): Service
 }
 
 /**
- * Returns the specification with what belongs to the state of the service and not to its version: the maintenance page,
- * and the replicas of a service that scales itself. A rollback leaves both as they are.
+ * Returns `spec` with the runtime state of `current`: the maintenance mode, and the replica count of an autoscaled
+ * service. A rollback changes neither.
  */
 export function withStateOf(current: ServiceSpec, spec: ServiceSpec): ServiceSpec {
   return withReplicasOf(current, withMaintenanceOf(current, spec));
 }
 
-/** Reports whether specifications differ at most in the number of replicas of a service that scales itself. */
-export function isSameButForReplicas(one: ServiceSpec, other: ServiceSpec): boolean {
-  return isSameData(withReplicasOf(one, other), one);
+/** Reports whether two specifications differ at most in the replica count of an autoscaled service. */
+export function isSameButForReplicas(left: ServiceSpec, right: ServiceSpec): boolean {
+  return isSameData(withReplicasOf(left, right), left);
 }
 
-/** Returns the service with a task for a web request; undefined if it has some, or may not have any. */
+/** Scales a service from zero to one replica for a web request; undefined unless autoscaling had scaled it to zero. */
 export function woken(service: Service, nowMs: number): Service | undefined {
   const { mode, autoscale } = service.spec;
   const isAsleep = mode.kind === 'replicated' && mode.replicas === 0 && autoscale?.minReplicas === 0;

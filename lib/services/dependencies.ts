@@ -20,7 +20,7 @@ export interface ServicesAndTasks {
   tasksOfService(serviceId: string): readonly Task[];
 }
 
-const WORDS: Readonly<Record<Dependency['condition'], string>> = {
+const CONDITION_TEXTS: Readonly<Record<Dependency['condition'], string>> = {
   started: 'has started',
   healthy: 'is healthy',
   completed: 'has completed',
@@ -32,18 +32,18 @@ export function formatDependency({ service, condition }: Dependency): string {
 }
 
 /**
- * Returns the reason why the tasks of a service must not start yet; undefined when they may. One task of another
- * service is enough, as it can answer requests; a job must be complete.
+ * Returns why the tasks of a service must not start yet; undefined if they may start. One task of a dependency is
+ * enough, because it can answer requests; for the condition `completed`, all tasks must have completed.
  */
 export function unmetDependency(view: ServicesAndTasks, { dependsOn }: ServiceSpec): string | undefined {
   for (const { service: name, condition } of dependsOn?.items ?? []) {
-    const service = findOneNamed(view.servicesBy.named(name), (one) => one.spec.name, name);
+    const service = findOneNamed(view.servicesBy.named(name), (candidate) => candidate.spec.name, name);
     if (service === undefined)
-      return `waits until ${name} ${WORDS[condition]}: the service does not exist yet`;
+      return `waits until ${name} ${CONDITION_TEXTS[condition]}: the service does not exist yet`;
     const { done, wanted } =
       condition === 'completed' ? countRuns(view, service) : countTasks(view, service, condition);
     const isMet = condition === 'completed' ? done >= wanted && done > 0 : done > 0;
-    if (!isMet) return `waits until ${name} ${WORDS[condition]}: ${done} of ${wanted}`;
+    if (!isMet) return `waits until ${name} ${CONDITION_TEXTS[condition]}: ${done} of ${wanted}`;
   }
   return undefined;
 }
@@ -62,10 +62,7 @@ function countTasks(view: ServicesAndTasks, service: Service, condition: 'starte
   return { done, wanted: Math.max('replicas' in mode ? mode.replicas : wanted, done) };
 }
 
-/**
- * Reports whether the node has reported the state of the task: after a power failure, the store still has the old
- * state.
- */
+/** Reports whether the task's node is ready. Otherwise the stored task state may be stale, as after a power failure. */
 function isReported({ nodes }: ServicesAndTasks, { nodeId }: Task): boolean {
   return nodes.get(nodeId)?.status.state === 'ready';
 }
@@ -87,8 +84,7 @@ function isDone({ spec, specVersion }: Service, task: Task): boolean {
 }
 
 /**
- * Counts completed tasks: for a job those of its current run, for other services the slots whose last program
- * succeeded.
+ * Counts completed tasks: for a job, those of its current run; for other services, the slots whose last task succeeded.
  */
 function countRuns(view: ServicesAndTasks, { id, spec, specVersion }: Service): Count {
   const slots = new Map<string, boolean>();

@@ -7,43 +7,45 @@ export const DEFAULT_COMMAND_TIMEOUT_MS = 5 * 60_000;
 
 type DeployedService = Pick<Service, 'deployment'>;
 
-/** Reports whether the service is the job that runs the commands of another one. Lists do not contain it. */
+/** Reports whether the service is the hidden job that runs the deploy commands of another service. */
 export function isCommandJob({ deployment }: DeployedService): boolean {
   return deployment?.phase === 'job';
 }
 
-/** Reports whether no task may start with the current version, because the command before it has not succeeded. */
+/** Reports whether the current version must not start yet, because its before-deploy command has not succeeded. */
 export function isHeldBack({ deployment }: DeployedService): boolean {
   return deployment?.phase === 'before' || deployment?.phase === 'failed';
 }
 
 export function newDeployment(
   { before, after }: { readonly [Side in keyof DeployCommands]?: DeployCommands[Side] | undefined } = {},
-  former?: Deployment,
+  previous?: Deployment,
 ): Deployment | undefined {
-  // The next run begins when the former one has stopped.
-  const job = former?.jobId === undefined ? {} : { jobId: former.jobId };
+  // Keep the ID of the previous job, which must stop before the next job starts.
+  const job = previous?.jobId === undefined ? {} : { jobId: previous.jobId };
   if (before !== undefined) return { ...job, phase: 'before' };
   if (after !== undefined) return { ...job, phase: 'rolling' };
-  return former === undefined ? undefined : { ...job, phase: 'done' };
+  return previous === undefined ? undefined : { ...job, phase: 'done' };
 }
 
-/** `isNewVersion`: the tasks of the service will be replaced. */
+/**
+ * Returns the updated service with the state of its deploy commands. `isNewVersion` means that its tasks are replaced.
+ */
 export function withDeployment(service: Service, before: Service, isNewVersion: boolean): Service {
   const { deployment: _, ...others } = service;
   const { deployCommands } = service.spec;
-  const former = before.deployment;
+  const previous = before.deployment;
   const isNewCommand =
     isHeldBack(before) && !isSameData(before.spec.deployCommands?.before, deployCommands?.before);
   if (isNewVersion || isNewCommand) {
-    const deployment = newDeployment(deployCommands, former);
+    const deployment = newDeployment(deployCommands, previous);
     return deployment === undefined ? others : { ...others, deployment };
   }
-  if (former === undefined) return others;
+  if (previous === undefined) return others;
   // A paused update stays paused if only the number of tasks or the labels change.
   const { updateStatus } = before;
   const status = isHeldBack(before) && updateStatus !== undefined ? { updateStatus } : {};
-  return { ...others, ...status, deployment: former };
+  return { ...others, ...status, deployment: previous };
 }
 
 /** A command that a change of a service will run. */
@@ -59,9 +61,9 @@ export function startedCommands(
 ): readonly StartedCommand[] {
   const phase = deployment?.phase;
   if (phase === before?.deployment?.phase && specVersion === before?.specVersion) return [];
-  const sides =
+  const moments =
     phase === 'before' ? (['before', 'after'] as const) : phase === 'rolling' ? (['after'] as const) : [];
-  return sides.flatMap((when) => {
+  return moments.flatMap((when) => {
     const command = deployCommands[when]?.command;
     return command === undefined ? [] : [{ when, command }];
   });
@@ -82,19 +84,19 @@ export function withoutCommands(service: Service): Service {
 /** Labels that would make Skep and other programs treat the job like the service. */
 const MEANT_FOR_SERVICE = /^(?:traefik\.|swarm\.cronjob\.|com\.docker\.stack\.)/i;
 
-/** Returns the specification of the job that runs a command as the tasks of the service would. */
+/** Returns the specification of the job that runs a command in the same environment as the tasks of the service. */
 export function commandSpec(spec: ServiceSpec, command: readonly string[]): ServiceSpec {
   const { name, labels, task, update, rollback, dependsOn } = spec;
   const { imagePolicy: _, hostname: _own, ...container } = task.container;
   return {
-    // No user can choose a name with a dot.
+    // This name cannot conflict with a user's service, because service names cannot contain dots.
     name: `${name}.deploy`,
     labels: Object.fromEntries(Object.entries(labels).filter(([key]) => !MEANT_FOR_SERVICE.test(key))),
     mode: { kind: 'replicated-job', replicas: 1 },
     task: {
       ...task,
       container: { ...container, args: command, health: NO_HEALTH_CHECK },
-      // It runs beside the tasks, whose reservations may leave no room.
+      // Reserve nothing: the job runs next to the service's tasks, which may have reserved all resources.
       reservations: {},
       restart: { ...task.restart, condition: 'none' },
       placement: { constraints: task.placement.constraints, maxReplicasPerNode: 0 },

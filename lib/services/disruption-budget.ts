@@ -8,7 +8,7 @@ type Nodes = Pick<ReadonlyMap<string, Node>, 'get'>;
 export interface StopBudget {
   /** Reports whether the task may be stopped now; if so, it counts as stopped. */
   readonly take: (task: Task) => boolean;
-  /** Returns an independent budget with the remaining amount, to try something out. */
+  /** Returns an independent copy of the remaining budget, for a trial calculation. */
   readonly copy: () => StopBudget;
 }
 
@@ -32,7 +32,7 @@ export function leastAvailable({ minAvailable }: ServiceSpec, total: number): nu
   return Math.min(total, minimum.isShare ? Math.ceil((minimum.amount * total) / 100) : minimum.amount);
 }
 
-/** Calculating the budget again after each stop gives the same result as using one budget. */
+/** Returns the budget of a service. Recalculating it after each stop gives the same result as reusing one budget. */
 export function stopBudget(service: Service, tasks: readonly Task[], nodes: Nodes): StopBudget {
   if (service.spec.minAvailable === undefined) return NO_LIMIT;
   const least = leastAvailable(service.spec, countSlots(service, tasks, nodes));

@@ -11,7 +11,7 @@ import type {
 import { isSameData } from '../same-data.ts';
 import { plainPath } from '../text/plain-path.ts';
 
-/** A character that other IDs never contain. */
+/** Separates the ID of a file from its version number. Generated IDs never contain this character. */
 const DELIMITER = '.';
 
 /** Returns the ID of a version of a secret or config; users see only the ID of the first version. */
@@ -44,7 +44,10 @@ export function filesOfTask(
   return kind === 'secret' ? files.secrets : files.configs;
 }
 
-/** Reports whether a container can keep `current` when its service wants `wanted`: at most the content differs. */
+/**
+ * Reports whether a container with `current` can keep running when its service wants `wanted`. The two may differ only
+ * in content, and only if new content needs no restart.
+ */
 function canStay(current: FileReference, wanted: FileReference | undefined, isJob: boolean): boolean {
   if (wanted === undefined) return false;
   const { id = '', version: _, fixed: _fixed, onChange: _word, signal: _signal, ...file } = current;
@@ -61,8 +64,8 @@ function canStay(current: FileReference, wanted: FileReference | undefined, isJo
 }
 
 /**
- * Reports whether a task with `current` can stay for `wanted`: they differ at most in contents of secrets and configs
- * that do not require a restart. A job does not run again for new contents.
+ * Reports whether a task with the spec `current` can keep running for `wanted`. The specs may differ only in the
+ * content of secrets and configs that need no restart. A job never runs again for new content.
  */
 export function isSameTaskSpec(current: TaskSpec, wanted: TaskSpec, isJob = false): boolean {
   const { secrets, configs, ...container } = current.container;
@@ -108,8 +111,8 @@ export function isSameButForContents(left: ServiceSpec, right: ServiceSpec): boo
 }
 
 /**
- * Returns the user's specification `wanted`, based on `read`, with the contents from `current` for each secret and
- * config that the user did not change. `read` and `current` differ only in such contents.
+ * Merges concurrent content updates into a user's change. The user read `read` and submitted `wanted`. Each secret and
+ * config that the user left unchanged gets its content from `current`, which differs from `read` only in content.
  */
 export function withCurrentContents(
   wanted: ServiceSpec,
@@ -121,7 +124,7 @@ export function withCurrentContents(
     const before = filesOfSpec(read.task.container, kind);
     const now = filesOfSpec(current.task.container, kind);
     return references.map(
-      (reference) => now[before.findIndex((one) => isSameData(one, reference))] ?? reference,
+      (reference) => now[before.findIndex((candidate) => isSameData(candidate, reference))] ?? reference,
     );
   });
 }

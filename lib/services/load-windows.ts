@@ -1,27 +1,27 @@
 import type { Service } from '../domain/objects.ts';
 import { isReleasing } from './release.ts';
 
-/** The upper bounds of the response times that nodes count, ascending. One more count is for longer times. */
+/** The upper bounds of the response time buckets, ascending. An additional bucket counts slower responses. */
 export const RESPONSE_BOUNDS_MS = [5, 10, 25, 50, 100, 250, 500, 1_000, 2_500, 5_000, 10_000, 30_000, 60_000];
 
-/** For how long the leader keeps the numbers of a service. */
+/** How long the leader keeps the load statistics of a service. */
 export const LOAD_WINDOW_MS = 10 * 60_000;
 
 /** Web requests that were sent to tasks. */
 export interface RequestCounts {
   readonly requests: number;
-  /** Answers with a status from 500 on, and incomplete ones. */
+  /** The number of responses that were incomplete or had a status of 500 or above. */
   readonly errors: number;
   /** The number of requests for each of {@link RESPONSE_BOUNDS_MS}, and for longer times. */
   readonly responseTimes: readonly number[];
 }
 
-/** The requests for a task up to a moment, since the leader began to count. */
+/** The cumulative request counts of a task at one time, since the leader began to count. */
 export interface RequestTotals extends RequestCounts {
   readonly atMs: number;
 }
 
-/** A task that nodes reported, also when it has ended since. */
+/** The request history of a task, which is kept after the task has ended. */
 export interface TaskWindow {
   /** The version of the service; undefined for requests that found no task. */
   readonly specVersion: number | undefined;
@@ -34,7 +34,7 @@ export interface LoadSample {
   readonly atMs: number;
   /** The number of tasks that accept traffic. */
   readonly ready: number;
-  /** How many of them have a known use of processors and memory. The next two fields are their sums. */
+  /** The number of ready tasks whose CPU and memory usage is known. `cpus` and `memoryBytes` are their totals. */
   readonly measured: number;
   readonly cpus: number;
   readonly memoryBytes: number;
@@ -46,17 +46,17 @@ export interface LoadSample {
 
 /** The load of a service in the last minutes. */
 export interface LoadWindow {
-  /** Since when the numbers of all nodes are included; undefined while a node does not report. */
+  /** The time since which all nodes have reported; undefined while a node is not reporting. */
   readonly completeSinceMs: number | undefined;
   /** IDs of connected nodes whose version does not report the load. */
   readonly silentNodes: readonly string[];
-  /** By task ID; empty for requests that found no task. */
+  /** By task ID. The empty ID stands for requests that found no task. */
   readonly tasks: ReadonlyMap<string, TaskWindow>;
   /** One for each second, oldest first. */
   readonly samples: readonly LoadSample[];
 }
 
-/** The leader's numbers by service ID. A new leader starts without any. */
+/** The leader's load statistics by service ID. A new leader starts with none. */
 export type LoadWindows = ReadonlyMap<string, LoadWindow>;
 
 export function needsLoad(service: Service): boolean {
@@ -69,12 +69,12 @@ export const NO_REQUESTS: RequestCounts = {
   responseTimes: RESPONSE_BOUNDS_MS.map(() => 0).concat(0),
 };
 
-/** Returns the sum, or with the sign -1 the difference. */
-export function addCounts(one: RequestCounts, other: RequestCounts, sign: 1 | -1 = 1): RequestCounts {
+/** Returns the sum of two counts, or their difference if `sign` is -1. */
+export function addCounts(left: RequestCounts, right: RequestCounts, sign: 1 | -1 = 1): RequestCounts {
   return {
-    requests: one.requests + sign * other.requests,
-    errors: one.errors + sign * other.errors,
-    responseTimes: one.responseTimes.map((count, index) => count + sign * (other.responseTimes[index] ?? 0)),
+    requests: left.requests + sign * right.requests,
+    errors: left.errors + sign * right.errors,
+    responseTimes: left.responseTimes.map((count, index) => count + sign * (right.responseTimes[index] ?? 0)),
   };
 }
 
@@ -97,25 +97,25 @@ export function requestsSince(
   return sum;
 }
 
-/** Returns the time within which a share of the requests was answered: 0.95. Undefined without answers. */
+/** Returns a quantile of the response times, such as 0.95; undefined if there were no responses. */
 export function responseTimeMs({ responseTimes }: RequestCounts, share: number): number | undefined {
   const total = responseTimes.reduce((sum, count) => sum + count, 0);
   if (total === 0) return undefined;
-  let left = total * share;
+  let remaining = total * share;
   for (const [index, boundMs] of RESPONSE_BOUNDS_MS.entries()) {
     const count = responseTimes[index] ?? 0;
     const fromMs = RESPONSE_BOUNDS_MS[index - 1] ?? 0;
-    if (left <= count && count > 0) return fromMs + ((boundMs - fromMs) * left) / count;
-    left -= count;
+    if (remaining <= count && count > 0) return fromMs + ((boundMs - fromMs) * remaining) / count;
+    remaining -= count;
   }
   return RESPONSE_BOUNDS_MS.at(-1);
 }
 
 /** Returns how many requests took longer than a time, assuming that they are spread evenly between two bounds. */
 export function slowerThan({ responseTimes }: RequestCounts, limitMs: number): number {
-  return responseTimes.reduce((sum, count, place) => {
-    const fromMs = RESPONSE_BOUNDS_MS[place - 1] ?? 0;
-    const boundMs = RESPONSE_BOUNDS_MS[place] ?? Number.POSITIVE_INFINITY;
+  return responseTimes.reduce((sum, count, bucket) => {
+    const fromMs = RESPONSE_BOUNDS_MS[bucket - 1] ?? 0;
+    const boundMs = RESPONSE_BOUNDS_MS[bucket] ?? Number.POSITIVE_INFINITY;
     if (limitMs >= boundMs) return sum;
     if (limitMs <= fromMs || !Number.isFinite(boundMs)) return sum + count;
     return sum + (count * (boundMs - limitMs)) / (boundMs - fromMs);

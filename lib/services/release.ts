@@ -14,9 +14,9 @@ import { withoutCommands } from './deploy-commands.ts';
 export const DEFAULT_PAUSE_MS = 5 * 60_000;
 export const DEFAULT_KEEP_MS = 5 * 60_000;
 const DEFAULT_SUCCESS_RATE = 99;
-/** The number of requests that a decision needs. */
+/** The minimum number of requests needed to judge a new version. */
 export const MIN_REQUESTS = 20;
-/** The share of the answers, in percent, that can take longer than the limit. */
+/** The percentage of responses that may exceed the latency limit. */
 const SLOW_PERCENT = 5;
 
 /** Reports whether a new version runs beside the old one. */
@@ -33,7 +33,7 @@ export function isOfRelease({ newVersion }: Release, { specVersion }: Pick<Task,
   return specVersion >= newVersion;
 }
 
-/** Reports whether the task's version gets traffic now. All do without a release, or with a share of 1 to 99 %. */
+/** Reports whether the task's version gets traffic now. Both versions do while the share is 1 to 99 %. */
 export function getsTraffic(service: Pick<Service, 'release'>, task: Pick<Task, 'specVersion'>): boolean {
   const { release } = service;
   if (release === undefined || !isReleasing(service)) return true;
@@ -61,7 +61,7 @@ export function newTasksOf(release: Pick<Release, 'policy' | 'step'>, replicas: 
   return Math.ceil((percent * replicas) / 100);
 }
 
-/** Returns the release with the next step, or the last one with `toEnd`. Its tasks have to start first. */
+/** Advances the release to its next step, or with `toEnd` to its last step. The step begins by starting its tasks. */
 export function withNextStep(release: Release, nowMs: number, toEnd = false): Release {
   if (release.state === 'keeping') return { ...release, state: 'finishing', sinceMs: nowMs };
   const { numbers: _ofThisStep, ...others } = release;
@@ -74,7 +74,7 @@ function specBefore({ spec, previousSpec = spec }: Service): ServiceSpec {
   return { ...withStateOf(spec, previousSpec), mode: spec.mode };
 }
 
-/** Returns the service with its old version, which gets all the traffic at once. */
+/** Withdraws a release: returns the service with its old version, which gets all the traffic at once. */
 export function withdrawRelease(
   service: Service,
   { failure, reason }: { readonly failure: ReleaseFailure; readonly reason: string },
@@ -102,15 +102,15 @@ export function isMeasured(policy: ReleasePolicy): boolean {
 }
 
 /**
- * The result of the comparison with the limits. `few` means that there are too few requests, and `close` that the
- * numbers miss a limit so narrowly that this can be chance.
+ * The result of comparing a new version's statistics with the limits. `few`: too few requests to decide. `close`: a
+ * limit was missed so narrowly that this may be chance.
  */
 export type Judgement =
   | { readonly verdict: 'good' | 'few' }
   | { readonly verdict: 'bad' | 'close'; readonly failure: ReleaseFailure };
 
 /** Reports whether the count exceeds the expected one by more than three standard deviations, so not by chance. */
-function isClear(count: number, expected: number): boolean {
+function isSignificant(count: number, expected: number): boolean {
   return count > expected + 3 * Math.sqrt(expected) + 1;
 }
 
@@ -120,15 +120,17 @@ export function judgeNumbers(policy: ReleasePolicy, numbers: ReleaseNumbers | un
   const { requests, errors, slow, latencyMs } = numbers;
   const limit = minSuccessRate(policy);
   const allowed = (requests * (100 - limit)) / 100;
-  const judge = (count: number, most: number, failure: ReleaseFailure): Judgement | undefined =>
-    count <= most ? undefined : { verdict: isClear(count, most) ? 'bad' : 'close', failure };
-  const ofErrors = judge(errors, allowed, {
+  const judge = (count: number, allowedCount: number, failure: ReleaseFailure): Judgement | undefined =>
+    count <= allowedCount
+      ? undefined
+      : { verdict: isSignificant(count, allowedCount) ? 'bad' : 'close', failure };
+  const errorJudgement = judge(errors, allowed, {
     cause: 'success-rate',
     limit,
     requests,
     value: successRateOf(numbers),
   });
-  const ofLatency =
+  const latencyJudgement =
     policy.latencyMs === undefined
       ? undefined
       : judge(slow, (requests * SLOW_PERCENT) / 100, {
@@ -137,8 +139,8 @@ export function judgeNumbers(policy: ReleasePolicy, numbers: ReleaseNumbers | un
           requests,
           value: latencyMs,
         });
-  const found = [ofErrors, ofLatency].filter((judgement) => judgement !== undefined);
-  return found.find(({ verdict }) => verdict === 'bad') ?? found[0] ?? { verdict: 'good' };
+  const judgements = [errorJudgement, latencyJudgement].filter((judgement) => judgement !== undefined);
+  return judgements.find(({ verdict }) => verdict === 'bad') ?? judgements[0] ?? { verdict: 'good' };
 }
 
 /** Returns the share of successful answers in percent, rounded down so that 100 means all. */
@@ -146,7 +148,7 @@ export function successRateOf({ requests, errors }: ReleaseNumbers): number {
   return requests === 0 ? 100 : Math.floor((1_000 * (requests - errors)) / requests) / 10;
 }
 
-/** Returns the numbers of a failure as text; undefined when none decided. */
+/** Describes the limit that a release missed; undefined if the release failed for another reason. */
 export function failureText({ cause, value, limit, requests }: ReleaseFailure): string | undefined {
   if (value === undefined || limit === undefined) return undefined;
   return cause === 'latency'
@@ -154,7 +156,7 @@ export function failureText({ cause, value, limit, requests }: ReleaseFailure): 
     : `${value} % of ${requests} requests to the new version succeeded, less than the limit of ${limit} %`;
 }
 
-/** Returns what a release in progress does, and what it waits for. */
+/** Describes the current step of a release, and what it is waiting for. */
 export function releaseText({ spec, release }: Pick<Service, 'spec' | 'release'>): string {
   if (release === undefined) return '';
   const { state, policy, share, numbers } = release;

@@ -1,8 +1,7 @@
 import type { Task, TaskState } from '../domain/objects.ts';
 
 /**
- * The maximum number of restarts remembered for a policy with a window, which also limits `maxAttempts`, to keep the
- * task small.
+ * A task remembers at most this many restart times, to stay small. With a restart window, this also caps `maxAttempts`.
  */
 export const MAX_REMEMBERED_RESTARTS = 1_000;
 
@@ -14,9 +13,9 @@ export function endedByItself({ status }: Task): boolean {
 }
 
 /**
- * Reports whether the restart policy replaces an ended task. The result depends only on the task when it ended, so it
- * never changes. The policy applies to programs: a task that was stopped or lost with its node is always replaced,
- * without using up an attempt.
+ * Reports whether the restart policy replaces an ended task. The result depends only on the task's final state, so it
+ * never changes. The policy applies only when the program ended by itself: a task that was stopped or lost with its
+ * node is always replaced, without using up an attempt.
  */
 export function mayRestart(task: Task): boolean {
   if (!endedByItself(task)) return true;

@@ -15,7 +15,7 @@ export function waitsForPredecessor({ inPlace, desiredState }: Task): boolean {
   return inPlace === true && desiredState === 'READY';
 }
 
-/** The hint for a task with `isHeldUp`. */
+/** The hint for a task for which {@link isHeldUp} is true. */
 export const HELP_FOR_START_FIRST =
   'the old task keeps its resources and addresses until the new one runs: update the service with --update-order stop-first';
 
@@ -24,8 +24,8 @@ export const HELP_FOR_START_FIRST =
  * needs the resources or addresses of `sibling`, both wait for each other forever.
  */
 export function isHeldUp(task: Task, sibling: Task): boolean {
-  const isBeside = !waitsForPredecessor(task) && !waitsForPredecessor(sibling);
-  return isBeside && sibling.desiredState === 'RUNNING' && sibling.specVersion !== task.specVersion;
+  const runConcurrently = !waitsForPredecessor(task) && !waitsForPredecessor(sibling);
+  return runConcurrently && sibling.desiredState === 'RUNNING' && sibling.specVersion !== task.specVersion;
 }
 
 /** Returns the siblings that never run at the same time as the task, so that it can take over their resources. */
@@ -67,10 +67,10 @@ function bySlot(tasks: readonly Task[]): Slots {
   for (const task of tasks) {
     if (isTerminal(task.status.state) || !hasReached(task.status.state, 'PENDING')) continue;
     const key = slotOf(task);
-    const known = first.get(key);
-    if (known === undefined) first.set(key, task);
+    const firstTask = first.get(key);
+    if (firstTask === undefined) first.set(key, task);
     else if (shared.has(key)) shared.get(key)?.push(task);
-    else shared.set(key, [known, task]);
+    else shared.set(key, [firstTask, task]);
   }
   return { first, shared };
 }

@@ -4,7 +4,7 @@ import { digestOf } from '../images/digest.ts';
 
 const NONE: readonly Sidecar[] = [];
 
-/** A sidecar in the form of a task. The managers only know its task. */
+/** A sidecar, represented as a task on the agent. The managers know only the task that it belongs to. */
 export interface SidecarTask extends Task {
   readonly sidecar: string;
 }
@@ -17,7 +17,7 @@ export function isSidecar(task: Task): task is SidecarTask {
   return 'sidecar' in task;
 }
 
-/** The ID looks like that of a task, and is the same on all machines. */
+/** Returns the ID of a sidecar. The ID has the format of a task ID, and every node derives the same ID. */
 export function sidecarId(taskId: string, name: string): string {
   const digest = digestOf(new TextEncoder().encode(`${taskId}/${name}`));
   return encodeBase36(Buffer.from(digest.slice('sha256:'.length), 'hex'), taskId.length);

@@ -44,14 +44,14 @@ const VERB_ERROR = /%!\S?\(.*/s;
 const printf: TemplateFunction = (values, spend) => {
   const text = String(FUNCTIONS.get('printf')?.(values, spend));
   const verbError = VERB_ERROR.exec(text)?.[0];
-  // An argument may itself contain `%!`, which is no error of the format.
+  // If an argument itself contains `%!`, the match does not indicate a bad format.
   if (verbError === undefined || values.slice(1).some((value) => String(value).includes('%!'))) return text;
   throw new Misuse(`the format does not match its arguments: ${verbError.slice(0, 40)}`);
 };
 
 const SERVICE_FUNCTIONS: Functions = new Map([...FUNCTIONS, ['join', join], ['printf', printf]]);
 const FUNCTION_NAMES = ['and', 'or', ...SERVICE_FUNCTIONS.keys()].sort();
-/** Managers expand templates too, and a loop must not block them. */
+/** The work limit of a template. Managers expand templates too, and a long loop must not block them. */
 const MAX_EFFORT = 5_000_000;
 const RENDER_OPTIONS = { functions: SERVICE_FUNCTIONS, maxEffort: MAX_EFFORT, failsOnNil: true };
 
@@ -59,8 +59,8 @@ const HELP =
   `available are ${[...FIELDS.keys(), LABELS].join(', ')} and the functions ${FUNCTION_NAMES.join(', ')}; ` +
   'for a literal {{x}} write {{"{{x}}"}}';
 
-/** Looks up own fields only, so that no user input finds inherited properties. */
-class Context extends TemplateObject {
+/** The data of a template. Uses a Map, so that user input cannot reach inherited properties. */
+class TemplateData extends TemplateObject {
   readonly #fields: ReadonlyMap<string, unknown>;
 
   constructor(fields: readonly (readonly [name: string, value: unknown])[]) {
@@ -81,14 +81,16 @@ class Context extends TemplateObject {
   }
 }
 
-function dataOf(context: TemplateContext): Context {
-  const part = (owner: string, more: readonly (readonly [string, unknown])[] = []) => {
-    const own = [...FIELDS].filter(([path]) => path.startsWith(`.${owner}.`));
-    const fields = own.map(([path, fieldOf]) => [path.slice(owner.length + 2), fieldOf(context)] as const);
-    return [owner, new Context([...fields, ...more])] as const;
+function dataOf(context: TemplateContext): TemplateData {
+  const part = (owner: string, extraFields: readonly (readonly [string, unknown])[] = []) => {
+    const ownerFields = [...FIELDS].filter(([path]) => path.startsWith(`.${owner}.`));
+    const fields = ownerFields.map(
+      ([path, fieldOf]) => [path.slice(owner.length + 2), fieldOf(context)] as const,
+    );
+    return [owner, new TemplateData([...fields, ...extraFields])] as const;
   };
   const labels = context.task.serviceLabels?.items ?? {};
-  return new Context([part('Service', [['Labels', labels]]), part('Node'), part('Task')]);
+  return new TemplateData([part('Service', [['Labels', labels]]), part('Node'), part('Task')]);
 }
 
 /** A text in a container specification that may contain templates. */
@@ -110,8 +112,9 @@ export function templatedTexts({ env, hostname, mounts }: ContainerSpec): readon
       ? []
       : [{ what: `the source of the mount at ${mount.target}`, text: mount.source, flag: '--mount-add …' }],
   );
-  const own = hostname === undefined ? [] : [{ what: 'hostname', text: hostname, flag: '--hostname …' }];
-  return [...variables, ...own, ...sources].filter(({ text }) => text.includes('{{'));
+  const hostnames =
+    hostname === undefined ? [] : [{ what: 'hostname', text: hostname, flag: '--hostname …' }];
+  return [...variables, ...hostnames, ...sources].filter(({ text }) => text.includes('{{'));
 }
 
 /** Returns the service labels that a new task keeps: only when a template uses them. */
@@ -132,7 +135,7 @@ function unknownTemplate(text: string, { message, at }: TemplateFault): SkepErro
   return invalidArgument(`invalid template ${action} in ${quote(text)}: ${message}`, { help: HELP });
 }
 
-function fill(text: string, context: TemplateContext): string | TemplateFault {
+function tryExpand(text: string, context: TemplateContext): string | TemplateFault {
   try {
     const template = parseTemplate(text, FUNCTION_NAMES);
     return renderTemplate(template, dataOf(context), RENDER_OPTIONS);
@@ -145,8 +148,8 @@ function fill(text: string, context: TemplateContext): string | TemplateFault {
 const FIRST_RELEASE_PLACEHOLDER = /\{\{\s*(.*?)\s*\}\}/g;
 
 /**
- * Expands as earlier versions did: they knew only field names, and left unclosed actions and those with line breaks
- * unchanged. Returns undefined when they rejected the text.
+ * Expands a text as earlier versions of Skep did. They knew only field names, and left unclosed or multi-line actions
+ * unchanged. Returns undefined if they would have rejected the text.
  */
 function expandAsFirstRelease(text: string, context: TemplateContext): string | undefined {
   let isKnown = true;
@@ -161,7 +164,7 @@ function expandAsFirstRelease(text: string, context: TemplateContext): string | 
 /** Expands templates such as `{{.Task.Name}}`. Throws INVALID_ARGUMENT for an invalid template. */
 export function expandTemplate(text: string, context: TemplateContext): string {
   if (!text.includes('{{')) return text;
-  const filled = fill(text, context);
+  const filled = tryExpand(text, context);
   if (typeof filled === 'string') return filled;
   const expanded = expandAsFirstRelease(text, context);
   if (expanded === undefined) throw unknownTemplate(text, filled);
@@ -171,6 +174,9 @@ export function expandTemplate(text: string, context: TemplateContext): string {
 export function templateFault(text: string, serviceLabels: Labels): SkepError | undefined {
   if (!text.includes('{{')) return undefined;
   const task = { id: '', serviceId: '', serviceName: '', slot: 1, nodeId: '' };
-  const filled = fill(text, { task: { ...task, serviceLabels: { items: serviceLabels } }, nodeHostname: '' });
+  const filled = tryExpand(text, {
+    task: { ...task, serviceLabels: { items: serviceLabels } },
+    nodeHostname: '',
+  });
   return typeof filled === 'string' ? undefined : unknownTemplate(text, filled);
 }

@@ -17,7 +17,7 @@ function setting<Value>(inner: Place<Autoscale, Value>): Place<ServiceSpec, Valu
 const readPercent: ReadValue<number> = (text, refuse) => {
   const [, number, sign] = /^\s*(\d{1,5}(?:\.\d+)?)\s*(%?)\s*$/.exec(text) ?? [];
   const percent = Number(number);
-  // 0.7 could mean 70% or less than one percent.
+  // Without a percent sign, 0.7 is ambiguous: it could mean 70% or 0.7%.
   if (number === undefined || (sign === '' && percent > 0 && percent <= 1)) {
     throw refuse('expected a percentage such as 70%');
   }
@@ -54,9 +54,9 @@ function formatLoad(target: ScalingTarget, load: number): string {
 
 /** Returns the limits and targets of a service that scales itself: `1 to 10 replicas, requests 50/s`. */
 export function formatAutoscale(autoscale: Autoscale): string {
-  const wanted = targetsOf(autoscale);
+  const targetValues = targetsOf(autoscale);
   const targets = SCALING_TARGETS.flatMap((name) => {
-    const target = wanted[name];
+    const target = targetValues[name];
     return target === undefined ? [] : [`${name} ${formatLoad(name, target)}`];
   });
   return [`${autoscale.minReplicas} to ${counted(autoscale.maxReplicas, 'replica')}`, ...targets].join(', ');
@@ -78,14 +78,14 @@ export function formatScaling({ from, to, cause, load = 0, target = 0 }: Scaling
   return `${from} to ${counted(to, 'replica')}: ${reason}`;
 }
 
-/** Describes what happens after a user chose a number of replicas. `within` is the number after applying the limits. */
+/** Describes the effect of scaling an autoscaled service by hand. `clamped` is `chosen` after applying the limits. */
 export function formatChoice(
   { minReplicas, maxReplicas }: Autoscale,
   chosen: number,
-  within: number,
+  clamped: number,
 ): string {
-  if (within === 0 && minReplicas > 0) return 'stays off until it is scaled again';
+  if (clamped === 0 && minReplicas > 0) return 'stays off until it is scaled again';
   const outside =
-    within === chosen ? '' : `has ${within} replicas, because ${chosen} is outside of its limits; it `;
+    clamped === chosen ? '' : `has ${clamped} replicas, because ${chosen} is outside of its limits; it `;
   return `${outside}continues to scale itself from ${minReplicas} to ${counted(maxReplicas, 'replica')}`;
 }

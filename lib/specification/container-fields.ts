@@ -69,12 +69,12 @@ function readHost(text: string): readonly string[] {
 }
 
 /** Returns the directory without a trailing slash. */
-function folder(path: string): string {
+function withoutTrailingSlash(path: string): string {
   return path.length > 1 ? path.replace(/\/+$/, '') : path;
 }
 
 function mountsNamed(text: string): (mount: Mount) => boolean {
-  return ({ target }) => folder(target) === folder(text);
+  return ({ target }) => withoutTrailingSlash(target) === withoutTrailingSlash(text);
 }
 
 /** `name` selects every line with the name, `name:address` only the one with the address. */
@@ -94,7 +94,7 @@ export function normalizeCapability(text: string): string {
   return upper === 'ALL' || upper.startsWith('CAP_') ? upper : `CAP_${upper}`;
 }
 
-/** Other isolation modes exist only on Windows. The default is accepted, because scripts may use it. */
+/** Accepts only `default`, which scripts may pass. The other isolation modes exist only on Windows. */
 const isolation: Field<ContainerSpec, string> = {
   read: (text, refuse) => {
     if (text === '' || text === 'default') return text;
@@ -109,10 +109,10 @@ function capabilities(
   opposite: 'capabilityAdd' | 'capabilityDrop',
 ): GrowingField<ContainerSpec, string> {
   const words = wordsField(place(key));
-  const others = wordsField(place(opposite));
+  const oppositeWords = wordsField(place(opposite));
   return {
     read: (text) => [normalizeCapability(text)],
-    add: (spec, names, inputs) => others.remove(words.add(spec, names, inputs), names, inputs),
+    add: (spec, names, inputs) => oppositeWords.remove(words.add(spec, names, inputs), names, inputs),
   };
 }
 
@@ -130,7 +130,7 @@ export const containerFields = {
   mounts: listField(
     place('mounts'),
     (text, _refuse, { resolvePath }): readonly Mount[] => [parseMount(text, resolvePath)],
-    { keyOf: ({ target }) => folder(target), named: mountsNamed, newLast: true },
+    { keyOf: ({ target }) => withoutTrailingSlash(target), named: mountsNamed, newLast: true },
   ),
   secrets: fileReferencesField('secret'),
   configs: fileReferencesField('config'),
@@ -205,7 +205,7 @@ export const processFields = {
 
 const driver = placesOf<ContainerSpec>()('logDriver');
 
-/** The driver for options without a driver. */
+/** The log driver that applies when log options are set without a driver. */
 const DEFAULT_DRIVER: LogDriver = { name: 'json-file', options: {} };
 
 /** A new driver starts without options; an empty name restores the node's default. */
@@ -288,7 +288,7 @@ export function securityFiles(options: readonly string[]): readonly string[] {
     .flatMap((option) => (option.kind === 'seccomp' && isProfileFile(option.value) ? [option.value] : []));
 }
 
-/** Removes whitespace from JSON to save space on managers, which reject invalid JSON later. */
+/** Removes whitespace from JSON to save space in the store. Invalid JSON is unchanged; the managers reject it later. */
 function compact(text: string): string {
   try {
     return JSON.stringify(JSON.parse(text));
@@ -311,7 +311,7 @@ function changeOf(option: SecurityOption, files: Inputs['files']): Change {
   return (spec) => place('seccompProfile').put(spec, value === BUILTIN ? undefined : text);
 }
 
-/** Docker's security options; the last one wins. A profile is given by its file. */
+/** Docker's security options. The last value of each option wins. A seccomp profile is read from the named file. */
 export const securityOptions: GrowingField<ContainerSpec, Change> = {
   read: (text, _refuse, { files }) => [changeOf(parseSecurityOption(text), files)],
   add: (spec, changes) => changes.reduce((changed, change) => change(changed), spec),

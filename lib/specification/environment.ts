@@ -22,7 +22,7 @@ export function valueLines(content: string): readonly FileLine[] {
 }
 
 /** Returns the error for an invalid line, without the value, which may be a password. */
-function refusal(name: string, { number, text }: FileLine): UsageError {
+function invalidLine(name: string, { number, text }: FileLine): UsageError {
   const place = `line ${number} of ${name}`;
   const word = SHELL_WORD.exec(text)?.[1];
   if (word !== undefined) {
@@ -42,7 +42,7 @@ function readEnvironmentFile(name: string, content: string): readonly string[] {
   return valueLines(content).map((line) => {
     const written = line.text.includes('=') ? line.text : line.text.trimEnd();
     const key = written.split('=', 1)[0] ?? '';
-    if (key === '' || /\s/.test(key)) throw refusal(name, line);
+    if (key === '' || /\s/.test(key)) throw invalidLine(name, line);
     return written;
   });
 }
@@ -56,15 +56,15 @@ function splitLine({ text, number }: FileLine): { readonly shown: string; readon
 /** Returns warnings about valid lines that may surprise users. */
 export function environmentWarnings(name: string, content: string): readonly string[] {
   const lines = valueLines(content).map(splitLine);
-  const blank = lines.filter(({ value }) => value !== value.trim()).map(({ shown }) => shown);
-  const open = lines.find(({ value }) => /^(?:"[^"]*|'[^']*)$/.test(value));
+  const withSpaces = lines.filter(({ value }) => value !== value.trim()).map(({ shown }) => shown);
+  const unclosed = lines.find(({ value }) => /^(?:"[^"]*|'[^']*)$/.test(value));
   return [
-    ...(blank.length > 0
-      ? [`in ${name}, the spaces around a value are part of it: ${shortList(blank)}`]
+    ...(withSpaces.length > 0
+      ? [`in ${name}, the spaces around a value are part of it: ${shortList(withSpaces)}`]
       : []),
-    ...(open === undefined
+    ...(unclosed === undefined
       ? []
-      : [`in ${name}, ${open.shown} has an unclosed quote: a value cannot span lines`]),
+      : [`in ${name}, ${unclosed.shown} has an unclosed quote: a value cannot span lines`]),
   ];
 }
 
@@ -89,7 +89,7 @@ function keyOf(line: string): string {
   return line.split('=', 1)[0] ?? '';
 }
 
-/** Returns each variable once: in the place of the first line, with the value of the last. */
+/** Removes duplicate variables. Each keeps the position of its first line and the value of its last line. */
 function merge(lines: readonly string[]): readonly string[] {
   return [...new Map(lines.map((line) => [keyOf(line), line])).values()];
 }
@@ -102,7 +102,7 @@ export const environment: ListField<ContainerSpec, string> = listField(
   { keyOf },
 );
 
-/** Variables set by `--env` win, even if the file follows them. */
+/** The field for `--env-file`. Variables set by `--env` win, even if the file comes later on the command line. */
 export const environmentFiles: GrowingField<ContainerSpec, string> = {
   read: (name, _refuse, inputs) => readVariableFile(name, inputs),
   add: (spec, lines) => place.put(spec, merge([...lines, ...spec.env])),

@@ -10,7 +10,7 @@ export interface Field<Spec, Value> {
   readonly set: (spec: Spec, value: Value) => Spec;
 }
 
-/** A list of values; one text may contain several, or none. */
+/** A list that values can be added to. One input text may yield several values, or none. */
 export interface GrowingField<Spec, Item> {
   readonly read: ReadValue<readonly Item[]>;
   readonly add: (spec: Spec, items: readonly Item[], inputs: Inputs) => Spec;
@@ -21,7 +21,7 @@ export interface ListField<Spec, Item> extends GrowingField<Spec, Item> {
   readonly remove: (spec: Spec, names: readonly string[], inputs: Inputs) => Spec;
 }
 
-/** A value equal to `none`, such as 0, removes the stored value. */
+/** Returns the field for a single value. Setting it to `none`, such as 0, removes the stored value. */
 export function valueField<Spec, Value, None = never>(
   place: Place<Spec, Value>,
   read: ReadValue<Value | None>,
@@ -39,8 +39,8 @@ interface ListRules<Item> {
   /** Returns a test for the items that `name` removes; absent = the item with that key. */
   readonly named?: (name: string) => (item: Item) => boolean;
   /**
-   * True to append new items and keep duplicates among them, which validation rejects. Absent = an item takes the place
-   * of the one that it replaces.
+   * True to append new items at the end, keeping duplicates among them for validation to reject. By default, a new item
+   * takes the position of the item that it replaces.
    */
   readonly newLast?: boolean;
 }
@@ -62,8 +62,8 @@ export function listField<Spec, Item>(
     add: (spec, items) => place.put(spec, merge(itemsOf(spec), items)),
     remove: (spec, names) => {
       const tests = names.map(named);
-      const kept = itemsOf(spec).filter((item) => !tests.some((isRemoved) => isRemoved(item)));
-      return place.put(spec, kept);
+      const remaining = itemsOf(spec).filter((item) => !tests.some((isRemoved) => isRemoved(item)));
+      return place.put(spec, remaining);
     },
   };
 }
@@ -91,7 +91,7 @@ export function unchangedByZero<Spec>({ read, set }: Field<Spec, number>): Field
   return { read, set: (spec, value) => (value === 0 ? spec : set(spec, value)) };
 }
 
-/** Reads and replaces one value of a specification: `place('image').put(spec, 'nginx')`. */
+/** A lens: gets and replaces one value in a specification, as in `place('image').put(spec, 'nginx')`. */
 export interface Place<Spec, Value> {
   readonly get: (spec: Spec) => Value | undefined;
   /** Undefined removes an optional value. */
@@ -112,7 +112,7 @@ export function placesOf<Spec extends object>() {
   });
 }
 
-/** Returns a place within another one; `blank` is the initial outer value when it is missing. */
+/** Returns the place of a nested value. `blank` is used as the outer value when that is missing. */
 export function inside<Whole, Part, Value>(
   outer: Place<Whole, Part>,
   inner: Place<Part, Value>,
@@ -168,15 +168,15 @@ export function parseFields(
 
 /** Parses a boolean field; without a value it is true. Throws UsageError. */
 export function readBooleanField(flag: string, name: string, value: string | undefined): boolean {
-  const truth = value === undefined ? true : parseTruth(value);
-  if (truth === undefined) throw refuse(flag, value ?? '', `${name} must be true or false`);
-  return truth;
+  const parsed = value === undefined ? true : parseTruth(value);
+  if (parsed === undefined) throw refuse(flag, value ?? '', `${name} must be true or false`);
+  return parsed;
 }
 
-/** Returns the error for an invalid value; the caller adds where it comes from. */
+/** Creates the error for an invalid value. The error also names the flag or key that the value came from. */
 export type Refuse = (why: string, help?: string) => SkepError;
 
-/** Throws the error of `refuse`. */
+/** Parses a value from the user's text. For an invalid text, throws the error that `refuse` returns. */
 export type ReadValue<Value> = (text: string, refuse: Refuse, inputs: Inputs) => Value;
 
 /** Parses a value that does not depend on inputs. */

@@ -8,9 +8,9 @@ import { inside, type ListField, listField, parseFields, placesOf, withoutEmpty 
 const READABLE_BY_ALL = 0o444;
 const SIGNAL = 'signal=';
 
-function refuse(kind: FileKind, text: string, why: string): UsageError {
+function invalidReference(kind: FileKind, text: string, reason: string): UsageError {
   return new UsageError(
-    `invalid ${kind} "${text}": ${why}`,
+    `invalid ${kind} "${text}": ${reason}`,
     'for example site or source=site,target=/etc/site,uid=1000,gid=1000,mode=0400,on-change=signal=HUP',
   );
 }
@@ -29,27 +29,28 @@ export function parseOnChange(text: string): Pick<FileReference, 'onChange' | 's
  */
 export function parseFileReference(kind: FileKind, text: string): FileReference {
   if (!/[=,]/.test(text)) {
-    if (text === '') throw refuse(kind, text, 'the name is missing');
+    if (text === '') throw invalidReference(kind, text, 'the name is missing');
     return { name: text, target: text, uid: '0', gid: '0', mode: READABLE_BY_ALL };
   }
   const settings = { source: '', target: '', uid: '0', gid: '0', mode: '', version: '', 'on-change': '' };
   for (const { name, value } of parseFields(kind, text)) {
     const field = name === 'src' ? 'source' : name;
-    if (!Object.hasOwn(settings, field)) throw refuse(kind, text, `unknown field "${name}"`);
-    if (value === undefined || value === '') throw refuse(kind, text, `the field "${name}" needs a value`);
+    if (!Object.hasOwn(settings, field)) throw invalidReference(kind, text, `unknown field "${name}"`);
+    if (value === undefined || value === '')
+      throw invalidReference(kind, text, `the field "${name}" needs a value`);
     settings[field as keyof typeof settings] = value;
   }
   const { source, target, uid, gid, mode, version } = settings;
-  if (source === '') throw refuse(kind, text, 'the field "source" is missing');
+  if (source === '') throw invalidReference(kind, text, 'the field "source" is missing');
   if (mode !== '' && !/^(?:0o?)?[0-7]{1,4}$/.test(mode)) {
-    throw refuse(kind, text, `the mode must be octal, such as 0400, not "${mode}"`);
+    throw invalidReference(kind, text, `the mode must be octal, such as 0400, not "${mode}"`);
   }
   if (version !== '' && !/^[1-9]\d{0,8}$/.test(version)) {
-    throw refuse(kind, text, `the version must be a positive integer, not "${version}"`);
+    throw invalidReference(kind, text, `the version must be a positive integer, not "${version}"`);
   }
-  const following = parseOnChange(settings['on-change']);
-  if (following === undefined) {
-    throw refuse(
+  const onChangeSettings = parseOnChange(settings['on-change']);
+  if (onChangeSettings === undefined) {
+    throw invalidReference(
       kind,
       text,
       `on-change must be restart, none or signal=NAME, not "${settings['on-change']}"`,
@@ -62,7 +63,7 @@ export function parseFileReference(kind: FileKind, text: string): FileReference 
     gid,
     mode: mode === '' ? READABLE_BY_ALL : Number.parseInt(mode.replace('o', ''), 8),
     ...(version === '' ? {} : { version: Number(version), fixed: true }),
-    ...following,
+    ...onChangeSettings,
   };
 }
 
@@ -79,7 +80,7 @@ export function formatFileReference(reference: FileReference): string {
   return words.length === 0 ? name : [`source=${name}`, ...words].join(',');
 }
 
-/** Returns the field for secrets or configs; a new one replaces the one with the same target. */
+/** Returns the field for secrets or configs. A new reference replaces an existing reference with the same target. */
 export function fileReferencesField(kind: FileKind): ListField<ContainerSpec, FileReference> {
   const place = placesOf<ContainerSpec>()(`${kind}s`);
   const isEmpty = ({ items }: FileReferences) => items.length === 0;

@@ -40,7 +40,7 @@ const test: Field<ContainerSpec, readonly string[]> = {
   set: setting(ofHealth('test')).put,
 };
 
-/** Zero means the default, as in an image's configuration. */
+/** The fields of a health check. As in an image's configuration, zero means the default. */
 export const healthFields = {
   /** False disables the image's check, true restores it. */
   enabled,

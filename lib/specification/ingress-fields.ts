@@ -33,7 +33,7 @@ function optionalList<Item>(inner: Place<Ingress, readonly Item[]>): Place<Servi
 const MAX_PASSWORD_LENGTH = 200;
 
 /** A user with a password, or with its hash as htpasswd writes it. */
-interface TypedUser {
+interface UserInput {
   readonly name: string;
   readonly password: string;
 }
@@ -84,10 +84,10 @@ const hashedUsers = listField(optionalList(ofIngress('users')), (text) => [parse
 });
 
 /** A cache, because hashing takes milliseconds, and a stack applies its values several times to find an error. */
-const hashes = new WeakMap<TypedUser, IngressUser>();
+const hashes = new WeakMap<UserInput, IngressUser>();
 
-/** Hashes passwords before they are part of a specification. Errors do not contain them. */
-const users: ListField<ServiceSpec, TypedUser> = {
+/** Hashes passwords before they enter a specification. Error messages never contain a password. */
+const users: ListField<ServiceSpec, UserInput> = {
   read: (text, _refuse, { hashPassword }) => {
     const [name, password] = splitUser(text);
     const subject = `domain user ${quote(name)}`;
@@ -98,13 +98,13 @@ const users: ListField<ServiceSpec, TypedUser> = {
       throw invalid(subject, 'only hashed passwords are accepted here', 'create one with htpasswd -nB NAME');
     return [{ name, password }];
   },
-  add: (spec, typed, inputs) => {
-    const items = typed.map((user) => {
+  add: (spec, userInputs, inputs) => {
+    const items = userInputs.map((user) => {
       const { name, password } = user;
       const hash = () => inputs.hashPassword?.(`${spec.name}/${name}`, password) ?? '';
-      const known = hashes.get(user) ?? { name, passwordHash: looksHashed(password) ? password : hash() };
-      hashes.set(user, known);
-      return known;
+      const hashed = hashes.get(user) ?? { name, passwordHash: looksHashed(password) ? password : hash() };
+      hashes.set(user, hashed);
+      return hashed;
     });
     return hashedUsers.add(spec, items, inputs);
   },
@@ -140,6 +140,8 @@ export const ingressFields = {
       return ({ name }) => name.toLowerCase() === wanted.trim();
     },
   }),
-  /** False is stored until the managers have compared it with the current specification. */
+  /**
+   * An explicit false is stored, so that the managers can tell it from an unset value, which keeps the current mode.
+   */
   maintenance: valueField(setting(ofIngress('maintenance')), readBoolean),
 };

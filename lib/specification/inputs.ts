@@ -1,7 +1,7 @@
 /** Network IDs by name; a stored service refers to networks by ID. */
 export type NetworkIds = Readonly<Record<string, string>>;
 
-/** Data that the user's values refer to, read beforehand. */
+/** Data from outside that the user's values may refer to, read before parsing. */
 export interface Inputs {
   readonly environment: Readonly<Record<string, string | undefined>>;
   /** Contents of the files given by `--env-file`, `--label-file` and `--security-opt seccomp=`, by name. */

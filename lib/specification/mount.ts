@@ -103,7 +103,7 @@ function readFields(text: string): MountFields {
     else if (name === 'bind-recursive') fields.recursive = parseRecursion(text, value);
     else if (name === 'consistency' && CONSISTENCIES.includes(value)) continue;
     else if (name === 'volume-driver') {
-      // With this field set, other types of mounts reject the driver.
+      // Setting `noCopy` marks the mount as having volume fields, so that bind and tmpfs mounts reject the driver.
       fields.noCopy ??= false;
       if (value !== LOCAL_DRIVER) fields.driverName = value;
     } else throw refuseMount(text, `unknown field "${name}"`);
@@ -230,7 +230,7 @@ export function readTmpfsOptions(
     } else if (!isTmpfsOptionWithoutEffect(word)) {
       const fault = faultOfTmpfsOption(word);
       if (fault !== undefined) throw refuse(fault);
-      // A percentage, which stays an option, replaces an earlier number of bytes.
+      // A size in percent is kept as an option, and replaces an earlier size in bytes.
       if (name === 'size') sizeBytes = undefined;
       others.push(word);
     }

@@ -45,7 +45,7 @@ export function parsePortBinding(text: string): readonly PortBinding[] {
   const count = countPorts(containerPorts);
   if (hostPorts !== undefined && countPorts(hostPorts) !== count) {
     const hostCount = countPorts(hostPorts);
-    throw refuse(`the range of the host has ${hostCount} ports, but that of the container has ${count}`);
+    throw refuse(`the host range has ${hostCount} ports, but the container range has ${count}`);
   }
   return Array.from({ length: count }, (_, offset) => ({
     protocol,

@@ -18,7 +18,7 @@ function parsePercent(text: string): number | undefined {
   return digits === undefined || Number(digits) > 100 ? undefined : Number(digits);
 }
 
-/** Undefined removes the policy. */
+/** Parses the steps of a canary. Returns undefined for `none`, which removes the policy. */
 const readSteps: ReadValue<readonly number[] | undefined> = (text, refuse) => {
   if (/^\s*(?:none|off|false|0%?|)\s*$/i.test(text)) return undefined;
   return text.split(',').map((part) => {
@@ -31,24 +31,24 @@ const readSteps: ReadValue<readonly number[] | undefined> = (text, refuse) => {
 const steps: Field<ServiceSpec, readonly number[] | undefined> = {
   read: readSteps,
   set: (spec, wanted) => {
-    const before = spec.release?.kind === 'canary' ? spec.release : undefined;
-    if (wanted !== undefined) return withPolicy(spec, { ...before, kind: 'canary', steps: wanted });
-    return before === undefined ? spec : place.put(spec, undefined);
+    const current = spec.release?.kind === 'canary' ? spec.release : undefined;
+    if (wanted !== undefined) return withPolicy(spec, { ...current, kind: 'canary', steps: wanted });
+    return current === undefined ? spec : place.put(spec, undefined);
   },
 };
 
 const isBlueGreen: Field<ServiceSpec, boolean> = {
   read: readBoolean,
   set: (spec, isWanted) => {
-    const before = spec.release?.kind === 'blue-green' ? spec.release : undefined;
-    if (isWanted) return withPolicy(spec, { ...before, kind: 'blue-green', steps: [] });
-    return before === undefined ? spec : place.put(spec, undefined);
+    const current = spec.release?.kind === 'blue-green' ? spec.release : undefined;
+    if (isWanted) return withPolicy(spec, { ...current, kind: 'blue-green', steps: [] });
+    return current === undefined ? spec : place.put(spec, undefined);
   },
 };
 
 type Setting<Key extends keyof ReleasePolicy> = Exclude<ReleasePolicy[Key], undefined>;
 
-/** Returns the field for a setting that needs updates of this kind. An empty text restores the default. */
+/** Returns the field for a setting that applies only to releases of this kind. An empty text restores the default. */
 function setting<Key extends 'pauseMs' | 'promote' | 'successRate' | 'latencyMs' | 'keepMs'>(
   kind: Kind,
   key: Key,

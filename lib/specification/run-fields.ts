@@ -27,7 +27,7 @@ const place = placesOf<LocalContainerSpec>();
 const ofContainer = placesOf<ContainerSpec>();
 const ofResources = placesOf<Resources>();
 
-/** The container itself, as in a service. */
+/** The place of the container specification, whose fields are shared with services. */
 export const CONTAINER_OF_RUN = place('container');
 
 const readRestart: ReadValue<RestartRule> = (text, refuse) => {
@@ -53,7 +53,7 @@ const readHost: ReadValue<readonly string[]> = (text) => {
   return [`${hostAddress(match[2] ?? '')} ${match[1]}`];
 };
 
-/** Appends mounts; duplicate targets are rejected when all are known. */
+/** Returns a field that appends mounts. Validation rejects duplicate targets later, when all mounts are known. */
 function mounts(read: (text: string, resolvePath: (path: string) => string) => Mount) {
   const field: GrowingField<ContainerSpec, Mount> = {
     read: (text, _refuse, { resolvePath = (path) => path }) => [read(text, resolvePath)],
@@ -62,7 +62,7 @@ function mounts(read: (text: string, resolvePath: (path: string) => string) => M
   return field;
 }
 
-/** Labels set by `--label` win. */
+/** The field for `--label-file`. Labels set by `--label` take precedence. */
 const labelFiles: GrowingField<ContainerSpec, readonly [name: string, value: string]> = {
   read: (name, refuse, { files }) =>
     valueLines(files[name] ?? '').map(({ text }) =>
@@ -71,7 +71,7 @@ const labelFiles: GrowingField<ContainerSpec, readonly [name: string, value: str
   add: (spec, labels) => ofContainer('labels').put(spec, { ...Object.fromEntries(labels), ...spec.labels }),
 };
 
-/** Accepts only the default, for scripts. Each mount chooses its driver with `volume-driver`. */
+/** Accepts only `local`, which scripts may pass. Other drivers are chosen per mount, with `volume-driver`. */
 const volumeDriver: Field<ContainerSpec, string> = {
   read: (text, refuse) => {
     if (text === '' || text === 'local') return text;
@@ -82,7 +82,7 @@ const volumeDriver: Field<ContainerSpec, string> = {
   set: (spec) => spec,
 };
 
-/** `private` is the default. */
+/** Parses `--cgroupns`. Returns an empty string for `private`, which is the default. */
 const readCgroupns: ReadValue<string> = (text, refuse) => {
   if (text === 'host') return text;
   if (text === 'private' || text === '') return '';
@@ -101,7 +101,7 @@ const readUmask: ReadValue<number> = (text, refuse) => {
   return Number.parseInt(text, 8);
 };
 
-/** The fields that only single containers have, or that have another format there. */
+/** The fields that only standalone containers have, or whose format differs from that of services. */
 export const runFields = {
   name: valueField(place('name'), readText),
   autoRemove: valueField(place('autoRemove'), readBoolean),

@@ -191,7 +191,7 @@ const placementPreferences: ListField<ServiceSpec, Preference> = listField(
   },
 );
 
-/** Returns a rule such as `service=db,soft` without its option `soft`, which a new rule may change. */
+/** Returns the key of an affinity rule: the rule without `soft`, so that a new rule can change that option. */
 function withoutSoft(rule: string): string {
   const parts = rule.split(',');
   return parts.filter((part) => part !== 'soft').join(',');
@@ -344,7 +344,7 @@ function policyFields(side: 'update' | 'rollback') {
 
 const ofSchedule = placesOf<Schedule>();
 
-/** Without a schedule, the validation asks for one. */
+/** Returns the place of a schedule setting. If no schedule is set, `cron` stays empty and validation reports it. */
 function scheduled<Value>(inner: Place<Schedule, Value>): Place<ServiceSpec, Value> {
   return inside(place('schedule'), inner, { cron: '' });
 }
@@ -376,7 +376,7 @@ const deployCommands = withoutEmpty(
   ({ before, after }: DeployCommands) => before === undefined && after === undefined,
 );
 
-/** An empty command, or `none`, removes it. */
+/** Returns the fields of a deploy command. An empty command, or `none`, removes the command. */
 function deployCommand(side: 'before' | 'after') {
   const commandsField = inside(deployCommands, ofCommands(side), {});
   return {

@@ -12,7 +12,7 @@ function refusePort(text: string, why: string): UsageError {
   );
 }
 
-/** The settings of a port besides its numbers. */
+/** The settings of a port other than its numbers. */
 type PortOptions = Partial<Pick<PortConfig, 'protocol' | 'publishMode' | 'policy'>>;
 
 function oneOf<Word extends string>(text: string, name: string, words: readonly Word[], value: string): Word {

@@ -12,23 +12,23 @@ export function matchesLabel(labels: Readonly<Record<string, string>>, filter: s
 
 /** Reports whether labels pass a filter of a prune: `key`, `key=value`, and the negations `key!` and `key!=value`. */
 export function passesLabelTest(labels: Readonly<Record<string, string>>, test: string): boolean {
-  const [, key = '', not = '', value] = /^([^=!]+)(!?)(?:=(.*))?$/s.exec(test) ?? [];
-  const held = ownEntry(labels, key);
-  const has = value === undefined ? held !== undefined : held === value;
-  return not === '' ? has : !has;
+  const [, key = '', negation = '', value] = /^([^=!]+)(!?)(?:=(.*))?$/s.exec(test) ?? [];
+  const actual = ownEntry(labels, key);
+  const matches = value === undefined ? actual !== undefined : actual === value;
+  return negation === '' ? matches : !matches;
 }
 
-/** Returns the test for labels without `key` or `key=value`. */
+/** Negates a label filter: `key` becomes `key!`, and `key=value` becomes `key!=value`. */
 export function negatedLabelTest(label: string): string {
   return label.replace(/^([^=]*)(=|$)/s, '$1!$2');
 }
 
-/** Of a snapshot: the volume that it was made of. */
+/** The label of a snapshot that names its source volume. */
 export const SNAPSHOT_LABEL = 'skep.snapshot.of';
 
 /** Docker's label for objects of a stack, so that tools can find them. */
 export const STACK_LABEL = 'com.docker.stack.namespace';
-/** The image as written in the stack file. */
+/** The label that holds the image as written in the stack file. */
 export const IMAGE_LABEL = 'com.docker.stack.image';
 
 export function stackOf({ spec }: { readonly spec: { readonly labels: Labels } }): string | undefined {

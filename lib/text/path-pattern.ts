@@ -1,6 +1,8 @@
 import { invalidArgument, SkepError } from '../errors.ts';
 
-/** A run stays within one path component; `deep` and `folders` cross slashes. */
+/**
+ * A token of a pattern. `one` is `?` and `run` is `*`; neither matches a slash. `deep` and `folders` come from `**`.
+ */
 export type PathToken =
   | { readonly kind: 'character'; readonly character: string }
   | { readonly kind: 'one' }
@@ -9,7 +11,7 @@ export type PathToken =
   | { readonly kind: 'deep' }
   /** Nothing, or anything that ends with a slash. */
   | { readonly kind: 'folders' }
-  /** Follows `folders`: anything up to a slash. */
+  /** Always follows `folders`, and matches anything up to a slash. */
   | { readonly kind: 'inside' }
   | {
       readonly kind: 'class';
@@ -53,7 +55,7 @@ function readClass(characters: readonly string[], start: number): ClassAt | null
   return { token: { kind: 'class', isNegated, ranges }, next: at + 1 };
 }
 
-/** Returns the meaning of `**`. Before plain text at the start, Docker matches that text at the end of any path. */
+/** Parses `**`. As in Docker, a leading `**` followed by plain text matches any path that ends with that text. */
 function readDeep(
   characters: readonly string[],
   at: number,
@@ -67,8 +69,8 @@ function readDeep(
 }
 
 /**
- * Parses a pattern of Go's `filepath.Match`, with `isDeep` also Docker's `**`; null when it is malformed. Without
- * regular expressions, matching takes at most the length of the pattern times that of the path.
+ * Parses a pattern of Go's `filepath.Match`, plus Docker's `**` if `isDeep`; null if it is malformed. Matching uses no
+ * regular expressions, so its time is at most proportional to the pattern's length times the path's length.
  */
 export function readPathPattern(text: string, isDeep: boolean): PathPattern | null {
   if (text.length > MAX_PATTERN_LENGTH) return null;

@@ -9,47 +9,48 @@ export function isSameName(left: string, right: string): boolean {
 }
 
 /** Returns the objects with exactly this name, or else those that differ only in case. */
-export function findNamed<Named>(
-  all: Iterable<Named>,
-  nameOf: (one: Named) => string | undefined,
+export function findNamed<Item>(
+  all: Iterable<Item>,
+  nameOf: (item: Item) => string | undefined,
   name: string,
-): readonly Named[] {
-  const similar = [...all].filter((one) => isSameName(nameOf(one) ?? '', name));
-  const exact = similar.filter((one) => nameOf(one) === name);
+): readonly Item[] {
+  const similar = [...all].filter((item) => isSameName(nameOf(item) ?? '', name));
+  const exact = similar.filter((item) => nameOf(item) === name);
   return exact.length > 0 ? exact : similar;
 }
 
-/** Returns the object with a name; undefined when none matches, or several match only without case. */
-export function findOneNamed<Named>(
-  all: Iterable<Named>,
-  nameOf: (one: Named) => string | undefined,
+/** Returns the object with a name; undefined if none matches, or if several match only when case is ignored. */
+export function findOneNamed<Item>(
+  all: Iterable<Item>,
+  nameOf: (item: Item) => string | undefined,
   name: string,
-): Named | undefined {
+): Item | undefined {
   const [first, ...others] = findNamed(all, nameOf, name);
   return first === undefined || others.length === 0 || nameOf(first) === name ? first : undefined;
 }
 
+/** Returns the network with this name or ID, or else all networks whose ID starts with `reference`. */
 export function findNetworks<Found>(
   all: readonly Found[],
-  networkOf: (one: Found) => { readonly id: string; readonly name: string },
+  networkOf: (item: Found) => { readonly id: string; readonly name: string },
   reference: string,
 ): readonly Found[] {
   const exact =
-    findOneNamed(all, (one) => networkOf(one).name, reference) ??
-    all.find((one) => networkOf(one).id === reference);
+    findOneNamed(all, (item) => networkOf(item).name, reference) ??
+    all.find((item) => networkOf(item).id === reference);
   if (exact !== undefined) return [exact];
-  return all.filter((one) => reference !== '' && networkOf(one).id.startsWith(reference));
+  return all.filter((item) => reference !== '' && networkOf(item).id.startsWith(reference));
 }
 
-/** Like {@link findNetworks}, for a single one. Throws NOT_FOUND or INVALID_ARGUMENT. */
+/** Like {@link findNetworks}, but requires exactly one match. Throws NOT_FOUND or INVALID_ARGUMENT. */
 export function findNetwork<Found>(
   all: readonly Found[],
-  networkOf: (one: Found) => { readonly id: string; readonly name: string },
+  networkOf: (item: Found) => { readonly id: string; readonly name: string },
   reference: string,
 ): Found {
   const [only, ...others] = findNetworks(all, networkOf, reference);
   if (only === undefined) {
-    throw notFound(`no such network: ${reference}`, { help: 'skep network ls lists them' });
+    throw notFound(`no such network: ${reference}`, { help: 'skep network ls lists the networks' });
   }
   if (others.length === 0) return only;
   const count = others.length + 1;
@@ -59,6 +60,6 @@ export function findNetwork<Found>(
 }
 
 /** Returns a hint when a taken name differs from the requested one only in case; empty otherwise. */
-export function spellingHint(taken: string, asked: string): string {
-  return taken === asked ? '' : ', and names are not case-sensitive';
+export function spellingHint(taken: string, requested: string): string {
+  return taken === requested ? '' : ', and names are not case-sensitive';
 }

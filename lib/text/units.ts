@@ -89,7 +89,9 @@ export function formatMemory(bytes: number): string {
   return scaled(bytes, 1024, ['B', 'KiB', 'MiB', 'GiB', 'TiB', 'PiB'], 4);
 }
 
-/** Parses a number of CPUs, `0.5`, as billionths; undefined when it is invalid or has more digits. */
+/**
+ * Parses a number of CPUs such as `0.5` into billionths of a CPU; undefined if it is invalid or has over nine decimals.
+ */
 export function parseNanoCpus(text: string): number | undefined {
   const match = /^(\d*)(?:\.(\d{0,9}))?$/.exec(text);
   if (match === null || text === '' || text === '.') return undefined;

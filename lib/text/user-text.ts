@@ -37,9 +37,8 @@ function firstBadLine(bytes: Uint8Array): number {
 }
 
 /**
- * Decodes a file saved by a user: UTF-8, or UTF-16 as on Windows, without the byte-order mark. Line endings are
- * unchanged. `what` names the file in errors: throws INVALID_ARGUMENT with the line for other encodings and binary
- * files.
+ * Decodes a file saved by a user, in UTF-8 or (as on Windows) UTF-16, and drops the byte-order mark. Line endings are
+ * unchanged. Throws INVALID_ARGUMENT for other encodings and binary files; `what` names the file in the message.
  */
 export function decodeUserText(bytes: Uint8Array, what: string): string {
   const encoding = markedEncoding(bytes) ?? unmarkedEncoding(bytes);
@@ -61,12 +60,14 @@ export function decodeUserText(bytes: Uint8Array, what: string): string {
   });
 }
 
-/** The limit for environment files, Dockerfiles, profiles and logins; it fits in one message. */
+/**
+ * The size limit for environment files, Dockerfiles, profiles and logins. A file of this size fits in one gRPC message.
+ */
 export const MAX_USER_TEXT_BYTES = 4 * 1024 * 1024;
 
 /** Collects the bytes of a file or of standard input. */
 export interface ByteGatherer {
-  /** Throws RESOURCE_EXHAUSTED as soon as there are too many, to stop endless input. */
+  /** Throws RESOURCE_EXHAUSTED as soon as the limit is exceeded, to stop endless input. */
   add(piece: Uint8Array): void;
   bytes(): Uint8Array;
 }
@@ -105,17 +106,17 @@ const MAX_LENGTH = 40;
 
 /** Returns the number of insertions, deletions, replacements and swaps between two words (optimal string alignment). */
 function distance(left: string, right: string): number {
-  let before: readonly number[] = [];
+  let previousRow: readonly number[] = [];
   let row: readonly number[] = Array.from({ length: right.length + 1 }, (_, index) => index);
   for (let i = 1; i <= left.length; i++) {
     const next = [i];
     for (let j = 1; j <= right.length; j++) {
       const replaced = (row[j - 1] ?? 0) + (left[i - 1] === right[j - 1] ? 0 : 1);
       const isSwap = i > 1 && j > 1 && left[i - 1] === right[j - 2] && left[i - 2] === right[j - 1];
-      const swapped = isSwap ? (before[j - 2] ?? 0) + 1 : replaced;
+      const swapped = isSwap ? (previousRow[j - 2] ?? 0) + 1 : replaced;
       next.push(Math.min(replaced, swapped, (row[j] ?? 0) + 1, (next[j - 1] ?? 0) + 1));
     }
-    before = row;
+    previousRow = row;
     row = next;
   }
   return row[right.length] ?? 0;

@@ -18,9 +18,9 @@ export function createHistogram(bounds: readonly number[]): Histogram {
   let sum = 0;
   return {
     observe(value) {
-      let place = 0;
-      while (place < bounds.length && value > (bounds[place] ?? 0)) place++;
-      counts[place] = (counts[place] ?? 0) + 1;
+      let bucket = 0;
+      while (bucket < bounds.length && value > (bounds[bucket] ?? 0)) bucket++;
+      counts[bucket] = (counts[bucket] ?? 0) + 1;
       sum += value;
     },
     read: () => ({ bounds, counts: [...counts], sum }),

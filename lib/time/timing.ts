@@ -6,12 +6,12 @@ export interface RetryPauses {
   readonly longestMs: number;
 }
 
-/** Returns the pause after one of `lastMs`; 0 = there was none. */
+/** Returns the pause that follows a pause of `lastMs`; pass 0 for the first pause. */
 export function nextPauseMs({ firstMs, longestMs }: RetryPauses, lastMs: number): number {
   return Math.min(longestMs, Math.max(firstMs, lastMs * 2));
 }
 
-/** Returns the pause after `failures` failures in a row, at least one. */
+/** Returns the pause after `failures` consecutive failures; `failures` must be at least 1. */
 export function pauseAfterMs({ firstMs, longestMs }: RetryPauses, failures: number): number {
   return Math.min(longestMs, firstMs * 2 ** (failures - 1));
 }
@@ -23,7 +23,7 @@ export interface Wakeup {
   next(): Promise<void>;
 }
 
-/** Returns a wakeup that aborting `signal` also wakes. */
+/** Returns a wakeup. Aborting `signal` also wakes it. */
 export function createWakeup(signal: AbortSignal): Wakeup {
   let isDue = false;
   let resume: (() => void) | undefined;
@@ -46,13 +46,15 @@ export function createWakeup(signal: AbortSignal): Wakeup {
 
 /** The next run of a loop; there is at most one. */
 interface DelayedRun {
-  /** Replaces the time that was set before. */
+  /** Schedules the run after `delayMs`, replacing any run scheduled earlier. */
   in(delayMs: number): void;
   /** Prevents further runs. */
   close(): void;
 }
 
-/** Calls `run` whenever its time has come; its promise must never reject. */
+/**
+ * Returns a timer that calls `run` at the scheduled time. If `run` returns a promise, the promise must never reject.
+ */
 export function createDelayedRun(clock: Clock, run: () => unknown): DelayedRun {
   let isClosed = false;
   let cancel: () => void = () => undefined;

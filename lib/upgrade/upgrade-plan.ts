@@ -32,7 +32,7 @@ export interface UpgradeStep {
 }
 
 export interface UpgradePlan {
-  /** True when all nodes have the version: then the plan is for the next one. */
+  /** True if all nodes already run the target version. The plan then describes a future upgrade. */
   readonly isDone: boolean;
   /** The nodes in upgrade order. */
   readonly steps: readonly UpgradeStep[];
@@ -59,9 +59,9 @@ function inOrder(nodes: readonly Node[]): readonly UpgradeStep[] {
   return nodes
     .map(stepOf)
     .sort(
-      (one, other) =>
-        ROLES.indexOf(one.role) - ROLES.indexOf(other.role) ||
-        one.node.localeCompare(other.node, 'en', { numeric: true }),
+      (left, right) =>
+        ROLES.indexOf(left.role) - ROLES.indexOf(right.role) ||
+        left.node.localeCompare(right.node, 'en', { numeric: true }),
     );
 }
 
@@ -95,15 +95,17 @@ function managersFinding(
   );
 }
 
-/** Returns the services that stop completely while the tasks of a lost node are replaced, each with the reason. */
+/**
+ * Returns the services that would stop completely if a node counted as down during its restart, each with the reason.
+ */
 function atRisk({ services, tasks }: UpgradeFacts, toUpgrade: readonly Node[]): readonly string[] {
   const lost = new Set(toUpgrade.map(({ id }) => id));
   return services.flatMap(({ id, spec }) => {
     const running = tasks.filter((task) => task.serviceId === id && isWanted(task));
     if (spec.mode.kind !== 'replicated' || !running.some(({ nodeId }) => lost.has(nodeId))) return [];
     if (running.length === 1) return [`${spec.name} (its only task)`];
-    const isBound = spec.endpoint.ports.some(({ publishMode }) => publishMode === 'host');
-    return isBound ? [`${spec.name} (it publishes ports in host mode)`] : [];
+    const usesHostPorts = spec.endpoint.ports.some(({ publishMode }) => publishMode === 'host');
+    return usesHostPorts ? [`${spec.name} (it publishes ports in host mode)`] : [];
   });
 }
 
@@ -164,10 +166,10 @@ export function planUpgrade(facts: UpgradeFacts): UpgradePlan {
     ),
   );
   findings.push(restartFinding(facts, toUpgrade));
-  const ofLeader = leaderVersionFinding(facts);
-  if (ofLeader !== undefined) findings.push(ofLeader);
-  const ofManagers = managersFinding(facts, toUpgrade);
-  if (ofManagers !== undefined) findings.push(ofManagers);
+  const leaderRisk = leaderVersionFinding(facts);
+  if (leaderRisk !== undefined) findings.push(leaderRisk);
+  const managerRisk = managersFinding(facts, toUpgrade);
+  if (managerRisk !== undefined) findings.push(managerRisk);
   const down = toUpgrade.filter(({ status }) => status.state === 'down').map(nodeName);
   if (down.length > 0) {
     findings.push(

@@ -23,7 +23,7 @@ export function validateAutoscale(subject: string, spec: ServiceSpec, mostReplic
   }
   if (memory !== undefined && (task.reservations.memoryBytes ?? task.limits.memoryBytes) === undefined) {
     const help = 'add --reserve-memory or --limit-memory';
-    throw invalid(subject, 'target-memory needs a reservation or limit of memory', help);
+    throw invalid(subject, 'target-memory needs a memory reservation or limit', help);
   }
   if (ingressOf(spec) !== undefined) return;
   const needDomain = [

@@ -26,7 +26,7 @@ import {
 } from './rule.ts';
 import { requireCapability, requireSignal, validateFileReferences } from './stored-file.ts';
 
-/** `name|uid[:group|gid]`, in the characters that shadow allows. */
+/** `name|uid[:group|gid]`, with the characters that useradd(8) allows. */
 const USER_PATTERN = /^[a-zA-Z0-9_][a-zA-Z0-9_.-]*\$?(?::[a-zA-Z0-9_][a-zA-Z0-9_.-]*\$?)?$/;
 /** Finds most typos, but also accepts some invalid addresses. */
 const IPV6_PATTERN = /^(?=.*:.*:)[0-9a-fA-F:]{2,39}(?:\.\d{1,3}\.\d{1,3}\.\d{1,3})?$/;
@@ -136,16 +136,16 @@ function validateProfileName(subject: string, name: string | undefined): void {
 }
 
 function validateSelinux(subject: string, { disabled: _, level, ...names }: SelinuxLabel = {}): void {
-  const wrong = Object.values(names).find((name) => !LABEL_NAME_PATTERN.test(name));
-  if (wrong !== undefined) {
+  const invalidName = Object.values(names).find((name) => !LABEL_NAME_PATTERN.test(name));
+  if (invalidName !== undefined) {
     const help = 'use letters, digits, "_", "." and "-", for example svirt_lxc_net_t';
-    throw invalid(subject, `invalid name ${quote(wrong)} in an SELinux label`, help);
+    throw invalid(subject, `invalid name ${quote(invalidName)} in an SELinux label`, help);
   }
   if (level !== undefined && !LEVEL_PATTERN.test(level))
     throw invalid(subject, `invalid SELinux level ${quote(level)}`, 'for example s0:c100,c200');
 }
 
-/** With `allowContainer`, the container is local and may join namespaces of other containers. */
+/** Validates a container. `allowContainer` is true for a standalone container, which may join others' namespaces. */
 export function validateContainerSpec(
   subject: string,
   container: ContainerSpec,

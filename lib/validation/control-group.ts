@@ -11,7 +11,7 @@ const PERIOD_US = { min: 1_000, max: 1_000_000 };
 const MIN_QUOTA_US = 1_000;
 const SWAPPINESS = { min: 0, max: 100 };
 const BLOCK_WEIGHT = { min: 10, max: 1_000 };
-/** The kernel's limit for processors and memory nodes. */
+/** The highest number of a CPU or memory node that the kernel supports. */
 const MAX_SET_NUMBER = 8_191;
 
 /** Reports whether the text is a list of numbers and ranges, `0-2,4`. */

@@ -5,7 +5,7 @@ import { ingressOf } from '../ingress/ingress.ts';
 import { isJob } from '../services/service-mode.ts';
 import { invalid, quote, requireDuration, requireInteger, requireShortList } from './rule.ts';
 
-/** Every node stores all routes and certificates. */
+/** The maximum number of routes per service, because every node stores all routes and certificates. */
 const MAX_ROUTES = 200;
 const MAX_RATE = 1_000_000;
 const MAX_HEADER_LENGTH = 4_000;

@@ -3,10 +3,10 @@ import { ownEntry } from '../same-data.ts';
 import { parseByteCount } from '../text/units.ts';
 import { invalid, listOr, quote } from './rule.ts';
 
-/** Docker has no default limits for logs, which fills disks. */
+/** Unlike Docker, Skep limits log files by default, so that they cannot fill the disk. */
 export const DEFAULT_LOG_FILE_BYTES = 100 * 1024 * 1024;
 export const DEFAULT_LOG_FILES = 5;
-/** The keeper's own limits (agent/keeper/server/log_file.h). */
+/** The limits of the keeper, the process that writes the logs (agent/keeper/server/log_file.h). */
 const MIN_LOG_FILE_BYTES = 1_024;
 const MAX_LOG_FILES = 1_000;
 const MAX_OPTION_LENGTH = 1_000;
@@ -29,7 +29,7 @@ export interface LogPlan {
   /** Null when no files are kept. */
   readonly files: { readonly maxBytes: number | null; readonly maxFiles: number } | null;
   readonly receiver: LogReceiver | null;
-  /** With the placeholders of {@link expandLogTag}. */
+  /** The tag, which may contain the placeholders of {@link expandLogTag}. */
   readonly tag: string;
 }
 
@@ -47,7 +47,7 @@ const OPTIONS: Readonly<Record<string, readonly string[]>> = {
 };
 export const LOG_DRIVER_NAMES: readonly string[] = Object.keys(OPTIONS);
 
-/** Docker's `local` also writes files on the node, and becomes `json-file`. */
+/** Maps Docker's driver `local` to `json-file`, which also writes files on the node. Other names are unchanged. */
 export function logDriverNamed(name: string): string {
   return name === 'local' ? 'json-file' : name;
 }
@@ -74,8 +74,8 @@ const PLACEHOLDERS = Object.keys(tagValues({ id: '', name: '', imageName: '' }))
 
 /** Expands `{{.Name}}` and the like in a validated tag. */
 export function expandLogTag(tag: string, values: LogTagValues): string {
-  const known = tagValues(values);
-  return tag.replace(PLACEHOLDER, (whole, name: string) => ownEntry(known, name) ?? whole);
+  const replacements = tagValues(values);
+  return tag.replace(PLACEHOLDER, (whole, name: string) => ownEntry(replacements, name) ?? whole);
 }
 
 function tagOf(subject: string, tag: string | undefined): string {
@@ -117,7 +117,7 @@ function hostAndPort(text: string, defaultPort: number | null): { host: string; 
   return host === undefined || port === null || port < 1 || port > 65_535 ? undefined : { host, port };
 }
 
-function required(subject: string, driver: LogDriver, option: string, help: string): string {
+function requireOption(subject: string, driver: LogDriver, option: string, help: string): string {
   const value = driver.options[option];
   if (value !== undefined && value !== '') return value;
   throw invalid(subject, `the log driver ${driver.name} needs the option ${option}`, help);
@@ -126,9 +126,9 @@ function required(subject: string, driver: LogDriver, option: string, help: stri
 const SYSLOG_HELP = 'use udp://HOST[:PORT], tcp://HOST[:PORT], or unix:///PATH for a stream socket';
 
 function syslogOf(subject: string, driver: LogDriver): LogReceiver {
-  const address = required(subject, driver, 'syslog-address', SYSLOG_HELP);
+  const address = requireOption(subject, driver, 'syslog-address', SYSLOG_HELP);
   const [, scheme = '', rest = ''] = /^([a-z+]+):\/\/(.*)$/s.exec(address) ?? [];
-  const place = hostAndPort(rest, SYSLOG_PORT);
+  const endpoint = hostAndPort(rest, SYSLOG_PORT);
   const facilityText = driver.options['syslog-facility'] ?? 'daemon';
   const facility = /^\d{1,2}$/.test(facilityText) ? Number(facilityText) : FACILITIES.indexOf(facilityText);
   if (facility < 0 || facility >= FACILITIES.length) {
@@ -137,17 +137,18 @@ function syslogOf(subject: string, driver: LogDriver): LogReceiver {
   }
   if (scheme === 'unix' && /^\/[^\0]{1,106}$/.test(rest))
     return { kind: 'syslog', transport: { kind: 'unix', path: rest }, facility };
-  if ((scheme === 'udp' || scheme === 'tcp') && place !== undefined)
-    return { kind: 'syslog', transport: { kind: scheme, ...place }, facility };
+  if ((scheme === 'udp' || scheme === 'tcp') && endpoint !== undefined)
+    return { kind: 'syslog', transport: { kind: scheme, ...endpoint }, facility };
   throw invalid(subject, `invalid log option syslog-address=${quote(address)}`, SYSLOG_HELP);
 }
 
 function tcpOf(subject: string, driver: LogDriver): LogReceiver {
   const help = 'use HOST:PORT';
-  const address = required(subject, driver, 'tcp-address', help);
-  const place = hostAndPort(address.replace(/^tcp:\/\//, ''), null);
-  if (place === undefined) throw invalid(subject, `invalid log option tcp-address=${quote(address)}`, help);
-  return { kind: 'tcp', ...place };
+  const address = requireOption(subject, driver, 'tcp-address', help);
+  const endpoint = hostAndPort(address.replace(/^tcp:\/\//, ''), null);
+  if (endpoint === undefined)
+    throw invalid(subject, `invalid log option tcp-address=${quote(address)}`, help);
+  return { kind: 'tcp', ...endpoint };
 }
 
 /** Reports whether the driver sends the output to another program. */
@@ -155,15 +156,15 @@ export function forwardsLogs(driverName: string): boolean {
   return driverName === 'syslog' || driverName === 'tcp';
 }
 
-/** Throws INVALID_ARGUMENT with the allowed values. */
+/** Parses a log driver and its options. Throws INVALID_ARGUMENT, listing the allowed values. */
 export function parseLogDriver(subject: string, driver: LogDriver): LogPlan {
   const { name, options } = driver;
-  const known = logOptionNames(name);
-  if (known === undefined)
+  const optionNames = logOptionNames(name);
+  if (optionNames === undefined)
     throw invalid(subject, `unknown log driver ${quote(name)}`, `use ${listOr(LOG_DRIVER_NAMES)}`);
   for (const [option, value] of Object.entries(options)) {
-    if (!known.includes(option)) {
-      const help = known.length === 0 ? 'it has no options' : `use ${listOr(known)}`;
+    if (!optionNames.includes(option)) {
+      const help = optionNames.length === 0 ? 'it has no options' : `use ${listOr(optionNames)}`;
       throw invalid(subject, `the log driver ${name} has no option ${quote(option)}`, help);
     }
     if (value.length > MAX_OPTION_LENGTH || /[\0\r\n]/.test(value))

@@ -18,10 +18,10 @@ export const RECURSIONS: readonly BindRecursion[] = ['enabled', 'disabled', 'wri
 const MAX_MODE_BITS = 0o7777;
 /** The path limit of the native helpers. */
 const MAX_SUBPATH_BYTES = 4_000;
-/** The keeper's limit for mount options, minus room for size and mode. */
+/** The keeper's limit for the length of mount options, minus the space for `size` and `mode`. */
 const MAX_OPTION_BYTES = 400;
 
-/** Checks Docker's rule that two of the values need a read-only bind mount. */
+/** Checks Docker's rule that `bind-recursive=readonly` and `bind-recursive=writable` need a read-only bind mount. */
 function validateRecursion(subject: string, mount: Extract<Mount, { kind: 'bind' }>): void {
   const { recursive, readOnly, propagation } = mount;
   if (recursive === undefined) return;
@@ -55,7 +55,7 @@ function climbsOut(path: string): boolean {
   return false;
 }
 
-/** The kernel checks the symbolic links of the path when it mounts the volume. */
+/** Returns what is wrong with a subpath, if anything. The kernel checks symbolic links later, at mount time. */
 function faultOfSubpath(volume: string, subpath: string): string | undefined {
   if (volume === '') return 'works only with named volumes, because an anonymous volume is empty';
   if (subpath === '') return 'is empty';
@@ -98,7 +98,7 @@ function validateBind(subject: string, mount: Extract<Mount, { kind: 'bind' }>):
 function validateVolume(subject: string, mount: Extract<Mount, { kind: 'volume' }>): void {
   const { source, subpath, driver } = mount;
   requireText(subject, 'mount source', source);
-  // Only the node knows the expanded template, and checks the name again.
+  // A name with a template is checked on the node, after the template has been expanded.
   if (source !== '' && !source.includes('{{')) requireVolumeName(subject, source);
   if (subpath !== undefined) {
     requireText(subject, 'volume-subpath', subpath);
@@ -190,10 +190,10 @@ export function plainTmpfsOptions(words: readonly string[]): string | undefined 
     last.delete(setting);
     last.set(setting, word);
   }
-  const left = [...last.values()].filter(
+  const remaining = [...last.values()].filter(
     (word) => !TMPFS_DEFAULTS.includes(word) && !WITHOUT_EFFECT.includes(word),
   );
-  return left.length === 0 ? undefined : left.join(',');
+  return remaining.length === 0 ? undefined : remaining.join(',');
 }
 
 /** Reports whether the option is valid but has no effect on files in memory. */

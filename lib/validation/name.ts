@@ -18,7 +18,7 @@ export function isHostname(text: string): boolean {
   return text.length <= MAX_HOSTNAME_LENGTH && text.split('.').every(isName);
 }
 
-/** The allowed form of a name that {@link isHostname} rejects. */
+/** The hint for a name that {@link isHostname} rejects. */
 export const DNS_NAME_HELP =
   'use letters, digits, "-" and "_" in parts separated by dots, such as db.example.com';
 
@@ -50,7 +50,7 @@ export function requireLabels(subject: string, name: string, labels: Labels): vo
   }
 }
 
-/** The name of a directory, which Linux limits (NAME_MAX). */
+/** A volume name is also a directory name, which Linux limits to NAME_MAX. */
 const MAX_VOLUME_NAME_LENGTH = 255;
 /** Docker's rule for volume names (moby, daemon/names). The first character also excludes `.` and `..`. */
 const VOLUME_NAME_PATTERN = /^[a-zA-Z0-9][a-zA-Z0-9_.-]+$/;

@@ -42,7 +42,7 @@ function checkMode(subject: string, rule: ModeRule, mode: string | undefined, al
   throw invalid(subject, `${rule.option} must be ${listOr(words)}, not ${quote(mode)}`);
 }
 
-/** `allowContainer` permits namespaces of other containers. Throws INVALID_ARGUMENT. */
+/** Validates the namespace modes. `allowContainer` permits `container:NAME`. Throws INVALID_ARGUMENT. */
 export function validateNamespaces(
   subject: string,
   container: NamespaceFields,

@@ -17,7 +17,7 @@ import {
 import { requireLabels, requireName } from './name.ts';
 import { invalid, quote, requireOneOf } from './rule.ts';
 
-/** A smaller block has no room for network, gateway, broadcast, a VIP and a task. */
+/** A smaller subnet cannot hold the network, gateway and broadcast addresses, a VIP and a task. */
 export const LONGEST_SUBNET_PREFIX = 29;
 /** A larger subnet would exceed the largest private range, 10.0.0.0/8. */
 export const SHORTEST_SUBNET_PREFIX = 8;
@@ -72,16 +72,16 @@ export function requireSubnet6(
   throw invalid(subject, `the subnet ${text} overlaps the reserved block ${formatBlock6(unusable)}`);
 }
 
-function requireInside(subject: string, what: string, text: string, block: AddressBlock): number {
+function requireInside(subject: string, description: string, text: string, block: AddressBlock): number {
   const address = parseAddress(text);
-  if (address === undefined) throw invalid(subject, `${what} ${quote(text)} is not an IPv4 address`);
+  if (address === undefined) throw invalid(subject, `${description} ${quote(text)} is not an IPv4 address`);
   if (!blockContains(block, address)) {
-    throw invalid(subject, `${what} ${text} is not in the subnet ${formatBlock(block)}`);
+    throw invalid(subject, `${description} ${text} is not in the subnet ${formatBlock(block)}`);
   }
   if (address === block.first || address === blockLast(block)) {
     throw invalid(
       subject,
-      `${what} ${text} is the first or last address of the subnet ${formatBlock(block)}`,
+      `${description} ${text} is the first or last address of the subnet ${formatBlock(block)}`,
     );
   }
   return address;
@@ -101,11 +101,11 @@ function validateRange(subject: string, text: string, block: AddressBlock): void
 /** Validates the gateway, range and auxiliary addresses of a subnet. */
 function validateParts(subject: string, spec: NetworkSpec, block: AddressBlock): void {
   const seen = new Map<number, string>();
-  const reserve = (what: string, text: string): void => {
-    const address = requireInside(subject, what, text, block);
+  const reserve = (description: string, text: string): void => {
+    const address = requireInside(subject, description, text, block);
     const other = seen.get(address);
-    if (other !== undefined) throw invalid(subject, `${other} and ${what} are both ${text}`);
-    seen.set(address, what);
+    if (other !== undefined) throw invalid(subject, `${other} and ${description} are both ${text}`);
+    seen.set(address, description);
   };
   if (spec.gateway !== undefined) reserve('the gateway', spec.gateway);
   if (spec.ipRange !== undefined) validateRange(subject, spec.ipRange, block);

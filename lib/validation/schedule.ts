@@ -4,7 +4,7 @@ import { jobOf } from '../schedules/schedule.ts';
 import { isJob } from '../services/service-mode.ts';
 import { invalid, requireDuration, requireInteger, requireOneOf, requireText } from './rule.ts';
 
-/** A service contains its past runs, and is stored again after each run. */
+/** The history is limited, because it is part of the service, which is stored again after each run. */
 const MAX_HISTORY = 100;
 const MAX_CRON_LENGTH = 500;
 
@@ -23,7 +23,7 @@ export function validateSchedule(subject: string, { name, mode, schedule }: Serv
   }
   if (cron.length > MAX_CRON_LENGTH)
     throw invalid(subject, `the schedule has more than ${MAX_CRON_LENGTH} characters`);
-  // The check gives the same result for any time.
+  // The time 0 is arbitrary: the result is the same for any time.
   requireSchedule({ cron, timeZone, name }, 0);
   if (overlap !== undefined) requireOneOf(subject, 'overlap', overlap, ['skip', 'replace', 'allow']);
   if (overlap === 'allow' && mode.kind === 'global-job') {
@@ -42,7 +42,11 @@ export function validateSchedule(subject: string, { name, mode, schedule }: Serv
 export function validateDeployCommands(subject: string, spec: ServiceSpec): void {
   const { before, after } = spec.deployCommands ?? {};
   if ((before ?? after) !== undefined && jobOf(spec) !== undefined) {
-    throw invalid(subject, 'a job cannot have commands for deploys', 'run the command in the job itself');
+    throw invalid(
+      subject,
+      'a job cannot have before-deploy or after-deploy commands',
+      'run the command in the job itself',
+    );
   }
   for (const [name, command] of [['before-deploy', before] as const, ['after-deploy', after] as const]) {
     if (command === undefined) continue;

@@ -39,9 +39,9 @@ export const MIN_MEMORY_BYTES = 4 * 1_024 * 1_024;
 export const MAX_REPLICAS = 100_000;
 /** The highest priority; the lowest is its negative. */
 const MAX_PRIORITY = 1_000;
-/** The firewall rules are designed for at most this number. */
+/** The most published ports per service that the firewall rules are designed for. */
 const MAX_PORTS = 1_000;
-/** A log entry of 1 MiB must have room for a service, its previous specification and a task. */
+/** A service, its previous specification and a task must fit in one log entry of 1 MiB. */
 const MAX_SPEC_BYTES = 160 * 1_024;
 const PORT_POLICIES = ['spread', 'source-hash', 'prefer-local', 'local-only'] as const;
 const MAX_COUNT = 2 ** 32 - 1;
@@ -123,18 +123,23 @@ function validateSidecars(subject: string, { sidecars }: TaskSpec): void {
   if (items.length > MAX_SIDECARS)
     throw invalid(subject, `${items.length} sidecars, more than the ${MAX_SIDECARS} allowed`);
   for (const [index, { name, container, limits }] of items.entries()) {
-    const ofSidecar = `${subject}, sidecar ${quote(name)}`;
+    const sidecarSubject = `${subject}, sidecar ${quote(name)}`;
     if (!SIDECAR_NAME.test(name))
-      throw invalid(ofSidecar, 'the name must consist of letters, digits, _, . and -');
+      throw invalid(sidecarSubject, 'the name must consist of letters, digits, _, . and -');
     if (items.findIndex((other) => other.name === name) < index)
-      throw invalid(ofSidecar, 'the name is used twice');
-    requirePresent(ofSidecar, 'the part "container"', container);
-    requirePresent(ofSidecar, 'the part "limits"', limits);
-    validateContainerSpec(ofSidecar, container);
-    validateResources(ofSidecar, 'limit', limits);
-    if (container.controlGroup !== undefined) validateControlGroup(ofSidecar, container.controlGroup, limits);
+      throw invalid(sidecarSubject, 'the name is used twice');
+    requirePresent(sidecarSubject, 'the part "container"', container);
+    requirePresent(sidecarSubject, 'the part "limits"', limits);
+    validateContainerSpec(sidecarSubject, container);
+    validateResources(sidecarSubject, 'limit', limits);
+    if (container.controlGroup !== undefined)
+      validateControlGroup(sidecarSubject, container.controlGroup, limits);
     if ((container.secrets ?? container.configs) !== undefined)
-      throw invalid(ofSidecar, 'a sidecar cannot have its own secrets or configs', 'add them to the service');
+      throw invalid(
+        sidecarSubject,
+        'a sidecar cannot have its own secrets or configs',
+        'add them to the service',
+      );
   }
 }
 
@@ -323,7 +328,7 @@ function validateAvailability(subject: string, spec: ServiceSpec): void {
   requireDuration(subject, 'on-partition wait', onPartition.waitMs ?? 0);
 }
 
-/** Every affinity is evaluated again for each group of tasks. */
+/** Affinities are limited, because the scheduler evaluates each of them for every group of tasks. */
 const MAX_AFFINITIES = 16;
 
 function validatePlacement(subject: string, placement: Placement, mode: ServiceMode): void {

@@ -12,7 +12,7 @@ const NAME_PATTERN = /^[a-zA-Z0-9](?:[a-zA-Z0-9_.-]*[a-zA-Z0-9])?$/;
 const MAX_MODE_BITS = 0o7777;
 /** The highest ID of a user or group. The kernel reserves the next number. */
 const MAX_ID = 2 ** 32 - 2;
-/** Each secret or config is a bind mount, and the keeper supports 128. */
+/** Each secret or config is a bind mount, and the keeper supports at most 128 mounts per container. */
 export const MAX_FILES = 100;
 
 function validateTemplate(subject: string, kind: FileKind, driver: string, data: Uint8Array): void {
@@ -22,7 +22,7 @@ function validateTemplate(subject: string, kind: FileKind, driver: string, data:
   if (fault !== undefined) throw invalid(subject, fault.message, fault.help);
 }
 
-/** Validates a new secret or config. Throws INVALID_ARGUMENT without its content. */
+/** Validates a new secret or config. Throws INVALID_ARGUMENT; the message never contains a secret's content. */
 export function validateStoredFile(kind: FileKind, spec: FileSpec, data: Uint8Array): void {
   const { name, labels, templateDriver } = spec;
   if (name === '') throw invalid(kind, 'the name is missing');

@@ -13,7 +13,7 @@ const MAX_OPTION_LENGTH = 4_000;
 /** Control characters could add fields or lines to a mount table. */
 const CONTROL_CHARACTER = /\p{Cc}/u;
 
-/** Returns the driver of a mount; undefined for a folder of the node. */
+/** Returns the driver of a mount; undefined for a plain folder on the node. */
 export function volumeDriver(
   name: string | undefined,
   options: Readonly<Record<string, string>>,
@@ -27,7 +27,7 @@ export function canBeDriver(name: string): boolean {
   return DRIVER_NAME.test(name);
 }
 
-/** Throws INVALID_ARGUMENT. */
+/** Validates the name and options of a volume driver. Throws INVALID_ARGUMENT. */
 export function validateVolumeDriver(
   subject: string,
   { name = LOCAL_DRIVER, options }: Pick<VolumeDriver, 'name' | 'options'>,
@@ -88,13 +88,13 @@ export interface VolumeMount {
   readonly type: string;
   readonly device: string;
   readonly options: readonly string[];
-  /** The option with the server's address, which the kernel needs as a number; undefined for local storage. */
+  /** The server's host, and the option that must pass its IP address to the kernel; undefined for local storage. */
   readonly address?: { readonly option: string; readonly host: string };
 }
 
 /**
- * The kernel's clients of NFS and CIFS get the server's address as an option: `addr` of NFS, or the host of a
- * CIFS share.
+ * Converts the options of the driver `local` to a mount. For NFS and CIFS, also returns the server's host, taken from
+ * the option `addr` or `ip` or from the CIFS share, because the kernel needs it as an IP address.
  */
 export function volumeMountOf(driverOptions: Readonly<Record<string, string>>): VolumeMount {
   const { type = '', device = '', o = '' } = driverOptions;

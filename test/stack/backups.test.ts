@@ -32,7 +32,7 @@ describe('x-backup of a volume', () => {
 
   const invalidSettings: readonly (readonly [string, RegExp])[] = [
     ['too: /backups', /stack\.yml:5.*unknown key "too"/],
-    ['schedule: "0 3 * * *"', /x-backup\.to: invalid storage/],
+    ['schedule: "0 3 * * *"', /x-backup\.to: invalid backup destination/],
     ['{ to: /b, schedule: nightly }', /x-backup\.schedule: invalid schedule/],
     ['{ to: /b, keep: many }', /x-backup\.keep: invalid number/],
     ['{ to: /b, pause: true, stop: true }', /either pause or stop/],

@@ -2,9 +2,9 @@ import { HIDDEN, hideSecrets, restoreSecrets } from '../../../lib/containers/vol
 import type { ContainerSpec, Mount } from '../../../lib/domain/container-spec.ts';
 import type { ServiceSpec } from '../../../lib/domain/objects.ts';
 
-type Plain = Readonly<Record<string, unknown>>;
+type PlainObject = Readonly<Record<string, unknown>>;
 
-function isPlain(value: unknown): value is Plain {
+function isPlainObject(value: unknown): value is PlainObject {
   return (
     typeof value === 'object' && value !== null && !Array.isArray(value) && !(value instanceof Uint8Array)
   );
@@ -16,12 +16,12 @@ function hideInMount(mount: Mount): Mount {
 }
 
 /**
- * Returns an answer for the page without the passwords in the options of volumes. Omits `writtenForm`, which repeats a
- * specification as a Docker client wrote it.
+ * Returns a response for the dashboard with the passwords in volume options masked. Omits `writtenForm`, the
+ * specification as a Docker client sent it, which would repeat them.
  */
 export function withoutPasswords(value: unknown): unknown {
   if (Array.isArray(value)) return value.map(withoutPasswords);
-  if (!isPlain(value)) return value;
+  if (!isPlainObject(value)) return value;
   return Object.fromEntries(
     Object.entries(value).flatMap(([name, inner]) => {
       if (name === 'writtenForm') return [];
@@ -39,17 +39,17 @@ function hasHiddenMount({ mounts }: ContainerSpec): boolean {
   );
 }
 
-export function hasHidden({ task }: ServiceSpec): boolean {
+export function hasHiddenPasswords({ task }: ServiceSpec): boolean {
   const sidecars = task.sidecars?.items ?? [];
   return [task, ...sidecars].some(({ container }) => hasHiddenMount(container));
 }
 
-function restoreMounts(container: ContainerSpec, before: readonly Mount[] = []): ContainerSpec {
+function restoreMounts(container: ContainerSpec, currentMounts: readonly Mount[] = []): ContainerSpec {
   const mounts = container.mounts.map((mount): Mount => {
     if (mount.kind !== 'volume' || mount.driver === undefined) return mount;
     const old =
-      before.find((one) => one.kind === 'volume' && one.source === mount.source) ??
-      before.find(({ target }) => target === mount.target);
+      currentMounts.find((candidate) => candidate.kind === 'volume' && candidate.source === mount.source) ??
+      currentMounts.find(({ target }) => target === mount.target);
     const original = old?.kind === 'volume' ? old.driver?.options : undefined;
     return {
       ...mount,
@@ -59,7 +59,7 @@ function restoreMounts(container: ContainerSpec, before: readonly Mount[] = []):
   return { ...container, mounts };
 }
 
-/** Returns a specification from the page with the passwords of the current one. Throws when it has none. */
+/** Replaces the masked passwords in `spec` with those of `current`. Throws if `current` lacks one of them. */
 export function withPasswords(spec: ServiceSpec, current: ServiceSpec | undefined): ServiceSpec {
   const { sidecars, ...task } = spec.task;
   const container = restoreMounts(task.container, current?.task.container.mounts);

@@ -36,19 +36,21 @@ import type { ServiceStatus } from '../../../proto/messages.ts';
 type PerTable<T> = Readonly<Record<TableName, T>>;
 
 /**
- * The state that all pages have, as the JSON text of each row, and the rows that may have changed. Only functions in
- * this file modify it.
+ * The rows that all open dashboard pages have received, as JSON (`texts`), and the IDs of the rows that may have
+ * changed since (`dirty`). Only functions in this file modify these tables.
  */
 export interface LiveTables {
   readonly texts: PerTable<Map<string, string>>;
-  readonly due: PerTable<Set<string>>;
+  readonly dirty: PerTable<Set<string>>;
   /** The service of each task, to update its counts after the task is gone. */
   readonly serviceOfTask: Map<string, string>;
-  /** Tasks that may wait for other services, so that their reason can change without them. */
-  readonly held: Set<string>;
+  /**
+   * Tasks that may be waiting for other services. The reason shown for such a task can change while the task does not.
+   */
+  readonly waitingTasks: Set<string>;
 }
 
-/** Tasks come before services, which need them for their counts. */
+/** Tasks come before services, because the counts of a service depend on its tasks. */
 const TABLES: readonly TableName[] = ['nodes', 'tasks', 'services', 'networks', 'files'];
 
 function perTable<T>(make: (table: TableName) => T): PerTable<T> {
@@ -58,77 +60,77 @@ function perTable<T>(make: (table: TableName) => T): PerTable<T> {
 export function emptyTables(): LiveTables {
   return {
     texts: perTable(() => new Map()),
-    due: perTable(() => new Set()),
+    dirty: perTable(() => new Set()),
     serviceOfTask: new Map(),
-    held: new Set(),
+    waitingTasks: new Set(),
   };
 }
 
 /** Marks every row as possibly changed. */
-export function noteEverything({ texts, due }: LiveTables, view: StoreView): void {
-  for (const table of TABLES) for (const id of texts[table].keys()) due[table].add(id);
+export function markAllRows({ texts, dirty }: LiveTables, view: StoreView): void {
+  for (const table of TABLES) for (const id of texts[table].keys()) dirty[table].add(id);
   for (const table of ['nodes', 'services', 'tasks', 'networks'] as const) {
-    for (const id of view[table].keys()) due[table].add(id);
+    for (const id of view[table].keys()) dirty[table].add(id);
   }
   for (const files of [view.secrets, view.configs]) {
-    for (const id of files.keys()) due.files.add(fileIdOf(id));
+    for (const id of files.keys()) dirty.files.add(fileIdOf(id));
   }
 }
 
 /** Marks the rows that these changes may affect. */
-export function noteChanges(tables: LiveTables, view: StoreView, changes: readonly Change[]): void {
+export function markChangedRows(tables: LiveTables, view: StoreView, changes: readonly Change[]): void {
   for (const change of changes) {
-    if (change.kind === 'remove') noteObject(tables, view, change.objectKind, change.id);
-    else noteObject(tables, view, change.object.kind, change.object.id);
+    if (change.kind === 'remove') markObject(tables, view, change.objectKind, change.id);
+    else markObject(tables, view, change.object.kind, change.object.id);
   }
 }
 
-function noteObject(
-  { due, serviceOfTask }: LiveTables,
+function markObject(
+  { dirty, serviceOfTask }: LiveTables,
   view: StoreView,
   kind: StoreObjectKind,
   id: string,
 ): void {
   switch (kind) {
     case 'task': {
-      due.tasks.add(id);
+      dirty.tasks.add(id);
       const before = serviceOfTask.get(id);
       const now = view.tasks.get(id)?.serviceId;
-      for (const serviceId of [before, now]) if (serviceId !== undefined) due.services.add(serviceId);
+      for (const serviceId of [before, now]) if (serviceId !== undefined) dirty.services.add(serviceId);
       if (now !== undefined) serviceOfTask.set(id, now);
       return;
     }
     case 'service':
-      due.services.add(id);
-      for (const task of view.tasksOfService(id)) if (mayBeHeld(task)) due.tasks.add(task.id);
+      dirty.services.add(id);
+      for (const task of view.tasksOfService(id)) if (mayBeWaiting(task)) dirty.tasks.add(task.id);
       return;
     case 'node':
-      due.nodes.add(id);
+      dirty.nodes.add(id);
       // Tasks on a lost node do not count as running.
-      for (const { serviceId } of view.tasksOfNode(id)) due.services.add(serviceId);
+      for (const { serviceId } of view.tasksOfNode(id)) dirty.services.add(serviceId);
       return;
     case 'network':
-      due.networks.add(id);
+      dirty.networks.add(id);
       return;
     case 'secret':
     case 'config':
-      due.files.add(fileIdOf(id));
+      dirty.files.add(fileIdOf(id));
       return;
     default:
   }
 }
 
-function mayBeHeld({ desiredState }: Task): boolean {
+function mayBeWaiting({ desiredState }: Task): boolean {
   return desiredState === 'READY';
 }
 
-export function countDue({ due }: LiveTables): number {
-  return TABLES.reduce((sum, table) => sum + due[table].size, 0);
+export function countDirtyRows({ dirty }: LiveTables): number {
+  return TABLES.reduce((sum, table) => sum + dirty[table].size, 0);
 }
 
-/** Tasks that wait for others must be checked after every change. */
-export function noteHeld({ due, held }: LiveTables): void {
-  for (const id of held) due.tasks.add(id);
+/** Marks the rows of waiting tasks, which must be checked after every change. */
+export function markWaitingTasks({ dirty, waitingTasks }: LiveTables): void {
+  for (const id of waitingTasks) dirty.tasks.add(id);
 }
 
 type TextOf = (id: string) => string | undefined;
@@ -137,7 +139,7 @@ function textOf<T>(object: T | undefined, rowOf: (object: T) => object): string 
   return object === undefined ? undefined : JSON.stringify(rowOf(object));
 }
 
-function rowTexts({ serviceOfTask, held }: LiveTables, view: StoreView): PerTable<TextOf> {
+function rowTexts({ serviceOfTask, waitingTasks }: LiveTables, view: StoreView): PerTable<TextOf> {
   const withReason = withWaitingReason(view);
   let files: ReadonlyMap<string, Parameters<typeof fileRow>[0]> | undefined;
   return {
@@ -145,17 +147,17 @@ function rowTexts({ serviceOfTask, held }: LiveTables, view: StoreView): PerTabl
     services: (id) => {
       const service = view.services.get(id);
       const isShown = service !== undefined && !isCommandJob(service);
-      return textOf(isShown ? service : undefined, (one) => serviceRow(one, serviceStatus(view, one)));
+      return textOf(isShown ? service : undefined, (shown) => serviceRow(shown, serviceStatus(view, shown)));
     },
     tasks: (id) => {
       const task = view.tasks.get(id);
       if (task === undefined) serviceOfTask.delete(id);
       else serviceOfTask.set(id, task.serviceId);
-      if (task !== undefined && mayBeHeld(task)) held.add(id);
-      else held.delete(id);
+      if (task !== undefined && mayBeWaiting(task)) waitingTasks.add(id);
+      else waitingTasks.delete(id);
       const service = task && view.services.get(task.serviceId);
       const isShown = service === undefined || !isCommandJob(service);
-      return textOf(isShown ? task : undefined, (one) => taskRow(withReason(one)));
+      return textOf(isShown ? task : undefined, (shown) => taskRow(withReason(shown)));
     },
     networks: (id) => textOf(view.networks.get(id), networkRow),
     files: (id) => {
@@ -165,28 +167,28 @@ function rowTexts({ serviceOfTask, held }: LiveTables, view: StoreView): PerTabl
   };
 }
 
-/** Checks up to `limit` marked rows. Returns the message with all changes; undefined without any. */
+/** Checks up to `limit` dirty rows. Returns a message with the changes; undefined if no row changed. */
 export function takeChanges(tables: LiveTables, view: StoreView, limit: number): string | undefined {
   const current = rowTexts(tables, view);
   const put: string[] = [];
   const gone: string[] = [];
-  let left = limit;
+  let remaining = limit;
   for (const table of TABLES) {
-    const due = tables.due[table];
-    const known = tables.texts[table];
+    const dirty = tables.dirty[table];
+    const sentRows = tables.texts[table];
     const rows: string[] = [];
     const removedIds: string[] = [];
-    for (const id of due) {
-      if (left === 0) break;
-      left -= 1;
-      due.delete(id);
+    for (const id of dirty) {
+      if (remaining === 0) break;
+      remaining -= 1;
+      dirty.delete(id);
       const text = current[table](id);
-      if (text === known.get(id)) continue;
+      if (text === sentRows.get(id)) continue;
       if (text === undefined) {
-        known.delete(id);
+        sentRows.delete(id);
         removedIds.push(JSON.stringify(id));
       } else {
-        known.set(id, text);
+        sentRows.set(id, text);
         rows.push(text);
       }
     }
@@ -294,12 +296,11 @@ function serviceRow(service: Service, { running, desired, completed, outdated }:
   };
 }
 
-/** Returns the message of a task that is delayed after a failure, which no agent reports. */
+/** Returns the message for a task that waits for its restart delay, because no agent reports this state. */
 function restartWait({ desiredState, startNotBeforeMs }: Task): string {
   return desiredState === 'READY' && startNotBeforeMs !== undefined ? 'waits for the restart delay' : '';
 }
 
-/** Returns a task with the reason for which it waits. */
 function taskRow(task: Task): TaskRow {
   const { id, serviceId, slot, nodeId, desiredState, status } = task;
   return {
@@ -323,7 +324,7 @@ function networkRow(network: Network): NetworkRow {
     driver: spec.driver,
     stack: stackOf(network) ?? '',
     problem: problem ?? '',
-    subnets: [subnet, ...(moreSubnets ?? []), subnet6 ?? ''].filter((one) => one !== ''),
+    subnets: [subnet, ...(moreSubnets ?? []), subnet6 ?? ''].filter((block) => block !== ''),
   };
 }
 

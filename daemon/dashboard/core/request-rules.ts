@@ -30,7 +30,7 @@ export type Route =
   | { readonly kind: 'hook'; readonly repositoryId: string }
   | { readonly kind: 'file'; readonly name: string };
 
-/** DNS rebinding works only with names. */
+/** Reports whether the host is an IP address. Addresses are always accepted, because DNS rebinding needs a name. */
 function isAddress(name: string): boolean {
   return parseAddress(name) !== undefined || parseAddress6(name.replace(/^\[(.*)\]$/, '$1')) !== undefined;
 }
@@ -40,8 +40,8 @@ export function hostName(host: string): string {
   return host.replace(/:\d{1,5}$/, '').toLowerCase();
 }
 
-/** Throws PERMISSION_DENIED when the host name is not one of ours. */
-function requireOwnHost({ host = '' }: RequestHead, pageAddress: PageAddress): void {
+/** Throws PERMISSION_DENIED unless the Host header names this dashboard. */
+function requireKnownHost({ host = '' }: RequestHead, pageAddress: PageAddress): void {
   const name = hostName(host);
   if (isAddress(name) || name === 'localhost' || pageAddress.isKnownName(name)) return;
   throw new SkepError(
@@ -52,41 +52,41 @@ function requireOwnHost({ host = '' }: RequestHead, pageAddress: PageAddress): v
 }
 
 /** Throws PERMISSION_DENIED when the request comes from another origin. */
-function requireOwnOrigin({ host = '', origin }: RequestHead, { scheme }: PageAddress): void {
+function requireSameOrigin({ host = '', origin }: RequestHead, { scheme }: PageAddress): void {
   if (origin?.toLowerCase() === `${scheme}://${host.toLowerCase()}`) return;
   throw new SkepError('PERMISSION_DENIED', 'this request comes from a page of another site', {
     help: 'a proxy must forward the headers Host and Origin unchanged',
   });
 }
 
-const POSTS: Readonly<Record<string, Route>> = {
+const POST_ROUTES: Readonly<Record<string, Route>> = {
   [LOGIN_PATH]: { kind: 'login' },
   [LOGOUT_PATH]: { kind: 'logout' },
 };
 
 /** Throws PERMISSION_DENIED, NOT_FOUND, or UNIMPLEMENTED for an unsupported method. */
 export function findRoute(head: RequestHead, pageAddress: PageAddress): Route {
-  requireOwnHost(head, pageAddress);
+  requireKnownHost(head, pageAddress);
   const { method, url, isUpgrade } = head;
   const [path = ''] = url.split('?');
   const isRead = method === 'GET' || method === 'HEAD';
-  // Requests of git servers have no origin. Such a request can only cause a check of this repository.
+  // Webhooks from git servers have no Origin header. They are harmless: they only trigger a check of the repository.
   if (method === 'POST' && path.startsWith(HOOK_PATH)) {
     return { kind: 'hook', repositoryId: path.slice(HOOK_PATH.length) };
   }
-  if (isUpgrade || !isRead) requireOwnOrigin(head, pageAddress);
+  if (isUpgrade || !isRead) requireSameOrigin(head, pageAddress);
   if (isUpgrade) {
     if (path === LIVE_PATH && method === 'GET') return { kind: 'live' };
     throw new SkepError('NOT_FOUND', `the dashboard has no WebSocket at ${path}, only at ${LIVE_PATH}`);
   }
   if (method === 'POST') {
-    const route = Object.hasOwn(POSTS, path) ? POSTS[path] : undefined;
+    const route = Object.hasOwn(POST_ROUTES, path) ? POST_ROUTES[path] : undefined;
     if (route !== undefined) return route;
     throw new SkepError('NOT_FOUND', 'no such page');
   }
   if (!isRead) throw new SkepError('UNIMPLEMENTED', `the dashboard does not support the method ${method}`);
   if (path.startsWith(LINK_PATH)) {
-    // A HEAD request, as of link previews, must not use up the link.
+    // A HEAD request, such as a link preview sends, must not use up the link.
     if (method === 'GET') return { kind: 'link', token: path.slice(LINK_PATH.length) };
     throw new SkepError('UNIMPLEMENTED', 'a login link only supports the method GET');
   }

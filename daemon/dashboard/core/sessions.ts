@@ -1,41 +1,46 @@
 import type { Role } from '../../../dashboard/protocol.ts';
 
-/** A link works once within this time. */
+/** How long a login link is valid. Each link works only once. */
 export const LINK_MS = 5 * 60_000;
 export const SESSION_MS = 12 * 3_600_000;
-/** The oldest link is removed when there are more. */
+/** Beyond these limits, the oldest link or session is removed. */
 const MAX_LINKS = 100;
 const MAX_SESSIONS = 1_000;
 
 export interface Visitor {
   readonly user: string;
   readonly role: Role;
-  /** The password hash at the time of login; empty for a session by link. */
+  /** The password hash at the time of login; empty for a session that began with a link. */
   readonly passwordHash: string;
 }
 
-interface Timed extends Visitor {
+interface ExpiringVisitor extends Visitor {
   readonly endsAtMs: number;
 }
 
 /** Links and sessions by token. Only functions in this file modify them. */
 export interface Sessions {
-  readonly links: Map<string, Timed>;
-  readonly sessions: Map<string, Timed>;
+  readonly links: Map<string, ExpiringVisitor>;
+  readonly sessions: Map<string, ExpiringVisitor>;
 }
 
 export function noSessions(): Sessions {
   return { links: new Map(), sessions: new Map() };
 }
 
-function add(table: Map<string, Timed>, token: string, entry: Timed, most: number): void {
+function addEntry(
+  table: Map<string, ExpiringVisitor>,
+  token: string,
+  entry: ExpiringVisitor,
+  maxSize: number,
+): void {
   table.set(token, entry);
   const [oldest] = table.keys();
-  if (table.size > most && oldest !== undefined) table.delete(oldest);
+  if (table.size > maxSize && oldest !== undefined) table.delete(oldest);
 }
 
 export function addLink({ links }: Sessions, token: string, role: Role, nowMs: number): void {
-  add(links, token, { user: '', role, passwordHash: '', endsAtMs: nowMs + LINK_MS }, MAX_LINKS);
+  addEntry(links, token, { user: '', role, passwordHash: '', endsAtMs: nowMs + LINK_MS }, MAX_LINKS);
 }
 
 /** Uses up a link; undefined when it is invalid or expired. */
@@ -47,7 +52,7 @@ export function takeLink({ links }: Sessions, token: string, nowMs: number): Vis
 
 export function beginSession({ sessions }: Sessions, token: string, visitor: Visitor, nowMs: number): void {
   const { user, role, passwordHash } = visitor;
-  add(sessions, token, { user, role, passwordHash, endsAtMs: nowMs + SESSION_MS }, MAX_SESSIONS);
+  addEntry(sessions, token, { user, role, passwordHash, endsAtMs: nowMs + SESSION_MS }, MAX_SESSIONS);
 }
 
 export function visitorOf({ sessions }: Sessions, token: string, nowMs: number): Visitor | undefined {
@@ -59,6 +64,6 @@ export function endSession({ sessions }: Sessions, token: string): void {
   sessions.delete(token);
 }
 
-export function isExpecting({ links, sessions }: Sessions, nowMs: number): boolean {
+export function hasValidToken({ links, sessions }: Sessions, nowMs: number): boolean {
   return [links, sessions].some((table) => [...table.values()].some(({ endsAtMs }) => nowMs < endsAtMs));
 }

@@ -11,13 +11,13 @@ export interface AccessFiles {
   readonly key: string;
 }
 
-/** Gives up on servers that do not answer. */
+/** These options make ssh and git fail instead of prompting, or of waiting forever for a server. */
 const SSH_OPTIONS = [
   ...['BatchMode=yes', 'StrictHostKeyChecking=accept-new', 'LogLevel=ERROR'],
   ...['ConnectTimeout=20', 'ServerAliveInterval=10', 'ServerAliveCountMax=3'],
 ];
 const FLAGS = ['-c', 'http.lowSpeedLimit=1', '-c', 'http.lowSpeedTime=30'];
-/** A credential helper (gitcredentials(7)) that prints a variable, because process lists show arguments. */
+/** A credential helper (gitcredentials(7)). It reads the token from the environment, because `ps` shows arguments. */
 const TOKEN_HELPER = '!f() { test "$1" = get && printf "%s\\n" "$SKEP_GIT_CREDENTIALS"; }; f';
 
 export function isSshKey(secret: string): boolean {
@@ -26,18 +26,18 @@ export function isSshKey(secret: string): boolean {
 
 const quoted = (path: string): string => `'${path.replaceAll("'", "'\\''")}'`;
 
-/** Returns how git gets access with the secret: a key for SSH, or `TOKEN` or `USER:TOKEN` for HTTP; empty without one. */
+/** Returns the settings for git. `secret` is an SSH key, `TOKEN` or `USER:TOKEN` for HTTP, or empty for no login. */
 export function gitAccess(url: string, secret: string, files: AccessFiles): GitAccess {
-  const words = [...SSH_OPTIONS, `UserKnownHostsFile=${files.knownHosts}`].map(
+  const sshArgs = [...SSH_OPTIONS, `UserKnownHostsFile=${files.knownHosts}`].map(
     (option) => `-o ${quoted(option)}`,
   );
   const isKey = isSshKey(secret);
-  if (isKey) words.push(`-o IdentitiesOnly=yes -i ${quoted(files.key)}`);
+  if (isKey) sshArgs.push(`-o IdentitiesOnly=yes -i ${quoted(files.key)}`);
   const environment = {
     GIT_TERMINAL_PROMPT: '0',
     GIT_ASKPASS: 'true',
     GIT_ALLOW_PROTOCOL: 'https:http:ssh:git:file',
-    GIT_SSH_COMMAND: `ssh ${words.join(' ')}`,
+    GIT_SSH_COMMAND: `ssh ${sshArgs.join(' ')}`,
   };
   const [, origin, user] = /^(https?:\/\/)(?:([^/@]*)@)?/.exec(url) ?? [];
   if (secret === '' || isKey || origin === undefined) return { flags: FLAGS, environment };
@@ -45,7 +45,7 @@ export function gitAccess(url: string, secret: string, files: AccessFiles): GitA
   // Most servers accept any user with a token.
   const [, name = 'git', token = secret.trim()] = /^([^:\s]+):(\S+)$/.exec(secret.trim()) ?? [];
   const userLine = user === undefined ? [`username=${name}`] : [];
-  // Only the server of the repository gets the token, not one to which it redirects.
+  // Only the server of the repository gets the token, not a server that it redirects to.
   const helper = ['-c', `credential.${origin}${host}.helper=${TOKEN_HELPER}`];
   return {
     flags: [...FLAGS, '-c', 'credential.helper=', ...helper],

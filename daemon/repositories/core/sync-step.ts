@@ -7,7 +7,9 @@ const RETRIES = { firstMs: 60_000, longestMs: 3_600_000 };
 /** The comparison of the newest commit with the stack. */
 export interface Comparison {
   readonly commit: string;
-  /** Identifies the meaning of the files: equal for commits that change nothing in the stack. */
+  /**
+   * A fingerprint of the stack that the files define. Commits that do not change the stack have the same fingerprint.
+   */
   readonly fingerprint: string;
   readonly serviceCount: number;
   /** The changes that a deploy would make; empty for none. */
@@ -36,7 +38,9 @@ export function nextCheckMs(
   return lastCheckMs + spec.intervalMs;
 }
 
-/** Git's messages contain durations, which must not cause a new event for each check. */
+/**
+ * Masks the numbers in a message. Git's messages contain durations, which would make every check look like a change.
+ */
 function withoutNumbers(message: string): string {
   return message.replaceAll(/\d+/g, '0');
 }
@@ -53,14 +57,14 @@ function withoutFailure({ failure: _, ...status }: RepositoryStatus): Repository
   return status;
 }
 
-function noteAbout({ orphans }: Comparison, { prune }: Repository['spec']): string {
+function orphanNote({ orphans }: Comparison, { prune }: Repository['spec']): string {
   if (orphans.length === 0 || prune) return '';
   return `not in the files any more: ${orphans.join(', ')} (skep gitops add --prune removes them)`;
 }
 
 /**
- * Decides the next step after a check. A commit is deployed only if it changes the files of the stack, so other commits
- * do not revert manual changes of the stack. An unreadable or empty repository never changes anything.
+ * Decides the next step after a check. A commit is deployed only if it changes the files of the stack, so unrelated
+ * commits do not revert manual changes. An unreadable or empty repository never changes the stack.
  */
 export function nextStep(repository: Repository, finding: Finding, nowMs: number): SyncStep {
   const { spec, status, syncRequests } = repository;
@@ -82,11 +86,11 @@ export function nextStep(repository: Repository, finding: Finding, nowMs: number
     return { kind: 'deploy', because: 'commit' };
   const isDifferent = differences !== '' || (spec.prune && orphans.length > 0);
   if (isDifferent && spec.selfHeal) return { kind: 'deploy', because: 'drift' };
-  const known = { ...withoutFailure(answered), commit, fingerprint };
+  const updated = { ...withoutFailure(answered), commit, fingerprint };
   const state = differences === '' ? 'synced' : 'out-of-sync';
   return {
     kind: 'report',
-    status: withState(known, { state, message: noteAbout(finding, spec), differences }, nowMs),
+    status: withState(updated, { state, message: orphanNote(finding, spec), differences }, nowMs),
   };
 }
 
@@ -100,7 +104,7 @@ export function afterDeploy(
     nowMs,
   }: {
     readonly problem: string | undefined;
-    /** The number of requests when the deploy began. */
+    /** The value of `syncRequests` when the deploy began. */
     readonly syncAnswers: number;
     readonly nowMs: number;
   },
@@ -108,7 +112,7 @@ export function afterDeploy(
   const { commit, fingerprint } = comparison;
   const answered = { ...status, syncAnswers };
   if (problem === undefined) {
-    const state = { state: 'synced', message: noteAbout(comparison, spec), differences: '' } as const;
+    const state = { state: 'synced', message: orphanNote(comparison, spec), differences: '' } as const;
     return { ...withState(withoutFailure(answered), state, nowMs), commit, fingerprint };
   }
   const attempts = (status.failure?.commit === commit ? status.failure.attempts : 0) + 1;

@@ -105,7 +105,7 @@ describe('the flags for commands before and after a deployment', () => {
 
   for (const [flags, reason] of [
     [{ beforeDeployTimeout: '1m' }, /the command of before-deploy is missing/],
-    [{ beforeDeploy: 'a', schedule: '@daily' }, /a job cannot have commands/],
+    [{ beforeDeploy: 'a', schedule: '@daily' }, /a job cannot have before-deploy or after-deploy commands/],
     [{ afterDeploy: 'a', afterDeployTimeout: '1ms' }, /after-deploy-timeout/],
   ] as const) {
     it(`refuse ${JSON.stringify(flags)}`, () => {

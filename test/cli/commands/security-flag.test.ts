@@ -107,7 +107,7 @@ describe('--security-opt', () => {
     assert.throws(() => validateServiceSpec(create('seccomp=broken.json')), /seccomp profile: invalid JSON/);
     assert.throws(
       () => validateServiceSpec(create('seccomp=bad.json')),
-      /seccomp profile: it must be an object/,
+      /seccomp profile: the top level must be an object/,
     );
   });
 });

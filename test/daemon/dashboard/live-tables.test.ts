@@ -2,13 +2,13 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import fc from 'fast-check';
 import {
-  countDue,
+  countDirtyRows,
   emptyTables,
   formatAll,
   type LiveTables,
-  noteChanges,
-  noteEverything,
-  noteHeld,
+  markAllRows,
+  markChangedRows,
+  markWaitingTasks,
   takeChanges,
 } from '../../../daemon/dashboard/core/live-tables.ts';
 import type { ServerMessage, TableName } from '../../../dashboard/protocol.ts';
@@ -32,7 +32,7 @@ function applyMessage(known: Rows, text: string): void {
 
 /** Sends all pending changes in messages with at most this number of rows. */
 function sendRest(tables: LiveTables, view: StoreView, limit: number, rows: Rows): void {
-  while (countDue(tables) > 0) {
+  while (countDirtyRows(tables) > 0) {
     const text = takeChanges(tables, view, limit);
     if (text !== undefined) applyMessage(rows, text);
   }
@@ -40,8 +40,8 @@ function sendRest(tables: LiveTables, view: StoreView, limit: number, rows: Rows
 
 function allRows(view: StoreView): Rows {
   const tables = emptyTables();
-  noteEverything(tables, view);
-  while (countDue(tables) > 0) takeChanges(tables, view, 1_000);
+  markAllRows(tables, view);
+  while (countDirtyRows(tables) > 0) takeChanges(tables, view, 1_000);
   const rows: Rows = new Map();
   applyMessage(rows, [...formatAll(tables, 2)].join(''));
   return rows;
@@ -105,8 +105,8 @@ describe('the tables of the dashboard', () => {
         const view = viewOfState(stored);
         [[INITIAL, 100] as const, ...transactions].forEach(([changes, limit], place) => {
           const happened = applyTransaction(stored, { changes, proposedAtMs: place }, place + 1);
-          noteChanges(tables, view, happened);
-          if (countDue(tables) > 0) noteHeld(tables);
+          markChangedRows(tables, view, happened);
+          if (countDirtyRows(tables) > 0) markWaitingTasks(tables);
           // Sometimes only a part is sent before further changes.
           const text = takeChanges(tables, view, limit);
           if (text !== undefined) applyMessage(rows, text);
@@ -123,7 +123,7 @@ describe('the tables of the dashboard', () => {
     const view = viewOfState(stored);
     const change = (object: StoreObject, index: number) => {
       const transaction = { changes: [{ kind: 'put', object } as const], proposedAtMs: 1 };
-      noteChanges(tables, view, applyTransaction(stored, transaction, index));
+      markChangedRows(tables, view, applyTransaction(stored, transaction, index));
       return takeChanges(tables, view, 100);
     };
     const task = sampleTask('t', 's', 'n');

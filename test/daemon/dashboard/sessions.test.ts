@@ -4,7 +4,7 @@ import {
   addLink,
   beginSession,
   endSession,
-  isExpecting,
+  hasValidToken,
   LINK_MS,
   noSessions,
   SESSION_MS,
@@ -34,8 +34,8 @@ describe('a link to the dashboard', () => {
   it('expires', () => {
     const sessions = noSessions();
     addLink(sessions, 'link', 'operator', 0);
-    assert.ok(isExpecting(sessions, LINK_MS - 1));
-    assert.ok(!isExpecting(sessions, LINK_MS));
+    assert.ok(hasValidToken(sessions, LINK_MS - 1));
+    assert.ok(!hasValidToken(sessions, LINK_MS));
     assert.equal(takeLink(sessions, 'link', LINK_MS), undefined);
   });
 });
@@ -80,7 +80,7 @@ describe('wrong passwords', () => {
     const attempts = noAttempts();
     const names = ['a', 'b', 'c', 'd'];
     for (const name of names) assert.equal(beginAttempt(attempts, { ...guesser, name }, 0), undefined);
-    assert.match(beginAttempt(attempts, guesser, 0) ?? '', /at the same time/);
+    assert.match(beginAttempt(attempts, guesser, 0) ?? '', /Too many logins/);
     assert.equal(beginAttempt(attempts, { ...guesser, address: '192.0.2.2' }, 0), undefined);
     endAttempt(attempts, { ...guesser, name: 'a' }, true, 0);
     assert.equal(beginAttempt(attempts, guesser, 0), undefined);

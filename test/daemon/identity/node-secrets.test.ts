@@ -7,7 +7,7 @@ import {
   type NodeSecrets,
   newNodeSecrets,
   openNodeSecrets,
-  type SecretsPlace,
+  type SecretsPaths,
 } from '../../../daemon/identity/node-secrets.ts';
 import { withFolder } from '../../harness/folder.ts';
 import { refusal } from '../../harness/refusal.ts';
@@ -16,11 +16,11 @@ import { sampleIdentity } from './identity-samples.ts';
 const ONE = new Uint8Array(32).fill(1);
 const OTHER = new Uint8Array(32).fill(2);
 
-function placeIn(dataRoot: string): SecretsPlace {
+function placeIn(dataRoot: string): SecretsPaths {
   return { dataRoot, keyFile: path.join(dataRoot, 'manager', 'log.key') };
 }
 
-async function isSealed({ dataRoot }: SecretsPlace): Promise<boolean> {
+async function isSealed({ dataRoot }: SecretsPaths): Promise<boolean> {
   const text = await readFile(path.join(dataRoot, 'certificates', 'node.pem'), 'utf8');
   assert.notEqual(text.includes('PRIVATE KEY'), text.includes('SEALED KEY'));
   return text.includes('SEALED KEY');
@@ -35,7 +35,7 @@ describe('the secrets of a manager', () => {
   });
 
   /** Returns the secrets of an unlocked manager. */
-  async function openSecrets(place: SecretsPlace): Promise<NodeSecrets> {
+  async function openSecrets(place: SecretsPaths): Promise<NodeSecrets> {
     const secrets = newNodeSecrets(place);
     await secrets.save(identity);
     await secrets.addKeys(null);
@@ -43,7 +43,7 @@ describe('the secrets of a manager', () => {
   }
 
   /** Checks that a manager can start with this key, and that its files match the lock. */
-  async function requireStart(place: SecretsPlace, unlockKey: Uint8Array | null, expected = identity) {
+  async function requireStart(place: SecretsPaths, unlockKey: Uint8Array | null, expected = identity) {
     const found = await openNodeSecrets(place, true, unlockKey);
     assert.ok(found?.kind === 'open');
     assert.deepEqual(found.identity, expected);
@@ -128,7 +128,7 @@ describe('the secrets of a manager', () => {
     async function crashAfterKeyFile(
       before: Uint8Array | null,
       after: Uint8Array | null,
-      body: (place: SecretsPlace) => Promise<unknown>,
+      body: (place: SecretsPaths) => Promise<unknown>,
     ): Promise<void> {
       await withFolder(async (folder) => {
         const place = placeIn(folder);

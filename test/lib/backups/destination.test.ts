@@ -38,7 +38,7 @@ describe('the destination of backups', () => {
   const options = ['sftp:-oProxyCommand=x:/srv', 'sftp:-l@host:/srv', '/a"b', "s3:https://h/b'c"];
   for (const text of [...bad, ...options]) {
     it(`is refused as "${text}"`, () => {
-      assert.throws(() => parseDestination(text), refusal('INVALID_ARGUMENT', /invalid storage/));
+      assert.throws(() => parseDestination(text), refusal('INVALID_ARGUMENT', /invalid backup destination/));
     });
   }
 

@@ -102,7 +102,7 @@ describe('a seccomp profile', () => {
 
   const faults: readonly (readonly [string, string, RegExp])[] = [
     ['invalid JSON', '{', /invalid JSON/],
-    ['a list', '[]', /it must be an object, not \[\]/],
+    ['a list', '[]', /the top level must be an object, not \[\]/],
     ['no default action', '{}', /defaultAction has the unknown action nothing/],
     [
       'an unknown action',

@@ -91,7 +91,7 @@ describe('the replicas of a service with autoscaling', () => {
     [
       'a memory target without a memory limit',
       { autoscale: { ...AUTOSCALE, memory: 0.8 } },
-      /needs a reservation or limit/,
+      /needs a memory reservation or limit/,
     ],
     [
       'a request target without a domain',

@@ -4,7 +4,7 @@ import { UPDATE_FLAGS } from '../../../../cli/commands/service/core/service-flag
 import type { Flags } from '../../../../cli/flag-values.ts';
 import { applyFlags } from '../../../../cli/specification/flag.ts';
 import {
-  hasHidden,
+  hasHiddenPasswords,
   withoutPasswords,
   withPasswords,
 } from '../../../../daemon/dashboard/core/hidden-secrets.ts';
@@ -214,7 +214,7 @@ describe('the fields of a service', () => {
     const edited = editService(JSON.parse(shown), FIELDS, { label: 'team=other' }, NETWORKS).spec;
     const request = { reference: 'web', version: 1, rollback: false, spec: edited };
     const sent = readMessage(controlMethods.updateService.request, JSON.parse(JSON.stringify(request)));
-    assert.ok(sent.spec !== undefined && hasHidden(sent.spec));
+    assert.ok(sent.spec !== undefined && hasHiddenPasswords(sent.spec));
     assert.deepEqual(withPasswords(sent.spec, stored), { ...stored, labels: { team: 'other' } });
   });
 
