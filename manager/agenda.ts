@@ -3,23 +3,23 @@ import { type Bookmark, bookmark, changedSince } from './store/core/journal.ts';
 import { plainView } from './store/core/plain-view.ts';
 import type { Decision, Focus, StoreView } from './store/store.ts';
 
-/** The delay for a requested time that has already passed, to prevent a busy loop. */
-const PAST_PAUSE_MS = 1_000;
+/** If a controller asks to run at a time that has already passed, it waits this long, to prevent a busy loop. */
+const OVERDUE_DELAY_MS = 1_000;
 
-/** Used instead of an ID for the time of a check of all objects. */
+/** The key in `due` for a check of all objects. */
 const ALL = '';
 
-/** What a controller must check next: changed, unfinished or due objects. A new leader starts with everything. */
+/** Tracks which objects a controller must check next: changed, unfinished or due ones. A new leader checks all. */
 export interface Agenda {
-  /** Returns the next focus; undefined when there is nothing to check. */
+  /** Returns the objects for the next pass; undefined when there is nothing to check. */
   next(view: StoreView, nowMs: number): Focus | undefined;
-  /** Records the decision for the focus that `next` returned at that time. */
-  note(decision: Decision, nowMs: number): void;
+  /** Records the controller's decision about the objects that `next` returned last. */
+  recordDecision(decision: Decision, nowMs: number): void;
   /** Makes the next pass check everything. */
-  forget(): void;
-  /** Checks everything as soon as nothing else is pending. */
+  reset(): void;
+  /** Requests an audit: a check of all objects for missed decisions, which runs when nothing else is pending. */
   audit(): void;
-  /** Reports whether the last focus belongs to an audit: no decision is expected, and indexes must not be used. */
+  /** Reports whether the current pass is an audit, which should find nothing to change and must not use indexes. */
   isAuditing(): boolean;
   /** Reports whether the last pass was incomplete. */
   hasMore(): boolean;
@@ -34,11 +34,11 @@ export function createAgenda(): Agenda {
   let isWide = true;
   let isAuditDue = false;
   let isAuditing = false;
-  /** The rest of the audit, which continues when nothing else is pending. */
+  /** The IDs that the audit has not checked yet. */
   let unaudited: readonly string[] = [];
   /** When to check a service or node again, by ID. */
   const due = new Map<string, number>();
-  /** No time in `due` is earlier. */
+  /** A lower bound of the times in `due`. */
   let earliestMs = Number.POSITIVE_INFINITY;
 
   const takeDue = (nowMs: number): readonly string[] => {
@@ -70,7 +70,7 @@ export function createAgenda(): Agenda {
       const changed = changedSince(view.journal, mark);
       mark = bookmark(view.journal);
       const dueNow = takeDue(nowMs);
-      const more = [...unfinished, ...dueNow];
+      const extraIds = [...unfinished, ...dueNow];
       unfinished = [];
       isAuditing = false;
       isWide = true;
@@ -83,9 +83,9 @@ export function createAgenda(): Agenda {
       }
       const { services, servicesOfTasks, nodes, isOtherChanged } = changed;
       const isChanged = services.size + servicesOfTasks.size + nodes.size > 0 || isOtherChanged;
-      if (!isChanged && more.length === 0) return audit(view);
-      const isFreed = waitsFor === 'anything' || (waitsFor === 'nodes' && changed.uses.size > 0);
-      const focus = focusOn(view, changed, more, isFreed || dueNow.includes(ALL));
+      if (!isChanged && extraIds.length === 0) return audit(view);
+      const mayHaveFreeResources = waitsFor === 'anything' || (waitsFor === 'nodes' && changed.uses.size > 0);
+      const focus = focusOn(view, changed, extraIds, mayHaveFreeResources || dueNow.includes(ALL));
       if (due.size > 0) {
         for (const id of focus.services) due.delete(id);
         for (const id of focus.nodes) due.delete(id);
@@ -93,21 +93,21 @@ export function createAgenda(): Agenda {
       isWide = focus.isWide;
       return focus;
     },
-    note(decision, nowMs) {
+    recordDecision(decision, nowMs) {
       if (isAuditing) unaudited = decision.unfinished ?? [];
       else unfinished = decision.unfinished ?? [];
-      // A partial pass does not know what the other services wait for, so it never reduces this.
+      // A partial pass does not know what the other services wait for, so it never narrows `waitsFor`.
       if (isWide) waitsFor = decision.waitsFor;
       else if (waitsFor !== 'anything') waitsFor = decision.waitsFor ?? waitsFor;
       const { wakeAtMs } = decision;
       const wakes = decision.wakes ?? (wakeAtMs === undefined ? [] : [[ALL, wakeAtMs] as const]);
       for (const [id, atMs] of wakes) {
-        const dueMs = atMs > nowMs ? atMs : nowMs + PAST_PAUSE_MS;
+        const dueMs = atMs > nowMs ? atMs : nowMs + OVERDUE_DELAY_MS;
         due.set(id, dueMs);
         earliestMs = Math.min(earliestMs, dueMs);
       }
     },
-    forget() {
+    reset() {
       mark = undefined;
     },
     audit() {

@@ -14,7 +14,7 @@ const MIN_PAUSE_MS = 10;
 const RETRY_MS = 1_000;
 const AUDIT_PERIOD_MS = 5 * 60_000;
 
-export const OVERLOOKED = 'A controller missed a decision.';
+export const MISSED_DECISION_MESSAGE = 'A controller missed a decision.';
 
 export interface Controller {
   readonly name: string;
@@ -23,7 +23,7 @@ export interface Controller {
 
 export interface ControlLoopDependencies {
   readonly store: Store;
-  /** In order of execution; each sees the decisions of the earlier ones. */
+  /** In order of execution; each controller sees the decisions of the earlier ones. */
   readonly controllers: readonly Controller[];
   readonly clock: Clock;
   readonly newId: () => string;
@@ -43,10 +43,10 @@ interface ScheduledController {
 }
 
 /**
- * Runs the leader's controllers after each change of the store, and at the times that they request. Each only checks
- * what the changes concern; this is derived from the store, so an interrupted pass is simply repeated. Every few
- * minutes each controller audits everything, in slices: a decision found only then indicates a bug, which is logged and
- * thereby repaired.
+ * Runs the leader's controllers after each change of the store, and at the times that they request. A controller only
+ * checks the objects that the changes affect. That set is derived from the store, so an interrupted pass can simply be
+ * repeated. Every few minutes, each controller also audits all objects, a slice at a time. If the audit finds something
+ * to change, an earlier pass missed it because of a bug: the change is made, and a warning is logged.
  */
 export function startControlLoop(dependencies: ControlLoopDependencies): ControlLoop {
   const { store, clock, log, auditPeriodMs = AUDIT_PERIOD_MS } = dependencies;
@@ -70,7 +70,7 @@ export function startControlLoop(dependencies: ControlLoopDependencies): Control
       auditAtMs = clock.nowMs() + auditPeriodMs;
       for (const { agenda } of scheduled) agenda.audit();
     }
-    const outcome = await Promise.allSettled(scheduled.map((entry) => pass(dependencies, entry)));
+    const outcome = await Promise.allSettled(scheduled.map((entry) => runPass(dependencies, entry)));
     running = false;
     const failed = outcome.some((result) => result.status === 'rejected');
     if (failed) nextRun.in(RETRY_MS);
@@ -95,8 +95,8 @@ export function startControlLoop(dependencies: ControlLoopDependencies): Control
   };
 }
 
-/** Passes started in one turn share a log entry, and each sees the earlier ones. */
-async function pass(
+/** Runs one controller. Passes in the same turn of the event loop share a log entry and see each other's changes. */
+async function runPass(
   { store, clock, newId, loads, log }: ControlLoopDependencies,
   { controller, agenda }: ScheduledController,
 ): Promise<void> {
@@ -107,14 +107,17 @@ async function pass(
       if (focus === undefined) return [];
       const source = agenda.isAuditing() ? plainView(view) : view;
       const decision = controller.decide(source, { nowMs, newId, ...(loads && { loads }) }, focus);
-      agenda.note(decision, nowMs);
+      agenda.recordDecision(decision, nowMs);
       if (agenda.isAuditing() && decision.changes.length > 0) {
-        log('warn', OVERLOOKED, { controller: controller.name, changes: decision.changes.length });
+        log('warn', MISSED_DECISION_MESSAGE, {
+          controller: controller.name,
+          changes: decision.changes.length,
+        });
       }
       return decision.changes;
     });
   } catch (thrown) {
-    agenda.forget();
+    agenda.reset();
     log('error', 'A control pass failed; retrying.', {
       controller: controller.name,
       error: describeError(thrown),

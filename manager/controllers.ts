@@ -17,7 +17,7 @@ import { decideStacks } from './orchestrator/stacks.ts';
 import { decideUpdate } from './orchestrator/update.ts';
 import { decideBackups } from './orchestrator/volume-backups.ts';
 import { decideHolds, decideVolumes } from './orchestrator/volumes.ts';
-import { planRebalance } from './scheduler/better-places.ts';
+import { planRebalance } from './scheduler/rebalance-plan.ts';
 import { decideScheduling } from './scheduler/scheduling.ts';
 
 /** The leader's controllers in the order of orchestrator/README.md: later ones see the decisions of earlier ones. */

@@ -33,7 +33,7 @@ const startedAt = performance.now();
 let placed = 0;
 for (let focus = agenda.next(view, 1); focus !== undefined; focus = agenda.next(view, 1)) {
   const decision = decideScheduling(view, context, focus);
-  agenda.note(decision, 0);
+  agenda.recordDecision(decision, 0);
   placed += decision.changes.length;
   applyTransaction(state, { changes: decision.changes, proposedAtMs: 1 }, state.index + 1);
 }

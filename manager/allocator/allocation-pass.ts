@@ -47,14 +47,14 @@ export interface AllocationPass {
   readonly problems: Map<string, string>;
   /** Networks without free addresses: the reason by the ID of the network. */
   readonly full: Map<string, string>;
-  /** Who got each address in this pass, by `<network id>/<address>`, for IPv4 and IPv6. */
+  /** The task, service or container that got each IPv4 or IPv6 address in this pass, by `<network id>/<address>`. */
   readonly granted: Map<string, string>;
   readonly budget: ChangeBudget;
-  /** True when something waits for addresses or ports that others may release. */
+  /** True when a task waits for addresses or ports that may be released later. */
   isBlocked: boolean;
   /** Returns the addresses of each subnet of a network; undefined while the network lacks a subnet. */
   readonly spacesOf: (network: Network) => AddressSpace[] | undefined;
-  /** Returns who had each address of a network before this pass, for IPv4 and IPv6. */
+  /** Returns the task, service or container that held each address of a network before this pass. */
   readonly holdersOf: (networkId: string) => ReadonlyMap<string, string>;
   readonly ports: () => PortTable;
   readonly subnets: () => SubnetTable;
@@ -65,7 +65,7 @@ export function lacksSubnet({ spec, subnet, subnet6 }: Network): boolean {
   return spec.driver === 'overlay' && (subnet === '' || (spec.ipv6 === true && subnet6 === undefined));
 }
 
-/** Everything that takes long to create is only created when needed. */
+/** Starts a pass. The tables of addresses, ports and subnets are expensive, so they are created on first use. */
 export function beginPass(view: StoreView, context: DecisionContext, cluster: Cluster): AllocationPass {
   const networks = new Map(view.networks);
   const services = new Map<string, Service>();
@@ -269,12 +269,12 @@ function createSpaces(
     const part = byStart[low];
     return part !== undefined && isAssignable(part.usable, address) ? part : undefined;
   };
-  for (const one of assigned) partOf(one.address)?.assigned.push(one);
+  for (const entry of assigned) partOf(entry.address)?.assigned.push(entry);
   for (const address of requested) partOf(address)?.requested.add(address);
   return parts.map((part) => addressSpace(part.usable, part.assigned, part.requested));
 }
 
-/** Returns who has each address of a network, for messages: `task web.1.x`. */
+/** Returns a name for the holder of each address of a network, for messages: `task web.1.x`. */
 function holderNames(view: StoreView, networkId: string): ReadonlyMap<string, string> {
   const names = new Map<string, string>();
   const add = (owner: { readonly address: string; readonly address6?: string } | undefined, name: string) => {

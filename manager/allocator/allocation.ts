@@ -45,7 +45,7 @@ import {
   explainFull,
   type Granted,
   grantAddress,
-  returnGrant,
+  releaseGrant,
 } from './grant.ts';
 import {
   addressSpace,
@@ -64,15 +64,15 @@ import {
 export const decideAllocation: Decide = (view, context, focus) => {
   if (view.cluster === undefined) return { changes: [] };
   const pass = beginPass(view, context, view.cluster);
-  const isNarrow = focus?.isWide === false;
-  const wakeAtMs = isNarrow ? allocateFor(pass, focus.services) : allocateForAll(pass);
+  const isPartial = focus?.isWide === false;
+  const wakeAtMs = isPartial ? allocateForServices(pass, focus.services) : allocateForAll(pass);
   const isIncomplete = isPassFull(pass);
   finishPass(pass);
   return {
     changes: pass.budget.changes,
-    ...(isIncomplete && isNarrow ? { unfinished: [...focus.services] } : {}),
+    ...(isIncomplete && isPartial ? { unfinished: [...focus.services] } : {}),
     ...(wakeAtMs === undefined ? {} : { wakeAtMs }),
-    ...(isBlocked(pass) || (isIncomplete && !isNarrow) ? { waitsFor: 'anything' } : {}),
+    ...(isBlocked(pass) || (isIncomplete && !isPartial) ? { waitsFor: 'anything' } : {}),
   };
 };
 
@@ -88,8 +88,8 @@ function allocateForAll(pass: AllocationPass): number | undefined {
   return wakeAtMs;
 }
 
-/** Only checks these services, because nothing else has changed and nothing waits for resources. */
-function allocateFor(pass: AllocationPass, serviceIds: ReadonlySet<string>): undefined {
+/** Checks only the given services. That is enough when nothing else has changed and nothing waits for resources. */
+function allocateForServices(pass: AllocationPass, serviceIds: ReadonlySet<string>): undefined {
   allocateEndpoints(pass, serviceIds);
   allocateTasks(pass, serviceIds);
   if (pass.full.size > 0 || pass.changedNetworks.size > 0) recordProblems(pass);
@@ -121,26 +121,26 @@ function allocateRouterAddresses(pass: AllocationPass): void {
   }
 }
 
-/** How long an additional subnet stays after the last change of the network or of a task that used it. */
-export const SUBNET_KEPT_MS = 600_000;
+/** How long an unused additional subnet is kept after the last change of its network or of a task that used it. */
+export const SUBNET_RETENTION_MS = 600_000;
 
 /**
- * Removes additional subnets in which no address is in use. Must run before addresses are assigned. Returns when the
- * next subnet may be unused for long enough; undefined if no network has additional subnets.
+ * Removes additional subnets in which no address is in use. Must run before addresses are assigned. Returns the time at
+ * which the next subnet could be removed; undefined if no network has additional subnets.
  */
 function removeIdleSubnets(pass: AllocationPass): number | undefined {
   const { nowMs } = pass.context;
   let wakeAtMs: number | undefined;
   for (const network of pass.view.networks.values()) {
     if (network.moreSubnets === undefined || network.moreSubnets.length === 0) continue;
-    const dueMs = network.updatedAtMs + SUBNET_KEPT_MS;
+    const dueMs = network.updatedAtMs + SUBNET_RETENTION_MS;
     if (nowMs < dueMs) {
       wakeAtMs = earlier(wakeAtMs, dueMs);
       continue;
     }
     if (isPassFull(pass)) return nowMs;
-    const idle = idleSubnets(pass.view, network, nowMs - SUBNET_KEPT_MS);
-    if (idle.size < network.moreSubnets.length) wakeAtMs = earlier(wakeAtMs, nowMs + SUBNET_KEPT_MS);
+    const idle = idleSubnets(pass.view, network, nowMs - SUBNET_RETENTION_MS);
+    if (idle.size < network.moreSubnets.length) wakeAtMs = earlier(wakeAtMs, nowMs + SUBNET_RETENTION_MS);
     if (idle.size === 0) continue;
     putNetwork(pass, { ...network, moreSubnets: network.moreSubnets.filter((text) => !idle.has(text)) });
   }
@@ -199,8 +199,8 @@ function allocateSubnets(pass: AllocationPass): void {
 }
 
 /**
- * Returns the network with its missing subnets, as far as there are free ones; undefined if there are none. Records the
- * problem for each one that stays missing.
+ * Returns the network with the missing subnets that could be assigned; undefined if none could. Records a problem for
+ * each subnet that is still missing.
  */
 function withSubnets(pass: AllocationPass, network: Network): Network | undefined {
   const table = pass.subnets();
@@ -307,7 +307,10 @@ function findIngress(pass: AllocationPass): Network | undefined {
   return undefined;
 }
 
-/** Assigns an address in each network. If one has no free address, the task may take over that of a sibling. */
+/**
+ * Assigns an address in each network. If a network has no free address, the task may take over the address of a sibling
+ * (another task of the same slot).
+ */
 function attach(
   pass: AllocationPass,
   requests: readonly AttachmentRequest[],
@@ -317,21 +320,21 @@ function attach(
   const granted: (readonly [Network, AssignedAddress])[] = [];
   for (const request of requests) {
     const grant = grantAddress(pass, request);
-    const assigned = 'problem' in grant ? inherit(request, siblings) : grant.value;
+    const assigned = 'problem' in grant ? inheritedAddress(request, siblings) : grant.value;
     if ('value' in grant) granted.push([request.network, grant.value]);
     if (assigned !== undefined) {
       attachments.push({ networkId: request.network.id, ...assigned, aliases: request.aliases });
       continue;
     }
     // A task gets either all of its addresses or none.
-    for (const [network, address] of granted) returnGrant(pass, network, address);
+    for (const [network, address] of granted) releaseGrant(pass, network, address);
     return { problem: 'problem' in grant ? grant.problem : '' };
   }
   return { value: attachments };
 }
 
-/** Returns the address that a task takes over from another task of its slot, which never runs at the same time. */
-function inherit(
+/** Returns the address that a task takes over from a sibling. The two tasks never run at the same time. */
+function inheritedAddress(
   { network, address }: AttachmentRequest,
   siblings: readonly Task[],
 ): AssignedAddress | undefined {
@@ -347,7 +350,7 @@ function inherit(
 }
 
 function inheritsAll(requests: readonly AttachmentRequest[], sibling: Task): boolean {
-  return requests.every((request) => inherit(request, [sibling]) !== undefined);
+  return requests.every((request) => inheritedAddress(request, [sibling]) !== undefined);
 }
 
 /**
@@ -380,7 +383,7 @@ function grantAttachment(pass: AllocationPass, attachment: Attachment): Granted<
   return grantAddress(pass, { network, address: wantedAddress, address6: wantedAddress6, holder });
 }
 
-/** Updates the problems that the overlay networks show to users. */
+/** Updates the `problem` field of the overlay networks, which users see. */
 function recordProblems(pass: AllocationPass): void {
   const blocks = externalBlocks(pass.view);
   for (const network of [...pass.networks.values()]) {

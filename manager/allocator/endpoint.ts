@@ -35,7 +35,7 @@ function isEndpointCurrent(service: Service, networks: readonly Network[]): bool
   const { endpoint, spec } = service;
   if (endpoint === undefined || endpoint.mode !== spec.endpoint.mode) return false;
   if (endpoint.ports.length !== spec.endpoint.ports.length) return false;
-  const portsAgree = spec.endpoint.ports.every((port, index) => {
+  const portsMatch = spec.endpoint.ports.every((port, index) => {
     const assigned = endpoint.ports[index];
     if (assigned === undefined || !samePort(port, assigned) || port.policy !== assigned.policy) return false;
     return port.publishedPort === 0
@@ -44,7 +44,7 @@ function isEndpointCurrent(service: Service, networks: readonly Network[]): bool
   });
   const vipNetworks = spec.endpoint.mode === 'vip' ? networks : [];
   return (
-    portsAgree &&
+    portsMatch &&
     endpoint.vips.length === vipNetworks.length &&
     vipNetworks.every(({ id }) => {
       const assigned = endpoint.vips.find(({ networkId }) => networkId === id);
@@ -63,8 +63,8 @@ function hasRequestedAddresses(service: Service, { networkId, address, address6 
 }
 
 /**
- * Releases the ports that a service still has but no longer requests, because another service needs one. Returns false
- * if there are none.
+ * Releases the ports that a service still holds but no longer requests, so that another service can use them. Returns
+ * false if the service has no such ports.
  */
 function releaseUnwantedPorts(pass: AllocationPass, serviceId: string): boolean {
   const holder = currentService(pass, serviceId);
@@ -89,8 +89,8 @@ function grantPorts(pass: AllocationPass, service: Service): Granted<readonly Po
     let holder = table.conflict(service.id, port);
     while (holder !== undefined) {
       if (!releaseUnwantedPorts(pass, holder.serviceId)) {
-        const shown = `${port.publishedPort}/${port.protocol}`;
-        return { problem: `port ${shown} is already published by service ${holder.name}` };
+        const portText = `${port.publishedPort}/${port.protocol}`;
+        return { problem: `port ${portText} is already published by service ${holder.name}` };
       }
       holder = table.conflict(service.id, port);
     }
@@ -112,7 +112,7 @@ function grantPorts(pass: AllocationPass, service: Service): Granted<readonly Po
   return { value: result };
 }
 
-/** Returns the port number that the service had before, or the first free one if that is no longer possible. */
+/** Returns the service's previous port number, or the first free port if the old one is no longer available. */
 function choosePort(
   pass: AllocationPass,
   service: Service,
@@ -176,8 +176,8 @@ function grantEndpoint(
 }
 
 /**
- * Assigns published ports and virtual addresses to the services that lack them or whose specification has changed. What
- * is still correct stays the same. Failures are recorded in `problems`.
+ * Assigns published ports and virtual addresses to the services that lack them or whose specification has changed.
+ * Ports and addresses that still match are kept. Failures are recorded in `problems`.
  */
 export function allocateEndpoints(pass: AllocationPass, serviceIds: Iterable<string>): void {
   for (const serviceId of serviceIds) {

@@ -16,7 +16,7 @@ import {
   addressSpace,
   claimAddress,
   nextSubnet,
-  returnAddress,
+  releaseAddress,
   takeAddress,
   takeSubnet,
 } from './subnets.ts';
@@ -24,18 +24,15 @@ import {
 /** An assigned value, or why there is none. */
 export type Granted<T> = { readonly value: T } | { readonly problem: string };
 
-/**
- * When all addresses of a network are in use, it gets additional subnets. With /24 subnets, 64,515 addresses are
- * possible.
- */
-const MAX_MORE_SUBNETS = 255;
+/** How many subnets can be added to a full network. With /24 subnets, this allows 64,515 addresses. */
+const MAX_ADDITIONAL_SUBNETS = 255;
 
 export interface AddressRequest {
   readonly network: Network;
   /** The address that the user requested; absent for any free one. */
   readonly address?: string | undefined;
   readonly address6?: string | undefined;
-  /** Who gets the address, for messages: `task web.1.x`. */
+  /** The name of the task, service or container that gets the address, for messages: `task web.1.x`. */
   readonly holder: string;
 }
 
@@ -57,15 +54,16 @@ function addressInUse(pass: AllocationPass, { network }: AddressRequest, text: s
 /** Returns why a network cannot get another subnet; undefined when it can. */
 function growthProblem(pass: AllocationPass, network: Network): string | undefined {
   if (network.spec.subnet !== undefined) return 'its subnet was set explicitly, so it cannot grow';
-  const grown = network.moreSubnets?.length ?? 0;
-  if (grown >= MAX_MORE_SUBNETS) return `it already has ${grown} additional subnets`;
+  const additionalCount = network.moreSubnets?.length ?? 0;
+  if (additionalCount >= MAX_ADDITIONAL_SUBNETS)
+    return `it already has ${additionalCount} additional subnets`;
   const choice = nextSubnet(pass.cluster, pass.subnets());
   return 'problem' in choice ? choice.problem : undefined;
 }
 
 /** Adds a subnet to a full network, and returns its addresses; undefined when it cannot get another one. */
-function grow(pass: AllocationPass, given: Network, spaces: AddressSpace[]): AddressSpace | undefined {
-  const network = pass.networks.get(given.id) ?? given;
+function grow(pass: AllocationPass, original: Network, spaces: AddressSpace[]): AddressSpace | undefined {
+  const network = pass.networks.get(original.id) ?? original;
   if (growthProblem(pass, network) !== undefined) return undefined;
   const choice = nextSubnet(pass.cluster, pass.subnets());
   const block = 'problem' in choice ? undefined : parseBlock(choice.subnet);
@@ -79,8 +77,8 @@ function grow(pass: AllocationPass, given: Network, spaces: AddressSpace[]): Add
 }
 
 /** Returns the message for a network without free addresses; undefined when it can get another subnet. */
-export function explainFull(pass: AllocationPass, given: Network): string | undefined {
-  const network = pass.networks.get(given.id) ?? given;
+export function explainFull(pass: AllocationPass, original: Network): string | undefined {
+  const network = pass.networks.get(original.id) ?? original;
   const reason = growthProblem(pass, network);
   if (reason === undefined) return undefined;
   const spaces = pass.spacesOf(network) ?? [];
@@ -135,8 +133,8 @@ function takeRequested(
 }
 
 /**
- * Returns the requested IPv6 address or, without a request, the one that follows from the IPv4 address. Returns the
- * value undefined in a network without IPv6.
+ * Returns the requested IPv6 address or, by default, the one derived from the IPv4 address. In a network without IPv6,
+ * the result is `{ value: undefined }`.
  */
 function address6Of(
   pass: AllocationPass,
@@ -165,7 +163,7 @@ export function grantAddress(pass: AllocationPass, request: AddressRequest): Gra
   const [space, number] = taken.value;
   const address6 = address6Of(pass, request, number);
   if ('problem' in address6) {
-    returnAddress(space, number);
+    releaseAddress(space, number);
     return address6;
   }
   const address = formatAddress(number);
@@ -176,14 +174,14 @@ export function grantAddress(pass: AllocationPass, request: AddressRequest): Gra
 }
 
 /** Releases addresses that were assigned in this pass. */
-export function returnGrant(
+export function releaseGrant(
   pass: AllocationPass,
   network: Network,
   { address, address6 }: AssignedAddress,
 ): void {
   const number = parseAddress(address);
   const space = number === undefined ? undefined : spaceOf(number, pass.spacesOf(network) ?? []);
-  if (number !== undefined && space !== undefined) returnAddress(space, number);
+  if (number !== undefined && space !== undefined) releaseAddress(space, number);
   pass.granted.delete(`${network.id}/${address}`);
   pass.granted.delete(`${network.id}/${address6 ?? ''}`);
 }

@@ -13,7 +13,7 @@ import type { DecisionContext } from '../store/store.ts';
 
 /** The prefix length of the ingress network and of the router subnet, if the pool is large enough. */
 const LARGE_PREFIX_LENGTH = 16;
-/** In a small pool, each of these two subnets gets a quarter of the addresses, so half is left for other networks. */
+/** In a small pool, the ingress network and the router subnet each get a quarter, leaving half for other networks. */
 const QUARTER_BITS = 2;
 
 function firstPool(pools: readonly string[]): AddressBlock {
@@ -40,8 +40,8 @@ export function routerSubnetFor(pools: readonly string[]): string {
 }
 
 /**
- * Returns the networks of a new cluster: `ingress`, with the first /16 of the first pool and IPv6 if there is a pool
- * for it, and `host`, whose tasks use their node's own network.
+ * Returns the two networks of a new cluster. `ingress` gets the first /16 of the first pool, and IPv6 if the cluster
+ * has an IPv6 pool. Tasks on `host` use the network of their node.
  */
 export function initialNetworks(
   context: DecisionContext,

@@ -23,7 +23,7 @@ import type { StoreView } from '../store/store.ts';
 /** A block of addresses that is in use, so new subnets must not overlap it. */
 interface UsedBlock<Block> {
   readonly block: Block;
-  /** Who uses it, for messages: `network web`. */
+  /** The user of the block, for messages: `network web`. */
   readonly user: string;
 }
 
@@ -39,7 +39,10 @@ export interface SubnetTable {
   /** The blocks in use. A subnet that a user requests may not overlap them. */
   readonly used: UsedBlock<AddressBlock>[];
   readonly used6: UsedBlock<AddressBlock6>[];
-  /** What automatic subnets avoid, sorted: the blocks in use, and those that users requested for waiting networks. */
+  /**
+   * The sorted ranges that automatically assigned subnets must avoid: blocks in use, and blocks that users requested
+   * for networks that have no subnet yet.
+   */
   readonly spans: Span[];
   /** `spans` and the routes of the nodes, which automatic subnets avoid if possible. */
   readonly spansWithRoutes: Span[];
@@ -98,7 +101,7 @@ function* usedBlocks(view: StoreView, cluster: Cluster): Generator<readonly [str
   }
 }
 
-/** `waiting` has the networks without a subnet, whose requested subnets stay free for them. */
+/** Creates the table. `waiting` lists the networks that have no subnet yet; their requested subnets are reserved. */
 export function subnetTable(view: StoreView, cluster: Cluster, waiting: readonly Network[]): SubnetTable {
   const used: UsedBlock<AddressBlock>[] = [];
   const used6: UsedBlock<AddressBlock6>[] = [];
@@ -209,7 +212,7 @@ export interface AddressSpace {
   readonly used: Set<number>;
   /** The addresses of tasks that have ended, which are only assigned when no others are free. */
   readonly avoided: Set<number>;
-  /** The addresses that users requested for a service or container, and that nobody else gets. */
+  /** The addresses that users requested for a service or container, which are never assigned automatically. */
   readonly requested: ReadonlySet<number>;
   /** The number of free addresses that nobody requested. */
   free: number;
@@ -217,12 +220,12 @@ export interface AddressSpace {
   cursor: number;
 }
 
-/** An IPv4 address, as a number, that a stored object has. */
+/** The IPv4 address of a stored object, as a number. */
 export interface AssignedNumber {
   readonly address: number;
   /** False if it belongs to a task that has ended. */
   readonly isInUse: boolean;
-  /** When the object was created. The newest object has the address with which the last search ended. */
+  /** When the object was created. The search for a free address continues after the address of the newest object. */
   readonly createdAtMs: number;
 }
 
@@ -232,7 +235,7 @@ function isInRange({ first, last }: UsableAddresses, address: number): boolean {
   return address >= first && address <= last;
 }
 
-/** Ignores addresses that are not in the subnet. */
+/** Creates the address space of a subnet. Ignores addresses outside the subnet. */
 export function addressSpace(
   usable: UsableAddresses,
   assigned: Iterable<AssignedNumber>,
@@ -263,7 +266,7 @@ export function addressSpace(
   return space;
 }
 
-/** Reports whether `free` includes the address when it is not used. */
+/** Reports whether the address counts towards `free` while it is unused. */
 function countsAsFree({ usable, requested }: AddressSpace, address: number): boolean {
   return isInRange(usable, address) && !requested.has(address);
 }
@@ -289,7 +292,7 @@ export function takeAddress(space: AddressSpace): number | undefined {
   return address;
 }
 
-/** Returns false when the address is in use. */
+/** Marks the address as used. Returns false if it was already in use. */
 export function claimAddress(space: AddressSpace, address: number): boolean {
   if (space.used.has(address)) return false;
   space.used.add(address);
@@ -298,7 +301,7 @@ export function claimAddress(space: AddressSpace, address: number): boolean {
 }
 
 /** Releases an address taken in the same pass. */
-export function returnAddress(space: AddressSpace, address: number): void {
+export function releaseAddress(space: AddressSpace, address: number): void {
   if (space.used.delete(address) && countsAsFree(space, address)) space.free += 1;
 }
 
@@ -313,8 +316,8 @@ function alignUp(value: number, size: number): number {
 }
 
 /**
- * Returns the first multiple of `size` in `within` from which on `size` numbers are in none of the spans. The spans
- * must be sorted.
+ * Returns the start of the first gap of `size` numbers in `within` that overlaps no span. The start is a multiple of
+ * `size`. The spans must be sorted.
  */
 export function firstGap(spans: readonly Span[], within: Span, size: number): number | undefined {
   let candidate = alignUp(within.first, size);

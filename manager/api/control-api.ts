@@ -44,7 +44,7 @@ import { refreshLoginsRule, withoutLogin } from './core/registry-logins.ts';
 import { abortServiceRule, promoteServiceRule } from './core/release-rules.ts';
 import { getRevision, listRevisions, rollBackServiceRule } from './core/revision-rules.ts';
 import { runServiceRule, suspendServiceRule } from './core/run-rules.ts';
-import { judgeProgress } from './core/service-progress.ts';
+import { progressOfServices } from './core/service-progress.ts';
 import {
   createServiceRule,
   removeServiceRule,
@@ -65,11 +65,11 @@ export interface ControlApiDependencies {
   /** Returns a new `SWMKEY-1-…`. */
   readonly newUnlockKey: () => string;
   readonly log: Log;
-  /** Runs the callback after the current turn; default: `setImmediate`. */
+  /** Runs the callback after the current turn of the event loop; default: `setImmediate`. */
   readonly defer?: (callback: () => void) => void;
 }
 
-/** Creates the handlers of calls that start or move tasks of a service, without another specification. */
+/** Creates the handlers of calls that start or move tasks of a service, without changing its specification. */
 function taskCalls(
   { store, log }: ControlApiDependencies,
   context: () => RuleContext,
@@ -95,13 +95,13 @@ function taskCalls(
 }
 
 /**
- * References are IDs, unique ID prefixes or names. A refused call rejects with a SkepError and stores
- * nothing. Responses never contain secrets or registry logins.
+ * Creates the handlers of the control API. Requests refer to objects by ID, unique ID prefix or name. A refused call
+ * rejects with a SkepError and stores nothing. Responses never contain secrets or registry logins.
  */
 export function createControlApi(dependencies: ControlApiDependencies) {
   const { store, nowMs, newId, newJoinToken, newUnlockKey, log, defer = setImmediate } = dependencies;
   const context = (author = '') => ({ nowMs: nowMs(), newId, author });
-  /** Updates the login in all services of the same user. */
+  /** Updates the login in all services that use the same registry and user name. */
   const refreshLogins = async (login: RegistryLogin | undefined): Promise<void> => {
     if (login === undefined) return;
     while ((await commit(store, (view) => refreshLoginsRule(view, login))) > 0);
@@ -203,7 +203,7 @@ export function createControlApi(dependencies: ControlApiDependencies) {
       await refreshLogins(extras?.registryLogin);
       return response;
     },
-    /** `answer` is the registry's response for the image, if asked; `author` as in a rule's context. */
+    /** `answer` is the result of the image lookup, if there was one. For `author`, see RuleContext. */
     updateService: async (request: UpdateServiceRequest, answer?: RegistryAnswer, author?: string) => {
       const rule: Rule<ServiceResponse> = (view) => updateServiceRule(view, context(author), request, answer);
       const message = request.rollback ? 'Rolled back a service.' : 'Updated a service.';
@@ -219,7 +219,7 @@ export function createControlApi(dependencies: ControlApiDependencies) {
       const rule: Rule<ServiceResponse> = (view) => rollBackServiceRule(view, context(author), request);
       return respond('Rolled back a service.', await commit(store, rule));
     },
-    /** `answers` are the registries' responses for its images. */
+    /** `answers` are the results of looking up the stack's images in their registries. */
     deployStack: async (request: DeployStackRequest, answers: StackAnswers, author: string) => {
       const rule = (view: StoreView) => deployStackSteps(view, context(author), request, answers);
       const response = await commitInSteps(store, rule, defer);
@@ -264,7 +264,8 @@ export function rebalanceServiceRule(
   }
   if (mode.kind !== 'replicated') {
     throw failedPrecondition(`${subject}: only a replicated service can be rebalanced`, {
-      help: mode.kind === 'global' ? 'a global one has a task on each node' : 'the tasks of a job run once',
+      help:
+        mode.kind === 'global' ? 'a global service has a task on each node' : 'the tasks of a job run once',
     });
   }
   const state = service.updateStatus?.state;
@@ -299,12 +300,12 @@ function candidatesOf(
 }
 
 /**
- * Returns the tasks of these services and nodes, or all tasks without any, newest first in each slot. If the request asks
- * for the progress of services, returns that instead. Throws NOT_FOUND.
+ * Returns the tasks of the services and nodes in the filter (all tasks if the filter is empty), newest first in each
+ * slot. If the request asks for the progress of services, returns only the progress. Throws NOT_FOUND.
  */
 function listTasks(view: StoreView, filter: ListTasksRequest): ListTasksResponse {
   const { progress = [] } = filter;
-  if (progress.length > 0) return { tasks: [], progress: judgeProgress(view, progress) };
+  if (progress.length > 0) return { tasks: [], progress: progressOfServices(view, progress) };
   const serviceIds = new Set(
     filter.serviceReferences.flatMap((reference) => {
       const { id, deployment } = findService(view, reference);
@@ -353,9 +354,9 @@ function removalObstacle(
 function listStacks(view: StoreView): readonly StackSummary[] {
   const stacks = new Map<string, { services: number; networks: number }>();
   const countsOf = (name: string) => {
-    const known = stacks.get(name) ?? { services: 0, networks: 0 };
-    stacks.set(name, known);
-    return known;
+    const counts = stacks.get(name) ?? { services: 0, networks: 0 };
+    stacks.set(name, counts);
+    return counts;
   };
   for (const service of view.services.values()) {
     const name = stackOf(service);

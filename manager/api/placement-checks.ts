@@ -8,10 +8,10 @@ import type { StoreView } from '../store/store.ts';
 export function strategyWarnings(_view: StoreView, { task }: ServiceSpec): readonly string[] {
   const { nanoCpus = 0, memoryBytes = 0 } = task.reservations;
   if (task.placement.strategy !== 'binpack' || nanoCpus > 0 || memoryBytes > 0) return [];
-  return ['binpack needs reservations, and these tasks have none: they are spread'];
+  return ['binpack needs reservations, and these tasks have none: they are spread across the nodes instead'];
 }
 
-function nodesFor(nodes: readonly Node[], spec: ServiceSpec): readonly Node[] {
+function nodesMatching(nodes: readonly Node[], spec: ServiceSpec): readonly Node[] {
   const constraints = parseConstraints(spec.task.placement.constraints);
   return nodes.filter((node) => nodeMatches(constraints, node));
 }
@@ -21,56 +21,65 @@ export function affinityWarnings(view: StoreView, spec: ServiceSpec): readonly s
   const { near, apart } = affinitiesOf(spec.task.placement);
   if (near.length + apart.length === 0) return [];
   const nodes = [...view.nodes.values()];
-  const possible = nodesFor(nodes, spec);
+  const eligibleNodes = nodesMatching(nodes, spec);
   const others = [...view.services.values()].filter((service) => service.spec.name !== spec.name);
-  const context = { nodes, possible, others, spec };
+  const context = { nodes, eligibleNodes, others, spec };
   return [
-    ...near.flatMap((rule) => (rule.isSoft ? [] : nearWarning(rule, context))),
-    ...apart.flatMap((rule) => (rule.isSoft ? [] : apartWarning(rule, context))),
+    ...near.flatMap((rule) => (rule.isSoft ? [] : affinityWarning(rule, context))),
+    ...apart.flatMap((rule) => (rule.isSoft ? [] : antiAffinityWarning(rule, context))),
   ];
 }
 
 interface AffinityContext {
   readonly nodes: readonly Node[];
   /** The nodes that satisfy the service's constraints. */
-  readonly possible: readonly Node[];
+  readonly eligibleNodes: readonly Node[];
   readonly others: readonly Service[];
   readonly spec: ServiceSpec;
 }
 
-function placeOf({ per }: Affinity, node: Node): string {
+/** Returns the topology domain of a node for the rule: the value of its `per` property, or the node itself. */
+function domainOf({ per }: Affinity, node: Node): string {
   return per === undefined ? node.id : (nodeValue(per, node) ?? '');
 }
 
-function nearWarning(rule: Affinity, { nodes, possible, others, spec }: AffinityContext): readonly string[] {
+function affinityWarning(
+  rule: Affinity,
+  { nodes, eligibleNodes, others, spec }: AffinityContext,
+): readonly string[] {
   if (rule.matches(spec)) return [];
   const matching = others.filter((other) => rule.matches(other.spec));
   if (matching.length === 0)
     return [`no service matches the affinity ${rule.text}; the tasks wait until one does`];
-  const places = new Set(
-    matching.flatMap((other) => nodesFor(nodes, other.spec)).map((node) => placeOf(rule, node)),
+  const domains = new Set(
+    matching.flatMap((other) => nodesMatching(nodes, other.spec)).map((node) => domainOf(rule, node)),
   );
-  if (possible.some((node) => places.has(placeOf(rule, node)))) return [];
+  if (eligibleNodes.some((node) => domains.has(domainOf(rule, node)))) return [];
   return [
     `no node can satisfy affinity ${rule.text}: the constraints of this service and of the matching services exclude each other`,
   ];
 }
 
-function apartWarning(rule: Affinity, { nodes, possible, others, spec }: AffinityContext): readonly string[] {
+function antiAffinityWarning(
+  rule: Affinity,
+  { nodes, eligibleNodes, others, spec }: AffinityContext,
+): readonly string[] {
   const perNodeServices = others.filter((other) => isPerNode(other.spec.mode) && rule.matches(other.spec));
   const taken = new Set(
-    perNodeServices.flatMap((other) => nodesFor(nodes, other.spec)).map((node) => placeOf(rule, node)),
+    perNodeServices.flatMap((other) => nodesMatching(nodes, other.spec)).map((node) => domainOf(rule, node)),
   );
-  const places = new Set(possible.map((node) => placeOf(rule, node)).filter((place) => !taken.has(place)));
-  if (places.size === 0 && possible.length > 0) {
+  const domains = new Set(
+    eligibleNodes.map((node) => domainOf(rule, node)).filter((domain) => !taken.has(domain)),
+  );
+  if (domains.size === 0 && eligibleNodes.length > 0) {
     return [`no node can satisfy anti-affinity ${rule.text}: every suitable node has such tasks`];
   }
   const count = replicasOf(spec.mode);
-  if (!rule.matches(spec) || count <= places.size) return [];
-  return [`anti-affinity ${rule.text} only allows ${places.size} of the ${count} replicas; the others wait`];
+  if (!rule.matches(spec) || count <= domains.size) return [];
+  return [`anti-affinity ${rule.text} only allows ${domains.size} of the ${count} replicas; the others wait`];
 }
 
-/** Returns a warning about a budget that never allows a task to stop, which blocks stop-first updates. */
+/** Returns a warning if --min-available never allows a task to stop, which blocks stop-first updates. */
 export function budgetWarnings(view: StoreView, spec: ServiceSpec): readonly string[] {
   const { mode, minAvailable, update, rollback } = spec;
   const taskCount = 'replicas' in mode ? mode.replicas : view.nodes.size;
@@ -84,6 +93,6 @@ export function budgetWarnings(view: StoreView, spec: ServiceSpec): readonly str
   if (isPerNode(mode)) tasks = 'every task';
   const effect = update.order === 'stop-first' ? 'updates and drains wait' : 'a rollback waits';
   return [
-    `--min-available ${minAvailable} requires ${tasks} to be ready at any time, so none can stop before its successor runs, and ${effect}: add ${flags.join(' ')}, or require fewer`,
+    `--min-available ${minAvailable} requires ${tasks} to be ready at any time, so none can stop before its successor runs, and ${effect}: add ${flags.join(' ')}, or lower --min-available`,
   ];
 }

@@ -8,7 +8,7 @@ export interface Outcome<T> {
   readonly result: T;
 }
 
-/** A request that can be decided on the newest state. */
+/** The logic of a request: computes the outcome from the newest state, without side effects. */
 export type Rule<T> = (view: StoreView) => Outcome<T>;
 
 /** A long-running rule, which allows other work between its steps. */
@@ -19,7 +19,7 @@ export interface SteppedOutcome<T> extends Outcome<T> {
   isCurrent(view: StoreView): boolean;
 }
 
-/** Returns undefined if there are more steps. */
+/** Runs up to `stepCount` steps. Returns the result, or undefined if more steps remain. */
 function takeSteps<T>(steps: Steps<T>, stepCount: number): T | undefined {
   for (let taken = 0; taken < stepCount; taken++) {
     const { done, value } = steps.next();
@@ -35,7 +35,7 @@ export interface RuleContext {
   readonly author?: string;
 }
 
-/** Decides about one of several objects; an error names the object, unless it already names one. */
+/** Runs `decide` for the object `name`. An error gets `name` as its subject, unless it already has a subject. */
 export function decideAbout<Result>(name: string, decide: () => Result): Result {
   try {
     return decide();
@@ -46,12 +46,12 @@ export function decideAbout<Result>(name: string, decide: () => Result): Result 
   }
 }
 
-/** The number of steps per event loop turn: a service of a stack takes up to a millisecond. */
+/** The number of steps per event loop turn. A step, such as one service of a stack, takes up to a millisecond. */
 const STEPS_IN_TURN = 20;
 /** After this many tries on a state that keeps changing, all steps run in a single turn. */
 const MAX_TRIES = 3;
 
-/** Decides the rule on the newest state and waits until its changes are stored. */
+/** Runs the rule on the newest state and waits until its changes are stored. */
 export async function commit<T>(store: Store, rule: Rule<T>): Promise<T> {
   let outcome: Outcome<T> | undefined;
   await store.update((view) => {
@@ -70,13 +70,13 @@ export async function commitInSteps<T>(
 ): Promise<T> {
   for (let tries = 1; ; tries++) {
     const stepCount = tries < MAX_TRIES ? STEPS_IN_TURN : Number.POSITIVE_INFINITY;
-    const begun = await commit(store, (view) => {
+    const started = await commit(store, (view) => {
       const steps = rule(view);
       const outcome = takeSteps(steps, stepCount);
       return { changes: outcome?.changes ?? [], result: { steps, outcome } };
     });
-    if (begun.outcome !== undefined) return begun.outcome.result;
-    const outcome = await takeInTurns(begun.steps, defer);
+    if (started.outcome !== undefined) return started.outcome.result;
+    const outcome = await takeInTurns(started.steps, defer);
     const isStored = await commit(store, (view) => {
       const isCurrent = outcome.isCurrent(view);
       return { changes: isCurrent ? outcome.changes : [], result: isCurrent };

@@ -18,9 +18,9 @@ interface DecodedBackup {
 }
 
 /**
- * Reads the header of a backup, which arrives in chunks of any size. The rest is read with the parts. Both throw
- * DATA_LOSS for a damaged, truncated or invalid backup, and FAILED_PRECONDITION for a backup from a newer version of
- * Skep.
+ * Reads the header of a backup, which arrives in chunks of any size. The rest is read when the caller iterates over
+ * `parts`. This function and the iteration throw DATA_LOSS for a damaged, truncated or invalid backup, and
+ * FAILED_PRECONDITION for a backup from a newer version of Skep.
  */
 export async function decodeBackup(chunks: AsyncIterable<Uint8Array>): Promise<DecodedBackup> {
   const items = itemsOf(chunks);
@@ -39,7 +39,7 @@ async function* partsOf(items: ReturnType<typeof itemsOf>): AsyncGenerator<Uint8
   for await (const item of items) if (item.kind === 'part') yield item.part;
 }
 
-/** Each part is encoded when it is read. Throws FAILED_PRECONDITION without a cluster. */
+/** Returns a backup whose parts are encoded as they are read. Throws FAILED_PRECONDITION without a cluster. */
 export function backupOf(view: StoreView, createdAtMs: number): Iterable<Uint8Array> {
   if (view.cluster === undefined) throw new SkepError('FAILED_PRECONDITION', 'there is no cluster to save');
   // Objects are replaced and never modified, so a list of them is a consistent snapshot.

@@ -20,12 +20,12 @@ function refuse(message: string, help: string = JOIN_AGAIN, cause?: unknown): Sk
   return new SkepError('UNAUTHENTICATED', message, { help, cause });
 }
 
-/** What does not change about a certificate. Whether it has expired is checked with each call. */
+/** The facts about a certificate that never change and can be cached. Expiry is checked on each call. */
 export interface CertificateDetails {
   readonly subject: ReturnType<typeof subjectOf>;
   /** True if a valid root of the cluster has signed it. */
   readonly isSigned: boolean;
-  /** True if it can belong to a node: it is valid for clients, and not that of an authority. */
+  /** True if the certificate can belong to a node: it allows client authentication and is not a CA certificate. */
   readonly isOfNode: boolean;
   readonly beginsAtMs: number;
   readonly expiresAtMs: number;
@@ -45,7 +45,8 @@ export function readCertificate(der: Uint8Array, rootsPem: string): CertificateD
 
 /**
  * Identifies the caller by its certificate, whose key the TLS handshake has verified. `rootsPem` contains all valid
- * roots. Throws UNAUTHENTICATED for a missing, invalid or expired certificate, or one of another root or cluster.
+ * roots. Throws UNAUTHENTICATED for a missing, invalid or expired certificate, and for a certificate from another root
+ * or cluster.
  */
 export function authenticatePeer(
   peerCertificateDer: Uint8Array | null,
@@ -143,7 +144,7 @@ export function requireManager(view: StoreView, peer: AuthenticatedPeer, method:
 /** Contains the certificate of the original caller as base64 of its DER; empty if the caller had none. */
 const CERTIFICATE_HEADER = 'skep-forwarded-certificate';
 const ADDRESS_HEADER = 'skep-forwarded-address';
-/** The limit of a certificate in a header. Certificates of nodes have about 500 bytes. */
+/** The size limit of a certificate in a header. Certificates of nodes have about 500 bytes. */
 const MAX_CERTIFICATE_BYTES = 4_096;
 
 export function isForwarded(call: Call): boolean {
@@ -173,7 +174,7 @@ export function forwardHeaders(call: Call): Record<string, string> {
 
 /**
  * Returns a call as if its original caller had made it here, with the certificate and address of that caller. Throws
- * PERMISSION_DENIED or UNAUTHENTICATED if anyone else than a manager of this cluster has forwarded it.
+ * PERMISSION_DENIED or UNAUTHENTICATED if the call was not forwarded by a manager of this cluster.
  */
 export function originalCall(call: Call, view: StoreView, nowMs: number): Call {
   if (!isForwarded(call)) return call;

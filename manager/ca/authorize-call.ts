@@ -23,7 +23,7 @@ export interface CallAuthorizer {
 /** The limit of cached certificates: more than the nodes of a cluster have, including renewed ones. */
 const MAX_CERTIFICATES = 10_000;
 
-/** Caches parsed certificates, because a node sends its own with every call. */
+/** Caches parsed certificates, because a node sends the same certificate with every call. */
 function createCertificateCache(): typeof readCertificate {
   const cache = new Map<string, CertificateDetails>();
   let roots = '';
@@ -37,10 +37,7 @@ function createCertificateCache(): typeof readCertificate {
   };
 }
 
-/**
- * Decides which nodes may make a call at the port for other nodes, and logs refusals. If a manager forwarded the call,
- * the node that made it counts.
- */
+/** Authorizes calls from other nodes, and logs refusals. For a forwarded call, checks the original caller. */
 export function createCallAuthorizer(options: {
   readonly store: Store;
   /** PEM of the roots that this node trusts, which may be newer than those in its store. */
@@ -52,8 +49,8 @@ export function createCallAuthorizer(options: {
   const read = createCertificateCache();
   const validRoots = (cluster: Cluster): string => {
     const roots = trustedRootsPem(cluster);
-    const own = options.ownRoots?.() ?? roots;
-    return own === roots ? roots : roots + own;
+    const localRoots = options.ownRoots?.() ?? roots;
+    return localRoots === roots ? roots : roots + localRoots;
   };
   const authorize = (call: Call, method: string, isForManagers: boolean): AuthenticatedPeer => {
     try {

@@ -53,7 +53,7 @@ export function certificateAuthorityHandlers(
   return {
     getRootCertificate: async () => describeRoots(requireCluster(store.view())),
     issueCertificate: async (request, call) => {
-      // If the sender is not allowed to forward calls, its own address gets the failure.
+      // If the sender is not allowed to forward calls, the failure counts against the sender's address.
       const original = await countRefusals(hostOfPeer(call.peerAddress), async () =>
         originalCall(call, store.view(), nowMs()),
       );
@@ -78,8 +78,8 @@ function isRefusal(thrown: unknown): thrown is SkepError {
 }
 
 /**
- * Returns the root whose hash is in the join tokens. During a rotation, adds the other valid roots with a signature of
- * the first one, so that a joining node can trust them too.
+ * Returns the root whose hash is in the join tokens. During a rotation, also returns the other valid roots, signed by
+ * that root, so that a joining node can trust them too.
  */
 function describeRoots(cluster: Cluster): RootCertificate {
   const { rootAuthority, formerRoots = [] } = cluster;
@@ -91,7 +91,7 @@ function describeRoots(cluster: Cluster): RootCertificate {
   };
 }
 
-/** Retries, because role and root may change while a certificate is signed. */
+/** Retries once after a conflict, because the node's role or the root may change while a certificate is signed. */
 async function retryAfterConflict<T>(work: () => Promise<T>): Promise<T> {
   try {
     return await work();
@@ -108,7 +108,7 @@ function authorizeToken(cluster: Cluster, token: string): NodeRole {
   const { rootHash } = parseJoinToken(token);
   if (cluster.formerRoots?.includes(rootHash) === true) throw rootWasReplaced();
   throw new SkepError('PERMISSION_DENIED', 'the join token is not valid for this cluster', {
-    help: 'it may have been rotated; show the current one on a manager: skep swarm join-token worker',
+    help: 'it may have been rotated; show the current token on a manager: skep swarm join-token worker',
   });
 }
 
@@ -192,7 +192,7 @@ function requireTrust(cluster: Cluster, { trustedRoots = [] }: IssueCertificateR
   if (otherSigners(cluster).every((pem) => trustedRoots.includes(rootCertificateHash(pem)))) return;
   throw new SkepError(
     'FAILED_PRECONDITION',
-    'the root of the swarm is being rotated, and this node runs an earlier version of Skep that only supports the old one',
+    'the root of the swarm is being rotated, and this node runs an earlier version of Skep that only supports the old root',
     { help: 'upgrade it, or wait until skep swarm ca --rotate has finished' },
   );
 }

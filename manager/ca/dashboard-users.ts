@@ -43,7 +43,7 @@ function checkNewName(users: readonly DashboardUser[], name: string): void {
   }
   if (users.length < MAX_USERS) return;
   throw new SkepError('RESOURCE_EXHAUSTED', `the limit of ${MAX_USERS} dashboard users is reached`, {
-    help: 'remove one with skep dashboard user rm',
+    help: 'remove a user with skep dashboard user rm',
   });
 }
 
@@ -57,7 +57,7 @@ export function createDashboardUsers({
     async addDashboardUser(request) {
       validateDashboardUser(request);
       const { name, role, password } = request;
-      // Refuse before the slow hash if possible. The state may change during the hash, so the same checks follow again.
+      // Hashing is slow, so check the request first. The state may change meanwhile, so the update repeats the checks.
       requireFormat(store.view(), 'dashboard users');
       checkNewName(usersOf(requireCluster(store.view())), name);
       const passwordHash = await hashPassword(password, random);
@@ -127,7 +127,7 @@ async function hashPassword(password: string, random: Random): Promise<string> {
   return [KIND, COST, BLOCK_SIZE, PARALLELIZATION, ...texts].join('$');
 }
 
-/** The duration does not reveal how much of the password is correct. */
+/** Reports whether the password matches the hash. The duration does not reveal how much of the password is correct. */
 export async function isPassword(password: string, hash: string): Promise<boolean> {
   const [kind, N, r, p, salt = '', key = ''] = hash.split('$');
   if (kind !== KIND) return false;

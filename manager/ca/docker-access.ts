@@ -23,13 +23,13 @@ import { CLIENT_AUTHENTICATION, SERVER_AUTHENTICATION } from './x509.ts';
 const MAX_CONTEXTS = 500;
 const ROOT_NAME = 'skep-docker-api';
 const MANAGER_NAME = 'manager';
-/** The validity of a manager's certificate, which is renewed long before its end and at every start. */
+/** The validity of a manager's certificate, which is renewed at every start and long before it expires. */
 const SERVER_EXPIRY_MS = 90 * 24 * 3_600_000;
-const NEW_CONTEXT = 'create a context on a manager: skep context export';
+const NEW_CONTEXT_HELP = 'create a context on a manager: skep context export';
 
 /**
- * Manages remote access to Docker's API. Each client has a context (a term of Docker): the address of a manager, and a
- * certificate for the client.
+ * Manages remote access to Docker's API. Each client has a Docker context: the address of a manager, and a certificate
+ * for the client.
  */
 export interface DockerAccessControl {
   /** Creates a context. Throws INVALID_ARGUMENT, ALREADY_EXISTS, RESOURCE_EXHAUSTED or FAILED_PRECONDITION. */
@@ -39,7 +39,7 @@ export interface DockerAccessControl {
   removeContext(request: ObjectRequest): Promise<Empty>;
 }
 
-/** Returns the contexts with valid certificates. The others are removed with the next change. */
+/** Returns the contexts with valid certificates. Expired contexts are removed with the next change. */
 function validContexts({ dockerAccess }: Cluster, nowMs: number): readonly DockerContext[] {
   return (dockerAccess?.contexts ?? []).filter(({ expiresAtMs }) => expiresAtMs > nowMs);
 }
@@ -48,12 +48,12 @@ function withContext(cluster: Cluster, authority: RootAuthority, context: Docker
   const others = validContexts(cluster, context.createdAtMs);
   if (others.some(({ name }) => name === context.name)) {
     throw new SkepError('ALREADY_EXISTS', `a context "${context.name}" already exists`, {
-      help: `its key is not stored here: choose another name, or revoke it with skep context rm ${context.name}`,
+      help: `its private key is not stored, so it cannot be exported again: choose another name, or revoke it with skep context rm ${context.name}`,
     });
   }
   if (others.length >= MAX_CONTEXTS) {
     throw new SkepError('RESOURCE_EXHAUSTED', `the limit of ${MAX_CONTEXTS} contexts is reached`, {
-      help: 'skep context ls lists them, skep context rm revokes one',
+      help: 'list the contexts with skep context ls, and revoke one with skep context rm',
     });
   }
   return { ...cluster, dockerAccess: { authority, contexts: [...others, context] } };
@@ -65,7 +65,7 @@ export function createDockerAccess({
   random,
   log,
 }: AuthorityDependencies): DockerAccessControl {
-  /** Returns the root for the next client: the current one or, when it has no valid clients left, a new one. */
+  /** Returns the root for the next client: the current root, or a new root if no valid context uses the current one. */
   const authorityFor = async (cluster: Cluster): Promise<RootAuthority> => {
     const { dockerAccess } = cluster;
     const isInUse = dockerAccess !== undefined && validContexts(cluster, nowMs()).length > 0;
@@ -150,7 +150,7 @@ export function refusalOfClient(
   certificate: X509Certificate | undefined,
   nowMs: number,
 ): SkepError | null {
-  const refuse = (message: string) => new SkepError('UNAUTHENTICATED', message, { help: NEW_CONTEXT });
+  const refuse = (message: string) => new SkepError('UNAUTHENTICATED', message, { help: NEW_CONTEXT_HELP });
   if (certificate === undefined)
     return refuse("remote access to Docker's API requires the certificate of a context");
   const { fingerprint256, validTo } = certificate;
@@ -159,9 +159,9 @@ export function refusalOfClient(
   if (signerOf(certificate, access?.authority.certificatePem ?? '') === undefined)
     return refuse("the certificate is not valid for Docker's API of this swarm");
   const { CN: name } = subjectOf(certificate);
-  const endedAtMs = Date.parse(validTo);
-  return endedAtMs <= nowMs
-    ? refuse(`the certificate of the context "${name}" expired at ${new Date(endedAtMs).toISOString()}`)
+  const validToMs = Date.parse(validTo);
+  return validToMs <= nowMs
+    ? refuse(`the certificate of the context "${name}" expired at ${new Date(validToMs).toISOString()}`)
     : refuse(`the context "${name}" was revoked`);
 }
 

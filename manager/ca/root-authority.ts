@@ -20,7 +20,7 @@ import {
 const ROOT_COMMON_NAME = 'swarm-ca';
 /** 20 years, as in swarmkit `ca/config.go`. */
 const ROOT_LIFETIME_MS = 20 * 365 * 24 * 3_600_000;
-/** Certificates are valid from an hour earlier, for nodes with a slow clock. */
+/** Certificates are backdated by an hour, for nodes whose clock is behind. */
 export const BACKDATE_MS = 3_600_000;
 
 export interface AuthorityDependencies {
@@ -77,7 +77,7 @@ export function rootWasReplaced(): SkepError {
   });
 }
 
-/** The role of the token depends on where in `joinTokens` of the cluster the caller stores it. */
+/** Creates a join token. The token contains no role: the caller stores it as either the worker or the manager token. */
 export function createJoinToken(rootCertificatePem: string, random: Random): string {
   return formatJoinToken({
     rootHash: rootCertificateHash(rootCertificatePem),
@@ -92,7 +92,7 @@ export function createJoinTokens(rootCertificatePem: string, random: Random): Jo
   };
 }
 
-/** Always compares both tokens, so that the duration reveals nothing. */
+/** Returns the role that a token grants. Always compares both tokens, so that the duration reveals nothing. */
 export function roleOfToken(token: string, tokens: JoinTokens): NodeRole | undefined {
   const digest = (text: string) => createHash('sha256').update(text).digest();
   const actual = digest(token.trim());
@@ -103,8 +103,8 @@ export function roleOfToken(token: string, tokens: JoinTokens): NodeRole | undef
 }
 
 const CERTIFICATE_PATTERN = /-----BEGIN CERTIFICATE-----[\s\S]+?-----END CERTIFICATE-----\n?/g;
-/** With this prefix, the signature cannot be used as one for anything else that a root signs. */
-const VOUCHED = 'skep: this root is valid beside mine\n';
+/** The prefix of the text that `vouchFor` signs, so that the signature is not valid for any other purpose. */
+const VOUCH_PREFIX = 'skep: this root is valid beside mine\n';
 
 export function certificatesIn(pem: string): readonly string[] {
   return pem.match(CERTIFICATE_PATTERN) ?? [];
@@ -119,7 +119,7 @@ export function signerOf(certificate: X509Certificate, rootsPem: string): string
 }
 
 function vouchedText(certificatePem: string): Buffer {
-  return Buffer.concat([Buffer.from(VOUCHED), new X509Certificate(certificatePem).raw]);
+  return Buffer.concat([Buffer.from(VOUCH_PREFIX), new X509Certificate(certificatePem).raw]);
 }
 
 /** Signs the certificate of another root, so that nodes which trust this root can trust the other one too. */
@@ -128,10 +128,10 @@ export function vouchFor(certificatePem: string, { keyPem }: RootAuthority): Vou
   return { certificatePem, signature };
 }
 
-/** Reports whether the root `byPem` has signed the other root with `vouchFor`. */
-export function isVouchedFor({ certificatePem, signature }: VouchedRoot, byPem: string): boolean {
+/** Reports whether the root `signerPem` has signed the other root with `vouchFor`. */
+export function isVouchedFor({ certificatePem, signature }: VouchedRoot, signerPem: string): boolean {
   try {
-    return verify('sha256', vouchedText(certificatePem), new X509Certificate(byPem).publicKey, signature);
+    return verify('sha256', vouchedText(certificatePem), new X509Certificate(signerPem).publicKey, signature);
   } catch {
     return false;
   }

@@ -22,7 +22,7 @@ import {
 export interface RootControl extends DockerAccessControl, DashboardUserControl {
   /**
    * Starts to replace the root for nodes. Throws INVALID_ARGUMENT if the root that the user provides is unsuitable, and
-   * like beginRotation.
+   * FAILED_PRECONDITION while a manager does not support rotations.
    */
   rotateRoot(request: RotateRootRequest): Promise<RootRotationStatus>;
   getRootRotation(): Promise<RootRotationStatus>;
@@ -63,7 +63,11 @@ const CURVE = 'prime256v1';
 const EXAMPLE =
   'openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -noenc -days 7300 -subj /CN=swarm-ca -keyout ca.key -out ca.pem';
 
-function refuse(message: string, help = `create both with: ${EXAMPLE}`, cause?: unknown): SkepError {
+function refuse(
+  message: string,
+  help = `create a certificate and key with: ${EXAMPLE}`,
+  cause?: unknown,
+): SkepError {
   return new SkepError('INVALID_ARGUMENT', message, { help, cause });
 }
 
@@ -124,8 +128,8 @@ function requireValid(root: X509Certificate, nowMs: number, certificateExpiryMs:
   }
   if (endsAt.getTime() > nowMs + certificateExpiryMs) return;
   throw refuse(
-    `--ca-cert: the certificate expires at ${endsAt.toISOString()}, before those that it will sign`,
-    'use one that is valid for years, or shorten the others with --cert-expiry',
+    `--ca-cert: the certificate expires at ${endsAt.toISOString()}, before the node certificates that it would sign`,
+    'use a root that is valid for years, or shorten the validity of node certificates with --cert-expiry',
   );
 }
 

@@ -82,7 +82,7 @@ async function signCertificate(content: CertificateContent): Promise<SignedCerti
   return { certificatePem: `${certificate.toString('pem')}\n`, expiresAtMs };
 }
 
-/** Returns the key identifier in the root certificate itself, because a root of a user may have any identifier. */
+/** Copies the key identifier from the root certificate, because a custom root may compute its identifier in any way. */
 async function authorityKeyOf(root: X509Certificate): Promise<AuthorityKeyIdentifierExtension> {
   const identifier = root.getExtension(SubjectKeyIdentifierExtension);
   return identifier === null
@@ -121,22 +121,22 @@ export async function signNodeCertificate(request: NodeCertificateRequest): Prom
   });
 }
 
-/** Returns the public key in a signing request, which proves that its sender has the private key. */
+/** Returns the public key of a signing request, after verifying that its sender has the private key. */
 async function verifiedPublicKey(signingRequestPem: string): Promise<Pkcs10CertificateRequest['publicKey']> {
-  const refuse = (why: string, cause?: unknown) =>
-    new SkepError('INVALID_ARGUMENT', `the certificate signing request ${why}`, { cause });
+  const refuse = (problem: string, cause?: unknown) =>
+    new SkepError('INVALID_ARGUMENT', `the certificate signing request ${problem}`, { cause });
   if (signingRequestPem.length > MAX_SIGNING_REQUEST_LENGTH) {
     throw refuse(`is longer than ${MAX_SIGNING_REQUEST_LENGTH} characters`);
   }
-  let isProven: boolean;
+  let isVerified: boolean;
   let request: Pkcs10CertificateRequest;
   try {
     request = new Pkcs10CertificateRequest(signingRequestPem);
-    isProven = await request.verify();
+    isVerified = await request.verify();
   } catch (thrown) {
     throw refuse('is invalid', thrown);
   }
-  if (!isProven) throw refuse('is not signed by its own key');
+  if (!isVerified) throw refuse('is not signed by its own key');
   const algorithm: { name: string; namedCurve?: string } = request.publicKey.algorithm;
   if (algorithm.name !== KEY_ALGORITHM.name || algorithm.namedCurve !== KEY_ALGORITHM.namedCurve) {
     throw refuse(`has a ${algorithm.namedCurve ?? algorithm.name} key; only ECDSA P-256 is supported`);

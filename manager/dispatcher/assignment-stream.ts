@@ -5,21 +5,21 @@ import type { Store } from '../store/store.ts';
 import { completeMessage, incrementalMessage, itemsForNode } from './core/assignment-set.ts';
 import type { NetworkStates } from './core/network-state.ts';
 import type { DrainTracker } from './drain-tracker.ts';
+import type { NodeTaskTracker } from './node-tasks.ts';
 import type { Caller, OpenSession } from './open-sessions.ts';
-import type { OwnTasksOfNodes } from './own-tasks.ts';
 
 export interface AssignmentSources {
   readonly networkStates: NetworkStates;
   readonly drains: DrainTracker;
-  readonly ownTasks: OwnTasksOfNodes;
+  readonly taskTracker: NodeTaskTracker;
   /** Called for each message of a stream except the first. */
   readonly noteMessage: () => void;
 }
 
-/** Sends a complete set, then changes. A slow agent gets fewer and larger messages. */
+/** Sends an agent all its assignments, then the changes to them. A slow agent gets fewer and larger messages. */
 export async function* streamAssignments(
   store: Store,
-  { networkStates, drains, ownTasks, noteMessage }: AssignmentSources,
+  { networkStates, drains, taskTracker, noteMessage }: AssignmentSources,
   session: OpenSession,
   caller: Caller,
 ): AsyncGenerator<AssignmentMessage> {
@@ -29,7 +29,7 @@ export async function* streamAssignments(
   session.assignments = stream;
   session.streams.add(stream);
   drains.update(store.view());
-  const own = ownTasks.open(store.view(), nodeId);
+  const nodeTasks = taskTracker.open(store.view(), nodeId);
   try {
     let sequence = 1;
     const networkState = networkStates.update(store.view());
@@ -37,7 +37,7 @@ export async function* streamAssignments(
     let requestedVersion = 0;
     // The sequence numbers of this stream start again.
     session.unconfirmed.clear();
-    /** Reports whether the next message asks the agent for a confirmation: once for each awaited version. */
+    /** Decides whether the next message asks the agent to confirm its network state. Each version is requested once. */
     const requestConfirmation = (): boolean => {
       if (drains.awaited() <= requestedVersion) return false;
       requestedVersion = networkStates.version();
@@ -45,7 +45,7 @@ export async function* streamAssignments(
       return true;
     };
     const node = store.view().nodes.get(nodeId);
-    const items = itemsForNode([...own.items.values(), ...networkState.values()], node);
+    const items = itemsForNode([...nodeTasks.items.values(), ...networkState.values()], node);
     yield completeMessage(items, sequence, requestConfirmation());
     for (;;) {
       await stream.next();
@@ -56,13 +56,13 @@ export async function* streamAssignments(
       }
       const view = store.view();
       if (view.nodes.get(nodeId)?.description?.webServer !== node?.description?.webServer)
-        throw changedWebServer(nodeId);
+        throw webServerChanged(nodeId);
       drains.update(view);
       networkStates.update(view);
       const network = networkStates.deltaFrom(version);
       if (network === undefined) throw tooSlow(nodeId);
       const deltas = [
-        own.next(view),
+        nodeTasks.next(view),
         { updates: itemsForNode(network.updates, node), removals: itemsForNode(network.removals, node) },
       ];
       version = networkStates.version();
@@ -74,21 +74,21 @@ export async function* streamAssignments(
       yield incrementalMessage(deltas, sequence, requestConfirmation());
     }
   } finally {
-    own.close();
+    nodeTasks.close();
     session.streams.delete(stream);
     if (session.assignments === stream) session.assignments = undefined;
   }
 }
 
-/** Only nodes with a program for web requests get certificates, so a change needs a new complete set of assignments. */
-function changedWebServer(nodeId: string): SkepError {
-  return new SkepError('UNAVAILABLE', `node ${nodeId} installed or removed its program for web requests`, {
+/** Only nodes with HAProxy get certificates, so installing or removing it requires a new set of assignments. */
+function webServerChanged(nodeId: string): SkepError {
+  return new SkepError('UNAVAILABLE', `node ${nodeId} reported that HAProxy was installed or removed`, {
     help: 'the agent opens another stream automatically',
   });
 }
 
 function tooSlow(nodeId: string): SkepError {
-  return new SkepError('UNAVAILABLE', `node ${nodeId} did not accept assignments for too long`, {
+  return new SkepError('UNAVAILABLE', `node ${nodeId} has fallen too far behind in reading its assignments`, {
     help: 'the agent opens another stream automatically',
   });
 }

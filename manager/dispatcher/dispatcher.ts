@@ -39,6 +39,7 @@ import {
 } from './core/session-table.ts';
 import { applyReports } from './core/task-status.ts';
 import { createDrainTracker, type DrainTracker } from './drain-tracker.ts';
+import { createNodeTaskTracker } from './node-tasks.ts';
 import {
   admitNode,
   type Caller,
@@ -52,7 +53,6 @@ import {
   requireRunning,
   takeConfirmedVersion,
 } from './open-sessions.ts';
-import { createOwnTasksOfNodes } from './own-tasks.ts';
 import { createPacer, createReportQueue } from './report-queue.ts';
 
 /** The interval between messages about a service's connections. */
@@ -66,35 +66,35 @@ export interface Dispatcher {
   stop(): void;
   /** Registers the node and sends updates about itself and the managers. Replaces the node's earlier session. */
   session(request: SessionRequest, caller: Caller): AsyncIterable<SessionMessage>;
-  /** Yields the rate of new connections to a service, every second until `signal`. */
+  /** Yields the rate of new connections to a service, every second until `signal` is aborted. */
   serviceConnections(serviceId: string, signal: AbortSignal): AsyncIterable<ServiceConnectionsMessage>;
   /** The reported load of the services that need it, always up to date. */
   readonly loads: LoadWindows;
   /** Throws NOT_FOUND for an unknown session: the node must open a new one. */
   heartbeat(request: SessionReference, caller: Caller): Promise<HeartbeatResponse>;
   describe(request: DescribeRequest, caller: Caller): Promise<Empty>;
-  /** Sends a complete set, then consecutive changes. */
+  /** Sends an agent all its assignments, then the changes to them. */
   assignments(request: SessionReference, caller: Caller): AsyncIterable<AssignmentMessage>;
   /** Confirms that the agent's kernel has applied all messages up to a sequence number. */
   confirm(request: ConfirmRequest, caller: Caller): Promise<Empty>;
   /** Resolves once the statuses are stored. Unknown tasks are ignored. */
   updateTaskStatus(request: UpdateTaskStatusRequest, caller: Caller): Promise<Empty>;
-  /** Reports whether all nodes give the answer that an authority expects for this token. */
+  /** Reports whether all nodes can answer the ACME challenge with this token. */
   isAnswered(token: string): boolean;
   /** Throws NOT_FOUND unless this is the node's current session. */
   requireSession(nodeId: string, sessionId: string): void;
 }
 
-/** Callers must already be authenticated. */
+/** Creates the dispatcher, whose methods expect callers that are already authenticated. */
 export function createDispatcher(options: DispatcherOptions): Dispatcher {
   const { store, clock, random } = options;
   const sessions = createOpenSessions();
   const networkStates = createNetworkStates();
   const reports = createReportQueue(store, clock);
   const drains = createDrainTracker(networkStates, () => rounds.request());
-  const streamsToWake = followChanges(sessions, networkStates, drains);
+  const streamsToWake = createStreamSelector(sessions, networkStates, drains);
   const rounds = createStreamRounds(clock, () => streamsToWake(store.view()));
-  const ownTasks = createOwnTasksOfNodes(drains);
+  const taskTracker = createNodeTaskTracker(drains);
   const connections = createConnectionWatch();
   const loads = createLoadRecorder();
   const cleanUp: (() => void)[] = [];
@@ -104,7 +104,7 @@ export function createDispatcher(options: DispatcherOptions): Dispatcher {
     async start() {
       cleanUp.push(
         store.watch(() => rounds.request()),
-        completeDescriptions(sessions, store),
+        restoreDescriptionsAfterUpgrade(sessions, store),
         startLivenessCheck(sessions, options, clock.nowMs()),
       );
       await store.update((view) =>
@@ -127,7 +127,7 @@ export function createDispatcher(options: DispatcherOptions): Dispatcher {
     session: (request, caller) => streamSession(sessions, options, request, caller),
     async *assignments(request, caller) {
       const session = requireOpenSession(sessions, caller.nodeId, request.sessionId);
-      const sources = { networkStates, drains, ownTasks, noteMessage: rounds.noteMessage };
+      const sources = { networkStates, drains, taskTracker, noteMessage: rounds.noteMessage };
       yield* streamAssignments(store, sources, session, caller);
     },
     async heartbeat(request, caller) {
@@ -197,7 +197,7 @@ interface ReportedRates {
   readonly untilMs: number;
 }
 
-/** The connection rates of services that users watch, as reported with the heartbeats. */
+/** The connection rates of the services that users are watching, as reported with the heartbeats. */
 interface ConnectionWatch {
   /** Returns the IDs of watched services. */
   services(): readonly string[];
@@ -236,22 +236,23 @@ function createConnectionWatch(): ConnectionWatch {
 }
 
 /** Returns a function that finds the streams affected by the last changes, and ends the sessions of removed nodes. */
-function followChanges(
+function createStreamSelector(
   sessions: OpenSessions,
   networkStates: NetworkStates,
   drains: DrainTracker,
 ): (view: StoreView) => Iterable<Wakeup> {
   let mark: Bookmark | undefined;
-  let lastCommon = '';
+  let lastSharedVersion = '';
   return (view) => {
     drains.update(view);
     networkStates.update(view);
-    const common = [networkStates.version(), drains.version(), drains.awaited()].join('/');
+    const sharedVersion = [networkStates.version(), drains.version(), drains.awaited()].join('/');
     const changed = changedSince(view.journal, mark);
     mark = bookmark(view.journal);
     const areNodesChanged = changed === undefined || changed.isClusterChanged || changed.nodes.size > 0;
-    if (!areNodesChanged && common === lastCommon) return assignmentStreams(sessions, changed.nodesOfTasks);
-    lastCommon = common;
+    if (!areNodesChanged && sharedVersion === lastSharedVersion)
+      return assignmentStreams(sessions, changed.nodesOfTasks);
+    lastSharedVersion = sharedVersion;
     if (areNodesChanged) endSessionsOfRemovedNodes(sessions, view);
     return [...sessions.byNode.values()].flatMap(({ streams }) => [...streams]);
   };
@@ -276,7 +277,7 @@ function endSessionsOfRemovedNodes(sessions: OpenSessions, view: StoreView): voi
  * Stores the descriptions of all nodes again after the last manager was upgraded, because the store omits
  * parts that some managers cannot read.
  */
-function completeDescriptions({ byNode }: OpenSessions, store: Store): () => void {
+function restoreDescriptionsAfterUpgrade({ byNode }: OpenSessions, store: Store): () => void {
   let format = commonFormat(store.view());
   return store.watch((changes) => {
     if (!changes.some((change) => change.kind === 'put' && change.object.kind === 'node')) return;
@@ -312,7 +313,7 @@ async function probeMachine(
   return isAnswering;
 }
 
-/** Checks at least once per heartbeat period for lost and returned nodes. */
+/** Checks at least once per heartbeat period which nodes have gone down or come back. */
 function startLivenessCheck(
   sessions: OpenSessions,
   options: DispatcherOptions,
@@ -378,8 +379,8 @@ const STREAMS_PER_TURN = 50;
 const MIN_GAP_MS = 20;
 const MAX_GAP_MS = 1_000;
 /**
- * The additional interval per message of the last round. A message and the resulting report take the leader about 0.3
- * ms, so with many changes agents get fewer messages and the leader stays responsive.
+ * The interval grows by this time for each message of the last round. A message and the resulting report take the
+ * leader about 0.3 ms, so with many changes agents get fewer messages and the leader stays responsive.
  */
 const GAP_PER_MESSAGE_MS = 1;
 
@@ -398,7 +399,7 @@ export function createStreamRounds(clock: Clock, begin: () => Iterable<Wakeup>):
   let messages = 0;
   let cancelTurn: (() => void) | undefined;
 
-  const takeTurn = (): void => {
+  const wakeBatch = (): void => {
     cancelTurn = undefined;
     let woken = 0;
     for (const stream of due) {
@@ -407,13 +408,13 @@ export function createStreamRounds(clock: Clock, begin: () => Iterable<Wakeup>):
       stream.wake();
       woken += 1;
     }
-    if (due.size > 0) cancelTurn = clock.schedule(0, takeTurn);
+    if (due.size > 0) cancelTurn = clock.schedule(0, wakeBatch);
   };
   const gapMs = (): number => Math.min(MAX_GAP_MS, Math.max(MIN_GAP_MS, messages * GAP_PER_MESSAGE_MS));
   const pacer = createPacer(clock, gapMs, () => {
     messages = 0;
     for (const stream of begin()) due.add(stream);
-    if (cancelTurn === undefined) takeTurn();
+    if (cancelTurn === undefined) wakeBatch();
   });
 
   return {

@@ -4,8 +4,8 @@ import type { StoreView } from '../store/store.ts';
 import type { NetworkStates } from './core/network-state.ts';
 
 /**
- * Tracks when all nodes have applied a network state: then no node sends new connections to a stopping task any more, and
- * every node answers the challenges of authorities for certificates.
+ * Tracks which version of the network state all nodes have applied. This shows when a stopping task is withdrawn (no
+ * node sends it new connections any more), and when every node can answer an ACME challenge.
  */
 export interface DrainTracker {
   /** Updates the tracker after a change of the store; must be called before the other methods. */
@@ -79,7 +79,7 @@ type AwaitedVersions = ReadonlyMap<string, number>;
 /** The newest network state version applied by each node's kernel, by node ID. */
 type Confirmations = ReadonlyMap<string, number>;
 
-/** Reports whether others may still connect to a stopping task. */
+/** Reports whether the task is stopping but may still receive connections. */
 function isStopping({ status, desiredState, attachments }: Task): boolean {
   return status.state === 'RUNNING' && hasReached(desiredState, 'SHUTDOWN') && attachments.length > 0;
 }
@@ -111,8 +111,8 @@ function nextChallenges(previous: AwaitedVersions, view: StoreView, version: num
 }
 
 /**
- * Returns the version that all nodes have applied. Nodes that are down do not count; others do even without a session,
- * because they continue with their last network state.
+ * Returns the version that all nodes have applied. Nodes that are down do not count. All other nodes count even without
+ * a session, because they keep using their last network state.
  */
 function versionOfAllNodes(view: StoreView, confirmed: Confirmations): number {
   let lowest = Number.POSITIVE_INFINITY;
@@ -123,7 +123,7 @@ function versionOfAllNodes(view: StoreView, confirmed: Confirmations): number {
   return lowest;
 }
 
-/** Returns the newest version that something waits for; 0 for none. */
+/** Returns the newest version that a stopping task or a challenge waits for; 0 for none. */
 function versionAwaited(awaited: AwaitedVersions, confirmedVersion: number): number {
   let newest = 0;
   for (const version of awaited.values()) if (version > confirmedVersion) newest = Math.max(newest, version);

@@ -24,9 +24,9 @@ export interface DispatcherOptions {
   readonly log: Log;
   /** The addresses of all managers, including this one. */
   readonly managers: () => readonly ManagerAddress[];
-  /** Reports whether a node's machine answers, even when its programs do not. Absent = only heartbeats count. */
+  /** Reports whether a node's machine is reachable, even if its agent does not. If absent, only heartbeats count. */
   readonly isMachineAnswering?: (node: Node) => Promise<boolean>;
-  /** The roots that agents must trust; absent for those known from joining. */
+  /** The root certificates that agents must trust. If absent, agents keep the roots that they got when they joined. */
   readonly roots?: () => ClusterRoots | undefined;
 }
 
@@ -40,7 +40,7 @@ export interface OpenSession {
   assignments: Wakeup | undefined;
   /** The network state versions to confirm, by the sequence number of the message. */
   readonly unconfirmed: Map<number, number>;
-  /** The reason for the end, thrown by its streams. */
+  /** Why the session ended. Its streams throw this error. */
   ended: SkepError | undefined;
 }
 
@@ -80,7 +80,7 @@ export function requireOpenSession(sessions: OpenSessions, nodeId: string, sessi
   const session = sessions.byNode.get(nodeId);
   if (session?.id === sessionId) return session;
   throw notFound(`node ${nodeId} has no session "${sessionId}" with this manager`, {
-    help: 'the agent opens a new one automatically',
+    help: 'the agent opens a new session automatically',
   });
 }
 

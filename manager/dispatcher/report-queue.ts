@@ -7,7 +7,7 @@ import { applyReports, type ReportedStatus } from './core/task-status.ts';
 /** Reports that arrive within this time share a transaction. */
 const MIN_GAP_MS = 15;
 const MAX_GAP_MS = 1_000;
-/** The additional interval per call in the last transaction, so that many agents report less often. */
+/** The interval grows by this time per call in the last transaction, so that agents report less often under load. */
 const GAP_PER_CALL_MS = 1;
 /** The limit of reports that wait while earlier ones are written. */
 const MAX_REPORTS_WAITING = 20_000;
@@ -83,7 +83,7 @@ export function createReportQueue(store: Store, clock: Clock): ReportQueue {
         if (stopReason !== undefined) throw stopReason;
         if (waitingReports + reports.length > MAX_REPORTS_WAITING) {
           throw new SkepError('RESOURCE_EXHAUSTED', `${waitingReports} task statuses are already waiting`, {
-            help: 'the agent sends them again',
+            help: 'the agent sends its reports again automatically',
           });
         }
         waitingReports += reports.length;
@@ -106,7 +106,10 @@ interface Pacer {
   stop(): void;
 }
 
-/** Creates a pacer: the first request runs in the next turn, later ones share a run `gapMs` after the last. */
+/**
+ * Creates a pacer: the first request runs in the next turn of the event loop. Later requests are combined into one run,
+ * `gapMs` after the previous run.
+ */
 export function createPacer(clock: Clock, gapMs: () => number, run: () => void): Pacer {
   let lastRunMs = Number.NEGATIVE_INFINITY;
   let cancel: (() => void) | undefined;

@@ -8,7 +8,7 @@ import type { Campaign } from './leader-term.ts';
 import { KEYS_PER_PAGE, rangeOf, readOutline } from './loader.ts';
 import type { Snapshots } from './snapshots.ts';
 
-/** The minimum interval between comparisons. */
+/** The minimum interval between two audits. */
 const MIN_PAUSE_MS = 1_000;
 
 interface AuditOptions extends EtcdContext {
@@ -19,7 +19,7 @@ interface AuditOptions extends EtcdContext {
 }
 
 export interface Audit {
-  /** Requests a comparison soon, because someone else may have changed the data. */
+  /** Requests an audit soon, because another program may have changed the data in etcd. */
   requestSoon(): void;
 }
 

@@ -4,7 +4,7 @@ import type { EtcdClient } from './etcd-client.ts';
 import type { Journal } from './journal.ts';
 
 /**
- * What all parts of a replica with the state in etcd use. etcd contains the log of the cluster, and each manager
+ * The dependencies that all parts of the etcd replica share. etcd contains the log of the cluster, and each manager
  * applies the log to a copy in memory. `core/records.ts` describes the keys in etcd.
  */
 export interface EtcdContext {

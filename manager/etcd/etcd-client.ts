@@ -15,7 +15,7 @@ import type {
 
 /** The deadline of a call. etcd's own limit for a write is 5 s plus two elections. */
 const CALL_TIMEOUT_MS = 3_000;
-/** etcd checks passwords slowly on purpose. A call that times out meanwhile finds the token when it is repeated. */
+/** The deadline of a login, which etcd makes slow on purpose. A login may outlast the call that started it. */
 const LOGIN_TIMEOUT_MS = 15_000;
 /** The largest response is a page of entries: at most 64 MiB plus framing. */
 const MAX_ANSWER_BYTES = 72 * 1024 * 1024;
@@ -24,7 +24,7 @@ const PING_EVERY_MS = 10_000;
 const PING_TIMEOUT_MS = 3_000;
 const MAX_RECONNECT_BACKOFF_MS = 1_000;
 
-/** The root certificates that etcd's certificate must have, and the certificate of this manager if it has one. */
+/** The root certificates for verifying etcd, and this manager's client certificate if it has one. */
 export interface EtcdTls {
   readonly rootCertificatePem: string;
   readonly own?: { readonly certificatePem: string; readonly keyPem: string };
@@ -82,8 +82,8 @@ export async function createEtcdClient(
     const etcd: Etcd3 = new Client(clientOptions(`${scheme}://${endpoint}`, options, () => etcd));
     return { endpoint, etcd };
   });
-  // Each member has a separate client, because a common one would select a random member for each call, even a failed
-  // one.
+  // Each member gets a separate client, because a shared client would pick a random member for each call, even a member
+  // that has failed.
   let currentMember = 0;
   const call = async <Answer>(run: (etcd: Etcd3) => Promise<Answer>): Promise<Answer> => {
     const usedMember = currentMember;
@@ -367,9 +367,12 @@ function statusOf(message: string): { readonly code: status; readonly details: s
   return { code: Number(code), details };
 }
 
-/** Adds the token of the user to every call. The login of the library would use a proxy, and leave connections open. */
+/**
+ * Adds the token of the user to every call. The built-in login of the etcd3 library would use a proxy, and leave
+ * connections open.
+ */
 function createLogin(authenticate: () => Promise<string>): Interceptor {
-  /** Undefined when etcd requires none. */
+  /** Resolves with undefined when etcd requires no token. */
   let token: Promise<string | undefined> | undefined;
   const login = (): Promise<string | undefined> =>
     authenticate().catch((thrown: unknown) => {

@@ -139,8 +139,8 @@ export async function createEtcdReplica(options: EtcdReplicaOptions): Promise<Re
 }
 
 /**
- * The log must be empty on the first manager of a cluster, and only there: otherwise, somebody has emptied
- * etcd, or the address is wrong.
+ * Loads the state. The log must be empty for the first manager of a cluster, and must not be empty for any other
+ * manager. An unexpected empty log means that etcd was wiped or that the address is wrong.
  */
 async function loadAtStart(options: EtcdContext, isFirst: boolean): Promise<Outline> {
   const { clock, monotonicMs, log, signal } = options;
@@ -150,7 +150,7 @@ async function loadAtStart(options: EtcdContext, isFirst: boolean): Promise<Outl
       const outline = await loadNow({ ...options, onLeader: () => undefined });
       const isEmpty = outline.headRevision === 0 && outline.lastIndex === 0;
       if (isEmpty === isFirst) return outline;
-      if (isFirst) throw otherCluster();
+      if (isFirst) throw clusterExists();
       // A running manager may be restoring the data.
       if (monotonicMs() >= untilMs) throw missingData();
     } catch (thrown) {
@@ -166,7 +166,7 @@ async function loadAtStart(options: EtcdContext, isFirst: boolean): Promise<Outl
 /** The errors when etcd does not respond, and when it no longer has the revision that was being read. */
 const TEMPORARY_ERRORS: ReadonlySet<string> = new Set(['UNAVAILABLE', 'FAILED_PRECONDITION']);
 
-function otherCluster(): SkepError {
+function clusterExists(): SkepError {
   return new SkepError('ALREADY_EXISTS', 'etcd already contains a cluster below the prefix of the new one', {
     help: 'join that cluster, or delete its keys if they are not needed: etcdctl del --prefix',
   });
@@ -203,8 +203,8 @@ const TIMEOUT_MS = 10_000;
 const RETRY_MS = 100;
 
 /**
- * Returns a function that waits until everything acknowledged before is applied here. Only one request to etcd runs at
- * a time; the callers that arrive during it share the next one.
+ * Returns a function that waits until this manager has applied every change that was acknowledged before the call. Only
+ * one request to etcd runs at a time; the callers that arrive during it share the next one.
  */
 function createReadBarrier(context: EtcdContext): () => Promise<void> {
   let waiting = 0;
@@ -232,7 +232,7 @@ function createReadBarrier(context: EtcdContext): () => Promise<void> {
   };
 }
 
-/** Waits until all entries are applied that the log has now. Throws UNAVAILABLE on a timeout. */
+/** Waits until this manager has applied all entries that are in the log now. Throws UNAVAILABLE on a timeout. */
 async function waitForEndOfLog(options: EtcdContext): Promise<void> {
   const { journal, monotonicMs } = options;
   const untilMs = monotonicMs() + TIMEOUT_MS;
@@ -271,8 +271,8 @@ interface TakeOverOptions extends EtcdContext {
 
 /**
  * Prepares a new leader: reads all entries of earlier leaders, which can no longer write, and writes its term to
- * `head`. Resolves with `head`. Throws when the term ends, and DATA_LOSS when entries are missing that may have been
- * acknowledged.
+ * `head`. Resolves with `head`. Throws when the term ends, and throws DATA_LOSS when entries that may have been
+ * acknowledged are missing.
  */
 async function takeOver(options: TakeOverOptions, leaderTerm: LeaderTerm): Promise<HeadPosition> {
   const { clock, log, signal } = options;
@@ -316,7 +316,7 @@ async function tryTakeOver(
     ],
     steps: [
       { kind: 'put', key: keys.head, value: encodeHead({ index, term: leaderTerm.term }) },
-      // No leader has written entries beyond the end of the log, so these come from someone else.
+      // No leader has written entries beyond the end of the log, so any such keys come from another program.
       { kind: 'delete', key: keys.entry(index + 1), end: keys.log.end },
     ],
   });

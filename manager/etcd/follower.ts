@@ -22,8 +22,11 @@ export interface Follower {
   reload(): void;
 }
 
-/** Why a watch ended. `restart`: this manager ended it to load the state again, completely if `isFullReload` is set. */
-type Ending =
+/**
+ * Why a watch ended. `restart`: this manager ended the watch to load missing entries or, with `isFullReload`, the whole
+ * state.
+ */
+type WatchEndReason =
   | WatchEnd
   | { readonly kind: 'restart'; readonly isFullReload: boolean; readonly because: string };
 
@@ -31,12 +34,12 @@ type Ending =
 export function startFollower(options: FollowerOptions, loaded: Outline): Follower {
   const { clock, log, signal } = options;
   /** A restart that was requested while no watch was open. */
-  let pendingRestart: Ending | undefined;
-  const keepForLater = (ending: Ending): void => {
+  let pendingRestart: WatchEndReason | undefined;
+  const deferRestart = (ending: WatchEndReason): void => {
     pendingRestart = ending;
   };
   /** Ends the open watch, or the next one if none is open. */
-  let restart = keepForLater;
+  let restart = deferRestart;
   const openWatch = (revision: number): ReturnType<typeof watchUntilEnd> =>
     watchUntilEnd(options, revision, (callback) => {
       restart = callback;
@@ -50,12 +53,12 @@ export function startFollower(options: FollowerOptions, loaded: Outline): Follow
     while (!signal.aborted) {
       const openedAtMs = clock.nowMs();
       const { ending, revision } = await openWatch(nextRevision);
-      restart = keepForLater;
+      restart = deferRestart;
       nextRevision = revision;
       if (signal.aborted) return;
       if (clock.nowMs() - openedAtMs > MAX_RETRY_MS) retryMs = MIN_RETRY_MS;
       // Log an unavailable etcd only once.
-      if (ending.kind !== 'broken' || retryMs === MIN_RETRY_MS) report(ending, log);
+      if (ending.kind !== 'broken' || retryMs === MIN_RETRY_MS) logWatchEnd(ending, log);
       await pause(clock, retryMs, signal);
       retryMs = Math.min(MAX_RETRY_MS, retryMs * 2);
       if (ending.kind === 'broken') continue;
@@ -72,7 +75,7 @@ export function startFollower(options: FollowerOptions, loaded: Outline): Follow
   };
 }
 
-function report(ending: Ending, log: Log): void {
+function logWatchEnd(ending: WatchEndReason, log: Log): void {
   if (ending.kind === 'broken') {
     log('warn', 'The watch on etcd broke; continuing where it ended.', {
       error: describeError(ending.error),
@@ -88,12 +91,12 @@ function report(ending: Ending, log: Log): void {
 function watchUntilEnd(
   options: FollowerOptions,
   fromRevision: number,
-  onOpen: (restart: (ending: Ending) => void) => void,
-): Promise<{ readonly ending: Ending; readonly revision: number }> {
+  onOpen: (restart: (ending: WatchEndReason) => void) => void,
+): Promise<{ readonly ending: WatchEndReason; readonly revision: number }> {
   const { client, keys, signal } = options;
   return new Promise((resolve) => {
     let revision = fromRevision;
-    const finish = (ending: Ending): void => {
+    const finish = (ending: WatchEndReason): void => {
       cancel();
       signal.removeEventListener('abort', stop);
       resolve({ ending, revision });
@@ -115,7 +118,7 @@ function watchUntilEnd(
 }
 
 /** Applies the events of a watch; returns undefined when it can continue. */
-function applyEvents(options: FollowerOptions, events: readonly WatchEvent[]): Ending | undefined {
+function applyEvents(options: FollowerOptions, events: readonly WatchEvent[]): WatchEndReason | undefined {
   for (const event of events) {
     const { keys, onForeignChange } = options;
     try {
@@ -181,7 +184,7 @@ async function loadUntilDone(options: FollowerOptions, isFullReload: boolean): P
   return undefined;
 }
 
-/** Throws like readOutline and load. */
+/** Brings the state in memory up to date with etcd. Throws like readOutline and load. */
 export async function loadNow(
   { client, keys, journal, onLeader }: Pick<FollowerOptions, 'client' | 'keys' | 'journal' | 'onLeader'>,
   isFullReload = false,
@@ -193,7 +196,7 @@ export async function loadNow(
 }
 
 /** Regularly checks whether the watch has missed changes, because a watch can hang without an error. */
-async function poll(options: FollowerOptions, restart: (ending: Ending) => void): Promise<void> {
+async function poll(options: FollowerOptions, restart: (ending: WatchEndReason) => void): Promise<void> {
   const { client, keys, journal, clock, signal, onLeader, onForeignChange } = options;
   let expectedIndex = 0;
   let revision = 0;

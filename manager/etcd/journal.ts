@@ -10,7 +10,7 @@ const MAX_WAITING = 4_096;
 
 /**
  * Applies log entries and snapshots to the store of this manager. Remembers at which revision of etcd each entry was
- * written, so that changes by others can be found.
+ * written, so that the audit can find changes by other programs.
  */
 export interface Journal {
   /** Returns the index of the last applied entry. */
@@ -106,7 +106,7 @@ export function createJournal(store: ReplicatedStore, clock: Clock): Journal {
         if (waiters.size >= MAX_WAITING) throw tooMany('reads', waiters.size);
         const cancelTimer = clock.schedule(timeoutMs, () => {
           waiters.delete(waiter);
-          reject(behind(wanted, index));
+          reject(entryNotReceived(wanted, index));
         });
         const waiter: Waiter = { index: wanted, resolve, reject, cancelTimer };
         waiters.add(waiter);
@@ -121,10 +121,10 @@ export function createJournal(store: ReplicatedStore, clock: Clock): Journal {
   };
 }
 
-function behind(wanted: number, index: number): SkepError {
+function entryNotReceived(wanted: number, index: number): SkepError {
   return new SkepError(
     'UNAVAILABLE',
-    `this manager has not received log entry ${wanted} yet, only ${index}`,
+    `this manager has not received log entry ${wanted} yet: its last entry is ${index}`,
     { help: 'check that etcd is reachable from here' },
   );
 }

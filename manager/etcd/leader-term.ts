@@ -12,12 +12,12 @@ const RENEW_TIMEOUT_MS = 1_000;
 const RENEW_RETRY_MS = 200;
 /** This manager stops leading this long before its lease ends in etcd, so that there are never two leaders. */
 const LEASE_MARGIN_MS = 500;
-/** The time limit for returning a lease, after which another manager can become leader at once. */
+/** The time limit for revoking a lease, after which another manager can become leader at once. */
 const REVOKE_TIMEOUT_MS = 1_000;
 
-/** The time in which this manager holds the key `leader` in etcd. */
+/** The period during which this manager holds the key `leader` in etcd. */
 export interface LeaderTerm {
-  /** The revision at which the key was created. Each term has a higher one than all before. */
+  /** The revision at which the key was created. It is higher for each new term. */
   readonly term: number;
   /** Returns false as soon as the lease may have ended according to the local clock, even if etcd does not respond. */
   isLeading(): boolean;
@@ -41,7 +41,7 @@ async function grantLease({ client, monotonicMs }: EtcdContext, ttlSeconds: numb
   return { id, untilMs: sentAtMs + ttlMs - LEASE_MARGIN_MS };
 }
 
-/** Returns a lease to etcd, which removes the key. If that fails, the lease expires. */
+/** Revokes a lease, so that etcd removes the key `leader`. If that fails, the lease expires. */
 async function revokeLease(client: EtcdClient, id: string): Promise<void> {
   await client.revokeLease(id, REVOKE_TIMEOUT_MS).catch(() => undefined);
 }
@@ -57,7 +57,7 @@ function beginLeaderTerm(options: EtcdContext, lease: Lease, term: number): Lead
     reason = why;
     controller.abort();
   };
-  const renewals = async (): Promise<void> => {
+  const keepRenewing = async (): Promise<void> => {
     const { client, clock, monotonicMs, log } = options;
     let delayMs = RENEW_EVERY_MS;
     for (;;) {
@@ -79,7 +79,7 @@ function beginLeaderTerm(options: EtcdContext, lease: Lease, term: number): Lead
       }
     }
   };
-  void renewals();
+  void keepRenewing();
   return {
     term,
     isLeading: () => !over.aborted && options.monotonicMs() < untilMs,
@@ -96,7 +96,7 @@ interface CampaignOptions extends EtcdContext {
   readonly nodeId: string;
   readonly random: Random;
   readonly leaseSeconds: number;
-  /** Prepares this manager as the leader. If the promise rejects, the term ends, and no listener learns of it. */
+  /** Prepares this manager as the leader. If the promise rejects, the term ends without being announced. */
   readonly takeOver: (leaderTerm: LeaderTerm) => Promise<void>;
   /** Stops all writes. Called at the end of a term, before the listeners. */
   readonly stepDown: () => void;
@@ -112,7 +112,7 @@ export interface Campaign {
   leaderTerm(): LeaderTerm | undefined;
   /** Records who held the key `leader` at a revision; undefined for nobody. */
   noteLeader(key: LeaderKey | undefined, revision: number): void;
-  /** Resolves when `signal` was aborted, the term has ended, and the lease was returned. */
+  /** Resolves when `signal` was aborted, the term has ended, and the lease was revoked. */
   stopped(): Promise<void>;
 }
 

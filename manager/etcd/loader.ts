@@ -15,18 +15,18 @@ import {
 import type { EtcdClient } from './etcd-client.ts';
 import type { Journal } from './journal.ts';
 
-/** The number of keys in one answer of etcd, for entries of at most 1 MiB. */
+/** The page size for reading log entries, which have at most 1 MiB each. */
 const ENTRIES_PER_PAGE = 64;
-/** The same for chunks of snapshots, which have about 256 KiB. All chunks of a page are decoded at once. */
+/** The page size for chunks of snapshots, which have about 256 KiB each. All chunks of a page are decoded at once. */
 const CHUNKS_PER_PAGE = 4;
-/** The same for keys without values. */
+/** The page size for keys without values. */
 export const KEYS_PER_PAGE = 2_000;
 const MAX_PAGES = 100_000;
 
 /** The keys `leader`, `head` and `latest` at one revision, and the end of the log. */
 export interface Outline {
   readonly revision: number;
-  /** The index of the last entry. It may be beyond that in `head` if someone else has changed `head`. */
+  /** The index of the last entry. It may be higher than the index in `head` if another program has changed `head`. */
   readonly lastIndex: number;
   /** The term in `head`; 0 when `head` is invalid. */
   readonly headTerm: number;

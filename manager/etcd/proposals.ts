@@ -59,16 +59,16 @@ export function createProposals(options: EtcdContext): Proposals {
 
   const run = async (): Promise<void> => {
     while (leaderTerm !== undefined && waiting.length > 0) {
-      const taken = waiting.slice(0, batchSize(waiting.map(({ entry }) => entry)));
-      waiting = waiting.slice(taken.length);
-      await write(leaderTerm, taken);
+      const proposals = waiting.slice(0, batchSize(waiting.map(({ entry }) => entry)));
+      waiting = waiting.slice(proposals.length);
+      await write(leaderTerm, proposals);
     }
     running = undefined;
   };
 
-  const write = async (currentTerm: LeaderTerm, taken: readonly WaitingProposal[]): Promise<void> => {
+  const write = async (currentTerm: LeaderTerm, proposals: readonly WaitingProposal[]): Promise<void> => {
     const { term } = currentTerm;
-    const payloads = taken.map(({ entry }) => entry);
+    const payloads = proposals.map(({ entry }) => entry);
     const batch = { first: head.index + 1, payloads, term, headRevision: head.revision };
     try {
       const outcome = await writeBatch(options, currentTerm, batch);
@@ -83,13 +83,13 @@ export function createProposals(options: EtcdContext): Proposals {
       }
       // The entries are usually applied at once, except while the state is being loaded again.
       await journal.reached(head.index, OUTCOME_TIMEOUT_MS);
-      for (const [index, { resolve }] of taken.entries()) resolve(batch.first + index);
+      for (const [index, { resolve }] of proposals.entries()) resolve(batch.first + index);
     } catch (thrown) {
       const error = ensureError(thrown);
       // Whether the batch was written is unknown. A new leader reads the log to its end.
       if (error instanceof SkepError && error.code === 'UNAVAILABLE')
         currentTerm.lose('etcd does not respond');
-      for (const { reject } of taken) reject(error);
+      for (const { reject } of proposals) reject(error);
     }
   };
 
@@ -116,8 +116,9 @@ export function createProposals(options: EtcdContext): Proposals {
 type FinalOutcome = Extract<BatchOutcome, { kind: 'written' | 'not-written' }>;
 
 /**
- * If etcd does not respond, sends the batch again, which cannot write it twice. After the end of the term,
- * only determines whether it was written. Throws UNAVAILABLE if that stays unknown.
+ * Writes a batch. If etcd does not respond, sends the batch again; the conditions of the transaction prevent a second
+ * write. After the term has ended, only determines whether the batch was written. Throws UNAVAILABLE if that stays
+ * unknown.
  */
 async function writeBatch(
   options: EtcdContext,

@@ -8,8 +8,8 @@ import type { Operation } from './core/etcd-request.ts';
 import { encodeReference, numberInKey, type SnapshotReference } from './core/records.ts';
 import type { LeaderTerm } from './leader-term.ts';
 
-/** The number of entries that are deleted at once. In the meantime, etcd accepts no other writes. */
-const DELETED_ENTRIES = 1_000;
+/** The number of entries that are deleted at once. A deletion blocks all other writes to etcd. */
+const ENTRIES_PER_DELETION = 1_000;
 /** The number of attempts for each chunk of a snapshot. */
 const MAX_ATTEMPTS = 10;
 const RETRY_MS = 500;
@@ -93,10 +93,12 @@ async function writeSnapshot(
   for (const value of parts) {
     hash.update(value);
     bytes += value.byteLength;
-    await change(options, leaderTerm, [{ kind: 'put', key: keys.chunk(id, chunks++), value }]);
+    await writeAsLeader(options, leaderTerm, [{ kind: 'put', key: keys.chunk(id, chunks++), value }]);
   }
   const reference = { index, id, chunks, bytes, sha256: hash.digest('hex') };
-  await change(options, leaderTerm, [{ kind: 'put', key: keys.latest, value: encodeReference(reference) }]);
+  await writeAsLeader(options, leaderTerm, [
+    { kind: 'put', key: keys.latest, value: encodeReference(reference) },
+  ]);
   await deleteReplaced(options, leaderTerm, previousIndex, reference);
   return reference;
 }
@@ -115,19 +117,19 @@ async function deleteReplaced(
   // Entries before the previous snapshot only exist if an earlier deletion was interrupted.
   let first = 0;
   for (
-    let last = Math.min(previousIndex + DELETED_ENTRIES, index);
+    let last = Math.min(previousIndex + ENTRIES_PER_DELETION, index);
     ;
-    last = Math.min(last + DELETED_ENTRIES, index)
+    last = Math.min(last + ENTRIES_PER_DELETION, index)
   ) {
-    await change(options, leaderTerm, [{ kind: 'delete', ...keys.entries(first, last) }]);
+    await writeAsLeader(options, leaderTerm, [{ kind: 'delete', ...keys.entries(first, last) }]);
     if (last >= index) break;
     first = last + 1;
   }
-  await change(options, leaderTerm, [{ kind: 'delete', ...keys.snapshotsBefore(id) }]);
+  await writeAsLeader(options, leaderTerm, [{ kind: 'delete', ...keys.snapshotsBefore(id) }]);
 }
 
 /** Makes a change as the leader. The change may run twice, because it is repeated when etcd does not respond. */
-async function change(
+async function writeAsLeader(
   options: SnapshotsOptions,
   leaderTerm: LeaderTerm,
   steps: readonly Operation[],

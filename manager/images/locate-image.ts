@@ -3,16 +3,16 @@ import { formatReference, parseReference } from '../../lib/images/image-referenc
 import type { ImageSourceMessage } from '../../proto/messages.ts';
 import type { StoreView } from '../store/store.ts';
 
-/** The limit of nodes in a response, which is enough to share the load; later responses name others. */
+/** The limit of nodes in a response, which is enough to spread the load. Later responses list other nodes. */
 const MAX_SOURCES = 16;
 
-/** A cache of image names by description, which never changes. */
-const namesKnown = new WeakMap<NodeDescription, ReadonlySet<string>>();
+/** Caches the image names of each node description. Descriptions are never modified. */
+const namesCache = new WeakMap<NodeDescription, ReadonlySet<string>>();
 
-/** Returns everything by which a node's images are found: IDs, digests, and names in their shortest form. */
+/** Returns all identifiers of a node's images: IDs, digests, and names in their shortest form. */
 function namesOf(description: NodeDescription): ReadonlySet<string> {
-  const known = namesKnown.get(description);
-  if (known !== undefined) return known;
+  const cached = namesCache.get(description);
+  if (cached !== undefined) return cached;
   const names = new Set(
     description.images.flatMap(({ imageId, references, digests }) => [
       imageId,
@@ -20,7 +20,7 @@ function namesOf(description: NodeDescription): ReadonlySet<string> {
       ...digests.map((digest) => digest.slice(digest.indexOf('@') + 1)),
     ]),
   );
-  namesKnown.set(description, names);
+  namesCache.set(description, names);
   return names;
 }
 
@@ -34,9 +34,9 @@ export function addressOf({ status, description }: Node): string | undefined {
 }
 
 /**
- * Returns available nodes with an image, by its ID, by the digest of a manifest or index, or by name, except the
- * caller. `turn`, any non-negative integer, selects the first node, to distribute the load. Throws INVALID_ARGUMENT for
- * an invalid name.
+ * Returns the available nodes that have an image, except the caller. The image is identified by its ID, the digest of a
+ * manifest or index, or its name. `turn`, any non-negative integer, rotates the list to spread the load. Throws
+ * INVALID_ARGUMENT for an invalid name.
  */
 export function locateImage(
   { nodes }: Pick<StoreView, 'nodes'>,

@@ -3,7 +3,7 @@ import { isTerminal } from '../../lib/domain/objects.ts';
 import { SkepError } from '../../lib/errors.ts';
 import type { StoreView } from '../store/store.ts';
 
-/** Throws PERMISSION_DENIED for other nodes and ended tasks. */
+/** Returns a task's registry login. Throws PERMISSION_DENIED if the task is on another node or has ended. */
 export function loginOfTask(view: StoreView, nodeId: string, taskId: string): RegistryLogin | null {
   const task = view.tasks.get(taskId);
   if (task === undefined || task.nodeId !== nodeId || isTerminal(task.status.state)) {

@@ -3,7 +3,7 @@ import type { Service } from '../../lib/domain/objects.ts';
 import { imageWithoutDigest, isDigest } from '../../lib/images/image-reference.ts';
 import type { StoreView } from '../store/store.ts';
 
-/** The interval at which the tag of a service that follows it is looked up. */
+/** The interval between registry lookups for a service that follows its image tag. */
 export const TRACKING_PERIOD_MS = 5 * 60_000;
 /** The lookups of services created together are spread over this time. */
 const TRACKING_SPREAD_MS = 60_000;
@@ -31,7 +31,10 @@ function dueAtMs({ id, createdAtMs, imageTracking }: Service): number {
   return sinceMs + TRACKING_PERIOD_MS + (fractionOf(id) - 0.5) * TRACKING_SPREAD_MS;
 }
 
-/** Returns the due lookups not in `asked`, oldest first. Services with the same tag and user share one. */
+/**
+ * Returns the lookups that are due and whose keys are not in `asked`, oldest first. Services with the same tag and
+ * registry user share a lookup.
+ */
 export function dueLookups(view: StoreView, nowMs: number, asked: ReadonlySet<string>): readonly TagLookup[] {
   const due = [...view.services.values()]
     .filter(({ spec }) => spec.task.container.imagePolicy === 'track' && !isDigest(spec.task.container.image))

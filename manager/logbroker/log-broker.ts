@@ -44,7 +44,7 @@ interface LogBrokerOptions {
 
 /** Passes log lines from nodes to users without storing them. */
 export interface LogBroker {
-  /** Sends a node its log requests and their ends. Replaces the node's earlier stream. */
+  /** Sends a node its log requests and their cancellations. Replaces the node's earlier stream. */
   listen(caller: CallingNode): AsyncIterable<LogSubscription>;
   /** Receives a node's lines as fast as the user reads them. Throws NOT_FOUND if the request has ended. */
   publish(requests: AsyncIterable<PublishLogsRequest>, caller: CallingNode): Promise<Empty>;
@@ -66,7 +66,7 @@ export function createLogBroker(options: LogBrokerOptions): LogBroker {
       streamToNode(state, caller, {
         subject: 'log requests',
         onConnected: () => wakeQueries(state),
-        onDisconnected: ({ nodeId }) => loseParts(state, nodeId),
+        onDisconnected: ({ nodeId }) => abortPartsOfNode(state, nodeId),
       }),
     publish: async (requests, caller) => {
       await receiveLines(state, requests, caller);
@@ -85,7 +85,7 @@ async function* streamLogs(
   requireSelection(state.store.view(), request.selector);
   if (state.queries.size >= MAX_REQUESTS) {
     throw new SkepError('RESOURCE_EXHAUSTED', `${MAX_REQUESTS} log requests are already in progress`, {
-      help: 'end one of them first',
+      help: 'end another log request first',
     });
   }
   const query = createLogQuery(request, state.clock.nowMs(), createWakeup(signal));
@@ -95,7 +95,7 @@ async function* streamLogs(
   try {
     while (!signal.aborted) {
       if (state.stopped !== undefined) throw state.stopped;
-      coverTasks(state, query);
+      requestMissingLogs(state, query);
       const message = nextMessage(state, query);
       if (message !== undefined) {
         yield message;
@@ -125,11 +125,11 @@ function nextMessage(state: BrokerState, query: LogQuery): LogsMessage | undefin
   return { lines, warning: '' };
 }
 
-/** The limit of waiting lines per part; above it, the node's call is not read. */
+/** The limit of buffered lines per node and query. Above the limit, the broker stops reading from the node. */
 const MAX_LINES_WAITING = 1_024;
 const MAX_BYTES_WAITING = 4 * 1024 * 1024;
 
-/** Throws NOT_FOUND if the request has ended, and PERMISSION_DENIED without a request. */
+/** Throws NOT_FOUND if the request has ended, and PERMISSION_DENIED if it was sent to another node. */
 async function receiveLines(
   state: BrokerState,
   requests: AsyncIterable<PublishLogsRequest>,
@@ -139,14 +139,14 @@ async function receiveLines(
     const { query, part } = requirePart(state, request.subscriptionId, sender.nodeId);
     accept(state, query, part, request);
     if (request.done) state.parts.delete(part.id);
-    await untilPartHasSpace(state, part, sender.signal);
+    await waitForBufferSpace(state, part, sender.signal);
   }
 }
 
 function requirePart(state: BrokerState, id: string, nodeId: string) {
-  const known = state.parts.get(id);
-  if (known === undefined) throw new SkepError('NOT_FOUND', `log subscription "${id}" has ended`);
-  if (known.part.nodeId === nodeId) return known;
+  const entry = state.parts.get(id);
+  if (entry === undefined) throw new SkepError('NOT_FOUND', `log subscription "${id}" has ended`);
+  if (entry.part.nodeId === nodeId) return entry;
   throw new SkepError('PERMISSION_DENIED', `log subscription "${id}" does not belong to node ${nodeId}`);
 }
 
@@ -172,7 +172,7 @@ function isFull({ lines }: LogPart): boolean {
   return lines.length >= MAX_LINES_WAITING || bytesOf(lines) >= MAX_BYTES_WAITING;
 }
 
-async function untilPartHasSpace(state: BrokerState, part: LogPart, signal: AbortSignal): Promise<void> {
+async function waitForBufferSpace(state: BrokerState, part: LogPart, signal: AbortSignal): Promise<void> {
   while (isFull(part) && state.parts.has(part.id) && !signal.aborted) {
     await new Promise<void>((resolve) => {
       const resume = (): void => {
@@ -187,13 +187,13 @@ async function untilPartHasSpace(state: BrokerState, part: LogPart, signal: Abor
 }
 
 /** How long a node may take to connect before the user gets a warning. */
-const LISTENER_PATIENCE_MS = 3_000;
-/** A node that started to respond has failed after this time without data. */
-const PUBLISH_PATIENCE_MS = 20_000;
+const CONNECT_TIMEOUT_MS = 3_000;
+/** A node that started to respond counts as failed after this time without data. */
+const PUBLISH_TIMEOUT_MS = 20_000;
 
 type Listener = NodeListener<LogSubscription>;
 
-/** The functions of this file keep its three tables consistent. */
+/** The state of the broker. The functions of this file keep `listeners`, `queries` and `parts` consistent. */
 interface BrokerState extends LogBrokerOptions, NodeStreams<LogSubscription> {
   readonly queries: Set<LogQuery>;
   readonly parts: Map<string, { readonly query: LogQuery; readonly part: LogPart }>;
@@ -211,7 +211,7 @@ function wakeQueries({ queries }: BrokerState): void {
 }
 
 /** Ends the parts of a node whose stream has ended. */
-function loseParts(state: BrokerState, nodeId: string): void {
+function abortPartsOfNode(state: BrokerState, nodeId: string): void {
   const hostname = state.store.view().nodes.get(nodeId)?.description?.hostname;
   for (const { query, part } of [...state.parts.values()]) {
     if (part.nodeId !== nodeId) continue;
@@ -220,13 +220,13 @@ function loseParts(state: BrokerState, nodeId: string): void {
   }
 }
 
-/** Sends requests for uncovered tasks, warns about unavailable nodes, and drops unresponsive parts. */
-function coverTasks(state: BrokerState, query: LogQuery): void {
+/** Requests logs that were not requested yet, warns about unavailable nodes, and drops unresponsive parts. */
+function requestMissingLogs(state: BrokerState, query: LogQuery): void {
   const nowMs = state.clock.nowMs();
   const { options, selector } = query.request;
   const view = state.store.view();
   for (const part of [...query.parts.values()]) {
-    const isSilent = part.lines.length === 0 && nowMs - part.lastActivityMs >= PUBLISH_PATIENCE_MS;
+    const isSilent = part.lines.length === 0 && nowMs - part.lastActivityMs >= PUBLISH_TIMEOUT_MS;
     if (isSilent && !options.follow && !part.done) {
       losePart(query, part, `node ${part.nodeId} does not respond`);
       state.parts.delete(part.id);
@@ -236,7 +236,7 @@ function coverTasks(state: BrokerState, query: LogQuery): void {
   const uncovered = selectTasks(view, selector).filter((task) => !query.covered.has(task.id));
   for (const [nodeId, tasks] of byNode(uncovered)) {
     const listener = state.listeners.get(nodeId);
-    const mayStillConnect = nowMs - query.startedAtMs < LISTENER_PATIENCE_MS;
+    const mayStillConnect = nowMs - query.startedAtMs < CONNECT_TIMEOUT_MS;
     const isExpected = listener !== undefined || mayStillConnect;
     const reason = whyUnavailable(nodeId, view.nodes.get(nodeId), isExpected);
     if (reason !== undefined) {
@@ -271,7 +271,7 @@ function byNode(tasks: readonly Task[]): ReadonlyMap<string, readonly Task[]> {
 
 function askNode(state: BrokerState, query: LogQuery, listener: Listener, tasks: readonly Task[]): void {
   const taskIds = tasks.map((task) => task.id);
-  const isFirst = state.clock.nowMs() - query.startedAtMs < LISTENER_PATIENCE_MS;
+  const isFirst = state.clock.nowMs() - query.startedAtMs < CONNECT_TIMEOUT_MS;
   const part: LogPart = {
     id: state.newId(),
     nodeId: listener.nodeId,
@@ -287,7 +287,7 @@ function askNode(state: BrokerState, query: LogQuery, listener: Listener, tasks:
   sendToNode(listener, { id: part.id, taskIds, options: partOptions(query, taskIds, isFirst), close: false });
 }
 
-/** Reports whether no more lines can arrive. When following, that is when the selection no longer exists. */
+/** Reports whether no more lines can arrive. With --follow, that means that the selected objects were removed. */
 function isComplete(state: BrokerState, query: LogQuery): boolean {
   for (const part of query.parts.values()) {
     if (part.lines.length > 0 || !part.done) return false;
@@ -355,7 +355,7 @@ function whyUnavailable(nodeId: string, node: Node | undefined, isExpected: bool
 type LineQueue = Pick<LogPart, 'lines' | 'done' | 'lastActivityMs'>;
 
 /** A node without data for this long no longer delays the lines of others. */
-const MERGE_PATIENCE_MS = 2_000;
+const MERGE_TIMEOUT_MS = 2_000;
 /** The size above which a message gets no more lines; a line has up to 1 MiB. */
 const MAX_TAKEN_BYTES = 4 * 1024 * 1024;
 
@@ -371,7 +371,7 @@ export function takeInOrder(queues: readonly LineQueue[], limit: number, nowMs: 
     for (const queue of queues) {
       const head = queue.lines[0];
       if (head === undefined) {
-        if (!queue.done && nowMs - queue.lastActivityMs < MERGE_PATIENCE_MS) return taken;
+        if (!queue.done && nowMs - queue.lastActivityMs < MERGE_TIMEOUT_MS) return taken;
       } else if (earliest === undefined || head.timestampMs < (earliest.lines[0]?.timestampMs ?? 0)) {
         earliest = queue;
       }

@@ -21,9 +21,9 @@ export interface LogQuery {
   readonly startedAtMs: number;
   readonly wakeup: Wakeup;
   readonly parts: Map<string, LogPart>;
-  /** Tasks that belong to a part or were given up. */
+  /** The IDs of tasks whose logs were requested from their node, or skipped because the node is unavailable. */
   readonly covered: Set<string>;
-  /** The newest line of each task, from which to continue after a connection is lost. */
+  /** The timestamp of the newest line of each task, from which to continue after a lost connection. */
   readonly newestMs: Map<string, number>;
   readonly warned: Set<string>;
   readonly warnings: string[];
@@ -53,7 +53,7 @@ export function resumePublishers(part: LogPart): void {
   for (const resume of [...part.waiting]) resume();
 }
 
-/** Known tasks continue after their newest line. */
+/** Returns the log options for one node. Tasks that have already sent lines continue after their newest line. */
 export function partOptions(query: LogQuery, taskIds: readonly string[], isFirst: boolean): LogOptions {
   const { options } = query.request;
   const seen = taskIds.flatMap((id) => query.newestMs.get(id) ?? []);

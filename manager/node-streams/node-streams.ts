@@ -17,7 +17,7 @@ export interface NodeListener<Message> {
   ended: SkepError | undefined;
 }
 
-/** The streams through which a broker sends requests to nodes, because managers cannot call them. */
+/** The streams through which a broker sends requests to nodes, because managers cannot open calls to nodes. */
 export interface NodeStreams<Message> {
   readonly listeners: Map<string, NodeListener<Message>>;
   /** Why the broker no longer accepts streams. */
@@ -29,7 +29,7 @@ interface NodeStreamEvents<Message> {
   /** What the nodes listen for, used in messages: `tunnels`. */
   readonly subject: string;
   readonly onConnected: (listener: NodeListener<Message>) => void;
-  /** Called once for each connected listener: responses to its requests can no longer arrive over this connection. */
+  /** Called once when a listener disconnects. Responses to its requests can no longer arrive over this connection. */
   readonly onDisconnected: (listener: NodeListener<Message>) => void;
 }
 

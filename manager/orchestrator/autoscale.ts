@@ -9,15 +9,15 @@ import { createPass, existingServices, put, toDecision, wakeAt } from './pass.ts
 
 /** How often the load is compared with the targets. Samples are a second apart. */
 const CHECK_MS = 500;
-/** Growth follows the average of the last two samples within this time, so that a single peak changes little. */
+/** Scaling up uses the average of the last two samples within this time, so that a single peak has little effect. */
 const SCALE_UP_WINDOW_MS = 2_500;
 /** The number of replicas is never reduced below the maximum that the load needed during this time. */
 export const SCALE_DOWN_WINDOW_MS = 5 * 60_000;
 /** After the last task has stopped, samples still contain its requests for this time. */
 const IDLE_SAMPLES_MS = 5_000;
-/** After a longer gap, the load is unknown. */
+/** If two samples are further apart than this, the load between them counts as unknown. */
 const MAX_SAMPLE_GAP_MS = 10_000;
-/** A load within this distance to the target changes nothing. */
+/** A load within this fraction of the target does not change the number of replicas. */
 const TOLERANCE = 0.1;
 /** In a period, the number of replicas at most doubles, or grows by four if that is more. */
 const PERIOD_MS = 15_000;
@@ -51,7 +51,7 @@ export const decideAutoscale: Decide = (view, context, focus) => {
   return toDecision(pass);
 };
 
-/** Records the nodes that do not report the load. The next check uses a sample that is newer than `nowMs`. */
+/** Records the nodes that do not report the load. A sample that is newer than `nowMs` is left for the next check. */
 function withUnmeasured(service: Service, window: LoadWindow | undefined, nowMs: number): Service {
   if (window === undefined || (window.samples.at(-1)?.atMs ?? nowMs) > nowMs) return service;
   const { unmeasured, ...others } = service;
@@ -70,11 +70,15 @@ export function scaled(service: Service, window: LoadWindow | undefined, nowMs: 
   if (replicas === 0 && minReplicas > 0) return service;
   const allowed = Math.min(maxReplicas, Math.max(minReplicas, replicas));
   if (allowed !== replicas) return rescaled(service, allowed, { cause: 'limits', changedAtMs: nowMs });
-  const samples = between(window?.samples ?? [], nowMs - SCALE_DOWN_WINDOW_MS, nowMs);
+  const samples = samplesBetween(window?.samples ?? [], nowMs - SCALE_DOWN_WINDOW_MS, nowMs);
   return scaledUp(service, samples, nowMs) ?? scaledDown(service, samples, nowMs) ?? service;
 }
 
-function between(samples: readonly LoadSample[], afterMs: number, untilMs: number): readonly LoadSample[] {
+function samplesBetween(
+  samples: readonly LoadSample[],
+  afterMs: number,
+  untilMs: number,
+): readonly LoadSample[] {
   const end = samples.findLastIndex(({ atMs }) => atMs <= untilMs);
   const start = samples.findLastIndex(({ atMs }) => atMs <= afterMs);
   return samples.slice(start + 1, end + 1);
@@ -93,16 +97,20 @@ function targets({ autoscale, task }: ServiceSpec): readonly Target[] {
 
 /**
  * Returns how many tasks the load of a sample needs; undefined if it is unknown. Each task without a measured load
- * counts as `assumed` tasks.
+ * counts as `tasksPerUnmeasured` tasks.
  */
-function tasksNeeded({ name, loadPerTask }: Target, sample: LoadSample, assumed: 0 | 1): number | undefined {
+function tasksNeeded(
+  { name, loadPerTask }: Target,
+  sample: LoadSample,
+  tasksPerUnmeasured: 0 | 1,
+): number | undefined {
   if (name === 'requests' || name === 'connections') {
     const load = sample[name];
     return load === undefined ? undefined : load / loadPerTask;
   }
   if (sample.measured === 0) return sample.ready === 0 ? 0 : undefined;
   const load = name === 'cpu' ? sample.cpus : sample.memoryBytes;
-  return load / loadPerTask + (sample.ready - sample.measured) * assumed;
+  return load / loadPerTask + (sample.ready - sample.measured) * tasksPerUnmeasured;
 }
 
 function average(values: readonly (number | undefined)[]): number | undefined {
@@ -130,13 +138,13 @@ function reasonOf({ target, tasks }: Need, replicas: number): Pick<Scaling, 'cau
 /** Adds replicas at once when a target is exceeded; undefined if there is no need. */
 function scaledUp(service: Service, samples: readonly LoadSample[], nowMs: number): Service | undefined {
   const replicas = replicasOf(service.spec.mode);
-  const recent = between(samples, nowMs - SCALE_UP_WINDOW_MS, nowMs).slice(-2);
+  const recent = samplesBetween(samples, nowMs - SCALE_UP_WINDOW_MS, nowMs).slice(-2);
   const needs = targets(service.spec).flatMap((target): readonly Need[] => {
     const tasks = average(recent.map((sample) => tasksNeeded(target, sample, 0)));
     return tasks === undefined ? [] : [{ target, tasks }];
   });
   if (replicas === 0) {
-    // While a request waits, its node asks for the first task. This case is for requests that were refused.
+    // Usually the node that holds a waiting request asks for the first task. This code handles refused requests.
     const isRequestNew = nowMs - (service.scaling?.changedAtMs ?? 0) >= IDLE_SAMPLES_MS;
     if (!isRequestNew || !recent.some(({ requests = 0 }) => requests > 0)) return undefined;
     return rescaled(service, 1, { cause: 'request', changedAtMs: nowMs });
@@ -179,20 +187,20 @@ function scaledDown(service: Service, samples: readonly LoadSample[], nowMs: num
   return rescaled(service, wanted, { ...reasonOf(need, replicas), changedAtMs: nowMs });
 }
 
-/** Returns enough tasks that a slightly higher load does not add one again. */
+/** Adds a margin to a number of tasks, so that a slightly higher load does not scale the service up again. */
 function withTolerance(tasks: number): number {
   return Math.ceil(tasks / (1 - TOLERANCE));
 }
 
 /**
- * Returns the highest number of tasks that the average of two successive samples needs. Undefined if that is all
- * replicas, or if a load is not known, because it could have needed them all.
+ * Returns the highest number of tasks that the average of two successive samples needed. Returns undefined if all
+ * replicas were needed, or may have been needed because a load is unknown.
  */
 function highestNeed(samples: readonly LoadSample[], target: Target, replicas: number): number | undefined {
   let maximum = 0;
   let next: number | undefined;
-  for (let place = samples.length - 1; place >= 0; place--) {
-    const sample = samples[place];
+  for (let index = samples.length - 1; index >= 0; index--) {
+    const sample = samples[index];
     const tasks = sample && tasksNeeded(target, sample, 1);
     if (tasks === undefined) return undefined;
     if (next !== undefined) maximum = Math.max(maximum, (tasks + next) / 2);

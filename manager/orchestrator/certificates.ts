@@ -13,14 +13,14 @@ import { commonFormat } from '../store/core/manager-formats.ts';
 import type { Decide, StoreView } from '../store/store.ts';
 import { createPass, type Pass, put, remove, toDecision, wakeAt } from './pass.ts';
 
-/** A service that returns within this time uses its certificate again: authorities limit the orders. */
+/** How long an unused certificate is kept for a service that is created again, because authorities have rate limits. */
 const KEEP_UNUSED_MS = 14 * DAY_MS;
-/** Above this number, the certificates that are unused for the longest time are removed earlier. */
+/** Above this number, the certificates that have been unused longest are removed earlier. */
 const MAX_UNUSED = 100;
 
 /**
- * Creates a certificate for each host name of the services' web requests, unless one of the user or a wildcard covers it,
- * and removes those that nothing needs. manager/ca/sites signs and orders them.
+ * Creates a certificate for each domain of a service, unless an uploaded certificate or a wildcard covers it. Removes
+ * certificates that nothing needs. manager/ca/sites signs and orders them.
  */
 export const decideCertificates: Decide = (view, { nowMs, newId }) => {
   const pass = createPass();

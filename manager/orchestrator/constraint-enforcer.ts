@@ -15,9 +15,10 @@ import { brokenConstraint, constraintReason, stoppedByManagers } from './leaving
 import { createPass, nodesToCheck, type Pass, put, toDecision } from './pass.ts';
 
 /**
- * Stops tasks on active nodes that no longer meet their constraints or reservations, so that they are replaced
- * elsewhere (swarmkit `constraint_enforcer.go`). decideRestart moves running replicated tasks with a violated
- * constraint, as from a drained node. A task without its reservation runs until its service's budget allows a stop.
+ * Stops tasks whose active node no longer satisfies their constraints or reservations, so that they are replaced
+ * elsewhere (swarmkit `constraint_enforcer.go`). Running replicated tasks with a violated constraint are left to
+ * decideRestart, which moves them as in a drain. A task whose reservation no longer fits keeps running until the
+ * disruption budget of its service allows a stop.
  */
 export const decideConstraints: Decide = (view, _context, focus) => {
   const pass = createPass();
@@ -26,14 +27,14 @@ export const decideConstraints: Decide = (view, _context, focus) => {
     view,
     placement: createPlacementCheck(),
     budgets: new Map(),
-    isHoldingBack: false,
+    isWaitingForBudget: false,
   };
   for (const nodeId of nodesToCheck(pass, view, withOvercommittedNodes(view, focus))) {
     const node = view.nodes.get(nodeId);
     if (node?.spec.availability !== 'active' || node.status.state === 'down') continue;
     enforceOnNode(scope, node);
   }
-  return scope.isHoldingBack ? { ...toDecision(pass), waitsFor: 'anything' } : toDecision(pass);
+  return scope.isWaitingForBudget ? { ...toDecision(pass), waitsFor: 'anything' } : toDecision(pass);
 };
 
 interface ConstraintPass {
@@ -43,7 +44,7 @@ interface ConstraintPass {
   /** By service ID. */
   readonly budgets: Map<string, StopBudget>;
   /** True when a task must stop but its budget does not allow it yet. */
-  isHoldingBack: boolean;
+  isWaitingForBudget: boolean;
 }
 
 interface Capacity {
@@ -66,7 +67,7 @@ function hasCapacityForTasks(view: StoreView, node: Node): boolean {
   return use.nanoCpus <= nanoCpus && use.memoryBytes <= memoryBytes;
 }
 
-/** Adds the overcommitted nodes to a wide focus, because their waiting tasks may now be allowed to stop. */
+/** When resources may have become free, also checks overcommitted nodes, whose tasks may now be allowed to stop. */
 function withOvercommittedNodes(view: StoreView, focus: Focus | undefined): Focus | undefined {
   if (focus?.isWide !== true) return focus;
   const overcommitted = [...view.nodes.values()].filter((node) => !hasCapacityForTasks(view, node));
@@ -83,11 +84,11 @@ function enforceOnNode(scope: ConstraintPass, node: Node): void {
     if (hasCapacity && task.spec.placement.constraints.length === 0) continue;
     const service = view.services.get(task.serviceId);
     if (service === undefined || !isPlaced(task)) continue;
-    const broken = brokenConstraint(service, task, node, placement);
-    if (broken !== undefined) {
+    const violated = brokenConstraint(service, task, node, placement);
+    if (violated !== undefined) {
       // A running task continues until its replacement runs elsewhere.
       const isMoved = task.status.state === 'RUNNING' && !isPerNode(service.spec.mode);
-      if (!isMoved) put(pass, stoppedByManagers(task, constraintReason(broken)));
+      if (!isMoved) put(pass, stoppedByManagers(task, constraintReason(violated)));
       continue;
     }
     // Until the replaced task has stopped, its successor shares its resources.
@@ -97,7 +98,7 @@ function enforceOnNode(scope: ConstraintPass, node: Node): void {
     const reservedBytes = reservations.memoryBytes ?? 0;
     if (reservedNanoCpus > freeNanoCpus || reservedBytes > freeBytes) {
       const resource = reservedNanoCpus > freeNanoCpus ? 'CPU' : 'memory';
-      if (!mayStop(scope, service, task)) scope.isHoldingBack = true;
+      if (!mayStop(scope, service, task)) scope.isWaitingForBudget = true;
       else put(pass, stoppedByManagers(task, `its node no longer has the ${resource} that it reserves`));
       continue;
     }

@@ -15,12 +15,12 @@ export interface DependencyCheck {
 
 /** Creates the check, which evaluates each service once. */
 export function createDependencyCheck(view: StoreView): DependencyCheck {
-  const known = new Map<string, string | undefined>();
+  const reasons = new Map<string, string | undefined>();
   let isWaiting = false;
   const unmet = ({ id, spec }: Service): string | undefined => {
     if (spec.dependsOn === undefined) return undefined;
-    const reason = known.has(id) ? known.get(id) : unmetDependency(view, spec);
-    known.set(id, reason);
+    const reason = reasons.has(id) ? reasons.get(id) : unmetDependency(view, spec);
+    reasons.set(id, reason);
     isWaiting ||= reason !== undefined;
     return reason;
   };
@@ -28,22 +28,22 @@ export function createDependencyCheck(view: StoreView): DependencyCheck {
     areMet: (service) => unmet(service) === undefined,
     unmet,
     isWaiting: () => isWaiting,
-    hasDependencies: () => known.size > 0,
+    hasDependencies: () => reasons.size > 0,
   };
 }
 
-/** Adds the services that depend on other objects to a wide focus: on services, or on the node of a volume. */
+/** If the focus is wide (see Focus), adds the services that depend on other services or on the node of a volume. */
 export function withDependents(view: StoreView, focus: Focus | undefined): Focus | undefined {
   if (focus?.isWide !== true) return focus;
-  const more: string[] = [];
+  const dependentIds: string[] = [];
   for (const { id, spec } of view.services.values()) {
     const isDependent = spec.dependsOn !== undefined || oneNodeVolumes(view, spec.task).length > 0;
-    if (isDependent && !focus.services.has(id)) more.push(id);
+    if (isDependent && !focus.services.has(id)) dependentIds.push(id);
   }
-  if (more.length === 0) return focus;
+  if (dependentIds.length === 0) return focus;
   const { isWide, isSliced } = focus;
   return {
-    services: new Set([...focus.services, ...more]),
+    services: new Set([...focus.services, ...dependentIds]),
     // The focus computes its nodes on demand.
     get nodes() {
       return focus.nodes;

@@ -18,11 +18,11 @@ import {
   newDeployment,
 } from '../../lib/services/deploy-commands.ts';
 import { formatDuration } from '../../lib/text/units.ts';
-import { createDirtyCheck } from '../store/core/outdated.ts';
+import { createOutdatedCheck } from '../store/core/outdated.ts';
 import { createPlacementCheck } from '../store/core/placement-check.ts';
 import type { Decide, StoreView } from '../store/store.ts';
 import { withDependents } from './dependents.ts';
-import { takesGlobal } from './global.ts';
+import { needsGlobalTask } from './global.ts';
 import {
   createPass,
   type Pass,
@@ -37,11 +37,11 @@ import { isRunning } from './slots.ts';
 import { isPaused, isUpdating } from './update-progress.ts';
 
 /** The time limit for the start of a command, unless the update policy sets another one. */
-const DEFAULT_START_MS = 10 * 60_000;
+const DEFAULT_START_TIMEOUT_MS = 10 * 60_000;
 
 /**
- * Runs the commands of services before and after their tasks get a new version. They run as a separate job with the new
- * image, so a new leader can continue. Until the first command has succeeded, other controllers start no task with the
+ * Runs the pre-deploy and post-deploy commands of services. The commands run as a separate job with the new image, so a
+ * new leader can continue them. Until the pre-deploy command has succeeded, other controllers start no task with the
  * new version.
  */
 export const decideDeployCommands: Decide = (view, context, focus) => {
@@ -51,7 +51,7 @@ export const decideDeployCommands: Decide = (view, context, focus) => {
     const found = view.services.get(id);
     if (found === undefined) removeJobsOf(pass, view, id);
     if (found?.deployment === undefined) continue;
-    // The job of a command is a service too. When it changes, its owner continues.
+    // The job of a command is a service too. When the job changes, advance the deployment of the service that owns it.
     const isJob = isCommandJob(found);
     const service = isJob ? view.services.get(found.deployment.ownerId ?? '') : found;
     if (isJob && service?.deployment?.jobId !== id) remove(pass, found);
@@ -97,7 +97,7 @@ function withoutStatus({ updateStatus: _, ...service }: Service): Service {
   return service;
 }
 
-/** Starts the command in a new version of its job, which waits until the tasks of the earlier one have stopped. */
+/** Starts the command as a new version of its job. The new task waits until the job's earlier tasks have stopped. */
 function startCommand(
   { pass, context, service }: ServicePass,
   job: Service | undefined,
@@ -138,7 +138,10 @@ function stopJob({ pass, view }: ServicePass, job: Service): void {
   put(pass, { ...job, spec: { ...job.spec, mode: { ...job.spec.mode, replicas: 0 } } });
 }
 
-/** Continues the deployment when the command has ended or can no longer succeed, or pauses it. */
+/**
+ * Once the command has ended or can no longer succeed, continues the deployment. A failed pre-deploy command pauses the
+ * update instead.
+ */
 function checkCommand(
   scope: ServicePass,
   job: Service | undefined,
@@ -195,7 +198,7 @@ function outcomeOf(
     return { problem: `exit code ${exitCode}`, exitCode };
   }
   const isStarted = task.runningSinceMs !== undefined;
-  const limitMs = isStarted ? timeoutMs : (service.spec.update.deadlineMs ?? DEFAULT_START_MS);
+  const limitMs = isStarted ? timeoutMs : (service.spec.update.deadlineMs ?? DEFAULT_START_TIMEOUT_MS);
   const untilMs = (task.runningSinceMs ?? task.createdAtMs) + limitMs;
   if (nowMs < untilMs) wakeAt(pass, untilMs);
   else if (isStarted) return { problem: `it ran for more than ${formatDuration(limitMs)}` };
@@ -217,10 +220,10 @@ function whyInterrupted({ nodes }: StoreView, task: Task): string | undefined {
 function isUpdated({ view, service }: ServicePass): boolean {
   if (isUpdating(service) || isPaused(service)) return false;
   const placement = createPlacementCheck();
-  const isDirty = createDirtyCheck(view, service, placement);
+  const isOutdated = createOutdatedCheck(view, service, placement);
   const tasks = view.tasksOfService(service.id).filter(isWanted);
   const { mode } = service.spec;
-  const nodes = [...view.nodes.values()].filter((node) => takesGlobal(service, node, placement));
+  const nodes = [...view.nodes.values()].filter((node) => needsGlobalTask(service, node, placement));
   const desired = 'replicas' in mode ? mode.replicas : nodes.length;
-  return tasks.length >= desired && tasks.every((task) => isRunning(task) && !isDirty(task));
+  return tasks.length >= desired && tasks.every((task) => isRunning(task) && !isOutdated(task));
 }

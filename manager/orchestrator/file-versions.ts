@@ -28,7 +28,7 @@ import {
 
 type Files = ReadonlyMap<string, Secret | Config>;
 
-/** Brings new versions of secrets and configs to the services that follow them, and removes unused ones. */
+/** Updates services to the new versions of their secrets and configs, and removes unused versions. */
 export const decideFiles: Decide = (view, { nowMs }, focus) => {
   const pass = createPass();
   for (const files of [view.secrets, view.configs] as readonly Files[]) {
@@ -45,7 +45,7 @@ export const decideFiles: Decide = (view, { nowMs }, focus) => {
   return toDecision(pass);
 };
 
-/** Returns the container with the newest version of a file that it follows. */
+/** Points the container's references at this version of the file, except references that are fixed to a version. */
 function withNewest(container: ContainerSpec, file: Secret | Config): ContainerSpec {
   const fileId = fileIdOf(file.id);
   const follow = (reference: FileReference): FileReference =>
@@ -58,7 +58,7 @@ function withNewest(container: ContainerSpec, file: Secret | Config): ContainerS
   return file.kind === 'secret' ? { ...container, secrets: { items } } : { ...container, configs: { items } };
 }
 
-/** When no task is replaced, the status of the last update stays. */
+/** Returns the service with the new container. If no task must be replaced, the status of the last update is kept. */
 function withContainer(service: Service, container: ContainerSpec): Service {
   const { spec, updateStatus, unproven } = service;
   const next = replaceSpec(service, { ...spec, task: { ...spec.task, container } });
@@ -85,7 +85,7 @@ function applyVersion(pass: Pass, view: StoreView, nowMs: number, file: Secret |
     put(pass, next);
     addChanges(pass, revisionChanges(view, service, next, { nowMs, author }));
   }
-  // The file is written in a separate pass, because a large one fills a log entry.
+  // Clear `spreading` in a separate pass, because a large file fills a log entry.
   if (!isDone || pass.budget.changes.length > 0) return;
   const { spreading: _done, ...rest } = file;
   put(pass, rest);
@@ -104,7 +104,7 @@ function hasSignalledFiles({ spec }: Service): boolean {
   return files.some(({ onChange }) => onChange === 'signal');
 }
 
-/** Returns the service's files for a running task, which only gets changes announced by a signal. */
+/** Returns the files that a running task should have. Only files that are reloaded by a signal can change. */
 function filesFor(task: Task, service: Service, kind: FileKind): readonly FileReference[] {
   const wanted = filesOfSpec(service.spec.task.container, kind);
   return filesOfTask(task, kind).map((current, index) => {
@@ -113,12 +113,12 @@ function filesFor(task: Task, service: Service, kind: FileKind): readonly FileRe
   });
 }
 
-/** Updates the files that are reloaded by a signal in a service's tasks. */
+/** Gives the tasks of a service the new versions of the files that they reload on a signal. */
 function updateTaskFiles(pass: Pass, view: StoreView, service: Service): void {
   for (const task of view.tasksOfService(service.id)) {
     if (isFull(pass)) return;
     if (isTerminal(task.status.state) || hasReached(task.desiredState, 'SHUTDOWN')) continue;
-    // An update replaces all other tasks.
+    // Outdated tasks are replaced by an update instead.
     if (differsBeyondConstraints(service, task)) continue;
     const secrets = filesFor(task, service, 'secret');
     const configs = filesFor(task, service, 'config');

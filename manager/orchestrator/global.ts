@@ -1,18 +1,18 @@
 import type { Node, Service } from '../../lib/domain/objects.ts';
 import { jobOf } from '../../lib/schedules/schedule.ts';
 import { stopBudget } from '../../lib/services/disruption-budget.ts';
-import { createDirtyCheck } from '../store/core/outdated.ts';
+import { createOutdatedCheck } from '../store/core/outdated.ts';
 import { createPlacementCheck, type PlacementCheck } from '../store/core/placement-check.ts';
 import type { Decide } from '../store/store.ts';
 import { withDependents } from './dependents.ts';
 import {
   createPass,
   existingServices,
-  isAwaited,
   isFull,
   put,
   type ServicePass,
   toDecision,
+  waitsForNode,
 } from './pass.ts';
 import { firstDesiredState } from './promotion.ts';
 import { isOverdue, reportBudgetWait } from './rebalance.ts';
@@ -21,7 +21,11 @@ import { stopSurplus } from './surplus.ts';
 import { isPaused } from './update-progress.ts';
 
 /** Reports whether a node may keep the tasks of a global service: it exists, is up, not drained, and suitable. */
-export function mayKeepGlobal(service: Service, node: Node | undefined, placement: PlacementCheck): boolean {
+export function mayKeepGlobalTask(
+  service: Service,
+  node: Node | undefined,
+  placement: PlacementCheck,
+): boolean {
   return (
     node !== undefined &&
     node.status.state !== 'down' &&
@@ -31,8 +35,8 @@ export function mayKeepGlobal(service: Service, node: Node | undefined, placemen
 }
 
 /** Reports whether a global service needs a task on the node. A paused node gets no new tasks. */
-export function takesGlobal(service: Service, node: Node, placement: PlacementCheck): boolean {
-  return node.spec.availability === 'active' && mayKeepGlobal(service, node, placement);
+export function needsGlobalTask(service: Service, node: Node, placement: PlacementCheck): boolean {
+  return node.spec.availability === 'active' && mayKeepGlobalTask(service, node, placement);
 }
 
 /** Keeps one task of each global service on every suitable node and stops those on other nodes. */
@@ -50,16 +54,16 @@ function keepOnNodes(scope: ServicePass, placement: PlacementCheck): void {
   const { pass, view, context, service } = scope;
   const tasks = view.tasksOfService(service.id);
   const slots = groupSlots(tasks);
-  const isDirty = createDirtyCheck(view, service, placement);
-  const rules = { isDirty, isLeaving: () => false, maySucceed: !isPaused(service) };
-  const kept: Slot[] = [];
+  const isOutdated = createOutdatedCheck(view, service, placement);
+  const rules = { isOutdated, isLeaving: () => false, mayStartNewVersion: !isPaused(service) };
+  const keptSlots: Slot[] = [];
   const budget = stopBudget(service, tasks, view.nodes);
   for (const slot of slots.values()) {
     if (isFull(pass)) return;
     const node = view.nodes.get(String(slot.key));
-    const mayReturn = node?.status.state === 'down' && isAwaited(scope, node);
-    if (mayReturn || mayKeepGlobal(service, node, placement)) {
-      kept.push(slot);
+    const mayReturn = node?.status.state === 'down' && waitsForNode(scope, node);
+    if (mayReturn || mayKeepGlobalTask(service, node, placement)) {
+      keptSlots.push(slot);
       continue;
     }
     const isDrained = node?.spec.availability === 'drain';
@@ -69,14 +73,14 @@ function keepOnNodes(scope: ServicePass, placement: PlacementCheck): void {
       else reportBudgetWait(pass, service, task);
     }
   }
-  stopSurplus({ pass, service, budget }, kept, rules);
+  stopSurplus({ pass, service, budget }, keptSlots, rules);
   const taskVersion = versionToStart(view, service);
   if (taskVersion === undefined) return;
   for (const node of view.nodes.values()) {
     if (isFull(pass)) return;
     const slot = slots.get(node.id);
     const isTaken = slot !== undefined && slotPhase(slot) !== 'vacant';
-    if (isTaken || !takesGlobal(service, node, placement)) continue;
+    if (isTaken || !needsGlobalTask(service, node, placement)) continue;
     const desiredState = firstDesiredState(view, slot?.all ?? []);
     const message = 'created';
     put(pass, createTask({ service, slot: 0, nodeId: node.id, desiredState, message, taskVersion }, context));

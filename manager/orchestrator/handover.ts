@@ -1,7 +1,7 @@
 import { hasReached, isTerminal, type Service, type Task } from '../../lib/domain/objects.ts';
 import type { StopBudget } from '../../lib/services/disruption-budget.ts';
 import { waitsForPredecessor } from '../../lib/services/sibling-tasks.ts';
-import type { DirtyCheck } from '../store/core/outdated.ts';
+import type { OutdatedCheck } from '../store/core/outdated.ts';
 import type { StoreView } from '../store/store.ts';
 import { type Pass, put, wakeAt } from './pass.ts';
 import { holdBack, type Turns } from './rebalance.ts';
@@ -12,48 +12,48 @@ import type { SlotProgress } from './update-progress.ts';
 /** The context for the slots of an update that have an old and a new task. */
 export interface HandoverContext {
   readonly service: Service;
-  readonly isDirty: DirtyCheck;
+  readonly isOutdated: OutdatedCheck;
   readonly nowMs: number;
-  /** The number of additional slots that may change. */
-  readonly room: number;
+  /** How many more slots may be updated within the parallelism. */
+  readonly remainingParallelism: number;
   readonly budget: StopBudget;
   readonly turns: Turns;
   readonly view: StoreView;
   /** Returns false while the service waits for a dependency; its running tasks continue. */
   readonly mayStart: () => boolean;
   /** Reports whether new tasks can only be placed after an old one has stopped. */
-  readonly mustGiveWay: () => boolean;
+  readonly mustStopFirst: () => boolean;
 }
 
 /**
- * Stops old tasks whose successor is prepared and waits for their resources. Also stops unplaced successors that would
- * start beside the old task but may not any more, so that the next ones replace it in place.
+ * Stops old tasks whose successor is prepared and waits for their resources. Also stops a start-first successor that
+ * has no node yet and may no longer start beside the old task; the next successor then replaces the old task in place.
  */
 export function replaceOldTasks(
   pass: Pass,
   progress: readonly SlotProgress[],
   context: HandoverContext,
 ): void {
-  let { room } = context;
+  let { remainingParallelism } = context;
   for (const { slot, state } of progress) {
     if (state !== 'changing' && state !== 'retrying') continue;
-    const successor = slot.wanted.findLast((task) => !context.isDirty(task));
+    const successor = slot.wanted.findLast((task) => !context.isOutdated(task));
     const others = slot.wanted.filter((task) => task !== successor);
     if (successor === undefined || others.length === 0) continue;
-    if (isMisplaced(context, successor, others)) put(pass, shutDown(successor));
+    if (hasWrongOrder(context, successor, others)) put(pass, shutDown(successor));
     if (!waitsForPredecessor(successor)) continue;
-    const isStuck = successor.status.state === 'PENDING' && context.mustGiveWay();
-    if (!canStart(context.view.nodes, successor) && !isStuck) continue;
+    const isDeadlocked = successor.status.state === 'PENDING' && context.mustStopFirst();
+    if (!canStart(context.view.nodes, successor) && !isDeadlocked) continue;
     const notBeforeMs = successor.startNotBeforeMs ?? 0;
     if (context.nowMs < notBeforeMs) {
       wakeAt(pass, notBeforeMs);
       continue;
     }
     if (!context.mayStart()) continue;
-    // A retried slot only counts towards the parallelism from this moment.
-    if (state === 'retrying' && room <= 0) continue;
+    // A retried slot only counts towards the parallelism once its old task is stopped.
+    if (state === 'retrying' && remainingParallelism <= 0) continue;
     const stopsRunningTask = others.some(isRunning);
-    if (stopsRunningTask && !context.turns.hasRoom()) {
+    if (stopsRunningTask && !context.turns.hasCapacity()) {
       context.turns.report(successor);
       continue;
     }
@@ -62,12 +62,16 @@ export function replaceOldTasks(
       continue;
     }
     if (stopsRunningTask) context.turns.take();
-    if (state === 'retrying') room -= 1;
+    if (state === 'retrying') remainingParallelism -= 1;
     for (const task of others) put(pass, shutDown(task));
   }
 }
 
-function isMisplaced({ view, service }: HandoverContext, successor: Task, others: readonly Task[]): boolean {
+function hasWrongOrder(
+  { view, service }: HandoverContext,
+  successor: Task,
+  others: readonly Task[],
+): boolean {
   return (
     successor.inPlace !== true &&
     !hasReached(successor.status.state, 'ASSIGNED') &&
@@ -75,13 +79,13 @@ function isMisplaced({ view, service }: HandoverContext, successor: Task, others
   );
 }
 
-/** Counts the retried slots whose new task is now starting. */
-export function countLateStarts(progress: readonly SlotProgress[], isDirty: DirtyCheck): number {
-  return progress.filter(({ slot, state }) => state !== 'changing' && isLateStart(slot, isDirty)).length;
+/** Counts the slots outside the state `changing` whose old task has stopped while the new task is starting. */
+export function countLateStarts(progress: readonly SlotProgress[], isOutdated: OutdatedCheck): number {
+  return progress.filter(({ slot, state }) => state !== 'changing' && isLateStart(slot, isOutdated)).length;
 }
 
-function isLateStart({ wanted }: Slot, isDirty: DirtyCheck): boolean {
+function isLateStart({ wanted }: Slot, isOutdated: OutdatedCheck): boolean {
   const [task] = wanted;
-  if (task === undefined || wanted.length > 1 || isDirty(task)) return false;
+  if (task === undefined || wanted.length > 1 || isOutdated(task)) return false;
   return task.inPlace === true && task.runningSinceMs === undefined && !isTerminal(task.status.state);
 }

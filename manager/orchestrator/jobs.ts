@@ -4,9 +4,9 @@ import { jobOf } from '../../lib/schedules/schedule.ts';
 import { createPlacementCheck, type PlacementCheck } from '../store/core/placement-check.ts';
 import type { Decide } from '../store/store.ts';
 import { withDependents } from './dependents.ts';
-import { mayKeepGlobal, takesGlobal } from './global.ts';
+import { mayKeepGlobalTask, needsGlobalTask } from './global.ts';
 import { createPass, existingServices, isFull, put, type ServicePass, toDecision, wakeAt } from './pass.ts';
-import { firstDesiredState, stoppingTasks, stopsByMs } from './promotion.ts';
+import { firstDesiredState, stopDeadlineMs, stoppingTasks } from './promotion.ts';
 import { freeNumbers } from './replicated.ts';
 import {
   createTask,
@@ -18,7 +18,7 @@ import {
   slotKeyOf,
   slotPhase,
 } from './slots.ts';
-import { slotsToGiveUp } from './surplus.ts';
+import { slotsToRemove } from './surplus.ts';
 
 /** A run of a job. Tasks of earlier runs do not count. */
 interface Run extends ServicePass {
@@ -49,7 +49,8 @@ export const decideJobs: Decide = (view, context, focus) => {
     }
     const started = new Set<SlotKey>();
     for (const version of versions) {
-      const isOther = ({ specVersion }: Task) => specVersion !== version && versions.includes(specVersion);
+      const isOfOtherRun = ({ specVersion }: Task) =>
+        specVersion !== version && versions.includes(specVersion);
       const run: Run = {
         pass,
         view,
@@ -57,8 +58,8 @@ export const decideJobs: Decide = (view, context, focus) => {
         service,
         version,
         slots: groupSlots(tasks.filter(({ specVersion }) => specVersion === version)),
-        allSlots: groupSlots(tasks.filter((task) => !isOther(task))),
-        otherSlots: new Set([...tasks.filter(isOther).map(slotKeyOf), ...started]),
+        allSlots: groupSlots(tasks.filter((task) => !isOfOtherRun(task))),
+        otherSlots: new Set([...tasks.filter(isOfOtherRun).map(slotKeyOf), ...started]),
       };
       stopUnneededReplacements(run);
       const countBefore = pass.budget.changes.length;
@@ -72,28 +73,28 @@ export const decideJobs: Decide = (view, context, focus) => {
   return toDecision(pass);
 };
 
-/** Stops replacements of tasks that completed after all. */
+/** Stops the replacement of a task that turned out to have completed. */
 function stopUnneededReplacements({ pass, slots }: Run): void {
   for (const slot of slots.values()) {
     if (hasCompleted(slot)) for (const task of slot.wanted) put(pass, shutDown(task));
   }
 }
 
-/** Starts tasks in the slots that are still missing, or gives up slots when the job needs fewer. */
+/** Starts tasks in the slots that are still missing, or stops tasks when the job needs fewer slots. */
 function fillSlots(run: Run, replicas: number, maxConcurrent: number | undefined): void {
   const { pass, slots, otherSlots } = run;
   const isFinished = (slot: Slot): boolean => hasCompleted(slot) || slotPhase(slot) === 'spent';
   const finished = [...slots.values()].filter(isFinished);
   const active = [...slots.values()].filter((slot) => !isFinished(slot) && slot.wanted.length > 0);
   const missing = replicas - finished.length - active.length;
-  for (const slot of slotsToGiveUp(active, -missing)) {
+  for (const slot of slotsToRemove(active, -missing)) {
     for (const task of slot.wanted) put(pass, shutDown(task));
   }
   const taken = new Set<SlotKey>([...otherSlots, ...[...finished, ...active].map(({ key }) => key)]);
   const free = (maxConcurrent ?? replicas) - active.length;
   const stopping = maxConcurrent === undefined ? [] : stoppingSlots(run, new Set(active));
-  // A new task in a slot that is stopping waits for the old task, so no more tasks run at the same time. After a lost
-  // node has returned, more slots than allowed may be stopping.
+  // A new task in a slot that is stopping waits for the old task, so reusing that slot does not raise the concurrency.
+  // After a lost node has returned, more slots than allowed may be stopping.
   const highest = replicas + finished.length + active.length;
   const reused = (stopping.length > free ? [] : stopping)
     .filter((number) => number <= highest && !taken.has(number))
@@ -102,7 +103,7 @@ function fillSlots(run: Run, replicas: number, maxConcurrent: number | undefined
   const added = freeNumbers(taken, Math.min(missing - reused.length, free - stopping.length));
   for (const number of [...reused, ...added]) {
     if (isFull(pass)) return;
-    start(run, number, '');
+    startTask(run, number, '');
   }
 }
 
@@ -116,9 +117,9 @@ function stoppingSlots(
   for (const { key, all } of allSlots.values()) {
     const current = slots.get(key);
     if (typeof key === 'string' || (current !== undefined && active.has(current))) continue;
-    // Tasks of an earlier run were stopped in this pass.
+    // This pass has stopped the tasks of earlier runs, but the view does not show that yet.
     const stopped = all.map((task) => (isWanted(task) ? { ...shutDown(task), updatedAtMs: nowMs } : task));
-    const untilMs = Math.max(0, ...stoppingTasks(view, stopped).map(stopsByMs));
+    const untilMs = Math.max(0, ...stoppingTasks(view, stopped).map(stopDeadlineMs));
     if (untilMs <= nowMs) continue;
     wakeAt(pass, untilMs);
     stopping.push(key);
@@ -129,21 +130,21 @@ function stoppingSlots(
 function fillNodes(run: Run, placement: PlacementCheck): void {
   const { pass, view, service, slots } = run;
   for (const slot of slots.values()) {
-    if (mayKeepGlobal(service, view.nodes.get(String(slot.key)), placement)) continue;
+    if (mayKeepGlobalTask(service, view.nodes.get(String(slot.key)), placement)) continue;
     for (const task of slot.wanted) put(pass, shutDown(task));
   }
   for (const node of view.nodes.values()) {
     if (isFull(pass)) return;
     const slot = slots.get(node.id);
     const isTaken = slot !== undefined && (hasCompleted(slot) || slotPhase(slot) !== 'vacant');
-    if (!isTaken && takesGlobal(service, node, placement)) start(run, 0, node.id);
+    if (!isTaken && needsGlobalTask(service, node, placement)) startTask(run, 0, node.id);
   }
 }
 
-function start(run: Run, slot: number, nodeId: string): void {
+function startTask(run: Run, slot: number, nodeId: string): void {
   const { pass, view, context, service, version, allSlots, slots } = run;
   const former = allSlots.get(slot === 0 ? nodeId : slot)?.all ?? [];
-  // Tasks of an earlier run were stopped in this pass.
+  // This pass has stopped the tasks of earlier runs, but the view does not show that yet.
   const stopping = former.map((task) => (isWanted(task) ? shutDown(task) : task));
   const desiredState = firstDesiredState(view, stopping);
   const [first] = slots.values();

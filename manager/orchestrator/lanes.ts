@@ -2,15 +2,16 @@ import type { Service, Task, TaskSpec } from '../../lib/domain/objects.ts';
 import { isOfRelease, isReleasing, newTasksOf } from '../../lib/services/release.ts';
 import type { StoreView } from '../store/store.ts';
 
-/** A version of a service with the tasks of this version. Controllers treat it like a separate service. */
+/** A lane is one version of a service with its tasks. Controllers treat it like a separate service. */
 export interface Lane {
   readonly view: StoreView;
   readonly service: Service;
 }
 
 /**
- * Returns the versions of a service that need tasks: usually the service itself; during a release, the old and the new
- * version, each with its own slots. A version that is being stopped is left out.
+ * Returns the versions of a service that need tasks: usually the service itself; during a release (a canary or
+ * blue-green update), the old and the new version, each with its own slots. A version that is being stopped is left
+ * out.
  */
 export function lanesOf(view: StoreView, service: Service): readonly Lane[] {
   const { release, spec } = service;

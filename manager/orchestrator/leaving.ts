@@ -48,12 +48,12 @@ export function brokenConstraint(
 ): string | undefined {
   const { constraints } = task.spec.placement;
   if (constraints.length === 0 || node.spec.availability !== 'active') return undefined;
-  const broken = placement(constraints, node);
-  if (broken === undefined) return undefined;
+  const violated = placement(constraints, node);
+  if (violated === undefined) return undefined;
   const isAllowedNow =
     !differsBeyondConstraints(service, task) &&
     placement(service.spec.task.placement.constraints, node) === undefined;
-  return isAllowedNow ? undefined : broken;
+  return isAllowedNow ? undefined : violated;
 }
 
 export function stoppedByManagers(task: Task, reason: string): Task {

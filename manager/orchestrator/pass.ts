@@ -11,8 +11,8 @@ import type { Decision, DecisionContext, Focus, StoreView } from '../store/store
 const TASKS_IN_SLICE = 4_000;
 
 /**
- * The decisions of a controller's pass. It ends when its budget is spent, so that the changes fit into a log entry; the
- * next pass continues. Related changes (old task down, new task up) are never split.
+ * The decisions of a controller's pass. A pass ends when its changes fill a log entry, and the next pass continues.
+ * Related changes, such as stopping a task and creating its replacement, are never split.
  */
 export interface Pass {
   readonly budget: ChangeBudget;
@@ -51,8 +51,8 @@ export function remove(pass: Pass, { kind, id }: Pick<StoreObject, 'kind' | 'id'
 
 /** Requests another pass at `atMs`; the earliest time counts. */
 export function wakeAt(pass: Pass, atMs: number): void {
-  const known = pass.wakes.get(pass.currentId);
-  if (known === undefined || atMs < known) pass.wakes.set(pass.currentId, atMs);
+  const current = pass.wakes.get(pass.currentId);
+  if (current === undefined || atMs < current) pass.wakes.set(pass.currentId, atMs);
 }
 
 /** Reports whether the rest must wait for the next pass. */
@@ -61,8 +61,8 @@ export function isFull(pass: Pass): boolean {
 }
 
 /**
- * Yields the IDs of the services to check. Callers must not leave the loop early: it records the services that do not fit
- * into this pass.
+ * Yields the IDs of the services to check. Callers must not leave the loop early: the generator must run to its end to
+ * record the services that do not fit into this pass.
  */
 export function servicesToCheck(pass: Pass, view: StoreView, focus: Focus | undefined): Iterable<string> {
   const { services, isSliced } = focus ?? wholeFocus(view);
@@ -72,7 +72,7 @@ export function servicesToCheck(pass: Pass, view: StoreView, focus: Focus | unde
   );
 }
 
-/** Leaves out services whose volume is held: they have no tasks until the hold ends. */
+/** Leaves out services whose volume is held for a backup or restore: they have no tasks until the hold ends. */
 function* withoutHeld(view: StoreView, ids: Iterable<string>): Generator<string, void> {
   const isHeld = heldServices(view);
   for (const id of ids) {
@@ -93,7 +93,7 @@ export function* existingServices(
   }
 }
 
-/** Like {@link servicesToCheck}. */
+/** Like {@link servicesToCheck}, for nodes. */
 export function nodesToCheck(pass: Pass, view: StoreView, focus: Focus | undefined): Iterable<string> {
   const { nodes, isSliced } = focus ?? wholeFocus(view);
   return inSlices(pass, nodes, isSliced, (id) => view.tasksOfNode(id).length);
@@ -125,20 +125,21 @@ export function toDecision({ budget: { changes }, wakes, unfinished }: Pass): De
   return { changes, unfinished, wakes, wakeAtMs };
 }
 
-/** Returns when tasks on a node that is down are replaced, as configured in the service; at once when drained. */
-function givenUpAtMs(view: StoreView, { spec }: Service, node: Node): number {
+/** Returns when the service's tasks on a node that is down are replaced. On a drained node, that is at once. */
+function replacementTimeMs(view: StoreView, { spec }: Service, node: Node): number {
   const { onPartition, mode, task } = spec;
-  const isBound = !isPerNode(mode) && oneNodeVolumes(view, task).some(({ nodeId }) => nodeId === node.id);
-  // Another task could not run anywhere else.
-  if (isBound && node.spec.availability !== 'drain') return Number.POSITIVE_INFINITY;
+  const hasVolumeOnNode =
+    !isPerNode(mode) && oneNodeVolumes(view, task).some(({ nodeId }) => nodeId === node.id);
+  // The volume is on this node, so a replacement could not run anywhere else.
+  if (hasVolumeOnNode && node.spec.availability !== 'drain') return Number.POSITIVE_INFINITY;
   if (onPartition === undefined || node.spec.availability === 'drain') return 0;
   if (onPartition.action === 'keep') return Number.POSITIVE_INFINITY;
   return onPartition.action === 'wait' ? downSinceMs(node) + (onPartition.waitMs ?? 0) : 0;
 }
 
-/** Reports whether tasks on a node that is down are kept for its return, and requests a pass for the end of this time. */
-export function isAwaited({ pass, view, context: { nowMs }, service }: ServicePass, node: Node): boolean {
-  const atMs = givenUpAtMs(view, service, node);
+/** Reports whether the service still waits for a node that is down. If so, requests a pass for the end of the wait. */
+export function waitsForNode({ pass, view, context: { nowMs }, service }: ServicePass, node: Node): boolean {
+  const atMs = replacementTimeMs(view, service, node);
   if (nowMs < atMs && Number.isFinite(atMs)) wakeAt(pass, atMs);
   return nowMs < atMs;
 }

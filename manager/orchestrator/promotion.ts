@@ -14,12 +14,12 @@ export function stoppingTasks(view: StoreView, tasks: readonly Task[]): readonly
   });
 }
 
-/** Returns the time limit for a stopping task, from its last change: the request to stop, or a later report. */
-export function stopsByMs({ spec, updatedAtMs }: Task): number {
+/** Returns when a task should have stopped, counted from its last change: the stop request, or a later report. */
+export function stopDeadlineMs({ spec, updatedAtMs }: Task): number {
   return updatedAtMs + spec.drainMs + spec.container.stopGracePeriodMs + MAX_STOP_WAIT_MS;
 }
 
-/** Returns the initial desired state for a new task of a slot that does not replace others. */
+/** Returns the initial desired state of a new task: READY while earlier tasks of its slot are still stopping. */
 export function firstDesiredState(view: StoreView, tasks: readonly Task[]): 'READY' | 'RUNNING' {
   return stoppingTasks(view, tasks).length > 0 ? 'READY' : 'RUNNING';
 }
@@ -28,20 +28,20 @@ export function firstDesiredState(view: StoreView, tasks: readonly Task[]): 'REA
 export function promotionAtMs(view: StoreView, slot: Slot, waiting: Task): number {
   const notBeforeMs = waiting.startNotBeforeMs ?? waiting.createdAtMs;
   const waits = stoppingTasks(view, slot.all).map((task) =>
-    stopsByMs({ ...task, updatedAtMs: Math.max(waiting.createdAtMs, task.updatedAtMs) }),
+    stopDeadlineMs({ ...task, updatedAtMs: Math.max(waiting.createdAtMs, task.updatedAtMs) }),
   );
   return Math.max(notBeforeMs, ...waits);
 }
 
 /** Reports whether another task of the slot still uses this task's host port or address, which cannot be shared. */
-export function isPlaceTaken(slot: Slot, held: Task): boolean {
-  if (held.inPlace !== true) return false;
-  const ports = hostPorts(held.ports);
-  const addresses = held.attachments.map(({ networkId, address }) => `${networkId}/${address}`);
+export function isPortOrAddressTaken(slot: Slot, successor: Task): boolean {
+  if (successor.inPlace !== true) return false;
+  const ports = hostPorts(successor.ports);
+  const addresses = successor.attachments.map(({ networkId, address }) => `${networkId}/${address}`);
   return slot.all.some((task) => {
     if (isWanted(task) || hasStopped(task)) return false;
     const sharesPort =
-      task.nodeId === held.nodeId && hostPorts(task.ports).some((key) => ports.includes(key));
+      task.nodeId === successor.nodeId && hostPorts(task.ports).some((key) => ports.includes(key));
     return (
       sharesPort ||
       task.attachments.some(({ networkId, address }) => addresses.includes(`${networkId}/${address}`))

@@ -14,7 +14,6 @@ import { isPerNode } from '../../lib/services/service-mode.ts';
 import type { Decide, DecisionContext, StoreView } from '../store/store.ts';
 import {
   createPass,
-  isAwaited,
   isFull,
   nodesToCheck,
   type Pass,
@@ -22,10 +21,11 @@ import {
   remove,
   servicesToCheck,
   toDecision,
+  waitsForNode,
   wakeAt,
 } from './pass.ts';
 import { groupSlots, hasStopped, type Slot } from './slots.ts';
-import { updateEvidence } from './update-progress.ts';
+import { tasksNeededByUpdate } from './update-progress.ts';
 
 /**
  * Deletes unneeded tasks: those marked for removal, once stopped, and the oldest ended tasks of each slot beyond the
@@ -56,7 +56,7 @@ function trimHistory(
 ): void {
   if (!tasks.some(hasStopped)) return;
   for (const slot of groupSlots(tasks).values()) {
-    for (const task of overLimit(view, service, slot, limit)) {
+    for (const task of tasksOverLimit(view, service, slot, limit)) {
       if (isFull(pass)) return;
       remove(pass, task);
     }
@@ -71,27 +71,27 @@ function canRemove(view: StoreView, task: Task): boolean {
   );
 }
 
-function overLimit(view: StoreView, service: Service, slot: Slot, limit: number): readonly Task[] {
+function tasksOverLimit(view: StoreView, service: Service, slot: Slot, limit: number): readonly Task[] {
   const stopped = slot.tasks.filter(hasStopped);
   if (stopped.length === 0) return stopped;
   if (isPerNode(service.spec.mode) && !view.nodes.has(String(slot.key))) return stopped;
   const excess = stopped.slice(0, Math.max(0, stopped.length - limit));
   if (excess.length === 0) return excess;
-  // A running update judges the slot by these tasks.
-  const evidence = updateEvidence(service, slot);
+  // An update in progress needs these tasks to determine the state of the slot.
+  const neededByUpdate = tasksNeededByUpdate(service, slot);
   // The last task of an empty slot shows whether the slot may be filled again.
   const lastTask = slot.wanted.length === 0 ? slot.tasks.at(-1) : undefined;
   return excess.filter(
     (task) =>
       task !== lastTask &&
-      !evidence.includes(task) &&
+      !neededByUpdate.includes(task) &&
       !slot.wanted.includes(task) &&
-      !isWorkDone(service, task),
+      !isCompletedJobTask(service, task),
   );
 }
 
 /** Reports whether the task completed a current run of a job; without this record, the work would be repeated. */
-function isWorkDone(service: Service, { status, specVersion }: Task): boolean {
+function isCompletedJobTask(service: Service, { status, specVersion }: Task): boolean {
   if (status.state !== 'COMPLETE' || jobOf(service.spec) === undefined) return false;
   return versionsAtWork(service).includes(specVersion);
 }
@@ -107,12 +107,12 @@ export const decideOrphans: Decide = (view, context, focus) => {
     const node = view.nodes.get(nodeId);
     if (node !== undefined && node.status.state !== 'down') continue;
     const orphanedAtMs = node === undefined ? nowMs : downSinceMs(node) + NODE_DOWN_BEFORE_ORPHANS_MS;
-    const why = node === undefined ? 'its node was removed' : 'its node has been down for 24 hours';
+    const reason = node === undefined ? 'its node was removed' : 'its node has been down for 24 hours';
     for (const task of view.tasksOfNode(nodeId)) {
       if (isFull(pass)) break;
       if (isTerminal(task.status.state) || !hasReached(task.status.state, 'ASSIGNED')) continue;
       if (node !== undefined && isKeptForReturn(pass, view, context, task, node)) continue;
-      if (nowMs >= orphanedAtMs) put(pass, orphaned(task, nowMs, why));
+      if (nowMs >= orphanedAtMs) put(pass, orphaned(task, nowMs, reason));
       else wakeAt(pass, orphanedAtMs);
     }
   }
@@ -128,13 +128,13 @@ function isKeptForReturn(
   node: Node,
 ): boolean {
   const service = view.services.get(task.serviceId);
-  return service !== undefined && isWanted(task) && isAwaited({ pass, view, context, service }, node);
+  return service !== undefined && isWanted(task) && waitsForNode({ pass, view, context, service }, node);
 }
 
-function orphaned(task: Task, nowMs: number, why: string): Task {
+function orphaned(task: Task, nowMs: number, reason: string): Task {
   return {
     ...task,
-    status: { ...task.status, state: 'ORPHANED', timestampMs: nowMs, message: why },
+    status: { ...task.status, state: 'ORPHANED', timestampMs: nowMs, message: reason },
     statusAppliedAtMs: nowMs,
   };
 }

@@ -33,17 +33,17 @@ import { isPaused, isUpdating } from './update-progress.ts';
 /** The limit of concurrent moves when the service has no update parallelism. */
 const MAX_MOVES = 100;
 
-/** The scheduler's search for up to `limit` running tasks to move, so that nodes have similar numbers of tasks. */
+/** Asks the scheduler for up to `limit` running tasks to move, so that nodes have similar numbers of tasks. */
 export type PlanRebalance = (
   view: StoreView,
   context: DecisionContext,
   running: readonly Task[],
   limit: number,
-  isWhole: boolean,
+  recomputesRows: boolean,
 ) => {
   readonly tasks: readonly Task[];
-  readonly waitsForRoom: boolean;
-  readonly againAtMs?: number;
+  readonly waitsForResources: boolean;
+  readonly retryAtMs?: number;
 };
 
 interface RebalanceContext {
@@ -52,7 +52,7 @@ interface RebalanceContext {
   readonly context: DecisionContext;
   readonly placement: PlacementCheck;
   readonly planRebalance: PlanRebalance;
-  readonly isWhole: boolean;
+  readonly recomputesRows: boolean;
 }
 
 /**
@@ -64,12 +64,12 @@ export function rebalanceBy(planRebalance: PlanRebalance): Decide {
   return (view, context, focus) => {
     const pass = createPass();
     const placement = createPlacementCheck();
-    const scope = { pass, view, context, placement, planRebalance, isWhole: focus === undefined };
-    let waitsForRoom = false;
+    const scope = { pass, view, context, placement, planRebalance, recomputesRows: focus === undefined };
+    let waitsForResources = false;
     for (const service of existingServices(pass, view, withMovableServices(view, focus))) {
-      if (mayMove(service)) waitsForRoom = rebalance(scope, service) || waitsForRoom;
+      if (mayMove(service)) waitsForResources = rebalance(scope, service) || waitsForResources;
     }
-    return { ...toDecision(pass), ...(waitsForRoom ? { waitsFor: 'nodes' } : {}) };
+    return { ...toDecision(pass), ...(waitsForResources ? { waitsFor: 'nodes' } : {}) };
   };
 }
 
@@ -86,7 +86,7 @@ function withMovableServices(view: StoreView, focus: Focus | undefined): Focus {
   return { services, nodes: new Set(), isWide: true, isSliced: focus.isSliced };
 }
 
-/** Returns true when tasks would move if a node had enough resources. */
+/** Advances the rebalancing of a service. Returns true when tasks would move if a node had enough resources. */
 function rebalance(scope: RebalanceContext, service: Service): boolean {
   const { pass, view, context, placement } = scope;
   const tasks = view.tasksOfService(service.id);
@@ -95,7 +95,9 @@ function rebalance(scope: RebalanceContext, service: Service): boolean {
   const departureOf = departuresOf(view, service, placement);
   const remaining = moving.filter((id) => {
     const task = view.tasks.get(id);
-    return task !== undefined && departureOf(task)?.cause === 'rebalance' && !hasComeBack(task, tasks);
+    return (
+      task !== undefined && departureOf(task)?.cause === 'rebalance' && !hasSuccessorOnSameNode(task, tasks)
+    );
   });
   if (last !== undefined && remaining.length > 0) {
     const untilMs = last.startedAtMs + MAX_DRAIN_WAIT_MS;
@@ -110,20 +112,20 @@ function rebalance(scope: RebalanceContext, service: Service): boolean {
   }
   // Other changes affect the distribution, so wait for them.
   const isChanging = isUpdating(service) || isPaused(service) || isReleasing(service);
-  if (isChanging || tasks.some(isComingUp)) return false;
+  if (isChanging || tasks.some(isStartingSoon)) return false;
   const running = tasks.filter(isRunning);
   if (running.some(({ nodeId }) => isUnconfirmed(view.nodes.get(nodeId)))) return false;
   const { parallelism } = service.spec.update;
   const limit = parallelism === 0 ? MAX_MOVES : Math.min(parallelism, MAX_MOVES);
-  const movable = running.filter((task) => isOnOpenNode(view, task) && !isForced(departureOf(task)));
-  const found = scope.planRebalance(view, context, movable, limit, scope.isWhole);
-  if (found.againAtMs !== undefined) wakeAt(pass, found.againAtMs);
-  if (found.tasks.length > 0) {
-    const taskIds = found.tasks.map(({ id }) => id);
+  const movable = running.filter((task) => isOnActiveNode(view, task) && !isForced(departureOf(task)));
+  const plan = scope.planRebalance(view, context, movable, limit, scope.recomputesRows);
+  if (plan.retryAtMs !== undefined) wakeAt(pass, plan.retryAtMs);
+  if (plan.tasks.length > 0) {
+    const taskIds = plan.tasks.map(({ id }) => id);
     put(pass, withMoves(service, last, moving, taskIds, context.nowMs));
   } else if (last?.state === 'moving')
     endRebalancing(scope, service, last.taskIds.length, 'no task needs to move');
-  return found.waitsForRoom;
+  return plan.waitsForResources;
 }
 
 /** Reports whether the node has not yet reported to a new leader. */
@@ -131,8 +133,8 @@ function isUnconfirmed(node: Node | undefined): boolean {
   return node?.status.state === 'unknown' || node?.status.state === 'disconnected';
 }
 
-/** A paused node keeps its tasks, and a node that is down may return with them. */
-function isOnOpenNode({ nodes }: StoreView, { nodeId }: Task): boolean {
+/** Only tasks on ready, active nodes are moved: a paused node keeps its tasks, and a node that is down may return. */
+function isOnActiveNode({ nodes }: StoreView, { nodeId }: Task): boolean {
   const node = nodes.get(nodeId);
   return node?.status.state === 'ready' && node.spec.availability === 'active';
 }
@@ -142,7 +144,7 @@ function isForced(departure: Departure | undefined): boolean {
 }
 
 /** Reports whether the task's successor was placed on the same node, because conditions changed. */
-function hasComeBack(task: Task, tasks: readonly Task[]): boolean {
+function hasSuccessorOnSameNode(task: Task, tasks: readonly Task[]): boolean {
   return tasks.some(
     (other) => other !== task && other.slot === task.slot && isWanted(other) && other.nodeId === task.nodeId,
   );
@@ -176,7 +178,7 @@ function endRebalancing(
 /** The longest time that a task which has to leave its node waits for its successor. */
 export const MAX_DRAIN_WAIT_MS = 10 * 60_000;
 
-/** How the running tasks of a service leave their nodes in one pass. */
+/** Decides, during one pass, when the running tasks of a service leave their nodes. */
 export interface Moves {
   readonly departureOf: DepartureOf;
   /** Reports whether a leaving task must stop now; `lost` are the tasks of its slot that ended or lost their node. */
@@ -190,13 +192,13 @@ interface MovesContext extends ServicePass {
   readonly dependencies: DependencyCheck;
 }
 
-/** Creates the moves of a service, within its update parallelism and stop budget. */
+/** Creates the moves of a service, within its update parallelism and disruption budget. */
 export function createMoves(scope: MovesContext): Moves {
   const { view, service, placement } = scope;
   const departureOf = departuresOf(view, service, placement);
   const turns = createTurns(scope, service.spec.update.parallelism);
   let budget: StopBudget | undefined;
-  let room: number | undefined;
+  let remainingMoves: number | undefined;
   return {
     departureOf,
     mustStop(task, slot, lost) {
@@ -206,14 +208,14 @@ export function createMoves(scope: MovesContext): Moves {
       const successor = slot.wanted.findLast(
         (other) => other !== task && !lost.includes(other) && departureOf(other) === undefined,
       );
-      if (!isDue(scope, departure, successor, lost)) return false;
+      if (!shouldStopNow(scope, departure, successor, lost)) return false;
       budget ??= stopBudget(service, view.tasksOfService(service.id), view.nodes);
       const waiting =
         successor !== undefined && waitsForPredecessor(successor) && isPrepared(successor)
           ? successor
           : undefined;
-      const hasTurn = waiting === undefined || turns.hasRoom();
-      // Without a turn, the task continues, so only a copy of the budget is used.
+      const hasTurn = waiting === undefined || turns.hasCapacity();
+      // If it is not the slot's turn, the task keeps running, so only test a copy of the budget.
       const isAllowed = (hasTurn ? budget : budget.copy()).take(task);
       if (!isAllowed) {
         if (waiting !== undefined) holdBack(scope, waiting, [task]);
@@ -224,16 +226,16 @@ export function createMoves(scope: MovesContext): Moves {
       return hasTurn;
     },
     mayBegin() {
-      room ??= roomForMoves(scope);
-      room -= 1;
-      return room >= 0;
+      remainingMoves ??= allowedMoves(scope);
+      remainingMoves -= 1;
+      return remainingMoves >= 0;
     },
   };
 }
 
-/** Limits how many slots at a time have no running task because their in-place successor starts. */
+/** Limits how many slots at a time have no running task, between the old task's stop and its successor's start. */
 export interface Turns {
-  readonly hasRoom: () => boolean;
+  readonly hasCapacity: () => boolean;
   /** Counts one more slot. */
   readonly take: () => void;
   /** Records on a successor that it waits for its turn. */
@@ -241,26 +243,26 @@ export interface Turns {
 }
 
 /**
- * Successors that had to wait for a node may all become ready at once, and then replace their tasks in turn. Updates,
- * drains and rebalancing share the turns. Zero is no limit.
+ * Successors that had to wait for a node may all become ready at once, so they replace the old tasks a few at a time.
+ * Updates, drains and rebalancing share this limit. A `parallelism` of 0 means no limit.
  */
 export function createTurns(scope: ServicePass, parallelism: number): Turns {
   const { pass, view, service } = scope;
-  let gaps: number | undefined;
-  const countGaps = (): number => {
+  let emptySlots: number | undefined;
+  const countEmptySlots = (): number => {
     const running = view.tasksOfService(service.id).filter(isRunning);
     const served = new Set(running.map(({ slot }) => slot));
-    const coming = tasksComingUp(scope).filter(({ inPlace, slot }) => inPlace === true && !served.has(slot));
+    const coming = startingTasks(scope).filter(({ inPlace, slot }) => inPlace === true && !served.has(slot));
     return new Set(coming.map(({ slot }) => slot)).size;
   };
   return {
-    hasRoom() {
+    hasCapacity() {
       if (!isPaced(service) || parallelism === 0) return true;
-      gaps ??= countGaps();
-      return gaps < parallelism;
+      emptySlots ??= countEmptySlots();
+      return emptySlots < parallelism;
     },
     take() {
-      if (gaps !== undefined) gaps += 1;
+      if (emptySlots !== undefined) emptySlots += 1;
     },
     report(successor) {
       const reason = `waits for its turn: ${parallelism} of ${service.spec.name} at a time (--update-parallelism)`;
@@ -284,7 +286,7 @@ export function isOverdue(
  * Reports whether the task should stop: its successor is ready to replace it or cannot be placed, or the time limit has
  * passed. A successor that starts beside the task replaces it once it runs. Rebalancing never forces a stop.
  */
-function isDue(
+function shouldStopNow(
   { pass, view, context, service, dependencies }: MovesContext,
   { cause }: Departure,
   successor: Task | undefined,
@@ -305,8 +307,8 @@ function isDue(
 }
 
 /**
- * Delays a successor because the old tasks cannot stop yet. With start-first order and running old tasks, it is
- * withdrawn instead, so that the next one starts beside them.
+ * Delays a successor because the old tasks cannot stop yet. With start-first order and running old tasks, stops the
+ * successor instead, so that the next successor can start beside them.
  */
 export function holdBack(
   { pass, view, service }: Pick<ServicePass, 'pass' | 'view' | 'service'>,
@@ -331,25 +333,25 @@ function reportOnce(
 }
 
 /** Returns how many more slots may move: the update parallelism, or no limit with Docker's default policy. */
-function roomForMoves(scope: MovesContext): number {
+function allowedMoves(scope: MovesContext): number {
   const { service } = scope;
   return isPaced(service)
-    ? service.spec.update.parallelism - tasksComingUp(scope).length
+    ? service.spec.update.parallelism - startingTasks(scope).length
     : Number.POSITIVE_INFINITY;
 }
 
 /** Reports whether tasks leave their nodes a few at a time: with `minAvailable` or a non-default update policy. */
 export function isPaced({ spec: { minAvailable, update } }: Service): boolean {
-  const isPlain =
+  const isDefaultPolicy =
     minAvailable === undefined &&
     update.order === DEFAULT_UPDATE_POLICY.order &&
     update.delayMs === DEFAULT_UPDATE_POLICY.delayMs &&
     update.parallelism === DEFAULT_UPDATE_POLICY.parallelism;
-  return !isPlain && update.parallelism > 0;
+  return !isDefaultPolicy && update.parallelism > 0;
 }
 
 /** Returns the tasks that will run soon. After a time limit, a task no longer counts. */
-export function tasksComingUp({
+export function startingTasks({
   pass,
   view,
   context,
@@ -357,14 +359,14 @@ export function tasksComingUp({
 }: Pick<MovesContext, 'pass' | 'view' | 'context' | 'service'>): readonly Task[] {
   return view.tasksOfService(service.id).filter((task) => {
     const untilMs = task.createdAtMs + MAX_DRAIN_WAIT_MS;
-    if (!isComingUp(task) || context.nowMs >= untilMs) return false;
+    if (!isStartingSoon(task) || context.nowMs >= untilMs) return false;
     wakeAt(pass, untilMs);
     return true;
   });
 }
 
 /** Reports whether a task will run soon. A failed or unplaceable task does not delay others. */
-function isComingUp(task: Task): boolean {
+function isStartingSoon(task: Task): boolean {
   const { state, error } = task.status;
   if (!isWanted(task) || hasReached(state, 'RUNNING') || task.startNotBeforeMs !== undefined) return false;
   return hasReached(state, 'ASSIGNED') || error === undefined;

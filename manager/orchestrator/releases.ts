@@ -37,7 +37,7 @@ import {
 import { endedByItself, mayRestart } from '../../lib/services/restart-rule.ts';
 import { replicasOf } from '../../lib/services/service-mode.ts';
 import { hasWebServer } from '../store/core/manager-formats.ts';
-import type { DirtyCheck } from '../store/core/outdated.ts';
+import type { OutdatedCheck } from '../store/core/outdated.ts';
 import { revisionChanges } from '../store/core/service-revisions.ts';
 import { exclusiveVolume } from '../store/core/volume-places.ts';
 import type { Decide, DecisionContext, StoreView } from '../store/store.ts';
@@ -56,9 +56,9 @@ import { endedWithin, isRunning, slotKeyOf } from './slots.ts';
 import { describeFailure, monitorMs } from './update-progress.ts';
 
 /**
- * Moves the traffic of services from their old to a new version that runs beside it, step by step, and back when the
- * new one fails. Everything follows from the store, so any manager can continue. The controllers for replicas and
- * restarts keep the tasks of both versions (`lanes.ts`).
+ * Advances releases (canary and blue-green updates). A release shifts traffic step by step from the old version to a
+ * new version that runs beside it, and back if the new version fails. All its state is in the store, so any manager can
+ * continue. The controllers for replicas and restarts maintain the tasks of both versions (`lanes.ts`).
  */
 export const decideReleases: Decide = (view, context, focus) => {
   const pass = createPass();
@@ -74,19 +74,19 @@ interface ReleasePass extends ServicePass {
 }
 
 /**
- * Returns the service with a release of its new specification; undefined when an ordinary update has to replace the
- * tasks: without a policy, and when nothing runs that could keep the traffic.
+ * Returns the service with a release of its new specification. Returns undefined if an ordinary update must replace the
+ * tasks: for example, when the service has no release policy, or no old task runs that could serve the traffic.
  */
 export function beginRelease(
   view: StoreView,
   { nowMs }: DecisionContext,
   service: Service,
-  isDirty: DirtyCheck,
+  isOutdated: OutdatedCheck,
 ): Service | undefined {
   const { spec, specVersion, previousSpec } = service;
   const { release: policy, mode } = spec;
   if (policy === undefined || previousSpec === undefined || mode.kind !== 'replicated') return undefined;
-  const isServed = view.tasksOfService(service.id).some((task) => isRunning(task) && isDirty(task));
+  const isServed = view.tasksOfService(service.id).some((task) => isRunning(task) && isOutdated(task));
   if (!isServed || mode.replicas === 0 || exclusiveVolume(view, spec) !== undefined) return undefined;
   const release: Release = {
     state: 'starting',
@@ -101,8 +101,9 @@ export function beginRelease(
 }
 
 /**
- * Returns the service with the release, and with its progress as the update status for Docker's clients. These wait until
- * the update has completed. A blue-green update has completed after the switch, while the old tasks still run.
+ * Returns the service with the release, and with its progress in the update status, because Docker's clients wait until
+ * that status is `completed`. A blue-green update counts as completed after the traffic switch, while the old tasks
+ * still run.
  */
 function withRelease(service: Service, release: Release): Service {
   const { state, sinceMs, startedAtMs, policy } = release;
@@ -126,18 +127,18 @@ function nextService(scope: ReleasePass): Service {
   const { view, context, service, release } = scope;
   const { nowMs } = context;
   const tasks = view.tasksOfService(service.id);
-  if (release.state === 'withdrawing') return stopNew(scope, tasks);
-  if (release.state === 'finishing') return stopOld(scope, tasks);
-  if (service.specVersion !== release.newVersion) return endReplaced(scope);
+  if (release.state === 'withdrawing') return stopNewTasks(scope, tasks);
+  if (release.state === 'finishing') return stopOldTasks(scope, tasks);
+  if (service.specVersion !== release.newVersion) return endSuperseded(scope);
   // A service that scaled itself to zero gets no requests at the moment, and continues with both versions.
-  const isSwitchedOff = replicasOf(service.spec.mode) === 0 && service.spec.autoscale === undefined;
-  if (isSwitchedOff) return withRelease(service, { ...release, state: 'finishing', sinceMs: nowMs });
+  const isScaledToZero = replicasOf(service.spec.mode) === 0 && service.spec.autoscale === undefined;
+  if (isScaledToZero) return withRelease(service, { ...release, state: 'finishing', sinceMs: nowMs });
   const failure = findFailure(scope, tasks);
   if (failure !== undefined) return withdraw(scope, failure);
   if (release.state === 'starting') return withRelease(service, awaitTasks(scope, tasks));
   let measured = scope;
   let isGood = true;
-  if (isTested(scope)) {
+  if (isMeasuringRequests(scope)) {
     const numbers = measure(scope);
     const { numbers: _, ...others } = release;
     const next: Release = numbers === undefined ? others : { ...others, numbers };
@@ -152,8 +153,8 @@ function nextService(scope: ReleasePass): Service {
   return withRelease(service, next);
 }
 
-/** A later change of the service ends the release, so that the next one can begin. */
-function endReplaced({ context, service, release }: ReleasePass): Service {
+/** Ends a release that a later change of the service has superseded, so that the next release can begin. */
+function endSuperseded({ context, service, release }: ReleasePass): Service {
   const sinceMs = context.nowMs;
   const next: Release = hasAllTraffic(service)
     ? { ...release, state: 'finishing', sinceMs }
@@ -170,26 +171,26 @@ interface Failure {
 function findFailure(scope: ReleasePass, tasks: readonly Task[]): Failure | undefined {
   const { service, release } = scope;
   const { update } = service.spec;
-  const own = tasks.filter((task) => isOfRelease(release, task) && task.desiredState !== 'REMOVE');
-  const failed = own.filter((task) => hasFailed(task, monitorMs(update)));
+  const newTasks = tasks.filter((task) => isOfRelease(release, task) && task.desiredState !== 'REMOVE');
+  const failed = newTasks.filter((task) => hasFailed(task, monitorMs(update)));
   const count = new Set(failed.map(slotKeyOf)).size;
   const total = newTasksOf(release, replicasOf(service.spec.mode));
   const [first] = failed;
   if (first !== undefined && count / total > update.maxFailureRatio) {
     return { failure: { cause: 'task', taskId: first.id }, text: describeFailure(first) };
   }
-  const late = own.find((task) => isWanted(task) && !isServing(task));
+  const late = newTasks.find((task) => isWanted(task) && !isServing(task));
   if (release.state !== 'starting' || late === undefined || !isOverdue(scope)) return undefined;
   const text = `${taskPlace(late)} did not start in time: ${late.status.error ?? late.status.message}`;
   return { failure: { cause: 'task', taskId: late.id }, text };
 }
 
 /** A program that ends as its restart policy expects has not failed. */
-function hasFailed(task: Task, watchMs: number): boolean {
+function hasFailed(task: Task, monitorTimeMs: number): boolean {
   const { state, health } = task.status;
   if (!isTerminal(state)) return isWanted(task) && health === 'unhealthy';
   if (!endedByItself(task)) return false;
-  return state === 'FAILED' || state === 'REJECTED' || (endedWithin(task, watchMs) && mayRestart(task));
+  return state === 'FAILED' || state === 'REJECTED' || (endedWithin(task, monitorTimeMs) && mayRestart(task));
 }
 
 function isServing(task: Task): boolean {
@@ -227,17 +228,17 @@ function awaitTasks({ view, context, service, release }: ReleasePass, tasks: rea
 }
 
 /** Reports whether nodes measure the new version's responses. A forecast has no loads, and assumes good responses. */
-function isTested({ view, context, service, release }: ReleasePass): boolean {
+function isMeasuringRequests({ view, context, service, release }: ReleasePass): boolean {
   const isRouted = release.share > 0 && ingressOf(service.spec) !== undefined && hasWebServer(view);
   return isRouted && context.loads !== undefined;
 }
 
-/** The interval at which the numbers are read, stored and judged. */
+/** The interval at which the request statistics of the new version are read, stored and judged. */
 const MEASURE_MS = 2_000;
 /** A little less than the time for which the leader keeps samples, because these are some seconds apart. */
 const LONGEST_WINDOW_MS = LOAD_WINDOW_MS - 30_000;
 
-/** Returns the numbers of the new version in the current step, as far as this leader knows them. */
+/** Returns the request statistics of the new version in the current step, as far as this leader knows them. */
 function measure({ pass, view, context, service, release }: ReleasePass): ReleaseNumbers | undefined {
   const { nowMs, loads } = context;
   const dueAtMs = (release.numbers?.untilMs ?? release.sinceMs) + MEASURE_MS;
@@ -259,13 +260,13 @@ function measure({ pass, view, context, service, release }: ReleasePass): Releas
   };
 }
 
-/** Returns since when all nodes that accept web requests report them; undefined when one does not. */
+/** Returns the time since which all nodes with HAProxy have reported their requests; undefined if one has not. */
 function completeSince({ nodes }: StoreView, { completeSinceMs, silentNodes, samples }: LoadWindow) {
   const isMissing = silentNodes.some((id) => nodes.get(id)?.description?.webServer !== undefined);
   return isMissing ? undefined : (completeSinceMs ?? samples[0]?.atMs);
 }
 
-/** Begins the next step after the pause of this one, if the numbers of a full window are good. */
+/** Begins the next step once the pause of the current step is over and the statistics of a full window are good. */
 function awaitPromotion(scope: ReleasePass, isGood: boolean): Release {
   const { pass, context, service, release } = scope;
   const { policy, numbers, share, sinceMs } = release;
@@ -277,7 +278,7 @@ function awaitPromotion(scope: ReleasePass, isGood: boolean): Release {
     return release;
   }
   const measuredMs = numbers === undefined ? 0 : numbers.untilMs - numbers.sinceMs;
-  const hasFullWindow = !isTested(scope) || !isMeasured(policy) || measuredMs >= windowMs;
+  const hasFullWindow = !isMeasuringRequests(scope) || !isMeasured(policy) || measuredMs >= windowMs;
   return isGood && hasFullWindow ? withNextStep(release, context.nowMs) : release;
 }
 
@@ -290,7 +291,7 @@ function awaitEnd({ pass, context, service, release }: ReleasePass): Release {
   return release;
 }
 
-function stopOld({ pass, context, service, release }: ReleasePass, tasks: readonly Task[]): Service {
+function stopOldTasks({ pass, context, service, release }: ReleasePass, tasks: readonly Task[]): Service {
   for (const task of tasks) {
     if (!isWanted(task) || isOfRelease(release, task)) continue;
     if (isFull(pass)) return service;
@@ -305,12 +306,12 @@ function stopOld({ pass, context, service, release }: ReleasePass, tasks: readon
 }
 
 /** Stops the tasks of the new version. An ordinary rollback or update then replaces what still differs. */
-function stopNew({ pass, context, service, release }: ReleasePass, tasks: readonly Task[]): Service {
-  const why = service.updateStatus?.reason ?? 'a later version replaces this one';
+function stopNewTasks({ pass, context, service, release }: ReleasePass, tasks: readonly Task[]): Service {
+  const reason = service.updateStatus?.reason ?? 'a later version replaces this one';
   for (const task of tasks) {
     if (!isWanted(task) || task.specVersion !== release.newVersion) continue;
     if (isFull(pass)) return service;
-    put(pass, { ...stoppedByManagers(task, why), withdrawnBecause: why });
+    put(pass, { ...stoppedByManagers(task, reason), withdrawnBecause: reason });
   }
   return { ...service, release: { ...release, state: 'withdrawn', sinceMs: context.nowMs } };
 }

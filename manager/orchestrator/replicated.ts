@@ -1,7 +1,7 @@
 import type { Task } from '../../lib/domain/objects.ts';
 import { jobOf } from '../../lib/schedules/schedule.ts';
 import { stopBudget } from '../../lib/services/disruption-budget.ts';
-import { createDirtyCheck } from '../store/core/outdated.ts';
+import { createOutdatedCheck } from '../store/core/outdated.ts';
 import { createPlacementCheck, type PlacementCheck } from '../store/core/placement-check.ts';
 import type { Decide } from '../store/store.ts';
 import { withDependents } from './dependents.ts';
@@ -18,7 +18,7 @@ import {
   slotPhase,
   versionToStart,
 } from './slots.ts';
-import { slotsToGiveUp, stopSurplus } from './surplus.ts';
+import { slotsToRemove, stopSurplus } from './surplus.ts';
 import { isPaused } from './update-progress.ts';
 
 /** Keeps one task in as many slots as the service has replicas, and marks tasks of removed services for removal. */
@@ -48,22 +48,22 @@ function fillSlots(scope: ServicePass, replicas: number, placement: PlacementChe
     if (slotPhase(slot) !== 'vacant') filled.push(slot);
     else if (slot.tasks.length > 0) vacant.push(slot);
   }
-  const givenUp = new Set(slotsToGiveUp(filled, filled.length - replicas));
+  const slotsToDrop = new Set(slotsToRemove(filled, filled.length - replicas));
   const missing = Math.max(0, replicas - filled.length);
   // Reuse the numbers of empty slots before adding new ones.
   vacant.sort((left, right) => Number(left.key) - Number(right.key));
   const refilled = vacant.slice(0, missing);
-  for (const slot of vacant.slice(missing)) givenUp.add(slot);
+  for (const slot of vacant.slice(missing)) slotsToDrop.add(slot);
 
   const departureOf = departuresOf(view, service, placement);
   const rules = {
-    isDirty: createDirtyCheck(view, service, placement),
+    isOutdated: createOutdatedCheck(view, service, placement),
     isLeaving: (task: Task) => departureOf(task) !== undefined,
-    maySucceed: !isPaused(service),
+    mayStartNewVersion: !isPaused(service),
   };
-  const kept = filled.filter((slot) => !givenUp.has(slot));
-  stopSurplus({ pass, service, budget: stopBudget(service, tasks, view.nodes) }, kept, rules);
-  for (const slot of givenUp) {
+  const keptSlots = filled.filter((slot) => !slotsToDrop.has(slot));
+  stopSurplus({ pass, service, budget: stopBudget(service, tasks, view.nodes) }, keptSlots, rules);
+  for (const slot of slotsToDrop) {
     if (isFull(pass)) return;
     for (const task of slot.tasks) put(pass, markForRemoval(task));
   }
@@ -82,7 +82,7 @@ function fillSlots(scope: ServicePass, replicas: number, placement: PlacementChe
   }
 }
 
-/** Returns the lowest numbers without a slot. */
+/** Returns the lowest slot numbers that are not taken. */
 export function freeNumbers(taken: ReadonlySet<SlotKey>, count: number): readonly number[] {
   const free: number[] = [];
   for (let number = 1; free.length < count; number++) {

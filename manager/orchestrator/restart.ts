@@ -9,7 +9,7 @@ import { jobOf } from '../../lib/schedules/schedule.ts';
 import { mayRestart } from '../../lib/services/restart-rule.ts';
 import { isPerNode } from '../../lib/services/service-mode.ts';
 import { waitsForPredecessor } from '../../lib/services/sibling-tasks.ts';
-import { createDirtyCheck, type DirtyCheck, differsBeyondConstraints } from '../store/core/outdated.ts';
+import { createOutdatedCheck, differsBeyondConstraints, type OutdatedCheck } from '../store/core/outdated.ts';
 import { createPlacementCheck } from '../store/core/placement-check.ts';
 import { arrivingVolume, volumeElsewhere } from '../store/core/volume-places.ts';
 import type { Decide, StoreView } from '../store/store.ts';
@@ -19,14 +19,14 @@ import { constraintReason, type Departure, stoppedByManagers } from './leaving.t
 import {
   createPass,
   existingServices,
-  isAwaited,
   isFull,
   put,
   type ServicePass,
   toDecision,
+  waitsForNode,
   wakeAt,
 } from './pass.ts';
-import { firstDesiredState, isPlaceTaken, promotionAtMs } from './promotion.ts';
+import { firstDesiredState, isPortOrAddressTaken, promotionAtMs } from './promotion.ts';
 import { createMoves, type Moves } from './rebalance.ts';
 import {
   createTask,
@@ -66,10 +66,10 @@ function restartTasks(scope: Parameters<typeof createMoves>[0]): void {
     waitsAtReady(task) || isGone(task) || moves.departureOf(task) !== undefined;
   const slots = new Set(tasks.filter(needsCheck).map(slotKeyOf));
   if (slots.size === 0) return;
-  const isDirty = createDirtyCheck(view, service, placement);
+  const isOutdated = createOutdatedCheck(view, service, placement);
   for (const slot of groupSlots(tasks.filter((task) => slots.has(slotKeyOf(task)))).values()) {
     if (isFull(pass)) break;
-    const slotScope = { pass, view, context, service, moves, slot, isDirty, dependencies };
+    const slotScope = { pass, view, context, service, moves, slot, isOutdated, dependencies };
     restartSlot(slotScope);
     promote(slotScope);
   }
@@ -81,7 +81,7 @@ interface RestartPass extends ServicePass {
 
 interface SlotPass extends RestartPass {
   readonly slot: Slot;
-  readonly isDirty: DirtyCheck;
+  readonly isOutdated: OutdatedCheck;
   readonly dependencies: DependencyCheck;
 }
 
@@ -101,7 +101,7 @@ function isLost(scope: RestartPass, task: Task): boolean {
     return true;
   const node = view.nodes.get(task.nodeId);
   if (node === undefined) return true;
-  if (node.status.state === 'down') return !isAwaited(scope, node);
+  if (node.status.state === 'down') return !waitsForNode(scope, node);
   return node.spec.availability === 'drain' && moves.departureOf(task) === undefined;
 }
 
@@ -111,10 +111,10 @@ function isInRestartDelay({ status, desiredState, startNotBeforeMs = 0 }: Task, 
 }
 
 function restartSlot(scope: SlotPass): void {
-  const { pass, view, context, service, slot, isDirty, moves } = scope;
+  const { pass, view, context, service, slot, isOutdated, moves } = scope;
   const isLeaving = (task: Task): boolean => moves.departureOf(task) !== undefined;
   const lost = slot.wanted.filter((task) => isLost(scope, task));
-  // These are only replaced after their restart delay.
+  // Tasks in their restart delay are only replaced when the delay ends.
   const delayed = lost.filter((task) => isInRestartDelay(task, context.nowMs));
   for (const { startNotBeforeMs = 0 } of delayed) wakeAt(pass, startNotBeforeMs);
   const leaving = slot.wanted.filter((task) => isLeaving(task) && moves.mustStop(task, slot, lost));
@@ -123,15 +123,15 @@ function restartSlot(scope: SlotPass): void {
   for (const task of ended) put(pass, shutDown(task));
   const stopped = [...leaving, ...ended];
   const others = slot.wanted.filter((task) => !stopped.includes(task) && !delayed.includes(task));
-  const former = taskToReplace(service, stopped, others, isDirty);
-  if (former !== undefined && mayRestart(former) && isNodeAvailable(view, service, former)) {
-    put(pass, replacement(scope, former, stopped, others));
+  const replaced = taskToReplace(service, stopped, others, isOutdated);
+  if (replaced !== undefined && mayRestart(replaced) && isNodeAvailable(view, service, replaced)) {
+    put(pass, replacement(scope, replaced, stopped, others));
     return;
   }
   const [current] = others;
   if (current === undefined || !others.every(isLeaving)) return;
   // A failed successor is retried with increasing delays while the current task must leave its node.
-  const failed = lost.findLast((task) => isDirty(task) === isDirty(current));
+  const failed = lost.findLast((task) => isOutdated(task) === isOutdated(current));
   if (failed !== undefined || moves.mayBegin())
     put(pass, replacement(scope, failed ?? current, stopped, others));
 }
@@ -147,61 +147,61 @@ function taskToReplace(
   service: Service,
   stopped: readonly Task[],
   others: readonly Task[],
-  isDirty: DirtyCheck,
+  isOutdated: OutdatedCheck,
 ): Task | undefined {
-  const newestClean = stopped.findLast((task) => !isDirty(task));
-  const newestDirty = stopped.findLast(isDirty);
+  const newestUpToDate = stopped.findLast((task) => !isOutdated(task));
+  const newestOutdated = stopped.findLast(isOutdated);
   // Until the new version is prepared, the slot continues with the old one.
   if (others.length === 0) {
-    return newestClean !== undefined && (newestDirty === undefined || wasPrepared(newestClean))
-      ? newestClean
-      : newestDirty;
+    return newestUpToDate !== undefined && (newestOutdated === undefined || wasPrepared(newestUpToDate))
+      ? newestUpToDate
+      : newestOutdated;
   }
-  const coming = others.findLast((task) => !isDirty(task));
-  if (coming !== undefined) return isPrepared(coming) ? undefined : newestDirty;
+  const upcoming = others.findLast((task) => !isOutdated(task));
+  if (upcoming !== undefined) return isPrepared(upcoming) ? undefined : newestOutdated;
   // The slot still runs the old version: the new one is only retried during the update.
-  return isUpdating(service) ? newestClean : undefined;
+  return isUpdating(service) ? newestUpToDate : undefined;
 }
 
 /** A global service gets no task on an unavailable node; decideGlobal adds it later. */
-function isNodeAvailable(view: StoreView, service: Service, former: Task): boolean {
+function isNodeAvailable(view: StoreView, service: Service, replaced: Task): boolean {
   if (!isPerNode(service.spec.mode)) return true;
-  const node = view.nodes.get(former.nodeId);
+  const node = view.nodes.get(replaced.nodeId);
   return node !== undefined && node.status.state !== 'down' && node.spec.availability === 'active';
 }
 
 function replacement(
-  { view, context, service, slot, isDirty, moves }: SlotPass,
-  former: Task,
+  { view, context, service, slot, isOutdated, moves }: SlotPass,
+  replaced: Task,
   stopped: readonly Task[],
   others: readonly Task[],
 ): Task {
   // An outdated task is replaced by the same version, because only the update changes versions.
-  const isOfEarlierRun = former.specVersion !== service.specVersion && jobOf(service.spec) !== undefined;
-  const keepsVersion = isOfEarlierRun || differsBeyondConstraints(service, former);
-  const isSameVersion = keepsVersion || former.specVersion === service.specVersion;
+  const isOfEarlierRun = replaced.specVersion !== service.specVersion && jobOf(service.spec) !== undefined;
+  const keepsVersion = isOfEarlierRun || differsBeyondConstraints(service, replaced);
+  const isSameVersion = keepsVersion || replaced.specVersion === service.specVersion;
   const { startNotBeforeMs, restarts, message } = restartDelay(
-    former,
+    replaced,
     context.nowMs,
-    reasonOf(moves.departureOf(former)),
+    reasonOf(moves.departureOf(replaced)),
   );
   const slotTasks = slot.all.map((task) => (stopped.includes(task) ? shutDown(task) : task));
   // The old version continues until the new one is ready.
-  const isOldVersion = isDirty(former) && others.some((task) => !isDirty(task));
+  const isOldVersion = isOutdated(replaced) && others.some((task) => !isOutdated(task));
   const isRebalanced = others.some((task) => moves.departureOf(task)?.cause === 'rebalance');
   const inPlace = others.length > 0 && !isOldVersion && !isRebalanced && !startsBeside(view, service, others);
   const mustWait = inPlace || startNotBeforeMs !== undefined;
   return createTask(
     {
       service,
-      slot: former.slot,
-      nodeId: isPerNode(service.spec.mode) ? former.nodeId : '',
+      slot: replaced.slot,
+      nodeId: isPerNode(service.spec.mode) ? replaced.nodeId : '',
       desiredState: mustWait ? 'READY' : firstDesiredState(view, slotTasks),
       message,
       inPlace,
       startNotBeforeMs,
       restarts: isSameVersion ? restarts : undefined,
-      taskVersion: keepsVersion ? former : undefined,
+      taskVersion: keepsVersion ? replaced : undefined,
     },
     context,
   );
@@ -223,7 +223,7 @@ function reasonOf(departure: Departure | undefined): string {
     : 'whose node is not available';
 }
 
-/** Only an ended program causes a delay, not the loss of a node. */
+/** Returns the delay and history for a replacement. Only a program that ended causes a delay; a lost node does not. */
 function restartDelay(ended: Task, nowMs: number, reason: string): RestartDelay {
   const { state, lostWithNode } = ended.status;
   if (!isTerminal(state) || state === 'ORPHANED' || lostWithNode === true) {
@@ -253,7 +253,7 @@ function promote(scope: SlotPass): void {
     const atMs = promotionAtMs(view, slot, waiting);
     if (context.nowMs < atMs) wakeAt(pass, atMs);
     // The next pass creates a task that gets its own port and address.
-    else if (isPlaceTaken(slot, waiting)) put(pass, shutDown(waiting));
+    else if (isPortOrAddressTaken(slot, waiting)) put(pass, shutDown(waiting));
     else if (arrivingVolume(view, waiting.spec) !== undefined) continue;
     // Dependencies may fail while the task is prepared, so they are checked afterwards.
     else if (service.spec.dependsOn !== undefined && !isPrepared(waiting)) continue;

@@ -14,19 +14,19 @@ import { commonFormat } from '../store/core/manager-formats.ts';
 import { createPlacementCheck, type PlacementCheck } from '../store/core/placement-check.ts';
 import type { Decide, StoreView } from '../store/store.ts';
 import { withDependents } from './dependents.ts';
-import { takesGlobal } from './global.ts';
+import { needsGlobalTask } from './global.ts';
 import { createPass, existingServices, put, type ServicePass, toDecision, wakeAt } from './pass.ts';
 import { groupSlots, hasCompleted, type Slot, slotPhase } from './slots.ts';
 
-/** The interval of checks whether all managers have a version of Skep that can store runs. */
-const FORMAT_PAUSE_MS = 60_000;
+/** The interval for checking whether all managers run a version of Skep that can store runs. */
+const FORMAT_CHECK_MS = 60_000;
 /** Errors are shortened, because all runs are stored with their service. */
 const MAX_ERROR_LENGTH = 300;
 
 /**
- * Begins the runs of services with a schedule, and records how they ended. A run is stored with its planned time before
- * it has tasks, together with the time of the next one, so that a new leader neither repeats nor forgets it. The tasks
- * are those of a job, which decideJobs creates.
+ * Begins the runs of services with a schedule, and records how they ended. Each run is stored before it has tasks,
+ * together with the time of the next run, so that a new leader neither repeats nor misses a run. decideJobs creates the
+ * tasks.
  */
 export const decideSchedules: Decide = (view, context, focus) => {
   const { nowMs } = context;
@@ -40,16 +40,16 @@ export const decideSchedules: Decide = (view, context, focus) => {
       continue;
     }
     if (commonFormat(view) < THIRD_FORMAT) {
-      wakeAt(pass, nowMs + FORMAT_PAUSE_MS);
+      wakeAt(pass, nowMs + FORMAT_CHECK_MS);
       continue;
     }
     const scope = { pass, view, context, service };
     const ended = openRuns(service).flatMap(
-      (run) => lateEndOf(scope, run, schedule) ?? endOf(scope, run, schedule.job, placement) ?? [],
+      (run) => skippedIfLate(scope, run, schedule) ?? finishedRun(scope, run, schedule.job, placement) ?? [],
     );
     const running = isJob(service.spec.mode) ? activeTask(view, service) : undefined;
-    const known = running === undefined ? service : withAdoptedRun(service, running.createdAtMs);
-    const next = withDueRun(withChangedRuns(known, ended, schedule.history), schedule, nowMs);
+    const adopted = running === undefined ? service : withAdoptedRun(service, running.createdAtMs);
+    const next = withDueRun(withChangedRuns(adopted, ended, schedule.history), schedule, nowMs);
     if (next !== service) put(pass, next);
     if (next.runs?.nextAtMs !== undefined) wakeAt(pass, next.runs.nextAtMs);
   }
@@ -65,7 +65,7 @@ function activeTask(view: StoreView, { id, specVersion, runs }: Service): Task |
 }
 
 /** Returns the run as skipped when none of its tasks found a node before the deadline. */
-function lateEndOf(
+function skippedIfLate(
   { pass, view, context: { nowMs }, service }: ServicePass,
   run: ServiceRun,
   { deadlineMs }: ServiceSchedule,
@@ -85,7 +85,7 @@ function lateEndOf(
 }
 
 /** Returns the run with its result; undefined until all of its tasks have ended. */
-function endOf(
+function finishedRun(
   { view, context, service }: ServicePass,
   run: ServiceRun,
   job: Job,
@@ -98,11 +98,11 @@ function endOf(
   if (job.kind === 'replicated-job') {
     if (endedSlots.length < job.replicas) return undefined;
   } else {
-    const isOpen = [...view.nodes.values()].some((node) => {
+    const hasUnfinishedNode = [...view.nodes.values()].some((node) => {
       const slot = slots.get(node.id);
-      return (slot === undefined || !hasEnded(slot)) && takesGlobal(service, node, placement);
+      return (slot === undefined || !hasEnded(slot)) && needsGlobalTask(service, node, placement);
     });
-    if (isOpen || endedSlots.length < slots.size) return undefined;
+    if (hasUnfinishedNode || endedSlots.length < slots.size) return undefined;
     if (slots.size === 0) return { ...run, state: 'skipped', cause: 'no-node', endedAtMs: context.nowMs };
   }
   const endedAtMs = Math.max(run.startedAtMs ?? 0, ...tasks.map((task) => task.statusAppliedAtMs));

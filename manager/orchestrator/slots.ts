@@ -81,12 +81,12 @@ interface NewTask {
   readonly slot: number;
   /** Empty unless the service is global. */
   readonly nodeId: string;
-  /** READY delays the start until the task is promoted. */
+  /** READY delays the start until decideRestart promotes the task to RUNNING. */
   readonly desiredState: 'READY' | 'RUNNING';
-  /** Why it was created. */
+  /** Why the task was created. */
   readonly message: string;
   readonly startNotBeforeMs?: number | undefined;
-  /** True when it replaces the other tasks of its slot. */
+  /** True when the task takes over the resources of the other tasks in its slot, and starts after they have stopped. */
   readonly inPlace?: boolean;
   readonly restarts?: RestartHistory | undefined;
   /** Absent for the current version of the service. */
@@ -131,8 +131,8 @@ export function createTask(request: NewTask, context: DecisionContext): Task {
 }
 
 /**
- * Returns the version for new tasks of a service. Until the command before a deploy has succeeded, this is the version of
- * the earlier tasks, or undefined if there is none: then no task may start.
+ * Returns the version for new tasks of a service. Until the pre-deploy command has succeeded, this is the last version
+ * that ran. If no version has run, returns undefined, and no task may start.
  */
 export function versionToStart(view: StoreView, service: Service): TaskVersion | undefined {
   if (!isHeldBack(service)) return currentVersion(service);

@@ -37,9 +37,9 @@ function removeFiles(pass: Pass, view: StoreView, { name, removing }: Stack): bo
   const services = [...view.services.values()];
   let isComplete = true;
   for (const files of [view.secrets, view.configs]) {
-    const own = [...newestFiles(files).values()].filter((file) => stackOf(file) === name);
-    const unused = own.filter((file) => !services.some((service) => isUsedBy(service, file)));
-    if (unused.length < own.length) isComplete = false;
+    const stackFiles = [...newestFiles(files).values()].filter((file) => stackOf(file) === name);
+    const unused = stackFiles.filter((file) => !services.some((service) => isUsedBy(service, file)));
+    if (unused.length < stackFiles.length) isComplete = false;
     for (const version of unused.flatMap(({ id }) => versionsOf(files, id))) remove(pass, version);
   }
   return isComplete;

@@ -1,9 +1,9 @@
 import { hasReached, isTerminal, type Node, type Service, type Task } from '../../lib/domain/objects.ts';
-import type { DirtyCheck } from '../store/core/outdated.ts';
+import type { OutdatedCheck } from '../store/core/outdated.ts';
 import { exclusiveVolume } from '../store/core/volume-places.ts';
 import type { StoreView } from '../store/store.ts';
 import { isRunning } from './slots.ts';
-import { policyInForce } from './update-progress.ts';
+import { activePolicy } from './update-progress.ts';
 
 /** Reports whether the task's image and volumes are ready on its node. */
 export function isPrepared({ status }: Task): boolean {
@@ -23,29 +23,29 @@ export function wasPrepared(task: Task): boolean {
 }
 
 /**
- * Reports whether a new task starts while the old ones run. Otherwise they stop once the new one is prepared, as always
- * when only one task may use a volume.
+ * Reports whether a new task starts while the old tasks still run (start-first). Otherwise the old tasks stop once the
+ * new task is prepared. That is always the case when only one task may use a volume.
  */
 export function startsBeside(
   view: Pick<StoreView, 'volumes'>,
   service: Service,
   others: readonly Task[],
 ): boolean {
-  if (policyInForce(service).order !== 'start-first' || !others.some(isRunning)) return false;
+  if (activePolicy(service).order !== 'start-first' || !others.some(isRunning)) return false;
   return exclusiveVolume(view, service.spec) === undefined;
 }
 
 export interface SuccessionRules {
-  readonly isDirty: DirtyCheck;
+  readonly isOutdated: OutdatedCheck;
   readonly isLeaving: (task: Task) => boolean;
-  /** False while an update is paused, when no new version may start. */
-  readonly maySucceed: boolean;
+  /** False while an update is paused. */
+  readonly mayStartNewVersion: boolean;
 }
 
 /** Reports whether `next` replaces `current`: it has the new version, or only `current` must leave its node. */
-export function follows(next: Task, current: Task, rules: SuccessionRules): boolean {
-  const { isDirty, isLeaving, maySucceed } = rules;
+export function isSuccessorOf(next: Task, current: Task, rules: SuccessionRules): boolean {
+  const { isOutdated, isLeaving, mayStartNewVersion } = rules;
   if (next === current) return false;
-  if (isDirty(current) && !isDirty(next)) return maySucceed;
-  return isLeaving(current) && !isLeaving(next) && isDirty(current) === isDirty(next);
+  if (isOutdated(current) && !isOutdated(next)) return mayStartNewVersion;
+  return isLeaving(current) && !isLeaving(next) && isOutdated(current) === isOutdated(next);
 }

@@ -4,7 +4,7 @@ import { waitsForPredecessor } from '../../lib/services/sibling-tasks.ts';
 import { type Pass, put } from './pass.ts';
 import { reportBudgetWait } from './rebalance.ts';
 import { isRunning, type Slot, shutDown } from './slots.ts';
-import { follows, isPrepared, type SuccessionRules } from './succession.ts';
+import { isPrepared, isSuccessorOf, type SuccessionRules } from './succession.ts';
 
 interface SurplusContext {
   readonly pass: Pass;
@@ -12,6 +12,7 @@ interface SurplusContext {
   readonly budget: StopBudget;
 }
 
+/** Stops the unneeded tasks of each slot, as far as the disruption budget allows. */
 export function stopSurplus(
   { pass, service, budget }: SurplusContext,
   slots: readonly Slot[],
@@ -33,33 +34,36 @@ export function stopSurplus(
 
 /**
  * Returns the unneeded tasks of a slot, after a network partition or a start-first update. Keeps one running task,
- * preferably up to date, and its successor if it will be replaced. Without a running task, keeps the newest one and its
- * predecessor until it is prepared.
+ * preferably up to date, and its successor if it will be replaced. Without a running task, keeps the newest task and,
+ * until that task is prepared, its predecessor.
  */
 export function surplusTasks(wanted: readonly Task[], rules: SuccessionRules): readonly Task[] {
   if (wanted.length < 2) return [];
-  const { isDirty, isLeaving } = rules;
+  const { isOutdated, isLeaving } = rules;
   const running = wanted.filter(isRunning);
-  const upToDate = newestVersion(running.filter((task) => !isDirty(task) && !isLeaving(task)));
+  const upToDate = newestVersion(running.filter((task) => !isOutdated(task) && !isLeaving(task)));
   if (upToDate !== undefined) return wanted.filter((task) => task !== upToDate);
-  const current = currentTask(running, rules) ?? comingTask(wanted, rules);
-  const successor = wanted.findLast((task) => follows(task, current, rules));
+  const current = taskToKeepRunning(running, rules) ?? taskToKeepStarting(wanted, rules);
+  const successor = wanted.findLast((task) => isSuccessorOf(task, current, rules));
   return wanted.filter((task) => task !== current && task !== successor);
 }
 
-/** Returns the current task among the running ones; with equal versions, one that stays on its node. */
-function currentTask(running: readonly Task[], { isLeaving }: SuccessionRules): Task | undefined {
+/** Returns the running task to keep: the newest version, preferably a task that is not leaving its node. */
+function taskToKeepRunning(running: readonly Task[], { isLeaving }: SuccessionRules): Task | undefined {
   const newest = newestVersion(running);
   const staying = newestVersion(running.filter((task) => !isLeaving(task)));
   return staying !== undefined && staying.specVersion === newest?.specVersion ? staying : newest;
 }
 
-/** Returns the current task when none is running: the newest version, unless an old one would start earlier. */
-function comingTask(wanted: readonly Task[], { isDirty, maySucceed }: SuccessionRules): Task {
-  const newest = wanted.findLast((task) => !isDirty(task));
-  const before = wanted.findLast((task) => isDirty(task) && !waitsForPredecessor(task));
-  if (newest !== undefined && maySucceed && isPrepared(newest)) return newest;
-  return before ?? newest ?? (wanted.at(-1) as Task);
+/** Returns the task to keep when none is running: the newest version, unless an old task would start earlier. */
+function taskToKeepStarting(
+  wanted: readonly Task[],
+  { isOutdated, mayStartNewVersion }: SuccessionRules,
+): Task {
+  const newest = wanted.findLast((task) => !isOutdated(task));
+  const oldTask = wanted.findLast((task) => isOutdated(task) && !waitsForPredecessor(task));
+  if (newest !== undefined && mayStartNewVersion && isPrepared(newest)) return newest;
+  return oldTask ?? newest ?? (wanted.at(-1) as Task);
 }
 
 /** Returns the oldest task of the newest version. */
@@ -84,7 +88,7 @@ interface RankedSlot {
  * are not running first, then the highest slot (swarmkit `orchestrator/replicated`, `slotsByRunningState` and
  * `slotsByNode`).
  */
-export function slotsToGiveUp(filled: readonly Slot[], count: number): readonly Slot[] {
+export function slotsToRemove(filled: readonly Slot[], count: number): readonly Slot[] {
   if (count <= 0) return [];
   return rankSlots(filled)
     .sort(

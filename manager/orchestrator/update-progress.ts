@@ -9,21 +9,22 @@ import {
 } from '../../lib/domain/objects.ts';
 import { taskPlace } from '../../lib/identifiers.ts';
 import { endedByItself, mayRestart } from '../../lib/services/restart-rule.ts';
-import type { DirtyCheck } from '../store/core/outdated.ts';
+import type { OutdatedCheck } from '../store/core/outdated.ts';
 import { endedWithin, groupSlots, isRunning, type Slot, slotPhase } from './slots.ts';
 
 /**
- * The update state of a slot. clean: nothing to do. dirty: still to be updated. changing: its new task is starting or
- * in the delay after that, and counts towards the parallelism. retrying: its new task failed and is retried beside the
- * old one. stuck: its new task failed permanently beside the old one.
+ * The update state of a slot. `up-to-date`: nothing to do. `outdated`: still to be updated. `changing`: the new task is
+ * starting, or the update delay after its start has not passed; the slot counts towards the parallelism. `retrying`:
+ * the new task failed and is retried while the old task runs. `stuck`: the new task failed permanently while the old
+ * task runs.
  */
-export type SlotUpdateState = 'clean' | 'dirty' | 'changing' | 'retrying' | 'stuck';
+export type SlotUpdateState = 'up-to-date' | 'outdated' | 'changing' | 'retrying' | 'stuck';
 
 export interface SlotProgress {
   readonly slot: Slot;
   readonly state: SlotUpdateState;
   /** True when the slot is or was part of the update. */
-  readonly isPart: boolean;
+  readonly isInUpdate: boolean;
   /** The time at which the slot's new task started or failed. */
   readonly settledAtMs?: number;
   /** The time at which the slot's new task counts as failed if it is not running. */
@@ -32,7 +33,7 @@ export interface SlotProgress {
   readonly failed?: Task;
 }
 
-export function policyInForce(service: Service): UpdatePolicy {
+export function activePolicy(service: Service): UpdatePolicy {
   return service.updateStatus?.state === 'rollback_started' ? service.spec.rollback : service.spec.update;
 }
 
@@ -53,19 +54,19 @@ export function monitorMs(policy: UpdatePolicy): number {
   return policy.delayMs >= policy.monitorMs ? policy.delayMs + 1_000 : policy.monitorMs;
 }
 
-/** Returns the update state of every slot, except those in `skip`. */
+/** Returns the update state of every slot, except the slots for which `shouldSkip` returns true. */
 export function measureProgress(
   service: Service,
   tasks: readonly Task[],
-  isDirty: DirtyCheck,
+  isOutdated: OutdatedCheck,
   nowMs: number,
-  skip: (slot: Slot) => boolean,
+  shouldSkip: (slot: Slot) => boolean,
 ): readonly SlotProgress[] {
-  const policy = policyInForce(service);
+  const policy = activePolicy(service);
   const progress: SlotProgress[] = [];
   for (const slot of groupSlots(tasks).values()) {
-    if (slot.tasks.length > 0 && !skip(slot))
-      progress.push(measureSlot(service, policy, slot, isDirty, nowMs));
+    if (slot.tasks.length > 0 && !shouldSkip(slot))
+      progress.push(measureSlot(service, policy, slot, isOutdated, nowMs));
   }
   return progress;
 }
@@ -74,7 +75,7 @@ function measureSlot(
   service: Service,
   policy: UpdatePolicy,
   slot: Slot,
-  isDirty: DirtyCheck,
+  isOutdated: OutdatedCheck,
   nowMs: number,
 ): SlotProgress {
   const attempts = attemptsInSlot(service, slot);
@@ -82,27 +83,27 @@ function measureSlot(
   const decisive = decisiveAttempt(attempts);
   const settledAtMs =
     decisive === undefined ? undefined : (decisive.runningSinceMs ?? decisive.statusAppliedAtMs);
-  const coming = comingTask(slot, isDirty);
+  const starting = startingTask(slot, isOutdated);
   // Replacing a task that never ran does not extend the deadline.
-  const awaited = decisive === undefined && isChanged ? attempts[0] : coming;
+  const awaited = decisive === undefined && isChanged ? attempts[0] : starting;
   const deadlineAtMs = awaited === undefined ? undefined : deadlineOf(service, policy, slot, awaited);
   const isLate = deadlineAtMs !== undefined && nowMs >= deadlineAtMs;
-  const state = stateOfSlot(slot, isDirty, {
+  const state = stateOfSlot(slot, isOutdated, {
     isChanged,
     // A task that ran and then lost its node is not a failure of the update.
-    isComing: coming !== undefined && !(isLate && decisive !== undefined),
+    isStarting: starting !== undefined && !(isLate && decisive !== undefined),
     isSettled: settledAtMs !== undefined,
     isDelayOver: settledAtMs !== undefined && nowMs >= settledAtMs + policy.delayMs,
     lastAttempt: attempts.at(-1),
   });
   const isFailure =
     isChanged && decisive !== undefined && !isDone(decisive) && endedWithin(decisive, monitorMs(policy));
-  const late = isLate && decisive === undefined ? (attempts.at(-1) ?? coming) : undefined;
+  const late = isLate && decisive === undefined ? (attempts.at(-1) ?? starting) : undefined;
   const failed = isFailure ? decisive : late;
   return {
     slot,
     state,
-    isPart: isChanged || state !== 'clean',
+    isInUpdate: isChanged || state !== 'up-to-date',
     ...(isChanged && settledAtMs !== undefined ? { settledAtMs } : {}),
     ...(deadlineAtMs === undefined ? {} : { deadlineAtMs }),
     ...(failed === undefined ? {} : { failed }),
@@ -128,38 +129,38 @@ function isDone(task: Task): boolean {
 
 interface SlotFacts {
   readonly isChanged: boolean;
-  readonly isComing: boolean;
+  readonly isStarting: boolean;
   readonly isSettled: boolean;
   /** True when the delay after the new task is over. */
   readonly isDelayOver: boolean;
   readonly lastAttempt: Task | undefined;
 }
 
-function stateOfSlot(slot: Slot, isDirty: DirtyCheck, facts: SlotFacts): SlotUpdateState {
+function stateOfSlot(slot: Slot, isOutdated: OutdatedCheck, facts: SlotFacts): SlotUpdateState {
   // An empty slot is judged by its last task, which may have ended permanently with the old version.
   const current = slot.wanted.length > 0 ? slot.wanted : slot.tasks.slice(-1);
-  const hasDirty = current.some(isDirty);
-  const hasClean = current.some((task) => !isDirty(task));
-  if (hasClean && (facts.isComing || (facts.isChanged && !facts.isSettled))) return 'changing';
-  if (hasDirty && hasClean) return facts.isChanged ? 'retrying' : 'changing';
-  if (!hasDirty) return facts.isChanged && !facts.isDelayOver ? 'changing' : 'clean';
+  const hasOutdated = current.some(isOutdated);
+  const hasUpToDate = current.some((task) => !isOutdated(task));
+  if (hasUpToDate && (facts.isStarting || (facts.isChanged && !facts.isSettled))) return 'changing';
+  if (hasOutdated && hasUpToDate) return facts.isChanged ? 'retrying' : 'changing';
+  if (!hasOutdated) return facts.isChanged && !facts.isDelayOver ? 'changing' : 'up-to-date';
   const { lastAttempt } = facts;
   const isSpent = facts.isChanged && lastAttempt !== undefined && !mayRestart(lastAttempt);
   if (isSpent) return 'stuck';
-  return slotPhase(slot) === 'vacant' ? 'clean' : 'dirty';
+  return slotPhase(slot) === 'vacant' ? 'up-to-date' : 'outdated';
 }
 
 /**
- * Returns the first up-to-date task that is still starting, even if it is older than the update: scaling a service
- * restarts its update, and a rollback may need tasks from the start of the update.
+ * Returns the first up-to-date task that is still starting, even if it is older than the update. That happens when
+ * scaling restarts the update, or when a rollback reuses a task from the start of the update.
  */
-function comingTask(slot: Slot, isDirty: DirtyCheck): Task | undefined {
+function startingTask(slot: Slot, isOutdated: OutdatedCheck): Task | undefined {
   return slot.wanted.find(
     (task) =>
       task.runningSinceMs === undefined &&
       task.restarts === undefined &&
       !isTerminal(task.status.state) &&
-      !isDirty(task) &&
+      !isOutdated(task) &&
       slot.tasks.some(({ specVersion }) => specVersion !== task.specVersion),
   );
 }
@@ -179,30 +180,33 @@ function predecessorInSlot(service: Service, slot: Slot): Task | undefined {
 
 /**
  * Returns the attempt that determines the result for the slot: the first that ran or ended by itself. Restarts do not
- * count, nor tasks that were stopped or lost before they ran.
+ * count, and neither do tasks that were stopped or lost before they ran.
  */
 function decisiveAttempt(attempts: readonly Task[]): Task | undefined {
   return attempts.find((task) => task.runningSinceMs !== undefined || endedByItself(task));
 }
 
 /** Returns the ended tasks that an update still needs to judge the slot; the reaper keeps them. */
-export function updateEvidence(service: Service, slot: Slot): readonly (Task | undefined)[] {
+export function tasksNeededByUpdate(service: Service, slot: Slot): readonly (Task | undefined)[] {
   if (!isUpdating(service)) return [];
   return [decisiveAttempt(attemptsInSlot(service, slot)), predecessorInSlot(service, slot)];
 }
 
 /** Returns a message about what blocks the update; undefined without an obstacle. */
-export function obstacle(progress: readonly SlotProgress[], isDirty: DirtyCheck): string | undefined {
+export function blockingReason(
+  progress: readonly SlotProgress[],
+  isOutdated: OutdatedCheck,
+): string | undefined {
   for (const { slot, state } of progress) {
     if (state !== 'changing' && state !== 'retrying') continue;
     const waiting = slot.wanted.find(({ status }) => status.waitsFor === 'budget');
     if (waiting !== undefined) return `${taskPlace(waiting)} ${waiting.status.message}`;
-    const coming = slot.wanted.findLast((task) => !isDirty(task) && !isRunning(task));
-    if (coming === undefined) continue;
-    const reason = waitingReason(coming);
-    if (reason !== undefined) return `waiting for ${taskPlace(coming)}: ${reason}`;
+    const starting = slot.wanted.findLast((task) => !isOutdated(task) && !isRunning(task));
+    if (starting === undefined) continue;
+    const reason = waitingReason(starting);
+    if (reason !== undefined) return `waiting for ${taskPlace(starting)}: ${reason}`;
     if (state === 'retrying') {
-      const failed = slot.tasks.findLast((task) => !isDirty(task) && endedByItself(task));
+      const failed = slot.tasks.findLast((task) => !isOutdated(task) && endedByItself(task));
       if (failed !== undefined) return `trying again after ${describeFailure(failed)}`;
     }
   }
@@ -220,12 +224,12 @@ function waitingReason(task: Task): string | undefined {
 /** Describes a failure: `web.1 exited with code 3`. */
 export function describeFailure(task: Task): string {
   const { state, error, message, container, health } = task.status;
-  const place = taskPlace(task);
+  const taskLabel = taskPlace(task);
   const { exitCode = 0, oomKilled = false } = container ?? {};
-  if (oomKilled) return `${place} was killed at its memory limit`;
+  if (oomKilled) return `${taskLabel} was killed at its memory limit`;
   // An unhealthy container ends by its stop signal.
   if (state === 'FAILED' && exitCode > 0 && health !== 'unhealthy')
-    return `${place} exited with code ${exitCode}`;
+    return `${taskLabel} exited with code ${exitCode}`;
   const reason = isTerminal(state) ? error || message : '';
-  return reason === '' || reason === 'failed' ? `${place} failed` : `${place} failed: ${reason}`;
+  return reason === '' || reason === 'failed' ? `${taskLabel} failed` : `${taskLabel} failed: ${reason}`;
 }

@@ -14,12 +14,12 @@ import { stopBudget } from '../../lib/services/disruption-budget.ts';
 import { isReleasing } from '../../lib/services/release.ts';
 import { waitsForPredecessor } from '../../lib/services/sibling-tasks.ts';
 import { hostPortKeys } from '../store/core/node-use.ts';
-import { createDirtyCheck, type DirtyCheck } from '../store/core/outdated.ts';
+import { createOutdatedCheck, type OutdatedCheck } from '../store/core/outdated.ts';
 import { createPlacementCheck, type PlacementCheck } from '../store/core/placement-check.ts';
 import { revisionChanges } from '../store/core/service-revisions.ts';
 import type { Decide, StoreView } from '../store/store.ts';
 import { createDependencyCheck, type DependencyCheck, withDependents } from './dependents.ts';
-import { takesGlobal } from './global.ts';
+import { needsGlobalTask } from './global.ts';
 import { countLateStarts, replaceOldTasks } from './handover.ts';
 import {
   addChanges,
@@ -33,18 +33,18 @@ import {
   wakeAt,
 } from './pass.ts';
 import { firstDesiredState } from './promotion.ts';
-import { createTurns, isPaced, tasksComingUp } from './rebalance.ts';
+import { createTurns, isPaced, startingTasks } from './rebalance.ts';
 import { beginRelease } from './releases.ts';
 import { createTask, groupSlots, isRunning, type Slot, slotKeyOf, slotPhase } from './slots.ts';
 import { startsBeside } from './succession.ts';
 import {
+  activePolicy,
+  blockingReason,
   describeFailure,
   isPaused,
   isUpdating,
   measureProgress,
   monitorMs,
-  obstacle,
-  policyInForce,
   type SlotProgress,
 } from './update-progress.ts';
 
@@ -64,33 +64,37 @@ export const decideUpdate: Decide = (view, context, focus) => {
       continue;
     }
     if (isHeldBack(service) || isReleasing(service)) continue;
-    const isDirty = createDirtyCheck(view, service, placement);
-    const skip = slotFilter(view, service, placement);
-    if (isUpdating(service)) advance(scope, dependencies, isDirty, skip);
-    else startIfDue(scope, isDirty, skip);
+    const isOutdated = createOutdatedCheck(view, service, placement);
+    const shouldSkip = slotFilter(view, service, placement);
+    if (isUpdating(service)) advance(scope, dependencies, isOutdated, shouldSkip);
+    else startIfDue(scope, isOutdated, shouldSkip);
   }
   return dependencies.hasDependencies() ? { ...toDecision(pass), waitsFor: 'anything' } : toDecision(pass);
 };
 
-/** Skips the slots of nodes that accept no new task of a global service. */
+/** Returns a function that tells which slots to skip: those on nodes that accept no new task of a global service. */
 function slotFilter(view: StoreView, service: Service, placement: PlacementCheck): (slot: Slot) => boolean {
   if (service.spec.mode.kind === 'replicated') return () => false;
   return (slot) => {
     const node = view.nodes.get(String(slot.key));
-    return node === undefined || !takesGlobal(service, node, placement);
+    return node === undefined || !needsGlobalTask(service, node, placement);
   };
 }
 
-function startIfDue(scope: ServicePass, isDirty: DirtyCheck, skip: (slot: Slot) => boolean): void {
+function startIfDue(
+  scope: ServicePass,
+  isOutdated: OutdatedCheck,
+  shouldSkip: (slot: Slot) => boolean,
+): void {
   const { pass, view, context, service } = scope;
   // Only the user can continue a paused update.
   if (isPaused(service)) return;
   const tasks = view.tasksOfService(service.id);
   const isDue =
-    tasks.some(isDirty) &&
-    [...groupSlots(tasks).values()].some((slot) => !skip(slot) && isSlotDirty(slot, isDirty));
+    tasks.some(isOutdated) &&
+    [...groupSlots(tasks).values()].some((slot) => !shouldSkip(slot) && isSlotOutdated(slot, isOutdated));
   if (!isDue) {
-    markProven(scope, isDirty);
+    markProven(scope, isOutdated);
     return;
   }
   const updateStatus: UpdateStatus = {
@@ -98,74 +102,74 @@ function startIfDue(scope: ServicePass, isDirty: DirtyCheck, skip: (slot: Slot) 
     startedAtMs: context.nowMs,
     message: 'update in progress',
   };
-  put(pass, beginRelease(view, context, service, isDirty) ?? { ...service, updateStatus });
+  put(pass, beginRelease(view, context, service, isOutdated) ?? { ...service, updateStatus });
 }
 
-function isSlotDirty(slot: Slot, isDirty: DirtyCheck): boolean {
-  if (slot.wanted.length > 0) return slot.wanted.some(isDirty);
+function isSlotOutdated(slot: Slot, isOutdated: OutdatedCheck): boolean {
+  if (slot.wanted.length > 0) return slot.wanted.some(isOutdated);
   const newest = slot.tasks.at(-1);
-  return newest !== undefined && slotPhase(slot) === 'spent' && isDirty(newest);
+  return newest !== undefined && slotPhase(slot) === 'spent' && isOutdated(newest);
 }
 
 function advance(
   scope: ServicePass,
   dependencies: DependencyCheck,
-  isDirty: DirtyCheck,
-  skip: (slot: Slot) => boolean,
+  isOutdated: OutdatedCheck,
+  shouldSkip: (slot: Slot) => boolean,
 ): void {
   const { pass, view, context, service } = scope;
   const tasks = view.tasksOfService(service.id);
-  const progress = measureProgress(service, tasks, isDirty, context.nowMs, skip);
+  const progress = measureProgress(service, tasks, isOutdated, context.nowMs, shouldSkip);
   if (stopOnFailures(scope, progress)) return;
   const changing = progress.filter((entry) => entry.state === 'changing');
-  const dirty = progress.filter((entry) => entry.state === 'dirty');
-  const { parallelism, delayMs } = policyInForce(service);
+  const outdated = progress.filter((entry) => entry.state === 'outdated');
+  const { parallelism, delayMs } = activePolicy(service);
   const limit = parallelism === 0 ? Number.POSITIVE_INFINITY : parallelism;
-  const moving = movingSlots(scope, isDirty);
-  const available = Math.max(0, limit - changing.length - countLateStarts(progress, isDirty));
-  const room = Math.max(0, available - moving.size);
+  const moving = movingSlots(scope, isOutdated);
+  const available = Math.max(0, limit - changing.length - countLateStarts(progress, isOutdated));
+  const remainingParallelism = Math.max(0, available - moving.size);
   // Moving slots already count towards the parallelism.
-  const dirtyMoving = dirty.filter(({ slot }) => moving.has(slot.key)).slice(0, available);
-  const others = dirty.filter(({ slot }) => !moving.has(slot.key));
-  for (const { slot } of [...dirtyMoving, ...sortForUpdate(others).slice(0, room)]) {
+  const outdatedMoving = outdated.filter(({ slot }) => moving.has(slot.key)).slice(0, available);
+  const others = outdated.filter(({ slot }) => !moving.has(slot.key));
+  for (const { slot } of [...outdatedMoving, ...sortForUpdate(others).slice(0, remainingParallelism)]) {
     if (isFull(pass)) return;
     replaceSlot(scope, slot);
   }
   replaceOldTasks(pass, progress, {
     service,
-    isDirty,
+    isOutdated,
     nowMs: context.nowMs,
-    room: room - Math.min(room, others.length),
+    remainingParallelism: remainingParallelism - Math.min(remainingParallelism, others.length),
     budget: stopBudget(service, tasks, view.nodes),
     turns: createTurns(scope, parallelism),
     view,
     mayStart: () => dependencies.areMet(service),
-    mustGiveWay: () => waitsInCircle(view, service),
+    mustStopFirst: () => hasPortDeadlock(view, service),
   });
   for (const { settledAtMs, deadlineAtMs = 0 } of changing) {
     if (deadlineAtMs > context.nowMs) wakeAt(pass, deadlineAtMs);
     // A slot that is still changing after this time waits for another task, not for a timer.
-    const overAtMs = (settledAtMs ?? 0) + delayMs;
-    if (overAtMs > context.nowMs) wakeAt(pass, overAtMs);
+    const delayEndMs = (settledAtMs ?? 0) + delayMs;
+    if (delayEndMs > context.nowMs) wakeAt(pass, delayEndMs);
   }
-  if (dirty.length === 0 && changing.length === 0) finish(scope, progress, isDirty);
-  else showProgress(pass, service, obstacle(progress, isDirty) ?? dependencies.unmet(service));
+  if (outdated.length === 0 && changing.length === 0) finish(scope, progress, isOutdated);
+  else showProgress(pass, service, blockingReason(progress, isOutdated) ?? dependencies.unmet(service));
 }
 
 /** Returns the slots whose old task is moving to another node, which also count towards the parallelism. */
-function movingSlots(scope: ServicePass, isDirty: DirtyCheck): ReadonlySet<Slot['key']> {
+function movingSlots(scope: ServicePass, isOutdated: OutdatedCheck): ReadonlySet<Slot['key']> {
   const { view, service } = scope;
   if (!isPaced(service)) return new Set();
   const running = new Set(view.tasksOfService(service.id).filter(isRunning).map(slotKeyOf));
   const isMove = (task: Task): boolean =>
-    isDirty(task) && (task.inPlace === true || running.has(slotKeyOf(task)));
-  return new Set(tasksComingUp(scope).filter(isMove).map(slotKeyOf));
+    isOutdated(task) && (task.inPlace === true || running.has(slotKeyOf(task)));
+  return new Set(startingTasks(scope).filter(isMove).map(slotKeyOf));
 }
 
 /** Sorts slots without a running task first, because updating them interrupts nothing. */
-function sortForUpdate(dirty: readonly SlotProgress[]): readonly SlotProgress[] {
+function sortForUpdate(outdated: readonly SlotProgress[]): readonly SlotProgress[] {
   const rank = (entry: SlotProgress): number => (entry.slot.wanted.some(isRunning) ? 1 : 0);
-  return [...dirty].sort((left, right) => rank(left) - rank(right) || compareKeys(left.slot, right.slot));
+  return [...outdated].sort((left, right) => rank(left) - rank(right) || compareKeys(left.slot, right.slot));
 }
 
 function compareKeys(left: Slot, right: Slot): number {
@@ -193,10 +197,10 @@ function stopOnFailures(
   { pass, view, context, service }: ServicePass,
   progress: readonly SlotProgress[],
 ): boolean {
-  const policy = policyInForce(service);
+  const policy = activePolicy(service);
   const failures = progress.filter((entry) => entry.failed !== undefined);
   const failed = failures[0]?.failed;
-  const total = progress.filter((entry) => entry.isPart).length;
+  const total = progress.filter((entry) => entry.isInUpdate).length;
   if (policy.failureAction === 'continue' || failed === undefined) return false;
   if (failures.length / total <= policy.maxFailureRatio) return false;
   const cause = causeOf(failed);
@@ -223,9 +227,9 @@ function causeOf(failed: Task): string {
   return describeFailure(failed);
 }
 
-/** Returns the service with its previous specification, which is then cleared: only one automatic rollback. */
+/** Restores the previous specification and clears `previousSpec`, so that there is only one automatic rollback. */
 function rolledBack(service: Service, nowMs: number, reason: string): Service {
-  const { previousSpec, unproven: _left, ...rest } = withoutCommands(service);
+  const { previousSpec, unproven: _, ...rest } = withoutCommands(service);
   return {
     ...rest,
     spec: withStateOf(service.spec, previousSpec ?? service.spec),
@@ -243,24 +247,24 @@ function pause(pass: Pass, service: Service, message: string): void {
 function finish(
   { pass, context, service }: ServicePass,
   progress: readonly SlotProgress[],
-  isDirty: DirtyCheck,
+  isOutdated: OutdatedCheck,
 ): void {
-  const policy = policyInForce(service);
+  const policy = activePolicy(service);
   const kind = service.updateStatus?.state === 'rollback_started' ? 'rollback' : 'update';
   if (progress.some((entry) => entry.state === 'retrying')) {
-    showProgress(pass, service, obstacle(progress, isDirty));
+    showProgress(pass, service, blockingReason(progress, isOutdated));
     return;
   }
   const stuck = progress.find((entry) => entry.state === 'stuck');
-  const failed = stuck?.slot.tasks.findLast((task) => !isDirty(task));
+  const failed = stuck?.slot.tasks.findLast((task) => !isOutdated(task));
   if (failed !== undefined) {
-    const why = `${kind} paused: ${describeFailure(failed)}`;
-    pause(pass, service, `${why}, and its restart policy allows no more restarts`);
+    const message = `${kind} paused: ${describeFailure(failed)}`;
+    pause(pass, service, `${message}, and its restart policy allows no more restarts`);
     return;
   }
   const settled = progress.flatMap((entry) => (entry.settledAtMs === undefined ? [] : [entry.settledAtMs]));
-  const watchMs = policy.failureAction === 'continue' ? 0 : monitorMs(policy);
-  const doneAtMs = Math.max(0, ...settled) + watchMs;
+  const monitorTimeMs = policy.failureAction === 'continue' ? 0 : monitorMs(policy);
+  const doneAtMs = Math.max(0, ...settled) + monitorTimeMs;
   if (settled.length > 0 && context.nowMs < doneAtMs) {
     wakeAt(pass, doneAtMs);
     showProgress(pass, service, undefined);
@@ -272,12 +276,12 @@ function finish(
   setStatus(pass, service, state, reason ?? `${kind} completed`, context.nowMs);
 }
 
-function showProgress(pass: Pass, service: Service, obstacle: string | undefined): void {
+function showProgress(pass: Pass, service: Service, blocker: string | undefined): void {
   const status = service.updateStatus;
   if (status === undefined) return;
   const { state, reason } = status;
   const inProgress = state === 'rollback_started' ? 'rollback in progress' : 'update in progress';
-  const message = obstacle === undefined ? (reason ?? inProgress) : `${inProgress}, ${obstacle}`;
+  const message = blocker === undefined ? (reason ?? inProgress) : `${inProgress}, ${blocker}`;
   setStatus(pass, service, state, message);
 }
 
@@ -300,14 +304,14 @@ function setStatus(
  * Records that the current specification works, so that a later rollback may return to it: one of its tasks ran for the
  * monitor time or completed. Only called when no update is due.
  */
-function markProven({ pass, view, context, service }: ServicePass, isDirty: DirtyCheck): void {
+function markProven({ pass, view, context, service }: ServicePass, isOutdated: OutdatedCheck): void {
   if (service.unproven !== 'spec') return;
   const { nowMs } = context;
-  const watchMs = monitorMs(service.spec.update);
+  const monitorTimeMs = monitorMs(service.spec.update);
   const provenTimes = view.tasksOfService(service.id).flatMap((task) => {
-    if (isDirty(task)) return [];
+    if (isOutdated(task)) return [];
     if (task.status.state === 'COMPLETE') return [task.statusAppliedAtMs];
-    return isRunning(task) && task.runningSinceMs !== undefined ? [task.runningSinceMs + watchMs] : [];
+    return isRunning(task) && task.runningSinceMs !== undefined ? [task.runningSinceMs + monitorTimeMs] : [];
   });
   if (provenTimes.length === 0) return;
   const provenAtMs = Math.min(...provenTimes);
@@ -315,7 +319,7 @@ function markProven({ pass, view, context, service }: ServicePass, isDirty: Dirt
     wakeAt(pass, provenAtMs);
     return;
   }
-  const { unproven: _done, ...proven } = service;
+  const { unproven: _, ...proven } = service;
   put(pass, proven);
 }
 
@@ -342,8 +346,8 @@ function usesPorts(view: StoreView, serviceId: string, ports: ReadonlySet<string
     );
 }
 
-/** Reports whether services wait for each other's host ports in a circle, so that an old task must stop first. */
-function waitsInCircle(view: StoreView, { id }: Service): boolean {
+/** Reports whether services wait for each other's host ports in a cycle, so that an old task must stop first. */
+function hasPortDeadlock(view: StoreView, { id }: Service): boolean {
   const visited = new Set<string>();
   const queue = [id];
   for (let waiting = queue.pop(); waiting !== undefined; waiting = queue.pop()) {

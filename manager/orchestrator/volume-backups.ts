@@ -5,7 +5,8 @@ import { createPass, put, toDecision, wakeAt } from './pass.ts';
 
 /**
  * Begins the backups that are due. A run is stored before it starts, together with the next time, so that a new leader
- * continues it and never repeats or forgets one. Of the backups that were due without a leader, only one is made.
+ * continues it and never repeats or forgets one. If several runs became due while there was no leader, only one is
+ * started.
  */
 export const decideBackups: Decide = (view, { nowMs, newId }) => {
   const pass = createPass();

@@ -3,7 +3,7 @@ import { type Change, isTerminal, type Task, type Volume } from '../../lib/domai
 import { servicesMounting } from '../store/core/volume-places.ts';
 import type { StoreView } from '../store/store.ts';
 
-/** A move ends unsuccessfully when the tasks have not changed nodes after this time. */
+/** A move fails if the tasks have not moved to the new node after this time. */
 const MAX_SWITCH_MS = 10 * 60_000;
 
 export type MoveStep =
@@ -56,7 +56,7 @@ export function nextMoveStep(view: StoreView, volumes: readonly Volume[], nowMs:
   return { kind: 'fail', problem: `${staying.serviceName} did not change nodes in time: ${reason}` };
 }
 
-/** Returns the changes after the volumes were copied while in use: their tasks change nodes now. */
+/** Returns the changes that start moving the tasks, once the volumes have been copied while in use. */
 export function beginSwitch(view: StoreView, moveId: string, nowMs: number): readonly Change[] {
   return volumesOfMove(view, moveId).flatMap((volume) =>
     volume.move === undefined
@@ -70,7 +70,7 @@ export function beginSwitch(view: StoreView, moveId: string, nowMs: number): rea
   );
 }
 
-/** After a problem the volumes stay on their old node. */
+/** Returns the changes that end a move. If the move failed with `problem`, the volumes stay on their old node. */
 export function endMove(view: StoreView, moveId: string, nowMs: number, problem?: string): readonly Change[] {
   return volumesOfMove(view, moveId).flatMap(({ move, ...volume }) => {
     if (move === undefined) return [];

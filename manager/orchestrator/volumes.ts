@@ -1,20 +1,21 @@
 import { isWanted, type Task, type Volume } from '../../lib/domain/objects.ts';
 import { isPerNode } from '../../lib/services/service-mode.ts';
-import { goneAtMs, servicesMounting } from '../store/core/volume-places.ts';
+import { countsAsRemovedAtMs, servicesMounting } from '../store/core/volume-places.ts';
 import type { Decide, StoreView } from '../store/store.ts';
 import { stoppedByManagers } from './leaving.ts';
 import { createPass, put, remove, toDecision, wakeAt } from './pass.ts';
 import { isPrepared, wasPrepared } from './succession.ts';
 
 /**
- * Records the node of each volume: the one where the first task has prepared it. A volume whose node was removed from the
- * cluster is free again. The record of a removed volume is removed when nothing needs it.
+ * Records the node of each volume: the one where the first task has prepared it. If that node is removed from the
+ * cluster, the volume may be created on any node again. Deletes the record of a volume that no longer exists on its
+ * node and that no service mounts.
  */
 export const decideVolumes: Decide = (view, { nowMs }) => {
   const pass = createPass();
   for (const volume of view.volumes.values()) {
     if (volume.spec.scope !== 'one-node' || volume.move !== undefined) continue;
-    const untilMs = goneAtMs(view, volume);
+    const untilMs = countsAsRemovedAtMs(view, volume);
     if (untilMs !== undefined) {
       if (nowMs < untilMs) wakeAt(pass, untilMs);
       else remove(pass, volume);
@@ -38,8 +39,8 @@ function firstNodeOf(view: StoreView, { spec, updatedAtMs }: Volume): string | u
 }
 
 /**
- * Stops the tasks that use a held volume. The other controllers leave their services alone until the hold ends, so that
- * no task starts meanwhile. Jobs are not interrupted.
+ * Stops the tasks that use a volume that is held for a backup or restore. The other controllers leave their services
+ * alone until the hold ends, so that no task starts meanwhile. Jobs are not interrupted.
  */
 export const decideHolds: Decide = (view) => {
   const pass = createPass();

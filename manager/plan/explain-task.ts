@@ -15,12 +15,12 @@ const NO_PLACEMENT: PlacementExplanation = { nodes: 0, fitting: 0, filters: [], 
 
 /** Returns the newest task of a slot (`web.3`, or `web.NODE` for a global service), preferring wanted ones. */
 export function findTaskOfSlot(view: StoreView, reference: string): Task {
-  const [name = '', place] = reference.split(/\.(.*)/, 2);
+  const [name = '', slotOrNode] = reference.split(/\.(.*)/, 2);
   const service = findOneNamed(view.services.values(), ({ spec }) => spec.name, name);
-  if (service === undefined || place === undefined) return findTask(view, reference);
+  if (service === undefined || slotOrNode === undefined) return findTask(view, reference);
   const tasks = view.tasksOfService(service.id).filter(({ slot, nodeId }) => {
-    if (slot > 0) return String(slot) === place;
-    return nodeId === place || view.nodes.get(nodeId)?.description?.hostname === place;
+    if (slot > 0) return String(slot) === slotOrNode;
+    return nodeId === slotOrNode || view.nodes.get(nodeId)?.description?.hostname === slotOrNode;
   });
   return tasks.findLast(isWanted) ?? tasks.at(-1) ?? findTask(view, reference);
 }
@@ -38,8 +38,8 @@ export function explainTask(view: StoreView, task: Task, nowMs: number): TaskExp
 }
 
 function statusText({ status }: Task): string {
-  const words = status.error ?? status.message;
-  return words === '' ? '' : `: ${words}`;
+  const detail = status.error ?? status.message;
+  return detail === '' ? '' : `: ${detail}`;
 }
 
 function endReason(task: Task): string {

@@ -23,7 +23,7 @@ import {
 import type { DecisionContext, StoreView } from '../store/store.ts';
 
 const OBJECTS_PER_SLICE = 1_000;
-/** The forecast ends at an update that would continue after this time. */
+/** The forecast ends if the next step of an update is more than this time away. */
 const MAX_PAUSE_MS = 6 * 3_600_000;
 const MAX_ROUNDS = 20_000;
 
@@ -37,7 +37,7 @@ export interface Forecast<T> {
   readonly isCutShort: boolean;
 }
 
-interface World {
+interface Simulation {
   readonly state: MemoryState;
   readonly view: StoreView;
   readonly context: { nowMs: number; readonly newId: () => string };
@@ -63,13 +63,13 @@ export function* forecastChange<T>(
   }
   state.index = index;
   const agents = createInstantAgents(objects);
-  const world: World = {
+  const simulation: Simulation = {
     state,
     view: viewOfState(state),
     context: { nowMs: start.nowMs, newId: start.newId },
     apply(changes) {
       if (changes.length === 0) return;
-      const proposedAtMs = world.context.nowMs;
+      const proposedAtMs = simulation.context.nowMs;
       const updates = changes.map(withoutDeployment);
       agents.update(applyTransaction(state, { changes: updates, proposedAtMs }, state.index + 1));
     },
@@ -78,16 +78,18 @@ export function* forecastChange<T>(
   const untimedControllers = controllers.filter(
     ({ name }) => !['schedules', 'deploy-commands'].includes(name),
   );
-  const round = createRound(world, untimedControllers, () => agents.reports(world.view, world.context.nowMs));
-  yield* runUntilStable(world, round);
-  const before = placedTasks(world.view);
-  const { changes, result } = rule(world.view);
-  world.apply(changes);
-  const isStable = yield* runUntilStable(world, round);
-  return { result, before, after: placedTasks(world.view), isCutShort: !isStable };
+  const round = createRound(simulation, untimedControllers, () =>
+    agents.reports(simulation.view, simulation.context.nowMs),
+  );
+  yield* runUntilStable(simulation, round);
+  const before = placedTasks(simulation.view);
+  const { changes, result } = rule(simulation.view);
+  simulation.apply(changes);
+  const isStable = yield* runUntilStable(simulation, round);
+  return { result, before, after: placedTasks(simulation.view), isCutShort: !isStable };
 }
 
-/** Commands for deploys are assumed to succeed at once. */
+/** Removes the deployment state, because a forecast assumes that deploy commands succeed at once. */
 function withoutDeployment(change: Change): Change {
   if (change.kind !== 'put' || change.object.kind !== 'service') return change;
   const { deployment: _, ...object } = change.object;
@@ -101,7 +103,7 @@ interface Round {
 }
 
 function createRound(
-  { view, context, apply }: World,
+  { view, context, apply }: Simulation,
   controllers: readonly Controller[],
   reports: () => readonly Change[],
 ): Round {
@@ -113,7 +115,7 @@ function createRound(
         const focus = agenda.next(view, context.nowMs);
         if (focus === undefined) continue;
         const decision = decide(view, { ...context }, focus);
-        agenda.note(decision, context.nowMs);
+        agenda.recordDecision(decision, context.nowMs);
         apply(decision.changes);
       }
       apply(reports());
@@ -123,8 +125,8 @@ function createRound(
   };
 }
 
-/** Returns true when only tasks that cannot continue are left. */
-function* runUntilStable({ view, context }: World, round: Round): Generator<undefined, boolean> {
+/** Runs the controllers until nothing more will change. Returns false if the forecast was cut short. */
+function* runUntilStable({ view, context }: Simulation, round: Round): Generator<undefined, boolean> {
   for (let count = 0; count < MAX_ROUNDS; count++) {
     const hasChanged = round.run();
     yield;
@@ -157,22 +159,22 @@ interface InstantAgents {
 
 export function createInstantAgents(objects: Iterable<StoreObject>): InstantAgents {
   /** Tasks that have not reached their desired state. */
-  const moving = new Set<string>();
+  const unsettled = new Set<string>();
   const track = (object: StoreObject): void => {
     if (object.kind !== 'task') return;
-    if (nextState(object) === undefined) moving.delete(object.id);
-    else moving.add(object.id);
+    if (nextState(object) === undefined) unsettled.delete(object.id);
+    else unsettled.add(object.id);
   };
   for (const object of objects) track(object);
   return {
     update(changes) {
       for (const change of changes) {
         if (change.kind === 'put') track(change.object);
-        else if (change.objectKind === 'task') moving.delete(change.id);
+        else if (change.objectKind === 'task') unsettled.delete(change.id);
       }
     },
     reports: (view, nowMs) =>
-      [...moving].flatMap((id) => {
+      [...unsettled].flatMap((id) => {
         const task = view.tasks.get(id);
         const state = task === undefined ? undefined : nextState(task);
         if (task === undefined || state === undefined) return [];
@@ -215,15 +217,15 @@ export interface PlacedTask {
 
 /** Returns the newest wanted task of each slot; two during a canary. */
 export function placedTasks(view: StoreView): readonly PlacedTask[] {
-  const places = new Map<string, PlacedTask>();
+  const tasksBySlot = new Map<string, PlacedTask>();
   for (const task of view.tasks.values()) {
     if (hasReached(task.desiredState, 'COMPLETE') || isTerminal(task.status.state)) continue;
     const { id, serviceName, slot, nodeId, status } = task;
     const reason = nodeId === '' ? status.message : '';
     const placed = { id, serviceName, slot, nodeId, reason, isBeside: runsBeside(view, task) };
-    places.set(placeOf(placed), placed);
+    tasksBySlot.set(slotLabelOf(placed), placed);
   }
-  return [...places.values()];
+  return [...tasksBySlot.values()];
 }
 
 function runsBeside({ services }: StoreView, task: Task): boolean {
@@ -231,18 +233,18 @@ function runsBeside({ services }: StoreView, task: Task): boolean {
   return release !== undefined && isReleasing({ release }) && isOfRelease(release, task);
 }
 
-function placeOf({ serviceName, slot, nodeId, isBeside }: PlacedTask): string {
+function slotLabelOf({ serviceName, slot, nodeId, isBeside }: PlacedTask): string {
   return slot === 0 ? `${serviceName}@${nodeId}` : `${serviceName}.${slot}${isBeside ? ' new' : ''}`;
 }
 
 /** Returns the slots whose task has changed, by service and slot. */
 export function taskMoves(before: readonly PlacedTask[], after: readonly PlacedTask[]): readonly TaskMove[] {
-  const remaining = new Map(before.map((task) => [placeOf(task), task]));
+  const remaining = new Map(before.map((task) => [slotLabelOf(task), task]));
   const moves: TaskMove[] = [];
   for (const task of after) {
-    const place = placeOf(task);
-    const former = remaining.get(place);
-    remaining.delete(place);
+    const slotLabel = slotLabelOf(task);
+    const former = remaining.get(slotLabel);
+    remaining.delete(slotLabel);
     if (former?.id === task.id) continue;
     moves.push(moveOf(former, task));
   }

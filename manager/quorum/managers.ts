@@ -29,11 +29,11 @@ export interface ManagersDependencies {
   readonly log: Log;
 }
 
-/** What other managers can ask of the leader. `nodeId` is the node that asks, according to its certificate. */
+/** The membership requests of other managers to the leader. `nodeId` is the caller, according to its certificate. */
 export interface Managers {
   /**
-   * Adds a node that has no data of a manager to the quorum, as a learner with a new Raft ID. If it was a member
-   * before, but lost its disk, that member is removed.
+   * Adds a node without Raft data to the quorum, as a learner with a new Raft ID. If the node was a member before and
+   * lost its disk, its old member is removed.
    */
   join(nodeId: string, endpoints: ManagerEndpoints): Promise<JoinManagersResponse>;
   /**
@@ -90,7 +90,7 @@ async function join(
   if (nodeId === dependencies.nodeId) {
     throw new SkepError('FAILED_PRECONDITION', `node ${nodeId} is the leader and already a member`);
   }
-  refuseEarlierVersion(store.view(), nodeId);
+  requireCompatibleVersion(store.view(), nodeId);
   const highest = Math.max(0, ...((await quorum?.members()) ?? []).map(({ raftId }) => raftId));
   const raftId = await assignRaftId(dependencies, nodeId, endpoints, highest);
   if (quorum !== null) {
@@ -107,11 +107,8 @@ async function join(
   return { raftId, peers, storeAddress: cluster?.storeAddress ?? '', unlockKey: cluster?.unlockKey ?? '' };
 }
 
-/**
- * Throws if the version of Skep on the node cannot read the log, which may contain everything that all managers
- * support.
- */
-function refuseEarlierVersion(view: StoreView, nodeId: string): void {
+/** Throws if the node cannot read the log, which may use any format that all current managers support. */
+function requireCompatibleVersion(view: StoreView, nodeId: string): void {
   const { nodes } = view;
   const others = new Map(nodes);
   others.delete(nodeId);
@@ -152,9 +149,7 @@ async function assignRaftId(
   return raftId;
 }
 
-/**
- * Removes the member that the node was before it lost its disk, if possible. Otherwise, the quorum loop does it later.
- */
+/** Removes the old member of a node that lost its disk. If that is not possible now, the quorum loop does it later. */
 async function removeFormerMembers(
   { clock, log }: ManagersDependencies,
   quorum: QuorumControl,
@@ -219,7 +214,7 @@ async function leave(dependencies: ManagersDependencies, nodeId: string): Promis
   const untilMs = clock.nowMs() + LEAVE_TIMEOUT_MS;
   while (store.view().nodes.get(nodeId)?.manager !== undefined) {
     await requireStillLeading(store, nodeId);
-    if (clock.nowMs() >= untilMs) throw stillMember(nodeId, 'the removal takes longer than expected');
+    if (clock.nowMs() >= untilMs) throw stillMemberError(nodeId, 'the removal takes longer than expected');
     await pause(clock, LEAVE_CHECK_MS);
   }
 }
@@ -228,13 +223,13 @@ async function requireStillLeading(store: Store, nodeId: string): Promise<void> 
   try {
     await store.update(() => []);
   } catch (thrown) {
-    throw stillMember(nodeId, 'another manager is becoming the leader', thrown);
+    throw stillMemberError(nodeId, 'another manager is becoming the leader', thrown);
   }
 }
 
-/** The code is not NOT_LEADER, because that means that nothing was changed: the node already has the role worker. */
-function stillMember(nodeId: string, why: string, cause?: unknown): SkepError {
-  return new SkepError('UNAVAILABLE', `node ${nodeId} is still part of the quorum: ${why}`, {
+/** The code NOT_LEADER would claim that nothing was changed, but the node already has the role worker. */
+function stillMemberError(nodeId: string, reason: string, cause?: unknown): SkepError {
+  return new SkepError('UNAVAILABLE', `node ${nodeId} is still part of the quorum: ${reason}`, {
     help: 'try again in a moment',
     cause,
   });
@@ -253,7 +248,7 @@ async function announce(
     const node = requireManagerNode(view, nodeId);
     if (node.manager === undefined) {
       throw new SkepError('FAILED_PRECONDITION', `node "${nodeName(node)}" has not joined the quorum yet`, {
-        help: 'let it join first',
+        help: 'wait until the node has joined as a manager',
       });
     }
     raftId = node.manager.raftId;

@@ -16,7 +16,7 @@ import type { QuorumControl } from './quorum-control.ts';
 
 /**
  * The interval of the checks. Once a second, Raft forgets which members it has heard from. With an interval that
- * divides a second, all checks could come right after that.
+ * divides a second, every check could come right after such a reset.
  */
 const CHECK_EVERY_MS = 700;
 /** The delay of a check after a change, so that one check covers several changes. */
@@ -38,8 +38,8 @@ export interface QuorumLoop {
 }
 
 /**
- * Runs on the leader, regularly and after each change of a node. Adds to the quorum what the store lists as managers,
- * removes all other members, one step at a time, and updates the status of the managers in the store.
+ * Runs on the leader, regularly and after each change of a node. Makes the members of the quorum match the managers in
+ * the store, one step at a time, and updates the status of the managers in the store.
  */
 export function startQuorumLoop(dependencies: QuorumLoopDependencies): QuorumLoop {
   const { store, clock } = dependencies;

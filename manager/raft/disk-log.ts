@@ -176,9 +176,9 @@ function runningLog(state: RunningState): DiskLog {
         if (state.active.byteLength >= state.segmentBytes) await nextSegment(state);
         const { active } = state;
         const batch = encodeBatch(active.sealer, state.lastIndex, entries, hardState);
-        const beganAtMs = performance.now();
+        const startedAtMs = performance.now();
         await writeFully(active.handle, batch, active.byteLength);
-        writeSeconds.observe((performance.now() - beganAtMs) / 1_000);
+        writeSeconds.observe((performance.now() - startedAtMs) / 1_000);
         active.byteLength += batch.byteLength;
         active.isEmpty &&= entries.length === 0;
         const last = entries.at(-1);
@@ -289,7 +289,8 @@ interface LoadedLog {
 async function readSegments(names: readonly SegmentName[], options: DiskLogOptions): Promise<LoadedLog> {
   const { afterIndex, folder, received } = options;
   if (names.length === 0) {
-    if (afterIndex !== 0 && received === undefined) throw missing(folder, afterIndex, 'there is no log');
+    if (afterIndex !== 0 && received === undefined)
+      throw missingEntries(folder, afterIndex, 'there is no log');
     return { content: emptyContent(afterIndex), active: undefined, segments: [] };
   }
   const segments: SegmentFile[] = [];
@@ -299,7 +300,7 @@ async function readSegments(names: readonly SegmentName[], options: DiskLogOptio
     const read = await readHeader(name, options.key);
     content ??= emptyContent(read.firstIndex - 1);
     if (index === 0 && read.firstIndex > afterIndex + 1) {
-      throw missing(folder, afterIndex, `the log begins at ${read.firstIndex}`);
+      throw missingEntries(folder, afterIndex, `the log begins at ${read.firstIndex}`);
     }
     if (!isRestartSegment(read.bytes) && read.firstIndex !== lastIndexOf(content) + 1) {
       const gap = `entries ${lastIndexOf(content) + 1} to ${read.firstIndex - 1} are missing before it`;
@@ -311,7 +312,7 @@ async function readSegments(names: readonly SegmentName[], options: DiskLogOptio
   return { content: content ?? emptyContent(afterIndex), active, segments };
 }
 
-function missing(folder: string, afterIndex: number, found: string): SkepError {
+function missingEntries(folder: string, afterIndex: number, found: string): SkepError {
   return new SkepError('DATA_LOSS', `log entries after ${afterIndex} are missing in ${folder}: ${found}`, {
     help: HELP_DAMAGED,
   });
@@ -351,7 +352,7 @@ async function readSegment(
     });
     await handle.truncate(byteLength);
   }
-  // What a killed process wrote may only be in the memory of the kernel. From here on, it must be on disk.
+  // Data that a killed process wrote may still be only in the page cache. Sync it, because the log now relies on it.
   await handle.sync();
   const isEmpty = lastIndexOf(content) < firstIndex;
   return { file, number, firstIndex, handle, sealer, byteLength, isEmpty };

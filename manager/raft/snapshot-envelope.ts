@@ -4,7 +4,7 @@ import type { ConfState } from './core/message.ts';
 import { isIntactHeader } from './intact-header.ts';
 import { KEY_CHECK_BYTES, SALT_BYTES, SEAL_BYTES, type Sealer } from './seal.ts';
 
-/** Much more than the addresses of all members need. */
+/** The size limit of a description: much more than the addresses of all members need. */
 export const MAX_DESCRIPTION_BYTES = 1024 * 1024;
 
 export interface MemberAddress {
@@ -75,10 +75,10 @@ export const CHUNK_HEAD_BYTES = 5;
 
 /** `own`: taken by this member from its log. `received`: from the leader, so the log begins after the snapshot. */
 export type SnapshotOrigin = 'own' | 'received';
-/** Files contain the positions in this array. */
+/** Files store the index into this array, so its order must not change. */
 const ORIGINS: readonly (SnapshotOrigin | undefined)[] = [undefined, 'own', 'received'];
 
-/** Files contain the positions in this array. */
+/** Files store the index into this array, so its order must not change. */
 const CHUNK_KINDS = ['description', 'part', 'end'] as const;
 export type ChunkKind = (typeof CHUNK_KINDS)[number];
 

@@ -202,7 +202,7 @@ async function readAt(handle: FileHandle, position: number, length: number): Pro
 
 /** These files contain secrets of the cluster: only their owner may read them. */
 const FILE_MODE = 0o600;
-/** Syncing a large file at once would delay the log, which is on the same disk. */
+/** Snapshots are synced in steps of this size, because one large sync would delay the log on the same disk. */
 const SYNC_EVERY_BYTES = 4 * 1024 * 1024;
 
 export interface SnapshotHead extends SnapshotId {

@@ -1,6 +1,6 @@
 import { replaceFile } from '../../platform/files.ts';
 
-/** Files with such a name are removed after a crash. */
+/** Returns the name of a file while it is being written. Files with such a name are removed after a crash. */
 export function temporaryName(file: string): string {
   return `${file}.tmp`;
 }

@@ -1,4 +1,4 @@
-import { checkFor, type Demand, type NodeCheck } from './filter.ts';
+import { type Demand, type NodeCheck, nodeCheckFor } from './filter.ts';
 import type { NodeRow } from './node-row.ts';
 import type { NodeRows } from './node-rows.ts';
 import {
@@ -27,20 +27,22 @@ export interface Candidates {
 const NONE: ReadonlySet<string> = new Set();
 
 /**
- * Finds candidates without checking every node: nodes with tasks of the service, recent failures or the image are in a
- * heap; the others are read from the least loaded one on, as needed.
+ * Finds candidates without checking every node. A heap holds the nodes that have tasks of the service, recent failures
+ * of the service, or its image. All other nodes are visited only as needed, least loaded first.
  */
 export function createCandidates(
   rows: NodeRows,
   refusalOf: NodeCheck,
-  failing: ReadonlySet<string>,
-  holding: ReadonlySet<string>,
+  failingNodes: ReadonlySet<string>,
+  nodesWithImage: ReadonlySet<string>,
 ): Candidates {
-  const rank = (row: NodeRow): NodeRow => rankNode(row, failing, holding);
+  const rank = (row: NodeRow): NodeRow => rankNode(row, failingNodes, nodesWithImage);
   // When all nodes have the image, it does not distinguish them.
-  const preferred = holding.size < rows.byId.size ? holding : NONE;
-  const isInHeap = ({ node: { id } }: NodeRow): boolean => failing.has(id) || preferred.has(id);
-  const preferredRows = [...new Set([...failing, ...preferred])].flatMap((id) => rows.byId.get(id) ?? []);
+  const preferred = nodesWithImage.size < rows.byId.size ? nodesWithImage : NONE;
+  const isInHeap = ({ node: { id } }: NodeRow): boolean => failingNodes.has(id) || preferred.has(id);
+  const preferredRows = [...new Set([...failingNodes, ...preferred])].flatMap(
+    (id) => rows.byId.get(id) ?? [],
+  );
   const listed = [...rows.counted, ...preferredRows.filter((row) => row.taskCountOfService === 0)];
   const fitting = listed.filter((row) => refusalOf(row) === undefined);
   for (const row of fitting) rank(row);
@@ -77,7 +79,7 @@ export function createCandidates(
 type Compare = (left: NodeRow, right: NodeRow) => number;
 
 /** Returns the node order for a demand with rules or a strategy: soft rules come first. */
-export function orderFor({ rules, isPacked }: Pick<Demand, 'rules' | 'isPacked'>): Compare {
+export function nodeOrderFor({ rules, isPacked }: Pick<Demand, 'rules' | 'isPacked'>): Compare {
   const soft = rules.filter(({ isHard }) => !isHard);
   const compareRows = isPacked ? comparePacked : compareNodes;
   return (left, right) => {
@@ -90,22 +92,22 @@ export function orderFor({ rules, isPacked }: Pick<Demand, 'rules' | 'isPacked'>
 }
 
 /**
- * Nodes with the same values are equal for all rules, so only the best node of each combination of values is
- * compared.
+ * Finds candidates for tasks with placement rules or the binpack strategy. Nodes in the same domains (see
+ * PlacementRule) are equal for all rules, so only the best node of each combination of domains is compared.
  */
-export function createRuledCandidates(
+export function createCandidatesWithRules(
   rows: Iterable<NodeRow>,
   demand: Demand,
-  failing: ReadonlySet<string>,
+  failingNodes: ReadonlySet<string>,
 ): Candidates {
   const { rules, isPacked, imageHolders } = demand;
-  const refusalOf = checkFor({ ...demand, rules: [] });
-  const compare = orderFor({ rules, isPacked });
+  const refusalOf = nodeCheckFor({ ...demand, rules: [] });
+  const compare = nodeOrderFor({ rules, isPacked });
   const hard = rules.filter(({ isHard }) => isHard);
   const heaps = new Map<string, Heap<NodeRow>>();
-  const rank = (row: NodeRow): NodeRow => rankNode(row, failing, imageHolders);
+  const rank = (row: NodeRow): NodeRow => rankNode(row, failingNodes, imageHolders);
   const update = (row: NodeRow): void => {
-    const key = rules.map(({ placeOf }) => placeOf(row.node)).join('\0');
+    const key = rules.map(({ domainOf }) => domainOf(row.node)).join('\0');
     const heap = heaps.get(key) ?? heapOf([], isPacked ? comparePacked : compareNodes);
     heaps.set(key, heap);
     updateHeap(heap, rank(row), refusalOf(row) === undefined);

@@ -12,8 +12,8 @@ export interface DecidedTasks {
   readonly startPreemptionPlan: () => (task: Task) => boolean;
 }
 
-/** Follows `changes`, which only grows; each change is processed once. */
-export function createDecided(view: StoreView, changes: readonly Change[]): DecidedTasks {
+/** Creates the view from `changes`, an array to which the pass appends. Each change is processed once. */
+export function createDecidedTasks(view: StoreView, changes: readonly Change[]): DecidedTasks {
   const tasks = new Map<string, Task>();
   /** The ids of changed tasks by their current and previous nodes. */
   const idsByNode = new Map<string, Set<string>>();

@@ -6,20 +6,20 @@ import { createSiblingsOf, type SiblingsOf, waitsForPredecessor } from '../../li
 import { formatMemory, NANO_PER_CPU } from '../../lib/text/units.ts';
 import type { FilterVerdict } from '../../proto/messages.ts';
 import type { StoreView } from '../store/store.ts';
-import { orderFor } from './candidates.ts';
+import { nodeOrderFor } from './candidates.ts';
 import {
-  checkFor,
   countRefusals,
   type Demand,
   demandOf,
   explain,
   FILTERS,
   type FilterName,
+  nodeCheckFor,
   type Refusal,
 } from './filter.ts';
 import { missingGeneric } from './generic-resources.ts';
 import type { NodeRow } from './node-row.ts';
-import { countTasksOf, rowHolding, withNodeRows } from './node-rows.ts';
+import { countTasksOf, rowWithTasks, withNodeRows } from './node-rows.ts';
 import { hasFailures, nodesWithFailures, rankNode } from './ranking.ts';
 import { isOn, rowWithoutReplaced, withoutTasks } from './replacement-rows.ts';
 
@@ -41,7 +41,7 @@ export function explainPlacement(view: StoreView, task: Task, nowMs: number): Pl
     const all = [...table.byId.values()].map((row) => rowFor(view, siblingsOf, row, task));
     const demand = demandOf(task, { view, table, placed: () => [], rows: () => all });
     const rows = task.slot === 0 ? all.filter(({ node }) => node.id === task.nodeId) : all;
-    const refusals = rows.map(checkFor(demand));
+    const refusals = rows.map(nodeCheckFor(demand));
     const fitting = rows.filter((_row, index) => refusals[index] === undefined);
     return {
       nodes: rows.length,
@@ -59,7 +59,7 @@ export function explainPlacement(view: StoreView, task: Task, nowMs: number): Pl
 function rowFor(view: StoreView, siblingsOf: SiblingsOf, row: NodeRow, task: Task): NodeRow {
   if (task.awaitsRoom === true && row.node.id === task.nodeId) {
     const others = view.tasksOfNode(row.node.id).filter(({ id }) => id !== task.id);
-    return { ...rowHolding(row.node, others, siblingsOf), taskCountOfService: row.taskCountOfService - 1 };
+    return { ...rowWithTasks(row.node, others, siblingsOf), taskCountOfService: row.taskCountOfService - 1 };
   }
   const siblings = siblingsOf(task);
   const others = rowWithoutReplaced(row, task, siblings);
@@ -103,7 +103,7 @@ function choiceOf(
   demand: Demand,
 ): string {
   const ranked = fitting.map((row) => rankNode(row, failing, demand.imageHolders));
-  const order = ranked.sort(orderFor(demand));
+  const order = ranked.sort(nodeOrderFor(demand));
   const [first, second] = order;
   if (first === undefined) return '';
   const name = nodeName(first.node);
@@ -125,8 +125,8 @@ function advantageOf(first: NodeRow, second: NodeRow, { rules, isPacked }: Deman
   }
   if (isPacked && first.freeShare !== second.freeShare)
     return `has less room left than ${other}, as binpack prefers`;
-  const fewest = (counted: string, own: number, others: number): string =>
-    `has the fewest ${counted} (${own}; ${other} has ${others})`;
+  const fewest = (counted: string, taskCount: number, others: number): string =>
+    `has the fewest ${counted} (${taskCount}; ${other} has ${others})`;
   if (first.taskCountOfService !== second.taskCountOfService) {
     return fewest('tasks of this service', first.taskCountOfService, second.taskCountOfService);
   }
@@ -161,14 +161,14 @@ function countNodes(count: number): string {
 
 const availability: Remedy = (_demand, refused) => {
   const down = refused.filter(({ node }) => node.status.state !== 'ready');
-  const closed = refused.filter(({ node }) => node.status.state === 'ready');
+  const inactive = refused.filter(({ node }) => node.status.state === 'ready');
   const named = (rows: readonly NodeRow[]): string => {
     const names = rows.slice(0, MAX_VALUES).map(({ node }) => nodeName(node));
     return `${names.join(', ')}${rows.length > MAX_VALUES ? ', …' : ''}`;
   };
   return [
     ...(down.length === 0 ? [] : [`start skepd on ${named(down)}`]),
-    ...(closed.length === 0 ? [] : [`skep node update --availability active for ${named(closed)}`]),
+    ...(inactive.length === 0 ? [] : [`skep node update --availability active for ${named(inactive)}`]),
   ].join('; ');
 };
 
@@ -210,14 +210,14 @@ function valuesOf([rule]: Constraint, nodes: readonly Node[]): string {
 }
 
 /** Suggests a command if the constraint is about a label: other properties of a node cannot be changed. */
-function constraintRemedy(text: string, constraint: Constraint, broken: readonly Node[]): string {
+function constraintRemedy(text: string, constraint: Constraint, violating: readonly Node[]): string {
   const [rule, ...others] = constraint;
   const isLabel = rule?.key === 'node.labels' && rule.value !== undefined && others.length === 0;
-  if (!isLabel) return `${text}: ${valuesOf(constraint, broken)}`;
-  const isMissing = broken.every((node) => nodeValue(rule, node) === undefined);
+  if (!isLabel) return `${text}: ${valuesOf(constraint, violating)}`;
+  const isMissing = violating.every((node) => nodeValue(rule, node) === undefined);
   const fact = isMissing
-    ? `${countNodes(broken.length)} without the label "${rule.label}"`
-    : `label "${rule.label}": ${valuesOf(constraint, broken)}`;
+    ? `${countNodes(violating.length)} without the label "${rule.label}"`
+    : `label "${rule.label}": ${valuesOf(constraint, violating)}`;
   return `${fact}; skep node update --label-add ${rule.label}=${rule.value} NODE`;
 }
 
@@ -225,8 +225,8 @@ const constraints: Remedy = (demand, refused) => {
   if (demand.constraintProblem !== undefined) return 'correct the constraint with skep service update';
   const nodes = refused.map(({ node }) => node);
   const lacking = demand.constraints.flatMap(({ text, parsed }) => {
-    const broken = nodes.filter((node) => !nodeMatches([parsed], node));
-    return broken.length === 0 ? [] : [constraintRemedy(text, parsed, broken)];
+    const violating = nodes.filter((node) => !nodeMatches([parsed], node));
+    return violating.length === 0 ? [] : [constraintRemedy(text, parsed, violating)];
   });
   return lacking.join('; ');
 };
@@ -241,8 +241,8 @@ const REMEDIES: Readonly<Record<FilterName, Remedy>> = {
   'host ports': () => 'publish another port, publish it without mode=host, or add a node',
   'replicas per node': () => 'raise --replicas-max-per-node, or add a node',
   volumes: () => 'start the node with the volume, or move it with skep volume move while its node is up',
-  affinity: () => 'start the tasks that this one must be near, or free resources beside them',
-  'anti-affinity': () => 'add a node that is far from the tasks it must avoid',
+  affinity: () => 'start the tasks that the affinity refers to, or free resources where they run',
+  'anti-affinity': () => 'add a node that satisfies the anti-affinity',
   spread: () => 'free resources where the fewest tasks run, or raise max-skew',
   files: () => 'upgrade Skep on the node',
   'security modules': () => 'upgrade Skep on the node',

@@ -13,10 +13,10 @@ import type { NodeRow } from './node-row.ts';
 import type { NodeRows } from './node-rows.ts';
 import { type DemandContext, type PlacementRule, rulesFor } from './placement-rules.ts';
 
-/** Why a node cannot accept a task, with `{count}` for `2 nodes`; undefined if it can. */
+/** Why a node cannot accept a task; undefined if it can. `{count}` is later replaced by a text such as `2 nodes`. */
 export type Refusal = string | undefined;
 
-/** The requirements of a group's tasks. */
+/** The requirements of a group of identical tasks. */
 export interface Demand {
   readonly nanoCpus: number;
   readonly memoryBytes: number;
@@ -31,10 +31,10 @@ export interface Demand {
   readonly hostPorts: readonly string[];
   readonly maxReplicasPerNode: number;
   readonly isEncrypted: boolean;
-  /** True when it uses secrets or configs. */
+  /** True when the tasks use secrets or configs. */
   readonly hasFiles: boolean;
-  /** True when its container needs a custom security profile. */
-  readonly asksSecurityModules: boolean;
+  /** True when the container needs a custom AppArmor profile or SELinux label. */
+  readonly needsSecurityModules: boolean;
   /** Rules that depend on tasks already placed. */
   readonly rules: readonly PlacementRule[];
   /** True for binpack: the fullest suitable node comes first. */
@@ -73,7 +73,7 @@ export function demandOf(task: Task, context: DemandContext): Demand {
     maxReplicasPerNode: placement.maxReplicasPerNode,
     isEncrypted: task.spec.networks.some(({ target }) => view.networks.get(target)?.spec.encrypted === true),
     hasFiles: [...filesOfSpec(container, 'secret'), ...filesOfSpec(container, 'config')].length > 0,
-    asksSecurityModules: changesSecurityModules(container),
+    needsSecurityModules: changesSecurityModules(container),
     rules,
     isPacked: placement.strategy === 'binpack' && reservesAny(reservations),
   };
@@ -126,8 +126,8 @@ const constraint: Filter = {
   concerns: ({ constraints, constraintProblem }) => constraints.length > 0 || constraintProblem !== undefined,
   refusalOf: ({ constraints, constraintProblem }, { node }) => {
     if (constraintProblem !== undefined) return `${constraintProblem}, so {count} cannot be checked`;
-    const broken = constraints.find(({ parsed }) => !nodeMatches([parsed], node));
-    return broken === undefined ? undefined : `constraint ${broken.text} not satisfied on {count}`;
+    const violated = constraints.find(({ parsed }) => !nodeMatches([parsed], node));
+    return violated === undefined ? undefined : `constraint ${violated.text} not satisfied on {count}`;
   },
 };
 
@@ -164,7 +164,7 @@ function versionFilter(concerns: Filter['concerns'], feature: string): Filter {
 
 const files = versionFilter(({ hasFiles }) => hasFiles, 'secrets and configs');
 const securityModules = versionFilter(
-  (demand) => demand.asksSecurityModules,
+  (demand) => demand.needsSecurityModules,
   'AppArmor profiles and SELinux labels',
 );
 
@@ -173,9 +173,9 @@ function ruleFilter(name: PlacementRule['filter']): Filter {
   return {
     concerns: ({ rules }) => rules.some(applies),
     refusalOf: ({ rules }, row) => {
-      const broken = rules.find((rule) => applies(rule) && rule.excessAt(row) > 0);
-      if (broken === undefined) return undefined;
-      return broken.refusal?.() ?? `${name} ${broken.text} not satisfied on {count}`;
+      const violated = rules.find((rule) => applies(rule) && rule.excessAt(row) > 0);
+      if (violated === undefined) return undefined;
+      return violated.refusal?.() ?? `${name} ${violated.text} not satisfied on {count}`;
     },
   };
 }
@@ -206,7 +206,7 @@ const ALL_FILTERS: readonly Filter[] = Object.values(FILTERS);
 /** Returns the first reason why a node cannot accept another task. */
 export type NodeCheck = (row: NodeRow) => Refusal;
 
-export function checkFor(demand: Demand): NodeCheck {
+export function nodeCheckFor(demand: Demand): NodeCheck {
   const refusals = ALL_FILTERS.filter(({ concerns }) => concerns(demand)).map(({ refusalOf }) => refusalOf);
   return (row) => {
     for (const refusalOf of refusals) {
@@ -239,8 +239,8 @@ function imageHolders({ image, imageId }: ContainerSpec, rows: NodeRows): Readon
   const digestStart = isDigest(image) ? -1 : image.indexOf('@');
   const suffix = digestStart < 0 ? undefined : image.slice(digestStart);
   const key = imageId === undefined ? (suffix ?? image) : `id ${imageId}`;
-  const known = rows.imageHolders.get(key);
-  if (known !== undefined) return known;
+  const cached = rows.imageHolders.get(key);
+  if (cached !== undefined) return cached;
   const holders = new Set<string>();
   for (const { node } of rows.byId.values()) {
     const hasImage = node.description?.images.some((stored) => {

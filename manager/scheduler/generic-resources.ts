@@ -35,7 +35,7 @@ export function takeGeneric(free: FreeGeneric, assigned: GenericResources | unde
 }
 
 /** Releases a task's resources. */
-export function returnGeneric(free: FreeGeneric, assigned: GenericResources | undefined): void {
+export function releaseGeneric(free: FreeGeneric, assigned: GenericResources | undefined): void {
   for (const { kind, name, count } of assigned?.items ?? []) {
     const entry = free.get(kind);
     if (name === undefined && entry !== undefined) entry.count += count;

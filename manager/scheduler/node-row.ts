@@ -2,7 +2,7 @@ import { compareTaskStates, type Node, type Resources, type Task } from '../../l
 import { hostPortKeys, type NodeUse } from '../store/core/node-use.ts';
 import { type FreeGeneric, genericOf, takeGeneric } from './generic-resources.ts';
 
-/** A node's resources and tasks during a scheduling pass; updated in place. */
+/** A row in the scheduler's table of nodes: the resources and tasks of one node during a pass. Updated in place. */
 export interface NodeRow {
   readonly node: Node;
   /** True when the node is ready and accepts new tasks. */
@@ -19,14 +19,14 @@ export interface NodeRow {
   taskCountOfService: number;
   /** The host ports in use, such as `8080/tcp`. */
   readonly hostPorts: Set<string>;
-  /** True when the pass placed a task on it. */
+  /** True when the pass placed a task on the node. */
   isTouched: boolean;
   /** The rank for the service that is being scheduled: see ranking.ts. */
   rank: number;
   freeShare: number;
-  /** The level in ranking.ts that contains the row, which is its number of tasks; -1 when none does. */
+  /** The task count under which the row is filed in `Levels` (ranking.ts); -1 if the row is not filed. */
   level: number;
-  /** The free share when the level was last updated. */
+  /** The value of `freeShare` when the level was last updated. */
   levelShare: number;
 }
 

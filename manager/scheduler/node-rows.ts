@@ -50,7 +50,11 @@ function emptyRows(): NodeRows {
 }
 
 /** Runs a pass with rows recomputed from every task: the slow version of {@link withNodeRows}. */
-export function withWholeRows<T>(view: StoreView, siblingsOf: SiblingsOf, pass: (rows: NodeRows) => T): T {
+export function withRecomputedRows<T>(
+  view: StoreView,
+  siblingsOf: SiblingsOf,
+  pass: (rows: NodeRows) => T,
+): T {
   const rows = emptyRows();
   for (const node of view.nodes.values()) setRow(rows, rowOfTasks(view, node, siblingsOf));
   updatePolicies(rows.services, view, view.services.keys());
@@ -112,7 +116,7 @@ export function setRow(rows: NodeRows, row: NodeRow): void {
 /** Returns a node's row, reusing the previous one if possible. */
 function rowOf(view: StoreView, node: Node, siblingsOf: SiblingsOf, before: NodeRow | undefined): NodeRow {
   const use = view.useOfNode(node.id);
-  // The sums in `use` do not fully include some of the tasks.
+  // The sums in `use` omit successors, generic resources and reservations for preemption, so count each task.
   if (use !== undefined && use.special > 0) return rowOfTasks(view, node, siblingsOf);
   const row = before?.node === node && before.freeGeneric.size === 0 ? before : emptyRow(node);
   setUse(row, use);
@@ -120,14 +124,14 @@ function rowOf(view: StoreView, node: Node, siblingsOf: SiblingsOf, before: Node
 }
 
 function rowOfTasks(view: StoreView, node: Node, siblingsOf: SiblingsOf): NodeRow {
-  return rowHolding(node, view.tasksOfNode(node.id), siblingsOf);
+  return rowWithTasks(node, view.tasksOfNode(node.id), siblingsOf);
 }
 
 /**
  * Returns a node's row with these tasks, none of which count for the current service. A task and its replacement, which
  * never run at the same time, count as the larger of the two.
  */
-export function rowHolding(node: Node, tasks: readonly Task[], siblingsOf: SiblingsOf): NodeRow {
+export function rowWithTasks(node: Node, tasks: readonly Task[], siblingsOf: SiblingsOf): NodeRow {
   const row = emptyRow(node);
   const current = tasks.filter(usesResources);
   for (const task of current) if (!waitsForPredecessor(task)) occupy(row, task);
@@ -143,6 +147,7 @@ export function withRequestedGeneric(task: Task): Task {
   return generic === undefined ? task : { ...task, assignedGeneric: generic };
 }
 
+/** Sets `taskCountOfService` in all rows for the service that is about to be scheduled. */
 export function countTasksOf(
   view: StoreView,
   rows: NodeRows,

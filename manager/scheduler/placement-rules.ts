@@ -18,23 +18,29 @@ import {
 } from '../../lib/placement/placement.ts';
 import { isPerNode } from '../../lib/services/service-mode.ts';
 import { usesResources } from '../store/core/node-use.ts';
-import { oneNodeVolumes, placeOfVolume, servicesMounting } from '../store/core/volume-places.ts';
+import { oneNodeVolumes, servicesMounting, targetNodeOfVolume } from '../store/core/volume-places.ts';
 import type { StoreView } from '../store/store.ts';
 import type { NodeRow } from './node-row.ts';
 import type { NodeRows } from './node-rows.ts';
 import type { AntiAffineService } from './replacement-rows.ts';
 
-/** A rule that depends on tasks already placed. Nodes with the same value are equal for it. */
+/**
+ * A rule that depends on tasks already placed. Each rule groups the nodes into domains, such as the nodes with the same
+ * value of a label, and treats all nodes of a domain alike.
+ */
 export interface PlacementRule {
   readonly filter: 'spread' | 'affinity' | 'anti-affinity' | 'volumes';
   /** The rule as written by the user. */
   readonly text: string;
-  /** Why the rule excludes a node; absent = by its filter and text. `{count}` stands for the number of nodes. */
+  /**
+   * Why the rule excludes a node; if absent, the reason is built from `filter` and `text`. `{count}` stands for the
+   * number of nodes.
+   */
   readonly refusal?: () => string;
   /** True when the rule excludes nodes; otherwise it only ranks them last. */
   readonly isHard: boolean;
-  /** Returns the node's value. Nodes without one form a group of their own. */
-  readonly placeOf: (node: Node) => string;
+  /** Returns the node's domain. All nodes that lack the rule's property form one domain. */
+  readonly domainOf: (node: Node) => string;
   /** Returns how far the node would violate the rule with the next task; 0 if not at all. */
   readonly excessAt: (row: NodeRow) => number;
   /** Must be called after a task of the group was placed on the row. */
@@ -51,13 +57,13 @@ export interface DemandContext {
 }
 
 interface RuleContext extends DemandContext {
-  /** Reports whether tasks of the group may use the node, so that its value counts for the spread. */
+  /** Reports whether tasks of the group may use the node, so that its domain counts for the spread. */
   readonly isEligible: (row: NodeRow) => boolean;
 }
 
 const NO_RULES: readonly PlacementRule[] = [];
 
-function placeOfProperty(property: NodeProperty | undefined): PlacementRule['placeOf'] {
+function domainByProperty(property: NodeProperty | undefined): PlacementRule['domainOf'] {
   return property === undefined ? ({ id }) => id : (node) => nodeValue(property, node) ?? '';
 }
 
@@ -65,16 +71,16 @@ function placeOfProperty(property: NodeProperty | undefined): PlacementRule['pla
 export function rulesFor(task: Task, context: RuleContext): readonly PlacementRule[] {
   const { preferences, affinity, antiAffinity } = task.spec.placement;
   const { antiAffine } = context.table.services;
-  const isPlain = preferences === undefined && affinity === undefined && antiAffinity === undefined;
+  const hasNoRules = preferences === undefined && affinity === undefined && antiAffinity === undefined;
   // The tasks of a global service use the volumes of their nodes.
   const volumes = task.slot === 0 ? [] : oneNodeVolumes(context.view, task.spec);
-  if (isPlain && antiAffine.size === 0 && volumes.length === 0) return NO_RULES;
+  if (hasNoRules && antiAffine.size === 0 && volumes.length === 0) return NO_RULES;
   const service = context.view.services.get(task.serviceId);
-  const own = affinitiesOf(task.spec.placement);
+  const affinities = affinitiesOf(task.spec.placement);
   return [
     ...volumes.map((volume) => volumeRule(volume, task, context)),
-    ...own.near.map((rule) => affinityRule(rule, task, context)),
-    ...own.apart.map((rule) => antiAffinityRule(rule, task, context)),
+    ...affinities.near.map((rule) => affinityRule(rule, task, context)),
+    ...affinities.apart.map((rule) => antiAffinityRule(rule, task, context)),
     ...[...antiAffine.values()].flatMap((other) =>
       service === undefined ? [] : reverseAntiAffinity(other, service, context),
     ),
@@ -83,9 +89,9 @@ export function rulesFor(task: Task, context: RuleContext): readonly PlacementRu
   ];
 }
 
-/** Returns the node where a volume is or will be, because a task that mounts it is already placed there. */
+/** Returns the node of a volume or, if it has none yet, the node where a task that mounts it is already placed. */
 function nodeOfVolume(volume: Volume, { view, placed }: RuleContext): string | undefined {
-  const volumeNodeId = placeOfVolume(volume);
+  const volumeNodeId = targetNodeOfVolume(volume);
   if (volumeNodeId !== '') return volumeNodeId;
   const services = servicesMounting(view, volume.spec.name).filter(({ spec }) => !isPerNode(spec.mode));
   const ids = new Set(services.map(({ id }) => id));
@@ -108,7 +114,7 @@ function volumeRule(volume: Volume, task: Task, context: RuleContext): Placement
     filter: 'volumes',
     text: name,
     isHard: true,
-    placeOf: ({ id }) => id,
+    domainOf: ({ id }) => id,
     refusal() {
       const nodes = [...(volumeNodeId === undefined ? holders : [volumeNodeId])].map((id) => {
         const node = byId.get(id)?.node;
@@ -130,11 +136,11 @@ function volumeRule(volume: Volume, task: Task, context: RuleContext): Placement
   };
 }
 
-/** Counts the tasks of other services by node value. */
+/** Counts the tasks of other services by domain. */
 function countOthers(
   { view, table, placed }: RuleContext,
   serviceIds: ReadonlySet<string>,
-  placeOf: PlacementRule['placeOf'],
+  domainOf: PlacementRule['domainOf'],
   isCounted: (task: Task) => boolean,
 ): ReadonlyMap<string, number> {
   const counts = new Map<string, number>();
@@ -143,17 +149,17 @@ function countOthers(
   for (const task of [...stored, ...newTasks].filter(isCounted)) {
     const row = table.byId.get(task.nodeId);
     if (row === undefined) continue;
-    const value = placeOf(row.node);
-    counts.set(value, (counts.get(value) ?? 0) + 1);
+    const domain = domainOf(row.node);
+    counts.set(domain, (counts.get(domain) ?? 0) + 1);
   }
   return counts;
 }
 
 /** The tasks that an affinity refers to, which may include the service's own tasks. */
 interface AffinityTarget {
-  readonly placeOf: PlacementRule['placeOf'];
-  readonly at: (row: NodeRow) => number;
-  /** Reports whether there is no such task on any node, using this row for its node. */
+  readonly domainOf: PlacementRule['domainOf'];
+  readonly countAt: (row: NodeRow) => number;
+  /** Reports whether no node has such a task. For the row's node, the counts in `row` are used. */
   readonly isNowhere: (row: NodeRow) => boolean;
   readonly includesOwnTasks: boolean;
   readonly note: (row: NodeRow) => void;
@@ -165,20 +171,20 @@ function affinityTarget(
   context: RuleContext,
   isCounted: (task: Task) => boolean,
 ): AffinityTarget {
-  const placeOf = placeOfProperty(rule.per);
+  const domainOf = domainByProperty(rule.per);
   const services = [...context.view.services.values()].filter(({ spec }) => rule.matches(spec));
   const ids = new Set(services.map(({ id }) => id));
   const includesOwnTasks = ids.delete(task.serviceId);
-  const others = countOthers(context, ids, placeOf, isCounted);
-  const own: Tally | undefined = includesOwnTasks
-    ? createTally(context.rows(), placeOf, () => true)
+  const others = countOthers(context, ids, domainOf, isCounted);
+  const ownTasks: Tally | undefined = includesOwnTasks
+    ? createTally(context.rows(), domainOf, () => true)
     : undefined;
   return {
-    placeOf,
-    at: (row) => (others.get(placeOf(row.node)) ?? 0) + (own?.at(row) ?? 0),
-    isNowhere: (row) => others.size === 0 && (own?.total(row) ?? 0) === 0,
+    domainOf,
+    countAt: (row) => (others.get(domainOf(row.node)) ?? 0) + (ownTasks?.countAt(row) ?? 0),
+    isNowhere: (row) => others.size === 0 && (ownTasks?.total(row) ?? 0) === 0,
     includesOwnTasks,
-    note: (row) => own?.note(row),
+    note: (row) => ownTasks?.note(row),
   };
 }
 
@@ -188,17 +194,25 @@ function affinityRule(rule: Affinity, task: Task, context: RuleContext): Placeme
     filter: 'affinity',
     text: rule.text,
     isHard: !rule.isSoft,
-    placeOf: target.placeOf,
+    domainOf: target.domainOf,
     note: target.note,
     // The first task of a service that must be near its own tasks may use any node.
-    excessAt: (row) => (target.at(row) > 0 || (target.includesOwnTasks && target.isNowhere(row)) ? 0 : 1),
+    excessAt: (row) =>
+      target.countAt(row) > 0 || (target.includesOwnTasks && target.isNowhere(row)) ? 0 : 1,
   };
 }
 
 /** Unlike an affinity, also counts tasks that are stopping. */
 function antiAffinityRule(rule: Affinity, task: Task, context: RuleContext): PlacementRule {
-  const { placeOf, at, note } = affinityTarget(rule, task, context, () => true);
-  return { filter: 'anti-affinity', text: rule.text, isHard: !rule.isSoft, placeOf, note, excessAt: at };
+  const { domainOf, countAt, note } = affinityTarget(rule, task, context, () => true);
+  return {
+    filter: 'anti-affinity',
+    text: rule.text,
+    isHard: !rule.isSoft,
+    domainOf,
+    note,
+    excessAt: countAt,
+  };
 }
 
 function reverseAntiAffinity(
@@ -210,64 +224,68 @@ function reverseAntiAffinity(
   return rules
     .filter((rule) => rule.matches(service.spec))
     .map(({ per, text }) => {
-      const placeOf = placeOfProperty(per);
-      const counts = countOthers(context, new Set([other.id]), placeOf, () => true);
+      const domainOf = domainByProperty(per);
+      const counts = countOthers(context, new Set([other.id]), domainOf, () => true);
       return {
         filter: 'anti-affinity',
         text: `${text} of ${other.spec.name}`,
         isHard: true,
-        placeOf,
-        excessAt: ({ node }) => counts.get(placeOf(node)) ?? 0,
+        domainOf,
+        excessAt: ({ node }) => counts.get(domainOf(node)) ?? 0,
         note: () => undefined,
       };
     });
 }
 
 function boundRule({ property, maxSkew, soft }: SpreadBound, context: RuleContext): PlacementRule {
-  const placeOf = placeOfProperty(parseSpread(property));
-  const tally = createTally(context.rows(), placeOf, context.isEligible);
+  const domainOf = domainByProperty(parseSpread(property));
+  const tally = createTally(context.rows(), domainOf, context.isEligible);
   return {
     filter: 'spread',
     text: `${property},max-skew=${maxSkew}`,
     isHard: soft !== true,
-    placeOf,
-    excessAt: (row) => Math.max(0, tally.at(row) + 1 - tally.least() - maxSkew),
+    domainOf,
+    excessAt: (row) => Math.max(0, tally.countAt(row) + 1 - tally.least() - maxSkew),
     note: tally.note,
   };
 }
 
-/** Returns one rule per property: as few tasks as possible with the same values up to this property. */
+/**
+ * Returns one rule per property: prefer the nodes with the fewest tasks among those that share this and all earlier
+ * properties.
+ */
 function spreadRules(properties: readonly NodeProperty[], { rows }: RuleContext): readonly PlacementRule[] {
   return properties.map((property, index) => {
-    const path = properties.slice(0, index + 1).map(placeOfProperty);
-    const placeOf = (node: Node): string => path.map((placeOfOne) => placeOfOne(node)).join('\0');
-    const tally = createTally(rows(), placeOf, () => true);
+    const path = properties.slice(0, index + 1).map(domainByProperty);
+    const domainOf = (node: Node): string =>
+      path.map((domainOfProperty) => domainOfProperty(node)).join('\0');
+    const tally = createTally(rows(), domainOf, () => true);
     const text = `spread=${property.key}${property.label === '' ? '' : `.${property.label}`}`;
-    return { filter: 'spread', text, isHard: false, placeOf, excessAt: tally.at, note: tally.note };
+    return { filter: 'spread', text, isHard: false, domainOf, excessAt: tally.countAt, note: tally.note };
   });
 }
 
 interface Tally {
-  /** Returns the number for the row's value. The row may be a copy without some tasks. */
-  at(row: NodeRow): number;
-  /** Returns the number on all nodes, using this row for its node. */
+  /** Returns the number of tasks in the row's domain. The row may be a copy without some tasks. */
+  countAt(row: NodeRow): number;
+  /** Returns the number of tasks on all nodes. For the row's node, the counts in `row` are used. */
   total(row: NodeRow): number;
-  /** Returns the lowest number among the values of eligible nodes. */
+  /** Returns the lowest number of tasks in any domain with an eligible node. */
   least(): number;
   /** Must be called after a task was placed on the row. */
   note(row: NodeRow): void;
 }
 
-/** Counts the tasks on the rows. `isEligible` selects the nodes whose values the tasks may use. */
+/** Counts the tasks on the rows. `isEligible` selects the nodes whose domains the tasks may use. */
 function createTally(
   rows: Iterable<NodeRow>,
-  placeOf: (node: Node) => string,
+  domainOf: (node: Node) => string,
   isEligible: (row: NodeRow) => boolean,
 ): Tally {
-  const perValue = new Map<string, number>();
+  const perDomain = new Map<string, number>();
   /** The tasks already included in the sums, by node. */
   const seen = new Map<string, number>();
-  const values = new Set<string>();
+  const domains = new Set<string>();
   let sum = 0;
   let fewest: number | undefined;
 
@@ -276,21 +294,21 @@ function createTally(
   const note = (row: NodeRow): void => {
     const uncountedTasks = uncounted(row);
     if (uncountedTasks === 0) return;
-    const value = placeOf(row.node);
+    const domain = domainOf(row.node);
     seen.set(row.node.id, row.taskCountOfService);
-    perValue.set(value, (perValue.get(value) ?? 0) + uncountedTasks);
+    perDomain.set(domain, (perDomain.get(domain) ?? 0) + uncountedTasks);
     sum += uncountedTasks;
     fewest = undefined;
   };
   for (const row of rows) {
-    if (isEligible(row)) values.add(placeOf(row.node));
+    if (isEligible(row)) domains.add(domainOf(row.node));
     note(row);
   }
   return {
-    at: (row) => (perValue.get(placeOf(row.node)) ?? 0) + uncounted(row),
+    countAt: (row) => (perDomain.get(domainOf(row.node)) ?? 0) + uncounted(row),
     total: (row) => sum + uncounted(row),
     least() {
-      fewest ??= Math.min(...[...values].map((value) => perValue.get(value) ?? 0));
+      fewest ??= Math.min(...[...domains].map((domain) => perDomain.get(domain) ?? 0));
       return fewest;
     },
     note,

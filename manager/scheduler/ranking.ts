@@ -25,32 +25,33 @@ function freeShare(row: NodeRow): number {
   return cpus + memory;
 }
 
-/** The ranges of the task counts in a rank, which must be an exact integer. */
-const TASKS_ON_NODE = 2 ** 24;
-const TASKS_OF_SERVICE = 2 ** 20;
+/** A rank packs several counts into one integer. With these upper bounds, the integer stays exact. */
+const MAX_TASKS_ON_NODE = 2 ** 24;
+const MAX_TASKS_OF_SERVICE = 2 ** 20;
 /** The amount that recent failures add to a rank. */
-const FAILURE_RANK = TASKS_OF_SERVICE * TASKS_ON_NODE * 2;
+const FAILURE_RANK = MAX_TASKS_OF_SERVICE * MAX_TASKS_ON_NODE * 2;
 
 /**
- * Ranks a node for a service: without recent failures, fewest tasks of the service, fewest tasks, has the image, most
- * free resources, ID. Must be called before a row is compared, and after each placement on it.
+ * Ranks a node for a service. The criteria, in order: no recent failures, fewest tasks of the service, fewest tasks,
+ * having the image, most free resources, lowest ID. Must be called before a row is compared, and after each placement
+ * on it.
  */
 export function rankNode(row: NodeRow, failing: ReadonlySet<string>, holders: ReadonlySet<string>): NodeRow {
   const isFailing = failing.size > 0 && failing.has(row.node.id) ? 1 : 0;
   const lacksImage = holders.size > 0 && holders.has(row.node.id) ? 0 : 1;
   row.rank =
-    ((isFailing * TASKS_OF_SERVICE + row.taskCountOfService) * TASKS_ON_NODE + row.taskCount) * 2 +
+    ((isFailing * MAX_TASKS_OF_SERVICE + row.taskCountOfService) * MAX_TASKS_ON_NODE + row.taskCount) * 2 +
     lacksImage;
   row.freeShare = freeShare(row);
   return row;
 }
 
-function compareByRoom(left: NodeRow, right: NodeRow): number {
+function compareByFreeShare(left: NodeRow, right: NodeRow): number {
   return right.freeShare - left.freeShare || (left.node.id < right.node.id ? -1 : 1);
 }
 
 export function compareNodes(left: NodeRow, right: NodeRow): number {
-  return left.rank - right.rank || compareByRoom(left, right);
+  return left.rank - right.rank || compareByFreeShare(left, right);
 }
 
 export function hasFailures({ rank }: NodeRow): boolean {
@@ -64,14 +65,14 @@ export function comparePacked(left: NodeRow, right: NodeRow): number {
 }
 
 interface Level {
-  /** Until the level is sorted, it may contain rows that left it, and rows that returned twice. */
+  /** Until the level is sorted, it may contain rows that have left it, and duplicates of rows that came back. */
   rows: NodeRow[];
   /** The number of rows that left the level since it was sorted. */
   leftCount: number;
   isSorted: boolean;
 }
 
-/** The open nodes by number of tasks, to find the least loaded ones. Levels are only sorted when needed. */
+/** The nodes that accept tasks, in one level per task count. A level is only sorted when it is needed. */
 export type Levels = Map<number, Level>;
 
 const NO_LEVEL = -1;
@@ -107,7 +108,7 @@ export function leaveLevel(levels: Levels, row: NodeRow): void {
   if (2 * level.leftCount > level.rows.length) level.isSorted = false;
 }
 
-/** Returns the open nodes: fewest tasks first, then most free resources, then ID. */
+/** Returns the nodes that accept tasks: fewest tasks first, then most free resources, then ID. */
 export function* leastLoadedFirst(levels: Levels): Generator<NodeRow, undefined> {
   for (const number of [...levels.keys()].sort((left, right) => left - right)) {
     const level = levels.get(number);
@@ -119,7 +120,7 @@ export function* leastLoadedFirst(levels: Levels): Generator<NodeRow, undefined>
 }
 
 function sortLevel(level: Level, number: number): void {
-  const rows = level.rows.filter((row) => row.level === number).sort(compareByRoom);
+  const rows = level.rows.filter((row) => row.level === number).sort(compareByFreeShare);
   level.rows = level.leftCount === 0 ? rows : rows.filter((row, index) => row !== rows[index - 1]);
   level.leftCount = 0;
   level.isSorted = true;
@@ -178,14 +179,14 @@ export function addToHeap<T>(heap: Heap<T>, item: T): void {
 }
 
 /** Adds, moves or removes an item after a change. Fast for the first item of the heap. */
-export function updateHeap<T>(heap: Heap<T>, item: T, stays: boolean): void {
+export function updateHeap<T>(heap: Heap<T>, item: T, belongsInHeap: boolean): void {
   const { items } = heap;
   const index = items.indexOf(item);
   if (index < 0) {
-    if (stays) addToHeap(heap, item);
+    if (belongsInHeap) addToHeap(heap, item);
     return;
   }
-  if (!stays) {
+  if (!belongsInHeap) {
     const last = items.pop();
     if (last === undefined || index === items.length) return;
     items[index] = last;

@@ -4,7 +4,7 @@ import { type Affinity, parseAffinity } from '../../lib/placement/placement.ts';
 import { nonOverlappingSiblings } from '../../lib/services/sibling-tasks.ts';
 import { hostPortKeys } from '../store/core/node-use.ts';
 import type { StoreView } from '../store/store.ts';
-import { copyGeneric, intersectGeneric, returnGeneric } from './generic-resources.ts';
+import { copyGeneric, intersectGeneric, releaseGeneric } from './generic-resources.ts';
 import { type NodeRow, occupy } from './node-row.ts';
 
 export function withoutTasks(row: NodeRow, tasks: readonly Task[]): NodeRow {
@@ -16,7 +16,7 @@ export function withoutTasks(row: NodeRow, tasks: readonly Task[]): NodeRow {
   for (const { spec, ports, assignedGeneric, desiredState } of tasks) {
     copy.freeNanoCpus += spec.reservations.nanoCpus ?? 0;
     copy.freeMemoryBytes += spec.reservations.memoryBytes ?? 0;
-    returnGeneric(copy.freeGeneric, assignedGeneric);
+    releaseGeneric(copy.freeGeneric, assignedGeneric);
     for (const key of hostPortKeys(ports)) copy.hostPorts.delete(key);
     if (compareTaskStates(desiredState, 'RUNNING') > 0) continue;
     copy.taskCount -= 1;

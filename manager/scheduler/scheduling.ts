@@ -12,28 +12,28 @@ import {
 import { hostPortKeys } from '../store/core/node-use.ts';
 import { arrivingVolume } from '../store/core/volume-places.ts';
 import type { Decide, Decision, DecisionContext, Focus, StoreView } from '../store/store.ts';
-import { type Candidates, createCandidates, createRuledCandidates } from './candidates.ts';
-import { createDecided, type DecidedTasks } from './decided.ts';
-import { checkFor, countRefusals, type Demand, demandOf, explain, type NodeCheck } from './filter.ts';
+import { type Candidates, createCandidates, createCandidatesWithRules } from './candidates.ts';
+import { createDecidedTasks, type DecidedTasks } from './decided.ts';
+import { countRefusals, type Demand, demandOf, explain, type NodeCheck, nodeCheckFor } from './filter.ts';
 import { chooseGeneric } from './generic-resources.ts';
-import {
-  createPreemptionSearch,
-  type PreemptionContext,
-  type PreemptionSearch,
-  planPreemption,
-} from './making-room.ts';
 import { type NodeRow, occupy } from './node-row.ts';
 import {
   countTasksOf,
   isCounted,
   type NodeRows,
-  rowHolding,
+  rowWithTasks,
   setRow,
   withNodeRows,
+  withRecomputedRows,
   withRequestedGeneric,
-  withWholeRows,
 } from './node-rows.ts';
 import type { PlacementRule } from './placement-rules.ts';
+import {
+  createPreemptionSearch,
+  type PreemptionContext,
+  type PreemptionSearch,
+  planPreemption,
+} from './preemption.ts';
 import { nodesWithFailures, updateLevel } from './ranking.ts';
 import {
   hasLowerPriority,
@@ -68,8 +68,8 @@ export interface Group {
 
 function groupOf(pass: SchedulingPass, task: Task): Group {
   const key = groupKey(task);
-  const known = pass.groups.get(key);
-  if (known !== undefined) return known;
+  const cached = pass.groups.get(key);
+  if (cached !== undefined) return cached;
   const { view, rows: table, budget, rules } = pass;
   const placed = (): readonly Task[] =>
     budget.changes.flatMap((change) =>
@@ -77,7 +77,7 @@ function groupOf(pass: SchedulingPass, task: Task): Group {
     );
   const demand = demandOf(task, { view, table, placed, rows: () => table.byId.values() });
   rules.push(...demand.rules);
-  const group = { demand, refusalOf: checkFor(demand) };
+  const group = { demand, refusalOf: nodeCheckFor(demand) };
   pass.groups.set(key, group);
   return group;
 }
@@ -113,11 +113,11 @@ function assign(
 /** Records why a task is waiting if that changed, with a hint when the running task that it replaces blocks it. */
 function keepWaiting(pass: SchedulingPass, task: Task, problem: string): void {
   const { affinity, antiAffinity } = task.spec.placement;
-  // Services may be added, removed, or change their labels and priorities.
+  // With affinities or priorities, a change to any other service may unblock the task.
   const { antiAffine, priorities } = pass.rows.services;
-  const isRelated =
+  const dependsOnOtherServices =
     affinity !== undefined || antiAffinity !== undefined || antiAffine.size + priorities.size > 0;
-  pass.waitsFor = isRelated ? 'anything' : (pass.waitsFor ?? 'nodes');
+  pass.waitsFor = dependsOnOtherServices ? 'anything' : (pass.waitsFor ?? 'nodes');
   const reason = isBlockedBySibling(pass, task) ? `${problem}; ${HELP_FOR_START_FIRST}` : problem;
   if (task.status.message === reason && task.status.error === reason) return;
   const status: TaskStatus = { ...task.status, message: reason, error: reason };
@@ -132,7 +132,7 @@ function isBlockedBySibling(pass: SchedulingPass, task: Task): boolean {
   });
 }
 
-function roomMessage(node: Node): string {
+function preemptionWaitMessage(node: Node): string {
   return `waiting for room on ${nodeName(node)}, where other tasks are stopping`;
 }
 
@@ -177,7 +177,7 @@ function preempt(pass: SchedulingPass, task: Task, search: PreemptionSearch | un
     const status = { ...victim.status, message };
     putWithin(pass.budget, { ...victim, desiredState: 'SHUTDOWN', status, madeRoomFor });
   }
-  const message = roomMessage(plan.node);
+  const message = preemptionWaitMessage(plan.node);
   const status = { ...task.status, message, error: message };
   const nominated: Task = {
     ...task,
@@ -201,7 +201,7 @@ function scheduleNominated(pass: SchedulingPass, task: Task): void {
   const group = groupOf(pass, task);
   if (reserved !== undefined) {
     const others = pass.decided.tasksOnNode(task.nodeId).filter(({ id }) => id !== task.id);
-    const row = rowHolding(reserved.node, others, pass.siblingsOf);
+    const row = rowWithTasks(reserved.node, others, pass.siblingsOf);
     row.taskCountOfService = others.filter((other) => isCounted(other, task.serviceId)).length;
     if (group.refusalOf(row) === undefined) {
       const index = rows.counted.indexOf(reserved);
@@ -214,7 +214,7 @@ function scheduleNominated(pass: SchedulingPass, task: Task): void {
     }
     const plan = planPreemption(preemptionContext(pass), reserved.node, task, group.refusalOf);
     if (plan?.victims.length === 0) {
-      keepWaiting(pass, task, roomMessage(reserved.node));
+      keepWaiting(pass, task, preemptionWaitMessage(reserved.node));
       return;
     }
     // The row still includes this reservation, so the next pass computes it again.
@@ -226,7 +226,7 @@ function scheduleNominated(pass: SchedulingPass, task: Task): void {
   putWithin(budget, task.slot === 0 ? others : { ...others, nodeId: '' });
 }
 
-/** Checks the given node of a global service's task. */
+/** Schedules a task of a global service, whose node is already chosen. */
 function schedulePreassigned(pass: SchedulingPass, task: Task): void {
   const row = pass.rows.byId.get(task.nodeId);
   if (row === undefined) {
@@ -241,13 +241,13 @@ function schedulePreassigned(pass: SchedulingPass, task: Task): void {
     keepWaiting(pass, task, explain(countRefusals([reason])));
 }
 
-/** Returns the nodes of the tasks that this one replaces, without those tasks. */
-function replacedPlaces(
+/** Returns the nodes of the tasks that `task` replaces, each also as a copy of its row without those tasks. */
+function replacedNodesOf(
   pass: SchedulingPass,
   task: Task,
   siblings: readonly Task[],
-): readonly ReplacedPlace[] {
-  if (siblings.length === 0) return NO_PLACES;
+): readonly ReplacedNode[] {
+  if (siblings.length === 0) return NO_NODES;
   return [...new Set(siblings.map(({ nodeId }) => nodeId))].flatMap((nodeId) => {
     const row = pass.rows.byId.get(nodeId);
     if (row === undefined) return [];
@@ -256,14 +256,14 @@ function replacedPlaces(
   });
 }
 
-interface ReplacedPlace {
+interface ReplacedNode {
   readonly row: NodeRow;
   readonly withoutReplaced: NodeRow;
 }
 
-const NO_PLACES: readonly ReplacedPlace[] = [];
+const NO_NODES: readonly ReplacedNode[] = [];
 
-/** The tasks of the service must have been counted. */
+/** Returns the candidate nodes for a group. `countTasksOf` must have been called for its service. */
 export function candidatesOf(
   { view, context, rows }: Pick<SchedulingPass, 'view' | 'context' | 'rows'>,
   { demand, refusalOf }: Group,
@@ -272,7 +272,7 @@ export function candidatesOf(
   const failing = nodesWithFailures(view.tasksOfService(serviceId), context.nowMs);
   return demand.rules.length === 0 && !demand.isPacked
     ? createCandidates(rows, refusalOf, failing, demand.imageHolders)
-    : createRuledCandidates(rows.byId.values(), demand, failing);
+    : createCandidatesWithRules(rows.byId.values(), demand, failing);
 }
 
 /** Places the tasks of one group, each on the best remaining node. */
@@ -287,13 +287,13 @@ function scheduleGroup(pass: SchedulingPass, tasks: readonly Task[]): void {
   for (const task of tasks) {
     if (isBudgetSpent(pass.budget)) return;
     const siblings = pass.siblingsOf(task);
-    const places = replacedPlaces(pass, task, siblings);
-    const row = bestOf(candidates, places, refusalOf);
+    const replacedNodes = replacedNodesOf(pass, task, siblings);
+    const row = bestOf(candidates, replacedNodes, refusalOf);
     if (row === undefined) {
       search ??= startPreemptionSearch(pass, task, refusalOf, pass.rows.byId.values());
       if (preempt(pass, task, search)) continue;
       refusals ??= countRefusals([...pass.rows.byId.values()].map(refusalOf));
-      keepWaiting(pass, task, explain(adjustRefusals(refusals, refusalOf, places)));
+      keepWaiting(pass, task, explain(adjustRefusals(refusals, refusalOf, replacedNodes)));
       continue;
     }
     assign(pass, group, task, row, siblings);
@@ -304,14 +304,16 @@ function scheduleGroup(pass: SchedulingPass, tasks: readonly Task[]): void {
 /** Returns the best candidate, or the node of a replaced task if that is at least as good. */
 function bestOf(
   candidates: Candidates,
-  places: readonly ReplacedPlace[],
+  replacedNodes: readonly ReplacedNode[],
   refusalOf: NodeCheck,
 ): NodeRow | undefined {
   const best = candidates.best();
-  if (places.length === 0) return best;
-  const own = places.filter(({ withoutReplaced }) => refusalOf(withoutReplaced) === undefined);
-  for (const { withoutReplaced } of own) candidates.rank(withoutReplaced);
-  const [first] = own.sort((left, right) => candidates.compare(left.withoutReplaced, right.withoutReplaced));
+  if (replacedNodes.length === 0) return best;
+  const suitable = replacedNodes.filter(({ withoutReplaced }) => refusalOf(withoutReplaced) === undefined);
+  for (const { withoutReplaced } of suitable) candidates.rank(withoutReplaced);
+  const [first] = suitable.sort((left, right) =>
+    candidates.compare(left.withoutReplaced, right.withoutReplaced),
+  );
   return first !== undefined && (best === undefined || candidates.compare(first.withoutReplaced, best) <= 0)
     ? first.row
     : best;
@@ -321,11 +323,11 @@ function bestOf(
 function adjustRefusals(
   refusals: ReadonlyMap<string, number>,
   refusalOf: NodeCheck,
-  places: readonly ReplacedPlace[],
+  replacedNodes: readonly ReplacedNode[],
 ): ReadonlyMap<string, number> {
-  if (places.length === 0) return refusals;
+  if (replacedNodes.length === 0) return refusals;
   const counts = new Map(refusals);
-  for (const { row, withoutReplaced } of places) {
+  for (const { row, withoutReplaced } of replacedNodes) {
     const before = refusalOf(row);
     const after = refusalOf(withoutReplaced);
     if (before === after || before === undefined || after === undefined) continue;
@@ -382,12 +384,12 @@ function scheduleService(pass: SchedulingPass, serviceId: string): void {
   for (const row of rows.counted) updateLevel(rows.levels, row);
 }
 
-/** Returns the services whose waiting tasks must be checked: all after a release of resources. */
+/** Returns the services whose pending tasks must be checked. After resources were freed, that is all such services. */
 function servicesToPlace(view: StoreView, focus: Focus | undefined): readonly string[] {
   const waiting = [...view.pendingTasks.services()];
   if (focus === undefined || focus.isWide || waiting.length === 0) return waiting;
   const { services } = focus;
-  // The tasks of a service with negative priority may make room for those of any other.
+  // The tasks of a service with negative priority can be preempted by those of any other service.
   if ([...services].some((id) => (view.services.get(id)?.spec.priority ?? 0) < 0)) return waiting;
   return waiting.filter((id) => services.has(id));
 }
@@ -409,7 +411,7 @@ export const decideScheduling: Decide = (view, context, focus) => {
   const siblingsOf = createSiblingsOf((serviceId) => view.tasksOfService(serviceId));
   const budget = emptyBudget();
   const unfinished: string[] = [];
-  const run = focus === undefined ? withWholeRows : withNodeRows;
+  const run = focus === undefined ? withRecomputedRows : withNodeRows;
   return run(view, siblingsOf, (rows) => {
     const pass: SchedulingPass = {
       view,
@@ -420,7 +422,7 @@ export const decideScheduling: Decide = (view, context, focus) => {
       assigned: { state: 'ASSIGNED', timestampMs: context.nowMs, message: 'assigned to a node' },
       groups: new Map(),
       waitsFor: undefined,
-      decided: createDecided(view, budget.changes),
+      decided: createDecidedTasks(view, budget.changes),
       rules: [],
     };
     for (const serviceId of byPriority(services, rows)) {

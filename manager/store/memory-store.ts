@@ -18,7 +18,7 @@ import {
   addChanges,
   createPendingEntry,
   createPendingState,
-  hasRoom,
+  hasCapacity,
   MAX_CHANGES_PER_ENTRY,
   MAX_ENTRY_BYTES,
   type PendingEntry,
@@ -67,9 +67,7 @@ export function createStore(options: StoreOptions): ReplicatedStore {
   let { proposer } = options;
   let state: MemoryState = createState();
   let view: StoreView = viewOfState(state);
-  /**
-   * Only set on a leader that makes changes. Created again when something else than the pending entries was applied.
-   */
+  /** Only set on a leader that makes changes. Rebuilt after any entry other than the pending ones was applied. */
   let pendingState: PendingState | undefined;
   /** The newest log format that every manager can read; undefined when it must be determined again. */
   let commonLogFormat: number | undefined;
@@ -99,7 +97,7 @@ export function createStore(options: StoreOptions): ReplicatedStore {
           reapplyEntry(entry, pendingState);
           continue;
         }
-        // A proposed entry can no longer change, but its task edits may have another result in the new state.
+        // A proposed entry can no longer change, but its task edits may have a different result in the new state.
         const transaction = decodeEntry(entry.bytes, index, pendingState.view);
         entry.changes = [...pendingState.add(transaction, index)];
       }
@@ -107,9 +105,9 @@ export function createStore(options: StoreOptions): ReplicatedStore {
     return pendingState;
   };
 
-  const entryWithRoom = (changeCount: number, bytes: number, expectedIndex: number): PendingEntry => {
+  const entryWithSpace = (changeCount: number, bytes: number, expectedIndex: number): PendingEntry => {
     const last = waiting.at(-1);
-    if (last !== undefined && hasRoom(last, changeCount, bytes)) return last;
+    if (last !== undefined && hasCapacity(last, changeCount, bytes)) return last;
     if (waiting.length >= MAX_ENTRIES_WAITING) {
       throw new SkepError(
         'RESOURCE_EXHAUSTED',
@@ -130,7 +128,7 @@ export function createStore(options: StoreOptions): ReplicatedStore {
       : decided.map((change) => withoutLaterFields(pending.view, change));
     const { changes, bytes } = asReadFromLog(readable, pending.view, isReadableByAll(SECOND_FORMAT));
     if (bytes > MAX_ENTRY_BYTES) throw tooManyBytes(bytes, changes.length);
-    const entry = entryWithRoom(changes.length, bytes, pending.view.index + 1);
+    const entry = entryWithSpace(changes.length, bytes, pending.view.index + 1);
     entry.estimatedBytes += bytes;
     entry.waiters.push(waiter);
     addChanges(entry, changes, pending);
@@ -147,8 +145,8 @@ export function createStore(options: StoreOptions): ReplicatedStore {
   const checkKinds = (changes: readonly Change[]): void => {
     for (const change of changes) {
       if (change.kind !== 'put' || isReadableByAll(formatOfKind(change.object.kind))) continue;
-      const what = `cannot store a ${change.object.kind}: not every manager has reported support for it`;
-      throw new SkepError('FAILED_PRECONDITION', what, {
+      const message = `cannot store a ${change.object.kind}: not every manager has reported support for it`;
+      throw new SkepError('FAILED_PRECONDITION', message, {
         help: 'upgrade all managers; a manager that just joined reports it shortly',
       });
     }
@@ -215,19 +213,23 @@ export function createStore(options: StoreOptions): ReplicatedStore {
    * Applies an entry of this manager. The changes in the pending state are correct, because all earlier entries were
    * applied as proposed.
    */
-  const applyOwn = (own: PendingEntry, pending: PendingState, index: number): readonly Change[] => {
-    latestTimeMs = Math.max(latestTimeMs, own.proposedAtMs);
-    if (own.expectedIndex === index) {
-      copyChanges(state, own.changes, index);
-      return own.changes;
+  const applyLocalEntry = (
+    localEntry: PendingEntry,
+    pending: PendingState,
+    index: number,
+  ): readonly Change[] => {
+    latestTimeMs = Math.max(latestTimeMs, localEntry.proposedAtMs);
+    if (localEntry.expectedIndex === index) {
+      copyChanges(state, localEntry.changes, index);
+      return localEntry.changes;
     }
-    const changes = own.changes.map((change) => withVersion(change, index));
+    const changes = localEntry.changes.map((change) => withVersion(change, index));
     copyChanges(state, changes, index);
-    pending.confirm(changes, own.expectedIndex, index, inFlight.length + waiting.length);
+    pending.confirm(changes, localEntry.expectedIndex, index, inFlight.length + waiting.length);
     return changes;
   };
 
-  const applyOther = (transaction: Transaction, index: number): readonly Change[] => {
+  const applyRemoteEntry = (transaction: Transaction, index: number): readonly Change[] => {
     latestTimeMs = Math.max(latestTimeMs, transaction.proposedAtMs);
     // The pending state does not contain these changes.
     pendingState = undefined;
@@ -278,14 +280,14 @@ export function createStore(options: StoreOptions): ReplicatedStore {
 
     apply(bytes, index) {
       const [first] = inFlight;
-      const isOwn = first?.bytes !== undefined && Buffer.compare(first.bytes, bytes) === 0;
-      if (isOwn) inFlight.shift();
-      if (isOwn && pendingState !== undefined) {
-        notify(applyOwn(first, pendingState, index), index, first.proposedAtMs);
+      const isLocal = first?.bytes !== undefined && Buffer.compare(first.bytes, bytes) === 0;
+      if (isLocal) inFlight.shift();
+      if (isLocal && pendingState !== undefined) {
+        notify(applyLocalEntry(first, pendingState, index), index, first.proposedAtMs);
         return;
       }
       const transaction = decodeEntry(bytes, index, view);
-      notify(applyOther(transaction, index), index, transaction.proposedAtMs);
+      notify(applyRemoteEntry(transaction, index), index, transaction.proposedAtMs);
     },
 
     // Objects are replaced and never modified, so a list of the current ones is enough.

@@ -14,7 +14,7 @@ export interface StoreView extends ObjectTables {
   tasksOfNode(nodeId: string): readonly Task[];
   /** Returns the tasks that have an address in the network, or had one when they ended. */
   tasksOfNetwork(networkId: string): readonly Task[];
-  /** Returns the IDs of nodes, including removed ones. */
+  /** Returns the IDs of the nodes that have tasks, including removed nodes. */
   nodesWithTasks(): Iterable<string>;
   servicesWithTasks(): Iterable<string>;
   /** The tasks in the state NEW, which wait for the allocator. */
@@ -25,12 +25,15 @@ export interface StoreView extends ObjectTables {
   useOfNode(nodeId: string): NodeUse | undefined;
   /** Returns the revisions in the order of their numbers. */
   revisionsOfService(serviceId: string): readonly Revision[];
-  /** Returns the IDs of services, including removed ones. */
+  /** Returns the IDs of the services that have revisions, including removed services. */
   servicesWithRevisions(): Iterable<string>;
   readonly journal: Journal;
 }
 
-/** A listener gets an empty list after a snapshot replaced the whole state, which may affect everything. */
+/**
+ * Reports whether the changes may affect objects of this kind. An empty list means that a snapshot replaced the whole
+ * state, which may affect everything.
+ */
 export function mayAffect(changes: readonly Change[], kind: StoreObjectKind): boolean {
   const kindOf = (change: Change) => (change.kind === 'put' ? change.object.kind : change.objectKind);
   return changes.length === 0 || changes.some((change) => kindOf(change) === kind);
@@ -52,15 +55,18 @@ export interface Decision {
   /** IDs of services and nodes to continue with in the next pass. */
   readonly unfinished?: readonly string[];
   /**
-   * Set when something waits for resources. It must be checked again after `anything` has changed, or after the
-   * resource usage of any of the `nodes` has changed.
+   * Set when something waits for resources, and says when to check again: after any change (`anything`), or after the
+   * resource usage of any node has changed (`nodes`).
    */
   readonly waitsFor?: 'anything' | 'nodes';
 }
 
 /** The objects that a controller must check. Checking others too does not change its decisions. */
 export interface Focus {
-  /** IDs of services, including removed ones: they, their tasks or their nodes changed, or their time has come. */
+  /**
+   * The IDs of the services that changed, whose tasks or nodes changed, or whose wake-up time has come. May include
+   * removed services.
+   */
   readonly services: ReadonlySet<string>;
   readonly nodes: ReadonlySet<string>;
   /** True when resources may have become available, so that everything that waits must be checked too. */
@@ -86,7 +92,7 @@ export type Decide = (view: StoreView, context: DecisionContext, focus?: Focus) 
 export interface Proposer {
   /**
    * Resolves with the index of the entry once the entry is durable on a quorum and applied here. Rejects with
-   * UNAVAILABLE if that is not certain, and with NOT_LEADER if it never happens.
+   * UNAVAILABLE if the outcome is unknown, and with NOT_LEADER if the entry will never be committed.
    */
   propose(entry: Uint8Array): Promise<number>;
   /** Returns the index of the last applied entry. */

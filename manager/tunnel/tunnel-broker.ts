@@ -20,11 +20,11 @@ interface TunnelBrokerOptions {
 }
 
 /**
- * Connects calls of managers with the nodes that answer them. Nothing is buffered: each side is only read when the
- * other one accepts data, which passes back pressure on.
+ * Relays calls from managers to nodes, through tunnels that the nodes open on request. Nothing is buffered: each side
+ * is only read when the other one accepts data, so back pressure reaches the sender.
  */
 export interface TunnelBroker {
-  /** Sends a node its tunnel requests and their ends. Replaces the node's earlier stream. */
+  /** Sends a node its tunnel requests and their cancellations. Replaces the node's earlier stream. */
   listen(caller: CallingNode): AsyncIterable<TunnelOpening>;
   /** The node's end of a tunnel: receives responses and yields requests. */
   serve(answers: AsyncIterable<TunnelFrame>, caller: CallingNode): AsyncIterable<TunnelFrame>;
@@ -43,8 +43,8 @@ export function createTunnelBroker(options: TunnelBrokerOptions): TunnelBroker {
     listen: (caller) =>
       streamToNode(table, caller, {
         subject: 'tunnels',
-        onConnected: (listener) => notifyOfWaiting(table, listener),
-        onDisconnected: (listener) => loseTunnels(table, listener),
+        onConnected: (listener) => sendWaitingRequests(table, listener),
+        onDisconnected: (listener) => endTunnelsOfListener(table, listener),
       }),
     serve: (answers, caller) => serveTunnel(table, answers, caller),
     open: (requests, signal) => openTunnel(table, requests, signal),
@@ -57,7 +57,7 @@ export function createTunnelBroker(options: TunnelBrokerOptions): TunnelBroker {
 }
 
 /** Runs while one end of a tunnel is connected, and closes the tunnel after it. */
-async function* holdEnd(
+async function* runTunnelEnd(
   table: TunnelTable,
   tunnel: Tunnel,
   { signal, lost }: { readonly signal: AbortSignal; readonly lost: SkepError },
@@ -88,13 +88,13 @@ async function* openTunnel(
     const target = first.done === true ? undefined : first.value.target;
     if (target === undefined) throw new SkepError('INVALID_ARGUMENT', 'a tunnel must begin with its target');
     const tunnel = addTunnel(table, target, requests);
-    const lost = callerIsGone();
-    yield* holdEnd(table, tunnel, { signal, lost }, async function* () {
-      while (tunnel.answers === undefined && tunnel.ended === undefined) await changeOf(tunnel);
+    const lost = callerDisconnected();
+    yield* runTunnelEnd(table, tunnel, { signal, lost }, async function* () {
+      while (tunnel.answers === undefined && tunnel.ended === undefined) await waitForChange(tunnel);
       if (tunnel.answers !== undefined) {
         yield { ...BLANK_FRAME, accepted: true };
-        const source = { frames: tunnel.answers, lost: nodeIsLost(table, target.nodeId) };
-        // The reader of the last response may not read further.
+        const source = { frames: tunnel.answers, lost: nodeDisconnected(table, target.nodeId) };
+        // End the tunnel before the last response is sent, because the caller may stop reading after it.
         yield* relay(tunnel, source, () => endTunnel(table, tunnel, null));
       }
       if (tunnel.ended?.reason) throw tunnel.ended.reason;
@@ -115,11 +115,11 @@ async function* serveTunnel(
     if (first.done === true)
       throw new SkepError('INVALID_ARGUMENT', 'the end of a tunnel must begin with its ID');
     const tunnel = joinTunnel(table, first.value.id, nodeId, answers);
-    const lost = nodeIsLost(table, nodeId);
-    yield* holdEnd(table, tunnel, { signal, lost }, async function* () {
-      yield* relay(tunnel, { frames: tunnel.requests, lost: callerIsGone() }, () => undefined);
+    const lost = nodeDisconnected(table, nodeId);
+    yield* runTunnelEnd(table, tunnel, { signal, lost }, async function* () {
+      yield* relay(tunnel, { frames: tunnel.requests, lost: callerDisconnected() }, () => undefined);
       // This stream receives the responses, so keep it open for them.
-      while (tunnel.ended === undefined) await changeOf(tunnel);
+      while (tunnel.ended === undefined) await waitForChange(tunnel);
       if (tunnel.ended.reason !== null) throw tunnel.ended.reason;
     });
   } finally {
@@ -127,12 +127,12 @@ async function* serveTunnel(
   }
 }
 
-function callerIsGone(): SkepError {
+function callerDisconnected(): SkepError {
   return new SkepError('CANCELLED', 'the caller disconnected');
 }
 
 /** Resolves when the tunnel is connected or ends. */
-function changeOf(tunnel: Tunnel): Promise<void> {
+function waitForChange(tunnel: Tunnel): Promise<void> {
   return new Promise((resolve) => void tunnel.waiting.add(resolve));
 }
 
@@ -183,9 +183,9 @@ function nextFrame(
 /** The limit of concurrent tunnels through this leader. */
 export const MAX_TUNNELS = 256;
 /** How long a tunnel waits for a node that may be reconnecting. */
-const LISTENER_PATIENCE_MS = 3_000;
+const CONNECT_TIMEOUT_MS = 3_000;
 /** How long a node may take to connect its end. */
-const ANSWER_PATIENCE_MS = 5_000;
+const ANSWER_TIMEOUT_MS = 5_000;
 
 type Listener = NodeListener<TunnelOpening>;
 
@@ -209,7 +209,7 @@ interface Tunnel {
   cancelTimer: () => void;
 }
 
-/** The functions of this file keep its two tables consistent. */
+/** The state of the broker. The functions of this file keep `listeners` and `tunnels` consistent. */
 interface TunnelTable extends TunnelBrokerOptions, NodeStreams<TunnelOpening> {
   readonly tunnels: Map<string, Tunnel>;
 }
@@ -224,7 +224,7 @@ function unavailable(message: string, help: string = TRY_AGAIN): SkepError {
   return new SkepError('UNAVAILABLE', message, { help });
 }
 
-function nodeIsLost(table: TunnelTable, nodeId: string): SkepError {
+function nodeDisconnected(table: TunnelTable, nodeId: string): SkepError {
   return unavailable(`the connection to node ${nameOf(table, nodeId)} was lost`);
 }
 
@@ -262,7 +262,7 @@ function addTunnel(table: TunnelTable, target: TunnelTarget, requests: AsyncIter
     notifyNode(table, tunnel, listener);
     return tunnel;
   }
-  tunnel.cancelTimer = table.clock.schedule(LISTENER_PATIENCE_MS, () =>
+  tunnel.cancelTimer = table.clock.schedule(CONNECT_TIMEOUT_MS, () =>
     endTunnel(table, tunnel, unavailable(`node ${nameOf(table, target.nodeId)} is not connected`)),
   );
   return tunnel;
@@ -272,7 +272,7 @@ function notifyNode(table: TunnelTable, tunnel: Tunnel, listener: Listener): voi
   const { id, target } = tunnel;
   tunnel.cancelTimer();
   tunnel.notifiedListener = listener;
-  tunnel.cancelTimer = table.clock.schedule(ANSWER_PATIENCE_MS, () =>
+  tunnel.cancelTimer = table.clock.schedule(ANSWER_TIMEOUT_MS, () =>
     endTunnel(table, tunnel, unavailable(`node ${nameOf(table, target.nodeId)} does not respond`)),
   );
   sendToNode(listener, { id, method: target.method, close: false });
@@ -310,12 +310,12 @@ function endTunnel(table: TunnelTable, tunnel: Tunnel, reason: SkepError | null)
   tunnel.ended = { reason };
   tunnel.cancelTimer();
   table.tunnels.delete(tunnel.id);
-  if (reason !== null) recall(table, tunnel);
+  if (reason !== null) cancelRequest(table, tunnel);
   wakeAll(tunnel);
 }
 
-/** A node that does not read its stream may miss the end, so notify it through its listener. */
-function recall(table: TunnelTable, { id, notifiedListener, target }: Tunnel): void {
+/** Cancels a request through the node's listener, because a node that is not reading the tunnel would miss its end. */
+function cancelRequest(table: TunnelTable, { id, notifiedListener, target }: Tunnel): void {
   if (notifiedListener === undefined || table.listeners.get(target.nodeId) !== notifiedListener) return;
   const position = notifiedListener.outbox.findIndex((message) => message.id === id);
   if (position >= 0) notifiedListener.outbox.splice(position, 1);
@@ -323,16 +323,17 @@ function recall(table: TunnelTable, { id, notifiedListener, target }: Tunnel): v
 }
 
 /** Sends waiting tunnel requests to a node that has just connected. */
-function notifyOfWaiting(table: TunnelTable, listener: Listener): void {
+function sendWaitingRequests(table: TunnelTable, listener: Listener): void {
   for (const tunnel of table.tunnels.values()) {
     if (tunnel.target.nodeId === listener.nodeId && tunnel.notifiedListener === undefined)
       notifyNode(table, tunnel, listener);
   }
 }
 
-function loseTunnels(table: TunnelTable, listener: Listener): void {
+function endTunnelsOfListener(table: TunnelTable, listener: Listener): void {
   for (const tunnel of [...table.tunnels.values()]) {
-    if (tunnel.notifiedListener === listener) endTunnel(table, tunnel, nodeIsLost(table, listener.nodeId));
+    if (tunnel.notifiedListener === listener)
+      endTunnel(table, tunnel, nodeDisconnected(table, listener.nodeId));
   }
 }
 
@@ -344,7 +345,7 @@ function dropUnreachable(table: TunnelTable): void {
   }
 }
 
-/** Ends all tunnels and prevents new ones. Unused ones can be opened again at the next leader. */
+/** Ends all tunnels and prevents new ones. Tunnels that were not connected yet can be reopened at the next leader. */
 function stopTable(table: TunnelTable): void {
   const stopped = new SkepError('NOT_LEADER', 'this manager is no longer the leader', { help: TRY_AGAIN });
   for (const tunnel of [...table.tunnels.values()]) {

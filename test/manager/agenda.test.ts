@@ -188,7 +188,7 @@ describe('the agenda of a controller', () => {
     const view = viewOfState(stateFromObjects([], 1));
     const agenda = createAgenda();
     assert.ok(agenda.next(view, NOW_MS) !== undefined);
-    agenda.note({ changes: [], wakes: new Map([['web', NOW_MS - 1]]) }, NOW_MS);
+    agenda.recordDecision({ changes: [], wakes: new Map([['web', NOW_MS - 1]]) }, NOW_MS);
     assert.equal(agenda.next(view, NOW_MS), undefined);
     const dueAtMs = agenda.dueAtMs() ?? 0;
     assert.ok(dueAtMs > NOW_MS);
@@ -204,14 +204,14 @@ describe('the agenda of a controller', () => {
     const agenda = createAgenda();
     const first = agenda.next(view, NOW_MS);
     assert.deepEqual(decideScheduling(view, context, first).changes, []);
-    agenda.note({ changes: [] }, NOW_MS);
+    agenda.recordDecision({ changes: [] }, NOW_MS);
 
     agenda.audit();
     assert.ok(agenda.next(view, NOW_MS) !== undefined && agenda.isAuditing());
-    agenda.note({ changes: [], unfinished: ['web'] }, NOW_MS);
+    agenda.recordDecision({ changes: [], unfinished: ['web'] }, NOW_MS);
     applyTransaction(state, { changes: [{ kind: 'put', object: service('other') }], proposedAtMs: 1 }, 2);
     assert.ok(agenda.next(view, NOW_MS) !== undefined && !agenda.isAuditing());
-    agenda.note({ changes: [] }, NOW_MS);
+    agenda.recordDecision({ changes: [] }, NOW_MS);
     assert.ok(agenda.hasMore());
     const rest = agenda.next(view, NOW_MS);
     assert.ok(agenda.isAuditing());

@@ -60,7 +60,7 @@ export function createControlPlane(
     );
     if (focus === undefined) return 0;
     const decision = controller.decide(view, { nowMs, newId }, focus);
-    agenda.note(decision, nowMs);
+    agenda.recordDecision(decision, nowMs);
     apply(decision.changes, controller.name);
     return decision.changes.length;
   };

@@ -41,7 +41,7 @@ function createPlane(objects: readonly StoreObject[]) {
           const focus = agenda.next(view, NOW_MS);
           if (focus === undefined) continue;
           const decision = decide(view, { nowMs: NOW_MS, newId }, focus);
-          agenda.note(decision, NOW_MS);
+          agenda.recordDecision(decision, NOW_MS);
           changes += apply(decision.changes);
         }
         changes += apply(agents.reports(view, NOW_MS));

@@ -34,7 +34,7 @@ function checkedSpec(view: StoreView, spec: BackupSpec, nowMs: number): BackupSp
   return { ...spec, to: formatDestination(parseDestination(spec.to)) };
 }
 
-/** Returns the backups of a volume: all of them if `to` is empty, otherwise the one to that storage. */
+/** Returns the backups of a volume: all of them if `to` is empty, otherwise only the backup with that destination. */
 function backupsOf(view: Pick<StoreView, 'backups'>, volume: string, to: string): readonly Backup[] {
   const wanted = to === '' ? undefined : formatDestination(parseDestination(to));
   return [...view.backups.values()].filter(
@@ -48,17 +48,17 @@ export function findBackup(view: Pick<StoreView, 'backups'>, volume: string, to:
   const [backup] = found;
   if (backup === undefined) {
     throw notFound(`volume ${volume} has no backup${to === '' ? '' : ` in ${to}`}`, {
-      help: `skep volume backup ls lists all; skep volume backup ${volume} --to STORAGE makes one`,
+      help: `skep volume backup ls lists the backups; create one with skep volume backup ${volume} --to STORAGE`,
     });
   }
   if (found.length === 1) return backup;
-  const places = found.map(({ spec }) => spec.to).join(', ');
-  throw failedPrecondition(`volume ${volume} has backups in several places: ${places}`, {
+  const destinations = found.map(({ spec }) => spec.to).join(', ');
+  throw failedPrecondition(`volume ${volume} has backups in several places: ${destinations}`, {
     help: 'choose one with --from',
   });
 }
 
-/** Stores where and when a volume is backed up, and begins a backup if asked. Creates the key of the cluster once. */
+/** Stores a volume's backup settings, and starts a backup if requested. Creates the backup key on first use. */
 export function backUpVolumeRule(
   view: StoreView,
   { nowMs, newId }: RuleContext,
@@ -100,8 +100,8 @@ export function backUpVolumeRule(
 }
 
 /**
- * Replaces the backup schedules of a stack with those in its file. Returns the changes, and whether they create the key
- * of the cluster. Existing data in the storage is not deleted.
+ * Replaces the backup schedules of a stack with those in its file. Returns the changes, and whether they create the
+ * cluster's backup key. Existing data in the storage is not deleted.
  */
 export function stackBackupsRule(
   view: StoreView,
@@ -111,11 +111,11 @@ export function stackBackupsRule(
 ): Outcome<{ readonly isKeyNew: boolean }> {
   const changes: Change[] = [];
   let isKeyNew = false;
-  const kept = new Set<string>();
+  const keptIds = new Set<string>();
   for (const spec of specs) {
     const request = { spec, environment: {}, now: false };
     const { backup, newKey } = backUpVolumeRule(view, context, request).result;
-    kept.add(backup.id);
+    keptIds.add(backup.id);
     const object = { ...backup, stack };
     if (!isSameData(view.backups.get(backup.id), object)) changes.push({ kind: 'put', object });
     const { cluster } = view;
@@ -124,12 +124,12 @@ export function stackBackupsRule(
     changes.push({ kind: 'put', object: { ...cluster, backupKey: newKey } });
   }
   for (const { id, stack: owner } of view.backups.values()) {
-    if (owner === stack && !kept.has(id)) changes.push({ kind: 'remove', objectKind: 'backup', id });
+    if (owner === stack && !keptIds.has(id)) changes.push({ kind: 'remove', objectKind: 'backup', id });
   }
   return { changes, result: { isKeyNew } };
 }
 
-/** Existing data in the storage is not deleted. */
+/** Removes the backup schedule of a volume. Existing data in the storage is not deleted. */
 export function removeBackupRule(view: StoreView, volume: string, to: string): Outcome<Backup> {
   const backup = findBackup(view, volume, to);
   return { changes: [{ kind: 'remove', objectKind: 'backup', id: backup.id }], result: backup };
@@ -145,12 +145,12 @@ export function setBackupKeyRule(view: StoreView, key: string): Outcome<string> 
     );
   }
   if (key === cluster.backupKey) return { changes: [], result: key };
-  const used = [...view.backups.values()].find(
+  const dependent = [...view.backups.values()].find(
     ({ last, lastGood, run }) =>
       run !== undefined || lastGood !== undefined || (last !== undefined && last.problem === undefined),
   );
-  if (used !== undefined) {
-    const { volume, to } = used.spec;
+  if (dependent !== undefined) {
+    const { volume, to } = dependent.spec;
     throw failedPrecondition(
       `the key for backups cannot be replaced: the backups of volume ${volume} in ${to} need the current key`,
       { help: `write the current key down, then remove the schedule: skep volume backup rm ${volume}` },
@@ -159,7 +159,10 @@ export function setBackupKeyRule(view: StoreView, key: string): Outcome<string> 
   return { changes: [{ kind: 'put', object: { ...cluster, backupKey: key } }], result: key };
 }
 
-/** Returns how to open a storage: with the credentials of the request, of a secret, or those stored with the backup. */
+/**
+ * Returns the destination, key and credentials for accessing a backup. Credentials in the request override those in a
+ * secret, which override those stored with the backup.
+ */
 export function storageOf(
   view: StoreView,
   destination: { readonly volume: string; readonly to: string },
@@ -168,20 +171,20 @@ export function storageOf(
   const key = view.cluster?.backupKey;
   if (key === undefined) {
     throw failedPrecondition('this cluster has no key for backups yet', {
-      help: 'set the key that encrypted them: skep volume backup key --set',
+      help: 'set the key that the backups were encrypted with: skep volume backup key --set',
     });
   }
-  const [known] =
+  const [existing] =
     destination.to === ''
       ? [findBackup(view, destination.volume, '')]
       : backupsOf(view, destination.volume, destination.to);
-  const to = known?.spec.to ?? formatDestination(parseDestination(destination.to));
-  const secret = credentials.secret === '' ? (known?.spec.secret ?? '') : credentials.secret;
+  const to = existing?.spec.to ?? formatDestination(parseDestination(destination.to));
+  const secret = credentials.secret === '' ? (existing?.spec.secret ?? '') : credentials.secret;
   const fromSecret = secret === '' ? {} : credentialsIn(view, secret);
   return {
     volume: destination.volume,
     to,
     key,
-    environment: { ...known?.environment, ...fromSecret, ...credentials.environment },
+    environment: { ...existing?.environment, ...fromSecret, ...credentials.environment },
   };
 }

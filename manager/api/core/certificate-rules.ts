@@ -12,7 +12,7 @@ import type { StoreView } from '../../store/store.ts';
 import type { Outcome, RuleContext } from '../rule.ts';
 import { findCertificate } from './references.ts';
 
-/** Minimum time between orders for the same names, because authorities limit their number. */
+/** Minimum time between orders for the same names, because certificate authorities have rate limits. */
 const MIN_BETWEEN_ORDERS_MS = 3_600_000;
 
 export function nameOfCertificate({ name, names }: SiteCertificate): string {
@@ -40,7 +40,7 @@ function stateOf(certificate: SiteCertificate, nowMs: number): CertificateSummar
 }
 
 /** Returns the reason why a certificate cannot be ordered; empty if it can. */
-function obstacleOf(view: StoreView, { source }: SiteCertificate): string {
+function orderingProblem(view: StoreView, { source }: SiteCertificate): string {
   const acme = view.cluster?.spec.acme;
   if (source !== 'acme' || acme === undefined || acme.dnsProvider !== undefined || hasWebServer(view))
     return '';
@@ -71,7 +71,7 @@ export function showCertificate(
     name: nameOfCertificate(certificate),
     signedByCluster: source !== 'own' && server === undefined,
     state: stateOf(certificate, nowMs),
-    message: problem?.message ?? (advice || obstacleOf(view, certificate)),
+    message: problem?.message ?? (advice || orderingProblem(view, certificate)),
     services: servicesOf(view, certificate),
     ...(renewAtMs === undefined ? {} : { renewAtMs }),
   };
@@ -79,12 +79,14 @@ export function showCertificate(
 
 /** Returns warnings about domains whose certificates browsers do not trust yet. */
 export function certificateWarnings(view: StoreView, spec: ServiceSpec): readonly string[] {
-  const own = [...view.certificates.values()]
+  const uploadedNames = [...view.certificates.values()]
     .filter(({ source }) => source === 'own')
     .flatMap(({ names }) => names);
   const hostsByAdvice = new Map<string, string[]>();
   for (const host of hostsOf(spec)) {
-    const advice = own.some((name) => isNameFor(name, host)) ? '' : adviceFor(host, view.cluster?.spec.acme);
+    const advice = uploadedNames.some((name) => isNameFor(name, host))
+      ? ''
+      : adviceFor(host, view.cluster?.spec.acme);
     if (advice !== '') hostsByAdvice.set(advice, [...(hostsByAdvice.get(advice) ?? []), host]);
   }
   return [...hostsByAdvice].map(
@@ -92,18 +94,18 @@ export function certificateWarnings(view: StoreView, spec: ServiceSpec): readonl
   );
 }
 
-/** A certificate of a user with its key, after all checks. */
-export type OwnCertificate = Pick<
+/** A certificate and key that a user uploaded, after validation. */
+export type UploadedCertificate = Pick<
   SiteCertificate,
   'names' | 'chainPem' | 'keyPem' | 'notBeforeMs' | 'notAfterMs'
 >;
 
-/** Stores a certificate of a user. It replaces the user's certificate with the same name. */
+/** Stores an uploaded certificate, replacing an earlier upload with the same name. */
 export function addCertificateRule(
   view: StoreView,
   { nowMs, newId }: RuleContext,
   name: string,
-  uploaded: OwnCertificate,
+  uploaded: UploadedCertificate,
 ): Outcome<{ readonly certificate: SiteCertificate; readonly created: boolean }> {
   requireFormat(view, 'certificates of web sites', THIRD_FORMAT);
   if (!isHostname(name)) {
@@ -127,7 +129,7 @@ export function addCertificateRule(
   };
 }
 
-/** Removes a certificate of a user, or one that no service needs. */
+/** Removes an uploaded certificate, or a managed certificate that no service needs. */
 export function removeCertificateRule(view: StoreView, reference: string): Outcome<SiteCertificate> {
   const certificate = findCertificate(view, reference);
   if (certificate.source !== 'own' && certificate.unusedSinceMs === undefined) {
@@ -155,7 +157,7 @@ export function renewCertificateRule(
   if (source === 'own') {
     throw refuse(
       'was added by a user',
-      `add the next one: skep certificate add ${name} --cert FILE --key FILE`,
+      `upload a new certificate: skep certificate add ${name} --cert FILE --key FILE`,
     );
   }
   if (source === 'local') {
@@ -164,7 +166,10 @@ export function renewCertificateRule(
   }
   if (order !== undefined) return { changes: [], result: certificate };
   if (server === view.cluster?.spec.acme?.server && nowMs < issuedAtMs + MIN_BETWEEN_ORDERS_MS) {
-    throw refuse('is less than an hour old', 'authorities limit the orders for the same names');
+    throw refuse(
+      'is less than an hour old',
+      'try again later: certificate authorities limit how often the same names can be ordered',
+    );
   }
   const next = { ...certificate, renewAtMs: nowMs };
   return { changes: [{ kind: 'put', object: next }], result: next };

@@ -17,7 +17,7 @@ const FIXED_FIELDS = [
   ['dataPathPort', '--data-path-port'],
 ] as const satisfies readonly (readonly [keyof ClusterSpec, string])[];
 
-/** Returns the cluster for users, without its private key and unlock key. */
+/** Returns the cluster as users see it: without its private key and unlock key. */
 export function showCluster(cluster: Cluster): ClusterResponse {
   const { id, version, createdAtMs, updatedAtMs, spec, joinTokens, rootAuthority } = cluster;
   return {
@@ -77,14 +77,14 @@ export function updateClusterRule(
   return { changes: [{ kind: 'put', object: next }, ...retries], result: next };
 }
 
-/** Returns the accounts with the credentials for the next registration at the authority. */
+/** Returns the ACME accounts with the external account credentials added, for the next registration. */
 function boundAccounts(
   { acmeAccounts }: Cluster,
   { acme }: ClusterSpec,
   { keyId, key }: AcmeBinding,
 ): Pick<Cluster, 'acmeAccounts'> {
   if (acme === undefined) {
-    throw invalidArgument('cluster: there is no authority for these credentials', {
+    throw invalidArgument('cluster: ACME credentials were given, but no certificate authority is set', {
       help: 'set it with --acme-server URL',
     });
   }
@@ -96,9 +96,9 @@ function boundAccounts(
   }
   const { server } = acme;
   const items = acmeAccounts?.items ?? [];
-  const known = items.find((account) => account.server === server) ?? { server, url: '', keyPem: '' };
-  const bound = { ...known, url: '', bindingKeyId: keyId, bindingKey: key };
-  return { acmeAccounts: { items: [...items.filter((account) => account !== known), bound] } };
+  const existing = items.find((account) => account.server === server) ?? { server, url: '', keyPem: '' };
+  const bound = { ...existing, url: '', bindingKeyId: keyId, bindingKey: key };
+  return { acmeAccounts: { items: [...items.filter((account) => account !== existing), bound] } };
 }
 
 /** Retries failed orders at once after a change of the settings, because wrong settings are the usual reason. */

@@ -6,7 +6,7 @@ import type { StoreView } from '../../store/store.ts';
 import { volumeWaitReason } from './volume-rules.ts';
 
 /** Throws INVALID_ARGUMENT for a circular dependency. */
-export function requirePossibleDependencies(view: StoreView, spec: ServiceSpec): void {
+export function requireAcyclicDependencies(view: StoreView, spec: ServiceSpec): void {
   const { name, dependsOn } = spec;
   if (dependsOn === undefined) return;
   const cycle = dependencyCycle(view.servicesBy, spec);
@@ -30,7 +30,7 @@ export function dependencyWarnings(view: StoreView, { dependsOn }: ServiceSpec):
   );
 }
 
-/** Returns a function that adds what a task waits for: a service that it depends on, or the node of its volume. */
+/** Returns a function that adds to a task's status what the task waits for: a dependency, or the node of its volume. */
 export function withWaitingReason(view: StoreView): (task: Task) => Task {
   const reasons = new Map<string, string | undefined>();
   return (task) => {

@@ -46,14 +46,14 @@ export function filesOf(view: StoreView, kind: FileKind): Files {
   return kind === 'secret' ? view.secrets : view.configs;
 }
 
-/** Returns a secret or config for users, as its newest version without content. */
+/** Returns a secret or config as users see it, without its content. */
 export function showFile(file: Secret | Config): StoredFile {
   const { id, version, createdAtMs, updatedAtMs, spec, number, firstCreatedAtMs = createdAtMs } = file;
   const shown = { id: fileIdOf(id), version, createdAtMs: firstCreatedAtMs, updatedAtMs, spec };
   return number === undefined ? shown : { ...shown, number };
 }
 
-/** Returns the secrets or configs by name, without content. */
+/** Returns the secrets or configs sorted by name, without their content. */
 export function listFiles(view: StoreView, kind: FileKind): readonly StoredFile[] {
   return [...newestFiles(filesOf(view, kind)).values()]
     .sort((left, right) => (left.spec.name < right.spec.name ? -1 : 1))
@@ -71,7 +71,7 @@ function showVersion(view: StoreView, file: Secret | Config): FileVersion {
   return { number: versionOf(file), createdAtMs: file.createdAtMs, users };
 }
 
-/** Returns a secret or config with its versions and their users; a config with its content. Throws NOT_FOUND. */
+/** Returns a secret or config with its versions and their users. Only configs include content. Throws NOT_FOUND. */
 export function getFile(view: StoreView, { kind, reference }: FileRequest): StoredFile {
   const files = filesOf(view, kind);
   const file = findFile(files, kind, reference);
@@ -94,7 +94,7 @@ export function createFileRule(
     throw new SkepError(
       'ALREADY_EXISTS',
       `a ${kind} named "${existing.name}" already exists (${fileIdOf(id)})${hint}`,
-      { help: `skep ${kind} update ${existing.name} FILE gives it new content` },
+      { help: `to replace its content, run skep ${kind} update ${existing.name} FILE` },
     );
   }
   const object: Secret | Config = { kind, ...newObject(context), spec, data };
@@ -120,7 +120,7 @@ export function removeFileRule(view: StoreView, { kind, reference }: FileRequest
       `${kind} "${file.spec.name}" is in use by ${users.length === 1 ? 'service' : 'services'} ${shortList(users)}`,
       {
         help: isNamed
-          ? `remove it there first: skep service update --${kind}-rm ${file.spec.name} ${users.length === 1 ? users[0] : 'SERVICE'}`
+          ? `first remove it from each service: skep service update --${kind}-rm ${file.spec.name} ${users.length === 1 ? users[0] : 'SERVICE'}`
           : 'wait until their update has replaced the tasks that still use it',
       },
     );
@@ -128,18 +128,18 @@ export function removeFileRule(view: StoreView, { kind, reference }: FileRequest
   return { changes: removalOf(view, file), result: showFile(file) };
 }
 
-/** Throws NOT_FOUND with the available versions. */
+/** Finds a version by its number. Throws NOT_FOUND with a list of the available versions. */
 function findVersion(files: Files, kind: FileKind, name: string, version: number): Secret | Config {
   const newest = findFile(files, kind, name);
   const found = files.get(versionId(fileIdOf(newest.id), version));
   if (found !== undefined) return found;
-  const kept = versionsOf(files, newest.id).map(versionOf);
+  const available = versionsOf(files, newest.id).map(versionOf);
   throw notFound(`${kind} "${newest.spec.name}" has no version ${version}`, {
-    help: `existing versions: ${kept.join(', ')}`,
+    help: `existing versions: ${available.join(', ')}`,
   });
 }
 
-/** A reference that already has an ID keeps its version. */
+/** Adds the ID and version of the file to a reference. A reference that already has an ID keeps its version. */
 function resolveReference(
   view: StoreView,
   subject: string,
@@ -229,13 +229,13 @@ function followersOf(view: StoreView, { kind, id }: Secret | Config): readonly F
       const actions = filesOfSpec(service.spec.task.container, kind)
         .filter((reference) => fileIdOf(reference.id ?? '') === fileId)
         .map((reference) => actionOf(service, reference));
-      // A restart for one reference also updates the others.
+      // A restart also applies the new content of the service's other references to this file.
       return actions.find(({ action }) => action === 'restart') ?? actions[0] ?? [];
     })
     .sort((left, right) => (left.serviceName < right.serviceName ? -1 : 1));
 }
 
-/** Changes content or labels. orchestrator/file-versions.ts updates the services that follow it. */
+/** Changes content or labels. orchestrator/file-versions.ts then updates the services that use the newest version. */
 export function updateFileRule(
   view: StoreView,
   context: RuleContext,
@@ -243,8 +243,8 @@ export function updateFileRule(
 ): Outcome<UpdateFileResponse> {
   const current = findFile(filesOf(view, kind), kind, reference);
   if (version !== undefined) requireVersion(`${kind} "${current.spec.name}"`, version, current.version);
-  const kept = Object.entries(current.spec.labels).filter(([key]) => !removeLabels.includes(key));
-  const spec = { ...current.spec, labels: { ...Object.fromEntries(kept), ...addLabels } };
+  const keptLabels = Object.entries(current.spec.labels).filter(([key]) => !removeLabels.includes(key));
+  const spec = { ...current.spec, labels: { ...Object.fromEntries(keptLabels), ...addLabels } };
   const { changes, result } = changeFile(context, current, { spec, data: data ?? current.data });
   const isNewContent = result.id !== current.id;
   return {

@@ -34,20 +34,25 @@ function requireUsableAddress(subject: string, network: Network, text: string): 
   if (subnet === undefined) return;
   const usable = usableOfNetwork({ ...network, subnet });
   if (usable.some((part) => isAssignable(part, address))) return;
-  const all = usable.map(({ block }) => `${formatAddress(block.first)}/${block.prefixLength}`).join(', ');
+  const subnets = usable.map(({ block }) => `${formatAddress(block.first)}/${block.prefixLength}`).join(', ');
   const isReserved = usable.some(({ block }) => blockContains(block, address));
   if (isReserved)
     throw invalid(
       subject,
       `the address ${text} of network "${name}" is reserved`,
-      `choose another of ${all}`,
+      `choose another address in ${subnets}`,
     );
-  throw invalid(subject, `the address ${text} is not in network "${name}"`, `choose one of ${all}`);
+  throw invalid(
+    subject,
+    `the address ${text} is not in network "${name}"`,
+    `choose an address in ${subnets}`,
+  );
 }
 
 /**
- * Returns the IPv6 address in canonical form. Throws INVALID_ARGUMENT unless it can be used with `address4`, the IPv4
- * address of the same request: an IPv6 address that ends in another IPv4 address of the networks is reserved for that.
+ * Returns the IPv6 address in canonical form. Throws INVALID_ARGUMENT if it cannot be used together with `address4`,
+ * the IPv4 address of the same request. An IPv6 address that ends in an IPv4 address of the network is reserved for the
+ * holder of that IPv4 address.
  */
 function requireUsableAddress6(
   subject: string,
@@ -60,14 +65,18 @@ function requireUsableAddress6(
   const address = parseAddress6(text);
   if (address === undefined) throw invalid(subject, `${quote(text)} is not an IPv6 address`);
   if (network.spec.ipv6 !== true) {
-    throw invalid(subject, `network "${name}" has no IPv6 addresses`, 'create one with --ipv6');
+    throw invalid(subject, `network "${name}" has no IPv6 addresses`, 'create a network with --ipv6');
   }
   const subnet = network.subnet6 ?? wanted;
   const block = parseBlock6(subnet ?? '');
   // The network has no subnet yet: the allocator will check the address.
   if (block === undefined) return formatAddress6(address);
   if (!blockContains6(block, address)) {
-    throw invalid(subject, `the address ${text} is not in network "${name}"`, `choose one of ${subnet}`);
+    throw invalid(
+      subject,
+      `the address ${text} is not in network "${name}"`,
+      `choose an address in ${subnet}`,
+    );
   }
   const embedded = embeddedAddress(block, address);
   if (embedded === undefined) return formatAddress6(address);
@@ -76,7 +85,7 @@ function requireUsableAddress6(
     throw invalid(
       subject,
       `the address ${text} of network "${name}" is reserved`,
-      `choose another of ${subnet}`,
+      `choose another address in ${subnet}`,
     );
   }
   if (address4 !== undefined && parseAddress(address4) === embedded) return formatAddress6(address);
@@ -143,18 +152,18 @@ function requireAttachable(subject: string, network: Network): void {
   });
 }
 
-/** A node without WireGuard keys cannot use an encrypted network. */
+/** Throws if the network is encrypted and the node has no WireGuard keys. */
 function requireKeys(subject: string, network: Network, view: StoreView, nodeId: string): void {
   const description = view.nodes.get(nodeId)?.description;
   if (network.spec.encrypted !== true || (description?.encryptionKeys ?? []).length > 0) return;
   const { name } = network.spec;
   throw failedPrecondition(
     `${subject} cannot join network "${name}": it is encrypted, and this node has no WireGuard`,
-    { help: 'modprobe wireguard, or run it on a node that has it' },
+    { help: 'run modprobe wireguard, or start the container on a node with WireGuard' },
   );
 }
 
-function requireRequest(subject: string, request: AttachRequest): void {
+function validateAttachRequest(subject: string, request: AttachRequest): void {
   const { containerId, containerName, aliases } = request;
   if (containerId === '' || containerId.length > MAX_ID_LENGTH)
     throw invalid(subject, `invalid container ID ${quote(containerId)}`, ID_HELP);
@@ -204,7 +213,7 @@ export function attachRule(
   request: AttachRequest,
 ): Outcome<Attachment> {
   const subject = `container "${request.containerName}"`;
-  requireRequest(subject, request);
+  validateAttachRequest(subject, request);
   const network = findNetwork(view, request.network);
   requireAttachable(subject, network);
   requireKeys(subject, network, view, nodeId);
@@ -261,8 +270,8 @@ export function keepAttachmentsRule(
   nodeId: string,
   containerIds: readonly string[],
 ): Outcome<readonly Attachment[]> {
-  const kept = new Set(containerIds);
-  return removal(attachmentsOfNode(view, nodeId).filter(({ containerId }) => !kept.has(containerId)));
+  const keptIds = new Set(containerIds);
+  return removal(attachmentsOfNode(view, nodeId).filter(({ containerId }) => !keptIds.has(containerId)));
 }
 
 function removal(detached: readonly Attachment[]): Outcome<readonly Attachment[]> {

@@ -14,7 +14,7 @@ import type { Outcome, RuleContext } from '../rule.ts';
 
 const MAX_TAGS_SHOWN = 8;
 
-/** A registry's response to the question for the digest of a reference. */
+/** The result of looking up the digest of an image reference in its registry. */
 export type RegistryAnswer =
   | { readonly kind: 'digest'; readonly reference: string; readonly digest: string }
   | { readonly kind: 'failed'; readonly reference: string; readonly reason: string };
@@ -34,7 +34,7 @@ export interface PinnedContainer {
   readonly warnings: readonly string[];
 }
 
-/** An image with a name that no registry assigned. */
+/** An image that was tagged on a node, not pulled from a registry. */
 interface LocalName {
   readonly imageId: string;
   readonly namedAtMs: number;
@@ -47,7 +47,7 @@ type ImageLookup =
   | { readonly kind: 'local'; readonly named: readonly LocalName[] }
   | { readonly kind: 'registry'; readonly reference: string };
 
-function nodeCount(count: number): string {
+function formatNodeCount(count: number): string {
   return `${count} ${count === 1 ? 'node' : 'nodes'}`;
 }
 
@@ -83,7 +83,7 @@ function relatedReferences(view: StoreView, reference: string): string[] {
   return [...related].sort();
 }
 
-function isOnNode(view: StoreView, wanted: string): boolean {
+function isOnAnyNode(view: StoreView, wanted: string): boolean {
   return [...view.nodes.values()].some(({ description }) =>
     description?.images.some(({ imageId }) => imageId === wanted),
   );
@@ -96,7 +96,7 @@ function requestedImageId(
   before?: ContainerSpec,
 ): string | undefined {
   if (imageId === undefined || imageId === before?.imageId) return undefined;
-  return isOnNode(view, imageId) ? imageId : undefined;
+  return isOnAnyNode(view, imageId) ? imageId : undefined;
 }
 
 function localNames(view: StoreView, reference: string): readonly LocalName[] {
@@ -110,8 +110,8 @@ function localNames(view: StoreView, reference: string): readonly LocalName[] {
 }
 
 /**
- * With forced replacement, a name without digest is looked up again: it may have a new image, or the registry
- * may be available now.
+ * Reports whether the pinned image can stay. A forced update looks up a name without a digest again, because the name
+ * may refer to a new image, or the registry may be available now.
  */
 function isUnchanged(view: StoreView, container: ContainerSpec, { before, isForced }: PinningFacts): boolean {
   if (before === undefined) return false;
@@ -143,8 +143,8 @@ function lookupOf(view: StoreView, container: ContainerSpec, before?: ContainerS
 }
 
 /**
- * Returns the reference whose digest a registry should provide before pinning; null when unnecessary. `container` must
- * be complete. Throws INVALID_ARGUMENT like {@link pinContainer}.
+ * Returns the reference to look up in a registry before pinning; null if no lookup is needed. `container` must have its
+ * defaults applied. Throws INVALID_ARGUMENT like {@link pinContainer}.
  */
 export function referenceToResolve(
   view: StoreView,
@@ -157,14 +157,17 @@ export function referenceToResolve(
 }
 
 function requireImageOnNode(view: StoreView, wanted: string): void {
-  if (isOnNode(view, wanted)) return;
+  if (isOnAnyNode(view, wanted)) return;
   throw notFound(`No such image: ${wanted}`, {
     help: 'no node has an image with this ID; use its name, or load it on a node with skep image load',
   });
 }
 
-/** Selects the image that got the name last, or the most frequent one if nodes with earlier versions report no times. */
-function pinNamed(container: ContainerSpec, named: readonly LocalName[]): PinnedContainer {
+/**
+ * Pins the image that was tagged with the name last. Nodes with earlier versions of Skep report no times; among equal
+ * times, the image on the most nodes wins.
+ */
+function pinLatestTagged(container: ContainerSpec, named: readonly LocalName[]): PinnedContainer {
   const lastMs = Math.max(...named.map(({ namedAtMs }) => namedAtMs));
   const counts = new Map<string, number>();
   for (const { imageId, namedAtMs } of named) {
@@ -179,7 +182,7 @@ function pinLocal(container: ContainerSpec, counts: ReadonlyMap<string, number>)
   const pinned = { ...container, imageId };
   if (others.length === 0) return { container: pinned, warnings: [] };
   const verb = otherNodes === 1 ? 'has' : 'have';
-  const warning = `${container.image} is not the same image on all nodes: using that of ${nodeCount(count)}; ${nodeCount(otherNodes)} ${verb} another`;
+  const warning = `${container.image} is not the same image on all nodes: using the image found on ${formatNodeCount(count)}; ${formatNodeCount(otherNodes)} ${verb} a different image`;
   return { container: pinned, warnings: [warning] };
 }
 
@@ -195,7 +198,10 @@ function knownDigest(view: StoreView, reference: string): readonly [string, numb
   return byCount(counts)[0];
 }
 
-/** Pins without a registry: to the nodes' image if there is one; otherwise each node pulls on its own. */
+/**
+ * Pins an image whose registry is unavailable, using the copy on the nodes. If no node has the image, it stays unpinned
+ * and each node pulls it separately.
+ */
 function pinWithoutRegistry(
   view: StoreView,
   container: ContainerSpec,
@@ -208,7 +214,7 @@ function pinWithoutRegistry(
     const [digest, count] = known;
     return {
       container: { ...container, image: `${reference}@${digest}` },
-      warnings: [`${inaccessible}. Using the image that ${nodeCount(count)} pulled earlier`],
+      warnings: [`${inaccessible}. Using the image that ${formatNodeCount(count)} pulled earlier`],
     };
   }
   const nodeImages = countNodes(
@@ -252,7 +258,7 @@ export function pinContainer(
       requireImageOnNode(view, lookup.imageId);
       return { container: { ...unpinned, imageId: lookup.imageId }, warnings: [] };
     case 'local':
-      return pinNamed(unpinned, lookup.named);
+      return pinLatestTagged(unpinned, lookup.named);
     case 'registry': {
       const { answer } = facts;
       if (answer === undefined || answer.reference !== lookup.reference)

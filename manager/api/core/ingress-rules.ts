@@ -22,8 +22,8 @@ function webPortsOf({ endpoint }: ServiceSpec): readonly PortConfig[] {
 }
 
 /**
- * Removes settings without effect. When the last domain of a service is removed, its other settings for web requests go
- * too; without a domain before, they are left for the validation.
+ * Removes ingress settings that have no effect. Removing the last domain of a service also removes its other ingress
+ * settings. If the service had no domain before, these settings stay, so that the validation can report them.
  */
 export function completeIngress(spec: ServiceSpec, before: ServiceSpec | undefined): ServiceSpec {
   const { ingress, ...others } = spec;
@@ -34,7 +34,7 @@ export function completeIngress(spec: ServiceSpec, before: ServiceSpec | undefin
   return isBlankIngress(next) || isRemoved ? others : { ...others, ingress: next };
 }
 
-/** Reports whether the tasks use the addresses of their nodes; `spec` must contain network IDs. */
+/** Reports whether the service is attached to the host network; `spec` must contain network IDs. */
 function isOnHostNetwork({ networks }: StoreView, { task }: ServiceSpec): boolean {
   return task.networks.some(({ target }) => networks.get(target)?.spec.driver === 'host');
 }
@@ -66,23 +66,28 @@ export function requireFreeDomains(
     if (other === undefined) continue;
     throw failedPrecondition(
       `service "${spec.name}": ${address} is already a domain of service "${other.spec.name}"`,
-      { help: hintFor?.(other) ?? 'use another domain or path, or remove it there first with --domain-rm' },
+      {
+        help:
+          hintFor?.(other) ??
+          'use another domain or path, or first remove the domain from that service with --domain-rm',
+      },
     );
   }
 }
 
 /** Throws FAILED_PRECONDITION when the service newly publishes a port that the domains of services need. */
 export function requireOpenWebPorts({ servicesBy }: StoreView, spec: ServiceSpec, before?: Service): void {
-  const known = before === undefined ? [] : webPortsOf(before.spec).map(({ publishedPort }) => publishedPort);
-  const port = webPortsOf(spec).find(({ publishedPort }) => !known.includes(publishedPort));
+  const publishedBefore =
+    before === undefined ? [] : webPortsOf(before.spec).map(({ publishedPort }) => publishedPort);
+  const port = webPortsOf(spec).find(({ publishedPort }) => !publishedBefore.includes(publishedPort));
   if (port === undefined) return;
   const others = servicesBy.withDomains();
   const other = hasOwnDomains(spec) ? spec : others.find(({ id }) => id !== before?.id)?.spec;
   if (other === undefined) return;
-  const more = others.filter(
+  const otherCount = others.filter(
     (service) => service.spec.name !== other.name && service.id !== before?.id,
   ).length;
-  const holders = `service "${other.name}"${more === 0 ? '' : ` and ${counted(more, 'other')}`}`;
+  const holders = `service "${other.name}"${otherCount === 0 ? '' : ` and ${counted(otherCount, 'other')}`}`;
   throw failedPrecondition(
     `service "${spec.name}": port ${port.publishedPort} cannot be published: it would take the requests for the domains of ${holders}`,
     { help: 'give this service a domain instead: --domain' },
@@ -107,13 +112,13 @@ export function ingressWarnings(view: StoreView, spec: ServiceSpec): readonly st
       .onPort({ publishedPort, protocol: 'tcp' })
       .map(({ spec: { name } }) => ({ name, publishedPort })),
   );
-  const own = webPortsOf(spec).map(({ publishedPort }) => ({ name: spec.name, publishedPort }));
-  const publishers = [...others.filter(({ name }) => name !== spec.name), ...own];
+  const ownPublishers = webPortsOf(spec).map(({ publishedPort }) => ({ name: spec.name, publishedPort }));
+  const publishers = [...others.filter(({ name }) => name !== spec.name), ...ownPublishers];
   // If the domains are only in labels, the publishing service is usually Traefik, which serves them.
   if (publishers.length > 0 && !hasOwnDomains(spec)) return warnings;
   for (const { name, publishedPort } of publishers) {
     warnings.push(
-      `service "${name}" publishes port ${publishedPort} and gets all requests there: the domains work once it is unpublished`,
+      `service "${name}" publishes port ${publishedPort} and gets all requests there: the domains will work once that port is no longer published`,
     );
   }
   if (!hasWebServer(view))

@@ -4,7 +4,7 @@ import { LOG_FORMAT, THIRD_FORMAT } from '../../../proto/log-format.ts';
 import { requireFormat } from '../../store/core/manager-formats.ts';
 import type { StoreView } from '../../store/store.ts';
 
-/** Throws FAILED_PRECONDITION if a manager has an earlier version of Skep, which would drop settings of the service. */
+/** Throws FAILED_PRECONDITION if the service uses a setting that a manager with an earlier version would drop. */
 export function requireKnownSettings(view: Pick<StoreView, 'nodes'>, spec: ServiceSpec): void {
   const { task, priority, minAvailable, rebalance, onPartition, dependsOn } = spec;
   const { secrets, configs } = task.container;

@@ -50,7 +50,7 @@ export function createNetworkRule(
   spec: NetworkSpec,
 ): Outcome<Network> {
   validateNetworkSpec(spec);
-  requireEncryption(view, spec);
+  requireEncryptionSupport(view, spec);
   const subject = `network "${spec.name}"`;
   for (const network of view.networks.values()) {
     const taken = network.spec.name;
@@ -65,7 +65,7 @@ export function createNetworkRule(
       throw new SkepError(
         'ALREADY_EXISTS',
         `${subject}: the ingress network already exists: "${network.spec.name}"`,
-        { help: 'there can only be one; remove the other first' },
+        { help: 'a cluster has only one ingress network; remove the existing one first' },
       );
     }
   }
@@ -96,7 +96,7 @@ export function removeNetworkRule(view: StoreView, reference: string): Outcome<N
     throw failedPrecondition(`network "${name}" is in use by ${users}`, {
       help: isSoonUnused(view, network)
         ? 'its last tasks are stopping; skep service ps shows them'
-        : 'remove these or detach them from the network first',
+        : 'first remove them, or disconnect them from the network',
     });
   }
   return { changes: [{ kind: 'remove', objectKind: 'network', id: network.id }], result: network };
@@ -174,10 +174,11 @@ function nodesWithoutEncryption(view: StoreView): readonly Node[] {
 }
 
 /**
- * Throws when a network cannot be encrypted: it must be an overlay network but not ingress (which receives packets from
- * outside, while WireGuard only accepts those of a node's own tasks), and a node must have WireGuard.
+ * Throws when a network cannot be encrypted. It must be an overlay network, and at least one node must have WireGuard.
+ * The ingress network cannot be encrypted: it receives packets from outside the cluster, but WireGuard only accepts
+ * packets from the tasks of a node.
  */
-function requireEncryption(view: StoreView, spec: NetworkSpec): void {
+function requireEncryptionSupport(view: StoreView, spec: NetworkSpec): void {
   if (spec.encrypted !== true) return;
   const subject = `network "${spec.name}"`;
   if (spec.driver !== 'overlay') {
@@ -190,11 +191,15 @@ function requireEncryption(view: StoreView, spec: NetworkSpec): void {
       help: 'use TLS for clients, and a separate encrypted network between services',
     });
   }
-  const unable = nodesWithoutEncryption(view);
+  const nodesWithoutKeys = nodesWithoutEncryption(view);
   const isReady = (node: Node) => node.status.state === 'ready';
-  if (unable.length === 0 || unable.length < [...view.nodes.values()].filter(isReady).length) return;
+  if (
+    nodesWithoutKeys.length === 0 ||
+    nodesWithoutKeys.length < [...view.nodes.values()].filter(isReady).length
+  )
+    return;
   throw failedPrecondition(
-    `${subject}: no node supports encryption: ${formatNodes(unable)} ${unable.length === 1 ? 'has' : 'have'} no WireGuard`,
+    `${subject}: no node supports encryption: ${formatNodes(nodesWithoutKeys)} ${nodesWithoutKeys.length === 1 ? 'has' : 'have'} no WireGuard`,
     { help: 'load the kernel module: modprobe wireguard' },
   );
 }
@@ -202,13 +207,15 @@ function requireEncryption(view: StoreView, spec: NetworkSpec): void {
 export function encryptionWarnings(view: StoreView, spec: ServiceSpec): readonly string[] {
   const networks = spec.task.networks.map(({ target }) => view.networks.get(target));
   const encrypted = networks.find((network) => network?.spec.encrypted === true);
-  const unable = nodesWithoutEncryption(view);
-  if (encrypted === undefined || unable.length === 0) return [];
-  const getNoTasks =
-    unable.length === 1
+  const nodesWithoutKeys = nodesWithoutEncryption(view);
+  if (encrypted === undefined || nodesWithoutKeys.length === 0) return [];
+  const consequence =
+    nodesWithoutKeys.length === 1
       ? '1 node without WireGuard gets no tasks'
-      : `${unable.length} nodes without WireGuard get no tasks`;
-  return [`network "${encrypted.spec.name}" is encrypted, and ${getNoTasks}: ${formatNodes(unable)}`];
+      : `${nodesWithoutKeys.length} nodes without WireGuard get no tasks`;
+  return [
+    `network "${encrypted.spec.name}" is encrypted, and ${consequence}: ${formatNodes(nodesWithoutKeys)}`,
+  ];
 }
 
 /** Returns every block that a new network must not overlap, with its name. */

@@ -13,25 +13,29 @@ import { holdersOf } from './volume-rules.ts';
 /** Throws when the role cannot be changed; a worker can always become a manager. */
 function checkRoleChange(view: StoreView, node: Node, role: NodeRole): void {
   if (role === 'manager' || node.spec.role === role) return;
-  const refusal = refuseLoss(view, node, 'demoted');
+  const refusal = managerLossError(view, node, 'demoted');
   if (refusal !== undefined) throw refusal;
 }
 
-function refuseLoss(view: StoreView, leaving: Node, verb: 'demoted' | 'removed'): SkepError | undefined {
+function managerLossError(
+  view: StoreView,
+  leaving: Node,
+  verb: 'demoted' | 'removed',
+): SkepError | undefined {
   const managersVote = view.cluster === undefined || view.cluster.storeAddress === '';
   return refuseManagerLoss({ leaving, nodes: view.nodes.values(), verb, managersVote });
 }
 
-/** A new drain deadline starts now; an unchanged one continues. */
+/** Applies the specification. A changed drain deadline starts counting now; an unchanged one keeps its end time. */
 function withSpec(node: Node, spec: NodeSpec, nowMs: number): Node {
   const { drainUntilMs, ...rest } = node;
   const { drainDeadlineMs } = spec;
   if (drainDeadlineMs === undefined) return { ...rest, spec };
-  const isKept = drainUntilMs !== undefined && drainDeadlineMs === node.spec.drainDeadlineMs;
-  return { ...rest, spec, drainUntilMs: isKept ? drainUntilMs : nowMs + drainDeadlineMs };
+  const isSameDeadline = drainUntilMs !== undefined && drainDeadlineMs === node.spec.drainDeadlineMs;
+  return { ...rest, spec, drainUntilMs: isSameDeadline ? drainUntilMs : nowMs + drainDeadlineMs };
 }
 
-/** Stores a node's role, availability and labels. A new role takes effect when the quorum follows the store. */
+/** Stores a node's role, availability and labels. A new role takes effect once the leader updates the quorum. */
 export function updateNodeRule(view: StoreView, request: UpdateNodeRequest, nowMs: number): Outcome<Node> {
   const node = findNode(view, request.reference);
   const subject = `node "${nodeName(node)}"`;
@@ -44,7 +48,7 @@ export function updateNodeRule(view: StoreView, request: UpdateNodeRequest, nowM
   return { changes: [{ kind: 'put', object: next }], result: next };
 }
 
-/** Removes a node that is down. With `force` also a worker that is up, and a manager that does not respond. */
+/** Removes a node that is down. With `force`, also removes a worker that is up or a manager that does not respond. */
 export function removeNodeRule(view: StoreView, reference: string, force: boolean): Outcome<Node> {
   const node = findNode(view, reference);
   if (node.spec.role === 'manager' || node.manager !== undefined) checkManagerRemoval(view, node, force);
@@ -63,7 +67,7 @@ export function removeNodeRule(view: StoreView, reference: string, force: boolea
     const names = volumes.map(({ spec }) => spec.name).join(', ');
     const noun = volumes.length === 1 ? 'volume' : 'volumes';
     throw failedPrecondition(`node "${nodeName(node)}" has the only copy of ${noun} ${names}`, {
-      help: 'bring it back and move them with skep volume move, or remove it with --force',
+      help: 'start the node and move its volumes with skep volume move, or remove the node with --force',
     });
   }
   return { changes: [{ kind: 'remove', objectKind: 'node', id: node.id }], result: node };
@@ -81,14 +85,14 @@ function checkManagerRemoval(view: StoreView, node: Node, force: boolean): void 
     throw failedPrecondition(`${subject} is a manager and cannot be removed`, {
       help: isUnreachable(node)
         ? `it does not respond: ${demote}, or remove it with --force`
-        : `first: ${demote}`,
+        : `demote it first: ${demote}`,
     });
   }
-  const refusal = refuseLoss(view, node, 'removed');
+  const refusal = managerLossError(view, node, 'removed');
   if (refusal !== undefined) throw refusal;
 }
 
-/** Reports whether the other managers cannot reach this one; until they know, whether the node is down. */
+/** Reports whether the other managers cannot reach this one. While that is unknown, uses the state of its node. */
 function isUnreachable({ manager, status }: Node): boolean {
   if (manager === undefined) return status.state === 'down';
   if (manager.leader || manager.reachability === 'reachable') return false;

@@ -19,16 +19,16 @@ import { newestFiles } from '../../store/core/file-users.ts';
 import { specInVersion } from '../../store/core/service-revisions.ts';
 import type { StoreView } from '../../store/store.ts';
 
-interface Kind<T> {
-  readonly word: string;
+interface ObjectKind<T> {
+  readonly noun: string;
   readonly objects: ReadonlyMap<string, T>;
   readonly nameOf: (object: T) => string | undefined;
   /** The command that lists the objects. */
   readonly help: string;
 }
 
-function ambiguous(word: string, reference: string, reason: string, ids: string): SkepError {
-  return invalidArgument(`${word} "${reference}" is ambiguous: ${reason}`, {
+function ambiguous(noun: string, reference: string, reason: string, ids: string): SkepError {
+  return invalidArgument(`${noun} "${reference}" is ambiguous: ${reason}`, {
     help: `use a longer part of the ID, one of: ${ids}`,
   });
 }
@@ -41,23 +41,23 @@ function listIds(objects: readonly { readonly id: string }[]): string {
   return objects.length > MAX_LISTED ? `${ids.join(', ')}, …` : ids.join(', ');
 }
 
-function find<T extends { readonly id: string }>(kind: Kind<T>, reference: string): T {
-  const { word, objects, nameOf, help } = kind;
-  if (reference === '') throw invalidArgument(`missing ${word} ID or name`, { help });
+function find<T extends { readonly id: string }>(kind: ObjectKind<T>, reference: string): T {
+  const { noun, objects, nameOf, help } = kind;
+  if (reference === '') throw invalidArgument(`missing ${noun} ID or name`, { help });
   const exact = objects.get(reference);
   if (exact !== undefined) return exact;
   const named = findNamed(objects.values(), nameOf, reference);
   if (named.length > 1) {
-    throw ambiguous(word, reference, `${named.length} ${word}s have this name`, listIds(named));
+    throw ambiguous(noun, reference, `${named.length} ${noun}s have this name`, listIds(named));
   }
   const prefixed =
     named.length === 1 ? named : [...objects.values()].filter(({ id }) => id.startsWith(reference));
   if (prefixed.length > 1) {
-    throw ambiguous(word, reference, `${prefixed.length} IDs begin with it`, listIds(prefixed));
+    throw ambiguous(noun, reference, `${prefixed.length} IDs begin with it`, listIds(prefixed));
   }
   const [found] = prefixed;
   if (found === undefined) {
-    throw notFound(`No such ${word}: ${reference}`, { help, subject: reference });
+    throw notFound(`No such ${noun}: ${reference}`, { help, subject: reference });
   }
   return found;
 }
@@ -66,7 +66,7 @@ function find<T extends { readonly id: string }>(kind: Kind<T>, reference: strin
 export function findService(view: StoreView, reference: string): Service {
   const help = 'skep service ls lists the services';
   return find(
-    { word: 'service', objects: view.services, nameOf: (service) => service.spec.name, help },
+    { noun: 'service', objects: view.services, nameOf: (service) => service.spec.name, help },
     reference,
   );
 }
@@ -75,7 +75,7 @@ export function findService(view: StoreView, reference: string): Service {
 export function findNode(view: StoreView, reference: string): Node {
   const help = 'skep node ls lists the nodes';
   return find(
-    { word: 'node', objects: view.nodes, nameOf: (node) => node.description?.hostname, help },
+    { noun: 'node', objects: view.nodes, nameOf: (node) => node.description?.hostname, help },
     reference,
   );
 }
@@ -84,7 +84,7 @@ export function findNode(view: StoreView, reference: string): Node {
 export function findNetwork(view: StoreView, reference: string): Network {
   const help = 'skep network ls lists the networks';
   return find(
-    { word: 'network', objects: view.networks, nameOf: (network) => network.spec.name, help },
+    { noun: 'network', objects: view.networks, nameOf: (network) => network.spec.name, help },
     reference,
   );
 }
@@ -92,29 +92,32 @@ export function findNetwork(view: StoreView, reference: string): Network {
 /** Finds the newest version of a secret or config. Throws like {@link findService}. */
 export function findFile(
   files: ReadonlyMap<string, Secret | Config>,
-  word: FileKind,
+  noun: FileKind,
   reference: string,
 ): Secret | Config {
-  const help = `skep ${word} ls lists the ${word}s`;
+  const help = `skep ${noun} ls lists the ${noun}s`;
   const objects = new Map([...newestFiles(files)].map(([id, file]) => [id, { id, file }]));
-  return find({ word, objects, nameOf: ({ file }) => file.spec.name, help }, reference).file;
+  return find({ noun, objects, nameOf: ({ file }) => file.spec.name, help }, reference).file;
 }
 
-/** Finds a certificate by ID, name, host name or unique ID prefix, first among those of users. Throws like {@link findService}. */
+/**
+ * Finds a certificate by ID, name, host name or unique ID prefix, preferring uploaded certificates. Throws like {@link
+ * findService}.
+ */
 export function findCertificate({ certificates }: StoreView, reference: string): SiteCertificate {
   const help = 'skep certificate ls lists the certificates';
   const nameOf = ({ name, names }: SiteCertificate) => name ?? names[0];
   const uploaded = [...certificates.values()].find(
     (certificate) => certificate.source === 'own' && nameOf(certificate) === reference,
   );
-  return uploaded ?? find({ word: 'certificate', objects: certificates, nameOf, help }, reference);
+  return uploaded ?? find({ noun: 'certificate', objects: certificates, nameOf, help }, reference);
 }
 
 /** Finds a repository by ID, name of its stack or unique ID prefix. Throws like {@link findService}. */
 export function findRepository({ repositories }: StoreView, reference: string): Repository {
   const help = 'skep gitops ls lists the repositories';
   return find(
-    { word: 'repository', objects: repositories, nameOf: ({ spec }) => spec.name, help },
+    { noun: 'repository', objects: repositories, nameOf: ({ spec }) => spec.name, help },
     reference,
   );
 }
@@ -122,27 +125,27 @@ export function findRepository({ repositories }: StoreView, reference: string): 
 /** Finds a task by ID, name (`web.3.<id>`) or unique ID prefix. Throws like {@link findService}. */
 export function findTask(view: StoreView, reference: string): Task {
   const help = 'skep service ps SERVICE lists the tasks of a service';
-  return find({ word: 'task', objects: view.tasks, nameOf: taskName, help }, reference);
+  return find({ noun: 'task', objects: view.tasks, nameOf: taskName, help }, reference);
 }
 
 /** Throws CONFLICT when the caller read a version other than the stored one; version 0 skips the check. */
-export function requireVersion(subject: string, read: number, stored: number): void {
-  if (read === 0 || read === stored) return;
+export function requireVersion(subject: string, readVersion: number, storedVersion: number): void {
+  if (readVersion === 0 || readVersion === storedVersion) return;
   throw new SkepError(
     'CONFLICT',
-    `${subject}: update out of sequence: version ${read} was read, but ${stored} is stored now`,
+    `${subject}: update out of sequence: version ${readVersion} was read, but ${storedVersion} is stored now`,
     { help: 'it was changed by someone else; read it again and repeat the change' },
   );
 }
 
 /**
- * Like {@link requireVersion}, but returns the specification that the caller read. Ignores versions created by task and
- * update progress or by new contents of followed secrets and configs, which no user made.
+ * Like {@link requireVersion}, but returns the specification that the caller read. Changes that no user made are not
+ * conflicts: the progress of tasks and updates, and new content of secrets and configs.
  */
-export function requireServiceVersion(view: StoreView, service: Service, read: number): ServiceSpec {
-  const spec = read === 0 ? service.spec : specInVersion(view, service, read);
+export function requireServiceVersion(view: StoreView, service: Service, readVersion: number): ServiceSpec {
+  const spec = readVersion === 0 ? service.spec : specInVersion(view, service, readVersion);
   if (spec !== undefined && isSameButForContents(withReplicasOf(service.spec, spec), service.spec))
     return spec;
-  requireVersion(`service "${service.spec.name}"`, read, service.version);
+  requireVersion(`service "${service.spec.name}"`, readVersion, service.version);
   return service.spec;
 }

@@ -11,22 +11,22 @@ import type { Outcome } from '../rule.ts';
 const MAX_SECRET_CHARACTERS = 16_384;
 const MAX_NAME_CHARACTERS = 1_024;
 
-/** A cache that returns the same object for the same service, because callers compare lists by identity. */
-const SHOWN = new WeakMap<Service, Service>();
+/** Caches each service without its login, because callers compare the results by identity. */
+const SERVICES_WITHOUT_LOGIN = new WeakMap<Service, Service>();
 
 export function withoutLogin(service: Service): Service {
   if (service.registryLogin === undefined) return service;
-  const known = SHOWN.get(service);
-  if (known !== undefined) return known;
-  const { registryLogin: _secret, ...shown } = service;
-  SHOWN.set(service, shown);
-  return shown;
+  const cached = SERVICES_WITHOUT_LOGIN.get(service);
+  if (cached !== undefined) return cached;
+  const { registryLogin: _secret, ...redacted } = service;
+  SERVICES_WITHOUT_LOGIN.set(service, redacted);
+  return redacted;
 }
 
 function requireLogin(login: RegistryLogin): void {
   const { server, username, password, identityToken } = login;
-  const refuse = (why: string) => invalidArgument(`the login for the registry ${why}`);
-  if (server === '') throw refuse('has no address of the registry');
+  const refuse = (reason: string) => invalidArgument(`the registry login ${reason}`);
+  if (server === '') throw refuse('has no server address');
   if (password === '' && identityToken === '') throw refuse('has neither a password nor a token');
   if (server.length > MAX_NAME_CHARACTERS || username.length > MAX_NAME_CHARACTERS)
     throw refuse(`has a name of more than ${MAX_NAME_CHARACTERS} characters`);
@@ -34,7 +34,7 @@ function requireLogin(login: RegistryLogin): void {
     throw refuse(`has a secret of more than ${MAX_SECRET_CHARACTERS} characters`);
 }
 
-/** Throws INVALID_ARGUMENT when the login is invalid. */
+/** Adds the registry login to the service in an outcome. Throws INVALID_ARGUMENT when the login is invalid. */
 export function withLogin(
   outcome: Outcome<ServiceResponse>,
   login: RegistryLogin | undefined,
@@ -49,7 +49,10 @@ export function withLogin(
   return { changes, result: { service, warnings } };
 }
 
-/** Updates the login in the user's other services. Returns the number that fit in a log entry; repeat until 0. */
+/**
+ * Updates the login in services that use the same registry and user name, as many as fit in one log entry. Returns the
+ * number of updated services; the caller repeats the call until that number is 0.
+ */
 export function refreshLoginsRule(view: StoreView, login: RegistryLogin): Outcome<number> {
   const budget = emptyBudget();
   for (const service of view.services.values()) {

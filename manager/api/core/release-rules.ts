@@ -8,7 +8,7 @@ import type { StoreView } from '../../store/store.ts';
 import type { Outcome, RuleContext } from '../rule.ts';
 import { findService } from './references.ts';
 
-/** Throws INVALID_ARGUMENT when two versions cannot run at the same time, because only one task can use a volume. */
+/** Throws INVALID_ARGUMENT if a canary or blue-green update is impossible, because only one task may use a volume. */
 export function requirePossibleRelease(view: Pick<StoreView, 'volumes'>, spec: ServiceSpec): void {
   const volume = spec.release === undefined ? undefined : exclusiveVolume(view, spec);
   if (volume === undefined) return;

@@ -11,7 +11,7 @@ import type { Outcome, RuleContext } from '../rule.ts';
 import { findFile, findRepository } from './references.ts';
 
 const MIN_INTERVAL_MS = 10_000;
-/** `https://host/path`, `ssh://user@host/path`, `user@host:path`, or a folder of the managers. */
+/** `https://host/path`, `ssh://user@host/path`, `user@host:path`, or an absolute path on the managers. */
 const URL_PATTERN = /^(?:(?:https?|ssh|git|file):\/\/\S+|[\w.-]+@[\w.-]+:\S+|\/\S*)$/;
 
 function refuse(message: string, help?: string): SkepError {
@@ -29,7 +29,7 @@ function requireUrl(url: string): void {
   if (/^[a-z]+:\/\/[^/@]*:[^/@]*@/.test(url)) {
     throw refuse(
       'the address contains a password, which everyone could see',
-      'store it as a secret, and name that with --secret',
+      'store the password in a secret, and pass the name of the secret with --secret',
     );
   }
 }
@@ -70,7 +70,7 @@ export function newStatus(nowMs: number): RepositoryStatus {
   };
 }
 
-/** Lets a stack follow a repository, or changes how it does. */
+/** Makes a stack follow a git repository, or changes the settings of a repository that it already follows. */
 export function followRepositoryRule(
   view: StoreView,
   { nowMs, newId }: RuleContext,
@@ -131,8 +131,8 @@ export function syncRepositoryRule(view: StoreView, reference: string): Outcome<
   const before = findRepository(view, reference);
   const { name, suspended } = before.spec;
   if (suspended) {
-    throw failedPrecondition(`stack "${name}" does not follow its repository now`, {
-      help: `continue with skep gitops resume ${name}`,
+    throw failedPrecondition(`stack "${name}" cannot be synced: its repository is suspended`, {
+      help: `resume it with skep gitops resume ${name}`,
     });
   }
   const repository = { ...before, syncRequests: before.syncRequests + 1 };

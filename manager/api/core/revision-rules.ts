@@ -17,8 +17,8 @@ function requireRevisions(view: StoreView, service: Service): readonly Revision[
 
 function currentOutcome(view: StoreView, service: Service): ServiceRevision['outcome'] {
   const outcome = outcomeOf(view, service);
-  const isOpen = outcome === 'untried' || service.updateStatus?.state === 'updating';
-  return isOpen ? 'pending' : outcome;
+  const isPending = outcome === 'untried' || service.updateStatus?.state === 'updating';
+  return isPending ? 'pending' : outcome;
 }
 
 /** Returns the revisions of a service without specifications, oldest first; the last one is current. */
@@ -39,7 +39,7 @@ export function listRevisions(view: StoreView, reference: string): readonly Serv
   });
 }
 
-/** Throws NOT_FOUND. */
+/** Returns a revision with its specification. Throws NOT_FOUND. */
 export function getRevision(view: StoreView, reference: string, number: number): ServiceRevision {
   const service = findService(view, reference);
   const { name } = service.spec;
@@ -51,8 +51,8 @@ export function getRevision(view: StoreView, reference: string, number: number):
   }
   const first = revisions[0]?.number;
   const last = revisions.at(-1)?.number;
-  const kept = first === last ? `only ${last} exists` : `${first} to ${last} exist`;
-  throw notFound(`service "${name}" has no revision ${number}: ${kept}`, {
+  const available = first === last ? `only ${last} exists` : `${first} to ${last} exist`;
+  throw notFound(`service "${name}" has no revision ${number}: ${available}`, {
     help: `skep service history ${name} lists them`,
   });
 }
@@ -69,7 +69,7 @@ export function rollBackServiceRule(
   const { spec = service.spec } = getRevision(view, service.id, number);
   if (isSameData(spec, service.spec)) {
     throw failedPrecondition(`service "${name}" already matches revision ${number}`, {
-      help: `skep service history ${name} lists the others`,
+      help: `skep service history ${name} lists the other revisions`,
     });
   }
   // The restored version counts as new. If it fails, a rollback returns to the last version that ran.

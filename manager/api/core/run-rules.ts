@@ -24,25 +24,25 @@ function requireScheduled(view: StoreView, service: Service): ServiceSchedule {
   return schedule;
 }
 
-/** Throws FAILED_PRECONDITION without a schedule, or when another run must end first. */
+/** Starts a scheduled job now. Throws FAILED_PRECONDITION without a schedule, or if another run must end first. */
 export function runServiceRule(view: StoreView, { nowMs }: RuleContext, reference: string): Outcome<Service> {
   const service = findService(view, reference);
   const schedule = requireScheduled(view, service);
-  const [open] = openRuns(service);
-  if (open !== undefined && schedule.overlap === 'skip') {
-    const ageMs = Math.max(0, Math.round((nowMs - (open.startedAtMs ?? nowMs)) / 1_000) * 1_000);
+  const [activeRun] = openRuns(service);
+  if (activeRun !== undefined && schedule.overlap === 'skip') {
+    const ageMs = Math.max(0, Math.round((nowMs - (activeRun.startedAtMs ?? nowMs)) / 1_000) * 1_000);
     throw failedPrecondition(`service "${service.spec.name}" has been running for ${formatDuration(ageMs)}`, {
       help: 'wait until that run ends, or choose --overlap replace or --overlap allow for the service',
     });
   }
-  // The planned time is unique, also when several users start a run at once.
+  // The planned time identifies a run, so it must be unique even if several users start a run at once.
   let plannedAtMs = nowMs;
   while (service.runs?.items.some((run) => run.plannedAtMs === plannedAtMs)) plannedAtMs += 1;
   const next = beginRun(service, schedule, { plannedAtMs, manual: true }, nowMs);
   return { changes: [{ kind: 'put', object: next }], result: next };
 }
 
-/** Runs in progress continue. */
+/** Suspends or resumes a schedule. Runs in progress continue. */
 export function suspendServiceRule(
   view: StoreView,
   { nowMs }: RuleContext,

@@ -27,8 +27,8 @@ function publishedPorts(service: Service): readonly PortConfig[] {
 
 /**
  * Throws FAILED_PRECONDITION when another service publishes one of the ports. Host-mode ports can be shared, because
- * each task uses its own node; ingress ports exist on every node. `hintFor` may return a hint about the service that has
- * the port; by default another port is suggested.
+ * each task uses its own node; ingress ports exist on every node. `hintFor` may return a hint about the service that
+ * has the port; by default, the error suggests another port.
  */
 export function requireFreePorts(
   view: StoreView,
@@ -41,16 +41,16 @@ export function requireFreePorts(
     for (const other of view.servicesBy.onPort(port)) {
       if (other.id === serviceId) continue;
       const taken = publishedPorts(other).some(
-        (held) =>
-          held.publishedPort === port.publishedPort &&
-          held.protocol === port.protocol &&
-          (held.publishMode === 'ingress' || port.publishMode === 'ingress'),
+        (otherPort) =>
+          otherPort.publishedPort === port.publishedPort &&
+          otherPort.protocol === port.protocol &&
+          (otherPort.publishMode === 'ingress' || port.publishMode === 'ingress'),
       );
       if (!taken) continue;
-      const shown = `${port.publishedPort}/${port.protocol}`;
+      const portText = `${port.publishedPort}/${port.protocol}`;
       throw failedPrecondition(
-        `service "${spec.name}": port ${shown} is already published by service "${other.spec.name}"`,
-        { help: hintFor?.(other) ?? 'publish another port, or omit the number to get a free one' },
+        `service "${spec.name}": port ${portText} is already published by service "${other.spec.name}"`,
+        { help: hintFor?.(other) ?? 'publish another port, or omit the published port to get a free one' },
       );
     }
   }
@@ -131,11 +131,11 @@ export function constraintWarnings(view: StoreView, spec: ServiceSpec): readonly
   const constraints = texts.map(parseConstraint);
   const nodes = [...view.nodes.values()];
   if (constraints.length === 0 || nodes.some((node) => nodeMatches(constraints, node))) return [];
-  const broken = texts.filter((_text, index) => {
+  const unsatisfiable = texts.filter((_text, index) => {
     const constraint = constraints[index];
     return constraint !== undefined && !nodes.some((node) => nodeMatches([constraint], node));
   });
-  const unmet = broken.length > 0 ? broken.join(', ') : `${texts.join(', ')} together`;
+  const unmet = unsatisfiable.length > 0 ? unsatisfiable.join(', ') : `${texts.join(', ')} together`;
   return [`no node satisfies ${unmet}; the tasks wait until one does`];
 }
 
@@ -150,7 +150,9 @@ export function genericWarnings(view: StoreView, spec: ServiceSpec): readonly st
     );
     const largest = Math.max(0, ...counts);
     if (largest >= count) return [];
-    return [`no node has ${count} ${kind}, the most is ${largest}; the tasks wait until one does`];
+    return [
+      `no node has ${count} ${kind} (at most ${largest} on one node); the tasks wait until a node has enough`,
+    ];
   });
 }
 

@@ -56,15 +56,16 @@ function completeResources(resources: Resources): Resources {
   return Object.fromEntries(Object.entries(resources).filter(([, amount]) => amount !== 0));
 }
 
-/** Tasks of jobs only restart after a failure, and with a schedule only if the user sets a restart policy. */
+/** Jobs restart their tasks only after a failure. Scheduled jobs do not restart them unless the user sets a policy. */
 function completeRestart(spec: ServiceSpec, restart: RestartPolicy): RestartPolicy {
   if (restart?.condition !== 'any' || jobOf(spec) === undefined) return restart;
   return { ...restart, condition: scheduleOf(spec) === undefined ? 'on-failure' : 'none' };
 }
 
 /**
- * Adds the defaults that managers decide: the image tag, health check times, and the restart condition of jobs. Entirely
- * missing parts are left for the validation. Throws INVALID_ARGUMENT for an invalid image reference.
+ * Applies the defaults for the image tag, the health check times, and the restart condition of jobs. If a required part
+ * is missing, returns the specification unchanged, so that the validation reports it. Throws INVALID_ARGUMENT for an
+ * invalid image reference.
  */
 export function completeServiceSpec(spec: ServiceSpec): ServiceSpec {
   const { task } = spec;
@@ -82,12 +83,12 @@ export function completeServiceSpec(spec: ServiceSpec): ServiceSpec {
   };
 }
 
-/** Returns the list in the order of `before` if it has the same items, because the order has no meaning. */
+/** Sorts `wanted` in the order of `before`, with new items last. The order of these lists has no meaning. */
 function inOrderOf<Item>(before: readonly Item[] | undefined, wanted: readonly Item[]): readonly Item[] {
   if (before === undefined) return wanted;
-  const kept = before.filter((item) => wanted.some((other) => isSameData(item, other)));
-  const added = wanted.filter((item) => !kept.some((other) => isSameData(item, other)));
-  return kept.length + added.length === wanted.length ? [...kept, ...added] : wanted;
+  const common = before.filter((item) => wanted.some((other) => isSameData(item, other)));
+  const added = wanted.filter((item) => !common.some((other) => isSameData(item, other)));
+  return common.length + added.length === wanted.length ? [...common, ...added] : wanted;
 }
 
 function referencesInOrderOf(before: FileReferences | undefined, wanted: FileReferences): FileReferences {

@@ -15,28 +15,28 @@ import { mayRestart } from '../../../lib/services/restart-rule.ts';
 import { isJob, isPerNode } from '../../../lib/services/service-mode.ts';
 import { imageProgress, taskReason } from '../../../lib/services/task-reason.ts';
 import type { ProgressQuestion, ServiceProgress, SlotProgress } from '../../../proto/messages.ts';
-import { createDirtyCheck, type DirtyCheck } from '../../store/core/outdated.ts';
+import { createOutdatedCheck, type OutdatedCheck } from '../../store/core/outdated.ts';
 import { createPlacementCheck } from '../../store/core/placement-check.ts';
 import type { StoreView } from '../../store/store.ts';
 import { withWaitingReason } from './dependency-rules.ts';
 
-/** The facts about a service after an operation. */
+/** The state of a service, from which the progress of an operation (such as an update) is determined. */
 export interface Observation {
   readonly question: Pick<ProgressQuestion, 'operation' | 'earlierStatus'>;
   readonly service: Service;
   /** Every task of the service, including old ones. */
   readonly tasks: readonly Task[];
   readonly nodes: readonly Node[];
-  readonly isOutdated: DirtyCheck;
+  readonly isOutdated: OutdatedCheck;
 }
 
-/** A replica with the failed task, when that will not be restarted. */
+/** The progress of a slot, with its failed task if that task will not be restarted. */
 type SlotWithFailure = SlotProgress & { readonly failed?: Task };
 
 type Verdict = Pick<ServiceProgress, 'outcome' | 'message' | 'help'>;
 
 /** Returns the progress of the requested services; omits removed ones. */
-export function judgeProgress(
+export function progressOfServices(
   view: StoreView,
   questions: readonly ProgressQuestion[],
 ): readonly ServiceProgress[] {
@@ -46,7 +46,7 @@ export function judgeProgress(
     const service = view.services.get(question.serviceId);
     if (service === undefined) return [];
     const tasks = [...view.tasksOfService(service.id)].map(withWaitingReason(view));
-    const isOutdated = createDirtyCheck(view, service, placement);
+    const isOutdated = createOutdatedCheck(view, service, placement);
     return [assessProgress({ question, service, tasks, nodes, isOutdated })];
   });
 }
@@ -63,8 +63,8 @@ function slotKey(task: Task): string {
 /** Groups tasks by slot, newest first, without those being removed. */
 function groupBySlot(tasks: readonly Task[]): ReadonlyMap<string, readonly Task[]> {
   const groups = new Map<string, Task[]>();
-  const kept = tasks.filter(({ desiredState }) => desiredState !== 'REMOVE');
-  for (const task of kept.sort((left, right) => right.createdAtMs - left.createdAtMs)) {
+  const remaining = tasks.filter(({ desiredState }) => desiredState !== 'REMOVE');
+  for (const task of remaining.sort((left, right) => right.createdAtMs - left.createdAtMs)) {
     const key = slotKey(task);
     const group = groups.get(key);
     if (group === undefined) groups.set(key, [task]);
@@ -78,8 +78,8 @@ function groupBySlot(tasks: readonly Task[]): ReadonlyMap<string, readonly Task[
  */
 function reasonOf(task: Task, slotTasks: readonly Task[]): string {
   if (task.status.state === 'RUNNING') return '';
-  const own = taskReason(task) || imageProgress(task);
-  if (own !== '') return own;
+  const ownReason = taskReason(task) || imageProgress(task);
+  if (ownReason !== '') return ownReason;
   const before = slotTasks[slotTasks.indexOf(task) + 1];
   const error = before !== undefined && isTerminal(before.status.state) ? (before.status.error ?? '') : '';
   return error === '' ? '' : `restarting after: ${error}`;
@@ -102,8 +102,8 @@ function slotProgress(label: string, slotTasks: readonly Task[], observation: Ob
   if (last !== undefined && state !== 'COMPLETE') {
     return { label, state, reason: taskReason(last), done: false, failed: last };
   }
-  const runs = state === 'RUNNING' && task.desiredState === 'RUNNING' && !isJob(service.spec.mode);
-  return { label, state, reason: reasonOf(task, slotTasks), done: runs || last !== undefined };
+  const isRunning = state === 'RUNNING' && task.desiredState === 'RUNNING' && !isJob(service.spec.mode);
+  return { label, state, reason: reasonOf(task, slotTasks), done: isRunning || last !== undefined };
 }
 
 function compareSlots(left: string, right: string): number {
@@ -137,11 +137,11 @@ function currentStatus({ service, question }: Observation): UpdateStatus | undef
   const { earlierStatus } = question;
   const status = service.updateStatus;
   if (status === undefined || earlierStatus === undefined) return status;
-  const stale =
+  const isStale =
     TERMINAL_STATES.includes(earlierStatus.state) &&
     status.state === earlierStatus.state &&
     status.startedAtMs === earlierStatus.startedAtMs;
-  return stale ? undefined : status;
+  return isStale ? undefined : status;
 }
 
 function withMessage(text: string, message: string): string {
@@ -170,10 +170,10 @@ function failureOf(
 function noNodeReason({ service, nodes }: Observation): string {
   const { constraints } = service.spec.task.placement;
   const parsed = parseConstraints(constraints);
-  const fitting = nodes.filter((node) => nodeMatches(parsed, node));
-  if (fitting.length === 0) return `no node satisfies ${constraints.join(', ')}`;
-  const isOpen = ({ spec, status }: Node) => spec.availability === 'active' && status.state !== 'down';
-  return fitting.some(isOpen) ? '' : 'all suitable nodes are down, paused or drained';
+  const matching = nodes.filter((node) => nodeMatches(parsed, node));
+  if (matching.length === 0) return `no node satisfies ${constraints.join(', ')}`;
+  const acceptsTasks = ({ spec, status }: Node) => spec.availability === 'active' && status.state !== 'down';
+  return matching.some(acceptsTasks) ? '' : 'all suitable nodes are down, paused or drained';
 }
 
 function noteOf(observation: Observation, status: UpdateStatus | undefined, waitsForTasks: boolean): string {
@@ -190,10 +190,10 @@ function noteOf(observation: Observation, status: UpdateStatus | undefined, wait
 function lostReplicaProblem(slots: readonly SlotWithFailure[]): string | undefined {
   const failed = slots.find((slot) => slot.failed !== undefined)?.failed;
   if (failed === undefined) return undefined;
-  const why = taskReason(failed) || failed.status.message;
+  const reason = taskReason(failed) || failed.status.message;
   return withMessage(
     `task ${taskName(failed)} failed, and its restart policy does not allow another restart`,
-    why,
+    reason,
   );
 }
 
@@ -238,9 +238,9 @@ function verdictOf(
   if (isWaitingForUser(observation.service)) return { outcome: 'settled', message: '', help: '' };
   const isUpdating = status?.state === 'updating' || status?.state === 'rollback_started';
   // An update handles its failures itself, and may roll back.
-  const loss = isUpdating ? undefined : lostReplicaProblem(slots);
-  if (loss !== undefined) return { outcome: 'failed', message: loss, help: '' };
-  // An update that was already paused does not continue, though its failed tasks are restarted.
+  const replicaProblem = isUpdating ? undefined : lostReplicaProblem(slots);
+  if (replicaProblem !== undefined) return { outcome: 'failed', message: replicaProblem, help: '' };
+  // An update that was paused before this operation does not continue, even though its failed tasks are restarted.
   const { updateStatus, deployment } = observation.service;
   const isDeploying = ['before', 'rolling', 'after'].includes(deployment?.phase ?? '');
   const paused = isComplete || status !== undefined ? undefined : failureOf(observation, updateStatus);

@@ -25,7 +25,7 @@ import { isUnproven, replaceSpec, revisionChanges } from '../../store/core/servi
 import type { StoreView } from '../../store/store.ts';
 import { affinityWarnings, budgetWarnings, strategyWarnings } from '../placement-checks.ts';
 import type { Outcome, RuleContext } from '../rule.ts';
-import { dependencyWarnings, requirePossibleDependencies } from './dependency-rules.ts';
+import { dependencyWarnings, requireAcyclicDependencies } from './dependency-rules.ts';
 import { resolveFiles } from './file-rules.ts';
 import { pinContainer, type RegistryAnswer, referenceToResolve } from './image-pinning.ts';
 import { completeIngress, ingressWarnings, requirePossibleDomains } from './ingress-rules.ts';
@@ -79,21 +79,21 @@ export interface ServiceExtras {
   readonly registryLogin?: RegistryLogin | undefined;
   /** The registry's response for the image; absent without a request to the registry. */
   readonly answer?: RegistryAnswer | undefined;
-  /** As in a rule's context. */
+  /** See RuleContext. */
   readonly author?: string;
-  /** How a client of Docker's API wrote the specification, to show it the same form. */
+  /** The form in which a client of Docker's API wrote the specification, so that responses can use the same form. */
   readonly writtenForm?: string | undefined;
 }
 
 /** Returns the reference to look up before storing; null for none. Throws INVALID_ARGUMENT when invalid. */
 export function imageQuestion(view: StoreView, requested: ServiceSpec, before?: Service): string | null {
   const { task } = completeServiceSpec(requested);
-  // The validation refuses missing parts.
+  // The validation reports missing parts later.
   if (!task?.container || task.container.image === '') return null;
-  return referenceToResolve(view, task.container, pinnedBefore(requested, before));
+  return referenceToResolve(view, task.container, pinningFacts(requested, before));
 }
 
-function pinnedBefore(requested: ServiceSpec, before: Service | undefined) {
+function pinningFacts(requested: ServiceSpec, before: Service | undefined) {
   if (before === undefined) return {};
   const { container, forceUpdate } = before.spec.task;
   return { before: container, isForced: forceUpdate !== requested.task.forceUpdate };
@@ -113,9 +113,9 @@ function resolveSpec(
   else requireFreeServiceName(view, completed.name);
   const networks = resolveNetworks(view, completed);
   requireFreePorts(view, completed, before?.id);
-  requirePossibleDependencies(view, completed);
+  requireAcyclicDependencies(view, completed);
   const pinned = pinContainer(view, completed.task.container, {
-    ...pinnedBefore(completed, before),
+    ...pinningFacts(completed, before),
     ...(answer === undefined ? {} : { answer }),
   });
   const container = resolveFiles(view, `service "${completed.name}"`, pinned.container);
@@ -184,12 +184,12 @@ export function createServiceRule(
   return withLogin(storeService(view, context, undefined, { service, warnings }), registryLogin);
 }
 
-/** Returns the service with both specifications exchanged. `unproven` still names the one that never ran. */
-function exchangeSpecs(service: Service, previousSpec: ServiceSpec): Service {
+/** Swaps the current and the previous specification. `unproven` keeps pointing to the one that never ran. */
+function swapSpecs(service: Service, previousSpec: ServiceSpec): Service {
   const { unproven: _before, ...next } = replaceSpec(service, previousSpec);
-  const exchanged = { ...next, previousSpec: service.spec };
-  if (isUnproven(service)) return { ...exchanged, unproven: 'previousSpec' };
-  return service.unproven === 'previousSpec' ? { ...exchanged, unproven: 'spec' } : exchanged;
+  const swapped = { ...next, previousSpec: service.spec };
+  if (isUnproven(service)) return { ...swapped, unproven: 'previousSpec' };
+  return service.unproven === 'previousSpec' ? { ...swapped, unproven: 'spec' } : swapped;
 }
 
 function rollbackStatus({ nowMs }: RuleContext): UpdateStatus {
@@ -201,13 +201,13 @@ function rollBack(view: StoreView, context: RuleContext, service: Service): Outc
   if (canAbort(service)) return abortRelease(view, context, service);
   if (previousSpec === undefined) {
     throw failedPrecondition(`service "${service.spec.name}" has no previous specification`, {
-      help: 'there is one after an update, until an automatic rollback uses it',
+      help: 'a previous specification exists after an update, until an automatic rollback restores it',
     });
   }
-  return rollBackTo(view, context, service, exchangeSpecs(service, previousSpec));
+  return rollBackTo(view, context, service, swapSpecs(service, previousSpec));
 }
 
-/** Rolls out `next`, the service with an earlier specification, which must still be valid. */
+/** Rolls out `next`, which is the service with an earlier specification. Throws if that is no longer valid. */
 export function rollBackTo(
   view: StoreView,
   context: RuleContext,
@@ -270,14 +270,14 @@ function changeService(
     if (next === service && isSameForm) return { changes: [], result: { service, warnings } };
     return storeService(view, context, service, { service: next, warnings });
   }
-  const next = replaceSpec(isSameImage(service.spec, spec) ? service : untracked(service), spec);
+  const next = replaceSpec(isSameImage(service.spec, spec) ? service : withoutImageTracking(service), spec);
   const scaled = chosen.isScaled ? { ...next, scaling: scalingByUser(service, spec, context.nowMs) } : next;
   return storeService(view, context, service, { service: scaled, warnings });
 }
 
 /**
- * Returns the service without the status of its last update if an update with the same specification has to do
- * something: to continue a paused update, or to repeat the command before a deploy. Otherwise returns the same object.
+ * Handles an update that does not change the specification. Clears the status of the last update if there is still work
+ * to do: continuing a paused update, or repeating a failed pre-deploy command. Otherwise returns the same object.
  */
 function withClearedStatus(view: StoreView, service: Service, isFromDocker: boolean): Service {
   const { updateStatus, ...rest } = service;
@@ -297,8 +297,8 @@ function isSameImage(left: ServiceSpec, right: ServiceSpec): boolean {
 }
 
 /** Removes the tracking state of the previous image. */
-function untracked(service: Service): Service {
-  const { imageTracking: _ofAnother, ...rest } = service;
+function withoutImageTracking(service: Service): Service {
+  const { imageTracking: _, ...rest } = service;
   return rest;
 }
 
@@ -322,22 +322,22 @@ function chosenReplicas(
   spec: ServiceSpec,
   { version, writtenForm }: UpdateServiceRequest,
 ): ChosenReplicas {
-  const kept = withReplicasOf(service.spec, spec);
+  const withCurrentReplicas = withReplicasOf(service.spec, spec);
   const { mode, autoscale } = spec;
-  if (kept === spec || mode.kind !== 'replicated' || autoscale === undefined) {
+  if (withCurrentReplicas === spec || mode.kind !== 'replicated' || autoscale === undefined) {
     return { spec, isScaled: false, warnings: [] };
   }
-  const current = replicasOf(kept.mode);
+  const current = replicasOf(withCurrentReplicas.mode);
   const { replicas } = mode;
-  // Clients send the whole specification. This one was read before the service scaled itself.
+  // Clients send the whole specification. This client read it before the last autoscaling, so its count is outdated.
   if (version !== 0 && version !== service.version && replicas === service.scaling?.from) {
-    return { spec: kept, isScaled: false, warnings: [] };
+    return { spec: withCurrentReplicas, isScaled: false, warnings: [] };
   }
   // `docker stack deploy` always sends the number in the file.
   if (writtenForm !== undefined && stackOf(service) !== undefined && replicas < current) {
     const help = `skep service scale ${spec.name}=${replicas} lowers the number`;
     const warning = `service "${spec.name}" scales itself, and keeps its ${current} replicas: ${help}`;
-    return { spec: kept, isScaled: false, warnings: [warning] };
+    return { spec: withCurrentReplicas, isScaled: false, warnings: [warning] };
   }
   const { minReplicas, maxReplicas } = autoscale;
   const allowed = replicas === 0 ? 0 : Math.min(maxReplicas, Math.max(minReplicas, replicas));

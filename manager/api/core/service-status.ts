@@ -3,18 +3,18 @@ import { runVersion } from '../../../lib/schedules/runs.ts';
 import { jobOf } from '../../../lib/schedules/schedule.ts';
 import { isCommandJob } from '../../../lib/services/deploy-commands.ts';
 import type { ListServicesResponse, ServiceStatus } from '../../../proto/messages.ts';
-import { createDirtyCheck } from '../../store/core/outdated.ts';
+import { createOutdatedCheck } from '../../store/core/outdated.ts';
 import { createPlacementCheck } from '../../store/core/placement-check.ts';
 import type { StoreView } from '../../store/store.ts';
 import { withoutLogin } from './registry-logins.ts';
 
-/** Returns the numbers of running and desired tasks. Stopping ones and those on lost nodes are not running. */
+/** Counts running and desired tasks. Tasks that are stopping or on lost nodes do not count as running. */
 export function serviceStatus(
   view: StoreView,
   service: Service,
   placement = createPlacementCheck(),
 ): ServiceStatus {
-  const isDirty = createDirtyCheck(view, service, placement);
+  const isOutdated = createOutdatedCheck(view, service, placement);
   let running = 0;
   let outdated = 0;
   let completed = 0;
@@ -28,7 +28,7 @@ export function serviceStatus(
     const node = view.nodes.get(task.nodeId);
     if (task.status.state === 'RUNNING' && node !== undefined && node.status.state !== 'down') {
       running += 1;
-      if (isDirty(task)) outdated += 1;
+      if (isOutdated(task)) outdated += 1;
     }
     wantedNodes.add(task.nodeId);
   }

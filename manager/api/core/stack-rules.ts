@@ -26,7 +26,7 @@ import {
   deployFiles,
   deployServices,
   filesOfStack,
-  otherFiles,
+  leftoverFiles,
   type StackAnswers,
 } from './stack-services.ts';
 
@@ -48,19 +48,19 @@ function findStack(view: StoreView, name: string): Stack | undefined {
   return findOneNamed(view.stacks.values(), (stack) => stack.name, name);
 }
 
-function requireExternal(view: StoreView, { name, externalNetworks }: DeployStackRequest): void {
+function requireExternalNetworks(view: StoreView, { name, externalNetworks }: DeployStackRequest): void {
   for (const wanted of externalNetworks) {
     const found = findOneNamed(view.networks.values(), ({ spec }) => spec.name, wanted);
     if (found !== undefined) continue;
     throw notFound(`stack "${name}": the external network "${wanted}" does not exist`, {
-      help: `create it with skep network create --driver overlay ${wanted}, or remove external`,
+      help: `create it with skep network create --driver overlay ${wanted}, or remove "external" from the file`,
       subject: wanted,
     });
   }
 }
 
 /** The immutable settings of a network, by their names in stack files. */
-const SETTINGS: readonly (readonly [keyof NetworkSpec, string])[] = [
+const IMMUTABLE_SETTINGS: readonly (readonly [keyof NetworkSpec, string])[] = [
   ['driver', 'driver'],
   ['internal', 'internal'],
   ['attachable', 'attachable'],
@@ -75,19 +75,19 @@ const SETTINGS: readonly (readonly [keyof NetworkSpec, string])[] = [
 ];
 
 /** Returns for example `subnet 10.1.0.0/24 instead of none`. */
-function describeChange(word: string, before: unknown, requested: unknown): string {
+function describeChange(setting: string, before: unknown, requested: unknown): string {
   const isFlag = typeof before === 'boolean' || typeof requested === 'boolean';
   const textOf = (value: unknown): string => {
     if (value === undefined) return isFlag ? 'false' : 'none';
     return typeof value === 'string' ? value : JSON.stringify(value);
   };
-  return `${word} ${textOf(requested)} instead of ${textOf(before)}`;
+  return `${setting} ${textOf(requested)} instead of ${textOf(before)}`;
 }
 
 /** Throws FAILED_PRECONDITION with the differences between the file and the existing network. */
 function requireSameSettings(stack: string, before: NetworkSpec, requested: NetworkSpec): void {
-  const changes = SETTINGS.filter(([field]) => !isSameData(before[field], requested[field])).map(
-    ([field, word]) => describeChange(word, before[field], requested[field]),
+  const changes = IMMUTABLE_SETTINGS.filter(([field]) => !isSameData(before[field], requested[field])).map(
+    ([field, setting]) => describeChange(setting, before[field], requested[field]),
   );
   if (changes.length === 0) return;
   // The old network keeps its addresses until the last task has left it.
@@ -118,8 +118,11 @@ function deployNetwork(draft: Draft, context: RuleContext, stack: string, reques
   return partOf(before, 'updated');
 }
 
-/** Returns the parts that the request no longer contains. `prune` removes services now, and networks once unused. */
-function otherParts(draft: Draft, { name, services, networks, prune }: DeployStackRequest): StackPart[] {
+/**
+ * Returns the services and networks of the stack that the request no longer contains. With `prune`, such services are
+ * removed now, and such networks once they are unused.
+ */
+function leftoverParts(draft: Draft, { name, services, networks, prune }: DeployStackRequest): StackPart[] {
   const outcome = prune ? 'removed' : 'left';
   const requestedServices = new Set(services.map(({ spec }) => spec.name.toLowerCase()));
   const requestedNetworks = new Set(networks.map((spec) => spec.name.toLowerCase()));
@@ -142,7 +145,7 @@ function stackChanges(before: Stack | undefined, context: RuleContext, next: Sta
   return before !== undefined && isSameData(before, stack) ? [] : [{ kind: 'put', object: stack }];
 }
 
-function requireOnce({ name, services, networks, files }: DeployStackRequest): void {
+function requireUniqueNames({ name, services, networks, files }: DeployStackRequest): void {
   requireName('stack', name);
   const seen = new Set<string>();
   for (const part of [
@@ -156,8 +159,8 @@ function requireOnce({ name, services, networks, files }: DeployStackRequest): v
   }
 }
 
-/** Returns changes that fit into one log entry. Newest revisions, which can be derived, may be omitted. */
-function inOneEntry(changes: readonly Change[]): readonly Change[] {
+/** If the changes exceed one log entry, omits each service's newest revision, which can be derived later. */
+function fitInOneEntry(changes: readonly Change[]): readonly Change[] {
   const budget = emptyBudget();
   const newest = new Map<string, string>();
   for (const change of changes) {
@@ -172,7 +175,7 @@ function inOneEntry(changes: readonly Change[]): readonly Change[] {
   return changes.filter((change) => change.kind === 'remove' || !omitted.has(change.object.id));
 }
 
-const NEW_KEY =
+const NEW_KEY_WARNING =
   'backups are encrypted with a key of the cluster: keep a copy of it elsewhere (skep volume backup key)';
 
 /** Deploys all parts of a stack, or none. `answers` are the registries' responses for the images. */
@@ -183,8 +186,8 @@ export function* deployStackSteps(
   answers: StackAnswers,
 ): Steps<SteppedOutcome<StackResponse>> {
   requireFormat(view, 'stacks');
-  requireOnce(request);
-  requireExternal(view, request);
+  requireUniqueNames(request);
+  requireExternalNetworks(view, request);
   const before = findStack(view, request.name);
   const name = before?.name ?? request.name;
   if (name !== request.name) {
@@ -195,16 +198,16 @@ export function* deployStackSteps(
   }
   const draft = createDraft(view);
   // Removed parts release their names and ports for new ones.
-  const remaining = otherParts(draft, request);
+  const remaining = leftoverParts(draft, request);
   const networks = request.networks.map((spec) =>
     decideAbout(spec.name, () => deployNetwork(draft, context, name, spec)),
   );
   const files = deployFiles(draft, context, request);
   const { parts, warnings } = yield* deployServices(draft, context, request, answers);
-  const remainingFiles = otherFiles(draft, request);
+  const remainingFiles = leftoverFiles(draft, request);
   const backups = stackBackupsRule(draft.view, context, name, request.backups?.items ?? []);
   draft.add(backups.changes);
-  const keyWarnings = backups.result.isKeyNew ? [NEW_KEY] : [];
+  const keyWarnings = backups.result.isKeyNew ? [NEW_KEY_WARNING] : [];
   const removedNetworks = remaining.filter(
     ({ kind, outcome }) => kind === 'network' && outcome === 'removed',
   );
@@ -220,7 +223,7 @@ export function* deployStackSteps(
   };
   draft.add(stackChanges(before, context, next));
   return {
-    changes: inOneEntry(draft.changes),
+    changes: fitInOneEntry(draft.changes),
     result: {
       parts: [...networks, ...files, ...parts, ...remaining, ...remainingFiles],
       warnings: [...warnings, ...keyWarnings],

@@ -31,8 +31,8 @@ export type StackAnswers = ReadonlyMap<string, RegistryAnswer>;
 type ResolveImage = DeployStackRequest['resolveImage'];
 
 export function servicesOfStack(view: StoreView, stack: string): ReadonlyMap<string, Service> {
-  const own = [...view.services.values()].filter((service) => stackOf(service) === stack);
-  return new Map(own.map((service) => [service.spec.name.toLowerCase(), service]));
+  const members = [...view.services.values()].filter((service) => stackOf(service) === stack);
+  return new Map(members.map((service) => [service.spec.name.toLowerCase(), service]));
 }
 
 function withoutDigest(image: string): string {
@@ -40,7 +40,7 @@ function withoutDigest(image: string): string {
 }
 
 /** Reports whether the file has the same image name as the stored service, whatever its tag refers to now. */
-function isImageAsBefore({ spec }: Service, requested: ServiceSpec): boolean {
+function hasSameImageName({ spec }: Service, requested: ServiceSpec): boolean {
   const { container } = completeServiceSpec(requested).task;
   const before = spec.task.container;
   return (
@@ -60,11 +60,11 @@ export function keepUnspecified(
   answer?: RegistryAnswer,
 ): ServiceSpec {
   const { forceUpdate, container } = before.spec.task;
-  // A specification with an image ID refers to an image that was built for this deployment.
+  // A specification with an image ID refers to an image that was built for this deploy, so the old image is not kept.
   const keepsImage =
     requested.task.container.imageId === undefined &&
     (resolveImage !== 'always' || answer?.kind === 'failed') &&
-    isImageAsBefore(before, requested);
+    hasSameImageName(before, requested);
   const { image, imageId } = container;
   const pinned = { ...requested.task.container, image, ...(imageId === undefined ? {} : { imageId }) };
   const scaled = withReplicasOf(before.spec, requested);
@@ -97,7 +97,7 @@ export function imageQuestions(
     const reference = imageQuestion(view, next, before);
     const login = registryLogin ?? before?.registryLogin;
     if (reference === null) return [];
-    const isRefresh = before !== undefined && isImageAsBefore(before, spec);
+    const isRefresh = before !== undefined && hasSameImageName(before, spec);
     return [{ service: spec.name, reference, login, isRefresh }];
   });
 }
@@ -128,7 +128,7 @@ function idsByName(parts: Iterable<Network | Secret | Config>): ReadonlyMap<stri
   return new Map([...parts].map(({ id, spec }) => [spec.name, id]));
 }
 
-/** Unknown names are left for the service rules. */
+/** Unknown names stay unchanged, so that the service rules report them. */
 function nameToIds({ networks, secrets, configs }: StoreView): NameToIds {
   const networkIds = idsByName(networks.values());
   const fileIds = { secrets: idsByName(secrets.values()), configs: idsByName(configs.values()) };
@@ -177,7 +177,7 @@ function deployService(
   const warnings = [...result.warnings, ...keptImageWarnings(before, spec, answer)];
   const { updateStatus } = before;
   const isPaused = updateStatus?.state === 'paused' || updateStatus?.state === 'rollback_paused';
-  // A different status of the last update is no change of the service.
+  // A difference in `updateStatus` alone does not count as a change of the service.
   const isSame = !isPaused && isSameData({ ...result.service, updateStatus }, before);
   const isUnchanged = changes.length === 0 || isSame;
   return {
@@ -193,7 +193,7 @@ function keptImageWarnings(
   requested: ServiceSpec,
   answer: RegistryAnswer | undefined,
 ): readonly string[] {
-  if (answer?.kind !== 'failed' || !isImageAsBefore(before, requested)) return [];
+  if (answer?.kind !== 'failed' || !hasSameImageName(before, requested)) return [];
   const { reference, reason } = answer;
   return [`cannot look up ${reference} in its registry (${reason}); keeping the current image`];
 }
@@ -210,8 +210,8 @@ export function* deployServices(
   const requested = new Set(services.map(({ spec }) => spec.name.toLowerCase()));
   const hintFor = ({ spec }: Service): string | undefined => {
     const key = spec.name.toLowerCase();
-    const isLeft = existing.has(key) && !requested.has(key);
-    return isLeft ? `${spec.name} is no longer in the files: --prune removes it` : undefined;
+    const isLeftover = existing.has(key) && !requested.has(key);
+    return isLeftover ? `${spec.name} is no longer in the files: --prune removes it` : undefined;
   };
   const parts = new Map<string, StackPart>();
   const warnings: string[] = [];
@@ -235,7 +235,7 @@ export function* deployServices(
     warnings.push(...result.warnings.map((warning) => `${spec.name}: ${warning}`));
     yield;
   }
-  // A service with web ports may have been deployed before the services with domains.
+  // A service on port 80 or 443 may have been deployed before the services with domains, so check its ports again.
   for (const { spec } of services) {
     const before = existing.get(spec.name.toLowerCase());
     decideAbout(spec.name, () => requireOpenWebPorts(draft.view, spec, before));
@@ -274,7 +274,10 @@ export function deployFiles(
  * Returns the secrets and configs that the request no longer contains. `prune` removes them, unless a service or a rollback
  * needs them.
  */
-export function otherFiles(draft: Draft, { name, files, prune }: DeployStackRequest): readonly StackPart[] {
+export function leftoverFiles(
+  draft: Draft,
+  { name, files, prune }: DeployStackRequest,
+): readonly StackPart[] {
   const requested = new Set(files.map(({ kind, spec }) => `${kind} ${spec.name.toLowerCase()}`));
   const remaining = filesOfStack(draft.view, name).filter(
     ({ kind, spec }) => !requested.has(`${kind} ${spec.name.toLowerCase()}`),

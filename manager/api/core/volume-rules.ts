@@ -24,11 +24,11 @@ import type {
 } from '../../../proto/messages.ts';
 import { commonFormat, formatOfNode, requireFormat } from '../../store/core/manager-formats.ts';
 import {
+  countsAsRemovedAtMs,
   exclusiveVolume,
-  goneAtMs,
   oneNodeVolumes,
-  placeOfVolume,
   servicesMounting,
+  targetNodeOfVolume,
   volumeMounts,
 } from '../../store/core/volume-places.ts';
 import type { StoreView } from '../../store/store.ts';
@@ -43,14 +43,16 @@ function newVolume({ nowMs }: RuleContext, spec: VolumeSpec, nodeId: string): Vo
   return { kind: 'volume', id: spec.name, version: 0, ...times, spec, nodeId };
 }
 
+/** Returns the nodes that report a volume with this name. */
 export function holdersOf({ nodes }: Pick<StoreView, 'nodes'>, name: string): readonly Node[] {
   return [...nodes.values()].filter(({ description }) => description?.volumes?.includes(name));
 }
 
 /**
- * Returns the volumes that a service mounts for the first time: from then on, its tasks run where the first
- * one has prepared the volume. Nothing changes for volumes on shared storage, for services with several tasks, which have
- * a volume on each node, and for volumes that an earlier version created for a service.
+ * Returns new records for the volumes that a service mounts for the first time. A record ties the service's tasks to
+ * the node where the first task creates the volume. No record is created for volumes on shared storage, for services
+ * with several tasks (which have a volume on each node), or for volumes that services already used under an earlier
+ * version of Skep.
  */
 export function volumesOfNewMounts(
   view: StoreView,
@@ -66,13 +68,13 @@ export function volumesOfNewMounts(
   return [...names].flatMap(([name, driver]) => {
     if (stored.has(name) || view.volumes.has(name) || servicesMounting(view, name).length > 0) return [];
     // A volume with options or a driver may be on storage that all nodes share.
-    const isPlain = Object.keys(driver?.options ?? {}).length === 0 && driver?.name === undefined;
-    if (!isPlain) return [];
+    const isLocal = Object.keys(driver?.options ?? {}).length === 0 && driver?.name === undefined;
+    if (!isLocal) return [];
     return [newVolume(context, { name, labels: {}, scope: 'one-node' }, '')];
   });
 }
 
-/** Returns warnings about volumes that prevent the placement or the update order of the specification. */
+/** Returns warnings about volumes that conflict with the placement constraints or the update order. */
 export function volumeWarnings(
   view: Pick<StoreView, 'volumes' | 'nodes'>,
   spec: ServiceSpec,
@@ -80,7 +82,7 @@ export function volumeWarnings(
   if (isPerNode(spec.mode)) return [];
   const constraints = parseConstraints(spec.task.placement.constraints);
   const misplaced = oneNodeVolumes(view, spec.task).flatMap((volume) => {
-    const node = view.nodes.get(placeOfVolume(volume));
+    const node = view.nodes.get(targetNodeOfVolume(volume));
     if (node === undefined || nodeMatches(constraints, node)) return [];
     return [
       `volume ${volume.spec.name} is on ${nodeName(node)}, which does not satisfy the constraints; the tasks wait until it is moved: skep volume move ${volume.spec.name} --to NODE`,
@@ -102,13 +104,13 @@ function tasksUsing(view: StoreView, name: string, nodeId?: string): readonly st
     .map(taskName);
 }
 
-/** Gives a volume to a node. The node must have created it. */
+/** Records that a volume belongs to a node. The node must have created the volume already. */
 export function createVolumeRule(
   view: StoreView,
   context: RuleContext,
   { spec, node: reference }: CreateClusterVolumeRequest,
 ): Outcome<Volume> {
-  if (spec === undefined) throw invalidArgument('the volume is missing');
+  if (spec === undefined) throw invalidArgument('the request contains no volume specification');
   const { name, labels, scope } = spec;
   requireVolumeName(SUBJECT, name);
   requireLabels(SUBJECT, 'labels', labels);
@@ -116,11 +118,11 @@ export function createVolumeRule(
   const node = scope === 'each-node' ? undefined : findNode(view, reference);
   const before = view.volumes.get(name);
   const isGone =
-    before !== undefined && (goneAtMs(view, before) ?? Number.POSITIVE_INFINITY) <= context.nowMs;
+    before !== undefined && (countsAsRemovedAtMs(view, before) ?? Number.POSITIVE_INFINITY) <= context.nowMs;
   if (before !== undefined && !isGone) {
     const holder = view.nodes.get(before.nodeId);
     if (before.spec.scope === scope && holder?.id === node?.id) return { changes: [], result: before };
-    const location = holder === undefined ? 'exists already' : `is on ${nodeName(holder)}`;
+    const location = holder === undefined ? 'already exists' : `is on ${nodeName(holder)}`;
     throw new SkepError('ALREADY_EXISTS', `volume ${name} ${location}`, {
       help: `move it with skep volume move ${name} --to NODE, or remove it first`,
     });
@@ -129,14 +131,14 @@ export function createVolumeRule(
   const users = others.flatMap(({ id }) => tasksUsing(view, name, id));
   if (users.length > 0) {
     throw failedPrecondition(`volume ${name} is in use on another node, by ${users.join(', ')}`, {
-      help: 'create it on the node of that task; skep volume move brings it to another one',
+      help: 'create it on the node of that task; you can then move it with skep volume move',
     });
   }
   const volume = newVolume(context, spec, node?.id ?? '');
   return { changes: [{ kind: 'put', object: volume }], result: volume };
 }
 
-/** Removes the record of a volume. Its node has removed the content. */
+/** Removes the record of a volume. Its node must have removed the content already. */
 export function removeVolumeRule(view: StoreView, name: string): Outcome<undefined> {
   const isKnown = view.volumes.has(name);
   return {
@@ -145,13 +147,13 @@ export function removeVolumeRule(view: StoreView, name: string): Outcome<undefin
   };
 }
 
-/** Returns the volume with its current node. Throws when it is unknown, or when several nodes have their own. */
+/** Returns the volume with its current node. Throws if it is unknown, or if several nodes have such a volume. */
 function volumeToMove(view: StoreView, context: RuleContext, request: MoveVolumeRequest): Volume {
   const { name, fromNode } = request;
   const from = fromNode === '' ? undefined : findNode(view, fromNode);
   const stored = view.volumes.get(name);
   if (stored?.spec.scope === 'each-node') {
-    throw failedPrecondition(`volume ${name} cannot be moved: each node has its own`);
+    throw failedPrecondition(`volume ${name} cannot be moved: each node has its own volume with this name`);
   }
   if (stored !== undefined && stored.nodeId !== '') {
     if (from === undefined || from.id === stored.nodeId) return stored;
@@ -174,8 +176,8 @@ function volumeToMove(view: StoreView, context: RuleContext, request: MoveVolume
   };
 }
 
-/** Throws unless the node can give or receive volumes. */
-function requireTransfer(node: Node, name: string): void {
+/** Throws unless the node can send and receive volumes. */
+function requireTransferSupport(node: Node, name: string): void {
   const subject = `volume ${name} cannot be moved: node ${nodeName(node)}`;
   if (node.status.state !== 'ready') {
     throw failedPrecondition(`${subject} is ${node.status.state}`);
@@ -226,8 +228,8 @@ export function moveVolumeRule(
   if (from.id === to.id) {
     throw failedPrecondition(`volume ${name} is already on ${nodeName(to)}`);
   }
-  requireTransfer(from, name);
-  requireTransfer(to, name);
+  requireTransferSupport(from, name);
+  requireTransferSupport(to, name);
   for (const { spec } of volumes) requireSuitableNode(view, spec.name, to);
   const move: VolumeMove = {
     id: context.newId(),

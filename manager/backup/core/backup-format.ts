@@ -6,8 +6,8 @@ import { LOG_FORMAT } from '../../../proto/log-format.ts';
 /*
  * The format of a backup, all integers u32 little-endian:
  *
- *   start    magic "SKEPBACK" | format version | length of the description | CRC32 of all but itself up to the first
- *            part | description as JSON
+ *   start    magic "SKEPBACK" | format version | length of the description | CRC32 of the other fields of the
+ *            start | description as JSON
  *   part     length, not 0 | CRC32 of the part | part
  *   end      0 | number of parts | SHA-256 of everything before it, 32 bytes
  *
@@ -58,8 +58,8 @@ function isCount(value: number | undefined): value is number {
   return Number.isSafeInteger(value) && Number(value) >= 0;
 }
 
-export function damagedBackup(why: string): SkepError {
-  return new SkepError('DATA_LOSS', `the backup is ${why}`, {
+export function damagedBackup(problem: string): SkepError {
+  return new SkepError('DATA_LOSS', `the backup is ${problem}`, {
     help: 'use another copy of the file or an earlier backup',
   });
 }
@@ -202,13 +202,13 @@ export function createBackupReader(): BackupReader {
   let received = 0;
   let parts = 0;
 
-  const takeStart = (start: Buffer): Step => {
+  const readStart = (start: Buffer): Step => {
     if (start.toString('latin1', 0, VERSION_OFFSET) !== MAGIC) throw notABackup();
     const length = start.readUInt32LE(LENGTH_OFFSET);
     if (length > MAX_DESCRIPTION_BYTES) throw damagedBackup(`damaged at byte ${LENGTH_OFFSET}`);
-    return { byteLength: length, read: (text, items) => takeDescription(start, text, items) };
+    return { byteLength: length, read: (text, items) => readDescription(start, text, items) };
   };
-  const takeDescription = (start: Buffer, text: Buffer, items: BackupItem[]): Step => {
+  const readDescription = (start: Buffer, text: Buffer, items: BackupItem[]): Step => {
     if (crc32(text, crc32(start.subarray(0, CRC_OFFSET))) !== start.readUInt32LE(CRC_OFFSET)) {
       throw damagedBackup('damaged at the beginning');
     }
@@ -224,12 +224,12 @@ export function createBackupReader(): BackupReader {
     read: (head) => {
       const byteLength = head.readUInt32LE(0);
       const checksumOrCount = head.readUInt32LE(4);
-      if (byteLength === 0) return takeEnd(checksumOrCount);
+      if (byteLength === 0) return readEnd(checksumOrCount);
       if (byteLength > MAX_PART_BYTES) throw damagedBackup(`damaged at byte ${offset}`);
-      return { byteLength, read: (part, items) => takePart(part, checksumOrCount, items) };
+      return { byteLength, read: (part, items) => readPart(part, checksumOrCount, items) };
     },
   };
-  const takePart = (part: Buffer, expected: number, items: BackupItem[]): Step => {
+  const readPart = (part: Buffer, expected: number, items: BackupItem[]): Step => {
     if (crc32(part) !== expected) {
       throw damagedBackup(`damaged between byte ${offset} and ${offset + part.byteLength - 1}`);
     }
@@ -237,16 +237,16 @@ export function createBackupReader(): BackupReader {
     items.push({ kind: 'part', part });
     return partHead;
   };
-  const takeEnd = (count: number): Step => {
+  const readEnd = (count: number): Step => {
     if (count !== parts) throw damagedBackup(`damaged: it has ${parts} of ${count} parts`);
-    return { byteLength: HASH_BYTES, read: takeHash };
+    return { byteLength: HASH_BYTES, read: readHash };
   };
-  const takeHash = (expected: Buffer): null => {
+  const readHash = (expected: Buffer): null => {
     if (!hash.digest().equals(expected)) throw damagedBackup('damaged: its hash does not match');
     return null;
   };
 
-  let step: Step | null = { byteLength: START_BYTES, read: takeStart };
+  let step: Step | null = { byteLength: START_BYTES, read: readStart };
   return {
     push: (piece) => {
       received += piece.byteLength;
@@ -255,7 +255,7 @@ export function createBackupReader(): BackupReader {
       const items: BackupItem[] = [];
       while (step !== null && queue.byteLength() >= step.byteLength) {
         const bytes = queue.take(step.byteLength);
-        if (step.read !== takeHash) hash.update(bytes);
+        if (step.read !== readHash) hash.update(bytes);
         step = step.read(bytes, items);
         offset += bytes.byteLength;
       }

@@ -5,7 +5,7 @@ import { highestRaftId } from '../../../lib/identifiers.ts';
 import type { ManagerEndpoints } from '../../../proto/messages.ts';
 import type { StoreView } from '../../store/store.ts';
 
-const RESTORED = 'restored; not connected yet';
+const RESTORED_MESSAGE = 'restored; not connected yet';
 
 /** The manager that remains after a restore or a loss of the quorum. */
 export interface OnlyManager {
@@ -19,10 +19,10 @@ export interface OnlyManager {
 }
 
 /**
- * Returns the changes that leave a cluster with a single manager, which gets a Raft ID above all earlier ones. All
- * other nodes become workers, and the status of every node is unknown. Join tokens, unlock key, services and tasks
- * stay. After a loss of the quorum, these must be the first changes. If they do not fit in one transaction, keep their
- * order: the former managers come first. Throws FAILED_PRECONDITION without a cluster.
+ * Returns the changes that leave a cluster with a single manager, whose Raft ID is by default above all earlier ones.
+ * All other nodes become workers, and the status of every node is unknown. Join tokens, unlock key, services and tasks
+ * are unchanged. After a loss of the quorum, these must be the first changes. If they do not fit in one transaction,
+ * keep their order: the former managers come first. Throws FAILED_PRECONDITION without a cluster.
  */
 export function changesForOnlyManager(
   view: Pick<StoreView, 'cluster' | 'nodes'>,
@@ -67,13 +67,13 @@ export function preparedForRestore(
   const changedObjects = objectsForOnlyManager({ cluster, nodes: new Map(nodes) }, self);
   const changed = new Map(changedObjects.map((object) => [keyOf(object), object] as const));
   const withVersion = (object: StoreObject): StoreObject => ({ ...object, version, updatedAtMs: nowMs });
-  const kept = objects.map((object) => {
+  const existing = objects.map((object) => {
     const replacement = changed.get(keyOf(object));
     changed.delete(keyOf(object));
     return replacement === undefined ? object : withVersion(replacement);
   });
   return [
-    ...kept,
+    ...existing,
     ...[...changed.values()].map((object) => ({ ...withVersion(object), createdAtMs: nowMs })),
   ];
 }
@@ -93,7 +93,7 @@ function asWorker({ manager: _, ...node }: Node): Node {
 function asOnlyManager(node: Node | undefined, self: OnlyManager, raftId: number): Node {
   const { nodeId, endpoints, certificateExpiresAtMs } = self;
   const spec = { role: 'manager', availability: 'active' } as const;
-  const base = node ?? newNode(nodeId, spec, certificateExpiresAtMs, RESTORED);
+  const base = node ?? newNode(nodeId, spec, certificateExpiresAtMs, RESTORED_MESSAGE);
   const manager: ManagerStatus = {
     raftId,
     address: endpoints.address,
@@ -111,5 +111,5 @@ function asOnlyManager(node: Node | undefined, self: OnlyManager, raftId: number
 }
 
 function unknownStatus({ status }: Pick<Node, 'status'>): Node['status'] {
-  return { state: 'unknown', message: RESTORED, address: status.address };
+  return { state: 'unknown', message: RESTORED_MESSAGE, address: status.address };
 }

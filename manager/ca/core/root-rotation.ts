@@ -43,7 +43,7 @@ export function otherRoots({ rootAuthority, rootRotation }: Cluster): readonly s
   return [...others];
 }
 
-/** Returns those of the other roots that may have signed certificates. Every node must trust them. */
+/** Returns the roots from {@link otherRoots} that may have signed certificates. Every node must trust them. */
 export function otherSigners({ rootRotation }: Cluster): readonly string[] {
   if (rootRotation === undefined) return [];
   const { isSigning, next, replaced = [] } = rootRotation;
@@ -64,10 +64,7 @@ export function rootsForNodes(cluster: Cluster, nodeCount: number): ClusterRoots
   };
 }
 
-/**
- * Reports whether the rotation must wait for the node. Not if its certificate has expired, because then it must join
- * again anyway.
- */
+/** A rotation does not wait for a node with an expired certificate, because that node must join again anyway. */
 function countsForRotation({ certificateExpiresAtMs }: Node, nowMs: number): boolean {
   return certificateExpiresAtMs > nowMs;
 }
@@ -81,13 +78,13 @@ function hasCertificateOf({ description }: Node, rootHash: string): boolean {
 }
 
 /** Reports whether the node runs a version of Skep that only supports the root with which the node joined. */
-function knowsOneRoot({ description }: Node): boolean {
+function supportsOnlyOneRoot({ description }: Node): boolean {
   return description !== undefined && (description.trustedRoots ?? []).length === 0;
 }
 
 /**
- * If a rotation is in progress, changes its next root. Throws FAILED_PRECONDITION while a manager does not
- * support rotations.
+ * Starts a rotation, or changes the next root of a rotation in progress. Throws FAILED_PRECONDITION while a manager
+ * does not support rotations.
  */
 export function beginRotation(
   view: Pick<StoreView, 'cluster' | 'nodes'>,
@@ -95,7 +92,7 @@ export function beginRotation(
   certificateExpiryMs?: number,
 ): readonly Change[] {
   const cluster = requireCluster(view);
-  refuseEarlierManagers(view);
+  requireRotationSupport(view);
   const { rootRotation: current, rootAuthority, spec } = cluster;
   const isSame = current?.nextHash === next.hash;
   // If the rotation in progress already signs with its next root, that root stays valid until no node needs it.
@@ -112,9 +109,9 @@ export function beginRotation(
   return [{ kind: 'put', object: { ...cluster, spec: { ...spec, ...expiry }, rootRotation } }];
 }
 
-function refuseEarlierManagers({ nodes }: Nodes): void {
+function requireRotationSupport({ nodes }: Nodes): void {
   const earlier = [...nodes.values()].filter(
-    (node) => (node.spec.role === 'manager' || node.manager !== undefined) && knowsOneRoot(node),
+    (node) => (node.spec.role === 'manager' || node.manager !== undefined) && supportsOnlyOneRoot(node),
   );
   if (earlier.length === 0) return;
   const names = earlier.map((node) => `"${nodeName(node)}"`).join(', ');
@@ -144,11 +141,11 @@ export function decideRotation(
   if (!isSigning) {
     return [{ kind: 'put', object: { ...cluster, rootRotation: { ...rotation, isSigning: true } } }];
   }
-  const { rootRotation: _, formerRoots = [], ...kept } = cluster;
+  const { rootRotation: _, formerRoots = [], ...rest } = cluster;
   const former = new Set([parseJoinToken(cluster.joinTokens.worker).rootHash, ...formerRoots]);
   former.delete(nextHash);
   const object: Cluster = {
-    ...kept,
+    ...rest,
     rootAuthority: next,
     joinTokens: { worker: newJoinToken(next.certificatePem), manager: newJoinToken(next.certificatePem) },
     ...(former.size === 0 ? {} : { formerRoots: [...former].slice(0, MAX_FORMER_ROOTS) }),
@@ -179,10 +176,10 @@ export function rotationStatus(cluster: Cluster, { nodes }: Nodes, nowMs: number
   };
 }
 
-/** Returns why the rotation waits for a node; empty if it will not take long. */
+/** Returns why the rotation waits for a node; empty if the node should be ready soon. */
 function reasonToWait(node: Node, nowMs: number): string {
   const { id, status, certificateExpiresAtMs } = node;
-  if (knowsOneRoot(node)) {
+  if (supportsOnlyOneRoot(node)) {
     return 'it runs an earlier version of Skep that only supports one root: upgrade it';
   }
   if (status.state === 'ready') return '';

@@ -36,7 +36,7 @@ export interface AuthorityAnswer {
   header(name: string): string | undefined;
 }
 
-/** Throws UNAVAILABLE when there is no answer. */
+/** Sends an HTTP request to a certificate authority. Throws UNAVAILABLE when there is no response. */
 export type AskAuthority = (request: AuthorityRequest, signal: AbortSignal) => Promise<AuthorityAnswer>;
 
 export class AuthorityRefusal extends SkepError {
@@ -63,7 +63,7 @@ interface Directory {
   readonly meta?: { readonly externalAccountRequired?: boolean };
 }
 
-/** Credentials that connect a new account with one that the user has at the authority. */
+/** Credentials that link a new ACME account to the user's customer account (external account binding). */
 export interface AccountBinding {
   readonly keyId: string;
   /** In base64url. */
@@ -76,7 +76,7 @@ export interface NewAccount {
   readonly binding: () => Promise<AccountBinding>;
 }
 
-/** The account's key, and its URL once the authority knows it. */
+/** The account's key, and its URL once the account is registered. */
 export interface AccountAccess {
   readonly url: string;
   readonly keyPem: string;
@@ -90,8 +90,8 @@ export interface AcmeResponse<Body> {
 }
 
 /**
- * A client of the protocol ACME (RFC 8555) for one account at one authority. It keeps nothing that another manager
- * would need to continue.
+ * An ACME client (RFC 8555) for one account at one certificate authority. The client has no state that the next leader
+ * would need.
  */
 export interface AcmeClient {
   /** Registers the key, or finds its account, and returns the URL. This accepts the terms of the authority. */
@@ -121,7 +121,7 @@ export interface RenewalInfo {
 
 const base64url = (data: string | Uint8Array): string => Buffer.from(data).toString('base64url');
 
-/** Returns the public key with its members in the order that its hash needs (RFC 7638). */
+/** Returns the public key with its members in the order required for its thumbprint (RFC 7638). */
 function publicJwk(key: KeyObject): JsonWebKey {
   const { crv = '', kty = '', x = '', y = '' } = createPublicKey(key).export({ format: 'jwk' });
   return { crv, kty, x, y };

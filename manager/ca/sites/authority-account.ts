@@ -11,7 +11,7 @@ import {
   createAcmeClient,
 } from './acme-client.ts';
 
-/** ZeroSSL returns credentials for any email address here. */
+/** ZeroSSL returns credentials for any email address at this URL. */
 const ZEROSSL_BINDINGS = 'https://api.zerossl.com/acme/eab-credentials-email';
 
 function accountAt({ cluster }: StoreView, server: string): AcmeAccount | undefined {
@@ -40,8 +40,8 @@ export interface AccountOptions extends Omit<AcmeClientOptions, 'account'> {
 }
 
 /**
- * Returns a client with the account of the cluster at the authority, which is created if necessary. Its key is stored
- * before the authority sees it, so that several managers cannot create several accounts.
+ * Returns a client for the cluster's ACME account, and creates the account if necessary. The account key is stored
+ * before it is registered, so that different managers cannot create different accounts.
  */
 export async function openAccount(options: AccountOptions): Promise<AcmeClient> {
   const { store, server, acme } = options;
@@ -77,9 +77,13 @@ async function bindingFor(
 ): Promise<AccountBinding> {
   if (keyId !== undefined && key !== undefined) return { keyId, key };
   if (server === AUTHORITIES.get('zerossl') && email !== '') return bindingByEmail(email, ask, signal);
-  throw new SkepError('FAILED_PRECONDITION', `${new URL(server).host} only serves its own customers`, {
-    help: 'set the credentials that it gave you: skep swarm update --acme-key-id ID --acme-key FILE',
-  });
+  throw new SkepError(
+    'FAILED_PRECONDITION',
+    `${new URL(server).host} requires the credentials of a customer account`,
+    {
+      help: 'set the key ID and key from your account: skep swarm update --acme-key-id ID --acme-key FILE',
+    },
+  );
 }
 
 const MAX_ANSWER_CHARACTERS = 200;

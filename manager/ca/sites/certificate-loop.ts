@@ -15,29 +15,29 @@ import {
   type Issued,
   nextStep,
   renewalIn,
-  withOwnSignature,
+  withClusterSignature,
 } from './core/certificate-step.ts';
 import { renewalIdOf, validityOf } from './issued-certificate.ts';
 import { beginOrder, type OrderOptions, removeRecords, runOrder } from './run-order.ts';
 
 /** The validity of certificates that the cluster signs. Clients refuse much longer ones. */
-const OWN_EXPIRY_MS = 90 * DAY_MS;
+const CLUSTER_SIGNED_EXPIRY_MS = 90 * DAY_MS;
 /** The length limit of a common name (RFC 5280, appendix A). */
-const MAX_COMMON_NAME = 64;
-/** The limit of steps at the same time, because authorities limit the requests of an account. */
+const MAX_COMMON_NAME_LENGTH = 64;
+/** The limit of certificates that are processed concurrently, because authorities limit the requests of an account. */
 const MAX_STEPS_AT_ONCE = 8;
 const RETRY_MS = 5_000;
 /** The maximum time between checks, because timers have a limit and clocks can be corrected. */
 const CHECK_EVERY_MS = 3_600_000;
-/** How often an authority is asked when a certificate must be renewed, unless it wants to be asked less often. */
-const ASK_EVERY_MS = 12 * 3_600_000;
-/** How soon it is asked again after an error. */
-const ASK_RETRY_MS = 3_600_000;
+/** The interval between requests for a certificate's renewal time, unless the authority asks for a longer one. */
+const RENEWAL_INFO_EVERY_MS = 12 * 3_600_000;
+/** The delay before such a request is repeated after an error. */
+const RENEWAL_INFO_RETRY_MS = 3_600_000;
 
 export type CertificateLoopOptions = Omit<OrderOptions, 'signal'>;
 
 interface Runner extends OrderOptions {
-  /** When an authority may be asked again about the renewal, by the ID of the certificate. */
+  /** The earliest time of the next request for the renewal time, by certificate ID. */
   readonly askAtMs: Map<string, number>;
 }
 
@@ -105,13 +105,13 @@ async function takeStep(runner: Runner, certificate: SiteCertificate, step: Cert
       return signCertificate(runner, certificate);
     case 'order': {
       await beginOrder(runner, certificate, step.server);
-      const begun = store.view().certificates.get(certificate.id);
-      return begun === undefined ? undefined : runOrder(runner, begun, true);
+      const updated = store.view().certificates.get(certificate.id);
+      return updated === undefined ? undefined : runOrder(runner, updated, true);
     }
     case 'continue':
       return runOrder(runner, certificate, false);
     case 'abandon':
-      return abandon(runner, certificate);
+      return abandonOrder(runner, certificate);
     case 'ask':
       return askAboutRenewal(runner, certificate);
     case 'wait':
@@ -128,11 +128,11 @@ async function signCertificate(runner: Runner, certificate: SiteCertificate): Pr
     const cluster = requireCluster(view);
     if (current === undefined || cluster.rootAuthority !== rootAuthority) return [];
     if (stepOf(runner, current, view).kind !== 'sign') return [];
-    return [{ kind: 'put', object: withOwnSignature(current, issued, clock.nowMs()) }];
+    return [{ kind: 'put', object: withClusterSignature(current, issued, clock.nowMs()) }];
   });
 }
 
-/** Signs a certificate for web sites. It does not outlive the root certificate, which is part of the chain. */
+/** Signs a certificate for web sites. The certificate expires no later than the root, which is part of its chain. */
 async function signForSites(
   authority: Cluster['rootAuthority'],
   names: readonly string[],
@@ -145,9 +145,9 @@ async function signForSites(
     nowMs,
     random,
     hosts: names,
-    subject: [{ CN: [name.length > MAX_COMMON_NAME ? 'web site' : name] }],
+    subject: [{ CN: [name.length > MAX_COMMON_NAME_LENGTH ? 'web site' : name] }],
     usages: [SERVER_AUTHENTICATION],
-    expiryMs: Math.min(OWN_EXPIRY_MS, validityOf(root).notAfterMs - nowMs),
+    expiryMs: Math.min(CLUSTER_SIGNED_EXPIRY_MS, validityOf(root).notAfterMs - nowMs),
   });
   return {
     chainPem: `${certificatePem}${authority.certificatePem}`,
@@ -157,7 +157,7 @@ async function signForSites(
 }
 
 /** Removes an order that is no longer needed. */
-async function abandon(runner: Runner, { id, order }: SiteCertificate): Promise<void> {
+async function abandonOrder(runner: Runner, { id, order }: SiteCertificate): Promise<void> {
   const { store } = runner;
   if (order === undefined) return;
   await removeRecords(runner, { order, acme: store.view().cluster?.spec.acme });
@@ -176,12 +176,15 @@ async function askAboutRenewal(
 ): Promise<void> {
   const { store, clock, random, ask, signal, askAtMs, log } = runner;
   const { acme } = requireCluster(store.view()).spec;
-  askAtMs.set(id, clock.nowMs() + ASK_RETRY_MS);
+  askAtMs.set(id, clock.nowMs() + RENEWAL_INFO_RETRY_MS);
   if (acme === undefined) return;
   try {
     const client = await openAccount({ store, acme, server, ask, nowMs: clock.nowMs, signal });
     const answer = await client.renewalInfo(renewalIdOf(chainPem));
-    askAtMs.set(id, clock.nowMs() + Math.min(DAY_MS, Math.max(ASK_EVERY_MS, answer?.retryAfterMs ?? 0)));
+    askAtMs.set(
+      id,
+      clock.nowMs() + Math.min(DAY_MS, Math.max(RENEWAL_INFO_EVERY_MS, answer?.retryAfterMs ?? 0)),
+    );
     if (answer === undefined) return;
     const { start, end } = answer.body.suggestedWindow;
     const window = { startMs: Date.parse(start), endMs: Date.parse(end) };

@@ -2,7 +2,7 @@ import { join } from 'node:path';
 import { SkepError } from '../../../lib/errors.ts';
 import { runToEnd } from '../../../platform/run-program.ts';
 
-/** Where managers have the executables that change DNS records. */
+/** The folder on each manager that contains the executables that change DNS records. */
 export const PROVIDER_FOLDER = '/etc/skep/dns-providers';
 /** Some providers take minutes until all their servers know a record. */
 const TIMEOUT_MS = 10 * 60_000;
@@ -23,7 +23,7 @@ const NOT_FOUND = 127;
 /** Changes a TXT record. Resolves when the DNS servers answer with it. */
 export type ChangeRecord = (provider: string, change: RecordChange) => Promise<void>;
 
-/** Returns a function that calls the executables of a folder. */
+/** Returns a function that changes a record by running the provider's executable in `folder`. */
 export function createDnsProviders(folder = PROVIDER_FOLDER): ChangeRecord {
   return async (provider, change) => {
     const path = join(folder, provider);

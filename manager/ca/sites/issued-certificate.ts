@@ -50,8 +50,8 @@ export function renewalIdOf(chainPem: string): string {
   const keyId = leaf.getExtension(AuthorityKeyIdentifierExtension)?.keyId;
   if (keyId === undefined) return '';
   const serial = Buffer.from(leaf.serialNumber, 'hex');
-  // DER encodes the number with a sign, so a positive one may need a leading zero.
-  const isNegative = (serial.at(0) ?? 0) >= 0x80;
-  const number = isNegative ? Buffer.concat([Buffer.of(0), serial]) : serial;
+  // DER integers are signed, so a serial number whose highest bit is set needs a leading zero.
+  const hasHighBit = (serial.at(0) ?? 0) >= 0x80;
+  const number = hasHighBit ? Buffer.concat([Buffer.of(0), serial]) : serial;
   return `${Buffer.from(keyId, 'hex').toString('base64url')}.${number.toString('base64url')}`;
 }

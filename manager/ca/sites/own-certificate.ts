@@ -8,9 +8,9 @@ import { isSignedBy } from '../root-authority.ts';
 import type { Issued } from './core/certificate-step.ts';
 import { validityOf } from './issued-certificate.ts';
 
-/** OpenSSL refuses shorter keys of servers. */
+/** OpenSSL refuses shorter server keys. */
 const MIN_RSA_BITS = 2_048;
-/** A chain has three or four certificates. */
+/** A generous limit: a typical chain has three or four certificates. */
 const MAX_CERTIFICATES = 20;
 
 interface CheckedCertificate {
@@ -60,13 +60,13 @@ function readCertificates(text: string): readonly X509Certificate[] {
   if (blocks.length === 0) {
     throw refuse(
       'there is no certificate in PEM format',
-      'it begins with -----BEGIN CERTIFICATE-----; convert others: openssl x509 -inform der -in FILE, or openssl pkcs12 -nodes -in FILE',
+      'it begins with -----BEGIN CERTIFICATE-----; convert other formats with openssl x509 -inform der -in FILE, or openssl pkcs12 -nodes -in FILE',
     );
   }
   if (blocks.length > MAX_CERTIFICATES) {
     throw refuse(
       `there are ${blocks.length} certificates, more than the ${MAX_CERTIFICATES} allowed`,
-      'keep only the certificate of the site and those that signed it',
+      'keep only the certificate of the site and its intermediate certificates',
     );
   }
   return blocks.map(({ pem }, index) => {
@@ -78,12 +78,12 @@ function readCertificates(text: string): readonly X509Certificate[] {
   });
 }
 
-/** Returns the common name of a subject or issuer, or all of it. */
+/** Returns the common name of a subject or issuer, or the whole name if it has no common name. */
 export function commonNameOf(name: string): string {
   return /^CN=(.+)$/m.exec(name)?.[1] ?? name.replaceAll('\n', ', ');
 }
 
-/** Returns the certificate with those that signed it, in order and without the root, which clients have. */
+/** Returns the leaf followed by its intermediate certificates, in order. Omits the root, which clients have. */
 function chainOf(leaf: X509Certificate, all: readonly X509Certificate[]): readonly X509Certificate[] {
   const chain = [leaf];
   for (let last = leaf; !isSignedBy(last, last); ) {
@@ -122,7 +122,7 @@ function chainWarnings(
   const isPublic = rootCertificates.some((pem) => isSignedBy(last, new X509Certificate(pem)));
   if (isPublic) return [];
   const issuer = commonNameOf(last.issuer);
-  const isComplete = all.some((one) => isSignedBy(last, one));
+  const isComplete = all.some((candidate) => isSignedBy(last, candidate));
   return [
     isComplete
       ? `${issuer} is not a public authority: only clients that have its root will trust the site`
@@ -131,14 +131,14 @@ function chainWarnings(
 }
 
 /**
- * Reads the certificate that a user uploads, with its key and the certificates that signed it, in any order. Throws
+ * Reads the certificate that a user uploads, with its key and intermediate certificates, in any order. Throws
  * INVALID_ARGUMENT with the reason if browsers would not accept it.
  */
 export function readOwnCertificate(certificates: string, keyText: string, nowMs: number): CheckedCertificate {
   const key = readKey(keyText === '' ? certificates : keyText);
   requireUsableKey(key);
   const all = readCertificates(certificates);
-  const leaf = all.find((one) => one.checkPrivateKey(key));
+  const leaf = all.find((candidate) => candidate.checkPrivateKey(key));
   if (leaf === undefined) {
     const subjects = all.map(({ subject }) => commonNameOf(subject)).join(', ');
     throw refuse(
@@ -150,16 +150,16 @@ export function readOwnCertificate(certificates: string, keyText: string, nowMs:
   if (names.length === 0) {
     throw refuse(
       `the certificate ${commonNameOf(leaf.subject)} has no alternative names, which browsers require`,
-      'request one with a subjectAltName',
+      'request a certificate with a subjectAltName',
     );
   }
   const chain = chainOf(leaf, all);
-  const expired = chain.find((one) => validityOf(one).notAfterMs <= nowMs);
+  const expired = chain.find((candidate) => validityOf(candidate).notAfterMs <= nowMs);
   if (expired !== undefined) {
-    const sinceText = new Date(validityOf(expired).notAfterMs).toISOString();
+    const expiredAt = new Date(validityOf(expired).notAfterMs).toISOString();
     throw refuse(
-      `the certificate ${commonNameOf(expired.subject)} expired at ${sinceText}`,
-      'use the renewed one',
+      `the certificate ${commonNameOf(expired.subject)} expired at ${expiredAt}`,
+      'use a renewed certificate',
     );
   }
   const validity = validityOf(leaf);
@@ -169,7 +169,7 @@ export function readOwnCertificate(certificates: string, keyText: string, nowMs:
   } else if (renewalMs(validity) <= nowMs) {
     warnings.push(`the certificate expires at ${new Date(validity.notAfterMs).toISOString()}`);
   }
-  const chainPem = chain.map((one) => one.toString()).join('');
+  const chainPem = chain.map((candidate) => candidate.toString()).join('');
   const keyPem = key.export({ type: 'pkcs8', format: 'pem' }).toString();
   return { certificate: { names, chainPem, keyPem, ...validity }, warnings };
 }

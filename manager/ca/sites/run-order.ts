@@ -172,8 +172,8 @@ async function orderUrl(run: OrderRun, client: AcmeClient): Promise<string> {
 /** Takes all steps of the order until the authority has signed the certificate. */
 async function completeOrder(run: OrderRun): Promise<Issued> {
   const { store, clock, ask, signal } = run;
-  const { acme, order: begun } = currentOrder(run);
-  const { server, keyPem } = begun;
+  const { acme, order: storedOrder } = currentOrder(run);
+  const { server, keyPem } = storedOrder;
   const client = await openAccount({ store, acme, server, ask, nowMs: clock.nowMs, signal });
   const url = await orderUrl(run, client);
   const type = acme.dnsProvider === undefined ? 'http-01' : 'dns-01';
@@ -206,14 +206,17 @@ async function completeOrder(run: OrderRun): Promise<Issued> {
 }
 
 /**
- * Sends a request that the authority accepts only once. If the authority refuses it, but no longer waits for it, an
- * earlier leader has already sent it, so this is no error.
+ * Sends a request that the authority accepts only once. A refusal is not an error if the authority no longer expects
+ * the request, because then an earlier leader has already sent it.
  */
-async function requestOnce(send: () => Promise<void>, isAwaited: () => Promise<boolean>): Promise<void> {
+async function requestOnce(
+  send: () => Promise<void>,
+  isStillExpected: () => Promise<boolean>,
+): Promise<void> {
   try {
     await send();
   } catch (thrown) {
-    if (!(thrown instanceof AuthorityRefusal) || (await isAwaited())) throw thrown;
+    if (!(thrown instanceof AuthorityRefusal) || (await isStillExpected())) throw thrown;
   }
 }
 
@@ -233,7 +236,7 @@ async function requestChecks(run: OrderRun, client: AcmeClient, urls: readonly s
   const open = urls.filter((url) => !run.checked.has(url));
   if (open.length === 0) return;
   const { order, acme } = currentOrder(run);
-  if (acme.dnsProvider === undefined) await untilAnswered(run, order);
+  if (acme.dnsProvider === undefined) await waitUntilAnswered(run, order);
   else await createRecords(run, acme.dnsProvider, order);
   for (const url of open) {
     await requestOnce(
@@ -244,7 +247,7 @@ async function requestChecks(run: OrderRun, client: AcmeClient, urls: readonly s
   }
 }
 
-async function untilAnswered(
+async function waitUntilAnswered(
   { clock, isAnswered, signal, log }: OrderRun,
   { challenges = [] }: CertificateOrder,
 ): Promise<void> {
@@ -267,7 +270,7 @@ async function createRecords(run: OrderRun, provider: string, order: Certificate
   }
 }
 
-/** Errors are only logged, because a remaining record does no harm. */
+/** Removes the DNS records of an order. Errors are only logged, because a leftover record does no harm. */
 export async function removeRecords(
   { changeRecord, log }: Pick<OrderOptions, 'changeRecord' | 'log'>,
   { order, acme }: { readonly order: CertificateOrder; readonly acme: AcmeSpec | undefined },

@@ -38,8 +38,8 @@ import { createTrafficShares, splitOf, type TrafficShare } from './traffic-share
 export type AssignmentSet = ReadonlyMap<string, AssignmentItem>;
 
 /**
- * Returns the items of a set that the node needs: only nodes with a program for web requests get the keys of web sites.
- * Earlier releases do not know these items.
+ * Returns the items that the node needs. Only nodes with HAProxy get certificates and ACME challenges; earlier releases
+ * of Skep do not know these kinds of items.
  */
 export function itemsForNode<Item extends AssignmentKey>(
   items: readonly Item[],
@@ -83,7 +83,7 @@ function backendOf(
   return backendItem(task, view.nodes.get(task.nodeId), shareOf);
 }
 
-/** Returns the items that may have changed, by key; undefined when {@link networkItems} is cheaper. */
+/** Returns the items that may have changed, by key; undefined if calling {@link networkItems} is cheaper. */
 export function changedItems(
   view: StoreView,
   changed: Changed,
@@ -105,7 +105,7 @@ export function changedItems(
     if (task === undefined) items.set(itemKey({ kind: 'backend', id }), undefined);
     else tasks.set(id, task);
   }
-  // A task that waits for others of its slot depends on their state.
+  // A task that waits for its predecessor depends on the state of the other tasks in its slot.
   for (const serviceId of changed.servicesOfTasks) {
     for (const task of view.tasksOfService(serviceId))
       if (waitsForPredecessor(task)) tasks.set(task.id, task);
@@ -116,10 +116,11 @@ export function changedItems(
     if (services.has(task.serviceId)) tasks.set(task.id, task);
   for (const id of [...services, ...changed.services]) {
     const service = view.services.get(id);
-    // During a release, and in the change that ends it, the share of a task depends on the service's other tasks.
-    const isShared = service !== undefined && isReleasing(service);
+    // During a canary or blue-green update, and in the change that ends it, the traffic share of a task depends on the
+    // service's other tasks.
+    const isInRelease = service !== undefined && isReleasing(service);
     const mayHaveEnded = service?.release !== undefined && changed.services.has(id);
-    if (isShared || mayHaveEnded) for (const task of view.tasksOfService(id)) tasks.set(task.id, task);
+    if (isInRelease || mayHaveEnded) for (const task of view.tasksOfService(id)) tasks.set(task.id, task);
   }
   const siblingsOf = createSiblingsOf((serviceId) => view.tasksOfService(serviceId));
   const shareOf = createTrafficShares(view);
@@ -129,7 +130,7 @@ export function changedItems(
   return items;
 }
 
-/** Returns the tasks that are only ready while their service has no ready task on another node. */
+/** Returns the tasks on disconnected nodes, which get traffic only while their service has no ready task elsewhere. */
 function* tasksOnDisconnectedNodes(view: StoreView): Iterable<Task> {
   for (const { id, status } of view.nodes.values()) {
     if (status.state === 'disconnected') yield* view.tasksOfNode(id);
@@ -159,7 +160,7 @@ export function taskItem(task: Task, isWithdrawn: (taskId: string) => boolean): 
   return { kind: 'task', id: task.id, task, ...(isWithdrawn(task.id) ? { withdrawn: true } : {}) };
 }
 
-/** Returns a node that is reachable through the overlay. */
+/** Returns the node as a peer in the overlay; undefined until the node has its addresses. */
 function peerItem(node: Node): PeerItem | undefined {
   const dataPathAddress = node.description?.dataPathAddress ?? '';
   if (node.description === undefined || dataPathAddress === '' || node.routerAddress === '') return undefined;
@@ -206,7 +207,7 @@ function balancerItem(service: Service): BalancerItem | undefined {
   };
 }
 
-/** Returns the certificate, and the responses of the nodes while an authority checks its names. */
+/** Returns the certificate, and the answers to the ACME challenges that nodes must serve while it is being ordered. */
 function certificateItems({
   id,
   names,
@@ -222,10 +223,15 @@ function certificateItems({
   return [{ kind: 'certificate', id, names, pem: `${keyPem}${chainPem}` }, ...challenges];
 }
 
-/** A replacement may have the address of the previous task, which keeps it until it has stopped. */
+/**
+ * Reports whether two tasks share an address. A replacement may get the address of its predecessor, which keeps using
+ * it until it has stopped.
+ */
 function sharesAddress(task: Task, sibling: Task): boolean {
   return task.attachments.some(({ networkId, address }) =>
-    sibling.attachments.some((held) => held.networkId === networkId && held.address === address),
+    sibling.attachments.some(
+      (taskAttachment) => taskAttachment.networkId === networkId && taskAttachment.address === address,
+    ),
   );
 }
 
@@ -245,7 +251,7 @@ function backendItem(
     taskName: taskName(task),
     attachments: task.attachments,
     ...shareOf(task),
-    ...ownHostname(task, node),
+    ...hostnameOf(task, node),
   };
 }
 
@@ -256,7 +262,7 @@ function containerItems(view: StoreView): readonly BackendItem[] {
     const { nodeId, networkId, containerId, containerName, address, address6, aliases } = attachment;
     const node = view.nodes.get(nodeId);
     if (address === '' || node === undefined) continue;
-    const held: TaskAttachment = {
+    const taskAttachment: TaskAttachment = {
       networkId,
       address,
       aliases,
@@ -269,7 +275,7 @@ function containerItems(view: StoreView): readonly BackendItem[] {
       serviceId: '',
       nodeId,
       taskName: containerName,
-      attachments: [...(before?.attachments ?? []), held],
+      attachments: [...(before?.attachments ?? []), taskAttachment],
       ready: node.status.state !== 'down',
     });
   }
@@ -277,7 +283,7 @@ function containerItems(view: StoreView): readonly BackendItem[] {
 }
 
 /** Returns the hostname of a task, from the service's template. */
-function ownHostname(task: Task, node: Node | undefined): Pick<BackendItem, 'hostname'> {
+function hostnameOf(task: Task, node: Node | undefined): Pick<BackendItem, 'hostname'> {
   const { hostname, utsMode } = task.spec.container;
   if (hostname === undefined || utsMode === 'host') return {};
   try {

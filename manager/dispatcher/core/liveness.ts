@@ -6,16 +6,16 @@ import type { Heartbeat, ProbeResult, SessionTable } from './session-table.ts';
 /** The additional time for agents to find a new leader: one failed attempt (5 s) and a pause (2 s). */
 export const LEADER_START_GRACE_MS = 7_000;
 /**
- * When most nodes have found a new leader, others count as disconnected after this time: they may have failed with the
- * previous leader, so their tasks get no new connections. This has no other effect.
+ * Once most nodes have connected to a new leader, the remaining nodes count as disconnected after this time. They may
+ * have failed together with the previous leader, so their tasks get no new connections. Their tasks are not replaced.
  */
 export const DISCONNECTED_AFTER_MS = 800;
-/** The interval at which a new leader with missing nodes checks whether most others are connected. */
+/** The interval at which a new leader checks whether most nodes have connected, while some are still missing. */
 const CHECK_AGAIN_MS = 200;
 /** A node without a heartbeat for so many periods is suspect: the leader tries to connect to its machine. */
 const PERIODS_BEFORE_SUSPICION = 1.25;
-const PERIODS_BETWEEN_ATTEMPTS = 0.25;
-/** Limits the work for thousands of nodes. */
+const PERIODS_BETWEEN_PROBES = 0.25;
+/** The minimum interval between checks, which limits the work in a cluster with thousands of nodes. */
 const PERIODS_BETWEEN_CHECKS = 0.1;
 /** The random part of the heartbeat period, which keeps agents from synchronizing. */
 const PERIOD_JITTER = 0.1;
@@ -68,11 +68,11 @@ export function checkNodes(
     const probe = table.probes.get(node.id);
     const isSilent = probe?.isAnswering === false && probe.triedAtMs >= suspectAtMs(heartbeat);
     if (nowMs < missedAtMs && !(isSilent && hasMostHeartbeats)) {
-      // When many heartbeats are late, this manager is busy, and more work would not help.
-      const tryAtMs = hasMostHeartbeats ? nextAttemptMs(heartbeat, probe) : Number.POSITIVE_INFINITY;
-      if (nowMs >= tryAtMs) suspects.push(node.id);
-      const soonMs = nowMs + PERIODS_BETWEEN_CHECKS * heartbeat.periodMs;
-      nextAtMs = Math.min(nextAtMs ?? missedAtMs, missedAtMs, Math.max(tryAtMs, soonMs));
+      // When many heartbeats are late, this manager is busy, and probes would only add to its load.
+      const probeAtMs = hasMostHeartbeats ? nextProbeMs(heartbeat, probe) : Number.POSITIVE_INFINITY;
+      if (nowMs >= probeAtMs) suspects.push(node.id);
+      const earliestCheckMs = nowMs + PERIODS_BETWEEN_CHECKS * heartbeat.periodMs;
+      nextAtMs = Math.min(nextAtMs ?? missedAtMs, missedAtMs, Math.max(probeAtMs, earliestCheckMs));
       if (hasSession && node.status.state !== 'ready') changes.push(withState(node, 'ready', ''));
       if (node.status.state === 'unknown' && !hasSession && !table.heartbeats.has(node.id)) {
         if (nowMs < disconnectedAtMs) nextAtMs = Math.min(nextAtMs, disconnectedAtMs);
@@ -94,10 +94,10 @@ function suspectAtMs({ seenAtMs, periodMs }: Heartbeat): number {
 }
 
 /** Returns when to probe a node's machine: never before its first answer, because a firewall may block all probes. */
-function nextAttemptMs(heartbeat: Heartbeat, probe: ProbeResult | undefined): number {
+function nextProbeMs(heartbeat: Heartbeat, probe: ProbeResult | undefined): number {
   if (probe === undefined) return Number.POSITIVE_INFINITY;
-  const againAtMs = probe.triedAtMs + PERIODS_BETWEEN_ATTEMPTS * heartbeat.periodMs;
-  return Math.max(suspectAtMs(heartbeat), againAtMs);
+  const retryAtMs = probe.triedAtMs + PERIODS_BETWEEN_PROBES * heartbeat.periodMs;
+  return Math.max(suspectAtMs(heartbeat), retryAtMs);
 }
 
 /** Reports whether at least half of the nodes send heartbeats in time. Otherwise this manager may have lost its network. */
@@ -120,7 +120,7 @@ function isMajorityConnected(view: StoreView, table: SessionTable): boolean {
   return 2 * table.sessions.size > upCount;
 }
 
-/** Returns the ready nodes as unknown until their agents report to the new leader. */
+/** Returns changes that mark all ready nodes as unknown, until their agents report to the new leader. */
 export function unknownNodes(view: StoreView): readonly Change[] {
   const changes: Change[] = [];
   for (const node of view.nodes.values()) {

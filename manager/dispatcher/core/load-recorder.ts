@@ -19,17 +19,17 @@ import { isServing } from './traffic-shares.ts';
 export const LOAD_PERIOD_MS = 1_000;
 /** The minimum interval between updates of the list of services, because the store changes all the time. */
 const SERVICES_PERIOD_MS = 500;
-/** The numbers are incomplete when a node has not reported for this time. */
+/** The load of a service counts as incomplete when a node has not reported for this time. */
 const LATE_MS = 4_000;
-/** After this time without a report, a connected node has an earlier version of Skep that cannot report. */
+/** A connected node that sends no report for this time is assumed to run a version of Skep that cannot report. */
 const SILENT_MS = 15_000;
-/** Samples are a little more frequent than heartbeats, whose period is random. */
+/** The minimum interval between samples: a little shorter than that of reports, because their interval has jitter. */
 const SAMPLE_MS = 850;
 /** Rates over shorter times vary too much. */
 const MIN_RATE_MS = 300;
-/** The distance between two totals in a history. */
+/** The interval between two entries in the request history of a task. */
 const HISTORY_MS = 5_000;
-/** The tolerance for the transport time when the leader checks since when a node has counted. */
+/** The allowance for network delay when the leader checks whether a node began counting under an earlier leader. */
 const TRANSPORT_MS = 2_000;
 
 export interface LoadRecorder {
@@ -41,8 +41,8 @@ export interface LoadRecorder {
 
 /** The last report of a node about a service, with the values calculated from it. */
 interface NodeReport {
-  heardAtMs: number;
-  /** Since when the requests at this node are counted. */
+  receivedAtMs: number;
+  /** The time from which the requests at this node are counted. */
   readonly sinceMs: number;
   countedForMs: number;
   requests: Map<string, RequestCounts>;
@@ -67,7 +67,7 @@ interface TaskRecord extends TaskWindow {
 interface ServiceRecord extends LoadWindow {
   readonly requestedAtMs: number;
   readonly nodes: Map<string, NodeReport>;
-  /** Since when the report of a node is missing. */
+  /** The time since which each node's report has been missing, by node ID. */
   readonly missingSinceMs: Map<string, number>;
   completeSinceMs: number | undefined;
   silentNodes: readonly string[];
@@ -77,13 +77,13 @@ interface ServiceRecord extends LoadWindow {
 
 export function createLoadRecorder(): LoadRecorder {
   const windows = new Map<string, ServiceRecord>();
-  let listed = { index: -1, atMs: Number.NEGATIVE_INFINITY };
+  let lastListing = { index: -1, atMs: Number.NEGATIVE_INFINITY };
 
   return {
     windows,
     services(view, nowMs) {
-      if (view.index !== listed.index && nowMs - listed.atMs >= SERVICES_PERIOD_MS) {
-        listed = { index: view.index, atMs: nowMs };
+      if (view.index !== lastListing.index && nowMs - lastListing.atMs >= SERVICES_PERIOD_MS) {
+        lastListing = { index: view.index, atMs: nowMs };
         const needed = new Set<string>();
         for (const service of view.services.values()) if (needsLoad(service)) needed.add(service.id);
         for (const id of windows.keys()) if (!needed.has(id)) windows.delete(id);
@@ -132,7 +132,7 @@ function recordService(
   const { nodeId, sampledAtMs, nowMs } = source;
   const { countedForMs = 0 } = load;
   const known = window.nodes.get(nodeId);
-  // A node that has counted since an earlier leader only provides the start value with its first report.
+  // If the node began counting under an earlier leader, its first report only provides the baseline.
   const isFromEarlierLeader =
     known === undefined && countedForMs > nowMs - window.requestedAtMs + TRANSPORT_MS;
   const report = known ?? newReport(window, source, isFromEarlierLeader);
@@ -141,7 +141,7 @@ function recordService(
   const before = countedForMs < report.countedForMs ? new Map<string, RequestCounts>() : report.requests;
   report.requests = new Map();
   report.countedForMs = countedForMs;
-  report.heardAtMs = nowMs;
+  report.receivedAtMs = nowMs;
   report.open = 0;
   for (const { taskId, requests } of load.tasks) {
     if (requests === undefined) continue;
@@ -158,7 +158,7 @@ function recordService(
 
 function newReport(window: ServiceRecord, source: ReportSource, isFromEarlierLeader: boolean): NodeReport {
   return {
-    heardAtMs: source.nowMs,
+    receivedAtMs: source.nowMs,
     sinceMs: isFromEarlierLeader ? source.nowMs : window.requestedAtMs,
     countedForMs: 0,
     requests: new Map(),
@@ -188,7 +188,7 @@ function addRequests(
   const window = known ?? { specVersion: task?.specVersion, total: NO_REQUESTS, history: [] };
   tasks.set(taskId, window);
   window.total = addCounts(window.total, added);
-  // Keeps totals at a distance of `HISTORY_MS`, and one from before the window, with which its counts begin.
+  // Keep one total every `HISTORY_MS`, and one total from before the window as the baseline for counts in the window.
   const { history } = window;
   const [before, last] = history.slice(-2);
   if (before !== undefined && last !== undefined && atMs - before.atMs <= HISTORY_MS) history.pop();
@@ -196,11 +196,11 @@ function addRequests(
   while ((history[1]?.atMs ?? atMs) < atMs - LOAD_WINDOW_MS) history.shift();
 }
 
-/** Calculates requests per second and the use of processors since an earlier report. */
+/** Calculates requests per second and the CPU usage since an earlier report. */
 function recordRates(report: NodeReport, sampledAtMs: number, { tasks }: ServiceLoad): void {
-  const passedMs = sampledAtMs - report.rateStart.sampledAtMs;
-  const hasRate = passedMs >= MIN_RATE_MS;
-  if (hasRate) report.requestsPerSecond = ((report.added - report.rateStart.requests) * 1_000) / passedMs;
+  const elapsedMs = sampledAtMs - report.rateStart.sampledAtMs;
+  const hasRate = elapsedMs >= MIN_RATE_MS;
+  if (hasRate) report.requestsPerSecond = ((report.added - report.rateStart.requests) * 1_000) / elapsedMs;
   const cpuTimesMs = new Map<string, number>();
   const before = new Map(report.usage);
   report.usage.clear();
@@ -209,11 +209,11 @@ function recordRates(report: NodeReport, sampledAtMs: number, { tasks }: Service
     cpuTimesMs.set(taskId, usage.cpuTimeMs);
     const startMs = report.rateStart.cpuTimesMs.get(taskId);
     const used =
-      hasRate && startMs !== undefined ? (usage.cpuTimeMs - startMs) / passedMs : before.get(taskId)?.cpus;
+      hasRate && startMs !== undefined ? (usage.cpuTimeMs - startMs) / elapsedMs : before.get(taskId)?.cpus;
     report.usage.set(taskId, { cpus: used, memoryBytes: usage.memoryBytes });
   }
   // This is the first report, or the clock was set back.
-  const isStart = passedMs <= 0;
+  const isStart = elapsedMs <= 0;
   if (hasRate || isStart) report.rateStart = { sampledAtMs, requests: report.added, cpuTimesMs };
 }
 
@@ -225,7 +225,7 @@ function takeSample(window: ServiceRecord, view: StoreView, serviceId: string, n
   let isComplete = true;
   for (const { id, status } of view.nodes.values()) {
     const report = window.nodes.get(id);
-    if (report !== undefined && nowMs - report.heardAtMs <= LATE_MS) {
+    if (report !== undefined && nowMs - report.receivedAtMs <= LATE_MS) {
       window.missingSinceMs.delete(id);
       if (report.requestsPerSecond === undefined) isComplete = false;
       requests += report.requestsPerSecond ?? 0;

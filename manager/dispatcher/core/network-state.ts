@@ -17,7 +17,7 @@ const MAX_DELTAS_KEPT = 16;
 
 /** The part of the assignments that is the same for every node, computed once. */
 export interface NetworkStates {
-  /** The returned set is live: it changes with the next call. */
+  /** Updates and returns the network state. The next call modifies the returned set in place. */
   update(view: StoreView): AssignmentSet;
   version(): number;
   /** Returns the changes since a version; undefined when that is too old. */
@@ -44,10 +44,10 @@ export function createNetworkStates(): NetworkStates {
     next: AssignmentItem | undefined,
     changedKeys: Map<string, AssignmentKey>,
   ): void => {
-    const known = itemsByKey.get(key);
-    if (known === next || (known !== undefined && next !== undefined && isSameAssignment(known, next)))
+    const current = itemsByKey.get(key);
+    if (current === next || (current !== undefined && next !== undefined && isSameAssignment(current, next)))
       return;
-    const { kind, id } = (known ?? next) as AssignmentItem;
+    const { kind, id } = (current ?? next) as AssignmentItem;
     changedKeys.set(key, { kind, id });
     if (next === undefined) itemsByKey.delete(key);
     else itemsByKey.set(key, next);
@@ -88,8 +88,8 @@ export function createNetworkStates(): NetworkStates {
     version: () => version,
     deltaFrom(from) {
       if (from === version) return NO_DELTA;
-      const known = deltas.get(from);
-      if (known !== undefined) return known;
+      const current = deltas.get(from);
+      if (current !== undefined) return current;
       if ((history[0]?.version ?? Number.POSITIVE_INFINITY) > from + 1) return undefined;
       const keys = new Map<string, AssignmentKey>();
       for (const entry of history)

@@ -9,7 +9,7 @@ export interface Session {
   readonly nodeId: string;
 }
 
-/** A node's last heartbeat and the time of the next one. */
+/** The time of a node's last heartbeat, and the period until the next one. */
 export interface Heartbeat {
   readonly seenAtMs: number;
   /** The period last sent to the agent. */
@@ -52,7 +52,7 @@ export function closeSession(table: SessionTable, session: Pick<Session, 'id' | 
   if (table.sessions.get(session.nodeId)?.id === session.id) table.sessions.delete(session.nodeId);
 }
 
-/** Returns false for an unknown session. */
+/** Records a heartbeat. Returns false for an unknown session. */
 export function recordHeartbeat(
   table: SessionTable,
   nodeId: string,
@@ -64,7 +64,7 @@ export function recordHeartbeat(
   return true;
 }
 
-/** Failures only count after a success, because a firewall may block all probes of a machine. */
+/** Records a probe. Failures only count after a first success, because a firewall may block all probes. */
 export function recordProbe(table: SessionTable, nodeId: string, probe: ProbeResult): void {
   if (probe.isAnswering || table.probes.has(nodeId)) table.probes.set(nodeId, probe);
 }
@@ -78,10 +78,10 @@ export function forgetNode(table: SessionTable, nodeId: string): void {
 /** The limit of stored images per node, because each change rewrites the whole description. */
 const MAX_IMAGES_KEPT = 2_000;
 
-/** A node has two keys; all stored ones are sent to every node. */
+/** The limit of stored WireGuard keys per node, because all of them are sent to every node. A node normally has two. */
 const MAX_KEYS_KEPT = 4;
 
-/** More than can be valid at once, even with repeated root rotations. */
+/** The limit of stored trusted roots per node: more than can be valid at once, even after repeated rotations. */
 const MAX_ROOTS_KEPT = 100;
 
 /** Release 0.2.0 reports the version 0.1.0, but also a log format, which release 0.1.0 does not have. */
@@ -92,8 +92,8 @@ function versionOf({ engineVersion, logFormat = 0 }: NodeDescription): string {
 function withLimits(reported: NodeDescription): NodeDescription {
   const description = { ...reported, engineVersion: versionOf(reported) };
   const { images, encryptionKeys = [], trustedRoots = [] } = description;
-  const isShort = images.length <= MAX_IMAGES_KEPT && encryptionKeys.length <= MAX_KEYS_KEPT;
-  if (isShort && trustedRoots.length <= MAX_ROOTS_KEPT) return description;
+  const isWithinLimits = images.length <= MAX_IMAGES_KEPT && encryptionKeys.length <= MAX_KEYS_KEPT;
+  if (isWithinLimits && trustedRoots.length <= MAX_ROOTS_KEPT) return description;
   return {
     ...description,
     images: images.slice(0, MAX_IMAGES_KEPT),
@@ -117,9 +117,9 @@ export function describeNode(
   description: NodeDescription,
 ): readonly Change[] {
   const node = requireKnownNode(view, nodeId);
-  const kept = withLimits(description);
-  if (isSameData(node.description, kept)) return [];
-  return [{ kind: 'put', object: { ...node, description: kept } }];
+  const limited = withLimits(description);
+  if (isSameData(node.description, limited)) return [];
+  return [{ kind: 'put', object: { ...node, description: limited } }];
 }
 
 /** The leader's own agent connects over the loopback interface, whose address is useless for other nodes. */
@@ -137,7 +137,7 @@ export function registerNode(
 ): readonly Change[] {
   const node = requireKnownNode(view, nodeId);
   const status = { state: 'ready', message: '', address: reachableAddress(node, address) } as const;
-  const kept = withLimits(description);
-  if (isSameData(node.status, status) && isSameData(node.description, kept)) return [];
-  return [{ kind: 'put', object: { ...node, description: kept, status } }];
+  const limited = withLimits(description);
+  if (isSameData(node.status, status) && isSameData(node.description, limited)) return [];
+  return [{ kind: 'put', object: { ...node, description: limited, status } }];
 }

@@ -3,7 +3,7 @@ import { failedPrecondition, SkepError } from '../../../lib/errors.ts';
 import { filesOfSpec, filesOfTask } from '../../../lib/services/file-versions.ts';
 import type { StoreView } from '../../store/store.ts';
 
-/** Returns the current version of the requested file; the node may still ask for a previous one. */
+/** Returns the ID of the file version that the task should use. The node may ask for an older version. */
 function currentFileId(task: Task, fileId: string): string | undefined {
   for (const kind of ['secret', 'config'] as const) {
     const files = filesOfTask(task, kind);

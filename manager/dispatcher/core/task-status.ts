@@ -16,9 +16,9 @@ export interface ReportedStatus {
 }
 
 /**
- * Returns the changes for a batch of reports, in order. Ignores reports about unknown tasks or those of other nodes,
- * earlier states, and states that agents may not set. A repeated state may contain new information (a message, the
- * container's PID) until the task has ended.
+ * Returns the changes for a batch of reports, in order. Ignores a report if its task is unknown or on another node, if
+ * it would move the state backwards, or if agents may not set its state. A repeated state may contain new information
+ * (a message, the container's PID) until the task has ended.
  */
 export function applyReports(
   view: StoreView,
@@ -28,24 +28,24 @@ export function applyReports(
   const changed = new Map<string, Task>();
   for (const report of reports) {
     const task = changed.get(report.taskId) ?? view.tasks.get(report.taskId);
-    if (task === undefined || task.nodeId !== report.nodeId || !isForAgents(report.status)) continue;
+    if (task === undefined || task.nodeId !== report.nodeId || !mayAgentSet(report.status)) continue;
     const next = applyReport(task, report.status, nowMs);
     if (next !== undefined) changed.set(task.id, next);
   }
   return [...changed.values()].map((object) => ({ kind: 'put', object }));
 }
 
-/** Reports whether agents may set this state: those after ASSIGNED up to REJECTED. */
-function isForAgents(status: TaskStatus): boolean {
+/** Reports whether agents may set this state: from ASSIGNED up to REJECTED. */
+function mayAgentSet(status: TaskStatus): boolean {
   return hasReached(status.state, 'ASSIGNED') && compareTaskStates(status.state, 'REJECTED') <= 0;
 }
 
 function applyReport(task: Task, status: TaskStatus, nowMs: number): Task | undefined {
-  const step = compareTaskStates(status.state, task.status.state);
-  if (step < 0) return undefined;
-  if (step === 0) {
-    const isNews = !isSameData({ ...status, timestampMs: 0 }, { ...task.status, timestampMs: 0 });
-    return isNews && !isTerminal(status.state) ? { ...task, status } : undefined;
+  const order = compareTaskStates(status.state, task.status.state);
+  if (order < 0) return undefined;
+  if (order === 0) {
+    const hasChanged = !isSameData({ ...status, timestampMs: 0 }, { ...task.status, timestampMs: 0 });
+    return hasChanged && !isTerminal(status.state) ? { ...task, status } : undefined;
   }
   const isFirstRun = status.state === 'RUNNING' && task.runningSinceMs === undefined;
   return { ...task, status, statusAppliedAtMs: nowMs, ...(isFirstRun ? { runningSinceMs: nowMs } : {}) };

@@ -18,7 +18,7 @@ export function createTrafficShares(view: StoreView): (task: Task) => TrafficSha
     const state = view.nodes.get(task.nodeId)?.status.state ?? 'down';
     if (!isServing(task) || state === 'down') return false;
     if (state !== 'disconnected') return true;
-    // A task on a disconnected node is only used if the service has no other.
+    // A task on a disconnected node is only used if the service has no task on a connected node.
     const isConnected = connectedServices.get(task.serviceId) ?? hasConnectedTask(view, task.serviceId);
     connectedServices.set(task.serviceId, isConnected);
     return !isConnected;
@@ -55,12 +55,12 @@ function versionWeights({ release }: Service, ready: readonly Task[]): VersionWe
 }
 
 /** Up to about this sum of all weights, the nodes distribute connections exactly. */
-const LARGEST_SUM = 2_000;
-const LARGEST_WEIGHT = 100;
+const MAX_WEIGHT_SUM = 2_000;
+const MAX_WEIGHT = 100;
 
 /** Returns small weights for the two versions, with `forNew / forOld` as close to `ratio` as possible. */
 export function weightsOf(ratio: number, tasks: number): VersionWeights {
-  const maxWeight = Math.max(1, Math.min(LARGEST_WEIGHT, Math.floor(LARGEST_SUM / tasks)));
+  const maxWeight = Math.max(1, Math.min(MAX_WEIGHT, Math.floor(MAX_WEIGHT_SUM / tasks)));
   let best = { forOld: 1, forNew: 1, error: Number.POSITIVE_INFINITY };
   for (let forOld = 1; forOld <= maxWeight; forOld++) {
     const forNew = Math.min(maxWeight, Math.max(1, Math.round(ratio * forOld)));
@@ -91,7 +91,7 @@ export function splitOf({ id, spec, release }: Service): TrafficSplit | undefine
   const policy = release !== undefined && isReleasing({ release }) ? release.policy : spec.release;
   if (policy?.kind !== 'canary' || ingressOf(spec) === undefined) return undefined;
   const share = release !== undefined && isReleasing({ release }) ? release.share : 0;
-  // Even without a share, HAProxy already gets the backends for the new version.
+  // Return a split even without a canary in progress, so that HAProxy already has the backends for a new version.
   if (release === undefined || share === 0 || share === 100) return { release: '', share: 0 };
   return { release: `${id.slice(0, ID_CHARACTERS)}-${release.newVersion}`, share };
 }
@@ -101,9 +101,9 @@ const ID_CHARACTERS = 12;
 /** Reports whether the task accepts traffic, if its node is connected. */
 export function isServing({ status, desiredState }: Task): boolean {
   const { state, health } = status;
-  const isWell = health === undefined || health === 'healthy' || health === 'failing';
+  const isHealthy = health === undefined || health === 'healthy' || health === 'failing';
   // An unhealthy task gets no traffic, even if it is not restarted.
-  return state === 'RUNNING' && desiredState === 'RUNNING' && isWell;
+  return state === 'RUNNING' && desiredState === 'RUNNING' && isHealthy;
 }
 
 function hasConnectedTask(view: StoreView, serviceId: string): boolean {

@@ -5,7 +5,7 @@ export interface KeyValue {
   readonly value: Uint8Array;
   readonly createRevision: number;
   readonly modRevision: number;
-  /** The number of writes since its creation; 1 for the first. */
+  /** The number of writes since the key was created; 1 for the first. */
   readonly version: number;
   readonly lease: string;
 }
@@ -87,7 +87,7 @@ export function stopping(): SkepError {
   return new SkepError('UNAVAILABLE', 'this manager is stopping');
 }
 
-/** The keys in etcd at one revision, without the values of entries. */
+/** The keys in etcd at one revision, for the audit. The values of log entries are not read. */
 export interface Listing {
   readonly lastIndex: number;
   readonly isHeadValid: boolean;
@@ -108,7 +108,7 @@ export interface ListedKey {
 }
 
 /** What this manager has applied to its copy in memory. */
-export interface Memory {
+export interface AppliedState {
   /** The index of the last applied entry before the listing was read. etcd must have this entry. */
   readonly index: number;
   /** Returns the revision at which an applied entry was written; undefined when unknown. */
@@ -124,14 +124,14 @@ export interface Difference {
     | 'foreign-key'
     | 'snapshot-damaged';
   readonly index?: number;
-  /** True when the key of the entry was written more than once, which no manager does. */
+  /** True when the key of the entry was written more than once, which a manager never does. */
   readonly isOverwritten?: boolean;
 }
 
 const MAX_DIFFERENCES = 100;
 
 /** Compares the entries in etcd with those in memory by their revisions, because each entry is written only once. */
-export function compare(listing: Listing, memory: Memory): readonly Difference[] {
+export function compare(listing: Listing, memory: AppliedState): readonly Difference[] {
   const differences: Difference[] = [];
   if (!listing.isHeadValid) differences.push({ kind: 'head-damaged' });
   if (listing.lastIndex < memory.index) {
@@ -146,26 +146,30 @@ export function compare(listing: Listing, memory: Memory): readonly Difference[]
   return differences.slice(0, MAX_DIFFERENCES);
 }
 
-function compareEntries({ entries, lastIndex, snapshot }: Listing, memory: Memory, into: Difference[]): void {
+function compareEntries(
+  { entries, lastIndex, snapshot }: Listing,
+  memory: AppliedState,
+  differences: Difference[],
+): void {
   let next = (snapshot?.index ?? 0) + 1;
   for (const { number: index, modRevision, version } of entries) {
     if (index === undefined || index > lastIndex) {
-      into.push({ kind: 'foreign-key', ...(index === undefined ? {} : { index }) });
+      differences.push({ kind: 'foreign-key', ...(index === undefined ? {} : { index }) });
       continue;
     }
     // The leader is deleting the entries before the snapshot.
     if (index < next) continue;
-    for (; next < index && into.length < MAX_DIFFERENCES; next++)
-      into.push({ kind: 'entry-missing', index: next });
+    for (; next < index && differences.length < MAX_DIFFERENCES; next++)
+      differences.push({ kind: 'entry-missing', index: next });
     next = index + 1;
     const appliedRevision = memory.revisionOf(index);
     const isOverwritten = version !== 1;
     const isDifferent = appliedRevision !== undefined && appliedRevision !== modRevision;
-    if (isOverwritten) into.push({ kind: 'entry-changed', index, isOverwritten });
-    else if (isDifferent) into.push({ kind: 'entry-changed', index });
+    if (isOverwritten) differences.push({ kind: 'entry-changed', index, isOverwritten });
+    else if (isDifferent) differences.push({ kind: 'entry-changed', index });
   }
-  for (; next <= lastIndex && into.length < MAX_DIFFERENCES; next++)
-    into.push({ kind: 'entry-missing', index: next });
+  for (; next <= lastIndex && differences.length < MAX_DIFFERENCES; next++)
+    differences.push({ kind: 'entry-missing', index: next });
 }
 
 function isSnapshotComplete({ chunks, found }: NonNullable<Listing['snapshot']>): boolean {
@@ -186,7 +190,7 @@ interface Repair {
   readonly reloads: boolean;
 }
 
-/** The leader repairs etcd from its memory, which only has acknowledged entries. */
+/** Chooses the repair. The leader repairs etcd from its memory, which only has acknowledged entries. */
 export function repairFor(differences: readonly Difference[], listing: Listing, isLeader: boolean): Repair {
   const kinds = new Set(differences.map(({ kind }) => kind));
   // Nobody acknowledged the new content of an overwritten entry, and a snapshot of the leader will replace the entry.

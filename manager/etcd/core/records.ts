@@ -282,8 +282,8 @@ function evidenceKeys(keys: KeyLayout, batch: EntryBatch): Operation[] {
 
 /**
  * Returns the transaction that writes a batch. It has two conditions: this manager still holds the key `leader`, and
- * `head` was not written since, so that a repeated request does not write the batch twice. If a condition fails, the
- * answer contains what `batchOutcome` needs.
+ * `head` is still at `headRevision`, so that a repeated request does not write the batch twice. If a condition fails,
+ * the answer contains what `batchOutcome` needs.
  */
 export function batchRequest(keys: KeyLayout, batch: EntryBatch): TransactionRequest {
   const { first, payloads, term, headRevision } = batch;
@@ -318,7 +318,7 @@ export type BatchOutcome =
   | { readonly kind: 'not-written'; readonly because: 'deposed' | 'head-moved' }
   /** The batch is not written yet, but a request that is still on its way may write it. */
   | { readonly kind: 'open' }
-  /** Nobody can tell: a snapshot has replaced the entries at this index. */
+  /** The outcome cannot be determined, because a snapshot has replaced the entries at this index. */
   | { readonly kind: 'unknowable' };
 
 /**
@@ -328,14 +328,15 @@ export type BatchOutcome =
  */
 export function batchOutcome(found: readonly (KeyValue | undefined)[], batch: EntryBatch): BatchOutcome {
   const [leader, head, entry, latest] = found;
-  if (entry !== undefined && isOwn(entry, batch)) return { kind: 'written', revision: entry.modRevision };
-  if (latest !== undefined && isPast(latest, batch)) return { kind: 'unknowable' };
+  if (entry !== undefined && isOfBatchTerm(entry, batch))
+    return { kind: 'written', revision: entry.modRevision };
+  if (latest !== undefined && coversBatch(latest, batch)) return { kind: 'unknowable' };
   if (leader?.createRevision !== batch.term) return { kind: 'not-written', because: 'deposed' };
   if ((head?.modRevision ?? 0) !== batch.headRevision) return { kind: 'not-written', because: 'head-moved' };
   return { kind: 'open' };
 }
 
-function isOwn(entry: KeyValue, { first, term }: EntryBatch): boolean {
+function isOfBatchTerm(entry: KeyValue, { first, term }: EntryBatch): boolean {
   try {
     return decodeEntry(entry.value, first).term === term;
   } catch {
@@ -343,7 +344,7 @@ function isOwn(entry: KeyValue, { first, term }: EntryBatch): boolean {
   }
 }
 
-function isPast(latest: KeyValue, { first }: EntryBatch): boolean {
+function coversBatch(latest: KeyValue, { first }: EntryBatch): boolean {
   try {
     return decodeReference(latest.value).index >= first;
   } catch {

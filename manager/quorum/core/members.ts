@@ -19,7 +19,7 @@ interface LastContact {
 /** The last contact with each member, by Raft ID. */
 export type LastContacts = ReadonlyMap<number, LastContact>;
 
-/** A member with a status for users, which does not change with each short interruption. */
+/** A member with the reachability that users see, which ignores short interruptions. */
 export interface ObservedMember extends QuorumMemberState {
   readonly reachability: Reachability;
 }
@@ -58,7 +58,7 @@ export function keepsQuorumWithout(
   return remaining.filter(isAvailable).length >= quorumOf(remaining.length);
 }
 
-/** Reports whether the member is reachable at this moment, unlike its status for users. */
+/** Reports whether the member is reachable at this moment. Unlike `reachability`, this includes short interruptions. */
 export function isReachableNow({ isReachable }: ObservedMember): boolean {
   return isReachable;
 }
@@ -95,7 +95,7 @@ export interface RetryPlan {
     reason: string,
     nowMs: number,
   ): { readonly count: number; readonly isNewReason: boolean };
-  /** Delays the same step too: if it had no effect, it would otherwise be repeated without a pause. */
+  /** Records a success. The same step is still delayed, so that a step without effect cannot cause a busy loop. */
   succeeded(key: string, nowMs: number): void;
   keepOnly(keys: readonly string[]): void;
 }
@@ -153,8 +153,8 @@ export function decideQuorum(
 }
 
 /**
- * Returns the new status of managers with etcd, where there are no members. Each node with the role manager is one. It
- * counts as reachable while its agent is connected.
+ * Returns the new status of managers when the state is in etcd, so that there are no Raft members. Each node with the
+ * role manager is a manager, and counts as reachable while its agent is connected.
  */
 export function decideWithoutQuorum(view: StoreView, leaderNodeId: string): readonly Change[] {
   return [...view.nodes.values()].flatMap((node) => {

@@ -313,10 +313,10 @@ function newProgress(base: ChangeBase, isLearner: boolean): Progress {
   });
 }
 
-function differenceSize(one: ReadonlySet<MemberId>, other: ReadonlySet<MemberId>): number {
+function differenceSize(left: ReadonlySet<MemberId>, right: ReadonlySet<MemberId>): number {
   let size = 0;
-  for (const id of one) if (!other.has(id)) size++;
-  for (const id of other) if (!one.has(id)) size++;
+  for (const id of left) if (!right.has(id)) size++;
+  for (const id of right) if (!left.has(id)) size++;
   return size;
 }
 

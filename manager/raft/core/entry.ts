@@ -39,7 +39,7 @@ export function totalEntryBytes(entries: readonly Entry[]): number {
   return bytes;
 }
 
-/** Returns 0 for the core's own entries, so that no limit blocks them. */
+/** Returns the size of the entries' data. The core's own entries have no data, so no limit blocks them. */
 export function payloadBytes(entries: readonly Pick<Entry, 'data'>[]): number {
   let bytes = 0;
   for (const entry of entries) bytes += entry.data.byteLength;

@@ -176,8 +176,8 @@ export function encodeBatch(
 }
 
 /**
- * Returns how many entries from `position` on are written as one record: consecutive ordinary entries of one term. To
- * encrypt a record takes some microseconds, and hardly more for a hundred entries than for one.
+ * Returns how many entries from `position` on are written as one record: consecutive ordinary entries of one term.
+ * Grouping saves time, because encrypting a record of a hundred entries takes hardly longer than encrypting one entry.
  */
 function countGroup(entries: readonly LogEntry[], position: number, lastIndex: number): number {
   const term = entries[position]?.term;

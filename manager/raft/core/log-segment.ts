@@ -55,9 +55,12 @@ export const RECORD_HEADER_BYTES = HEADER_CRC_OFFSET + 4;
 
 /** The unit of a disk write. After a power failure, whole sectors of the last write may be missing, as zeros. */
 const SECTOR_BYTES = 512;
-/** Shorter runs of zeros also occur in intact records, in the high bytes of index and term. */
+/**
+ * The shortest run of zeros that counts as a missing sector. Shorter runs also occur in intact records, in the high
+ * bytes of index and term.
+ */
 const ZERO_RUN_BYTES = 16;
-/** A written file ends in sealed payload, where this many zeros occur by chance once in 2^32 records. */
+/** The shorter limit at the end of a file. In ciphertext, four zeros occur only once in 2^32 records. */
 const ZERO_RUN_BYTES_AT_END = 4;
 
 export interface SegmentHeader {
@@ -156,8 +159,8 @@ function hasValidHeader(segment: Buffer, offset: number): boolean {
 }
 
 function tornOrCorrupt(segment: Buffer, offset: number, reason: string): RecordAt {
-  // Sectors of one write may reach the disk in any order, so a later sector can exist without an earlier one. Without a
-  // missing sector, the damage happened later.
+  // Sectors of one write may reach the disk in any order, so a later sector can exist without an earlier one. If no
+  // sector is missing, the damage was not caused by an interrupted write.
   if (!hasMissingSector(segment, offset)) return { kind: 'corrupt', reason };
   if (hasLaterBatch(segment, offset)) return { kind: 'corrupt', reason: `${reason}, and more data follows` };
   return { kind: 'torn' };

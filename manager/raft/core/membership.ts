@@ -49,10 +49,10 @@ export function switchToConfig(state: RaftState, { config, progress }: ChangedCo
   tracker.progress = progress;
   const confState = confStateOf(config);
   trace(state, { kind: 'config-changed', confState });
-  const own = progress.get(settings.id);
-  state.isLearner = own?.isLearner === true;
+  const selfProgress = progress.get(settings.id);
+  state.isLearner = selfProgress?.isLearner === true;
   if (state.role !== 'StateLeader') return confState;
-  if (own === undefined || own.isLearner) {
+  if (selfProgress === undefined || selfProgress.isLearner) {
     if (settings.stepDownOnRemoval) becomeFollower(state, state.term, NO_MEMBER);
     return confState;
   }
@@ -91,7 +91,7 @@ export function becomeCandidate(state: RaftState): void {
   traceRole(state);
 }
 
-/** Asks whether it could win an election; term and vote do not change. */
+/** Begins a pre-vote, in which this member asks whether it could win an election; term and vote do not change. */
 export function becomePreCandidate(state: RaftState): void {
   assert(state.role !== 'StateLeader', 'a leader does not campaign');
   resetVotes(state.tracker);
@@ -107,10 +107,10 @@ export function becomeLeader(state: RaftState): void {
   resetForTerm(state, state.term);
   state.lead = id;
   state.role = 'StateLeader';
-  const own = state.tracker.progress.get(id);
-  assert(own !== undefined, 'a leader is in its own configuration');
-  becomeReplicate(own);
-  own.isRecentlyActive = true;
+  const selfProgress = state.tracker.progress.get(id);
+  assert(selfProgress !== undefined, 'a leader is in its own configuration');
+  becomeReplicate(selfProgress);
+  selfProgress.isRecentlyActive = true;
   // Any entry in the log may be a configuration change, so wait until all of them are applied.
   state.pendingConfIndex = lastIndex(state.log);
   const isAppended = appendOwnEntries(state, [{ type: 'EntryNormal', data: NO_DATA }]);

@@ -42,8 +42,8 @@ export interface HardState {
 
 export const EMPTY_HARD_STATE: HardState = { term: 0, vote: NO_MEMBER, commit: 0 };
 
-export function isSameHardState(one: HardState, other: HardState): boolean {
-  return one.term === other.term && one.vote === other.vote && one.commit === other.commit;
+export function isSameHardState(left: HardState, right: HardState): boolean {
+  return left.term === right.term && left.vote === right.vote && left.commit === right.commit;
 }
 
 export function isEmptyHardState(state: HardState): boolean {

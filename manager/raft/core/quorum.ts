@@ -1,7 +1,7 @@
 import { quorumOf } from '../../../lib/cluster/nodes.ts';
 import type { MemberId } from './entry.ts';
 
-/** Voters of which a majority decides. The empty set agrees to everything: the unused half of a joint quorum. */
+/** Voters of which a majority decides. The empty set (the unused half of a joint quorum) agrees to everything. */
 type MajorityQuorum = ReadonlySet<MemberId>;
 
 export type VoteResult = 'VotePending' | 'VoteLost' | 'VoteWon';
@@ -14,7 +14,7 @@ export function majorityCommittedIndex(voters: MajorityQuorum, acked: AckedIndex
   if (voters.size === 0) return Number.POSITIVE_INFINITY;
   const indexes: number[] = [];
   for (const id of voters) indexes.push(acked(id) ?? 0);
-  indexes.sort((one, other) => other - one);
+  indexes.sort((left, right) => right - left);
   return indexes[quorumOf(voters.size) - 1] ?? 0;
 }
 
@@ -67,5 +67,5 @@ export function isJointVoter(quorum: JointQuorum, id: MemberId): boolean {
 }
 
 export function sortedIds(ids: Iterable<MemberId>): readonly MemberId[] {
-  return [...ids].sort((one, other) => one - other);
+  return [...ids].sort((left, right) => left - right);
 }

@@ -303,15 +303,15 @@ function stepFollower(state: RaftState, message: Message): StepOutcome {
       if (state.settings.disableProposalForwarding) return 'forwarding-disabled';
       return forwardToLeader(state, message);
     case 'MsgApp':
-      hearLeader(state, message);
+      recordLeaderContact(state, message);
       acceptAppend(state, message);
       return 'accepted';
     case 'MsgHeartbeat':
-      hearLeader(state, message);
+      recordLeaderContact(state, message);
       acceptHeartbeat(state, message);
       return 'accepted';
     case 'MsgSnap':
-      hearLeader(state, message);
+      recordLeaderContact(state, message);
       acceptSnapshot(state, message);
       return 'accepted';
     case 'MsgTransferLeader':
@@ -332,7 +332,7 @@ function stepFollower(state: RaftState, message: Message): StepOutcome {
   }
 }
 
-function hearLeader(state: RaftState, message: Message): void {
+function recordLeaderContact(state: RaftState, message: Message): void {
   state.electionElapsed = 0;
   state.lead = message.from;
 }
@@ -358,8 +358,8 @@ const SCAN_PAGE_BYTES = 4 * 1024 * 1024;
 
 /** Reports whether this member may become leader: a voter with its complete state. */
 function isPromotable(state: RaftState): boolean {
-  const own = state.tracker.progress.get(state.settings.id);
-  return own !== undefined && !own.isLearner && state.log.unstable.snapshot === undefined;
+  const selfProgress = state.tracker.progress.get(state.settings.id);
+  return selfProgress !== undefined && !selfProgress.isLearner && state.log.unstable.snapshot === undefined;
 }
 
 /** Campaigns, unless this member is leader, cannot become one, or has a configuration change to apply first. */
@@ -378,12 +378,12 @@ function startCampaign(state: RaftState, kind: CampaignKind): void {
 }
 
 function campaign(state: RaftState, kind: CampaignKind): void {
-  const isPre = kind === 'pre-election';
-  if (isPre) becomePreCandidate(state);
+  const isPreVote = kind === 'pre-election';
+  if (isPreVote) becomePreCandidate(state);
   else becomeCandidate(state);
-  const type = isPre ? 'MsgPreVote' : 'MsgVote';
+  const type = isPreVote ? 'MsgPreVote' : 'MsgVote';
   // A pre-vote asks about the term of the possible election.
-  const term = isPre ? state.term + 1 : state.term;
+  const term = isPreVote ? state.term + 1 : state.term;
   const last = lastEntryId(state.log);
   const context = kind === 'transfer' ? CAMPAIGN_TRANSFER : '';
   for (const to of votersOf(state.tracker)) {

@@ -165,14 +165,14 @@ function handleAcceptedAppend(state: RaftState, progress: Progress, message: Mes
     sendAppend(state, message.from);
   }
   if (message.from === id) return;
-  // The window may now have room for several messages.
+  // The window of in-flight messages may now allow several more.
   while (maybeSendAppend(state, message.from, false));
   if (message.from === state.leadTransferee && progress.match === lastIndex(state.log)) {
     sendTimeoutNow(state, message.from);
   }
 }
 
-/** Begins to replicate to a follower that was probed or got a snapshot. Otherwise, makes room for more messages. */
+/** Starts replicating to a follower that was probed or got a snapshot. Otherwise, frees the acknowledged messages. */
 function updateProgressState(state: RaftState, progress: Progress, index: number): void {
   switch (progress.state) {
     case 'StateProbe':

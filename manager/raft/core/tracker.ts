@@ -184,7 +184,7 @@ export function noteSentEntries(progress: Progress, count: number, bytes: number
   }
 }
 
-/** Reports whether this commit index is news for the member, and it has the entries to use it. */
+/** Reports whether this commit index is new to the member, and the member was sent entries that it could commit. */
 export function canBumpCommit(progress: Progress, commit: number): boolean {
   return commit > progress.sentCommit && progress.sentCommit < progress.next - 1;
 }

@@ -21,13 +21,11 @@ export const MAX_KEY_FILE_BYTES = 64 * 1024;
 
 /** The keys of a manager, as the key file contains them. */
 export interface Envelope {
-  /** Encrypt log and snapshots. The newest is first; an older key is removed once no file uses it. */
+  /** The keys for the log and the snapshots, newest first. An older key is removed once no file uses it. */
   readonly dataKeys: readonly [Uint8Array, ...(readonly Uint8Array[])];
   /** Encrypts the TLS key of a locked manager. It is stored here to be replaced together with the data keys. */
   readonly identityKey: Uint8Array;
-  /**
-   * The version of the cluster object from which the unlock key, or its absence, was taken; 0 if there was none yet.
-   */
+  /** The version of the cluster object whose autolock setting was last applied to this file; 0 for none. */
   readonly unlockKeyVersion: number;
 }
 

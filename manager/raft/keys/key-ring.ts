@@ -64,6 +64,6 @@ export function allKeys(key: KeyOrRing): readonly Uint8Array[] {
 }
 
 /** Not constant-time: both keys are secrets of this process, so the timing reveals nothing to others. */
-export function isSameKey(one: Uint8Array, other: Uint8Array): boolean {
-  return one.byteLength === other.byteLength && one.every((byte, index) => byte === other[index]);
+export function isSameKey(left: Uint8Array, right: Uint8Array): boolean {
+  return left.byteLength === right.byteLength && left.every((byte, index) => byte === right[index]);
 }

@@ -142,7 +142,7 @@ export async function finishDataKeyRotation(keys: ManagerKeys, member: KeyedMemb
   await keys.dropOldDataKeys(newest);
 }
 
-/** An older version of `wanted` comes from the log, which is applied again at a start. */
+/** Returns how the key file must change. Ignores an outdated `wanted`, which comes from replaying the log. */
 export function lockChange(
   current: ClusterLock,
   wanted: ClusterLock,
@@ -159,7 +159,7 @@ const OTHERS_MAY_READ = 0o077;
 async function readKeyFile(file: string, unlockKey: Uint8Array | null): Promise<KeyFileContent | undefined> {
   // A crash may have left a temporary file with keys that are less protected than those in the file itself.
   await rm(temporaryName(file), { force: true });
-  const bytes = await readOwnFile(file);
+  const bytes = await readPrivateFile(file);
   return bytes === undefined ? undefined : decodeEnvelope(file, bytes, unlockKey);
 }
 
@@ -169,7 +169,7 @@ async function writeKeyFile(file: string, envelope: Envelope, unlockKey: Uint8Ar
   await putFile(file, [encodeEnvelope(envelope, unlockKey)]);
 }
 
-async function readOwnFile(file: string): Promise<Uint8Array | undefined> {
+async function readPrivateFile(file: string): Promise<Uint8Array | undefined> {
   const handle = await open(file, 'r').catch((error: NodeJS.ErrnoException) => {
     if (error.code === 'ENOENT') return undefined;
     throw new SkepError('UNAVAILABLE', `cannot read the key file ${file}`, { cause: error });

@@ -116,7 +116,7 @@ interface RunningMember {
   /** The last entry passed to the application. */
   applied: EntryId;
   /** The term in which this member is the leader (0 when it is not), and whether the application knows. */
-  ownLeadership: { readonly term: number; readonly isAnnounced: boolean };
+  localLeadership: { readonly term: number; readonly isAnnounced: boolean };
   /** The time until this member starts an election, because the leader's process has ended; 0 if none is planned. */
   ticksToElection: number;
 
@@ -245,7 +245,7 @@ function createMember(options: ConsensusOptions): RunningMember {
     applying: [],
     confState: data.confState,
     applied: { index: data.appliedIndex, term: storage.term(data.appliedIndex) ?? 0 },
-    ownLeadership: { term: 0, isAnnounced: false },
+    localLeadership: { term: 0, isAnnounced: false },
     ticksToElection: 0,
     node,
     loop,
@@ -323,7 +323,7 @@ function propose(member: RunningMember, firstProposal: number, payloads: readonl
   }
 }
 
-/** Snapshots arrive in a different way: see receiveSnapshot. */
+/** Converts a received message. Its snapshot is dropped, because snapshots arrive through `receiveSnapshot`. */
 function toCore(message: RaftMessage): Message {
   return makeMessage({ ...message, snapshot: undefined });
 }
@@ -372,8 +372,8 @@ function applyCommitted(member: RunningMember, { entries, responses }: Message):
 }
 
 /**
- * Completes the request that waits for the entry. A proposal also waits for the application: its number is returned. In
- * all other cases, returns 0.
+ * Completes the request that waits for the entry. A proposal is only complete once the application has applied it, so
+ * its number is returned instead. Returns 0 in all other cases.
  */
 function completeRequest(member: RunningMember, entry: Entry): number {
   const completed = member.pending.complete(entry);
@@ -422,9 +422,9 @@ function beginSnapshotWhenDue(member: RunningMember): void {
 function updateRole(member: RunningMember, { softState }: Ready): void {
   const { core, pending, application } = member;
   const term = core.role === 'StateLeader' ? core.term : 0;
-  const hasChanged = term !== member.ownLeadership.term;
+  const hasChanged = term !== member.localLeadership.term;
   if (hasChanged) {
-    member.ownLeadership = { term, isAnnounced: false };
+    member.localLeadership = { term, isAnnounced: false };
     rejectRequests(member, pending.takeAll(), leadershipLost());
   }
   if (term === 0 && (hasChanged || softState !== undefined)) {
@@ -440,9 +440,9 @@ function updateRole(member: RunningMember, { softState }: Ready): void {
  */
 function announceLeadership(member: RunningMember): void {
   const { id, applied, application } = member;
-  const { term, isAnnounced } = member.ownLeadership;
+  const { term, isAnnounced } = member.localLeadership;
   if (isAnnounced || term === 0 || applied.term !== term) return;
-  member.ownLeadership = { term, isAnnounced: true };
+  member.localLeadership = { term, isAnnounced: true };
   application.post({ kind: 'leadership', isLeader: true, leader: id, term });
 }
 
@@ -457,8 +457,8 @@ function rejectRequests(member: RunningMember, requests: readonly WaitingRequest
 }
 
 /**
- * Starts an election early if a leader without heartbeats no longer accepts connections, because its machine has lost
- * power or network. If that is wrong, the cost is one unnecessary election.
+ * Starts an election early if the leader sends no heartbeats and accepts no connections, which suggests that its
+ * machine has lost power or network. If the leader is still alive, the cost is one unnecessary election.
  */
 async function checkSilentLeader(member: RunningMember, options: ConsensusOptions): Promise<void> {
   const { core, loop } = member;
@@ -471,7 +471,7 @@ async function checkSilentLeader(member: RunningMember, options: ConsensusOption
   });
 }
 
-/** This member forgets the leader at once, so that it can vote for others who also noticed its end. */
+/** This member forgets the leader at once, so that it can vote for others who also noticed that the leader is gone. */
 function planElection(member: RunningMember, { random }: ConsensusOptions): void {
   member.node.forgetLeader();
   member.ticksToElection = 1 + Math.floor(random() * MAX_ELECTION_DELAY_TICKS);
@@ -482,7 +482,7 @@ function tickPlannedElection(member: RunningMember): void {
   if (member.ticksToElection === 0 || --member.ticksToElection > 0) return;
   const { lead, role } = member.core;
   if (lead !== NO_MEMBER) return;
-  // Members that notice the end of the leader a moment later ignore the first attempt, so repeat it.
+  // Members that notice the loss of the leader a moment later ignore the first attempt, so repeat it.
   member.ticksToElection = ELECTION_RETRY_TICKS;
   if (role !== 'StateCandidate') member.node.campaign();
 }

@@ -55,7 +55,7 @@ export async function openInbox(options: InboxOptions): Promise<Inbox> {
     options.onMessages(messages);
   };
   serve(server, raftMethods, {
-    // Members of the first version send their messages this way.
+    // Members that run the first release of Skep send their messages this way.
     send: async (frames, call) => {
       const from = authenticate(callerOf(call), options);
       for await (const { messages } of frames) receiveFrom(from, messages);
@@ -177,7 +177,7 @@ function checkMessage(message: RaftMessage, from: MemberId, to: MemberId): void 
 }
 
 const HANDSHAKE_TIMEOUT_MS = 10_000;
-/** HTTP/2 begins with the text `PRI`. The protocol of frames begins with a length, which is much smaller. */
+/** HTTP/2 begins with the text `PRI`. The frame protocol (peer-stream.ts) begins with a length, which is smaller. */
 const FIRST_BYTE_OF_HTTP2 = 0x50;
 
 interface PeerListenerOptions {

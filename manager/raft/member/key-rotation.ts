@@ -54,9 +54,9 @@ export function createKeyRotation(options: KeyRotationOptions): KeyRotation {
     const current = requests;
     const newest = keyRing.newest();
     await options.removeCovered();
-    const isClean = !keyRing.isWriting() && (await filesWithOtherKeys(folder, newest)).length === 0;
+    const usesOnlyNewestKey = !keyRing.isWriting() && (await filesWithOtherKeys(folder, newest)).length === 0;
     if (isStopped) return;
-    if (isClean && keyRing.newest() === newest) {
+    if (usesOnlyNewestKey && keyRing.newest() === newest) {
       keyRing.keepNewest();
       requests = requests.filter((requestId) => !current.includes(requestId));
       for (const requestId of current) options.onDone(requestId);
@@ -116,9 +116,9 @@ export async function filesWithOtherKeys(folder: string, key: Uint8Array): Promi
 
 function usesKey(head: Uint8Array, key: Uint8Array): boolean {
   if (head.byteLength < HEAD_BYTES) return false;
-  const atKeyCheck = MAGIC_BYTES + SALT_BYTES;
-  const { keyCheck } = createSealer(key, head.subarray(MAGIC_BYTES, atKeyCheck));
-  return Buffer.compare(keyCheck, head.subarray(atKeyCheck)) === 0;
+  const keyCheckOffset = MAGIC_BYTES + SALT_BYTES;
+  const { keyCheck } = createSealer(key, head.subarray(MAGIC_BYTES, keyCheckOffset));
+  return Buffer.compare(keyCheck, head.subarray(keyCheckOffset)) === 0;
 }
 
 async function readHead(file: string): Promise<Uint8Array | undefined> {

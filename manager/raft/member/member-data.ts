@@ -13,8 +13,8 @@ import {
 import type { MemberSettings } from './thread-messages.ts';
 
 /**
- * The last entry of the first snapshot of a cluster. With the origin `received`, the log may be missing, as after a
- * crash before its creation.
+ * The last entry of the first snapshot of a cluster. The origin is `received`, because that allows the log to be
+ * missing, for example after a crash before the log was created.
  */
 const FIRST_SNAPSHOT = { index: 1, term: 1, origin: 'received' } as const;
 
@@ -82,7 +82,7 @@ async function openLogAfter(
 async function bootstrap(settings: DataSettings): Promise<boolean> {
   const { folder, key, bootstrapVoters, peers } = settings;
   if (bootstrapVoters === undefined) return false;
-  const confState = { ...EMPTY_CONF_STATE, voters: [...bootstrapVoters].sort((one, other) => one - other) };
+  const confState = { ...EMPTY_CONF_STATE, voters: [...bootstrapVoters].sort((left, right) => left - right) };
   const description = { confState, addresses: peers, hasState: false };
   await writeSnapshot(folder, key, { ...FIRST_SNAPSHOT, description }, []);
   return true;

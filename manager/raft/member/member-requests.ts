@@ -260,7 +260,7 @@ export function createRequests(post: (message: ToConsensus) => void): Requests {
     transfer: async (to) => void (await send({ kind: 'transfer', ...(to === undefined ? {} : { to }) })),
     status: async () => {
       const { status } = await send({ kind: 'status' });
-      if (status === undefined) throw new SkepError('INTERNAL', 'the consensus returned no status');
+      if (status === undefined) throw new SkepError('INTERNAL', 'the consensus thread returned no status');
       return status;
     },
     renew: async (tls) => void (await send({ kind: 'renew', tls })),

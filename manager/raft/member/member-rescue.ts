@@ -35,9 +35,10 @@ export interface Rescued {
 
 /**
  * Makes a stopped member the only voter of its cluster, after a permanent loss of the quorum. All entries of its log
- * then count as committed: some may never have been, but others may be the only copy of acknowledged data. The other
- * members must not start again with their data. The change is atomic, because it consists of one new file, and can be
- * repeated. Throws like openMemberData, and FAILED_PRECONDITION for an empty folder or the data of another member.
+ * then count as committed: some may never have been committed, but others may be the only copy of acknowledged data.
+ * The other members must not start again with their data. The change is atomic, because it consists of one new file,
+ * and can be repeated. Throws like openMemberData, and FAILED_PRECONDITION for an empty folder or the data of another
+ * member.
  */
 export async function forceSingleVoter(options: RescueOptions): Promise<Rescued> {
   const { folder, key, id, log } = options;

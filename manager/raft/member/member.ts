@@ -128,8 +128,8 @@ interface MemberState {
  * available.
  */
 export async function startMember(options: MemberOptions): Promise<Member> {
-  const here = fileURLToPath(import.meta.url);
-  const file = path.join(path.dirname(here), `thread${path.extname(here)}`);
+  const moduleFile = fileURLToPath(import.meta.url);
+  const file = path.join(path.dirname(moduleFile), `thread${path.extname(moduleFile)}`);
   const worker = new Worker(file, { workerData: settingsOf(options), name: 'consensus' });
   const post = (message: ToConsensus, transfer: readonly ArrayBuffer[] = []): void =>
     worker.postMessage(message, transfer);
@@ -165,7 +165,8 @@ export async function startMember(options: MemberOptions): Promise<Member> {
         else if (message.kind === 'failed') onError(fromPlainError(message.error));
         else receive(state, message);
       } catch (thrown) {
-        // The application failed to apply an entry. Without it, the state would differ from that of the other members.
+        // The application failed to apply an entry. Without that entry, the state would differ from that of the other
+        // members.
         onError(thrown);
       }
     });
@@ -363,7 +364,10 @@ function stopping(): SkepError {
 
 /** One report covers several batches, because each report wakes the consensus thread. */
 const REPORT_DELAY_MS = 10;
-/** The size of applied entries that triggers a report, far below the 4 MiB after which no more entries would arrive. */
+/**
+ * The size of applied entries that triggers a report, far below the 4 MiB of unreported entries at which the consensus
+ * thread stops sending more.
+ */
 const REPORT_AFTER_BYTES = 512 * 1024;
 
 /** Tells the consensus thread which batches of committed entries are applied. No caller waits for these reports. */

@@ -12,7 +12,7 @@ import { splitAddress, type Transport } from './transport-settings.ts';
 const RETRY_MS = 100;
 /** The timeout for a new connection. A kernel accepts it within a round trip, even if the program is busy. */
 const ACCEPT_TIMEOUT_MS = 300;
-/** The end of a stream that lasted this long is logged; failed attempts after that are not. */
+/** A stream that lasted this long counts as working. Its end is logged, but failed reconnections are not. */
 const WORKING_STREAM_MS = 5_000;
 /** The timeout after which a snapshot transfer starts again. */
 const SNAPSHOT_TIMEOUT_MS = 10 * 60_000;

@@ -86,7 +86,7 @@ export function createOwnSnapshots(options: OwnSnapshotsOptions): OwnSnapshots {
   let writing: Promise<void> = Promise.resolve();
 
   const retention = (): Pick<SnapshotInProgress, 'retained' | 'maxRetained'> => {
-    // A requested snapshot may follow no or few counted entries, which say nothing about the average size: keep none.
+    // A requested snapshot may follow too few entries to estimate their average size, so retain no entries.
     if (isRequested || isReplacementRequested) return { retained: 0, maxRetained: 0 };
     const averageBytes = Math.max(1, bytes / Math.max(1, entries));
     const retained = Math.min(settings.retainEntries, Math.floor(MAX_RETAINED_BYTES / averageBytes));

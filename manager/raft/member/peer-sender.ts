@@ -92,7 +92,7 @@ export function createDelayedCommits(): DelayedCommits {
 export function delayCommit({ delayed }: DelayedCommits, message: Message): readonly Message[] {
   if (message.type !== 'MsgApp') return [message];
   const earlier = delayed.get(message.to);
-  const isEarlierCovered = earlier === undefined || covers(message, earlier);
+  const isEarlierCovered = earlier === undefined || supersedes(message, earlier);
   delayed.delete(message.to);
   if (message.entries.length > 0) return isEarlierCovered ? [message] : [earlier, message];
   delayed.set(message.to, message);
@@ -105,6 +105,6 @@ export function takeDelayed({ delayed }: DelayedCommits): readonly Message[] {
   return all;
 }
 
-function covers(message: Message, earlier: Message): boolean {
+function supersedes(message: Message, earlier: Message): boolean {
   return message.term === earlier.term && message.index >= earlier.index && message.commit >= earlier.commit;
 }

@@ -57,8 +57,8 @@ export interface PeerStreamOptions {
 /** Sends frames as fast as the member accepts them. Resolves when the source ends the stream; throws if it breaks. */
 export async function streamToPeer(source: FrameSource, options: PeerStreamOptions): Promise<void> {
   const socket = await openSocket(options);
-  const isFirstVersion = 'alpnProtocol' in socket && socket.alpnProtocol !== FRAMES_PROTOCOL;
-  if (!isFirstVersion) return sendFrames(source, socket, options);
+  const needsGrpc = 'alpnProtocol' in socket && socket.alpnProtocol !== FRAMES_PROTOCOL;
+  if (!needsGrpc) return sendFrames(source, socket, options);
   socket.destroy();
   await sendWithGrpc(source, options);
 }
@@ -146,7 +146,7 @@ function sendFrames(source: FrameSource, socket: Socket, options: PeerStreamOpti
   });
 }
 
-/** Sends the frames with gRPC, the only protocol of the first version. */
+/** Sends the frames with gRPC, the only protocol of the first release of Skep. */
 async function sendWithGrpc(source: FrameSource, options: PeerStreamOptions): Promise<void> {
   const { from, to, address, transport, signal } = options;
   const connection = connectToPeer(address, transport);
@@ -177,7 +177,7 @@ async function sendWithGrpc(source: FrameSource, options: PeerStreamOptions): Pr
  * frame is a keepalive, which the server returns.
  */
 
-/** The protocol's name in the TLS handshake. Members of the first version only know `h2` and get gRPC. */
+/** The protocol's name in the TLS handshake. Members that run the first release of Skep only know `h2` and get gRPC. */
 export const FRAMES_PROTOCOL = 'skep-raft/1';
 
 const LENGTH_BYTES = 4;

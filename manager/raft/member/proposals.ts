@@ -7,13 +7,14 @@ const MAX_WAITING = 4_096;
 /** The limits of one message to the consensus thread. A larger entry is sent alone. */
 const MAX_BATCH_ENTRIES = 512;
 const MAX_BATCH_BYTES = 1024 * 1024;
-/** For a disk or thread that hangs. A leader without a quorum steps down much earlier, which rejects its proposals. */
+/**
+ * The time limit of a proposal, in case a disk or thread hangs. A leader without a quorum steps down much earlier,
+ * which rejects its proposals.
+ */
 const TIMEOUT_MS = 15_000;
 const CHECK_MS = 1_000;
 
-/**
- * Runs in the main thread: sends proposals to the consensus thread. Each proposal has a number, which its result names.
- */
+/** Runs in the main thread: sends proposals to the consensus thread. Results refer to proposals by number. */
 export interface Proposals {
   /** Resolves with the index of the entry once the entry is applied here. */
   propose(entry: Uint8Array): Promise<number>;

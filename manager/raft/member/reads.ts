@@ -99,13 +99,16 @@ function unconfirmed(): SkepError {
 const RETRY_TICKS = 5;
 
 interface ReadBatchOptions {
-  /** Begins the names of all requests, and differs for each start of each member. */
+  /** The prefix of each request's context, which is unique for each start of each member. */
   readonly contextPrefix: string;
   readonly ask: (context: string) => void;
   readonly onConfirmed: (readIds: readonly number[], index: number) => void;
 }
 
-/** Runs in the consensus thread: asks the core for the index, once at a time. Later reads wait for the next request. */
+/**
+ * Runs in the consensus thread: asks the core for the read index, one request at a time. Later reads wait for the next
+ * request.
+ */
 export interface ReadBatches {
   add(readId: number): void;
   confirm(states: readonly ReadState[]): void;
@@ -137,7 +140,7 @@ export function createReadBatches(options: ReadBatchOptions): ReadBatches {
       askNext();
     },
     confirm: (states) => {
-      const state = states.find((one) => one.context === context);
+      const state = states.find((candidate) => candidate.context === context);
       if (state === undefined || pending.length === 0) return;
       const confirmed = pending;
       pending = [];

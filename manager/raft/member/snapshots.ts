@@ -1,4 +1,4 @@
-// Snapshots on their way: between the main thread, where the application is, and the consensus thread; and between
+// The transfer of snapshots: between the main thread (which runs the application) and the consensus thread, and between
 // members.
 import { performance } from 'node:perf_hooks';
 import { assert, SkepError } from '../../../lib/errors.ts';
@@ -313,21 +313,21 @@ export function createReceivedSnapshots(
   { folder, key }: Pick<MemberSettings, 'folder' | 'key'>,
   publish: (staged: StagedSnapshot) => Promise<void>,
 ): ReceivedSnapshots {
-  let kept: StagedSnapshot[] = [];
+  let pending: StagedSnapshot[] = [];
   let saved: EntryId = { index: 0, term: 0 };
   return {
     keep: (staged, accepted) => {
-      const isAccepted = accepted !== undefined && isSame(accepted, staged);
+      const isAccepted = accepted !== undefined && isSameEntry(accepted, staged);
       // The leader sends a snapshot again after a timeout. The copy is not needed.
-      const isKnown = [saved, ...kept].some((known) => isSame(known, staged));
-      if (isAccepted && !isKnown) kept.push(staged);
+      const isKnown = [saved, ...pending].some((known) => isSameEntry(known, staged));
+      if (isAccepted && !isKnown) pending.push(staged);
       else void staged.discard().catch(() => undefined);
     },
     save: async (id) => {
-      const staged = kept.find((snapshot) => isSame(snapshot, id));
+      const staged = pending.find((snapshot) => isSameEntry(snapshot, id));
       assert(staged !== undefined, `the snapshot of entry ${id.index} has arrived`);
-      const outdated = kept.filter((snapshot) => snapshot !== staged && snapshot.index <= id.index);
-      kept = kept.filter((snapshot) => snapshot.index > id.index);
+      const outdated = pending.filter((snapshot) => snapshot !== staged && snapshot.index <= id.index);
+      pending = pending.filter((snapshot) => snapshot.index > id.index);
       saved = staged;
       for (const snapshot of outdated) await snapshot.discard();
       await publish(staged);
@@ -338,6 +338,6 @@ export function createReceivedSnapshots(
   };
 }
 
-function isSame(one: EntryId, other: EntryId): boolean {
-  return one.index === other.index && one.term === other.term;
+function isSameEntry(left: EntryId, right: EntryId): boolean {
+  return left.index === right.index && left.term === right.term;
 }

@@ -22,10 +22,13 @@ import {
 } from './thread-messages.ts';
 import { createTransport, type MemberTls, type Transport } from './transport-settings.ts';
 
-/** The interval of the timer whose delay is measured, and the largest error of the result. */
+/** The sampling interval for the event loop delay, which is also the largest error of the result. */
 const RESOLUTION_MS = 25;
 
-/** Returns a function for the delays of timers in this thread until now. The measurement itself runs no JavaScript. */
+/**
+ * Starts measuring this thread's event loop delay, and returns a function that reads the result. The measurement itself
+ * runs no JavaScript.
+ */
 function measureEventLoopDelay(): () => EventLoopDelay {
   const histogram = monitorEventLoopDelay({ resolution: RESOLUTION_MS });
   histogram.enable();

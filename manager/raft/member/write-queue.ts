@@ -13,8 +13,8 @@ import type { DiskLog, LogEntry } from '../disk-log.ts';
 const MAX_WRITE_BYTES = 4 * 1024 * 1024;
 /**
  * How far the commit index on disk may be behind the current one, while term and vote are unchanged. After a restart,
- * the leader sends the current commit index anyway (Raft paper, figure 2). For a membership change it is written at
- * once, so that a restarted member does not return to the earlier configuration.
+ * the leader sends the current commit index anyway (Raft paper, figure 2). For a membership change, the commit index is
+ * written at once, so that a restarted member does not return to the earlier configuration.
  */
 const MAX_COMMIT_LAG = 64;
 
@@ -33,7 +33,7 @@ export interface WriteQueueOptions {
   readonly isSending: () => boolean;
 }
 
-/** Writes what the core wants to have on disk, in order. Everything that waits is written at once. */
+/** Writes the core's entries, hard states and snapshots to disk, in order. Waiting writes are combined into one. */
 export interface WriteQueue {
   /** Adds a MsgStorageAppend of the core. */
   push(work: Message): void;

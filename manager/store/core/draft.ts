@@ -23,13 +23,13 @@ export interface Draft {
   readonly view: StoreView;
   readonly changes: readonly Change[];
   add(changes: readonly Change[]): void;
-  /** Reports whether the view still has the objects on which the draft is based: services, networks and so on. */
+  /** Reports whether the objects that the draft is based on (services, networks and so on) are unchanged. */
   isCurrent(view: StoreView): boolean;
   /** Makes the published ports and domains that `next` no longer contains available to the following decisions. */
   release(service: Service, next: ServiceSpec): void;
 }
 
-/** Creating a draft takes longer with more services, networks and files, but not with more tasks. */
+/** Creates a draft. The cost grows with the number of services, networks, secrets and configs, but not of tasks. */
 export function createDraft(base: StoreView): Draft {
   const services = new Map(base.services);
   const networks = new Map(base.networks);
@@ -48,8 +48,8 @@ export function createDraft(base: StoreView): Draft {
   return {
     view: { ...base, services, servicesBy, networks, secrets, configs, volumes },
     changes,
-    add(more) {
-      for (const change of more) {
+    add(newChanges) {
+      for (const change of newChanges) {
         changes.push(change);
         if (change.kind === 'remove') {
           if (change.objectKind === 'service') servicesBy.update(services.get(change.id), undefined);
@@ -99,6 +99,7 @@ function isDrafted(kind: StoreObjectKind): kind is (typeof DRAFTED)[number] {
   return (DRAFTED as readonly StoreObjectKind[]).includes(kind);
 }
 
+/** Returns a focus on all services and nodes. */
 export function wholeFocus(view: StoreView, isSliced = false): Focus {
   return {
     services: allServiceIds(view),
@@ -110,12 +111,17 @@ export function wholeFocus(view: StoreView, isSliced = false): Focus {
 
 /**
  * Returns a focus on the changed objects and on everything that depends on them: services with tasks on changed nodes,
- * and nodes with tasks of changed services. `more` has the IDs of other services and nodes to check. `isFreed` is true
- * when resources may have become available.
+ * and nodes with tasks of changed services. `extraIds` has the IDs of other services and nodes to check.
+ * `mayHaveFreeResources` is true when resources may have become available.
  */
-export function focusOn(view: StoreView, changed: Changed, more: readonly string[], isFreed: boolean): Focus {
-  // The IDs in `more` have waited longer than the changed services, so they come first.
-  const services = new Set(more);
+export function focusOn(
+  view: StoreView,
+  changed: Changed,
+  extraIds: readonly string[],
+  mayHaveFreeResources: boolean,
+): Focus {
+  // The IDs in `extraIds` have waited longer than the changed services, so they come first.
+  const services = new Set(extraIds);
   for (const id of changed.services) services.add(id);
   for (const id of changed.servicesOfTasks) services.add(id);
   for (const nodeId of changed.nodes) {
@@ -129,16 +135,16 @@ export function focusOn(view: StoreView, changed: Changed, more: readonly string
     services,
     // Computed lazily: most controllers do not need it, and there may be many nodes.
     get nodes() {
-      nodes ??= nodesOf(view, changed, more);
+      nodes ??= nodesOf(view, changed, extraIds);
       return nodes;
     },
-    isWide: isFreed || changed.isOtherChanged || changed.nodes.size > 0,
+    isWide: mayHaveFreeResources || changed.isOtherChanged || changed.nodes.size > 0,
     isSliced: true,
   };
 }
 
-function nodesOf(view: StoreView, changed: Changed, more: readonly string[]): ReadonlySet<string> {
-  const nodes = new Set([...more, ...changed.nodes, ...changed.nodesOfTasks]);
+function nodesOf(view: StoreView, changed: Changed, extraIds: readonly string[]): ReadonlySet<string> {
+  const nodes = new Set([...extraIds, ...changed.nodes, ...changed.nodesOfTasks]);
   for (const serviceId of changed.services) {
     for (const { nodeId } of view.tasksOfService(serviceId)) if (nodeId !== '') nodes.add(nodeId);
   }

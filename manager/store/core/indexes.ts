@@ -76,7 +76,7 @@ export function formatOfObjects(tables: ObjectTables): number {
   return Math.max((dashboardAccess ?? dockerAccess) === undefined ? 0 : SECOND_FORMAT, ...formats);
 }
 
-/** The entry stays the same when the task is updated, so indexes contain entries. */
+/** A mutable holder for a task. Indexes refer to entries, because an entry stays the same when its task is updated. */
 export interface TaskEntry {
   task: Task;
   /** Increases in the order of creation; -1 once the task is removed. */
@@ -144,7 +144,7 @@ export interface ServiceLookup {
   withAlias(alias: string): readonly Service[];
   /** Returns the services that get the web requests for a host with a path: `shop.example.com/api`. */
   onDomain(address: string): readonly Service[];
-  /** Returns the services with domains of their own, not only with labels. */
+  /** Returns the services with domains in their ingress settings, not only in Traefik labels. */
   withDomains(): readonly Service[];
 }
 
@@ -220,7 +220,7 @@ export function updateRevisionIndex(
   const all = [...(index.get(next.serviceId) ?? []), next];
   index.set(
     next.serviceId,
-    all.sort((one, other) => one.number - other.number || (one.id < other.id ? -1 : 1)),
+    all.sort((left, right) => left.number - right.number || (left.id < right.id ? -1 : 1)),
   );
 }
 

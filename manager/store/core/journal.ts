@@ -9,7 +9,7 @@ interface ChangedIds {
   ids: string[];
   /** The number of older IDs that were removed from `ids`. */
   removedCount: number;
-  /** The last ID if no reader has seen it yet: another change of this object is not recorded. */
+  /** The last ID, if no reader has seen it yet. Another change of the same object then needs no new record. */
   lastUnread: string | undefined;
 }
 

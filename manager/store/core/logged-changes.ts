@@ -22,7 +22,7 @@ export interface PreviousState {
 
 type LoggedChange = LoggedTransaction['changes'][number];
 
-/** Returns the tasks before the entry, with the changes that `note` adds while the entry is processed. */
+/** Returns a lookup of the tasks before the entry, which also reflects each change that is passed to `note`. */
 function createCurrentTasks(tasks: PreviousState['tasks']) {
   const written = new Map<string, Task | undefined>();
   return {
@@ -36,8 +36,8 @@ function createCurrentTasks(tasks: PreviousState['tasks']) {
 }
 
 /**
- * A changed task is compared with its previous version, and a new task with the last new task of its service,
- * because most changes of a cluster concern many similar tasks.
+ * Converts changes of tasks to edits. A changed task is compared with its previous version, and a new task with the
+ * last new task of its service, because most changes of a cluster concern many similar tasks.
  */
 export function withEdits(
   changes: readonly Change[],
@@ -59,7 +59,7 @@ export function withEdits(
   });
 }
 
-/** Ignores an edit if its task was removed before the entry was applied. */
+/** Converts edits back to whole changes. Ignores an edit if its task was removed before the entry was applied. */
 function withoutEdits(logged: readonly LoggedChange[], previous: PreviousState): readonly Change[] {
   const tasks = createCurrentTasks(previous.tasks);
   const changes: Change[] = [];
@@ -89,7 +89,7 @@ function withSharedSpec(change: Change, { services }: PreviousState): Change {
   return { kind: 'put', object: { ...object, spec } };
 }
 
-/** Throws for invalid bytes. */
+/** Decodes a log entry. Throws for invalid bytes. */
 export function readEntry(bytes: Uint8Array, previous: PreviousState): Transaction {
   const { changes, proposedAtMs } = loggedTransactionCodec.decode(bytes);
   return { changes: withoutEdits(changes, previous), proposedAtMs };
@@ -106,7 +106,7 @@ export interface LoggedUpdate {
 }
 
 /**
- * Encodes and decodes the changes, so that this manager stores the same as the others, who read them from the log. This
+ * Encodes and decodes the changes, so that this manager stores exactly what the other managers read from the log. This
  * is not necessary for tasks that are written as edits.
  */
 export function asReadFromLog(

@@ -27,20 +27,20 @@ export function commonFormat(view: Nodes): number {
   return formats.length === 0 ? 0 : Math.min(...formats);
 }
 
-/** Throws FAILED_PRECONDITION when a manager cannot read the format, which `what` requires. */
-export function requireFormat(view: Nodes, what: string, format = SECOND_FORMAT): void {
+/** Throws FAILED_PRECONDITION when a manager cannot read the format, which `feature` requires. */
+export function requireFormat(view: Nodes, feature: string, format = SECOND_FORMAT): void {
   const earlier = managersOf(view).find(
     (node) => node.description !== undefined && formatOfNode(node) < format,
   );
   if (earlier === undefined) return;
   throw new SkepError(
     'FAILED_PRECONDITION',
-    `manager "${nodeName(earlier)}" runs an earlier version of Skep without support for ${what}`,
-    { help: 'upgrade all managers first, or leave this out until then' },
+    `manager "${nodeName(earlier)}" runs an earlier version of Skep without support for ${feature}`,
+    { help: 'upgrade all managers first, or do not use this feature until then' },
   );
 }
 
-/** The paths of fields that the second release does not know, by kind of object. */
+/** The paths of fields that release 0.2.0 of Skep does not know, by kind of object. */
 const LATER_FIELDS: Partial<Readonly<Record<StoreObjectKind, readonly (readonly string[])[]>>> = {
   cluster: [['spec', 'keptSettings'], ['spec', 'acme'], ['backupKey'], ['acmeAccounts']],
   node: [
@@ -72,7 +72,7 @@ function withoutField(value: object, [name = '', ...path]: readonly string[]): o
 }
 
 /**
- * Returns the change without the fields that the second release does not know. While a manager may run that release, no
+ * Returns the change without the fields that release 0.2.0 does not know. While a manager may run that release, no
  * manager stores these fields, so that all copies of the state are equal. Fields that the stored object already has
  * stay: all managers could read them before, and only a manager that just joined has not reported its version yet.
  */
@@ -84,7 +84,7 @@ export function withoutLaterFields(view: StoreView, change: Change): Change {
   return { kind: 'put', object: fields.reduce<object>(withoutField, change.object) as StoreObject };
 }
 
-/** Reports whether any node runs the web server that gets web requests to services. */
+/** Reports whether any node has HAProxy, which routes web requests to services. */
 export function hasWebServer({ nodes }: Nodes): boolean {
   for (const { description } of nodes.values()) if (description?.webServer !== undefined) return true;
   return false;

@@ -17,7 +17,8 @@ export interface NodeUse {
   /** The number of tasks per host port, such as `8080/tcp`. */
   readonly hostPorts: Map<string, number>;
   /**
-   * The number of tasks that these sums do not fully include. If there are any, each task of the node must be checked.
+   * The number of tasks that these sums do not fully include: waiting successors, tasks with generic resources, and
+   * tasks that wait for a preemption. If there are any, each task of the node must be checked.
    */
   special: number;
 }
@@ -89,10 +90,11 @@ function isRequested(port: PortConfig, requests: readonly PortConfig[]): boolean
 
 export function withoutUnwantedPorts(service: Service, requests = service.spec.endpoint.ports): Service {
   const { endpoint, spec } = service;
-  const isKept = (port: PortConfig): boolean => isRequested(port, requests);
-  if (spec.endpoint.ports.every(isKept) && (endpoint?.ports ?? []).every(isKept)) return service;
-  const requested = spec.endpoint.ports.filter(isKept);
-  const assigned = endpoint?.ports.filter(isKept);
+  const isStillRequested = (port: PortConfig): boolean => isRequested(port, requests);
+  if (spec.endpoint.ports.every(isStillRequested) && (endpoint?.ports ?? []).every(isStillRequested))
+    return service;
+  const requested = spec.endpoint.ports.filter(isStillRequested);
+  const assigned = endpoint?.ports.filter(isStillRequested);
   return {
     ...service,
     spec: { ...spec, endpoint: { ...spec.endpoint, ports: requested } },

@@ -8,7 +8,7 @@ import type { StoreView } from '../store.ts';
 import type { PlacementCheck } from './placement-check.ts';
 
 /** Reports whether a task is outdated and must be replaced by an update. */
-export type DirtyCheck = (task: Task) => boolean;
+export type OutdatedCheck = (task: Task) => boolean;
 
 /** The last comparison of each specification with that of its service. Specifications are never modified. */
 const comparisons = new WeakMap<TaskSpec, { readonly current: TaskSpec; readonly differs: boolean }>();
@@ -42,11 +42,15 @@ function lacksWebAddress(view: StoreView, { spec }: Service, { status, attachmen
 }
 
 /**
- * A task is outdated when its specification differs from that of the service. If only the placement
- * constraints differ, it is not outdated if its node satisfies the new ones (swarmkit
+ * Returns the check for a service's tasks. A task is outdated when its specification differs from that of the service.
+ * If only the placement constraints differ, it is not outdated if its node satisfies the new ones (swarmkit
  * `orchestrator/task.go`).
  */
-export function createDirtyCheck(view: StoreView, service: Service, placement: PlacementCheck): DirtyCheck {
+export function createOutdatedCheck(
+  view: StoreView,
+  service: Service,
+  placement: PlacementCheck,
+): OutdatedCheck {
   const { constraints } = service.spec.task.placement;
   return (task) => {
     if (task.specVersion === service.specVersion) return false;

@@ -97,7 +97,7 @@ export function createPendingEntry(proposedAtMs: number, expectedIndex: number):
   };
 }
 
-export function hasRoom(entry: PendingEntry, changeCount: number, bytes: number): boolean {
+export function hasCapacity(entry: PendingEntry, changeCount: number, bytes: number): boolean {
   const totalChanges = entry.changes.length + changeCount;
   return totalChanges <= MAX_CHANGES_PER_ENTRY && entry.estimatedBytes + bytes <= MAX_ENTRY_BYTES;
 }

@@ -27,16 +27,16 @@ const cachedViews = new WeakMap<Journal, CachedView>();
 
 /**
  * Returns a view that does not use the indexes of tasks: it finds them among all tasks, once for each kind of query.
- * With it, controllers also find tasks that are missing in an index because of a mistake. Valid until the next change.
+ * Audits use this view, so that they also find tasks that a bug has left out of an index. Valid until the next change.
  */
 export function plainView(view: StoreView): StoreView {
   const { journal } = view;
   const cached = cachedViews.get(journal);
   const cachedView = hasNoChanges(changedSince(journal, cached?.mark)) ? cached?.view.deref() : undefined;
   if (cachedView !== undefined) return cachedView;
-  const plain = makePlainView(view);
-  cachedViews.set(journal, { mark: bookmark(journal), view: new WeakRef(plain) });
-  return plain;
+  const unindexed = createUnindexedView(view);
+  cachedViews.set(journal, { mark: bookmark(journal), view: new WeakRef(unindexed) });
+  return unindexed;
 }
 
 function hasNoChanges(changed: Changed | undefined): boolean {
@@ -44,7 +44,7 @@ function hasNoChanges(changed: Changed | undefined): boolean {
   return changed.tasks.size + changed.services.size + changed.nodes.size === 0;
 }
 
-function makePlainView(view: StoreView): StoreView {
+function createUnindexedView(view: StoreView): StoreView {
   const { tasks, servicesBy, revisionsOfService, servicesWithRevisions } = view;
   const grouped = (keysOf: (task: Task) => readonly string[]): (() => Groups) => {
     let groups: Groups | undefined;

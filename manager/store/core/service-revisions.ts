@@ -38,7 +38,7 @@ export function outcomeOf(
   const state = updateStatus?.state;
   if (state === 'paused' || state === 'rollback_paused') return 'failed';
   const isUpdating = !hasAllTraffic(service) && (unproven === 'spec' || state === 'updating');
-  // The end of an update proves that the specification ran. For the first one there was no update: look at the tasks.
+  // The end of an update proves that the specification ran. The first specification had no update, so check its tasks.
   if (!isUpdating && specVersion > 1) return 'ran';
   let outcome: RevisionOutcome = 'untried';
   for (const task of tasksOfService(id)) {
@@ -66,8 +66,8 @@ function revisionOf({ id, spec }: Service, number: number, { nowMs, author }: Au
 }
 
 /**
- * Returns the revisions of a service, oldest first. If an earlier version of Skep stored none for the current
- * specification, creates it.
+ * Returns the revisions of a service, oldest first. If an earlier version of Skep stored no revision for the current
+ * specification, the result includes a generated one.
  */
 export function revisionsOf(
   { revisionsOfService }: Pick<StoreView, 'revisionsOfService'>,
@@ -96,8 +96,8 @@ export function specInVersion(
 }
 
 /**
- * Returns the changes of revisions that belong in the same transaction as the new specification of a service: one or
- * two new revisions, and the removal of the oldest. Returns none while a manager does not support revisions. `outcome`
+ * Returns the revision changes that belong in the same transaction as the new specification of a service: one or two
+ * new revisions, and the removal of the oldest. Returns none while a manager does not support revisions. `outcome`
  * tells how the previous specification ended; by default its tasks determine it.
  */
 export function revisionChanges(

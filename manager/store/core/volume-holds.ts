@@ -11,13 +11,13 @@ import type { StoreView } from '../store.ts';
 import { servicesMounting, volumeMounts } from './volume-places.ts';
 
 /*
- * A hold keeps the services of a volume stopped while the volume is saved or restored. The volume contains its hold,
- * and the services start again when the hold ends.
+ * A hold keeps the services of a volume stopped while the volume is saved or restored. The hold is stored in the
+ * volume object, and the services start again when the hold ends.
  */
 
 /**
- * Throws NOT_FOUND when no node has the volume, and FAILED_PRECONDITION when several nodes have a volume of
- * this name or the node cannot be reached.
+ * Returns the node of a volume. Throws NOT_FOUND when no node has the volume, and FAILED_PRECONDITION when several
+ * nodes have a volume of this name or the node cannot be reached.
  */
 export function requireNodeOfVolume(view: Pick<StoreView, 'nodes' | 'volumes'>, name: string): Node {
   const volume = view.volumes.get(name);
@@ -52,7 +52,10 @@ export function heldServices(view: Pick<StoreView, 'volumes'>): (service: Servic
   return ({ spec }) => volumeMounts(spec.task).some(({ source }) => heldNames.has(source));
 }
 
-/** `reason` is shown to users. Throws FAILED_PRECONDITION while there is another hold. */
+/**
+ * Returns the change that puts a hold on a volume. `reason` is shown to users. Throws FAILED_PRECONDITION while there
+ * is another hold.
+ */
 export function beginHold(
   view: StoreView,
   name: string,
@@ -74,7 +77,7 @@ export function beginHold(
   if (volume.hold?.id === id) return [];
   if (volume.hold !== undefined) {
     throw new SkepError('FAILED_PRECONDITION', `volume ${name} is in use: ${volume.hold.reason}`, {
-      help: 'try again after that',
+      help: 'try again when the volume is no longer in use',
     });
   }
   return [{ kind: 'put', object: { ...volume, hold: { id, reason, sinceMs: nowMs } } }];

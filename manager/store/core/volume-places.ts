@@ -33,19 +33,19 @@ export function oneNodeVolumes({ volumes }: Volumes, spec: TaskSpec): readonly V
  * Returns the ID of the node where tasks that mount the volume must run; empty when the volume will be created on the
  * node of its first task.
  */
-export function placeOfVolume({ nodeId, move }: Volume): string {
+export function targetNodeOfVolume({ nodeId, move }: Volume): string {
   return move?.phase === 'switching' ? move.toNodeId : nodeId;
 }
 
 /**
- * Returns a volume of the task that is on another node, so that the task must move. Tasks of global services never have
- * to, because they use the volumes of their node.
+ * Returns a volume of the task that is on another node, so that the task must move. Tasks of global services never
+ * move, because they use the volumes of their node.
  */
 export function volumeElsewhere(view: Volumes, mode: ServiceMode, task: Task): Volume | undefined {
   if (task.nodeId === '' || isPerNode(mode)) return undefined;
   return oneNodeVolumes(view, task.spec).find((volume) => {
-    const place = placeOfVolume(volume);
-    return place !== '' && place !== task.nodeId;
+    const volumeNodeId = targetNodeOfVolume(volume);
+    return volumeNodeId !== '' && volumeNodeId !== task.nodeId;
   });
 }
 
@@ -74,20 +74,21 @@ export function servicesMounting(
   );
 }
 
-/** In this time after a volume is stored, its node must report it, or a service must mount it. */
+/** A stored volume counts as removed after this time, unless its node reports it or a service mounts it. */
 const MAX_UNREPORTED_MS = 60_000;
 
 /**
  * Returns when a volume counts as removed, because its node does not report it. Returns undefined while the node has it
  * or cannot be asked, and while a service mounts it.
  */
-export function goneAtMs(
+export function countsAsRemovedAtMs(
   view: Pick<StoreView, 'nodes' | 'services'>,
   { spec, nodeId, move, updatedAtMs }: Volume,
 ): number | undefined {
   if (spec.scope !== 'one-node' || move !== undefined) return undefined;
   const node = view.nodes.get(nodeId);
-  const isSilent = node !== undefined && (node.status.state !== 'ready' || node.description === undefined);
-  if (isSilent || node?.description?.volumes?.includes(spec.name) === true) return undefined;
+  const isUnreachable =
+    node !== undefined && (node.status.state !== 'ready' || node.description === undefined);
+  if (isUnreachable || node?.description?.volumes?.includes(spec.name) === true) return undefined;
   return servicesMounting(view, spec.name).length > 0 ? undefined : updatedAtMs + MAX_UNREPORTED_MS;
 }

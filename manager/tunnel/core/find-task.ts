@@ -5,14 +5,14 @@ import { sidecarsOf, sidecarTask } from '../../../lib/services/sidecars.ts';
 import { findOneNamed } from '../../../lib/text/same-name.ts';
 import type { StoreView } from '../../store/store.ts';
 
-/** The limit of tasks in an error. */
+/** The limit of task names in an error message. */
 const MAX_NAMED = 8;
 
 /**
  * Finds a task by its container: by ID, unique ID prefix, `web.1.<id>`, `web.1` or `web.<node id>` (the newest running
- * task there), or `web` when the service has one running task. `web.1.NAME` is a sidecar, in the form of a task.
- * Undefined without a match. Throws INVALID_ARGUMENT with the names of several matches, and FAILED_PRECONDITION for a
- * task without a container.
+ * task there), or `web` when the service has one running task. `web.1.NAME` finds a sidecar, which is returned as a
+ * task. Returns undefined without a match. Throws INVALID_ARGUMENT with the names of several matches, and
+ * FAILED_PRECONDITION for a task without a container.
  */
 export function findTaskOfContainer(view: StoreView, text: string): Task | undefined {
   const reference = text.replace(/^\//, '');
@@ -21,16 +21,16 @@ export function findTaskOfContainer(view: StoreView, text: string): Task | undef
   if (exact !== undefined) return requireContainer(exact);
   const service = serviceOf(view, reference);
   if (service !== undefined) return onlyRunning(reference, view.tasksOfService(service.id));
-  const [name = '', place, start, ...rest] = reference.split('.');
-  const owner = place === undefined ? undefined : serviceOf(view, name);
-  if (owner !== undefined && place !== undefined) {
-    const tasks = view.tasksOfService(owner.id).filter((task) => isAt(view, task, place));
-    if (start === undefined) return newestRunning(reference, tasks);
-    const sidecar = sidecarNamed(tasks, [start, ...rest].join('.'));
+  const [name = '', slotOrNode, idPrefix, ...rest] = reference.split('.');
+  const owner = slotOrNode === undefined ? undefined : serviceOf(view, name);
+  if (owner !== undefined && slotOrNode !== undefined) {
+    const tasks = view.tasksOfService(owner.id).filter((task) => isAt(view, task, slotOrNode));
+    if (idPrefix === undefined) return newestRunning(reference, tasks);
+    const sidecar = sidecarNamed(tasks, [idPrefix, ...rest].join('.'));
     if (sidecar !== undefined) return sidecar;
     return onlyOne(
       reference,
-      tasks.filter(({ id }) => start !== '' && id.startsWith(start)),
+      tasks.filter(({ id }) => idPrefix !== '' && id.startsWith(idPrefix)),
     );
   }
   return onlyOne(
@@ -39,7 +39,7 @@ export function findTaskOfContainer(view: StoreView, text: string): Task | undef
   );
 }
 
-/** Finds a sidecar by its name, which the ID of its container may follow. */
+/** Finds a sidecar by `NAME` or `NAME.<container id>`. */
 function sidecarNamed(tasks: readonly Task[], text: string): Task | undefined {
   const found = byAge(tasks).flatMap((task) =>
     sidecarsOf(task).flatMap((spec) => {
@@ -56,11 +56,13 @@ function serviceOf(view: StoreView, reference: string): Service | undefined {
   return findOneNamed(view.services.values(), ({ spec }) => spec.name, reference);
 }
 
-/** `place` is the slot number or, for a global service, the node's ID, ID prefix or hostname. */
-function isAt(view: StoreView, task: Task, place: string): boolean {
-  if (task.slot > 0) return String(task.slot) === place;
-  if (task.nodeId === '' || place === '') return false;
-  return task.nodeId.startsWith(place) || view.nodes.get(task.nodeId)?.description?.hostname === place;
+/** `slotOrNode` is the slot number or, for a global service, the node's ID, ID prefix or hostname. */
+function isAt(view: StoreView, task: Task, slotOrNode: string): boolean {
+  if (task.slot > 0) return String(task.slot) === slotOrNode;
+  if (task.nodeId === '' || slotOrNode === '') return false;
+  return (
+    task.nodeId.startsWith(slotOrNode) || view.nodes.get(task.nodeId)?.description?.hostname === slotOrNode
+  );
 }
 
 function isRunning(task: Task): boolean {
@@ -129,6 +131,6 @@ function requireContainer(task: Task): Task {
 }
 
 function describeState({ status }: Task): string {
-  const why = status.error ?? status.message;
-  return why === '' ? status.state : `${status.state} (${why})`;
+  const detail = status.error ?? status.message;
+  return detail === '' ? status.state : `${status.state} (${detail})`;
 }

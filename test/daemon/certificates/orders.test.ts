@@ -253,7 +253,7 @@ describe('certificates of an authority', { skip: skipWithoutPebble }, () => {
       'the order fails',
       () => store.view().certificates.get('shop.example.com')?.problem?.message,
     );
-    assert.match(message, /only serves its own customers.*--acme-key-id/);
+    assert.match(message, /requires the credentials of a customer account.*--acme-key-id/);
     const tokens = { rotateWorkerToken: false, rotateManagerToken: false, rotateUnlockKey: false };
     const secrets = { newJoinToken: () => '', newUnlockKey: () => '' };
     const request = { version: 0, ...tokens, acmeBinding: { keyId: 'customer-7', key } };

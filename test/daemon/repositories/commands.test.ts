@@ -41,7 +41,7 @@ describe('skep gitops', () => {
     await skep(store, 'gitops suspend shop');
     const again = await skep(store, `gitops add --self-heal ${URL}`);
     assert.equal(again.stdout, 'shop: Suspended\n');
-    assert.match((await skep(store, 'gitops sync shop')).stderr, /does not follow.*gitops resume shop/);
+    assert.match((await skep(store, 'gitops sync shop')).stderr, /is suspended.*gitops resume shop/);
     assert.deepEqual(await skep(store, 'gitops rm shop').then(({ stdout, stderr }) => [stdout, stderr]), [
       'shop\n',
       '',

@@ -10,7 +10,7 @@ import {
   parseBlock,
   parseBlock6,
 } from '../../../lib/network/ip-address.ts';
-import { SUBNET_KEPT_MS } from '../../../manager/allocator/allocation.ts';
+import { SUBNET_RETENTION_MS } from '../../../manager/allocator/allocation.ts';
 import type { StoreView } from '../../../manager/store/store.ts';
 import { NOW_MS, network, node, service, task } from '../api/cluster-samples.ts';
 import { allocated, attachment, changed, ended, heldAddresses, on, smallCluster } from './network-samples.ts';
@@ -127,7 +127,7 @@ describe('addresses after any sequence of changes', () => {
           network('six', { ipv6: true }),
         ]);
         for (const [at, step] of steps.entries()) {
-          nowMs += step.kind === 'wait' ? SUBNET_KEPT_MS : 1;
+          nowMs += step.kind === 'wait' ? SUBNET_RETENTION_MS : 1;
           const before = new Map(heldAddresses(view).map(([address, holder]) => [holder + address, address]));
           const next = applyStep(view, step, at);
           view = allocated(next, nowMs);

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { StoreObject } from '../../../lib/domain/objects.ts';
-import { decideAllocation, SUBNET_KEPT_MS } from '../../../manager/allocator/allocation.ts';
+import { decideAllocation, SUBNET_RETENTION_MS } from '../../../manager/allocator/allocation.ts';
 import { counter, NOW_MS, network, node, service, task } from '../api/cluster-samples.ts';
 import { allocated, attachment, changed, ended, on, smallCluster } from './network-samples.ts';
 
@@ -57,7 +57,7 @@ describe('additional subnets', () => {
   const inLast = [...grown.tasks.values()]
     .filter(({ attachments }) => Number(attachments[0]?.address.split('.')[3]) >= 16)
     .map(({ id }) => id);
-  const lateMs = NOW_MS + SUBNET_KEPT_MS;
+  const lateMs = NOW_MS + SUBNET_RETENTION_MS;
 
   it('are kept for a while, and the allocator schedules their removal', () => {
     const view = allocated(without(...inLast), lateMs - 1);

@@ -21,7 +21,7 @@ describe('a service that reserves generic resources', () => {
     );
     assert.deepEqual((await api.createService(withGpus('fits', 2))).warnings, []);
     assert.deepEqual((await api.createService(withGpus('waits', 3))).warnings, [
-      'no node has 3 GPU, the most is 2; the tasks wait until one does',
+      'no node has 3 GPU (at most 2 on one node); the tasks wait until a node has enough',
     ]);
   });
 });

@@ -243,7 +243,9 @@ describe('pinContainer', () => {
     const unknown = [0, 0].map((namedAtMs, at) => ({ ...named(WEB_1, namedAtMs), id: `old${at}` }));
     assert.deepEqual(await pinned(...unknown, named(WEB_2, 0)), [
       WEB_1,
-      ['web:1 is not the same image on all nodes: using that of 2 nodes; 1 node has another'],
+      [
+        'web:1 is not the same image on all nodes: using the image found on 2 nodes; 1 node has a different image',
+      ],
     ]);
   });
 

@@ -105,7 +105,7 @@ describe('a registry login that is sent with a service', () => {
   it('is refused without a registry or password, or if it is too long', async () => {
     const { api, store } = await openApi(...CLUSTER);
     const rows: readonly (readonly [Partial<RegistryLogin>, RegExp])[] = [
-      [{ server: '' }, /no address of the registry/],
+      [{ server: '' }, /no server address/],
       [{ password: '' }, /neither a password nor a token/],
       [{ password: 'x'.repeat(20_000) }, /a secret of more than 16384/],
       [{ username: 'x'.repeat(2_000) }, /a name of more than 1024/],

@@ -84,7 +84,7 @@ describe('createService', () => {
     const { service: created, warnings } = await api.createService(serviceSpec());
     assert.equal(created.spec.task.container.imageId, WEB_1);
     assert.equal(warnings.length, 1);
-    assert.match(warnings[0] ?? '', /using that of 3 nodes; 1 node has/);
+    assert.match(warnings[0] ?? '', /using the image found on 3 nodes; 1 node has/);
   });
 
   it('returns a warning if no node satisfies a constraint', async () => {

@@ -75,7 +75,7 @@ describe('a custom root certificate', () => {
       [await makeRoot({ beginsAtMs: NOW_MS + DAY_MS }), /not valid before 2026-11-22/],
       [
         await makeRoot({ endsAtMs: NOW_MS + 89 * DAY_MS }),
-        /expires at 2027-02-18.* before those that it will sign/,
+        /expires at 2027-02-18.* before the node certificates that it would sign/,
       ],
     ];
     for (const [given, why] of rows) assert.throws(() => read(given), refusal('INVALID_ARGUMENT', why));

@@ -14,7 +14,7 @@ import {
 } from '../../../manager/dispatcher/core/assignment-set.ts';
 import { createNetworkStates } from '../../../manager/dispatcher/core/network-state.ts';
 import { createDrainTracker } from '../../../manager/dispatcher/drain-tracker.ts';
-import { createOwnTasksOfNodes } from '../../../manager/dispatcher/own-tasks.ts';
+import { createNodeTaskTracker } from '../../../manager/dispatcher/node-tasks.ts';
 import { applyTransaction, createState, viewOfState } from '../../../manager/store/core/memory-state.ts';
 import { networkSpec } from '../../samples/network.ts';
 import { sampleService, sampleTask } from '../store/store-samples.ts';
@@ -273,7 +273,7 @@ describe('the stream of assignments', () => {
           const networkState = networkStates.update(view);
           let version = networkStates.version();
           const drains = createDrainTracker(networkStates, () => undefined);
-          const tasks = createOwnTasksOfNodes({ ...drains, isWithdrawn: noneWithdrawn }).open(view, 'n1');
+          const tasks = createNodeTaskTracker({ ...drains, isWithdrawn: noneWithdrawn }).open(view, 'n1');
           receiver.take(completeMessage([...tasks.items.values(), ...networkState.values()], sequence));
           for (const changes of transactions) {
             apply(...changes);

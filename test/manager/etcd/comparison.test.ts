@@ -1,7 +1,12 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import fc from 'fast-check';
-import { compare, type Listing, type Memory, repairFor } from '../../../manager/etcd/core/etcd-request.ts';
+import {
+  type AppliedState,
+  compare,
+  type Listing,
+  repairFor,
+} from '../../../manager/etcd/core/etcd-request.ts';
 
 const SOUND = { isHeadValid: true, isLatestValid: true, isLeaderSettled: true };
 const NOTHING = { writesSnapshot: false, takesOverAgain: false, reloads: false };
@@ -13,13 +18,13 @@ const LISTING: Listing = {
   entries: [4, 5, 6, 7, 8].map((number) => ({ number, modRevision: number * 10, version: 1 })),
   snapshot: { index: 3, chunks: 2, found: [0, 1].map((number) => ({ number, modRevision: 35, version: 1 })) },
 };
-const MEMORY: Memory = { index: 8, revisionOf: (index) => (index > 3 ? index * 10 : undefined) };
+const MEMORY: AppliedState = { index: 8, revisionOf: (index) => (index > 3 ? index * 10 : undefined) };
 
-function kinds(listing: Listing, memory: Memory = MEMORY): string[] {
+function kinds(listing: Listing, memory: AppliedState = MEMORY): string[] {
   return compare(listing, memory).map(({ kind, index }) => (index === undefined ? kind : `${kind} ${index}`));
 }
 
-function repairs(listing: Listing, memory: Memory = MEMORY) {
+function repairs(listing: Listing, memory: AppliedState = MEMORY) {
   const differences = compare(listing, memory);
   return { leader: repairFor(differences, listing, true), follower: repairFor(differences, listing, false) };
 }

@@ -173,7 +173,7 @@ describe('a service with a dependency', () => {
       const focus = agenda.next(store.view, 0);
       if (focus === undefined) return;
       const decision = decideRestart(store.view, { nowMs: 0, newId }, focus);
-      agenda.note(decision, 0);
+      agenda.recordDecision(decision, 0);
       applyChanges(store.state, { changes: decision.changes, proposedAtMs: 0 }, 0);
     };
     runRestart();

@@ -14,7 +14,7 @@ import {
 } from '../../../lib/domain/objects.ts';
 import { leastAvailable } from '../../../lib/services/disruption-budget.ts';
 import { getsTraffic, isReleasing } from '../../../lib/services/release.ts';
-import { takesGlobal } from '../../../manager/orchestrator/global.ts';
+import { needsGlobalTask } from '../../../manager/orchestrator/global.ts';
 import { groupSlots, isRunning } from '../../../manager/orchestrator/slots.ts';
 import { decideUpdate } from '../../../manager/orchestrator/update.ts';
 import { createPlacementCheck } from '../../../manager/store/core/placement-check.ts';
@@ -180,7 +180,7 @@ function countStarting(sim: Simulation): number {
   const placement = createPlacementCheck();
   const isClosed = (id: string): boolean => {
     const found = sim.store.view.nodes.get(id);
-    return found === undefined || !takesGlobal(current, found, placement);
+    return found === undefined || !needsGlobalTask(current, found, placement);
   };
   return [...groupSlots(tasksOf(sim.store)).values()].filter(
     (slot) =>

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { PortConfig } from '../../../lib/domain/objects.ts';
-import { createDirtyCheck } from '../../../manager/store/core/outdated.ts';
+import { createOutdatedCheck } from '../../../manager/store/core/outdated.ts';
 import { createPlacementCheck } from '../../../manager/store/core/placement-check.ts';
 import { modelStore } from '../orchestrator/model-store.ts';
 import { changed, node, service, task } from '../orchestrator/objects.ts';
@@ -19,11 +19,11 @@ describe('a task is outdated', () => {
       ['not if its node satisfies the new constraints', { constraints: ssd }, { disk: 'ssd' }, false],
       ['if more than the constraints differ', { constraints: ssd, image: 'web:2' }, { disk: 'ssd' }, true],
     ];
-  for (const [what, fields, labels, isDirty] of cases) {
+  for (const [what, fields, labels, isOutdated] of cases) {
     it(what, () => {
       const after = changed(WEB, fields);
       const store = modelStore([after, node('n1', { labels }), old]);
-      assert.equal(createDirtyCheck(store.view, after, createPlacementCheck())(old), isDirty);
+      assert.equal(createOutdatedCheck(store.view, after, createPlacementCheck())(old), isOutdated);
     });
   }
 
@@ -39,27 +39,27 @@ describe('a task is outdated', () => {
       const spec = { ...WEB.spec, task: { ...WEB.spec.task, container: { ...container, ...fields } } };
       const after = { ...WEB, spec, specVersion: WEB.specVersion + 1 };
       const store = modelStore([after, node('n1'), old]);
-      assert(createDirtyCheck(store.view, after, createPlacementCheck())(old), JSON.stringify(fields));
+      assert(createOutdatedCheck(store.view, after, createPlacementCheck())(old), JSON.stringify(fields));
     }
   });
 
   it('if its ports in host mode differ, but not if only ingress ports differ', () => {
     const port = { protocol: 'tcp', targetPort: 80, publishedPort: 8080, publishMode: 'host' } as const;
     const endpointOf = (ports: readonly PortConfig[]) => ({ mode: 'vip', ports, vips: [] }) as const;
-    const isDirty = (taskPorts: readonly PortConfig[], ports: readonly PortConfig[]) => {
+    const isOutdated = (taskPorts: readonly PortConfig[], ports: readonly PortConfig[]) => {
       const held = { ...old, ports: taskPorts };
       const after = { ...WEB, endpoint: endpointOf(ports), specVersion: WEB.specVersion + 1 };
       const store = modelStore([after, node('n1'), held]);
-      return createDirtyCheck(store.view, after, createPlacementCheck())(held);
+      return createOutdatedCheck(store.view, after, createPlacementCheck())(held);
     };
     const ingressPort = { ...port, publishedPort: 9090, publishMode: 'ingress' } as const;
-    assert.equal(isDirty([port], [port]), false);
-    assert.equal(isDirty([port], [port, ingressPort]), false);
-    assert.equal(isDirty([port], [{ ...port, publishedPort: 8081 }]), true);
-    assert.equal(isDirty([port], []), true);
-    assert.equal(isDirty([ingressPort], []), false);
-    assert.equal(isDirty([ingressPort], [{ ...ingressPort, targetPort: 81 }]), false);
+    assert.equal(isOutdated([port], [port]), false);
+    assert.equal(isOutdated([port], [port, ingressPort]), false);
+    assert.equal(isOutdated([port], [{ ...port, publishedPort: 8081 }]), true);
+    assert.equal(isOutdated([port], []), true);
+    assert.equal(isOutdated([ingressPort], []), false);
+    assert.equal(isOutdated([ingressPort], [{ ...ingressPort, targetPort: 81 }]), false);
     // This task has no address in the ingress network.
-    assert.equal(isDirty([], [ingressPort]), true);
+    assert.equal(isOutdated([], [ingressPort]), true);
   });
 });

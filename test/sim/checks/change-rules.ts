@@ -7,7 +7,7 @@ import {
   type Task,
 } from '../../../lib/domain/objects.ts';
 import { getsTraffic } from '../../../lib/services/release.ts';
-import { mayKeepGlobal } from '../../../manager/orchestrator/global.ts';
+import { mayKeepGlobalTask } from '../../../manager/orchestrator/global.ts';
 import { isPaced } from '../../../manager/orchestrator/rebalance.ts';
 import { isRunning } from '../../../manager/orchestrator/slots.ts';
 import { createPlacementCheck } from '../../../manager/store/core/placement-check.ts';
@@ -48,7 +48,8 @@ function checkBudget(
   if (node === undefined || node.status.state === 'down') return;
   if (task.updatedAtMs >= (node.drainUntilMs ?? Number.POSITIVE_INFINITY)) return;
   // The task of a global service may not stay on this node, and cannot move to another one.
-  const isLeft = node.spec.availability !== 'drain' && !mayKeepGlobal(service, node, createPlacementCheck());
+  const isLeft =
+    node.spec.availability !== 'drain' && !mayKeepGlobalTask(service, node, createPlacementCheck());
   if (service.spec.mode.kind === 'global' && isLeft) return;
   const tasks = tasksOfService(service.id);
   const places = new Set(tasks.filter(isWanted).map(({ nodeId }) => nodeId));

@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { type Change, hasReached, isTerminal, type Service, type Task } from '../../../lib/domain/objects.ts';
 import { isJob } from '../../../lib/services/service-mode.ts';
-import { mayKeepGlobal, takesGlobal } from '../../../manager/orchestrator/global.ts';
+import { mayKeepGlobalTask, needsGlobalTask } from '../../../manager/orchestrator/global.ts';
 import { groupSlots, type Slot } from '../../../manager/orchestrator/slots.ts';
 import { isPrepared } from '../../../manager/orchestrator/succession.ts';
-import { policyInForce } from '../../../manager/orchestrator/update-progress.ts';
+import { activePolicy } from '../../../manager/orchestrator/update-progress.ts';
 import { createPlacementCheck } from '../../../manager/store/core/placement-check.ts';
 import type { StoreView } from '../../../manager/store/store.ts';
 import { CHANGE_RULES } from './change-rules.ts';
@@ -218,7 +218,7 @@ function checkSuccessor(view: StoreView, task: Task): void {
   // The managers decided before the same entry changed the labels of the node.
   if (node.updatedAtMs === task.updatedAtMs) return;
   const isPlacedByNode = service.spec.mode.kind === 'global';
-  if (isPlacedByNode && !mayKeepGlobal(service, node, createPlacementCheck())) return;
+  if (isPlacedByNode && !mayKeepGlobalTask(service, node, createPlacementCheck())) return;
   if (task.status.message.startsWith('stopped by the managers')) return;
   const slot = groupSlots(view.tasksOfService(service.id)).get(task.slot > 0 ? task.slot : task.nodeId);
   // One entry can stop both, if a task with a higher priority replaces the successor.
@@ -286,7 +286,7 @@ function checkPorts(view: StoreView): void {
 
 /** Checks how many slots an update has stopped or duplicated, and not restored yet. */
 function checkParallelism(view: StoreView, service: Service, madeByUpdate: ReadonlySet<string>): void {
-  const { parallelism } = policyInForce(service);
+  const { parallelism } = activePolicy(service);
   if (parallelism === 0) return;
   const isComing = (task: Task): boolean =>
     madeByUpdate.has(task.id) &&
@@ -297,7 +297,7 @@ function checkParallelism(view: StoreView, service: Service, madeByUpdate: Reado
   // Tasks on a node that accepts no tasks of a global service are not part of its update.
   const isOpen = ({ key }: Slot): boolean => {
     const node = typeof key === 'string' ? view.nodes.get(key) : undefined;
-    return typeof key === 'number' || (node !== undefined && takesGlobal(service, node, placement));
+    return typeof key === 'number' || (node !== undefined && needsGlobalTask(service, node, placement));
   };
   const slots = [...groupSlots(view.tasksOfService(service.id)).values()].filter(isOpen);
   const coming = slots.filter((slot) => slot.wanted.some(isComing)).length;

@@ -2,7 +2,7 @@ import { isWanted, type Service, type Task } from '../../../lib/domain/objects.t
 import { versionsAtWork } from '../../../lib/schedules/runs.ts';
 import { isReleasing } from '../../../lib/services/release.ts';
 import { isJob } from '../../../lib/services/service-mode.ts';
-import { takesGlobal } from '../../../manager/orchestrator/global.ts';
+import { needsGlobalTask } from '../../../manager/orchestrator/global.ts';
 import { groupSlots, isRunning, type Slot } from '../../../manager/orchestrator/slots.ts';
 import { isUpdating } from '../../../manager/orchestrator/update-progress.ts';
 import { createPlacementCheck } from '../../../manager/store/core/placement-check.ts';
@@ -102,7 +102,7 @@ function isSettled(view: StoreView, service: Service, task: Task): boolean {
 
 function countNodes(view: StoreView, service: Service): number {
   const placement = createPlacementCheck();
-  return [...view.nodes.values()].filter((node) => takesGlobal(service, node, placement)).length;
+  return [...view.nodes.values()].filter((node) => needsGlobalTask(service, node, placement)).length;
 }
 
 /** Checks that the running containers are exactly those of the running tasks on each node. */

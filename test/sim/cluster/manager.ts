@@ -4,7 +4,7 @@ import { type ControlApi, createControlApi } from '../../../manager/api/control-
 import {
   type ControlLoop,
   type Controller,
-  OVERLOOKED,
+  MISSED_DECISION_MESSAGE,
   startControlLoop,
 } from '../../../manager/control-loop.ts';
 import { CONTROLLERS } from '../../../manager/controllers.ts';
@@ -166,7 +166,8 @@ function lead(running: RunningManager, inputs: Inputs): void {
       loads: dispatcher.loads,
       auditPeriodMs: AUDIT_PERIOD_MS * inputs.scale.userPause,
       log: (_level, message, fields) => {
-        if (message === OVERLOOKED) inputs.fail(new Error(`${message} ${JSON.stringify(fields)}`));
+        if (message === MISSED_DECISION_MESSAGE)
+          inputs.fail(new Error(`${message} ${JSON.stringify(fields)}`));
       },
     }),
     api: createControlApi({ store, nowMs: clock.nowMs, newId: nextId, newJoinToken, newUnlockKey, log }),

@@ -104,8 +104,8 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     replacements: [
       {
         module: 'manager/orchestrator/handover',
-        from: '!canStart(context.view.nodes, successor) && !isStuck',
-        to: '!isPlanted && !canStart(context.view.nodes, successor) && !isStuck',
+        from: '!canStart(context.view.nodes, successor) && !isDeadlocked',
+        to: '!isPlanted && !canStart(context.view.nodes, successor) && !isDeadlocked',
       },
     ],
   },
@@ -114,8 +114,8 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     replacements: [
       {
         module: 'manager/orchestrator/update',
-        from: 'Math.max(0, limit - changing.length - countLateStarts(progress, isDirty))',
-        to: 'isPlanted ? dirty.length : Math.max(0, limit - changing.length - countLateStarts(progress, isDirty))',
+        from: 'Math.max(0, limit - changing.length - countLateStarts(progress, isOutdated))',
+        to: 'isPlanted ? outdated.length : Math.max(0, limit - changing.length - countLateStarts(progress, isOutdated))',
       },
     ],
   },

@@ -8,9 +8,9 @@ import { AUTHORITIES, isFromAuthority, renewalMs } from '../../../../lib/ingress
 import { pauseAfterMs, type RetryPauses } from '../../../../lib/time/timing.ts';
 
 const HOUR_MS = 3_600_000;
-/** The minimum interval between orders. A mistake in Skep must not use up the orders that an authority allows. */
+/** The minimum interval between orders. A bug in Skep must not exhaust the rate limit of an authority. */
 const MIN_BETWEEN_ORDERS_MS = HOUR_MS;
-/** Authorities allow about five failed checks of a name in an hour. */
+/** The delays after failed orders. Authorities allow about five failed checks of a name in an hour. */
 const AFTER_FAILURE: RetryPauses = { firstMs: 120_000, longestMs: 6 * HOUR_MS };
 /** After this many failures, the next orders go to the other authority, if two are configured. */
 const FAILURES_BEFORE_SWITCH = 3;
@@ -41,8 +41,8 @@ export interface StepContext {
 }
 
 /**
- * The cluster signs the certificate first, so that the site has one at once. Browsers only trust the
- * certificate of an authority, which replaces that of the cluster.
+ * Returns the next step for a certificate. The cluster signs it first, so that the site can use HTTPS at once. A
+ * certificate from an authority, which browsers trust, replaces it later.
  */
 export function nextStep(
   certificate: SiteCertificate,
@@ -59,12 +59,12 @@ export function nextStep(
   const signAtMs = isTrusted
     ? certificate.notAfterMs
     : clusterRenewalMs(certificate, rootAuthority.certificatePem);
-  // Even while an order is in progress, so that the site always has a valid certificate.
+  // Sign even while an order is in progress, so that the site always has a valid certificate.
   if (nowMs >= signAtMs) return { kind: 'sign' };
   if (!needsAuthority) return { kind: 'wait', untilMs: signAtMs };
   if (order !== undefined) return { kind: 'continue' };
-  const isPossible = hasWebServer || acme.dnsProvider !== undefined;
-  const orderAtMs = isPossible ? nextOrderMs(certificate, acme) : Number.POSITIVE_INFINITY;
+  const canValidate = hasWebServer || acme.dnsProvider !== undefined;
+  const orderAtMs = canValidate ? nextOrderMs(certificate, acme) : Number.POSITIVE_INFINITY;
   if (nowMs >= orderAtMs) return { kind: 'order', server: serverFor(acme, certificate.problem) };
   if (!isTrusted) return { kind: 'wait', untilMs: Math.min(signAtMs, orderAtMs) };
   if (nowMs >= askAtMs) return { kind: 'ask' };
@@ -78,9 +78,9 @@ function clusterRenewalMs(certificate: SiteCertificate, rootPem: string): number
 
 function nextOrderMs(certificate: SiteCertificate, acme: AcmeSpec): number {
   const { server, issuedAtMs = 0, renewAtMs, problem } = certificate;
-  const isFromChosen = server === acme.server || (server !== undefined && server === acme.secondServer);
-  // Another authority was chosen: order at once, or after a failure at the time of the next attempt.
-  if (!isFromChosen) return problem === undefined ? 0 : (renewAtMs ?? 0);
+  const isFromConfigured = server === acme.server || (server !== undefined && server === acme.secondServer);
+  // The certificate is not from a configured authority: order at once, or at the planned retry time after a failure.
+  if (!isFromConfigured) return problem === undefined ? 0 : (renewAtMs ?? 0);
   return Math.max(renewAtMs ?? renewalMs(certificate), issuedAtMs + MIN_BETWEEN_ORDERS_MS);
 }
 
@@ -109,7 +109,7 @@ function serverFor({ server, secondServer }: AcmeSpec, problem: CertificateProbl
 export interface Issued extends Pick<SiteCertificate, 'chainPem' | 'keyPem' | 'notBeforeMs' | 'notAfterMs'> {}
 
 /** Returns the certificate after the cluster has signed it. An order in progress continues. */
-export function withOwnSignature(
+export function withClusterSignature(
   { server: _, ...certificate }: SiteCertificate,
   issued: Issued,
   nowMs: number,
@@ -137,7 +137,7 @@ export function withIssued(
   };
 }
 
-/** Returns the certificate after a failed order. `fraction` spreads the next attempts of many certificates. */
+/** Returns the certificate after a failed order. `fraction` (0 to 1) adds jitter to the time of the next attempt. */
 export function withFailure(
   { order: _, ...certificate }: SiteCertificate,
   failure: { readonly message: string; readonly retryAfterMs: number },
@@ -153,7 +153,7 @@ export function withFailure(
   };
 }
 
-/** The times in which an authority suggests a renewal (RFC 9773). */
+/** The period in which an authority suggests a renewal (RFC 9773). */
 export interface RenewalWindow {
   readonly startMs: number;
   readonly endMs: number;

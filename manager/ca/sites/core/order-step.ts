@@ -25,7 +25,7 @@ export interface AuthorityChallenge {
   readonly error?: AuthorityProblem;
 }
 
-/** The check of one host name. */
+/** The validation of one host name (RFC 8555, section 7.1.4). */
 export interface Authorization {
   readonly identifier: { readonly value: string };
   readonly status: string;
@@ -41,7 +41,7 @@ export interface OpenChallenge {
 }
 
 export type OrderStep =
-  /** Store the answers. */
+  /** Store the answers to the challenges, so that the nodes or DNS servers can serve them. */
   | { readonly kind: 'publish'; readonly challenges: readonly OpenChallenge[] }
   /** Wait until all nodes or DNS servers return the stored answers, then let the authority check them. */
   | { readonly kind: 'check'; readonly urls: readonly string[] }

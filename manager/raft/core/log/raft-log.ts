@@ -8,11 +8,11 @@ export interface RaftLog {
   readonly unstable: Unstable;
   /** The highest index known to be held by a quorum. */
   committed: number;
-  /** The highest index that the application got to apply; `applied <= applying <= committed`. */
+  /** The highest index that was handed to the application; `applied <= applying <= committed`. */
   applying: number;
   /** The highest index that the application has applied. */
   applied: number;
-  /** The limit of entries that the application got and has not applied yet, in bytes. */
+  /** The limit of entries that were handed to the application and are not applied yet, in bytes. */
   readonly maxApplyingBytes: number;
   applyingBytes: number;
   /** True when the limit is reached, so that the application gets no more entries until it has applied some. */
@@ -70,8 +70,8 @@ export function matchesTerm(log: RaftLog, id: EntryId): boolean {
 
 /** Reports whether a log ending in `last` is at least as up-to-date as this one (Raft paper, section 5.4.1). */
 export function isUpToDate(log: RaftLog, last: EntryId): boolean {
-  const own = lastEntryId(log);
-  return last.term > own.term || (last.term === own.term && last.index >= own.index);
+  const localLast = lastEntryId(log);
+  return last.term > localLast.term || (last.term === localLast.term && last.index >= localLast.index);
 }
 
 /** Returns the entries from `from` on, within `maxBytes` but at least one; undefined when `from` is compacted. */
@@ -94,12 +94,12 @@ export function sliceLog(
   if (low >= offset) return unstableSlice(log.unstable, low, high, maxBytes);
   const stableHigh = Math.min(high, offset);
   const stable = log.storage.entries(low, stableHigh, maxBytes);
-  // Shorter than requested: the limit is already reached.
+  // If the storage returned fewer entries than requested, the size limit is already reached.
   if (stable === undefined || high <= offset || stable.length < stableHigh - low) return stable;
   const bytesLeft = maxBytes - totalEntryBytes(stable);
   if (bytesLeft <= 0) return stable;
   const rest = unstableSlice(log.unstable, offset, high, bytesLeft);
-  // The one guaranteed entry must not exceed the limit when other entries precede it.
+  // `unstableSlice` returns at least one entry, even above the limit. Drop that entry, since others precede it.
   if (rest.length === 1 && totalEntryBytes(rest) > bytesLeft) return stable;
   return [...stable, ...rest];
 }
@@ -139,9 +139,9 @@ export function maybeAppend(log: RaftLog, slice: LogSlice, committed: number): n
 /** Returns the last entry at or below `index` with at most `term`; with term 0 if it is compacted. */
 export function findConflictByTerm(log: RaftLog, index: number, term: number): EntryId {
   for (let position = index; position > 0; position--) {
-    const ownTerm = termAt(log, position);
-    if (ownTerm === undefined) return { index: position, term: 0 };
-    if (ownTerm <= term) return { index: position, term: ownTerm };
+    const localTerm = termAt(log, position);
+    if (localTerm === undefined) return { index: position, term: 0 };
+    if (localTerm <= term) return { index: position, term: localTerm };
   }
   return { index: 0, term: 0 };
 }
@@ -179,7 +179,7 @@ export function nextCommitted(log: RaftLog, allowUnstable: boolean): readonly En
   return entries;
 }
 
-/** Records that the application got the entries up to `index`, with a size of `bytes`, to apply them. */
+/** Records that the entries up to `index`, with a total size of `bytes`, were handed to the application. */
 export function acceptApplying(log: RaftLog, index: number, bytes: number, allowUnstable: boolean): void {
   assert(index <= log.committed, `entry ${index} to apply is committed`);
   log.applying = index;

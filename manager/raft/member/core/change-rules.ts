@@ -8,9 +8,9 @@ import type { MembershipRequest } from '../thread-messages.ts';
 const MAX_PROMOTION_LAG = 256;
 
 /**
- * `status` is that of the leader. Throws FAILED_PRECONDITION when the remaining active voters would be no
- * quorum or a learner is too far behind, NOT_FOUND for an unknown member, and ALREADY_EXISTS when the member
- * to add exists.
+ * Validates a membership request against the leader's `status`, and returns the change to propose. Throws
+ * FAILED_PRECONDITION when the remaining active voters would be no quorum or a learner is too far behind, NOT_FOUND for
+ * an unknown member, and ALREADY_EXISTS when the member to add exists.
  */
 export function planChange(status: RaftStatus, request: MembershipRequest): MemberChange {
   const { memberId, kind } = request;

@@ -20,7 +20,7 @@ export interface RescuePlan {
   readonly removed: readonly MemberId[];
 }
 
-/** Throws FAILED_PRECONDITION when `id` was never a member. */
+/** Plans the changes that leave `id` as the only voter. Throws FAILED_PRECONDITION when `id` was never a member. */
 export function planSingleVoter({ confState, entries, id }: RescueInput): RescuePlan {
   let tracker = trackerOf(confState);
   let wasMember = namesMember(confState, id);

@@ -7,9 +7,9 @@ import { DAY_MS } from '../../../../../lib/text/units.ts';
 import {
   nextStep,
   renewalIn,
+  withClusterSignature,
   withFailure,
   withIssued,
-  withOwnSignature,
 } from '../../../../../manager/ca/sites/core/certificate-step.ts';
 import { clusterSample } from '../../../../samples/cluster.ts';
 
@@ -37,7 +37,7 @@ const EMPTY: SiteCertificate = {
   },
   ...{ source: 'acme', chainPem: '', keyPem: '', notBeforeMs: 0, notAfterMs: 0 },
 };
-const SIGNED_BY_CLUSTER = withOwnSignature(EMPTY, SIGNED, NOW);
+const SIGNED_BY_CLUSTER = withClusterSignature(EMPTY, SIGNED, NOW);
 
 const orderAt = (server: string) => ({ server, url: '', startedAtMs: NOW, keyPem: '' });
 
@@ -133,7 +133,11 @@ describe('failed certificate orders', () => {
       const step = stepOf(certificate, nowMs, acme);
       if (step.kind === 'wait') nowMs = step.untilMs;
       else if (step.kind === 'sign')
-        certificate = withOwnSignature(certificate, { ...SIGNED, notAfterMs: nowMs + 90 * DAY_MS }, nowMs);
+        certificate = withClusterSignature(
+          certificate,
+          { ...SIGNED, notAfterMs: nowMs + 90 * DAY_MS },
+          nowMs,
+        );
       else {
         assert.ok(step.kind === 'order');
         asked.push({ server: step.server, afterMs: nowMs - NOW });

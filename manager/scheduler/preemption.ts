@@ -4,7 +4,7 @@ import { usesResources } from '../store/core/node-use.ts';
 import type { DecidedTasks } from './decided.ts';
 import type { NodeCheck } from './filter.ts';
 import { emptyRow, type NodeRow, occupy } from './node-row.ts';
-import { isCounted, rowHolding } from './node-rows.ts';
+import { isCounted, rowWithTasks } from './node-rows.ts';
 import { withoutTasks } from './replacement-rows.ts';
 
 /** A node that can run a task after preemption. */
@@ -26,13 +26,13 @@ type TaskCheck = (task: Task) => boolean;
 
 /** The cost of a preemption: first the highest priority among the victims, then their number. */
 interface Cost {
-  readonly highest: number;
+  readonly highestPriority: number;
   readonly count: number;
 }
 
 function compareCosts(left: Cost, right: Cost): number {
-  if (left.highest === right.highest) return left.count - right.count;
-  return left.highest < right.highest ? -1 : 1;
+  if (left.highestPriority === right.highestPriority) return left.count - right.count;
+  return left.highestPriority < right.highestPriority ? -1 : 1;
 }
 
 /** Returns a quick lower bound of the preemption cost; undefined when stopping all possible tasks is not enough. */
@@ -80,7 +80,7 @@ function minimumCost(
     minimumVictims(cpus, row.freeNanoCpus - nanoCpus),
   );
   // At best, all victims have the lowest priority.
-  return { highest: count === 0 ? Number.NEGATIVE_INFINITY : lowestPriority, count };
+  return { highestPriority: count === 0 ? Number.NEGATIVE_INFINITY : lowestPriority, count };
 }
 
 /** The total and the largest reservation of several tasks. */
@@ -117,32 +117,32 @@ export function planPreemption(
     );
   const hasOwnResources = (other: Task): boolean => !sharesResources(other);
   const leaving = tasks.filter((other) => usesResources(other) && !isWanted(other) && hasOwnResources(other));
-  const isLower = (other: Task): boolean =>
+  const isPreemptible = (other: Task): boolean =>
     usesResources(other) &&
     isWanted(other) &&
     priorityOf(other.serviceId) < priority &&
     hasOwnResources(other);
   const stoppable = stoppableTasks(
-    sortForPreemption(tasks.filter(isLower), priorityOf),
+    sortForPreemption(tasks.filter(isPreemptible), priorityOf),
     decided.startPreemptionPlan(),
   );
   const possibleVictims = withoutNeededTasks(stoppable, tasks, affinityChecksOf(task));
   const removed = new Set([...leaving, ...possibleVictims]);
   const staying = tasks.filter((other) => !removed.has(other));
-  const row = rowHolding(node, staying, siblingsOf);
+  const row = rowWithTasks(node, staying, siblingsOf);
   row.taskCountOfService = staying.filter((other) => isCounted(other, task.serviceId)).length;
   if (refusalOf(row) !== undefined) return undefined;
   return { node, victims: necessaryVictims(row, possibleVictims, refusalOf) };
 }
 
-/** Returns the tasks that can be stopped together, preferring the last ones. */
+/** Returns the tasks that can be stopped together, preferring those at the end of the list. */
 function stoppableTasks(tasks: readonly Task[], mayStop: (task: Task) => boolean): readonly Task[] {
   return [...tasks].reverse().filter(mayStop).reverse();
 }
 
 /**
- * Leaves out tasks that the new task needs on the node: for each affinity rule that no remaining task would satisfy, the
- * smallest one that does.
+ * Spares the tasks that the new task's affinity rules need. If no remaining task would satisfy a rule, the smallest
+ * stoppable task that satisfies it is spared.
  */
 function withoutNeededTasks(
   stoppable: readonly Task[],
@@ -199,32 +199,35 @@ interface CandidateNode {
   plan?: { readonly found: Preemption | undefined };
 }
 
-/** Creates a search for tasks with the same requirements, which only plans the cheapest candidates. */
+/**
+ * Creates a search for tasks with the same requirements, which only makes full plans for the nodes with the lowest
+ * estimated cost.
+ */
 export function createPreemptionSearch(
   context: PreemptionContext,
   nodes: readonly Node[],
   refusalOf: NodeCheck,
 ): PreemptionSearch {
   let candidates: CandidateNode[] | undefined;
-  /** The candidate used last, whose cost has changed. */
-  let used: CandidateNode | undefined;
+  /** The candidate that was chosen last. Its cost must be computed again. */
+  let lastChosen: CandidateNode | undefined;
   const candidateOf = (node: Node, task: Task): readonly CandidateNode[] => {
     const minimum = minimumCost(context, node, task, refusalOf);
     return minimum === undefined ? [] : [{ node, minimum }];
   };
   const candidatesFor = (task: Task): readonly CandidateNode[] => {
     candidates ??= nodes.flatMap((node) => candidateOf(node, task)).sort(byCost);
-    if (used === undefined) return candidates;
-    candidates.splice(candidates.indexOf(used), 1);
-    for (const renewed of candidateOf(used.node, task)) {
+    if (lastChosen === undefined) return candidates;
+    candidates.splice(candidates.indexOf(lastChosen), 1);
+    for (const renewed of candidateOf(lastChosen.node, task)) {
       const index = candidates.findIndex((other) => byCost(renewed, other) <= 0);
       candidates.splice(index < 0 ? candidates.length : index, 0, renewed);
     }
-    used = undefined;
+    lastChosen = undefined;
     return candidates;
   };
   const costOf = ({ victims }: Preemption): Cost => ({
-    highest: Math.max(
+    highestPriority: Math.max(
       Number.NEGATIVE_INFINITY,
       ...victims.map(({ serviceId }) => context.priorityOf(serviceId)),
     ),
@@ -254,7 +257,7 @@ export function createPreemptionSearch(
       // Other tasks may have been stopped since the plan was made.
       const current = planPreemption(context, node, task, refusalOf);
       if (current !== undefined && compareCosts(costOf(current), best.cost) <= 0) {
-        used = best.candidate;
+        lastChosen = best.candidate;
         return current;
       }
       best.candidate.plan = { found: current };

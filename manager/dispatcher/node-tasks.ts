@@ -10,7 +10,7 @@ import {
 import type { DrainTracker } from './drain-tracker.ts';
 
 /** The tasks of a node as last sent by its stream. */
-interface OwnTasks {
+interface NodeTasks {
   /** The tasks for the first message. */
   readonly items: AssignmentSet;
   /** Returns the changes since the last call. */
@@ -19,8 +19,8 @@ interface OwnTasks {
 }
 
 /** Finds the nodes whose tasks changed. Reads each change of the store once for the streams of all nodes. */
-export interface OwnTasksOfNodes {
-  open(view: StoreView, nodeId: string): OwnTasks;
+export interface NodeTaskTracker {
+  open(view: StoreView, nodeId: string): NodeTasks;
 }
 
 interface NodeStream {
@@ -28,7 +28,7 @@ interface NodeStream {
   isChanged: boolean;
 }
 
-export function createOwnTasksOfNodes(drains: DrainTracker): OwnTasksOfNodes {
+export function createNodeTaskTracker(drains: DrainTracker): NodeTaskTracker {
   const streams = new Map<string, Set<NodeStream>>();
   let mark: Bookmark | undefined;
 

@@ -3,9 +3,9 @@ import { type NodeProperty, nodeValue } from '../../lib/placement/node-value.ts'
 import { spreadOf } from '../../lib/placement/placement.ts';
 import { createSiblingsOf } from '../../lib/services/sibling-tasks.ts';
 import type { DecisionContext, StoreView } from '../store/store.ts';
-import { checkFor, demandOf } from './filter.ts';
+import { demandOf, nodeCheckFor } from './filter.ts';
 import type { NodeRow } from './node-row.ts';
-import { countTasksOf, type NodeRows, withNodeRows, withWholeRows } from './node-rows.ts';
+import { countTasksOf, type NodeRows, withNodeRows, withRecomputedRows } from './node-rows.ts';
 import { FAILURE_WINDOW_MS } from './ranking.ts';
 import { occupyReplacing } from './replacement-rows.ts';
 import { candidatesOf } from './scheduling.ts';
@@ -15,33 +15,33 @@ export interface RebalancePlan {
   /** Tasks that should move, the most useful move first. */
   readonly tasks: readonly Task[];
   /** True when another node may accept a task after resources are released. */
-  readonly waitsForRoom: boolean;
+  readonly waitsForResources: boolean;
   /** The time at which a node with failures can be used again. */
-  readonly againAtMs?: number;
+  readonly retryAtMs?: number;
 }
 
 /**
  * Finds up to `limit` tasks that the scheduler would now place on a node with fewer tasks of the service. `running`
- * contains the identical tasks that may move. Each move considers the previous ones and makes the numbers more equal.
- * `isWhole` recomputes all rows.
+ * contains the tasks that may move, which all have the same specification. Each move takes the previous moves into
+ * account and makes the distribution more even. With `recomputesRows`, the rows of all nodes are computed from scratch.
  */
 export function planRebalance(
   view: StoreView,
   context: DecisionContext,
   running: readonly Task[],
   limit: number,
-  isWhole: boolean,
+  recomputesRows: boolean,
 ): RebalancePlan {
   const [first] = running;
   // With binpack, fewer tasks on a node are no improvement.
   if (first === undefined || first.spec.placement.strategy === 'binpack')
-    return { tasks: [], waitsForRoom: false };
+    return { tasks: [], waitsForResources: false };
   const siblingsOf = createSiblingsOf((serviceId) => view.tasksOfService(serviceId));
-  const run = isWhole ? withWholeRows : withNodeRows;
+  const run = recomputesRows ? withRecomputedRows : withNodeRows;
   return run(view, siblingsOf, (rows) => {
     countTasksOf(view, rows, siblingsOf, first.serviceId);
     const demand = demandOf(first, { view, table: rows, placed: () => [], rows: () => rows.byId.values() });
-    const group = { demand, refusalOf: checkFor(demand) };
+    const group = { demand, refusalOf: nodeCheckFor(demand) };
     const candidates = candidatesOf({ view, context, rows }, group, first);
     const spread = countSpread(rows, spreadOf(first.spec.placement));
     const tasks: Task[] = [];
@@ -63,7 +63,7 @@ export function planRebalance(
       demand.nanoCpus + demand.memoryBytes + demand.generic.length + demand.hostPorts.length > 0;
     return {
       tasks,
-      waitsForRoom: needsResources && spread.isUneven(rows),
+      waitsForResources: needsResources && spread.isUneven(rows),
       ...nextFailureExpiry(view, context, first),
     };
   });
@@ -77,7 +77,7 @@ function placeTask(rows: NodeRows, row: NodeRow, task: Task): void {
   occupyReplacing(row, task, []);
 }
 
-/** Returns the task to move to `to`, from the node with the most tasks; the newest of several. */
+/** Returns the task to move to `to`, from the node with the most tasks. Among equal tasks, returns the newest. */
 function bestMove(rows: NodeRows, spread: Spread, tasks: Iterable<Task>, to: NodeRow): Task | undefined {
   let best: { readonly task: Task; readonly counts: readonly number[] } | undefined;
   const countsByNode = new Map<string, readonly number[] | undefined>();
@@ -110,17 +110,17 @@ interface Spread {
 }
 
 function countSpread({ counted }: NodeRows, properties: readonly NodeProperty[]): Spread {
-  const numbers = new Map<string, number>();
+  const taskCounts = new Map<string, number>();
   const keysOf = ({ node }: NodeRow): readonly string[] => {
     const values = properties.map((property) => nodeValue(property, node) ?? '');
     return [...values.map((_, index) => JSON.stringify(values.slice(0, index + 1))), node.id];
   };
-  const numberOf = (key: string): number => numbers.get(key) ?? 0;
+  const countOf = (key: string): number => taskCounts.get(key) ?? 0;
   const count = (row: NodeRow, tasks: number): void => {
-    for (const key of keysOf(row)) numbers.set(key, numberOf(key) + tasks);
+    for (const key of keysOf(row)) taskCounts.set(key, countOf(key) + tasks);
   };
   for (const row of counted) count(row, row.taskCountOfService);
-  const countsAt = (row: NodeRow): readonly number[] => keysOf(row).map(numberOf);
+  const countsAt = (row: NodeRow): readonly number[] => keysOf(row).map(countOf);
   return {
     count,
     counts: countsAt,
@@ -128,7 +128,7 @@ function countSpread({ counted }: NodeRows, properties: readonly NodeProperty[])
       const target = keysOf(to);
       for (const [index, key] of keysOf(from).entries()) {
         const other = target[index] ?? '';
-        const difference = key === other ? 0 : numberOf(key) - 1 - numberOf(other);
+        const difference = key === other ? 0 : countOf(key) - 1 - countOf(other);
         if (difference !== 0) return difference > 0;
       }
       return false;
@@ -148,12 +148,12 @@ function nextFailureExpiry(
   view: StoreView,
   { nowMs }: DecisionContext,
   { serviceId }: Task,
-): { againAtMs?: number } {
-  let againAtMs = Number.POSITIVE_INFINITY;
+): { retryAtMs?: number } {
+  let retryAtMs = Number.POSITIVE_INFINITY;
   for (const { status, statusAppliedAtMs } of view.tasksOfService(serviceId)) {
     if (status.state !== 'FAILED' && status.state !== 'REJECTED') continue;
-    const forgivenAtMs = statusAppliedAtMs + FAILURE_WINDOW_MS + 1;
-    if (forgivenAtMs > nowMs) againAtMs = Math.min(againAtMs, forgivenAtMs);
+    const expiresAtMs = statusAppliedAtMs + FAILURE_WINDOW_MS + 1;
+    if (expiresAtMs > nowMs) retryAtMs = Math.min(retryAtMs, expiresAtMs);
   }
-  return Number.isFinite(againAtMs) ? { againAtMs } : {};
+  return Number.isFinite(retryAtMs) ? { retryAtMs } : {};
 }
