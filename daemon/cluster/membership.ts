@@ -31,7 +31,7 @@ import {
   newNodeSecrets,
   openNodeSecrets,
 } from '../identity/node-secrets.ts';
-import { activate, raftAddressOf } from './activation.ts';
+import { activate, raftAddressOf, takesPart } from './activation.ts';
 import { advertiseAddress, ownAddresses, splitHostPort } from './addresses.ts';
 import { workerFolder } from './agent-role.ts';
 import { forceNewCluster } from './force-new-cluster.ts';
@@ -178,6 +178,13 @@ async function leave(context: MembershipContext, force: boolean): Promise<void> 
   if (context.isLocked) return leaveLocked(context, force);
   if (active === null) {
     throw new SkepError('FAILED_PRECONDITION', 'this node is not part of a swarm');
+  }
+  if (active.manager === null && takesPart(active.state) && !force) {
+    throw new SkepError(
+      'FAILED_PRECONDITION',
+      'this node may have the only copy of the cluster state, but its manager is not running',
+      { help: 'see the reason with skep info, or use --force to leave anyway and delete this copy' },
+    );
   }
   const managers = active.manager === null ? 0 : countManagers(active);
   if (managers > 0 && !force) throw managerLeaveError(managers);

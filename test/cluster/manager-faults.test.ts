@@ -3,7 +3,7 @@ import { after, before, describe, it } from 'node:test';
 
 import { breakHost, FAULTS, type Fault, mendHost } from './manager-faults.ts';
 import { randomNumbers, startingSeed } from './random-numbers.ts';
-import { bringUp, pause, skip, type TestCluster } from './test-cluster.ts';
+import { bringUp, eventually, pause, requireSkep, skep, skip, type TestCluster } from './test-cluster.ts';
 import { createWriteLedger } from './write-ledger.ts';
 import { awaitAcknowledged, keepWriting, newTally, pick, type Random } from './writers.ts';
 
@@ -76,5 +76,39 @@ describe('a minority of failing managers', { skip, timeout: DURATION_MS + 240_00
     assert.ok(ledger.acknowledgedCount() > 0);
 
     await awaitAcknowledged(cluster, cluster.hosts, ledger);
+  });
+});
+
+describe('the only manager, with a full disk', { skip }, () => {
+  let cluster: TestCluster;
+
+  before(async () => {
+    cluster = await bringUp('full', { managers: 1, workers: 0, dataLimitBytes: DATA_LIMIT_BYTES });
+  });
+
+  after(() => cluster?.close());
+
+  it('does not leave without --force, and keeps the state of the swarm', async () => {
+    await requireSkep(cluster, 'h1', 'network', 'create', '--driver', 'overlay', 'kept');
+    await breakHost(cluster, 'h1', 'full disk');
+    let attempt = 0;
+    await eventually('swarm leave meets a manager that is not running', async () => {
+      await skep(
+        cluster,
+        'h1',
+        'node',
+        'update',
+        '--label-add',
+        `a=${String(attempt++).repeat(4_000)}`,
+        'h1',
+      );
+      const { exitCode, stderr } = await skep(cluster, 'h1', 'swarm', 'leave');
+      return exitCode === 0 || /its manager is not running/.test(stderr) ? '' : stderr;
+    });
+    await mendHost(cluster, 'h1', 'full disk');
+    await eventually('the manager runs again', async () => {
+      const { stdout, stderr } = await skep(cluster, 'h1', 'network', 'ls');
+      return stdout.includes('kept') ? '' : stdout + stderr;
+    });
   });
 });
