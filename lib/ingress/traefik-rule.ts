@@ -131,6 +131,7 @@ class RuleReader {
 
   #operand(depth: number): readonly Match[] {
     if (this.#take('!')) {
+      while (this.#take('!'));
       this.#operand(depth);
       return this.#unsupported('"!" is not supported');
     }

@@ -43,6 +43,7 @@ describe('a Traefik rule', () => {
     ['Host:a.test', /syntax/],
     ['Host(`a.test`) && Method(`GET`)', /Method is not supported/],
     ['!Host(`a.test`)', /"!" is not supported/],
+    [`${'!'.repeat(50_000)}Host(\`a.test\`)`, /"!" is not supported/],
     ['HostRegexp(`a{any:.*}`)', /only patterns/],
     ['HostRegexp(`^.+\\.a\\.test$`)', /only patterns/],
     ['Path(`/{id:[0-9]+}`)', /patterns in paths/],
