@@ -1,4 +1,5 @@
 import { hasReached, isTerminal, type Network } from '../../lib/domain/objects.ts';
+import { ingressOf } from '../../lib/ingress/ingress.ts';
 import { shortList } from '../../lib/lists.ts';
 import type { StoreView } from './store.ts';
 
@@ -10,7 +11,9 @@ export function* networkUsers(view: StoreView, network: Network): Generator<stri
   for (const { spec } of view.services.values()) {
     const isAttached = spec.task.networks.some(({ target }) => target === network.id);
     const isPublished =
-      network.spec.ingress && spec.endpoint.ports.some(({ publishMode }) => publishMode === 'ingress');
+      network.spec.ingress &&
+      (spec.endpoint.ports.some(({ publishMode }) => publishMode === 'ingress') ||
+        ingressOf(spec) !== undefined);
     if (isAttached || isPublished) yield `service "${spec.name}"`;
   }
   for (const task of view.tasksOfNetwork(network.id)) {

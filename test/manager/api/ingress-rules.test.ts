@@ -296,3 +296,11 @@ describe('the domains of a stack', () => {
     assert.deepEqual(seen, [undefined, true, true, undefined, undefined]);
   });
 });
+
+describe('the ingress network', () => {
+  it('is not removed while a service without tasks has a domain', async () => {
+    const { api, store } = await openReady(service('docs', { ingress: ingress(['docs.test']) }));
+    const remove = () => api.removeNetwork({ reference: 'ingress' });
+    await assertRefused(store, remove, 'FAILED_PRECONDITION', /in use by service "docs"/);
+  });
+});
