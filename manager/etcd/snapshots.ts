@@ -50,13 +50,14 @@ export function createSnapshots(options: SnapshotsOptions): Snapshots {
     return reference.index;
   };
   const writeNext = (leaderTerm: LeaderTerm): Promise<number> => {
-    writing = (writing ?? Promise.resolve(0))
+    const next = (writing ?? Promise.resolve(0))
       .catch(() => 0)
       .then(() => write(leaderTerm))
       .finally(() => {
-        writing = undefined;
+        if (writing === next) writing = undefined;
       });
-    return writing;
+    writing = next;
+    return next;
   };
 
   return {
