@@ -26,7 +26,7 @@ describe('a kernel that is too old', { skip }, () => {
     const before = run('sh', '-c', LIST_SYSTEM_STATE);
     const { status, stdout, stderr } = run(skepProgram('skepd'));
     assert.equal(status, 1);
-    assert.match(stderr, /^skepd: the kernel 5\.\S+ is older than 5\.12, and cannot mount .*Debian 12.*\n$/);
+    assert.match(stderr, /^skepd: the kernel 5\.\S+ is older than 5\.12 and cannot mount .*Debian 12.*\n$/);
     assert.equal(stdout, '');
     assert.deepEqual(run('sh', '-c', LIST_SYSTEM_STATE), before);
     assert.equal(existsSync('/var/lib/skep'), false);
@@ -36,7 +36,7 @@ describe('a kernel that is too old', { skip }, () => {
     const before = run('sh', '-c', LIST_SYSTEM_STATE);
     const { status, stdout } = run(skepProgram('skep'), 'system', 'check');
     assert.equal(status, 1);
-    assert.match(stdout, /^fails +kernel +5\.\S+ is older than 5\.12, and cannot mount .*\n +→ upgrade to /m);
+    assert.match(stdout, /^fails +kernel +5\.\S+ is older than 5\.12 and cannot mount .*\n +→ upgrade to /m);
     assert.match(stdout, /^fine +overlay +the kernel has it$/m);
     assert.deepEqual(run('sh', '-c', LIST_SYSTEM_STATE), before);
   });

@@ -70,7 +70,7 @@ describe('the nft of Debian 11', { skip }, () => {
     const skepd = join(projectRoot(), 'bin', 'skepd');
     const { status, stderr } = run(skepd, '--data-root', data, '--run-root', sockets);
     assert.equal(status, 1);
-    assert.match(stderr, /^skepd: nft 0\.9\.8 is older than 1\.0\.2, and refuses .*Debian 12.*\n$/);
+    assert.match(stderr, /^skepd: nft 0\.9\.8 is older than 1\.0\.2 and rejects .*Debian 12.*\n$/);
   });
 
   it('is reported by `skep system check`, with the consequences', () => {
