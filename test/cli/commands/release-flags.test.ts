@@ -95,7 +95,7 @@ describe('a canary update in inspect --pretty', () => {
       const release: Release = {
         ...{ state: 'watching', sinceMs: 0, startedAtMs: 0, newVersion: 2, step: 0, share: 10 },
         policy: { kind: 'canary', steps: [10] },
-        numbers: { requests, errors: 0, slow: 0, latencyMs: 5 },
+        numbers: { requests, errors: 0, slow: 0, latencyMs: 5, sinceMs: 0, untilMs: 1 },
       };
       return formatServicePretty(sampleService({}, { release }), 0);
     };
