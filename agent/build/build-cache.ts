@@ -13,7 +13,7 @@ import {
   recordsToDrop,
 } from './core/cache-plan.ts';
 
-/** Maximum number of notes about contexts and sources; each is a small file. */
+/** Maximum number of notes: small files with cached facts about a build context or another source of files. */
 const MAX_NOTES = 200;
 const MAX_NOTE_BYTES = 64 * 2 ** 20;
 
@@ -28,15 +28,15 @@ export interface BuildCache {
   find(key: string, layers: readonly string[]): CacheRecord | null;
   add(record: CacheRecord): Promise<void>;
   use(key: string): void;
-  /** Writes the times of use to disk. */
+  /** Writes the last-used times of the records to disk. */
   flush(): Promise<void>;
   /** Returns the facts that `addNote` stored about a context or a source; null when there are none. */
   note(subject: string): Promise<unknown>;
   addNote(subject: string, value: unknown): Promise<void>;
   records(): readonly CacheRecord[];
-  /** Removes images of steps without a record. Stops when `isIdle` returns false, because a build may write one. */
+  /** Removes step images that have no record, but only while `isIdle`: a running build may yet write the record. */
   sweep(isIdle: () => boolean): Promise<void>;
-  /** Removes records beyond the limits or last used before `untilMs`; `all` with 0 removes everything. */
+  /** Removes records over the limits or last used before `untilMs`; every record if `all` and `untilMs` is 0. */
   prune(all: boolean, untilMs: number): Promise<PrunedCache>;
 }
 
@@ -63,7 +63,7 @@ async function readRecords(folder: string): Promise<Map<string, CacheRecord>> {
   return records;
 }
 
-/** Writes without a sync: a lost or torn record only repeats a step. Builds may write the same record at once. */
+/** Writes without fsync: a lost or torn record only repeats a step. Several builds may write one record at once. */
 async function writeRecord(path: string, value: unknown): Promise<void> {
   const temporary = `${path}.${randomBytes(4).toString('hex')}.new`;
   await replaceFile(path, JSON.stringify(value), { temporary, durably: false });
@@ -89,7 +89,7 @@ export async function openBuildCache(options: BuildCacheOptions): Promise<BuildC
   const noteFolder = join(options.folder, 'notes');
   for (const path of [recordFolder, noteFolder]) await mkdir(path, { recursive: true, mode: 0o700 });
   const records = await readRecords(recordFolder);
-  const used = new Set<string>();
+  const recentlyUsedKeys = new Set<string>();
   const pathOf = (key: string): string => join(recordFolder, `${hexOf(key)}.json`);
   const notePath = (subject: string): string =>
     join(noteFolder, `${createHash('sha256').update(subject).digest('hex')}.json`);
@@ -105,7 +105,7 @@ export async function openBuildCache(options: BuildCacheOptions): Promise<BuildC
       await images.remove(imageId, { force: true, inUse: () => false });
     } catch (thrown) {
       if (thrown instanceof SkepError && thrown.code === 'NOT_FOUND') return true;
-      // A running build uses it.
+      // A running build uses the image.
       log('info', 'A cached build step is still in use.', {
         imageId,
         error: ensureError(thrown).message,
@@ -154,11 +154,11 @@ export async function openBuildCache(options: BuildCacheOptions): Promise<BuildC
       const record = records.get(key);
       if (record === undefined) return;
       records.set(key, { ...record, lastUsedAtMs: nowMs() });
-      used.add(key);
+      recentlyUsedKeys.add(key);
     },
     async flush() {
-      for (const key of [...used]) {
-        used.delete(key);
+      for (const key of [...recentlyUsedKeys]) {
+        recentlyUsedKeys.delete(key);
         const record = records.get(key);
         if (record !== undefined) await writeRecord(pathOf(key), record);
       }

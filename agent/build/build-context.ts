@@ -17,13 +17,13 @@ const HASHES_AT_ONCE = 8;
 const READ_BYTES = 1 << 20;
 const EMPTY_TAR = new Uint8Array(1_024);
 
-/** The build context. Its archive is unpacked, or even requested, only when a step needs it. */
+/** The build context. Its archive is requested from the client and unpacked only when a step needs the files. */
 export interface BuildContext {
   entries(): Promise<readonly SourceEntry[]>;
   folder(): Promise<string>;
   /** Returns the `<sha256>` of each file's content, in order. */
   digests(files: readonly SourceEntry[]): Promise<readonly string[]>;
-  /** Saves what is known about the context for the next build. */
+  /** Caches the file list and the digests for the next build. */
   remember(): Promise<void>;
 }
 
@@ -97,7 +97,7 @@ interface KnownContext {
 const archiveSubject = (hash: string): string => `context ${hash}`;
 const keySubject = (key: string): string => `archive of ${key}`;
 
-/** Returns the cached facts about the archive. Reads the archive first unless the cache knows its `key`. */
+/** Returns the archive's hash and cached note. Reads the archive only if the cache does not know its `key`. */
 async function identify(
   key: string,
   read: () => Promise<string>,
@@ -114,9 +114,9 @@ async function identify(
 }
 
 /**
- * Receives a context: a tar archive, compressed or not, or nothing. `work` is an empty folder. The archive is only
- * unpacked for a step that needs its files, or for facts that the cache does not have. If the cache knows its `key`
- * (empty = none), the archive is not even read before that; throws CONFLICT if its content has changed.
+ * Receives a context: a tar archive, which may be compressed or empty. `work` is an empty folder. The archive is
+ * unpacked only when a step needs its files, or a file list or digest that is not cached. If the cache knows `key`
+ * (empty = none), even reading the archive waits until then, and throws CONFLICT if the content has changed.
  */
 export async function receiveContext(
   source: AsyncIterable<Uint8Array>,
@@ -138,7 +138,7 @@ export async function receiveContext(
       });
     }
     await mkdir(root, { mode: 0o755 });
-    // The sender reports the end of a context, because Docker's client sometimes omits the end marker.
+    // `open-end` accepts an archive without an end marker, which Docker's client sometimes omits.
     const args = ['--folder', root, 'place', '/', 'keep', 'open-end'];
     await fileHelper.write(args, 'unpack the context', createReadStream(archive), signal);
     await rm(archive);

@@ -37,9 +37,9 @@ export interface BuildDependencies extends Seams {
   readonly supplyImage: (reference: string, options: SupplyOptions) => Promise<Image>;
   readonly registrySettings: RegistrySettings;
   readonly unpackBinaryPath: string;
-  /** Absolute path of the builder's folder for work, cache and cache mounts. */
+  /** Absolute path of the folder for temporary files, the step cache and cache mounts. */
   readonly folder: string;
-  /** Absolute path in memory for the secrets of a running step. */
+  /** Absolute path of an in-memory folder for the secrets of a running step. */
   readonly secretFolder: string;
 }
 
@@ -48,7 +48,6 @@ export interface BuilderTools {
   readonly cache: BuildCache;
   readonly cacheMounts: CacheMounts;
   readonly runSlots: Slots;
-  /** Used in overlays that need an empty folder. */
   readonly emptyFolder: string;
 }
 
@@ -58,15 +57,15 @@ export interface BuildSession extends BuildDependencies, BuilderTools {
   readonly context: BuildContext;
   readonly remotes: RemoteFiles;
   readonly reporter: StepReporter;
-  /** Empty at first, removed at the end. */
+  /** The build's temporary folder, which is removed at the end. */
   readonly work: string;
-  /** Seconds since 1970; null = not set. */
+  /** SOURCE_DATE_EPOCH, in seconds since 1970; null = not set. */
   readonly epoch: number | null;
   readonly platform: string;
   readonly signal: AbortSignal;
-  /** Returns an image that a step names; it is protected until the end of the build. */
+  /** Returns an image that a step refers to, and protects it from removal until the build ends. */
   image(reference: string, platform: string, onProgress: (progress: ImageProgress) => void): Promise<Image>;
-  /** Protects an image until the end of the build. */
+  /** Protects an image from removal until the build ends. */
   hold(imageId: string): void;
 }
 

@@ -27,15 +27,15 @@ import { openRemoteFiles } from './remote-files.ts';
 import { buildStages } from './stages.ts';
 import { createStepReporter, type Emit } from './step-reporter.ts';
 
-/** Maximum number of build programs on this node; compilers use several processors each. */
+/** Maximum number of concurrent RUN steps on this node; a compiler can use several processors. */
 const MAX_RUNS_AT_ONCE = 2;
 const MAX_BUILDS = 8;
 
 export interface Builder {
   /**
-   * Builds an image from a Dockerfile and a context (a tar archive, compressed or not), which is not read if the facts
-   * for the header's `contextKey` suffice. Throws INVALID_ARGUMENT with file, line and column; FAILED_PRECONDITION with
-   * the failed instruction; CANCELLED by `signal`.
+   * Builds an image from a Dockerfile and a context (a tar archive, compressed or not). The context is not read if the
+   * data cached for the header's `contextKey` is enough. Throws INVALID_ARGUMENT with file, line and column;
+   * FAILED_PRECONDITION with the failed instruction; CANCELLED when `signal` aborts.
    */
   build(
     header: BuildHeader,
@@ -43,7 +43,7 @@ export interface Builder {
     emit: Emit,
     signal: AbortSignal,
   ): Promise<Image>;
-  /** Removes cached steps beyond the limits or last used before `untilMs`; `all` with 0 clears all caches. */
+  /** Removes cached steps over the limits or last used before `untilMs`; all caches if `all` and `untilMs` is 0. */
   prune(all: boolean, untilMs: number): Promise<PrunedCache>;
   readonly usage: () => { readonly bytes: number; readonly entries: number };
   readonly cachedSteps: BuildCache['records'];
@@ -209,7 +209,7 @@ async function runBuild(
   }
 }
 
-/** Removes containers and files of builds that a killed daemon left. */
+/** Removes the build containers and files that a killed daemon left behind. */
 async function clearLeftovers({ executor, clock, folder, secretFolder }: BuildDependencies): Promise<void> {
   for (const { id } of await executor.list()) {
     if (isBuildContainerId(id)) await clearContainer(executor, clock, id);
@@ -238,7 +238,7 @@ function usageOf(cache: BuildCache): { readonly bytes: number; readonly entries:
   return { bytes: records.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0), entries: records.length };
 }
 
-/** Opens the builder of a node and removes what an earlier one left. */
+/** Opens the builder of a node and removes the leftovers of earlier builds. */
 export async function createBuilder(dependencies: BuildDependencies): Promise<Builder> {
   const { log, folder } = dependencies;
   await clearLeftovers(dependencies);
@@ -293,7 +293,7 @@ interface ContextDockerfile {
   readonly context: BuildContext;
 }
 
-/** Links cannot lead out of the context. */
+/** Reads a text file of the context; null if it is missing. Symbolic links cannot lead out of the context. */
 async function readContextFile(
   context: BuildContext,
   tree: ReadonlyMap<string, SourceEntry>,
@@ -329,8 +329,8 @@ function withoutFiles(context: BuildContext, paths: readonly string[]): BuildCon
 }
 
 /**
- * Reads the Dockerfile at a path of the context; as in Docker, `dockerfile` also works. Removes it and `.dockerignore`
- * from the context if that file excludes them; the client already left out other excluded files. Throws NOT_FOUND.
+ * Reads the Dockerfile at a path of the context; as in Docker, `dockerfile` also works. If `.dockerignore` excludes the
+ * Dockerfile or itself, removes that file from the context; the client omits other excluded files. Throws NOT_FOUND.
  */
 async function readContextDockerfile(
   context: BuildContext,

@@ -10,18 +10,18 @@ export interface HistoryLine {
 }
 
 export interface BuiltImage extends Omit<ImageDocument, 'comment'> {
-  /** The base image, whose history comes first; null for `scratch`. */
+  /** The configuration document of the base image, whose history comes first; null for `scratch`. */
   readonly base: Uint8Array | null;
   readonly history: readonly HistoryLine[];
 }
 
-function created(timeMs: number | null): { readonly created?: string } {
+function createdField(timeMs: number | null): { readonly created?: string } {
   return timeMs === null ? {} : { created: new Date(timeMs).toISOString() };
 }
 
 function historyRecord({ createdAtMs, createdBy, isEmpty }: HistoryLine): JsonRecord {
   return {
-    ...created(createdAtMs),
+    ...createdField(createdAtMs),
     created_by: createdBy,
     ...(isEmpty ? { empty_layer: true } : {}),
   };
@@ -45,16 +45,16 @@ export function builtDocument(image: BuiltImage): Uint8Array {
       { help: 'combine several RUN instructions into one' },
     );
   }
-  const before = image.base === null ? {} : asRecord(parseJson(image.base, 'the base'), 'the base');
-  const history = Array.isArray(before.history) ? before.history : [];
-  const author = image.author || (typeof before.author === 'string' ? before.author : '');
+  const baseDocument = image.base === null ? {} : asRecord(parseJson(image.base, 'the base'), 'the base');
+  const history = Array.isArray(baseDocument.history) ? baseDocument.history : [];
+  const author = image.author || (typeof baseDocument.author === 'string' ? baseDocument.author : '');
   const document = {
-    ...created(image.createdAtMs),
+    ...createdField(image.createdAtMs),
     ...(author === '' ? {} : { author }),
     architecture: image.architecture,
     ...(image.variant === '' ? {} : { variant: image.variant }),
     os: image.os,
-    ...(typeof before['os.version'] === 'string' ? { 'os.version': before['os.version'] } : {}),
+    ...(typeof baseDocument['os.version'] === 'string' ? { 'os.version': baseDocument['os.version'] } : {}),
     config: configRecord(image.config),
     rootfs: { type: 'layers', diff_ids: image.layers },
     history: [...history, ...image.history.map(historyRecord)],

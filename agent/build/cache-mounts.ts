@@ -5,7 +5,7 @@ import { createSlots, type Slots } from '../../platform/slots.ts';
 
 type Sharing = 'shared' | 'private' | 'locked';
 
-/** Fills a new cache mount. A mount of a killed build is not used. */
+/** Fills a new cache mount. If the build is killed meanwhile, the partly filled folder is discarded. */
 export type FillCache = (folder: string) => Promise<void>;
 
 /** The folders of RUN --mount=type=cache, which are kept between builds. */

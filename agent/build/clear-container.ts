@@ -2,8 +2,8 @@ import { SkepError } from '../../lib/errors.ts';
 import type { Clock } from '../../lib/seams.ts';
 import type { ContainerState, Executor } from '../executor/executor.ts';
 
-/** Enough for all processes to end on a machine under load. */
-const MAX_END_MS = 30_000;
+/** How long to wait for a killed container to exit; long enough for a machine under load. */
+const EXIT_TIMEOUT_MS = 30_000;
 
 /** Kills a container if it is running, and removes it. Throws DEADLINE_EXCEEDED when it does not end. */
 export async function clearContainer(executor: Executor, clock: Clock, id: string): Promise<void> {
@@ -16,7 +16,7 @@ export async function clearContainer(executor: Executor, clock: Clock, id: strin
     if (hasEnded(state)) wake();
   });
   let timedOut = false;
-  const cancel = clock.schedule(MAX_END_MS, () => {
+  const cancel = clock.schedule(EXIT_TIMEOUT_MS, () => {
     timedOut = true;
     wake();
   });
@@ -27,7 +27,7 @@ export async function clearContainer(executor: Executor, clock: Clock, id: strin
     if (timedOut) {
       throw new SkepError(
         'DEADLINE_EXCEEDED',
-        `the build container ${id} was killed, but did not end within ${MAX_END_MS / 1_000} seconds`,
+        `the build container ${id} was killed, but did not end within ${EXIT_TIMEOUT_MS / 1_000} seconds`,
       );
     }
     await executor.remove(id);

@@ -28,7 +28,7 @@ export type FolderAction = Extract<BuildAction, { kind: 'folder' }>;
 /** The stage that receives the files of a step. */
 interface Target {
   readonly session: BuildSession;
-  /** The folders of the stage so far, lowest first. */
+  /** The layer folders of the stage so far, lowest first. */
   readonly layers: readonly string[];
   readonly folder: StepFolder;
 }
@@ -93,7 +93,7 @@ async function folderExists(target: Target, path: string): Promise<boolean> {
     const { mode } = JSON.parse((await read('stat', path)).toString());
     const type = mode & constants.S_IFMT;
     if (type !== constants.S_IFLNK) return type === constants.S_IFDIR;
-    // The first character of the list is the type of the link's target.
+    // The path is a link. The first character of the listing is the file type of its target.
     return (await read('list', pathArgument(`${path}/.`), 'follow')).toString('latin1', 0, 1) === 'd';
   } catch (thrown) {
     if (thrown instanceof SkepError && thrown.code === 'NOT_FOUND') return false;
@@ -135,14 +135,14 @@ async function unpackArchives(
   owner: Owner,
 ): Promise<readonly SourceMatch[]> {
   const context = await target.session.context.folder();
-  const others: SourceMatch[] = [];
+  const plainFiles: SourceMatch[] = [];
   for (const match of matches) {
     const [entry] = match.entries;
     const path = entry?.kind === 'file' ? encodeNames(join(context, entry.realPath)) : null;
-    if (path === null || !(await isArchive(target, path, match.path))) others.push(match);
+    if (path === null || !(await isArchive(target, path, match.path))) plainFiles.push(match);
     else await unpackArchive(target, action, path, owner);
   }
-  return others;
+  return plainFiles;
 }
 
 async function putBatch(
@@ -201,8 +201,8 @@ async function putRemote(
   }
   const source = folderSource(session, folder, shownAddress(remote.address));
   const found = await source.matches([remote.folder], false);
-  const kept = remote.keepsGitFolder ? found : found.map((match) => withoutIgnored(match, GIT_FOLDERS));
-  await putMatches(target, view, kept, destination, options, selection);
+  const selected = remote.keepsGitFolder ? found : found.map((match) => withoutIgnored(match, GIT_FOLDERS));
+  await putMatches(target, view, selected, destination, options, selection);
 }
 
 async function putInline(

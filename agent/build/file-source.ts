@@ -11,24 +11,24 @@ import { followPath, parseListing, type SourceEntry, type SourceMatch, subtree }
 /** A source of files for COPY, ADD and mounts: the context, a stage or an image. */
 export interface FileSource {
   view(): Promise<FileView>;
-  /** Returns the files for the patterns; `isDeep` as for `--parents`. Throws NOT_FOUND for a missing plain path. */
+  /** Returns the matching files. `isDeep` is true for `--parents`. Throws NOT_FOUND if a literal path is missing. */
   matches(patterns: readonly string[], isDeep: boolean): Promise<readonly SourceMatch[]>;
   /** Returns a digest of the matching files, without their times. */
   digest(patterns: readonly string[], filter: CopyFilter): Promise<string>;
 }
 
-function plain(pattern: string): string {
+function normalizePattern(pattern: string): string {
   return pattern
     .split('/')
     .filter((name) => name !== '' && name !== '.')
     .join('/');
 }
 
-/** Keeps as many path elements as the pattern has before `/./`. */
-function withPivot(match: SourceMatch, written: string): SourceMatch {
-  const before = written.indexOf('/./');
+/** Sets the pivot of a match: as many leading path elements as the pattern has before `/./`. */
+function withPivot(match: SourceMatch, rawPattern: string): SourceMatch {
+  const before = rawPattern.indexOf('/./');
   if (before < 0) return match;
-  const count = plain(written.slice(0, before)).split('/').length;
+  const count = normalizePattern(rawPattern.slice(0, before)).split('/').length;
   return { ...match, pivot: match.path.split('/').slice(0, count).join('/') };
 }
 
@@ -65,15 +65,15 @@ function matchAll(
   where: string,
 ): readonly SourceMatch[] {
   const tree = new Map(entries.map((entry) => [entry.path, entry]));
-  return patterns.flatMap((written) => {
-    const pattern = plain(written);
+  return patterns.flatMap((rawPattern) => {
+    const pattern = normalizePattern(rawPattern);
     const found = matchEntries(entries, tree, pattern, isDeep);
     if (found.length === 0 && !hasWildcards(pattern)) throw notFound(pattern, where);
-    return isDeep ? found.map((match) => withPivot(match, written)) : found;
+    return isDeep ? found.map((match) => withPivot(match, rawPattern)) : found;
   });
 }
 
-/** Returns the files in a folder of the node; `name` is for errors. */
+/** Returns the files in a folder of the node; `name` is used in error messages. */
 export function folderSource(
   { fileHelper, signal }: Pick<BuildSession, 'fileHelper' | 'signal'>,
   folder: string,
@@ -99,9 +99,9 @@ export function contextSource({ context }: Pick<BuildSession, 'context'>): FileS
       const found = await matches(patterns, filter.keepsParents);
       const described = await Promise.all(
         found.map(async (match) => {
-          const kept = keptEntries(match, filter);
-          const contents = await context.digests(kept.filter(({ kind }) => kind === 'file'));
-          const rows = kept.map((entry) => [entry.path, entry.kind, entry.mode, entry.target]);
+          const included = keptEntries(match, filter);
+          const contents = await context.digests(included.filter(({ kind }) => kind === 'file'));
+          const rows = included.map((entry) => [entry.path, entry.kind, entry.mode, entry.target]);
           return [match.path, rows, contents];
         }),
       );
@@ -111,13 +111,13 @@ export function contextSource({ context }: Pick<BuildSession, 'context'>): FileS
 }
 
 /** Returns the path elements before the first wildcard. */
-function plainPrefix(pattern: string): string {
+function literalPrefix(pattern: string): string {
   const names = pattern.split('/');
   const first = names.findIndex(hasWildcards);
   return names.slice(0, Math.max(0, first)).join('/');
 }
 
-/** Returns the files of a stage or an image, whose `layers` are digests and `folders` their paths. */
+/** Returns the files of a stage or an image. `layers` are its layer digests, and `folders` the unpacked layers. */
 export function layersSource(
   session: Pick<BuildSession, 'fileHelper' | 'cache' | 'emptyFolder' | 'signal'>,
   name: string,
@@ -134,7 +134,7 @@ export function layersSource(
     );
   const matchOne = async (pattern: string, isDeep: boolean): Promise<readonly SourceMatch[]> => {
     if (!hasWildcards(pattern)) return [{ path: pattern, entries: await list(pattern) }];
-    const entries = await list(plainPrefix(pattern)).catch((thrown: unknown) => {
+    const entries = await list(literalPrefix(pattern)).catch((thrown: unknown) => {
       if (thrown instanceof SkepError && thrown.code === 'NOT_FOUND') return [];
       throw thrown;
     });
@@ -155,11 +155,11 @@ export function layersSource(
   };
   const matches: FileSource['matches'] = async (patterns, isDeep) => {
     const found: SourceMatch[] = [];
-    for (const written of patterns) {
-      const pattern = plain(written);
+    for (const rawPattern of patterns) {
+      const pattern = normalizePattern(rawPattern);
       try {
         const matching = await matchOne(pattern, isDeep);
-        found.push(...(isDeep ? matching.map((match) => withPivot(match, written)) : matching));
+        found.push(...(isDeep ? matching.map((match) => withPivot(match, rawPattern)) : matching));
       } catch (thrown) {
         const isMissing = thrown instanceof SkepError && thrown.code === 'NOT_FOUND';
         throw isMissing ? notFound(pattern, name) : ensureError(thrown);
@@ -169,17 +169,17 @@ export function layersSource(
   };
   const computeDigest: FileSource['digest'] = async (patterns, filter) => {
     const found = await matches(patterns, filter.keepsParents);
-    const kept = found.flatMap((match) => keptEntries(match, filter));
+    const included = found.flatMap((match) => keptEntries(match, filter));
     const foundPaths = new Set(found.map(({ path }) => path));
-    const gathered = kept.map((source) => ({
+    const gathered = included.map((source) => ({
       source,
       name: source.path === '' ? '.' : source.path,
       follows: foundPaths.has(source.path),
     }));
     const hash = createHash('sha256').update(JSON.stringify([...foundPaths]));
-    const what = `read from ${name}`;
+    const operation = `read from ${name}`;
     const list = gatherList(gathered);
-    for await (const piece of fileHelper.read([...args(), 'gather', 'timeless'], what, signal, list))
+    for await (const piece of fileHelper.read([...args(), 'gather', 'timeless'], operation, signal, list))
       hash.update(piece);
     return hash.digest('hex');
   };
@@ -188,7 +188,7 @@ export function layersSource(
     matches,
     async digest(patterns, filter) {
       const { exclude, keepsParents } = filter;
-      // The notes of earlier releases are wrong for these options, so the subject must differ.
+      // Earlier releases cached wrong digests for `--exclude` and `--parents`, so these need a new cache key.
       const options = exclude.rules.length > 0 || keepsParents ? [keepsParents] : [];
       // Layers never change, so the result can be cached forever.
       const subject = `source ${JSON.stringify([layers, patterns, exclude, ...options])}`;
@@ -207,7 +207,7 @@ export type FileView =
   | { readonly kind: 'layers'; readonly folders: readonly string[] };
 
 /** `emptyFolder` is the mount point for reading. */
-interface ViewPlaces {
+interface ViewFolders {
   readonly emptyFolder: string;
 }
 
@@ -219,7 +219,7 @@ function overlayText(layers: readonly string[], writable: string) {
 }
 
 /** Returns the native helper's arguments (look.h) for read-only access. */
-export function readArguments(view: FileView, { emptyFolder }: ViewPlaces): readonly string[] {
+export function readArguments(view: FileView, { emptyFolder }: ViewFolders): readonly string[] {
   if (view.kind === 'folder') return ['--folder', view.path];
   const [lowest = emptyFolder, ...more] = view.folders;
   // overlayfs does not accept a single read-only folder.
@@ -233,7 +233,7 @@ export function readArguments(view: FileView, { emptyFolder }: ViewPlaces): read
 export function writeArguments(
   folders: readonly string[],
   writable: string,
-  { emptyFolder }: ViewPlaces,
+  { emptyFolder }: ViewFolders,
 ): readonly string[] {
   const { text, layersFolder } = overlayText(folders.length > 0 ? folders : [emptyFolder], writable);
   return ['--stopped', text, layersFolder, emptyFolder, 'rw', '0'];

@@ -41,7 +41,7 @@ async function writeLayer(
   return { tar, diffId: `sha256:${hash.digest('hex')}`, sizeBytes };
 }
 
-/** Stores the changes of a step as a layer, without `mountPoints` that are still empty: the builder created them. */
+/** Stores the changes of a step as a layer. Omits `mountPoints` that are still empty, which the builder created. */
 export async function keepLayer(
   session: BuildSession,
   before: StageFiles,

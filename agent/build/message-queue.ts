@@ -1,10 +1,10 @@
 const MAX_WAITING = 64;
 
 export interface MessageQueue<Message> {
-  /** Always accepts the message; resolves once there is room for another. */
+  /** Always accepts the message; resolves once the queue is no longer full. */
   push(message: Message): Promise<void>;
   end(): void;
-  /** For one reader. */
+  /** Only one reader may call this. */
   read(): AsyncGenerator<Message>;
 }
 

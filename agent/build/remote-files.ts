@@ -56,14 +56,14 @@ function openFile(
   const { cache } = dependencies;
   const path = join(folder, FETCHED_FILE);
   const subject = `file at ${source.address}`;
-  const download = async (known: RemoteNote | null): Promise<string> => {
-    const note = await downloadFile(source.address, path, known, { ...dependencies, transport });
+  const download = async (cachedNote: RemoteNote | null): Promise<string> => {
+    const note = await downloadFile(source.address, path, cachedNote, { ...dependencies, transport });
     if (note.tag !== '') await cache.addNote(subject, note);
     if (source.checksum === '' || source.checksum === note.digest) return note.digest;
     const address = shownAddress(source.address);
     throw new SkepError(
       'CONFLICT',
-      `the file at ${address} has ${note.digest}, expected ${source.checksum}`,
+      `the file at ${address} has checksum ${note.digest}, expected ${source.checksum}`,
       { help: CHECKSUM_HELP },
     );
   };
@@ -127,7 +127,7 @@ export function openRemoteFiles(dependencies: RemoteFilesDependencies): RemoteFi
   };
 }
 
-/** Limit of a git command; large repositories take minutes. */
+/** The timeout of a git command; fetching a large repository takes minutes. */
 const GIT_TIMEOUT_MS = 1_800_000;
 const MAX_REASON_CHARACTERS = 4_096;
 const MAX_LISTING_CHARACTERS = 1 << 20;
@@ -169,7 +169,7 @@ async function runGit(
   folder: string,
   args: readonly string[],
 ): Promise<string> {
-  // The shell sets the umask, because that of the daemon would change the modes of the files.
+  // The shell resets the umask, because the daemon's umask would change the file modes.
   const { code, signal, stdout, stderr } = await runToEnd(
     'sh',
     ['-c', 'umask 022 && exec git "$@"', 'git', ...args],
@@ -183,7 +183,7 @@ async function runGit(
   );
   if (code === 0) return stdout;
   if (code === 127) {
-    const help = 'install it there, for example with apt-get install git';
+    const help = 'install git on that node, for example with apt-get install git';
     throw new SkepError('FAILED_PRECONDITION', 'git is not installed on the node of the build', { help });
   }
   const lines = stderr.slice(-MAX_REASON_CHARACTERS).trim().split('\n');
@@ -194,7 +194,7 @@ async function runGit(
   throw new SkepError('UNAVAILABLE', `cannot fetch ${shownAddress(source.address)}: ${text}`);
 }
 
-/** Returns the current commit. `folder` is empty. Throws NOT_FOUND, or CONFLICT for an unexpected commit. */
+/** Resolves the reference to a commit. `folder` is empty. Throws NOT_FOUND, or CONFLICT for an unexpected commit. */
 async function findCommit(source: GitSource, tools: GitTools, folder: string): Promise<FoundCommit> {
   const address = shownAddress(source.address);
   const patterns = namePatterns(source);
@@ -237,17 +237,17 @@ async function checkOut(
 
 export type GitSource = Extract<RemoteSource, { kind: 'git' }>;
 
-/** A commit and its name in the repository; empty = only the ID. */
+/** A commit and the branch or tag that points to it; `name` is empty if the commit was requested by ID. */
 interface FoundCommit {
   readonly commit: string;
   readonly name: string;
 }
 
-const WHOLE_COMMIT = /^(?:[0-9a-f]{40}|[0-9a-f]{64})$/;
+const FULL_COMMIT_ID = /^(?:[0-9a-f]{40}|[0-9a-f]{64})$/;
 
 /** Returns the patterns for `git ls-remote`; null = the reference is a commit ID. */
 function namePatterns({ reference }: GitSource): readonly string[] | null {
-  if (WHOLE_COMMIT.test(reference)) return null;
+  if (FULL_COMMIT_ID.test(reference)) return null;
   return reference === '' ? ['HEAD'] : [reference, `${reference}^{}`];
 }
 
@@ -268,8 +268,8 @@ export function pickCommit({ reference }: GitSource, listing: string): FoundComm
 }
 
 /**
- * Returns the authorization header from BuildKit's secrets `GIT_AUTH_HEADER` and `GIT_AUTH_TOKEN`, each also for a
- * single host (`GIT_AUTH_TOKEN.example.org`). Returns null without a secret or encryption.
+ * Returns the authorization header from BuildKit's secret `GIT_AUTH_HEADER` or `GIT_AUTH_TOKEN`. A secret can be
+ * limited to one host: `GIT_AUTH_TOKEN.example.org`. Returns null without a secret, or if the address is not HTTPS.
  */
 export function authorizationOf(
   address: string,
@@ -289,11 +289,11 @@ export function authorizationOf(
   return `Authorization: Basic ${Buffer.from(`x-access-token:${token}`).toString('base64')}`;
 }
 
-/** The maximum size of a layer. */
+/** Equal to the maximum size of a layer. */
 const MAX_REMOTE_FILE_BYTES = 64 * 2 ** 30;
 
 interface RemoteNote {
-  /** The ETag of the answer; empty = none. */
+  /** The ETag of the response; empty = none. */
   readonly tag: string;
   readonly digest: string;
 }
@@ -357,8 +357,8 @@ async function save(address: string, answer: HttpAnswer, path: string): Promise<
       hash.update(piece);
       await file.writeFile(piece);
     }
-    const changed = Date.parse(answer.header('last-modified') ?? '');
-    const seconds = Number.isNaN(changed) ? 0 : changed / 1_000;
+    const modifiedAtMs = Date.parse(answer.header('last-modified') ?? '');
+    const seconds = Number.isNaN(modifiedAtMs) ? 0 : modifiedAtMs / 1_000;
     await file.utimes(seconds, seconds);
   } catch (thrown) {
     throw thrown instanceof SkepError ? thrown : unavailable(address, 'the download was interrupted', thrown);
@@ -368,19 +368,19 @@ async function save(address: string, answer: HttpAnswer, path: string): Promise<
   return `sha256:${hash.digest('hex')}`;
 }
 
-/** Downloads a file, or returns `known` when it is unchanged. Throws NOT_FOUND or UNAVAILABLE. */
+/** Downloads a file, or returns `cachedNote` when it is unchanged. Throws NOT_FOUND or UNAVAILABLE. */
 async function downloadFile(
   address: string,
   path: string,
-  known: RemoteNote | null,
+  cachedNote: RemoteNote | null,
   tools: DownloadTools,
 ): Promise<RemoteNote> {
-  const answer = await request(address, known?.tag ?? '', tools);
+  const answer = await request(address, cachedNote?.tag ?? '', tools);
   if (answer.status === 200) {
     return { digest: await save(address, answer, path), tag: answer.header('etag') ?? '' };
   }
   await answer.discard();
-  if (answer.status === 304 && known !== null) return known;
+  if (answer.status === 304 && cachedNote !== null) return cachedNote;
   if (answer.status === 404 || answer.status === 410) {
     throw new SkepError('NOT_FOUND', `${shownAddress(address)} does not exist`);
   }

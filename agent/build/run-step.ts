@@ -24,7 +24,7 @@ import type { StepFolder } from './layer-step.ts';
 import type { ReportedStep } from './step-reporter.ts';
 
 const HOSTNAME = 'skep-build';
-/** The folder of a step that is its lowest layer. */
+/** The subfolder of a step that holds the mount points. It becomes the container's lowest layer. */
 const MOUNT_POINTS = 'mount-points';
 const MOUNTED_FOLDERS: readonly string[] = ['/proc', '/sys', '/dev', '/etc'];
 const MOUNTED_FILES: readonly string[] = ['/etc/hosts', '/etc/hostname', '/etc/resolv.conf'];
@@ -32,7 +32,7 @@ const MOUNTED_FILES: readonly string[] = ['/etc/hosts', '/etc/hostname', '/etc/r
 export interface RunStep {
   readonly session: BuildSession;
   readonly action: RunAction;
-  /** Folders of the stage so far, lowest first. */
+  /** The layer folders of the stage so far, lowest first. */
   readonly layers: readonly string[];
   readonly folder: StepFolder;
   readonly sources: Sources;
@@ -75,7 +75,7 @@ function requestFor(
   // The mount points are the lowest layer, so that they add only what the image lacks.
   const layerFolders = [join(folder.path, MOUNT_POINTS), ...layers];
   const image = { layerFolders, image: { config: EMPTY_IMAGE_CONFIG } };
-  // Image files have the node's owners, so a step cannot have mapped users.
+  // The files of an image are stored with unmapped owners, so a step cannot use an ID mapping.
   const { idMap: _, ...defaults } = { noNewPrivileges: false, ...session.facts.defaults };
   const facts = { ...session.facts, defaults, logPath: join(folder.path, 'output.log') };
   return {
@@ -105,7 +105,7 @@ async function withNetwork<Result>(
 }
 
 /** Forwards the program's output and returns its exit code. */
-async function follow(
+async function forwardOutput(
   { step }: RunStep,
   stream: ContainerStream,
   tail: (data: Uint8Array) => void,
@@ -129,7 +129,7 @@ async function runContainer(run: RunStep, request: ContainerRequest): Promise<vo
     signal.addEventListener('abort', stop, { once: true });
     signal.throwIfAborted();
     const stream = await executor.attach(id, { stdin: false, output: true });
-    exitCode = await follow(run, stream, tail.add);
+    exitCode = await forwardOutput(run, stream, tail.add);
     if (exitCode === null) {
       const state = (await executor.list()).find((container) => container.id === id);
       exitCode = state?.exit?.exitCode ?? null;
@@ -147,14 +147,14 @@ async function runContainer(run: RunStep, request: ContainerRequest): Promise<vo
     {
       help:
         lines.length === 0
-          ? `${action.argv.at(0) ?? ''} had no output`
+          ? `${action.argv.at(0) ?? ''} produced no output`
           : `last lines of its output:\n${lines.join('\n')}`,
       cause: exitCode === null ? undefined : new CommandFailure(action.argv, exitCode),
     },
   );
 }
 
-/** Returns the created mount points without a leading slash. Throws FAILED_PRECONDITION unless the exit code is 0. */
+/** Runs a RUN step and returns its mount points, without leading slashes. Throws FAILED_PRECONDITION if it fails. */
 export async function runCommand(run: RunStep): Promise<readonly string[]> {
   const { session, folder, sources } = run;
   const id = buildContainerId(session.random.bytes(BUILD_ID_BYTES));
@@ -175,7 +175,7 @@ export async function runCommand(run: RunStep): Promise<readonly string[]> {
   });
 }
 
-/** Lines of output in the error of a failed step. */
+/** The number of output lines that the error of a failed step shows. */
 const MAX_LINES = 10;
 const MAX_BYTES = 4_096;
 
@@ -186,14 +186,14 @@ interface OutputTail {
 }
 
 export function createOutputTail(): OutputTail {
-  let kept: Buffer = Buffer.alloc(0);
+  let tail: Buffer = Buffer.alloc(0);
   return {
     add(data) {
-      kept = Buffer.concat([kept, data.subarray(Math.max(0, data.length - MAX_BYTES))]);
-      if (kept.length > MAX_BYTES) kept = Buffer.from(kept.subarray(kept.length - MAX_BYTES));
+      tail = Buffer.concat([tail, data.subarray(Math.max(0, data.length - MAX_BYTES))]);
+      if (tail.length > MAX_BYTES) tail = Buffer.from(tail.subarray(tail.length - MAX_BYTES));
     },
     lines: () =>
-      kept
+      tail
         .toString()
         .split(/\r?\n/)
         .filter((line) => line !== '')
@@ -335,22 +335,22 @@ async function scriptMount({ folder }: MountTools, { script, argv }: RunAction):
   return bindTo(path, target, true, false);
 }
 
-/** Acquires the caches one after the other, each ID once, until the step has ended. */
+/** Acquires the caches one by one, each ID once, and holds them until `work` has finished. */
 function withCaches<Result>(
   tools: MountTools,
   caches: readonly Extract<RunMount, { kind: 'cache' }>[],
-  found: readonly RunMounts[],
+  ready: readonly RunMounts[],
   work: (mounts: RunMounts) => Promise<Result>,
 ): Promise<Result> {
   const [mount] = caches;
-  if (mount === undefined) return work(joinMounts(found));
+  if (mount === undefined) return work(joinMounts(ready));
   const sameCache = caches.filter(({ id }) => id === mount.id);
-  const others = caches.filter(({ id }) => id !== mount.id);
+  const otherCaches = caches.filter(({ id }) => id !== mount.id);
   const { cacheMounts, signal } = tools.session;
   const fill = (folder: string) => fillCache(tools, mount, folder);
   return cacheMounts.use(mount.id, mount.sharing, { fill, signal }, (folder) => {
     const binds = sameCache.map(({ target, readOnly }) => bindTo(folder, target, readOnly, true));
-    return withCaches(tools, others, [...found, ...binds], work);
+    return withCaches(tools, otherCaches, [...ready, ...binds], work);
   });
 }
 
@@ -361,19 +361,19 @@ async function withMounts<Result>(
 ): Promise<Result> {
   const { session, id } = tools;
   try {
-    const found: RunMounts[] = [await scriptMount(tools, action)];
-    for (const [index, mount] of action.mounts.entries()) found.push(await prepareMount(tools, mount, index));
+    const ready: RunMounts[] = [await scriptMount(tools, action)];
+    for (const [index, mount] of action.mounts.entries()) ready.push(await prepareMount(tools, mount, index));
     const caches = action.mounts.flatMap((mount) => (mount.kind === 'cache' ? [mount] : []));
-    // Always in the same order, to prevent a deadlock between two steps.
+    // Acquire caches in a fixed order, to prevent a deadlock between two steps.
     caches.sort((left, right) => (left.id < right.id ? -1 : 1));
-    return await withCaches(tools, caches, found, work);
+    return await withCaches(tools, caches, ready, work);
   } finally {
     for (const index of action.mounts.keys())
       await rm(join(session.secretFolder, `${id}-${index}`), { force: true });
   }
 }
 
-/** Creates the mount points in an empty folder, which adds those that the image lacks as the lowest layer. */
+/** Creates the mount points in an empty folder. As the lowest layer, the folder adds those that the image lacks. */
 async function createMountPoints(folder: string, mountPoints: RunMounts['mountPoints']): Promise<void> {
   for (const { path, isFolder } of mountPoints) {
     const mountPoint = join(folder, path);

@@ -83,16 +83,16 @@ export function stagesToStart(
   stages: readonly StagePlan[],
   phases: ReadonlyMap<number, StagePhase>,
 ): readonly number[] {
-  const all = [...phases.values()];
-  if (all.includes('failed')) return [];
-  const free = MAX_STAGES_AT_ONCE - all.filter((phase) => phase === 'running').length;
+  const allPhases = [...phases.values()];
+  if (allPhases.includes('failed')) return [];
+  const freeSlots = MAX_STAGES_AT_ONCE - allPhases.filter((phase) => phase === 'running').length;
   return stages
     .filter(({ index, dependsOn }) => {
       const isReady = dependsOn.every((needed) => phases.get(needed) === 'done');
       return phases.get(index) === 'waiting' && isReady;
     })
     .map(({ index }) => index)
-    .slice(0, Math.max(0, free));
+    .slice(0, Math.max(0, freeSlots));
 }
 
 interface StageTools {
@@ -115,7 +115,7 @@ function doneStage({ done }: StageTools, index: number): StageState {
   return state;
 }
 
-/** Returns the function that finds the sources of a step, which reports the progress of their downloads. */
+/** Returns a function that opens the file sources of a step. Image downloads report their progress to `step`. */
 function sourcesOf(tools: StageTools, step: ReportedStep): SourcesOf {
   const { session } = tools;
   return async (name) => {
@@ -162,7 +162,7 @@ async function inputDigests(
   return inputs;
 }
 
-/** Removes credentials from addresses, because others can see the history of an image. */
+/** Removes credentials from URLs, because anyone with the image can read its history. */
 function historyText({ action, text }: BuildOperation): string {
   return action.kind === 'copy' && action.remotes.length > 0 ? shownAddress(text) : text;
 }
@@ -320,10 +320,10 @@ async function buildStage(tools: StageTools, stage: StagePlan): Promise<StageSta
   const isOnlyStage = plan.stages.length === 1;
   const reportsAll = session.header.everyInstruction === true;
   // An estimate: the ONBUILD instructions of the base are still unknown.
-  const counted = dockerfile.stages[stage.index]?.instructions.filter(
+  const instructionCount = dockerfile.stages[stage.index]?.instructions.filter(
     ({ body }) => reportsAll || ['run', 'copy', 'workdir'].includes(body.kind),
   ).length;
-  const estimate = { number: 1, total: 1 + (counted ?? 0), isOnlyStage };
+  const estimate = { number: 1, total: 1 + (instructionCount ?? 0), isOnlyStage };
   const fromStep = reporter.start(stepName(stage, estimate, baseText(tools, stage)));
   let state = await stateOfBase(tools, stage, fromStep);
   const planned = planStage(
@@ -353,7 +353,6 @@ async function buildStage(tools: StageTools, stage: StagePlan): Promise<StageSta
   };
 }
 
-/** Limit of an instruction in the list of steps. */
 const MAX_TEXT_CHARACTERS = 200;
 
 /** Reports whether an instruction creates files; the others change only the configuration. */

@@ -8,7 +8,7 @@ export interface ReportedStep {
   cached(imageId: string): void;
   done(imageId: string): void;
   failed(): void;
-  /** Resolves once the reader has room for more. */
+  /** Resolves once the reader can accept more output. */
   output(stream: 'stdout' | 'stderr', data: Uint8Array): Promise<void>;
   progress(progress: ImageProgress): void;
 }
@@ -22,16 +22,16 @@ export interface StepReporter {
   cancelAll(): void;
 }
 
-const NOTHING: Omit<BuildMessage, 'totalSteps'> = { progress: [], warnings: [] };
+const EMPTY_MESSAGE: Omit<BuildMessage, 'totalSteps'> = { progress: [], warnings: [] };
 
-/** Resolves once there is room for more; only large output waits for it. */
+/** Sends a message and resolves once the reader can accept more. Only the output of steps waits for that. */
 export type Emit = (message: BuildMessage) => Promise<void>;
 
 export function createStepReporter(emit: Emit, clock: Clock): StepReporter {
-  let last = 0;
+  let lastNumber = 0;
   let totalSteps = 0;
   const openSteps = new Map<number, { readonly name: string; readonly startedAtMs: number }>();
-  const send = (message: Partial<BuildMessage>) => emit({ ...NOTHING, totalSteps, ...message });
+  const send = (message: Partial<BuildMessage>) => emit({ ...EMPTY_MESSAGE, totalSteps, ...message });
   const end = (number: number, state: BuildStepState, imageId = ''): void => {
     const step = openSteps.get(number);
     if (step === undefined) return;
@@ -41,8 +41,8 @@ export function createStepReporter(emit: Emit, clock: Clock): StepReporter {
   };
   return {
     start(name) {
-      last++;
-      const number = last;
+      lastNumber++;
+      const number = lastNumber;
       const startedAtMs = clock.nowMs();
       openSteps.set(number, { name, startedAtMs });
       void send({ step: { number, name, state: 'started', startedAtMs, endedAtMs: 0 } });

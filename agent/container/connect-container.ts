@@ -17,7 +17,7 @@ import {
 import { type LocalContext, type LocalRecord, notify, runs } from './local-context.ts';
 import { localPorts } from './run-preparation.ts';
 
-/** Waits for the end of a start in progress, which would ignore a change of the networks. */
+/** Waits until a start in progress has finished, because that start would miss a change to the networks. */
 async function untilStarted(record: LocalRecord): Promise<void> {
   if (record.busy && !runs(record)) await untilTrue(record, () => !record.busy || runs(record));
 }
@@ -29,7 +29,7 @@ function requireJoinable(record: LocalRecord, network: JoinableNetwork): void {
   if (!hasOwnAddress(stored.spec)) {
     throw new SkepError(
       'INVALID_ARGUMENT',
-      `container ${name} has network ${mode} and cannot join another network`,
+      `container ${name} uses network mode ${mode} and cannot join another network`,
       { help: 'create it again with skep run --network NAME' },
     );
   }
@@ -39,7 +39,7 @@ function requireJoinable(record: LocalRecord, network: JoinableNetwork): void {
   if (runs(record) && (network.kind === 'macvlan' || isOnMacvlan(stored))) {
     throw new SkepError(
       'FAILED_PRECONDITION',
-      `cannot connect container ${name} while it is running: a macvlan device is only added at the start`,
+      `cannot connect container ${name} while it is running: a macvlan device can be added only when a container starts`,
       { help: `stop it first: skep stop ${name}` },
     );
   }
@@ -71,16 +71,16 @@ export async function connectContainer(
   requireJoinable(record, network);
   const before = record.stored;
   const { joined = [] } = before;
-  // As in Docker, a stopped container keeps its settings for a network.
+  // As in Docker, connecting a stopped container to the same network again keeps the old settings.
   if (joined.some(({ networkId }) => networkId === network.id)) return;
   const added = joinedNetwork(request, network);
   // A network that was created again replaces the old one of the same name.
-  const others = joined.filter(({ name }) => name !== network.name);
-  requireCompatible(before.spec, [...others, added]);
+  const otherNetworks = joined.filter(({ name }) => name !== network.name);
+  requireCompatible(before.spec, [...otherNetworks, added]);
   // The leader assigns addresses in swarm networks, and only to running containers.
   const isInSwarm = network.kind === 'cluster';
   const recorded = isInSwarm ? added : joinLocalNetwork(context, before.id, added);
-  record.stored = withJoined(before, [...others, recorded]);
+  record.stored = withJoined(before, [...otherNetworks, recorded]);
   try {
     if (runs(record)) {
       if (isInSwarm) replaceJoined(record, await joinSwarmNetwork(context, before, added));
@@ -113,7 +113,7 @@ async function leaveNetwork(context: LocalContext, record: LocalRecord, networkI
   }
 }
 
-/** With `force`, a failure of the link is ignored. */
+/** Disconnects a container from a network. With `force`, a failure to update its link is ignored. */
 export async function disconnectContainer(
   context: LocalContext,
   record: LocalRecord,
@@ -140,7 +140,7 @@ export async function disconnectContainer(
   if (runs(record) && joined.kind === 'macvlan') {
     throw new SkepError(
       'FAILED_PRECONDITION',
-      `cannot disconnect container ${name} while it is running: its macvlan device is only removed at its end`,
+      `cannot disconnect container ${name} while it is running: its macvlan device is removed only when it stops`,
       { help: `stop it first: skep stop ${name}` },
     );
   }

@@ -114,7 +114,7 @@ export async function restartContainer(
   reportAction(context, record, 'restart');
 }
 
-/** After SIGKILL or the stop signal, the restart policy does not apply. For SIGKILL, resolves after the end. */
+/** Sends a signal. SIGKILL and the stop signal also prevent an automatic restart. SIGKILL waits for the exit. */
 export async function killContainer(
   context: LocalContext,
   record: LocalRecord,
@@ -183,7 +183,7 @@ export async function removeContainer(
   }
   const removesVolumes = volumes || record.stored.removesVolumes || record.stored.spec.autoRemove;
   record.stored = { ...record.stored, goal: 'removed', removesVolumes };
-  // A stopped container is removed at once. For a running one, the next daemon must know about the removal.
+  // Removing a running container takes time, so save the goal in case the daemon restarts meanwhile.
   if (runs(record) || record.busy) await context.files.save(record.stored);
   context.drive(record);
   await untilTrue(record, () => record.isGone);

@@ -26,7 +26,7 @@ export interface ContainerFiles {
   load(): Promise<readonly StoredContainer[]>;
   /** Removes all files of a container at once. Idempotent. */
   discard(id: string): Promise<void>;
-  /** Prepares a new mount of the writable layer: overlayfs refuses the `work` folder of a volatile mount. */
+  /** Removes the `work` folder before a new mount, because overlayfs refuses one that a volatile mount has used. */
   removeWork(id: string): Promise<void>;
   folderOf(id: string): string;
 }
@@ -34,7 +34,7 @@ export interface ContainerFiles {
 const RECORD = 'container.json';
 const GONE = '.gone';
 
-interface Waiting {
+interface PendingWrite {
   readonly stored: StoredContainer;
   readonly durably: boolean;
 }
@@ -55,7 +55,7 @@ function loadRecord(folder: string, id: string, log: Log): Promise<StoredContain
 export async function openContainerFiles(folder: string, log: Log): Promise<ContainerFiles> {
   const discarded = await openDiscardedFolders(join(folder, GONE), log);
 
-  const writeNow = async (id: string, { stored, durably }: Waiting): Promise<void> => {
+  const writeNow = async (id: string, { stored, durably }: PendingWrite): Promise<void> => {
     await mkdir(join(folder, id), { mode: 0o711 }).catch((thrown: unknown) => {
       if (systemCodeOf(thrown) !== 'EEXIST') throw thrown;
     });
@@ -83,7 +83,7 @@ export async function openContainerFiles(folder: string, log: Log): Promise<Cont
   };
 }
 
-/** An answer contains at most two paths, with two hexadecimal digits for each byte. */
+/** The helper's `stat` output contains at most two paths, with two hexadecimal digits for each byte. */
 const MAX_ANSWER_BYTES = 65_536;
 
 async function prepareAccess(container: ContainerOnNode, writes: boolean): Promise<readonly string[]> {
@@ -95,11 +95,10 @@ function numberOrZero(value: unknown): number {
   return typeof value === 'number' ? value : 0;
 }
 
-/** Parses the native helper's answer about a path. */
 function parsePathStat({ path, name }: ContainerPath, text: string): PathStat {
   const answer = JSON.parse(text) as Record<string, unknown>;
   const target = Buffer.from(typeof answer.link === 'string' ? answer.link : '', 'hex').toString();
-  const isComplete = target === '' || target.startsWith('/');
+  const isAbsolute = target === '' || target.startsWith('/');
   return {
     name: name === '.' ? '/' : name,
     sizeBytes: numberOrZero(answer.size),
@@ -107,8 +106,8 @@ function parsePathStat({ path, name }: ContainerPath, text: string): PathStat {
     modifiedAtMs:
       numberOrZero(answer.seconds) * MS_PER_SECOND +
       Math.floor(numberOrZero(answer.nanoseconds) / NANOSECONDS_PER_MS),
-    // A relative target begins at the folder of the link.
-    linkTarget: isComplete ? target : containerPath(`${path}/../${target}`).path,
+    // A relative target is resolved from the folder of the link.
+    linkTarget: isAbsolute ? target : containerPath(`${path}/../${target}`).path,
   };
 }
 
@@ -134,8 +133,8 @@ export async function statContainerPath(
 }
 
 /**
- * A symbolic link is archived as a link unless the path ends with a slash. Throws NOT_FOUND. Other errors can also
- * occur after part of the archive.
+ * Returns a tar archive of a path in a container. A symbolic link is archived as a link unless the path ends with a
+ * slash. Throws NOT_FOUND. Other errors can also occur after part of the archive was returned.
  */
 export async function* copyFromContainer(
   fileHelper: FileHelper,
@@ -181,7 +180,7 @@ export async function copyToContainer(
   if (container.pid === 0 && container.isTask) {
     throw new SkepError(
       'FAILED_PRECONDITION',
-      `cannot copy to container ${container.name}: it has ended and does not start again`,
+      `cannot copy to container ${container.name}: it belongs to a task that has ended`,
       { help: 'files can still be copied from it' },
     );
   }

@@ -40,7 +40,7 @@ export function networkedContainers({
   });
 }
 
-/** Returns the names and IDs of the containers to which others have links. */
+/** Returns the names and IDs of the containers that are the target of a `--link`. */
 function linkedNames(records: LocalContext['records']): ReadonlySet<string> {
   const links = [...records.values()].flatMap(({ stored }) => linksOf(stored));
   return new Set(links.map((link) => link.split(':', 1)[0] ?? ''));
@@ -131,8 +131,8 @@ export async function joinSwarmNetwork(
     ...(wantedAddress === undefined ? {} : { address: wantedAddress }),
     ...(wantedAddress6 === undefined ? {} : { address6: wantedAddress6 }),
   });
-  const { address6: _before, ...others } = joined;
-  return { ...others, address, ...(address6 === undefined ? {} : { address6 }) };
+  const { address6: _before, ...fields } = joined;
+  return { ...fields, address, ...(address6 === undefined ? {} : { address6 }) };
 }
 
 export function replaceJoined(record: LocalRecord, joined: JoinedNetwork): void {
@@ -154,7 +154,7 @@ export async function joinNetworks(context: LocalContext, record: LocalRecord): 
   }
 }
 
-/** After a failure, the node's next regular report of its attached containers releases the addresses. */
+/** Releases a container's addresses in swarm networks. If that fails, the node's next periodic report does it. */
 export function leaveSwarmNetworks(context: LocalContext, { id, joined = [] }: StoredContainer): void {
   if (!joined.some(({ kind }) => kind === 'cluster')) return;
   context.networks.detach(id, '').catch((thrown: unknown) => {

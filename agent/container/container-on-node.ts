@@ -2,15 +2,15 @@ import type { ContainerSpec } from '../../lib/domain/container-spec.ts';
 import type { LocalContainerState } from '../../lib/domain/local-container.ts';
 import type { ProgramSetting } from '../executor/executor.ts';
 
-/** A container of this node, also of a task, for reading its files and processes. */
+/** Describes a standalone or task container of this node, for reading its files and processes. */
 export interface ContainerOnNode {
-  /** The keeper's ID; for a task's container the task ID. */
+  /** The container's ID in the keeper; for a task's container, the task ID. */
   readonly id: string;
   /** The name of a task's container is that of the task: `web.1.<task id>`. */
   readonly name: string;
   readonly isTask: boolean;
   readonly state: LocalContainerState;
-  /** The first process in this process's PID namespace; 0 unless it is running. */
+  /** The PID of the main process, as the daemon sees it; 0 unless the container is running. */
   readonly pid: number;
   readonly imageId: string;
   readonly spec: ContainerSpec;

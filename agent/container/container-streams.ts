@@ -81,7 +81,7 @@ async function startToAttach(
 ): Promise<void> {
   if (found.kind === 'task') throw serviceTaskError(found.entry, 'started');
   const { stdin, output, size } = header;
-  // The first stream that reads output releases the held output.
+  // The keeper holds back the output until the first stream attaches to read it.
   const streams = { holdOutput: output, stdinOnce: stdin, ...(size === undefined ? {} : { size }) };
   await startContainer(context, found.record, streams);
 }
@@ -160,9 +160,9 @@ export async function* execInContainer(
   const inputs = requests[Symbol.asyncIterator]();
   const header = await headerOf(inputs, 'exec');
   const found = findOnNode(context, header.reference);
-  const report = (action: string, more: Labels = {}) => {
+  const report = (action: string, attributes: Labels = {}) => {
     const execID = header.id === undefined ? {} : { execID: header.id };
-    if (found.kind === 'local') reportAction(context, found.record, action, { ...execID, ...more });
+    if (found.kind === 'local') reportAction(context, found.record, action, { ...execID, ...attributes });
   };
   const program = header.detach ? { ...header, tty: false, stdin: false } : header;
   const stream = await startProgram(context, found, program, () => {

@@ -3,7 +3,7 @@ import { isAlive, type LocalRecord } from './local-context.ts';
 
 const MAX_WAITERS = 1_024;
 
-/** Checks after every change of the container. Rejects with CANCELLED, or RESOURCE_EXHAUSTED for too many waits. */
+/** Resolves once `condition` holds. Rejects with CANCELLED, or RESOURCE_EXHAUSTED if too many clients are waiting. */
 export function untilTrue(
   record: LocalRecord,
   condition: () => boolean,
@@ -12,7 +12,7 @@ export function untilTrue(
   if (condition()) return Promise.resolve();
   const { name } = record.stored.spec;
   if (record.listeners.size >= MAX_WAITERS) {
-    const message = `too many clients wait for container ${name}: the limit is ${MAX_WAITERS}`;
+    const message = `too many clients are waiting for container ${name}: the limit is ${MAX_WAITERS}`;
     return Promise.reject(new SkepError('RESOURCE_EXHAUSTED', message));
   }
   return new Promise((resolve, reject) => {
@@ -35,7 +35,7 @@ export function untilTrue(
   });
 }
 
-/** Only exits from now on count, also those before a restart. Throws INVALID_ARGUMENT for an unknown condition. */
+/** Only future exits satisfy a condition, even if a restart follows. Throws INVALID_ARGUMENT for an unknown one. */
 export function waitCondition(record: LocalRecord, condition: string): () => boolean {
   const { exits } = record;
   const hasExited = () => record.isGone || record.exits > exits;

@@ -57,10 +57,10 @@ function warningsOf(spec: LocalContainerSpec, joined: readonly JoinedNetwork[]):
   const publishesPorts = spec.ports.length > 0 || spec.publishAll;
   const canPublish = hasOwnAddress(spec) && !isOnMacvlan({ joined });
   if (!publishesPorts || canPublish) return [];
-  return [`published ports are ignored: the container has network ${spec.network}`];
+  return [`published ports are ignored: the container uses network ${spec.network}`];
 }
 
-/** Uses the node's host name on the node's own network, as in Docker. */
+/** With the `host` network, the host name defaults to that of the node, as in Docker. */
 function hostnameOn(
   context: LocalContext,
   { network, container }: LocalContainerSpec,
@@ -69,7 +69,7 @@ function hostnameOn(
   return network !== 'host' || isNamed ? {} : { hostname: context.facts.hostname };
 }
 
-/** Checks as much as possible before the first start. */
+/** Creates a container without starting it, and validates as much as is possible before the start. */
 export async function createContainer(
   context: LocalContext,
   spec: LocalContainerSpec,
@@ -79,7 +79,7 @@ export async function createContainer(
   if (context.records.size + context.reservedNames.size >= MAX_LOCAL_CONTAINERS) {
     throw new SkepError(
       'RESOURCE_EXHAUSTED',
-      `this node has ${MAX_LOCAL_CONTAINERS} containers, the maximum`,
+      `this node has reached its limit of ${MAX_LOCAL_CONTAINERS} containers`,
       { help: 'remove ended containers with skep container prune' },
     );
   }
@@ -104,7 +104,7 @@ export async function createContainer(
   const record = newRecord(stored, undefined);
   context.reservedNames.add(name);
   try {
-    // A container that is removed at its end need not survive a crash; others are on disk before the user gets the ID.
+    // An `autoRemove` container need not survive a crash. Any other must be on disk before the user gets its ID.
     await context.files.save(stored, { durably: !spec.autoRemove });
     if (volumesOf(context, stored).length > 0) await holdVolumes(context, record, image.layerFolders);
   } catch (thrown) {

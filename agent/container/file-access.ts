@@ -81,10 +81,10 @@ export async function prepareFileAccess(
   return { ...containerOnNode(context, found.id), networkFiles: await writeNetworkFiles(context, record) };
 }
 
-/** The time limit for the keeper to report the end of a container after its first process has ended. */
+/** How long to wait for the keeper to report a container's exit after its main process has ended. */
 const END_REPORT_MS = 10_000;
 
-/** Reads from a container, and tries again if it ends meanwhile. */
+/** Reads from a container, and retries once if the container exits before any data was read. */
 export async function* readWithRetry<Piece>(
   context: LocalContext,
   find: () => Promise<ContainerOnNode>,

@@ -14,9 +14,9 @@ export type FoundContainer =
   | (FoundBase & { readonly kind: 'local'; readonly record: LocalRecord })
   | (FoundBase & { readonly kind: 'task'; readonly entry: TaskContainer });
 
-type Searched = Pick<LocalContext, 'records' | 'tasks'>;
+type SearchContext = Pick<LocalContext, 'records' | 'tasks'>;
 
-export function* everyContainer({ records, tasks }: Searched): Generator<FoundContainer> {
+export function* everyContainer({ records, tasks }: SearchContext): Generator<FoundContainer> {
   for (const record of records.values()) {
     const { id, spec } = record.stored;
     yield { kind: 'local', id, name: spec.name, container: record.container, record };
@@ -27,8 +27,8 @@ export function* everyContainer({ records, tasks }: Searched): Generator<FoundCo
   }
 }
 
-/** Finds a container of this node, also of a task. Throws NOT_FOUND, or INVALID_ARGUMENT for an ambiguous prefix. */
-export function findOnNode(context: Searched, reference: string): FoundContainer {
+/** Finds a standalone or task container. Throws NOT_FOUND, or INVALID_ARGUMENT for an ambiguous prefix. */
+export function findOnNode(context: SearchContext, reference: string): FoundContainer {
   return findReference(everyContainer(context), reference);
 }
 

@@ -1,19 +1,19 @@
 import { closeSync, openSync, readFileSync, readSync } from 'node:fs';
 
-/** Longer texts are cut; the kernel's control group files have a few KiB. */
+/** Longer files are truncated; the kernel's control group files have only a few KiB. */
 const BUFFER_BYTES = 64 * 1024;
-const MAX_HELD = 32_768;
-/** Maximum share of the process's limit of open files. */
+const MAX_OPEN_FILES = 32_768;
+/** The share of the process's open-file limit that these files may use. */
 const MAX_SHARE_OF_LIMIT = 1 / 4;
-/** An owner's files are closed when none of them was read for this time. */
-const KEEP_MS = 150_000;
+/** A container's files are closed when none of them has been read for this long. */
+const IDLE_TIMEOUT_MS = 150_000;
 const MISSING = -1;
 
 /** Keeps small kernel files open, which makes reads three times as fast. Blocks, so use a dedicated thread. */
 interface HeldFiles {
   /**
-   * Returns an empty text for a missing file. `owner` is part of the key, because paths are reused by other containers.
-   * File names must be unique per owner.
+   * Returns an empty string for a missing file. `owner` identifies one run of a container, because a later run reuses
+   * the same paths. File names must be unique per owner.
    */
   read(owner: string, folder: string, name: string): string;
   closeUnused(nowMs: number): void;
@@ -33,7 +33,7 @@ function openFilesLimit(): number {
 export function createHeldFiles(nowMs: () => number): HeldFiles {
   const buffer = Buffer.allocUnsafeSlow(BUFFER_BYTES);
   const owners = new Map<string, OwnerFiles>();
-  const maxHeld = Math.min(MAX_HELD, openFilesLimit() * MAX_SHARE_OF_LIMIT);
+  const maxOpen = Math.min(MAX_OPEN_FILES, openFilesLimit() * MAX_SHARE_OF_LIMIT);
   let openCount = 0;
 
   const open = (path: string): number => {
@@ -60,24 +60,25 @@ export function createHeldFiles(nowMs: () => number): HeldFiles {
 
   return {
     read(owner, folder, name) {
-      let owned = owners.get(owner);
-      if (owned === undefined) {
-        owned = { files: new Map(), readAtMs: 0 };
-        owners.set(owner, owned);
+      let entry = owners.get(owner);
+      if (entry === undefined) {
+        entry = { files: new Map(), readAtMs: 0 };
+        owners.set(owner, entry);
       }
-      owned.readAtMs = nowMs();
-      const openedFile = owned.files.get(name);
+      entry.readAtMs = nowMs();
+      const openedFile = entry.files.get(name);
       if (openedFile !== undefined) return textOf(openedFile);
       const file = open(`${folder}/${name}`);
       const text = textOf(file);
-      if (openCount < maxHeld) {
-        owned.files.set(name, file);
+      if (openCount < maxOpen) {
+        entry.files.set(name, file);
         openCount++;
       } else if (file !== MISSING) closeSync(file);
       return text;
     },
     closeUnused(now) {
-      for (const [owner, owned] of owners) if (now - owned.readAtMs >= KEEP_MS) closeFiles(owner, owned);
+      for (const [owner, entry] of owners)
+        if (now - entry.readAtMs >= IDLE_TIMEOUT_MS) closeFiles(owner, entry);
     },
   };
 }

@@ -35,7 +35,7 @@ import { localPorts, prepareRun } from './run-preparation.ts';
 
 export interface LocalContainers {
   readonly context: LocalContext;
-  /** Begins to start and end containers; call this once the node's network is known. */
+  /** Allows containers to start and stop. Call this once the node's network is known. */
   begin(): void;
   usesImage(imageId: string): boolean;
   runningCount(): number;
@@ -112,7 +112,7 @@ function begin(context: LocalContext): void {
   context.supervisor.begin();
 }
 
-/** Loads the records and containers of an earlier daemon; after `begin`, runs one step after another for each. */
+/** Loads the standalone containers that an earlier daemon left. Their supervision starts with `begin`. */
 export async function createLocalContainers(dependencies: LocalDependencies): Promise<LocalContainers> {
   const records = new Map<string, LocalRecord>();
   const supervisor = superviseContainers(dependencies, records, () => context);
@@ -137,7 +137,7 @@ export async function createLocalContainers(dependencies: LocalDependencies): Pr
   };
 }
 
-/** The exit code of a container that never ran and whose program is not the reason, as in Docker. */
+/** The exit code when a start fails for a reason other than the container's command, as in Docker. */
 const EXIT_CODE_NOT_STARTED = 128;
 
 function resolveStartWaiters(record: LocalRecord, failure: unknown): void {
@@ -167,13 +167,13 @@ async function finishRun(context: LocalContext, record: LocalRecord, next: Store
   notify(record);
   if (goal === 'cycled') reportAction(context, record, 'stop');
   await Promise.all([
-    // A container with the goal `removed` is removed next. After a crash, its end is handled again.
+    // No need to save a container that is about to be removed: after a crash, its exit is handled again.
     next.goal === 'removed' ? undefined : context.files.save(next),
     ports.length === 0 ? undefined : closePorts(context),
   ]);
 }
 
-/** After a failure, the network retries in the background. */
+/** If closing the ports fails, the network retries in the background. */
 async function closePorts({ network, records, log }: LocalContext): Promise<void> {
   try {
     await network.publish(localPorts(records.values()));
@@ -233,7 +233,7 @@ async function noteExit(context: LocalContext, record: LocalRecord): Promise<voi
 }
 
 /** Resumes a container, because a paused process handles no signal. */
-async function thaw({ executor }: LocalContext, record: LocalRecord): Promise<void> {
+async function unpauseIfPaused({ executor }: LocalContext, record: LocalRecord): Promise<void> {
   if (!record.isPaused) return;
   record.isPaused = false;
   await executor.unpause(record.stored.id).catch(ignoreGone);
@@ -270,10 +270,10 @@ async function perform(context: LocalContext, record: LocalRecord, step: Perform
       if (record.stop !== null) record.stop = { ...record.stop, signalledAtMs: context.clock.nowMs() };
       reportAction(context, record, 'kill', { signal: String(step.signal) });
       await context.executor.signal(id, step.signal).catch(ignoreGone);
-      return thaw(context, record);
+      return unpauseIfPaused(context, record);
     case 'kill':
       if (record.stop !== null) record.stop = { ...record.stop, killedAtMs: context.clock.nowMs() };
-      await thaw(context, record);
+      await unpauseIfPaused(context, record);
       reportAction(context, record, 'kill', { signal: String(SIGNAL_KILL) });
       return context.executor.kill(id).catch(ignoreGone);
     case 'noteExit':

@@ -30,7 +30,7 @@ import { type ContainerStep, nextStep, type StoredContainer } from './core/conta
 import type { HeldPort } from './core/host-ports.ts';
 import type { JoinableNetwork } from './core/joined-networks.ts';
 
-/** The stream options of a user who waits for a container's start. */
+/** The stream options of a user who starts a container and attaches to it. */
 export interface FirstStreams {
   readonly holdOutput: boolean;
   readonly stdinOnce: boolean;
@@ -63,7 +63,7 @@ export interface LocalRecord extends SupervisedRecord {
 
 export interface LocalNetwork {
   link(containerId: string): Promise<{ readonly address: string; readonly network: ContainerNetwork }>;
-  /** Returns a link to these networks, and its address in the node-local pool or an empty text. */
+  /** Returns a link to these networks, and the container's address on the default bridge (empty if it has none). */
   memberLink(
     containerId: string,
     membership: LinkMembership,
@@ -111,7 +111,7 @@ export interface LocalContext extends LocalDependencies {
   readonly supervisor: Supervisor<LocalRecord>;
   /** Runs the pending steps of a container, now or after the current step. */
   readonly drive: (record: LocalRecord) => void;
-  /** Called for each new or loaded container, and after every change. */
+  /** Called for each new or loaded container, and after every change to one. */
   readonly watchers: Set<(record: LocalRecord) => void>;
   readonly actionWatchers: Set<(action: ContainerAction) => void>;
   /** False until the node's network is known. Before that, no steps are performed. */

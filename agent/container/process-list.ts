@@ -7,12 +7,12 @@ import { type ProcessFacts, parseNames, processColumns, processTable } from './c
 import { parseMemoryTotal, usageFolders } from './core/usage.ts';
 
 const MAX_PROCESSES = 10_000;
-const MAX_READS = 32;
+const MAX_CONCURRENT_READS = 32;
 /** Limits for the search in control groups, because a container may create groups. */
 const MAX_GROUP_DEPTH = 8;
 const MAX_GROUPS = 1_000;
 
-/** In UTC. */
+/** Formats a date as `Jan02`, in UTC. */
 function dateOf(atMs: number): string {
   const date = new Date(atMs);
   const month = date.toLocaleString('en-US', { month: 'short', timeZone: 'UTC' });
@@ -73,16 +73,16 @@ export async function listProcesses(
   }
   const { pids: folder } = usageFolders(await textOf('/proc/self/mountinfo'), container.cgroupPath);
   const pids = await pidsOfGroup(folder ?? '');
-  const all: ProcessFacts[] = [];
-  for (let start = 0; start < pids.length; start += MAX_READS) {
-    const batch = await Promise.all(pids.slice(start, start + MAX_READS).map(factsOf));
-    all.push(...batch.filter((facts) => facts !== null));
+  const processes: ProcessFacts[] = [];
+  for (let start = 0; start < pids.length; start += MAX_CONCURRENT_READS) {
+    const batch = await Promise.all(pids.slice(start, start + MAX_CONCURRENT_READS).map(factsOf));
+    processes.push(...batch.filter((facts) => facts !== null));
   }
   const [uptime, memory, users, groups] = await Promise.all(
     ['/proc/uptime', '/proc/meminfo', '/etc/passwd', '/etc/group'].map(textOf),
   );
   const now = nowMs();
-  return processTable(columns, all, {
+  return processTable(columns, processes, {
     nowMs: now,
     bootedAtMs: now - Number.parseFloat(uptime ?? '0') * 1_000,
     memoryBytes: parseMemoryTotal(memory ?? ''),

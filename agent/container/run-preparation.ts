@@ -71,7 +71,7 @@ function withDnsServers(context: LocalContext, stored: StoredContainer, spec: Co
   return { ...spec, dns: outerServers(context.facts.hostResolvConf, context.facts.resolverAddress) };
 }
 
-/** Returns the ports of the node that are in use, except by the container `except`. */
+/** Returns the node's ports that are in use, ignoring those of the container with the ID `except`. */
 function heldPorts(context: LocalContext, except: string): readonly HeldPort[] {
   const containerPorts = [...context.records.values()].flatMap(({ stored }) =>
     stored.id === except
@@ -87,7 +87,7 @@ export function localPorts(records: Iterable<LocalRecord>): readonly LocalPort[]
   );
 }
 
-/** Returns the stream options of the user who waits for the start. The keeper has defaults for missing options. */
+/** Returns the stream options of the user who is starting the container. The keeper has defaults for the rest. */
 function streamsOf({ streams, stored: { spec } }: LocalRecord): Partial<ContainerRequest> {
   if (streams === null) return spec.stdinOnce === true ? { stdinOnce: true } : {};
   const { holdOutput, stdinOnce, size } = streams;
@@ -115,7 +115,7 @@ function requestOf(
   },
 ): ContainerRequest {
   const { id, spec } = stored;
-  // Earlier releases created containers on the node's network without the node's host name.
+  // Earlier releases did not store the node's host name for containers on the `host` network.
   const withHostname =
     parts.network.kind === 'host' ? { hostname: context.facts.hostname, ...spec.container } : spec.container;
   const container = withDnsServers(context, stored, withContainerIds(context, withHostname));

@@ -7,7 +7,7 @@ import { effectiveGraceMs, parseSignal, SIGNAL_KILL } from '../supervisor/core/s
 import type { TaskContainer } from '../worker/worker.ts';
 import type { LocalContext } from './local-context.ts';
 
-/** How long a call waits for the end of a killed container. After that, the worker continues to try. */
+/** How long a call waits for a killed container to exit. After that, the worker keeps trying in the background. */
 const KILL_TIMEOUT_MS = 10_000;
 
 /** Returns the error for an action on a task's container that only its service may do. */
@@ -60,7 +60,7 @@ async function endTask(context: LocalContext, id: string): Promise<void> {
   await ended;
 }
 
-/** Stops a task's container; its service decides what follows. */
+/** Stops a task's container. The service's restart policy decides whether the task is replaced. */
 export async function stopTask(
   context: LocalContext,
   entry: TaskContainer,
@@ -80,7 +80,7 @@ export async function stopTask(
   await endTask(context, task.id);
 }
 
-/** Sends a signal to a task's container; after SIGKILL, waits for its end. */
+/** Sends a signal to a task's container. For SIGKILL, waits for the exit. */
 export async function killTask(context: LocalContext, entry: TaskContainer, signal: string): Promise<void> {
   requireTaskRunning(entry);
   const number = signal === '' ? SIGNAL_KILL : parseSignal(signal);

@@ -8,16 +8,16 @@ import type { ContainerOnNode } from './container-on-node.ts';
 const MAX_HELPERS = 16;
 const MAX_REASON_CHARACTERS = 4_096;
 
-/** The native helper that reads and changes files of containers and builds, in a process for each call. */
+/** Runs the native helper that reads and changes the files of containers and builds, one process per call. */
 export interface FileHelper {
-  /** Returns the output of the helper with flow control; errors are thrown at its end. `input` is its standard input. */
+  /** Streams the helper's output, then throws if the helper failed. `input` is its standard input. */
   read(
     helperArguments: readonly string[],
     operation: string,
     signal?: AbortSignal,
     input?: string | Uint8Array,
   ): AsyncGenerator<Buffer>;
-  /** Sends `source` to the helper with flow control, and waits for its end. */
+  /** Streams `source` to the helper and waits for the helper to exit. */
   write(
     helperArguments: readonly string[],
     operation: string,
@@ -33,7 +33,7 @@ export async function prepareWritable({ writableFolder }: ContainerOnNode): Prom
 }
 
 /** Converts the helper's exit code to an error; the codes are in its refuse.h. */
-function failure(code: number | null, stderr: string, operation: string): SkepError {
+function helperError(code: number | null, stderr: string, operation: string): SkepError {
   const [reason = ''] = stderr.trim().split('\n');
   const ending = code === null ? 'a signal' : `exit code ${code}`;
   const message = `cannot ${operation}: ${reason === '' ? `the native helper failed with ${ending}` : reason}`;
@@ -48,12 +48,12 @@ function failure(code: number | null, stderr: string, operation: string): SkepEr
   return new SkepError('INTERNAL', message);
 }
 
-interface Ending {
+interface HelperExit {
   readonly code: number | null;
   readonly stderr: string;
 }
 
-function endOf(child: ChildProcessWithoutNullStreams): Promise<Ending> {
+function waitForExit(child: ChildProcessWithoutNullStreams): Promise<HelperExit> {
   let stderr = '';
   child.stderr.setEncoding('utf8').on('data', (text: string) => {
     stderr = (stderr + text).slice(0, MAX_REASON_CHARACTERS);
@@ -79,14 +79,14 @@ async function* readFrom(
   input: string | Uint8Array,
 ): AsyncGenerator<Buffer> {
   const release = killOnAbort(child, signal);
-  const ended = endOf(child);
+  const ended = waitForExit(child);
   ended.catch(() => undefined);
   child.stdin.on('error', () => undefined).end(input);
   try {
     for await (const piece of child.stdout) yield piece as Buffer;
     const { code, stderr } = await ended;
     if (signal?.aborted === true) throw new SkepError('CANCELLED', 'the call was cancelled');
-    if (code !== 0) throw failure(code, stderr, operation);
+    if (code !== 0) throw helperError(code, stderr, operation);
   } finally {
     release();
     child.kill('SIGKILL');
@@ -101,9 +101,9 @@ async function writeTo(
   signal: AbortSignal | undefined,
 ): Promise<void> {
   const release = killOnAbort(child, signal);
-  const ended = endOf(child);
+  const ended = waitForExit(child);
   let sourceError: Error | null = null;
-  async function* watched(): AsyncGenerator<Uint8Array> {
+  async function* watchSource(): AsyncGenerator<Uint8Array> {
     try {
       yield* source;
     } catch (thrown) {
@@ -114,12 +114,12 @@ async function writeTo(
     }
   }
   child.stdout.resume();
-  const inputSent = pipeline(watched(), child.stdin).catch(() => undefined);
+  const inputSent = pipeline(watchSource(), child.stdin).catch(() => undefined);
   try {
     const { code, stderr } = await ended;
     if (sourceError !== null) throw sourceError;
     if (signal?.aborted === true) throw new SkepError('CANCELLED', 'the call was cancelled');
-    if (code !== 0) throw failure(code, stderr, operation);
+    if (code !== 0) throw helperError(code, stderr, operation);
     // The source can also fail after the helper has ended.
     await inputSent;
     if (sourceError !== null) throw sourceError;
@@ -134,7 +134,7 @@ export function createFileHelper(binaryPath: string): FileHelper {
     if (running >= MAX_HELPERS) {
       throw new SkepError(
         'RESOURCE_EXHAUSTED',
-        `too many requests for files of containers: the limit is ${MAX_HELPERS}`,
+        `too many concurrent file operations on containers: the limit is ${MAX_HELPERS}`,
         { help: 'try again when one of them is finished' },
       );
     }
@@ -207,9 +207,9 @@ function idOf(text: string, table: string, kind: 'user' | 'group'): number {
 }
 
 /**
- * Returns the IDs for `user[:group]`, from the image's /etc/passwd and /etc/group. If there is no group, the group in
- * passwd applies, or the user's ID when passwd does not contain it, as in Docker. Empty = root. Throws INVALID_ARGUMENT
- * for an unknown name.
+ * Returns the IDs for `user[:group]`, from the image's /etc/passwd and /etc/group; empty = root. As in Docker, the
+ * group defaults to the user's group in passwd, or to the user ID if passwd does not list the user. Throws
+ * INVALID_ARGUMENT for an unknown name.
  */
 export function resolveOwner(text: string, passwd: string, group: string): Owner {
   if (text === '') return ROOT_OWNER;

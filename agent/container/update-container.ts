@@ -10,14 +10,14 @@ function limitsOf({ container, limits, reservations }: LocalContainerSpec): Cgro
   return nodeOptions({ spec: { container, limits, reservations } });
 }
 
-function changed(spec: LocalContainerSpec, request: UpdateContainerRequest): LocalContainerSpec {
+function applyUpdate(spec: LocalContainerSpec, request: UpdateContainerRequest): LocalContainerSpec {
   const { controlGroup: _previous, ...container } = spec.container;
   const { limits, reservations, restart, controlGroup } = request;
   const settings = controlGroup === undefined ? {} : { controlGroup };
   return { ...spec, limits, reservations, restart, container: { ...container, ...settings } };
 }
 
-/** Changes limits and restart policy. Throws INVALID_ARGUMENT or FAILED_PRECONDITION with nothing changed. */
+/** Updates the limits and the restart policy. On INVALID_ARGUMENT or FAILED_PRECONDITION, nothing has changed. */
 export async function updateContainer(
   context: LocalContext,
   record: LocalRecord,
@@ -25,14 +25,14 @@ export async function updateContainer(
 ): Promise<void> {
   requireExisting(record);
   const before = record.stored.spec;
-  const spec = changed(before, request);
+  const spec = applyUpdate(before, request);
   validateLocalContainer(spec);
   if (runs(record)) {
     const change = { before: limitsOf(before), after: limitsOf(spec) };
     await context.executor.limit(record.stored.id, change);
   }
   // The container may have been renamed meanwhile.
-  record.stored = { ...record.stored, spec: changed(record.stored.spec, request) };
+  record.stored = { ...record.stored, spec: applyUpdate(record.stored.spec, request) };
   await context.files.save(record.stored);
   reportAction(context, record, 'update');
 }

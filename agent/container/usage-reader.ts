@@ -26,19 +26,19 @@ export interface UsageReader {
   close(): Promise<void>;
 }
 
-interface Waiting {
+interface PendingRequest {
   readonly resolve: (readings: readonly UsageReading[]) => void;
   readonly reject: (error: SkepError) => void;
 }
 
 interface Thread {
   readonly worker: Worker;
-  readonly waiting: Map<number, Waiting>;
+  readonly waiting: Map<number, PendingRequest>;
 }
 
 function startThread(onEnd: (thread: Thread) => void): Thread {
-  const here = fileURLToPath(import.meta.url);
-  const worker = new Worker(join(dirname(here), `usage-thread${extname(here)}`), { name: 'usage' });
+  const thisFile = fileURLToPath(import.meta.url);
+  const worker = new Worker(join(dirname(thisFile), `usage-thread${extname(thisFile)}`), { name: 'usage' });
   worker.unref();
   const thread: Thread = { worker, waiting: new Map() };
   const end = (cause?: unknown): void => {
@@ -59,10 +59,10 @@ function startThread(onEnd: (thread: Thread) => void): Thread {
 export function createUsageReader(clock: Clock): UsageReader {
   let thread: Thread | undefined;
   let lastRequestId = 0;
-  let cancelEnd = (): void => undefined;
+  let cancelIdleTimer = (): void => undefined;
 
   const endThread = async (): Promise<void> => {
-    cancelEnd();
+    cancelIdleTimer();
     const ended = thread;
     thread = undefined;
     await ended?.worker.terminate();
@@ -79,7 +79,7 @@ export function createUsageReader(clock: Clock): UsageReader {
       if (containers.length === 0) return [];
       const { worker, waiting } = currentThread();
       const request: UsageRequest = { requestId: ++lastRequestId, containers, withMemory };
-      cancelEnd();
+      cancelIdleTimer();
       const cancelTimeout = clock.schedule(RESPONSE_TIMEOUT_MS, () => void endThread());
       try {
         return await new Promise((resolve, reject) => {
@@ -88,9 +88,9 @@ export function createUsageReader(clock: Clock): UsageReader {
         });
       } finally {
         cancelTimeout();
-        cancelEnd();
+        cancelIdleTimer();
         // A thread that ended needs no timer.
-        if (thread !== undefined) cancelEnd = clock.schedule(IDLE_MS, () => void endThread());
+        if (thread !== undefined) cancelIdleTimer = clock.schedule(IDLE_MS, () => void endThread());
       }
     },
     close: endThread,
@@ -122,10 +122,10 @@ export interface UsageResponse {
 }
 
 export interface MeasuredContainer {
-  /** The keeper's ID; for a task's container the task ID. */
+  /** The container's ID in the keeper; for a task's container, the task ID. */
   readonly id: string;
   readonly name: string;
-  /** The first process in this process's PID namespace; 0 unless it is running. */
+  /** The PID of the main process, as the daemon sees it; 0 unless the container is running. */
   readonly pid: number;
   /** Its control group below the mount point of each hierarchy: `/skep/<id>`. */
   readonly cgroupPath: string;
@@ -133,7 +133,7 @@ export interface MeasuredContainer {
   readonly task: Task | null;
 }
 
-type Searched = Pick<LocalContext, 'records' | 'tasks' | 'cgroupParent'>;
+type SearchContext = Pick<LocalContext, 'records' | 'tasks' | 'cgroupParent'>;
 
 export function cgroupPathOf(
   { cgroupParent }: Pick<LocalContext, 'cgroupParent'>,
@@ -143,7 +143,7 @@ export function cgroupPathOf(
   return join(customParent === undefined ? cgroupParent : join('/', customParent), found.id);
 }
 
-function measured(context: Searched, found: FoundContainer): MeasuredContainer {
+function toMeasured(context: SearchContext, found: FoundContainer): MeasuredContainer {
   const { id, name, container } = found;
   return {
     id,
@@ -154,13 +154,13 @@ function measured(context: Searched, found: FoundContainer): MeasuredContainer {
   };
 }
 
-export function runningContainers(context: Searched): readonly MeasuredContainer[] {
-  return [...everyContainer(context)].map((found) => measured(context, found)).filter(({ pid }) => pid > 0);
+export function runningContainers(context: SearchContext): readonly MeasuredContainer[] {
+  return [...everyContainer(context)].map((found) => toMeasured(context, found)).filter(({ pid }) => pid > 0);
 }
 
 /** Finds a container by name, ID or ID prefix. Throws NOT_FOUND, or INVALID_ARGUMENT for an ambiguous prefix. */
-export function findMeasured(context: Searched, reference: string): MeasuredContainer {
-  return measured(context, findOnNode(context, reference));
+export function findMeasured(context: SearchContext, reference: string): MeasuredContainer {
+  return toMeasured(context, findOnNode(context, reference));
 }
 
 interface SamplerDependencies {
@@ -173,8 +173,8 @@ interface SamplerDependencies {
 
 const MAX_CONTAINERS = 4_096;
 const PERIOD_MS = 1_000;
-/** The time between the two samples of a single answer. */
-const SINGLE_MS = 500;
+/** The time between the two samples of a request that does not stream. */
+const SINGLE_SAMPLE_GAP_MS = 500;
 
 /** Returns the existing containers; with `requireAll`, throws NOT_FOUND for a missing one. */
 function containersOf(
@@ -204,7 +204,7 @@ function containersOf(
 }
 
 interface SampleOptions {
-  /** The previous samples for the ratios; updated with the new ones. */
+  /** The previous samples, for computing CPU ratios. Replaced with the new samples. */
   readonly before: Map<string, UsageSample>;
   readonly withMemory: boolean;
 }
@@ -232,8 +232,8 @@ async function sample(
 }
 
 /**
- * Returns the usage of containers every second until the signal aborts; zeros for stopped ones. With `stream: false`
- * returns one answer from two samples. Throws NOT_FOUND when a reference is unknown at the beginning.
+ * Yields the usage of containers every second until the signal aborts, with zeros for stopped containers. With `stream:
+ * false`, yields one result from two samples. Throws NOT_FOUND if a reference is unknown at the start.
  */
 export async function* containerStats(
   dependencies: SamplerDependencies,
@@ -244,7 +244,7 @@ export async function* containerStats(
   const first = await sample(dependencies, containersOf(dependencies, request.references, true), options);
   if (request.stream) yield first;
   for (;;) {
-    await pause(dependencies.clock, request.stream ? PERIOD_MS : SINGLE_MS, signal);
+    await pause(dependencies.clock, request.stream ? PERIOD_MS : SINGLE_SAMPLE_GAP_MS, signal);
     if (signal?.aborted === true) return;
     yield await sample(dependencies, containersOf(dependencies, request.references, false), options);
     if (!request.stream) return;

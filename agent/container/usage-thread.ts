@@ -1,4 +1,4 @@
-// Reads usage in a thread: a full node has some thousand small files, which would block the event loop.
+// Reads usage in a thread: reading the thousands of small files of a busy node would block the event loop.
 import { readFileSync, readlinkSync } from 'node:fs';
 import { parentPort } from 'node:worker_threads';
 import { assert } from '../../lib/errors.ts';
@@ -60,7 +60,7 @@ function networkNamespaceOf(process: string): string {
   }
 }
 
-/** The shared data of one request's containers. */
+/** The data that all containers of one request share. */
 interface Round {
   readonly nodeMemoryBytes: number;
   /** The mount point of each hierarchy. */

@@ -147,7 +147,7 @@ function listenTcp(server: Server, port: number, address: string): Promise<void>
   });
 }
 
-/** Limits for concurrent forwarded queries: in total, and for one client, so that none can block others. */
+/** Limits on concurrent forwarded queries: in total, and per client, so that one client cannot block the others. */
 const MAX_IN_FLIGHT = 1_024;
 const MAX_IN_FLIGHT_PER_CLIENT = 128;
 
@@ -223,27 +223,27 @@ interface InFlight {
 
 function createInFlight(): InFlight {
   const counts = new Map<string, number>();
-  let all = 0;
+  let total = 0;
   return {
     enter: (client) => {
       const clientCount = counts.get(client) ?? 0;
-      if (clientCount >= MAX_IN_FLIGHT_PER_CLIENT || all >= MAX_IN_FLIGHT) return false;
+      if (clientCount >= MAX_IN_FLIGHT_PER_CLIENT || total >= MAX_IN_FLIGHT) return false;
       counts.set(client, clientCount + 1);
-      all++;
+      total++;
       return true;
     },
     leave: (client) => {
       const remaining = (counts.get(client) ?? 1) - 1;
       if (remaining === 0) counts.delete(client);
       else counts.set(client, remaining);
-      all--;
+      total--;
     },
   };
 }
 
-/** The time to wait for an answer before the query is also sent to the next resolver, or again to a single one. */
+/** How long to wait for an answer before also asking the next resolver, or asking the only resolver again. */
 const STEP_MS = 1_000;
-/** Shorter than the 5 s after which most programs ask again. */
+/** The timeout of a forwarded query; shorter than the 5 s after which most programs retry. */
 const TOTAL_MS = 4_000;
 /** Attempts for one query, including the first. */
 const MAX_ATTEMPTS = 4;
@@ -286,18 +286,17 @@ interface RaceOptions {
   readonly recordAttempt: (resolver: Resolver, hasAnswered: boolean) => void;
 }
 
-interface Running {
+interface AttemptState {
   readonly resolver: Resolver;
   /** True when the resolver did not answer for a whole step. */
   isLate: boolean;
 }
 
 interface Race {
-  readonly attempts: Map<Attempt, Running>;
-  /** Resolvers whose attempt failed. They get no other query. */
+  readonly attempts: Map<Attempt, AttemptState>;
+  /** Resolvers whose attempt failed. They are not asked again for this query. */
   readonly failed: Set<Resolver>;
   started: number;
-  /** The first refusal or failure of a resolver. */
   refusal: Uint8Array | null;
 }
 
@@ -309,7 +308,7 @@ function race({
   timing,
   recordAttempt,
 }: RaceOptions): Promise<Uint8Array> {
-  // A new ID, so that nobody who guesses the client's ID can answer in the resolver's place.
+  // Use a random ID, so that guessing the client's ID is not enough to forge a response.
   const id = randomInt(0x1_0000);
   const bytes = withId(query.bytes, id);
   const state: Race = { attempts: new Map(), failed: new Set(), started: 0, refusal: null };
@@ -317,7 +316,7 @@ function race({
     /** Cancels all attempts, and returns the response to the caller; null means that no resolver has answered. */
     const end = (response: Uint8Array | null): void => {
       cancelStep();
-      cancelLast();
+      cancelDeadline();
       for (const [attempt, { resolver, isLate }] of state.attempts) {
         attempt.cancel();
         // A resolver that was asked a moment ago has not failed yet.
@@ -341,7 +340,7 @@ function race({
         if (!state.attempts.delete(attempt)) return;
         recordAttempt(resolver, response !== null);
         if (response !== null && !isRefusal(response)) {
-          // The same resolver may have several queries.
+          // Cancel this resolver's other attempts, so that `end` does not count them as failures.
           for (const [other, running] of state.attempts) {
             if (running.resolver !== resolver) continue;
             state.attempts.delete(other);
@@ -363,7 +362,7 @@ function race({
       begin();
     };
     let cancelStep = clock.schedule(timing.stepMs, sendAnother);
-    const cancelLast = clock.schedule(timing.totalMs, () => end(state.refusal));
+    const cancelDeadline = clock.schedule(timing.totalMs, () => end(state.refusal));
     begin();
   });
 }

@@ -18,13 +18,13 @@ export type StageBase =
   | { readonly kind: 'stage'; readonly index: number }
   | { readonly kind: 'image'; readonly reference: string; readonly platform: string };
 
-/** A stage with its FROM expanded; the other instructions need the base first. */
+/** A stage with its FROM expanded. The other instructions can be expanded only once the base image is known. */
 export interface StagePlan {
   readonly index: number;
   /** Lower case; empty = none. */
   readonly name: string;
   readonly base: StageBase;
-  /** Other stages that it needs, including its base. */
+  /** The stages that this stage needs, including its base. */
   readonly dependsOn: readonly number[];
   readonly position: Position;
 }
@@ -32,7 +32,6 @@ export interface StagePlan {
 /** The stages that the target needs, in the order of the file. */
 export interface BuildPlan {
   readonly stages: readonly StagePlan[];
-  /** The index of the target stage, as in StagePlan. */
   readonly target: number;
   readonly warnings: readonly string[];
 }
@@ -62,9 +61,9 @@ export type RunMount =
   | {
       readonly kind: 'secret';
       readonly id: string;
-      /** Empty = only in the environment. */
+      /** The path of the secret's file; empty = the secret is only in the environment. */
       readonly target: string;
-      /** The variable with its value; empty = none. */
+      /** The environment variable that receives the secret; empty = none. */
       readonly environment: string;
       readonly required: boolean;
       readonly mode: number;
@@ -89,9 +88,9 @@ export type BuildAction =
       readonly user: string;
       readonly mounts: readonly RunMount[];
       readonly network: 'default' | 'none' | 'host';
-      /** True when the step has all rights on the node. */
+      /** True for `--security=insecure`, which runs the step in a privileged container. */
       readonly isPrivileged: boolean;
-      /** The content of a file in `argv`, for here-documents that run as scripts. */
+      /** The script that `argv` runs, for a here-document that starts with `#!`. */
       readonly script: InlineFile | null;
     }
   | {

@@ -3,7 +3,7 @@ import type { BuildAction, BuildOperation, RunMount } from './build-plan.ts';
 import { PROXY_ARGS } from './plan-build.ts';
 import type { RemoteSource } from './remote-source.ts';
 
-/** Increase this when an operation's result changes without its description. */
+/** Increment this to invalidate all cached steps when an unchanged operation starts to give a different result. */
 const KEY_VERSION = 1;
 
 function hash(value: unknown): string {
@@ -52,7 +52,7 @@ function actionParts(action: Exclude<BuildAction, { kind: 'config' }>, ownEnv: R
       );
       const { argv, workdir, user, network, script } = action;
       const scriptParts = script === null ? null : [script.name, script.content];
-      const rights = action.isPrivileged ? ['privileged'] : [];
+      const privileges = action.isPrivileged ? ['privileged'] : [];
       return [
         'run',
         argv,
@@ -62,13 +62,13 @@ function actionParts(action: Exclude<BuildAction, { kind: 'config' }>, ownEnv: R
         network,
         scriptParts,
         action.mounts.map(mountParts),
-        ...rights,
+        ...privileges,
       ];
     }
     case 'copy': {
       const inline = action.inline.map((file) => [file.name, file.content]);
       const { unpacks, sources, destination, owner, mode, exclude } = action;
-      // `true` is the key of the first release, which did not copy the modes of parent folders.
+      // The first release used `true` here. It did not copy the modes of parent folders, so its cache must not match.
       const keepsParents = action.keepsParents ? 'with modes' : false;
       const change = action.modeChange === undefined ? [] : [action.modeChange.text];
       const remotes = action.remotes.length === 0 ? [] : [action.remotes.map(remoteParts)];
@@ -81,9 +81,10 @@ function actionParts(action: Exclude<BuildAction, { kind: 'config' }>, ownEnv: R
 }
 
 /**
- * Returns the key after an operation. Operations that change only the configuration keep the key; later ones include
- * their environment, user and folder. `inputs` identify the content that it reads, in order: for `copy` one text for
- * each source with path and content, for `run` one for each mount with files. Secrets and caches do not count.
+ * Returns the cache key after an operation. An operation that changes only the configuration leaves the key unchanged;
+ * its effect is in the environment, user and working directory of later operations. `inputs` are the digests of the
+ * files that the operation reads, in order: the sources of `copy`, or the bind mounts of `run`. The contents of secrets
+ * and cache mounts are not part of the key.
  */
 export function operationKey(
   parentKey: string,

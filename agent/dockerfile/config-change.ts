@@ -25,13 +25,11 @@ import {
 
 export const DEFAULT_SHELL: readonly string[] = ['/bin/sh', '-c'];
 
-/** An instruction that changes only the configuration. */
 export type ConfigBody = Exclude<InstructionBody, { kind: 'run' | 'copy' | 'arg' }>;
 
 interface ConfigContext {
   readonly scope: Scope;
   readonly config: ImageConfig;
-  /** True when this stage has a CMD. */
   readonly hasCmd: boolean;
   readonly position: Position;
 }
@@ -40,7 +38,7 @@ interface ConfigChange {
   readonly config: ImageConfig;
   /** Variables from ENV for the following instructions. */
   readonly variables?: readonly (readonly [name: string, value: string])[];
-  /** A sentence without its position. */
+  /** A warning for the user; the caller adds the position. */
   readonly warning?: string;
 }
 
@@ -96,7 +94,7 @@ function argvOf(context: ConfigContext, command: Command): readonly string[] {
   return command.kind === 'exec' ? command.argv : [...(context.config.shell ?? DEFAULT_SHELL), command.line];
 }
 
-/** ENTRYPOINT removes the CMD of the base, which belongs to the base's entrypoint, but keeps one of this stage. */
+/** ENTRYPOINT clears a CMD inherited from the base, but keeps a CMD that this stage has set. */
 function changeEntrypoint(context: ConfigContext, command: Command): ConfigChange {
   const entrypoint = argvOf(context, command);
   const cmd = context.hasCmd ? context.config.cmd : [];
@@ -242,7 +240,7 @@ export function applyChanges(start: ImageConfig, changes: readonly string[]): Im
   return config;
 }
 
-/** Resolves a folder against another one to an absolute path without `.`, `..` and doubled slashes. */
+/** Resolves `folder` against `from`, to an absolute path without `.`, `..` or doubled slashes. */
 export function resolveFolder(from: string, folder: string): string {
   const parts: string[] = [];
   for (const part of (folder.startsWith('/') ? folder : `${from}/${folder}`).split('/')) {

@@ -29,7 +29,7 @@ interface Piece {
 }
 
 /** Counts an expanded text towards the limits, and returns it. */
-function spend(scope: Scope, word: Word, text: string, limit: number): string {
+function chargeBudget(scope: Scope, word: Word, text: string, limit: number): string {
   scope.budget.charactersLeft -= text.length;
   if (text.length > limit) {
     throw tooLarge(
@@ -42,7 +42,7 @@ function spend(scope: Scope, word: Word, text: string, limit: number): string {
     throw tooLarge(
       scope.syntax.file,
       word.position,
-      `the texts of this stage exceed ${MAX_EXPANDED_LENGTH} characters after replacing variables`,
+      `the instructions of this stage exceed ${MAX_EXPANDED_LENGTH} characters after replacing variables`,
     );
   }
   return text;
@@ -102,13 +102,13 @@ function evaluateParts(
       part.change.kind === 'none'
         ? (scope.values.get(part.name) ?? '')
         : changeValue(scope, word, part.name, part.change);
-    return { text: spend(scope, word, text, limit), isQuoted: part.isQuoted };
+    return { text: chargeBudget(scope, word, text, limit), isQuoted: part.isQuoted };
   });
 }
 
 function joinParts(scope: Scope, word: Word, parts: readonly TemplatePart[], limit: number): string {
   const pieces = evaluateParts(scope, word, parts, limit);
-  return spend(scope, word, pieces.map((piece) => piece.text).join(''), limit);
+  return chargeBudget(scope, word, pieces.map((piece) => piece.text).join(''), limit);
 }
 
 /** Expands variables and removes quotes; blanks stay. */
@@ -151,7 +151,7 @@ type PatternToken =
   | { readonly kind: 'one' }
   | { readonly kind: 'character'; readonly character: string };
 
-/** The remaining steps for patterns; nothing matches below zero. */
+/** The remaining number of pattern-matching steps. Once it is negative, nothing matches. */
 interface StepBudget {
   stepsLeft: number;
 }
@@ -175,8 +175,8 @@ function readShellPattern(text: string): readonly PatternToken[] {
 }
 
 /**
- * Returns the length of the shortest or longest match at a position; -1 = none. Reads each character once: `states` are
- * all positions in the pattern that the text so far can have reached.
+ * Returns the length of the shortest or longest match at a position; -1 = none. Reads each character only once, by
+ * tracking in `states` every position in the pattern that the text so far can reach.
  */
 function matchLength(
   value: readonly string[],

@@ -72,10 +72,10 @@ function checkFlag(flag: Flag, name: InstructionName, seen: ReadonlySet<string>,
   const rule = Object.hasOwn(rules, flag.name) ? rules[flag.name] : undefined;
   if (rule === undefined) {
     const supported = Object.keys(rules).filter((name) => typeof rules[name] === 'string');
-    const near = nearestWord(flag.name, supported);
+    const suggestion = nearestWord(flag.name, supported);
     const expected =
       supported.length === 0 ? 'no flags' : `one of ${supported.map((item) => `--${item}`).join(', ')}`;
-    const hint = near === null ? '' : `; did you mean --${near}?`;
+    const hint = suggestion === null ? '' : `; did you mean --${suggestion}?`;
     throw problem(syntax.file, flag.position, `${shown} is not supported: expected ${expected}${hint}`);
   }
   if (typeof rule === 'object') {
@@ -108,7 +108,7 @@ function readFlagWord(
   for (; at < text.length; at++) {
     const character = text.charAt(at);
     if (quote === '' && /\s/.test(character)) break;
-    // As in BuildKit, removes escapes; those inside of variables are not parsed here.
+    // As in BuildKit, remove escape characters. Variables get no special treatment here.
     if (character === syntax.escape && quote !== "'" && at + 1 < text.length) word += text.charAt(++at);
     else if (quote !== '' && character === quote) quote = '';
     else if (quote === '' && (character === '"' || character === "'")) quote = character;

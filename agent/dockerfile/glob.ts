@@ -1,7 +1,7 @@
 import { SkepError } from '../../lib/errors.ts';
 import { matchesPathPattern, type PathPattern, readPathPattern } from '../../lib/text/path-pattern.ts';
 
-/** Reports whether a source of COPY has wildcards; only a source without them must exist. */
+/** Reports whether a COPY source has wildcards. A source with wildcards is allowed to match nothing. */
 export function hasWildcards(pattern: string): boolean {
   return /[*?[\\]/.test(pattern);
 }
@@ -24,9 +24,9 @@ function isBelowOneOf(folders: ReadonlySet<string>, path: string): boolean {
 }
 
 /**
- * Returns the matching `paths` and the content of matching folders. `paths` are all files and folders of the source,
- * without a leading slash. With `isDeep`, `**` crosses folders, as for `--parents`. Throws INVALID_ARGUMENT for an
- * invalid pattern.
+ * Returns the `paths` that match. `paths` are all files and folders of the source, without leading slashes. With
+ * `isDeep` (`--parents`), `**` crosses folders, and paths inside a matching folder are omitted. Throws INVALID_ARGUMENT
+ * for an invalid pattern.
  */
 export function matchingPaths(pattern: string, paths: readonly string[], isDeep: boolean): readonly string[] {
   const tokens = readSource(pattern, isDeep);

@@ -11,8 +11,8 @@ export interface ModeChange {
   readonly steps: readonly ModeStep[];
 }
 
-/** Bits that a change without u, g, o or a keeps, as chmod does with the usual umask. */
-const MASK = 0o022;
+/** A change without u, g, o or a leaves these bits alone, as chmod does with the usual umask. */
+const UMASK = 0o022;
 const ALL = 0o7777;
 const CLASS_BITS: Readonly<Record<string, number>> = { u: 0o4700, g: 0o2070, o: 0o1007, a: ALL };
 const PERMISSION_BITS: Readonly<Record<string, number>> = {
@@ -43,7 +43,7 @@ function bitsOf(letters: string, table: Readonly<Record<string, number>>): numbe
   return [...letters].reduce((bits, letter) => bits | (table[letter] ?? 0), 0);
 }
 
-/** `X` is `x` for folders and for files that somebody may already execute. */
+/** Applies a symbolic mode. `X` means `x` for folders and for files that already have an execute bit. */
 export function changeMode({ steps }: ModeChange, mode: number, isFolder: boolean): number {
   let changed = mode;
   for (const { classes, sign, permissions } of steps) {
@@ -51,7 +51,7 @@ export function changeMode({ steps }: ModeChange, mode: number, isFolder: boolea
     const isExecutable = isFolder || (changed & 0o111) !== 0;
     const plainPermissions = permissions.replaceAll('X', isExecutable ? 'x' : '');
     let bits = bitsOf(plainPermissions, PERMISSION_BITS) & classBits;
-    if (classes === '') bits &= ~MASK;
+    if (classes === '') bits &= ~UMASK;
     if (sign === '=') changed &= ~classBits;
     changed = sign === '-' ? changed & ~bits : changed | bits;
   }

@@ -34,7 +34,7 @@ import {
 } from './syntax.ts';
 
 const NETWORKS = ['default', 'none', 'host'] as const;
-const SECURITIES = ['sandbox', 'insecure'] as const;
+const SECURITY_MODES = ['sandbox', 'insecure'] as const;
 
 function choiceOf<Choice extends string>(
   flags: Flags,
@@ -54,7 +54,7 @@ function parseRun(flags: Flags, documents: readonly HereDocument[], syntax: Synt
   const isEmpty = command.kind === 'shell' ? command.line === '' : command.argv.length === 0;
   if (isEmpty) throw problem(syntax.file, positionAt(flags.rest, 0), 'RUN: the command is missing');
   const network = choiceOf(flags, 'network', NETWORKS, syntax);
-  const isInsecure = choiceOf(flags, 'security', SECURITIES, syntax) === 'insecure';
+  const isInsecure = choiceOf(flags, 'security', SECURITY_MODES, syntax) === 'insecure';
   const insecure = isInsecure ? (flagWord(flags, 'security')?.position ?? null) : null;
   const mounts = flags.list.flatMap(({ name, value }) =>
     name === 'mount' && value !== null ? [readMountFlag(value, syntax)] : [],
@@ -62,7 +62,7 @@ function parseRun(flags: Flags, documents: readonly HereDocument[], syntax: Synt
   return { kind: 'run', command, mounts, network, insecure, documents };
 }
 
-/** Returns the words that are not here-document marks. `hasLastWord` is true when a word follows the last mark. */
+/** Returns the words other than markers such as `<<EOF`. `hasLastWord` is true if a word follows the last marker. */
 function wordsWithoutMarks(rest: SourceText): {
   readonly words: readonly Word[];
   readonly hasLastWord: boolean;
@@ -83,7 +83,7 @@ function readCopyFrom(flags: Flags, documents: readonly HereDocument[], syntax: 
     );
   }
   if (from !== null && documents.length > 0) {
-    throw problem(syntax.file, from.position, 'COPY --from: expected no here-document');
+    throw problem(syntax.file, from.position, 'COPY --from cannot be used with a here-document');
   }
   return from;
 }
@@ -167,9 +167,9 @@ function parseCommandBody(kind: 'cmd' | 'entrypoint', rest: SourceText, syntax: 
 function parseWords(kind: 'expose' | 'volume', rest: SourceText, syntax: Syntax): InstructionBody {
   const words = readList(rest, syntax);
   if (words.length === 0 || words.some((word) => word.text === '')) {
-    const what =
+    const message =
       kind === 'expose' ? 'EXPOSE: expected PORT[-PORT][/tcp|udp|sctp]' : 'VOLUME: expected absolute paths';
-    throw problem(syntax.file, positionAt(rest, 0), what);
+    throw problem(syntax.file, positionAt(rest, 0), message);
   }
   return { kind, words };
 }
@@ -334,17 +334,17 @@ function readType(fields: readonly Word[], syntax: Syntax): MountFlag['type'] {
   const text = field.text.slice(5).toLowerCase();
   const type = TYPES.find((candidate) => candidate === text);
   if (type === undefined) {
-    const near = nearestWord(text, TYPES);
+    const suggestion = nearestWord(text, TYPES);
     throw problem(
       syntax.file,
       field.position,
-      `RUN --mount=type=${text.slice(0, 40)} is not supported: expected one of ${TYPES.join(', ')}${near === null ? '' : `; did you mean ${near}?`}`,
+      `RUN --mount=type=${text.slice(0, 40)} is not supported: expected one of ${TYPES.join(', ')}${suggestion === null ? '' : `; did you mean ${suggestion}?`}`,
     );
   }
   return type;
 }
 
-/** Parses `--mount=` with the options of its type; their values are checked in the plan. */
+/** Parses `--mount=` and checks the names of its options. Their values are checked later, during planning. */
 function readMountFlag(word: Word, syntax: Syntax): MountFlag {
   const fields = splitFields(word);
   const type = readType(fields, syntax);
@@ -355,11 +355,11 @@ function readMountFlag(word: Word, syntax: Syntax): MountFlag {
     const name = Object.hasOwn(ALIASES, written) ? (ALIASES[written] ?? '') : written;
     if (name === 'type') continue;
     if (!OPTIONS[type].includes(name)) {
-      const near = nearestWord(written, OPTIONS[type]);
+      const suggestion = nearestWord(written, OPTIONS[type]);
       throw problem(
         syntax.file,
         field.position,
-        `RUN --mount=type=${type} has no option ${quoted(written)}: expected ${OPTIONS[type].join(', ')}${near === null ? '' : `; did you mean ${near}?`}`,
+        `RUN --mount=type=${type} has no option ${quoted(written)}: expected ${OPTIONS[type].join(', ')}${suggestion === null ? '' : `; did you mean ${suggestion}?`}`,
       );
     }
     if (equals < 0 && !SWITCHES.includes(name)) {

@@ -31,8 +31,7 @@ import {
   tooLarge,
 } from './syntax.ts';
 
-/** Instructions that ONBUILD does not allow. */
-const NO_TRIGGERS = ['ONBUILD', 'FROM', 'MAINTAINER'];
+const FORBIDDEN_TRIGGERS = ['ONBUILD', 'FROM', 'MAINTAINER'];
 const TAKES_DOCUMENTS = ['RUN', 'COPY', 'ADD'];
 
 interface Keyword {
@@ -48,7 +47,7 @@ interface StageHead {
   readonly position: Position;
 }
 
-/** The content of the file so far. */
+/** The parts of the file that have been parsed so far. */
 interface Draft {
   readonly globals: ArgumentDeclaration[];
   readonly heads: StageHead[];
@@ -62,9 +61,9 @@ function readKeyword(source: SourceText, syntax: Syntax): Keyword {
   const position = positionAt(source, 0);
   const name = INSTRUCTION_NAMES.find((candidate) => candidate === written.toUpperCase());
   if (name === undefined) {
-    const near = nearestWord(written, INSTRUCTION_NAMES);
+    const suggestion = nearestWord(written, INSTRUCTION_NAMES);
     const expected =
-      near === null ? `expected one of ${INSTRUCTION_NAMES.join(', ')}` : `did you mean ${near}?`;
+      suggestion === null ? `expected one of ${INSTRUCTION_NAMES.join(', ')}` : `did you mean ${suggestion}?`;
     throw problem(syntax.file, position, `unknown instruction ${quoted(written)}: ${expected}`);
   }
   return { name, position, rest: trimSource(sliceSource(source, written.length)) };
@@ -84,7 +83,7 @@ function parseInstruction(keyword: Keyword, documents: readonly HereDocument[], 
   readFlags(rest, name, syntax);
   if (rest.text === '') throw problem(syntax.file, position, 'ONBUILD: the instruction is missing');
   const inner = readKeyword(rest, syntax);
-  if (NO_TRIGGERS.includes(inner.name)) {
+  if (FORBIDDEN_TRIGGERS.includes(inner.name)) {
     throw problem(
       syntax.file,
       inner.position,
@@ -97,12 +96,12 @@ function parseInstruction(keyword: Keyword, documents: readonly HereDocument[], 
 /** Parses `FROM [--platform=…] image [AS name]`. */
 function parseFrom(keyword: Keyword, syntax: Syntax): StageHead {
   const flags = readFlags(keyword.rest, 'FROM', syntax);
-  const [base, as, name, ...more] = splitAtBlanks(flags.rest);
+  const [base, as, name, ...extraWords] = splitAtBlanks(flags.rest);
   if (base === undefined) {
     throw problem(syntax.file, positionAt(flags.rest, 0), 'FROM: expected an image, a stage or scratch');
   }
   const isNamed =
-    as !== undefined && as.text.toUpperCase() === 'AS' && name !== undefined && more.length === 0;
+    as !== undefined && as.text.toUpperCase() === 'AS' && name !== undefined && extraWords.length === 0;
   if (as !== undefined && !isNamed) {
     throw problem(
       syntax.file,
@@ -133,7 +132,7 @@ function addFrom(draft: Draft, keyword: Keyword, syntax: Syntax): void {
   const head = parseFrom(keyword, syntax);
   const previous = draft.heads.findLast((other) => other.name !== '' && other.name === head.name);
   if (previous !== undefined) {
-    const message = `duplicate stage name ${quoted(head.name)}: from here on it no longer means the stage in line ${previous.position.line}`;
+    const message = `duplicate stage name ${quoted(head.name)}: from here on, this stage hides the stage in line ${previous.position.line}`;
     warn(draft, head.position, message, syntax);
   }
   if (['scratch', 'context'].includes(head.name)) {
@@ -247,14 +246,14 @@ export function triggerSyntax(image: string): Syntax {
   return { file: `ONBUILD of ${image.slice(0, 200)}`, escape: '\\' };
 }
 
-/** `position` is that of the stage's FROM. */
+/** Parses an ONBUILD instruction of a base image. `position` is the position of the stage's FROM. */
 export function parseTrigger(text: string, syntax: Syntax, position: Position): Instruction {
   const lines = splitLines(text, syntax.file);
   const line = readLogicalLine(lines, 0, syntax);
   const start = { line: 1, column: 1 };
   if (line === null) throw problem(syntax.file, start, 'empty instruction');
   const keyword = readKeyword(trimSource(line.source), syntax);
-  if (NO_TRIGGERS.includes(keyword.name)) {
+  if (FORBIDDEN_TRIGGERS.includes(keyword.name)) {
     throw problem(syntax.file, start, `${keyword.name} is not allowed: expected another instruction`);
   }
   const { documents } = takesDocuments(keyword)
@@ -263,7 +262,7 @@ export function parseTrigger(text: string, syntax: Syntax, position: Position): 
   return { ...parseInstruction(keyword, documents, syntax), position };
 }
 
-/** A change can contain line ends, in a value for example. An error has the number of the change as its line. */
+/** Parses the `--change` instructions, which may contain newlines. In errors, line N means the Nth change. */
 export function parseChanges(changes: readonly string[], syntax: Syntax): readonly Instruction[] {
   return changes.map((text, index) => {
     const position = { line: index + 1, column: 1 };
@@ -283,7 +282,7 @@ interface Directives {
 
 const DIRECTIVE = /^#\s*([a-z][a-z0-9]*)\s*=\s*(\S.*)$/i;
 const MAX_DIRECTIVE_LENGTH = 1_000;
-const NAMES = ['escape', 'syntax', 'check'];
+const DIRECTIVE_NAMES = ['escape', 'syntax', 'check'];
 const DOCKER_HUB = /^(?:index\.|registry-1\.)?docker\.io$/;
 
 /**
@@ -313,13 +312,13 @@ function readDirectives(lines: readonly string[], file: string, frontend: string
   if (frontend !== '') requireDockerfileFrontend(file, 1, 'BUILDKIT_SYNTAX', frontend);
   const seen = new Set<string>();
   let escapeSign = '\\';
-  // After `#!`, only the frontend is read, as in BuildKit.
+  // As in BuildKit, only `# syntax=` has an effect after a `#!` line.
   const start = lines[0]?.startsWith('#!') ? 1 : 0;
   for (const [index, line] of lines.slice(start).entries()) {
     const match = DIRECTIVE.exec(line.slice(0, MAX_DIRECTIVE_LENGTH).trim());
     const name = (match?.[1] ?? '').toLowerCase();
     const value = match?.[2] ?? '';
-    if (!NAMES.includes(name)) break;
+    if (!DIRECTIVE_NAMES.includes(name)) break;
     const position = { line: start + index + 1, column: 1 };
     if (seen.has(name)) throw problem(file, position, `duplicate # ${name}=`);
     seen.add(name);

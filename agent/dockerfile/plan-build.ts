@@ -123,7 +123,7 @@ const INSECURE = 'security.insecure';
 
 export function requireAllowed(body: InstructionBody, allow: PlanOptions['allow'], syntax: Syntax): void {
   if (body.kind !== 'run' || body.insecure === null || allow?.includes(INSECURE)) return;
-  const reason = 'it gives the step all rights on this node';
+  const reason = 'it gives the step full privileges on this node';
   throw problem(
     syntax.file,
     body.insecure,
@@ -136,7 +136,7 @@ const PROXY_NAMES = ['HTTP_PROXY', 'HTTPS_PROXY', 'FTP_PROXY', 'NO_PROXY', 'ALL_
 /** Allowed without ARG, and not part of the cache key, because they describe the builder's network. */
 export const PROXY_ARGS: readonly string[] = PROXY_NAMES.flatMap((name) => [name, name.toLowerCase()]);
 
-/** Returns the user's proxies as `NAME=value` in lower and upper case, because programs differ. */
+/** Returns the user's proxy settings as `NAME=value`, in both lower and upper case, because programs read either. */
 export function proxyLines({ buildArgs }: Pick<PlanOptions, 'buildArgs'>): readonly string[] {
   return PROXY_NAMES.flatMap((name) => {
     const lower = name.toLowerCase();
@@ -161,25 +161,25 @@ function platformArgs(prefix: string, platform: string): readonly (readonly [str
   ];
 }
 
-/** Returns the variables for FROM, and for stages that declare them again: platforms and global ARGs. */
+/** Returns the platform variables and global ARGs. FROM can use them, and so can a stage that redeclares them. */
 export function evaluateGlobals(dockerfile: Dockerfile, options: PlanOptions): ReadonlyMap<string, string> {
   const values = new Map([
     ...platformArgs('TARGET', options.platform),
     ...platformArgs('BUILD', options.hostPlatform),
     ['TARGETSTAGE', options.target || dockerfile.stages.at(-1)?.name || 'default'],
   ] as const);
-  const known = new Map<string, string>(values);
+  const variables = new Map<string, string>(values);
   for (const name of values.keys()) {
     const fromUser = userArgument(options, name);
-    if (fromUser !== null) known.set(name, fromUser);
+    if (fromUser !== null) variables.set(name, fromUser);
   }
-  const scope: Scope = { syntax: syntaxOf(dockerfile), values: known, budget: createExpansionBudget() };
+  const scope: Scope = { syntax: syntaxOf(dockerfile), values: variables, budget: createExpansionBudget() };
   for (const { name, value } of dockerfile.globals) {
     const fromUser = userArgument(options, name.text);
-    if (fromUser !== null) known.set(name.text, fromUser);
-    else if (value !== null) known.set(name.text, expandWord(scope, value));
+    if (fromUser !== null) variables.set(name.text, fromUser);
+    else if (value !== null) variables.set(name.text, expandWord(scope, value));
   }
-  return known;
+  return variables;
 }
 
 export function userArgument(options: Pick<PlanOptions, 'buildArgs'>, name: string): string | null {
@@ -235,17 +235,17 @@ function findStage(dockerfile: Dockerfile, text: string): number | null {
 export function resolveSource(dockerfile: Dockerfile, word: Word, inStage: number): FileSource {
   const index = findStageAbove(dockerfile, word.text, inStage) ?? findStage(dockerfile, word.text);
   if (index !== null && index >= inStage) {
-    const what = index === inStage ? 'the stage itself' : 'a later stage';
+    const description = index === inStage ? 'the stage itself' : 'a later stage';
     throw problem(
       dockerfile.name,
       word.position,
-      `${quoted(word.text)} is ${what}: expected an earlier stage, or an image`,
+      `${quoted(word.text)} is ${description}: expected an earlier stage, or an image`,
     );
   }
   if (index !== null) return { kind: 'stage', index };
   if (/^\d+$/.test(word.text)) {
     const expected =
-      inStage === 0 ? 'the first stage cannot use another one' : `expected 0 to ${inStage - 1}`;
+      inStage === 0 ? 'the first stage cannot refer to another stage' : `expected 0 to ${inStage - 1}`;
     throw problem(dockerfile.name, word.position, `unknown stage ${word.text.slice(0, 20)}: ${expected}`);
   }
   if (word.text.toLowerCase() === 'scratch') {

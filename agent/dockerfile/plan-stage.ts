@@ -71,16 +71,16 @@ interface PlanState {
   readonly warnings: string[];
   config: ImageConfig;
   author: string;
-  /** The variables for instructions: ARG and ENV, the later one wins. The image keeps only those of ENV. */
+  /** The ARG and ENV variables that instructions expand; the later definition wins. The image stores only ENV. */
   readonly variables: Map<string, string>;
   /** True when this stage has a CMD, which ENTRYPOINT then keeps. */
   hasCmd: boolean;
 }
 
 /** Returns the initial variables: the arguments of the base stage, overridden by the variables of its image. */
-function firstVariables({ config, arguments: args }: StageStart): Map<string, string> {
-  const given = args.flatMap(({ name, value }) => (value === null ? [] : [[name, value] as const]));
-  return new Map([...given, ...variablesOf(config)]);
+function initialVariables({ config, arguments: args }: StageStart): Map<string, string> {
+  const inherited = args.flatMap(({ name, value }) => (value === null ? [] : [[name, value] as const]));
+  return new Map([...inherited, ...variablesOf(config)]);
 }
 
 function scopeOf({ variables, budget }: PlanState, syntax: Syntax): Scope {
@@ -123,7 +123,7 @@ function environmentOf({ config, args, variables }: PlanState): readonly string[
   return [...names].map((name) => `${name}=${variables.get(name) ?? ''}`);
 }
 
-/** Counts the build arguments towards the limit of the stage, for each RUN again, because each gets a copy. */
+/** Counts the build arguments towards the stage's size limit, once per RUN, because each RUN gets a copy. */
 function countArguments({ args, budget, dockerfile }: PlanState, { position }: Instruction): void {
   for (const value of args.values()) budget.charactersLeft -= value?.length ?? 0;
   if (budget.charactersLeft >= 0) return;
@@ -136,7 +136,7 @@ function addOperation(state: PlanState, instruction: Instruction, action: BuildO
   state.operations.push({ action, config: state.config, text, position: instruction.position });
 }
 
-function runInstruction(state: PlanState, instruction: Instruction, syntax: Syntax): void {
+function planInstruction(state: PlanState, instruction: Instruction, syntax: Syntax): void {
   const { body } = instruction;
   const scope = scopeOf(state, syntax);
   const resolve = sourceResolver(state, syntax);
@@ -178,19 +178,19 @@ function changeConfig(state: PlanState, body: ConfigBody, position: Position, sy
   if (body.kind === 'maintainer') state.author = body.author;
 }
 
-/** Runs the ONBUILD instructions of the base: instructions of this file, or texts of an image. */
-function runTriggers(state: PlanState, texts: readonly string[], syntax: Syntax): void {
+/** Plans the ONBUILD instructions of the base, which is either a stage of this file or an image (`texts`). */
+function planTriggers(state: PlanState, texts: readonly string[], syntax: Syntax): void {
   const { stage, dockerfile, globals, budget } = state;
   const base = baseStageOf(dockerfile, stage, { syntax, values: globals, budget });
   if (base !== null) {
     for (const { body } of base.instructions) {
-      if (body.kind === 'onbuild') runInstruction(state, body.trigger, syntax);
+      if (body.kind === 'onbuild') planInstruction(state, body.trigger, syntax);
     }
     return;
   }
   const imageSyntax = triggerSyntax(stage.base.text);
   for (const text of texts)
-    runInstruction(state, parseTrigger(text, imageSyntax, stage.position), imageSyntax);
+    planInstruction(state, parseTrigger(text, imageSyntax, stage.position), imageSyntax);
 }
 
 function baseStageOf(dockerfile: Dockerfile, stage: Stage, scope: Scope): Stage | null {
@@ -198,7 +198,7 @@ function baseStageOf(dockerfile: Dockerfile, stage: Stage, scope: Scope): Stage 
   return index === null ? null : (dockerfile.stages[index] ?? null);
 }
 
-/** Throws like parseDockerfile. */
+/** Turns the instructions of a stage into operations. Throws the same errors as parseDockerfile. */
 export function planStage(
   dockerfile: Dockerfile,
   index: number,
@@ -221,12 +221,12 @@ export function planStage(
     config,
     author: '',
     warnings: [],
-    variables: firstVariables(start),
+    variables: initialVariables(start),
     hasCmd: false,
   };
   const syntax = syntaxOf(dockerfile);
-  runTriggers(state, onBuild ?? [], syntax);
-  for (const instruction of stage.instructions) runInstruction(state, instruction, syntax);
+  planTriggers(state, onBuild ?? [], syntax);
+  for (const instruction of stage.instructions) planInstruction(state, instruction, syntax);
   return {
     operations: state.operations,
     config: state.config,

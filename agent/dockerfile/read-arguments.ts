@@ -42,7 +42,7 @@ export function readList(source: SourceText, syntax: Syntax): readonly Word[] {
     for (const word of words) checkWord(word, syntax);
     return words;
   }
-  // The JSON parser removed the quotes; the lexer would remove another level, as Docker does.
+  // JSON parsing has removed one level of quotes. As in Docker, expansion later removes another.
   const position = positionAt(source, 0);
   const words = list.map((text) => ({ text, position }));
   for (const word of words) checkWord(word, syntax);

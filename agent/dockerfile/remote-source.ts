@@ -12,7 +12,7 @@ export type RemoteSource =
     }
   | {
       readonly kind: 'git';
-      /** For git, without the part from `#` on. */
+      /** The address to pass to git, without the `#` fragment. */
       readonly address: string;
       /** A branch, tag or commit; empty = HEAD. */
       readonly reference: string;
@@ -31,11 +31,11 @@ export interface RemoteSettings {
 
 const ADDRESS = /^([a-z][a-z0-9+.-]*):\/\//i;
 /** Matches `git@host:path`, the short form of ssh. */
-const SSH_PLACE = /^[\w.-]+@[\w.-]+:(?!\/\/)/;
+const SSH_ADDRESS = /^[\w.-]+@[\w.-]+:(?!\/\/)/;
 const HTTP_SCHEMES = ['http', 'https'];
 
 export function isRemote(source: string): boolean {
-  return ADDRESS.test(source) || SSH_PLACE.test(source);
+  return ADDRESS.test(source) || SSH_ADDRESS.test(source);
 }
 
 /** Removes user names and passwords from addresses in a text. */
@@ -62,21 +62,21 @@ function nameIn(url: URL): string {
   }
 }
 
-/** Parses an address like BuildKit: HTTP is a file unless the path ends with `.git`. Returns text on error. */
+/** Parses an address as BuildKit does: an HTTP URL is a file unless it ends in `.git`. A string result is an error. */
 export function readRemoteSource(source: string, settings: RemoteSettings): RemoteSource | string {
   const scheme = schemeOf(source);
   const isHttp = HTTP_SCHEMES.includes(scheme);
   if (scheme === 'ssh') return 'ssh is not supported: expected https, with the secret GIT_AUTH_TOKEN';
   if (!isHttp && scheme !== 'git') return `${scheme} is not supported: expected http, https or git`;
-  if (!URL.canParse(source)) return 'invalid address: expected one such as https://example.org/file';
+  if (!URL.canParse(source)) return 'invalid address: expected a URL such as https://example.org/file';
   const [address, reference, folder] = splitFragment(source);
   const { checksum, keepsGitFolder, unpacks } = settings;
   if (!isHttp || new URL(address).pathname.endsWith('.git')) {
     if (/^-|\.\.|[\s~^?*[\\]/.test(reference))
       return `${JSON.stringify(reference)} is not a branch, tag or commit`;
-    if (folder.split('/').includes('..')) return 'its folder is outside of the repository';
+    if (folder.split('/').includes('..')) return 'the subfolder is outside of the repository';
     if (!/^(?:[0-9a-f]{7,64})?$/.test(checksum))
-      return 'its --checksum must be a commit ID of 7 to 64 hexadecimal digits';
+      return 'for a repository, --checksum must be a commit ID of 7 to 64 hexadecimal digits';
     return { kind: 'git', address, reference, folder, commit: checksum, keepsGitFolder };
   }
   if (keepsGitFolder) return '--keep-git-dir needs a repository, whose address ends with .git';

@@ -19,7 +19,7 @@ interface Segment {
 /** A logical line that keeps the original position of its characters. */
 export interface SourceText {
   readonly text: string;
-  /** Ascending; the first one at 0. */
+  /** Sorted by offset; the first segment is at offset 0. */
   readonly segments: readonly Segment[];
 }
 
@@ -98,7 +98,7 @@ export interface LogicalLine {
   readonly emptyLine: Position | null;
 }
 
-/** Carriage returns are removed only where lines are joined. */
+/** Splits at line feeds. Carriage returns stay here; `readLogicalLine` removes them. */
 export function splitLines(text: string, file: string): readonly string[] {
   if (text.length > MAX_DOCKERFILE_LENGTH) {
     throw tooLarge(
@@ -111,7 +111,7 @@ export function splitLines(text: string, file: string): readonly string[] {
 }
 
 /** Returns a continued line without the escape at its end; null when it is not continued. */
-function continued(line: string, escapeSign: string): string | null {
+function stripContinuation(line: string, escapeSign: string): string | null {
   const text = line.trimEnd();
   if (!text.endsWith(escapeSign) || text.at(-2) === escapeSign) return null;
   return text.slice(0, -1);
@@ -139,10 +139,10 @@ export function readLogicalLine(lines: readonly string[], start: number, syntax:
       continue;
     }
     const indent = at === first ? line.length - line.trimStart().length : 0;
-    const kept = continued(line, syntax.escape);
-    continues = kept !== null;
+    const stripped = stripContinuation(line, syntax.escape);
+    continues = stripped !== null;
     segments.push({ offset: text.length, position: { line: at + 1, column: indent + 1 } });
-    text += (kept ?? line.replace(/\r$/, '')).slice(indent);
+    text += (stripped ?? line.replace(/\r$/, '')).slice(indent);
     if (text.length > MAX_INSTRUCTION_LENGTH) {
       const position = { line: first + 1, column: 1 };
       throw tooLarge(
@@ -172,7 +172,7 @@ interface ShellWord {
   readonly isArithmetic: boolean;
 }
 
-/** Splits a line into words with quotes and backslashes. Leaves an unclosed quote to the shell, like BuildKit. */
+/** Splits a line into words, keeping quotes and backslashes. Like BuildKit, leaves an unclosed quote to the shell. */
 function shellWords(text: string): readonly ShellWord[] {
   const words: ShellWord[] = [];
   let start = -1;
@@ -199,8 +199,7 @@ function shellWords(text: string): readonly ShellWord[] {
   return quote === '' ? words : [];
 }
 
-/** Removes quotes and backslashes. */
-function plainWord(written: string): string {
+function unquote(written: string): string {
   return written.replace(
     /'([^']*)'|"((?:\\.|[^"\\])*)"|\\(.?)/gs,
     (_, single?: string, double?: string, escaped?: string) =>
@@ -220,7 +219,7 @@ function readMark(word: ShellWord, nextWord: ShellWord | undefined): DocumentMar
     written = nextWord.text;
     last = nextWord;
   }
-  const name = plainWord(written);
+  const name = unquote(written);
   if (name === '') return null;
   return {
     name,
@@ -232,7 +231,7 @@ function readMark(word: ShellWord, nextWord: ShellWord | undefined): DocumentMar
   };
 }
 
-/** Returns the here-document marks of a line, without `<<<`, `$((1 << 3))` and quoted text. */
+/** Returns the here-document marks of a line, ignoring `<<<`, `$((1 << 3))` and quoted text. */
 export function findDocumentMarks(text: string): readonly DocumentMark[] {
   if (!text.includes('<<')) return [];
   const words = shellWords(text);
@@ -253,8 +252,8 @@ function readDocument(
   for (let at = start; ; at++) {
     const raw = lines[at];
     if (raw === undefined) {
-      const near = lines.findIndex((line, index) => index >= start && line.trim() === name);
-      const cause = near < 0 ? '' : ` without the blanks in line ${near + 1}`;
+      const indentedEnd = lines.findIndex((line, index) => index >= start && line.trim() === name);
+      const cause = indentedEnd < 0 ? '' : ` without the blanks in line ${indentedEnd + 1}`;
       const reason = `the here-document has no end: expected a line ${quoted(name)}${cause}`;
       throw problem(syntax.file, position, reason);
     }

@@ -102,7 +102,7 @@ export interface Stage {
 }
 
 export interface Dockerfile {
-  /** For errors. */
+  /** The file name that error messages show. */
   readonly name: string;
   /** From `# escape=`: a backslash or a backtick. */
   readonly escape: string;
@@ -139,7 +139,7 @@ export interface PlanOptions {
   /** Target and build platform, such as `linux/amd64`. */
   readonly platform: string;
   readonly hostPlatform: string;
-  /** Additional rights for steps, as in `--allow`. */
+  /** The entitlements granted with `--allow`. */
   readonly allow?: readonly string[];
 }
 
@@ -154,13 +154,13 @@ export interface StageArgument {
   readonly value: string | null;
 }
 
-/** In characters; the longest known ones have some ten thousand. */
+/** In characters. The longest known Dockerfiles have a few tens of thousands. */
 export const MAX_DOCKERFILE_LENGTH = 1 << 20;
 /** In characters, with continued lines but without here-documents. */
 export const MAX_INSTRUCTION_LENGTH = 65_536;
 export const MAX_INSTRUCTIONS = 2_000;
 export const MAX_STAGES = 200;
-/** Per instruction, and the maximum length of a document in characters. */
+/** The maximum number of here-documents per instruction, and the maximum length of each in characters. */
 export const MAX_DOCUMENTS = 32;
 export const MAX_DOCUMENT_LENGTH = 256 << 10;
 /** Nesting as in `${a:-${b:-…}}`. */
@@ -177,5 +177,5 @@ export const MAX_LABELS = 1_000;
 export const MAX_EXPANDED_LENGTH = 16 << 20;
 /** Comparisons per stage for `${a%pattern}` and similar expansions. */
 export const MAX_PATTERN_STEPS = 20_000_000;
-/** Per file; others are omitted. */
+/** Per file; further warnings are omitted. */
 export const MAX_WARNINGS = 100;

@@ -139,7 +139,7 @@ function readSingleQuoted(reader: Reader): TemplatePart {
   return { kind: 'text', text, isQuoted: true };
 }
 
-/** Parses up to the closing character or the end of the text. Escapes stay in patterns, which parse them later. */
+/** Parses up to `end` or the end of the text. `keepsEscapes` is for patterns, whose escapes are parsed later. */
 function readParts(
   reader: Reader,
   end: '' | '}' | '/',
@@ -169,8 +169,8 @@ function readParts(
     } else if (character === reader.escape) {
       flush();
       const next = reader.text.charAt(reader.at++);
-      const kept = keepsEscapes ? `${character}${next}` : next;
-      if (kept !== '') parts.push({ kind: 'text', text: kept, isQuoted: true });
+      const escaped = keepsEscapes ? `${character}${next}` : next;
+      if (escaped !== '') parts.push({ kind: 'text', text: escaped, isQuoted: true });
     } else {
       text += character;
     }
@@ -185,21 +185,21 @@ function readParts(
 
 /** Parses a word with variables, quotes and escapes like Docker's shell lexer. Throws INVALID_ARGUMENT. */
 export function readTemplate(word: Word, syntax: Syntax, mode: TemplateMode): readonly TemplatePart[] {
-  const place = (at: number): Position => placeIn(word, at);
+  const positionOf = (at: number): Position => positionInWord(word, at);
   const reader: Reader = {
     text: word.text,
     mode,
     // Here-documents are shell text, so `# escape=` does not apply.
     escape: mode === 'document' ? '\\' : syntax.escape,
-    fail: (at, message) => problem(syntax.file, place(at), message),
-    failDepth: (at) => tooLarge(syntax.file, place(at), `more than ${MAX_EXPANSION_DEPTH} nested \${`),
+    fail: (at, message) => problem(syntax.file, positionOf(at), message),
+    failDepth: (at) => tooLarge(syntax.file, positionOf(at), `more than ${MAX_EXPANSION_DEPTH} nested \${`),
     at: 0,
   };
   return readParts(reader, '', 0, false);
 }
 
-/** Returns the position in a word with several lines, whose first line follows the instruction. */
-function placeIn(word: Word, at: number): Position {
+/** Returns the file position of an offset in a word, which may span several lines. */
+function positionInWord(word: Word, at: number): Position {
   const before = word.text.slice(0, at);
   const lines = before.split('\n').length - 1;
   if (lines === 0) return { line: word.position.line, column: word.position.column + at };

@@ -7,7 +7,7 @@ import type { CgroupLayout } from './core/cgroup-plan.ts';
 import type { LimitsChange } from './executor.ts';
 import { findDevices } from './node-devices.ts';
 
-/** Processes that are forked during a round stay behind; the next round moves them. */
+/** Moving processes to another group takes several rounds, because they may fork meanwhile. */
 const MOVE_ROUNDS = 100;
 const REASONS: Readonly<Record<string, string>> = {
   EBUSY: 'current usage is higher',
@@ -34,7 +34,7 @@ interface RefusedWrite {
   readonly thrown: unknown;
 }
 
-/** Writes all values, and returns the refused writes. Retries, because some limits restrict others (memory, swap). */
+/** Writes all values and returns the refused writes. Retries, because order matters for some limits (memory, swap). */
 async function writeLimits(writes: readonly LimitWrite[]): Promise<readonly RefusedWrite[]> {
   let remaining = writes;
   for (;;) {
@@ -47,7 +47,7 @@ async function writeLimits(writes: readonly LimitWrite[]): Promise<readonly Refu
   }
 }
 
-/** Copies the processors of the parent group level by level, because a new cpuset group has none. */
+/** Copies the CPUs and memory nodes of the parent group level by level, because a new cpuset group has none. */
 async function inheritProcessors({ mountPoint, folder }: JoinedGroup): Promise<void> {
   const names = folder.slice(mountPoint.length + 1).split('/');
   for (let depth = 1; depth <= names.length; depth++) {
@@ -78,8 +78,8 @@ async function moveProcesses(from: string, to: string): Promise<void> {
 }
 
 /**
- * Changes the limits of a running container and returns the files by which processes enter its groups. Throws
- * FAILED_PRECONDITION, with the old limits restored, when the kernel refuses a value.
+ * Changes the limits of a running container and returns its join paths: the files that a process writes to join its
+ * control groups. If the kernel refuses a value, restores the old limits and throws FAILED_PRECONDITION.
  */
 export async function changeLimits(
   layout: CgroupLayout,
@@ -116,9 +116,9 @@ function additionalGroups(layout: CgroupLayout, path: string): readonly JoinedGr
 }
 
 /**
- * Returns the file by which a program enters the version 2 group of the container's first process. `processGroups` is
- * the text of /proc/PID/cgroup. If a systemd in the container has delegated controllers to groups below the container's
- * group, the kernel accepts no more processes in the container's group.
+ * Returns the join path of the cgroup v2 group that the container's main process is in now. `processGroups` is the text
+ * of /proc/PID/cgroup. If systemd in the container has delegated controllers to subgroups, the kernel accepts no more
+ * processes in the container's own group.
  */
 export function groupOfFirstProcess(
   id: string,
@@ -130,7 +130,7 @@ export function groupOfFirstProcess(
   return joinPaths.map((file) => `${dirname(file)}/${below}/cgroup.procs`);
 }
 
-/** Returns the files by which processes enter a running container's groups, including groups added later. */
+/** Returns the join paths of a running container, including those of groups that were added after its start. */
 export async function currentJoinPaths(
   layout: CgroupLayout,
   joinPaths: readonly string[],

@@ -18,7 +18,6 @@ export interface LimitWrite {
   readonly value: string;
   /** Written instead when the kernel has no file `path`. */
   readonly fallback?: { readonly path: string; readonly value: string };
-  /** True when a failure is ignored. */
   readonly isOptional: boolean;
 }
 
@@ -84,7 +83,7 @@ function writesOf(
   return steps.filter(({ kind }) => kind === 'hostWrite' || kind === 'limit').map(writeOf);
 }
 
-/** Returns the path of a container's groups below the mount points, from the files by which processes enter them. */
+/** Returns the path of a container's control groups below the mount points, derived from its join paths. */
 export function groupPathOf(layout: CgroupLayout, joinPaths: readonly string[]): string {
   const [first = ''] = joinPaths;
   const mounts = layout.version === 2 ? [layout] : layout.hierarchies;

@@ -12,7 +12,7 @@ import { frameReader, openKeeperSocket } from './keeper-client.ts';
 import { keeperError } from './keeper-errors.ts';
 import { encodeRequest, FIELDS, type Field, fieldNumber, type RequestKind } from './protocol.ts';
 
-/** Limit of unread output. Above it the socket is not read, so the keeper slows the program down. */
+/** The limit on unread output. Above it, the socket is paused, which makes the keeper slow the program down. */
 const MAX_QUEUED_BYTES = 256 * 1024;
 /** How long `close` waits for the keeper to take the remaining input. */
 const CLOSE_TIMEOUT_MS = 5_000;
@@ -22,7 +22,6 @@ interface OutputQueue {
   push(piece: OutputPiece): void;
   /** Ends the queue; `failure` is thrown after the remaining output was read. */
   end(failure: Error | null): void;
-  /** Ends the queue without the remaining output. */
   discard(): void;
 }
 
@@ -86,7 +85,7 @@ interface InputWriter {
 
 /** Sends writes one after the other, each as fast as the socket accepts it. */
 function createInputWriter(socket: Socket): InputWriter {
-  let last: Promise<void> = Promise.resolve();
+  let lastWrite: Promise<void> = Promise.resolve();
   let isStopped = false;
   let wake = (): void => {};
   socket.on('drain', () => wake());
@@ -104,11 +103,11 @@ function createInputWriter(socket: Socket): InputWriter {
 
   return {
     write: (frames) => {
-      const sent = last.then(() => send(frames));
-      last = sent.catch(() => {});
+      const sent = lastWrite.then(() => send(frames));
+      lastWrite = sent.catch(() => {});
       return sent;
     },
-    idle: () => last,
+    idle: () => lastWrite,
     stop: () => {
       isStopped = true;
       wake();

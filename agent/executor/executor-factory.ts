@@ -124,7 +124,7 @@ function batchNetlink(messages: readonly NetlinkMessage[], isInside: boolean): U
 }
 
 /** Sends a request and returns the fields of its answer; a refusal becomes a SkepError that begins with `operation`. */
-async function ask(
+async function callKeeper(
   link: KeeperLink,
   kind: RequestKind,
   operation: string,
@@ -136,29 +136,29 @@ async function ask(
   return reply.fields;
 }
 
-async function listKept(link: KeeperLink): Promise<KeptContainer[]> {
-  const fields = await ask(link, 'list', 'list containers', []);
+async function listKeeperContainers(link: KeeperLink): Promise<KeptContainer[]> {
+  const fields = await callKeeper(link, 'list', 'list containers', []);
   return fields
     .filter((field) => field.tag === FIELDS.container)
     .map((field) => decodeContainer(field.bytes));
 }
 
 /** Returns the labels with which each container was started; empty when its note is unreadable. */
-async function keptLabels(link: KeeperLink): Promise<ReadonlyMap<string, SecurityLabels>> {
-  const kept = await listKept(link);
-  return new Map(kept.map(({ state, note }) => [state.id, labelsOfNote(note)]));
+async function listLabels(link: KeeperLink): Promise<ReadonlyMap<string, SecurityLabels>> {
+  const containers = await listKeeperContainers(link);
+  return new Map(containers.map(({ state, note }) => [state.id, labelsOfNote(note)]));
 }
 
 /** Returns the encoded `ContainerNote` of each container in the keeper, and caches those of running containers. */
 async function listNotes(link: KeeperLink, exits: ExitTracker): Promise<ReadonlyMap<string, Uint8Array>> {
   const notes = new Map<string, Uint8Array>();
-  for (const { state, note } of await listKept(link)) {
+  for (const { state, note } of await listKeeperContainers(link)) {
     notes.set(state.id, note);
     if (state.exit !== null) continue;
     try {
       exits.notes.set(state.id, decodeNote(note));
     } catch {
-      // Only requests for this container fail.
+      // Ignore an unreadable note here, so that only requests for that container fail.
     }
   }
   return notes;
@@ -187,7 +187,7 @@ async function runExec(
   }
   const failure = reply.refused;
   const exitCode = exitCodeOfFailure(failure, true);
-  // A program that cannot run is the health check's own failure, like a shell's 127; other failures are the node's.
+  // A program that cannot run fails the health check, as with a shell's 127. Any other failure is a node error.
   if (failure.kind === 'step-failed' && exitCode !== 125)
     return { exitCode, timedOut: false, output: failure.text };
   throw keeperError(`exec in container ${id}`, failure, true);
@@ -195,7 +195,7 @@ async function runExec(
 
 const PROCESSORS = '/sys/devices/system/cpu';
 
-/** Returns the paths of processor temperatures, which reveal other containers' activity (GHSA-6fw5-f8r9-fgfm). */
+/** Returns the CPU thermal paths to mask, because they reveal other containers' activity (GHSA-6fw5-f8r9-fgfm). */
 async function thermalPaths(): Promise<readonly string[]> {
   const names = await readdir(PROCESSORS).catch(() => []);
   const paths = names
@@ -232,21 +232,21 @@ async function withCurrentGroups(
 }
 
 /** Adds the namespaces of joined containers. Throws FAILED_PRECONDITION when one is not running. */
-async function joinOthers(link: KeeperLink, request: ContainerRequest): Promise<ContainerRequest> {
+async function joinContainers(link: KeeperLink, request: ContainerRequest): Promise<ContainerRequest> {
   const ids = joinedIds(request);
   if (ids.length === 0) return request;
-  const kept = await listKept(link);
+  const containers = await listKeeperContainers(link);
   const notes = new Map<string, NamespaceNote>();
   for (const id of ids) {
-    const other = kept.find((container) => container.state.id === id);
-    if (other === undefined || other.state.exit !== null) {
+    const target = containers.find((container) => container.state.id === id);
+    if (target === undefined || target.state.exit !== null) {
       throw new SkepError(
         'FAILED_PRECONDITION',
         `container ${request.id}: cannot join container ${id}, which is not running`,
         { help: 'start that container first' },
       );
     }
-    notes.set(id, decodeNote(other.note));
+    notes.set(id, decodeNote(target.note));
   }
   return withJoinedNamespaces(request, notes);
 }
@@ -270,7 +270,7 @@ function containerActions(
   /** Group paths of containers whose limits were changed; the keeper may not know all of them. */
   const laterGroups = new Map<string, string>();
   let pendingList: Promise<ReadonlyMap<string, Uint8Array>> | null = null;
-  // One list answers all concurrent requests: after a restart, every container has its first health check at once.
+  // Concurrent callers share one list request: after a restart, all containers run their first health check at once.
   const listNotesOnce = (): Promise<ReadonlyMap<string, Uint8Array>> => {
     pendingList ??= listNotes(link, exits).finally(() => {
       pendingList = null;
@@ -293,20 +293,20 @@ function containerActions(
     return current;
   };
 
-  /** Returns the note for a program that enters the container. Loads the AppArmor profile again if it is missing. */
-  const noteToEnter = async (id: string): Promise<ContainerNote> => {
+  /** Returns the note for an exec in the container. Reloads the AppArmor profile if it is missing. */
+  const noteForExec = async (id: string): Promise<ContainerNote> => {
     const note = await noteOf(id);
     await modules.restoreProfile(note);
     return host.cgroups.version === 1 ? note : withCurrentGroups(id, note, exits.running.get(id)?.pid);
   };
 
-  const act = async (kind: 'kill' | 'pause' | 'unpause' | 'remove', id: string): Promise<void> => {
-    await ask(link, kind, `${kind} container ${id}`, [stringField(FIELDS.id, id)]);
+  const sendAction = async (kind: 'kill' | 'pause' | 'unpause' | 'remove', id: string): Promise<void> => {
+    await callKeeper(link, kind, `${kind} container ${id}`, [stringField(FIELDS.id, id)]);
   };
 
   return {
     start: async (original) => {
-      const request = await withNamedDevices(await joinOthers(link, original));
+      const request = await withNamedDevices(await joinContainers(link, original));
       // As in Docker, a privileged container has a filter only when it names one.
       const unfiltered = request.privileged === true && request.seccompProfile === undefined;
       const filter = unfiltered ? null : filterFor(request.seccompProfile, capabilitiesOf(request));
@@ -329,13 +329,13 @@ function containerActions(
     },
     signal: async (id, signal) => {
       const fields = [stringField(FIELDS.id, id), numberField(FIELDS.signal, signal)];
-      await ask(link, 'signal', `signal container ${id}`, fields);
+      await callKeeper(link, 'signal', `signal container ${id}`, fields);
     },
-    kill: (id) => act('kill', id),
-    pause: (id) => act('pause', id),
-    unpause: (id) => act('unpause', id),
+    kill: (id) => sendAction('kill', id),
+    pause: (id) => sendAction('pause', id),
+    unpause: (id) => sendAction('unpause', id),
     remove: async (id) => {
-      await act('remove', id);
+      await sendAction('remove', id);
       await removeLaterGroups(host.cgroups, laterGroups.get(id) ?? `${host.cgroupParent}/${id}`);
       laterGroups.delete(id);
     },
@@ -346,7 +346,7 @@ function containerActions(
       laterGroups.set(id, groupPathOf(host.cgroups, joinPaths));
     },
     exec: async (id, argv, execOptions) => {
-      const note = await noteToEnter(id);
+      const note = await noteForExec(id);
       return runExec(link, id, note, argv, execOptions, await filterOf(id, note));
     },
     attach: (id, { stdin, output }) => {
@@ -364,7 +364,7 @@ function containerActions(
       );
     },
     execStream: async (id, argv, execOptions) => {
-      const note = await noteToEnter(id);
+      const note = await noteForExec(id);
       const filter = await filterOf(id, note);
       const fields = [
         stringField(FIELDS.id, id),
@@ -388,7 +388,7 @@ function containerActions(
         encodeSteps(planReplacement(note, id, files)),
       ];
       const operation = `replace files of container ${id}`;
-      const reply = await ask(link, 'exec', operation, fields, REPLACE_TIMEOUT_MS + EXEC_SLACK_MS);
+      const reply = await callKeeper(link, 'exec', operation, fields, REPLACE_TIMEOUT_MS + EXEC_SLACK_MS);
       const exitCode = fieldNumber(reply, FIELDS.exitCode);
       if (exitCode !== 0) throw new SkepError('INTERNAL', `${operation}: failed with exit code ${exitCode}`);
     },
@@ -398,7 +398,7 @@ function containerActions(
 /** Errors of a start after which the container may still be running and use its layer. */
 const MAY_BE_RUNNING: ReadonlySet<string> = new Set(['UNAVAILABLE', 'DEADLINE_EXCEEDED', 'ALREADY_EXISTS']);
 
-/** Gives each container without a writable folder one of `layers`, and removes it with the container. */
+/** Gives each container that has no writable folder a folder from `layers`, which is removed with the container. */
 function withWritableLayers(actions: ContainerActions, layers: WritableLayers): ContainerActions {
   return {
     ...actions,
@@ -438,19 +438,19 @@ export async function createExecutor(options: ExecutorOptions): Promise<NodeExec
       onExit: (container) => exits.reportExit(container.state),
       onConnected: async (connected) => {
         const known = [...exits.running.keys()];
-        exits.reconcile(await listKept(connected), known, Date.now());
+        exits.reconcile(await listKeeperContainers(connected), known, Date.now());
       },
     },
     options.log,
   );
 
   const list = async (): Promise<readonly ContainerState[]> => {
-    const kept = await listKept(link);
-    for (const { state } of kept) if (state.exit === null) exits.running.set(state.id, state);
-    return kept.map((container) => container.state);
+    const containers = await listKeeperContainers(link);
+    for (const { state } of containers) if (state.exit === null) exits.running.set(state.id, state);
+    return containers.map((container) => container.state);
   };
 
-  const modules = openSecurityModules(options.log, () => keptLabels(link));
+  const modules = openSecurityModules(options.log, () => listLabels(link));
   const actions = containerActions(link, exits, host, modules, options);
   const { writableFolder, log } = options;
   const layers = writableFolder === undefined ? null : await openWritableLayers(writableFolder, log);
@@ -461,7 +461,9 @@ export async function createExecutor(options: ExecutorOptions): Promise<NodeExec
       const answers: NetlinkAnswer[] = [];
       const target = containerId === undefined ? [] : [stringField(FIELDS.id, containerId)];
       for (const batch of batchNetlink(messages, containerId !== undefined)) {
-        answers.push(...decodeNetlinkAnswers(await ask(link, 'netlink', 'netlink', [...target, ...batch])));
+        answers.push(
+          ...decodeNetlinkAnswers(await callKeeper(link, 'netlink', 'netlink', [...target, ...batch])),
+        );
       }
       return answers;
     },
@@ -481,7 +483,7 @@ export async function createExecutor(options: ExecutorOptions): Promise<NodeExec
     },
     shutdownKeeper: async () => {
       try {
-        await ask(link, 'shutdown', 'stop the keeper', []);
+        await callKeeper(link, 'shutdown', 'stop the keeper', []);
       } finally {
         // Otherwise the link would start another keeper when the connection ends before the answer.
         link.close();

@@ -27,8 +27,8 @@ export interface ContainerBind {
   /** Absent = `enabled`. */
   readonly recursive?: BindRecursion;
   /**
-   * True for volumes and files that Skep creates: with mapped users, their owners on disk are the container's IDs.
-   * Other folders keep the node's owners, to which the container's mapped users do not belong.
+   * True for volumes and files that Skep creates. With user namespace remapping, the container sees their on-disk
+   * owners unchanged. Other sources belong to the node's users, which are not mapped into the container.
    */
   readonly isManaged?: boolean;
   /** A path below `source` to bind instead; its links cannot lead out of `source`. */
@@ -131,14 +131,14 @@ export interface ContainerRequest
   readonly log?: ContainerLog;
   /** Absolute path of a writable layer that outlives the container. Absent = removed with the container. */
   readonly writableFolder?: string;
-  /** True when `writableFolder` need not survive a crash, nor be mounted again with its `work` folder. */
+  /** True if `writableFolder` need not survive a crash. Its `work` folder then cannot be mounted a second time. */
   readonly writableIsVolatile?: boolean;
   readonly terminalSize?: TerminalSize;
   /** True when the program's input ends as soon as one attached stream ends it; absent = it stays open. */
   readonly stdinOnce?: boolean;
   /** True when the program's output is not read until a stream is attached or ten seconds have passed. */
   readonly holdOutput?: boolean;
-  /** The memory that the kernel leaves to the container when the node runs short. */
+  /** The soft limit: memory that the kernel lets the container keep when the node runs short. */
   readonly memoryReservationBytes?: number | null;
   readonly devices?: readonly DeviceMapping[];
   /** In the syntax of cgroup v1's devices.allow. */
@@ -204,11 +204,11 @@ export interface OutputPiece {
   readonly data: Uint8Array;
 }
 
-/** A connection to the standard streams of a container or an entered program. */
+/** A connection to the standard streams of a container or of an exec. */
 export interface ContainerStream {
   /**
-   * The program's output, for one reader. Also ends after `close`, or with the keeper. A slow reader slows the program
-   * down. A reader that takes nothing for a minute while others wait is disconnected with DEADLINE_EXCEEDED.
+   * The program's output, for one reader. Also ends after `close` or when the keeper exits. A slow reader slows the
+   * program down. A reader that blocks other readers for a minute is disconnected with DEADLINE_EXCEEDED.
    */
   readonly output: AsyncIterable<OutputPiece>;
   /** Resolves once more can be written. Rejects with CANCELLED when the other side accepts no more input. */
@@ -218,9 +218,9 @@ export interface ContainerStream {
   resize(size: TerminalSize): void;
   /** The program's exit code, once all output was received; null when the stream ended first. */
   readonly ended: Promise<number | null>;
-  /** The entered program's process ID as seen by the keeper; 0 for the streams of a container. */
+  /** The process ID of an exec, as the keeper sees it; 0 for the streams of a container. */
   readonly pid: number;
-  /** Disconnects. An entered program loses its terminal or input; a container keeps running. */
+  /** Disconnects. An exec loses its terminal or input; a container keeps running. */
   close(): void;
 }
 
@@ -258,15 +258,15 @@ export interface Executor {
     options: { readonly stdin: boolean; readonly output: boolean },
   ): Promise<ContainerStream>;
   /**
-   * Runs a program inside a running container, and returns its stream. NOT_FOUND when the container is not running;
-   * FAILED_PRECONDITION when it is paused, or when the program cannot run: then `exitCodeOfError` of the error is 127
-   * or 126.
+   * Runs a program inside a running container and returns its stream. Throws NOT_FOUND if the container is not running.
+   * Throws FAILED_PRECONDITION if it is paused or the program cannot run; in the latter case, `exitCodeOfError` returns
+   * 127 or 126.
    */
   execStream(id: string, argv: readonly string[], options: StreamedExec): Promise<ContainerStream>;
   /** Pauses or resumes every process of the container. NOT_FOUND when it is not running. */
   pause(id: string): Promise<void>;
   unpause(id: string): Promise<void>;
-  /** Throws NOT_FOUND, or FAILED_PRECONDITION with nothing changed. */
+  /** Changes the limits of a running container. Throws NOT_FOUND, or FAILED_PRECONDITION with nothing changed. */
   limit(id: string, change: LimitsChange): Promise<void>;
   /** Replaces mounted files atomically; programs keep files that they have open. Throws NOT_FOUND. */
   replaceFiles(id: string, files: readonly ContainerBind[]): Promise<void>;

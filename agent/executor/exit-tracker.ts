@@ -13,8 +13,8 @@ export interface ExitTracker {
   reportExit(state: ContainerState): void;
   /** Forgets a container whose start was refused; the caller of the start has the error already. */
   forget(id: string): void;
-  /** Compares with the keeper's list. Containers only in `known` were lost, and count as killed at `nowMs`. */
-  reconcile(kept: readonly KeptContainer[], known: readonly string[], nowMs: number): void;
+  /** Syncs with the keeper's list. A `known` container that is not listed was lost, and counts as killed at `nowMs`. */
+  reconcile(containers: readonly KeptContainer[], known: readonly string[], nowMs: number): void;
 }
 
 const SIGKILL = 9;
@@ -39,9 +39,9 @@ export function trackExits(log: Log): ExitTracker {
     }
   };
 
-  const reconcile = (kept: readonly KeptContainer[], known: readonly string[], nowMs: number): void => {
-    const listed = new Set(kept.map((container) => container.state.id));
-    for (const { state } of kept) {
+  const reconcile = (containers: readonly KeptContainer[], known: readonly string[], nowMs: number): void => {
+    const listed = new Set(containers.map((container) => container.state.id));
+    for (const { state } of containers) {
       if (state.exit === null) running.set(state.id, state);
       else reportExit(state);
     }

@@ -123,7 +123,7 @@ export async function connectKeeper(path: string, events: KeeperClientEvents): P
   const receive = (bytes: Uint8Array): void => {
     const message = decodeMessage(bytes);
     if (message.kind === 'exit') {
-      // Delayed, so that callers whose answers came before this event run first and have stored the container.
+      // Defer the event, so that a caller whose answer arrived before it can first store the container.
       setImmediate(events.onExit, message.container);
       return;
     }

@@ -17,7 +17,7 @@ const CODES: Readonly<Record<KeeperErrorKind, ErrorCode>> = {
   system: 'INTERNAL',
 };
 
-/** Steps that fail because of the options of an entering program, such as its folder and its user. */
+/** Steps that can fail because of the options of an exec: its working directory and its user. */
 const PROGRAM_OPTION_STEPS = /^(?:change to|become user) /;
 
 function isExec({ stepName }: KeeperFailure): boolean {

@@ -27,11 +27,11 @@ export interface KeeperLink {
 
 export interface KeeperLinkEvents {
   onExit(container: KeptContainer): void;
-  /** Called after every connect, including the first, to compare containers. Exits are already reported. */
+  /** Called after every connect, including the first, to sync the containers. Exit events are already subscribed. */
   onConnected(link: KeeperLink): Promise<void>;
 }
 
-/** Keeps a connection to the node's keeper: reconnects, starts a missing keeper, and replaces one of another build. */
+/** Maintains the keeper connection: reconnects, starts a missing keeper, and replaces a keeper of another build. */
 export async function openKeeperLink(
   paths: KeeperPaths,
   events: KeeperLinkEvents,
@@ -63,7 +63,7 @@ export async function openKeeperLink(
   };
 
   const connect = async (): Promise<RunningKeeper> => {
-    const keeper = await ensureKeeper(paths, { onExit: events.onExit, onLost: lost }, () => !closed);
+    const keeper = await ensureKeeper(paths, { onExit: events.onExit, onLost: handleLoss }, () => !closed);
     if (closed) {
       keeper.client.close();
       throw new SkepError('UNAVAILABLE', 'the executor is closed');
@@ -92,7 +92,7 @@ export async function openKeeperLink(
     return keeper;
   };
 
-  const lost = (reason: Error): void => {
+  const handleLoss = (reason: Error): void => {
     current = null;
     if (closed) return;
     if (!upgrade.isReplacing()) {
@@ -136,9 +136,9 @@ export async function openKeeperLink(
 const TAKEOVER_TIMEOUT_MS = 20_000;
 const BUILD_TIMEOUT_MS = 10_000;
 
-/** Replaces a running keeper with this agent's program, without stopping its containers. */
+/** Replaces a running keeper with the keeper binary of this agent, without stopping the containers. */
 interface KeeperUpgrade {
-  /** Compares a connected keeper with this agent's program, and replaces an outdated one in the background. */
+  /** Compares a connected keeper's build with that of the binary, and replaces an outdated keeper in the background. */
   check(keeper: RunningKeeper): void;
   /** True while a replacement is expected to end the connection. */
   isReplacing(): boolean;
@@ -147,7 +147,7 @@ interface KeeperUpgrade {
   close(): void;
 }
 
-/** Returns the build of the program at this path; null with a warning when it does not report it. */
+/** Returns the build ID of the keeper binary. Logs a warning and returns null if the binary reports none. */
 async function readBuild(binaryPath: string, log: Log): Promise<string | null> {
   try {
     const { stdout } = await promisify(execFile)(binaryPath, ['--build'], {
@@ -186,7 +186,7 @@ function createKeeperUpgrade(
   log: Log,
   timing: UpgradeTiming = DEFAULT_UPGRADE_TIMING,
 ): KeeperUpgrade {
-  const end = new AbortController();
+  const cancellation = new AbortController();
   /** Resolves at the end of the current attempt; null when there is none. */
   let currentAttempt: Promise<void> | null = null;
   let replacing = false;
@@ -215,7 +215,7 @@ function createKeeperUpgrade(
     const startedMs = performance.now();
     let force = false;
     let isReported = false;
-    while (!end.signal.aborted) {
+    while (!cancellation.signal.aborted) {
       const answer = await attempt(client, force);
       const step = nextUpgradeStep(answer, performance.now() - startedMs, timing);
       if (step.kind === 'done') return;
@@ -225,14 +225,14 @@ function createKeeperUpgrade(
       }
       isReported = true;
       force = step.force;
-      await sleep(step.afterMs, undefined, { ref: false, signal: end.signal });
+      await sleep(step.afterMs, undefined, { ref: false, signal: cancellation.signal });
     }
   };
 
   const compare = async ({ client, greeting }: RunningKeeper): Promise<void> => {
-    // Read it every time, because the file may have been replaced.
+    // Read the build ID every time, because the binary may have been replaced.
     const build = await readBuild(binaryPath, log);
-    if (build === null || gaveUp || end.signal.aborted) return;
+    if (build === null || gaveUp || cancellation.signal.aborted) return;
     const plan = planUpgrade(greeting.build, build, replacing);
     if (plan === 'current' && replacing) log('info', 'A new version of the keeper took over.', { build });
     replacing = false;
@@ -244,7 +244,7 @@ function createKeeperUpgrade(
   return {
     check: (keeper) => {
       compare(keeper).catch((error: unknown) => {
-        if (end.signal.aborted) return;
+        if (cancellation.signal.aborted) return;
         gaveUp = true;
         log('warn', 'The new version of the keeper could not take over; the old one continues to run.', {
           reason: describeError(error),
@@ -255,7 +255,7 @@ function createKeeperUpgrade(
     untilReady: async () => {
       while (currentAttempt !== null) await currentAttempt;
     },
-    close: () => end.abort(),
+    close: () => cancellation.abort(),
   };
 }
 
@@ -269,9 +269,9 @@ const DEFAULT_UPGRADE_TIMING: UpgradeTiming = { retryMs: 10_000, forceAfterMs: 6
 
 type UpgradePlan = 'current' | 'failed' | 'take-over';
 
-/** Compares the running keeper's build with the agent's `own`. `replacing` is true right after a takeover. */
-export function planUpgrade(running: string, own: string, replacing: boolean): UpgradePlan {
-  if (running === own) return 'current';
+/** Compares the build of the `running` keeper with the `installed` one. `replacing` is true right after a takeover. */
+export function planUpgrade(running: string, installed: string, replacing: boolean): UpgradePlan {
+  if (running === installed) return 'current';
   return replacing ? 'failed' : 'take-over';
 }
 

@@ -40,7 +40,7 @@ export async function greet(client: KeeperClient): Promise<KeeperGreeting> {
   if (version !== KEEPER_VERSION) {
     throw new SkepError(
       'FAILED_PRECONDITION',
-      `the keeper has protocol version ${version}, this agent ${KEEPER_VERSION}`,
+      `the keeper has protocol version ${version}, but this agent needs version ${KEEPER_VERSION}`,
       { help: 'stop the containers of this node and its keeper, then start the agent again' },
     );
   }
@@ -105,12 +105,12 @@ async function spawnKeeper(paths: KeeperPaths): Promise<ChildProcess> {
 
 async function describeEnd(paths: KeeperPaths, child: ChildProcess): Promise<string> {
   const text = await readFile(keeperLogPath(paths), 'utf8').catch(() => '');
-  const last = text.trim().split('\n').at(-1) ?? '';
-  const how = child.signalCode ?? `exit code ${child.exitCode}`;
-  return last === '' ? how : `${how}: ${last}`;
+  const lastLine = text.trim().split('\n').at(-1) ?? '';
+  const ending = child.signalCode ?? `exit code ${child.exitCode}`;
+  return lastLine === '' ? ending : `${ending}: ${lastLine}`;
 }
 
-/** Rejects with UNAVAILABLE when the keeper does not start or is no longer wanted. */
+/** Connects to the keeper, starting it if needed. Rejects with UNAVAILABLE if it does not start or is not wanted. */
 export async function ensureKeeper(
   paths: KeeperPaths,
   events: KeeperClientEvents,
@@ -124,8 +124,8 @@ export async function ensureKeeper(
     } catch (error) {
       if (!(error instanceof SkepError) || error.code !== 'UNAVAILABLE') throw error;
       if (child !== null && (child.exitCode !== null || child.signalCode !== null)) {
-        const how = await describeEnd(paths, child);
-        throw new SkepError('UNAVAILABLE', `the keeper ended after its start (${how})`, { cause: error });
+        const ending = await describeEnd(paths, child);
+        throw new SkepError('UNAVAILABLE', `the keeper exited during startup (${ending})`, { cause: error });
       }
       if (performance.now() > deadline || !isWanted()) throw error;
     }

@@ -48,14 +48,14 @@ export function planBindLabels(binds: readonly ContainerBind[], file: string | u
   if (file === undefined) return [];
   return binds.flatMap(({ source, isManaged, relabel }) => {
     if (relabel === 'private') return [labelStep(source, file)];
-    // Any container may get volumes, secrets and configs.
+    // Volumes, secrets and configs get the shared label, because any container may use them.
     return relabel === 'shared' || isManaged === true ? [labelStep(source, sharedLabel(file))] : [];
   });
 }
 
 /**
- * Labels the node's files that a container uses. `filesFolder` contains the files that Skep writes for it. The kernel
- * checks the label of the overlay mount, but for programs and libraries in memory the label of their layer.
+ * Labels the node's files that a container uses. `filesFolder` holds the files that Skep writes for it. The layers need
+ * labels too: for memory-mapped programs and libraries, the kernel checks the layer, not the overlay mount.
  */
 export function planLabels(
   { layers, files, binds, init }: Pick<ContainerRequest, 'layers' | 'files' | 'binds' | 'init'>,

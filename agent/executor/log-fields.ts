@@ -4,7 +4,7 @@ import { FIELDS, numberField } from './protocol.ts';
 
 /** As in the keeper's log_file.h. */
 const LOG_KINDS = { 'json-file': 0, none: 1 } as const;
-/** The keeper would have to rename smaller files after almost every record. */
+/** With smaller files, the keeper would have to rotate the log after almost every record. */
 export const MIN_LOG_FILE_BYTES = 1_024;
 /** As in the keeper's log_file.h. */
 export const MAX_LOG_FILES = 1_000;
@@ -16,9 +16,9 @@ export function encodeLogSettings(log: ContainerLog | undefined): Uint8Array[] {
   if (log.kind === 'none') return [kind];
   const { maxBytes, maxFiles } = log;
   if (maxBytes !== null && !(Number.isSafeInteger(maxBytes) && maxBytes >= MIN_LOG_FILE_BYTES))
-    throw invalid(`files of ${maxBytes} bytes`, `a log file has at least ${MIN_LOG_FILE_BYTES} bytes`);
+    throw invalid(`files of ${maxBytes} bytes`, `use at least ${MIN_LOG_FILE_BYTES} bytes per file`);
   if (!(Number.isSafeInteger(maxFiles) && maxFiles >= 1 && maxFiles <= MAX_LOG_FILES))
-    throw invalid(`${maxFiles} files`, `a log has 1 to ${MAX_LOG_FILES} files`);
+    throw invalid(`${maxFiles} files`, `use 1 to ${MAX_LOG_FILES} files`);
   return [kind, numberField(FIELDS.logMaxBytes, maxBytes ?? 0), numberField(FIELDS.logMaxFiles, maxFiles)];
 }
 

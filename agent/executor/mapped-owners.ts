@@ -2,7 +2,7 @@ import { chmod, chown, stat } from 'node:fs/promises';
 import { outsideId } from './core/user-namespace-plan.ts';
 import type { ContainerBind, IdMap } from './executor.ts';
 
-const RIGHTS = 0o7777;
+const PERMISSION_BITS = 0o7777;
 
 export async function chownToMappedIds(
   files: readonly ContainerBind[],
@@ -12,6 +12,6 @@ export async function chownToMappedIds(
     const { uid, gid, mode } = await stat(source);
     await chown(source, outsideId(users, uid) ?? uid, outsideId(groups, gid) ?? gid);
     // A change of the owner clears some of the mode bits.
-    await chmod(source, mode & RIGHTS);
+    await chmod(source, mode & PERMISSION_BITS);
   }
 }

@@ -5,7 +5,7 @@ import { describeError, SkepError } from '../../lib/errors.ts';
 import { nullIfMissing } from '../../platform/files.ts';
 import type { ContainerBind, ContainerRequest } from './executor.ts';
 
-/** Folders for device descriptions of vendors: permanent files, and files that are created at boot. */
+/** Folders of Container Device Interface (CDI) files: permanent files, and files that are created at boot. */
 export const DEVICE_FOLDERS: readonly string[] = ['/etc/cdi', '/var/run/cdi'];
 
 async function readDeviceFileAt(path: string): Promise<DeviceFile> {
@@ -61,7 +61,7 @@ const GPU_CLASS = '/gpu';
 const HELP =
   'create the file again with the tool of the device’s vendor, for example nvidia-ctk cdi generate --output=/etc/cdi/nvidia.yaml';
 
-function missing(message: string): SkepError {
+function noDevice(message: string): SkepError {
   return new SkepError('FAILED_PRECONDITION', message, { help: HELP });
 }
 
@@ -71,20 +71,20 @@ function kindOf(files: readonly DeviceFile[], requested: string, folders: readon
   const kinds = [...new Set(files.map(({ kind }) => kind))].filter((kind) => kind.endsWith(GPU_CLASS));
   const [first] = kinds;
   if (first === undefined)
-    throw missing(`this node has no GPU: no file in ${folders.join(' or ')} describes one`);
+    throw noDevice(`this node has no GPU: no file in ${folders.join(' or ')} describes one`);
   if (kinds.length === 1) return first;
   throw new SkepError('FAILED_PRECONDITION', `this node has several kinds of GPUs: ${kinds.join(', ')}`, {
     help: `select one with --device ${first}=all`,
   });
 }
 
-/** Returns the first devices for a request such as `gpus=2`. Vendors name each device by number and by other names. */
+/** Returns the first `count` devices for a request such as `gpus=2`. Uses only numeric names; the rest are aliases. */
 function firstOf(names: readonly string[], kind: string, count: number): readonly string[] {
   const numbered = names
     .filter((name) => /^\d+$/.test(name))
     .sort((left, right) => Number(left) - Number(right));
   if (numbered.length >= count) return numbered.slice(0, count);
-  throw missing(`this node has ${numbered.length} devices ${kind}, but ${count} were requested`);
+  throw noDevice(`this node has ${numbered.length} devices of kind ${kind}, but ${count} were requested`);
 }
 
 /** Returns the edits for devices such as `nvidia.com/gpu=0`; later files win. Throws FAILED_PRECONDITION. */
@@ -99,7 +99,7 @@ export function chooseDevices(
     const kind = kindOf(files, requestedKind, folders);
     const ofKind = files.filter((file) => file.kind === kind);
     if (ofKind.length === 0)
-      throw missing(`this node has no device ${text}: no file in ${folders.join(' or ')} describes ${kind}`);
+      throw noDevice(`this node has no device ${text}: no file in ${folders.join(' or ')} describes ${kind}`);
     const available = [...new Set(ofKind.flatMap(({ devices }) => [...devices.keys()]))];
     let names: readonly string[] = [name];
     if (requestedKind === 'gpus') names = firstOf(available, kind, Number(name));
@@ -109,7 +109,9 @@ export function chooseDevices(
       const file = ofKind.findLast(({ devices }) => devices.has(device));
       const edits = file?.devices.get(device);
       if (file === undefined || edits === undefined)
-        throw missing(`this node has no device ${kind}=${device}: available are ${available.join(', ')}`);
+        throw noDevice(
+          `this node has no device ${kind}=${device}; available devices: ${available.join(', ')}`,
+        );
       chosen.add(file.edits).add(edits);
     }
   }
@@ -201,7 +203,6 @@ interface LibraryLink {
 
 type Hook = DeviceEdits['hooks'][number];
 
-/** Hooks that Skep's containers do not need. */
 const IGNORED_HOOKS: readonly string[] = ['chmod', 'enable-cuda-compat', 'disable-device-node-modification'];
 
 function valuesOf({ args }: Hook, flag: string): readonly string[] {
@@ -212,8 +213,8 @@ function valuesOf({ args }: Hook, flag: string): readonly string[] {
 }
 
 /**
- * Returns the library links and folders that hooks would create. Instead, the libraries are bound under these names and
- * the folders added to the environment. Throws FAILED_PRECONDITION for any other hook.
+ * Returns the library links and folders that CDI hooks would set up. Skep runs no hooks: it bind-mounts the libraries
+ * under the link names and adds the folders to LD_LIBRARY_PATH. Throws FAILED_PRECONDITION for an unknown hook.
  */
 function readHooks(hooks: readonly Hook[]): {
   readonly links: readonly LibraryLink[];
@@ -244,12 +245,12 @@ function readHooks(hooks: readonly Hook[]): {
 function withLibraryFolders(env: readonly string[], folders: readonly string[]): readonly string[] {
   if (folders.length === 0) return env;
   const name = 'LD_LIBRARY_PATH=';
-  const own = env.find((entry) => entry.startsWith(name))?.slice(name.length);
-  const all = [...(own === undefined || own === '' ? [] : [own]), ...new Set(folders)];
+  const current = env.find((entry) => entry.startsWith(name))?.slice(name.length);
+  const all = [...(current === undefined || current === '' ? [] : [current]), ...new Set(folders)];
   return [...env.filter((entry) => !entry.startsWith(name)), `${name}${all.join(':')}`];
 }
 
-/** `sharedNames` are the names by which programs load the libraries. */
+/** Applies CDI edits to a request. `sharedNames` are the names by which programs load the libraries. */
 export function applyEdits(
   request: ContainerRequest,
   edits: readonly DeviceEdits[],
@@ -275,11 +276,11 @@ export function applyEdits(
     });
   const env = edits.flatMap((edit) => edit.env);
   const names = new Set(env.map((entry) => entry.split('=')[0]));
-  const kept = request.env.filter((entry) => !names.has(entry.split('=')[0]));
+  const remainingEnv = request.env.filter((entry) => !names.has(entry.split('=')[0]));
   const groups = edits.flatMap((edit) => edit.groups).map(String);
   return {
     ...request,
-    env: withLibraryFolders([...kept, ...env], folders),
+    env: withLibraryFolders([...remainingEnv, ...env], folders),
     binds: [...request.binds, ...[...mounts.values()].filter(({ target }) => !taken.has(target))],
     devices: [...nodes, ...otherDevices],
     groups: [...new Set([...(request.groups ?? []), ...groups])],

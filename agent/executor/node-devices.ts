@@ -16,8 +16,7 @@ import type { ContainerRequest } from './executor.ts';
 
 /** Folders of /dev that are separate for each container, or hidden in it (runc, devices.GetDevices). */
 const SKIPPED_FOLDERS: readonly string[] = ['pts', 'shm', 'fd', 'mqueue', '.lxc', '.lxd-mounts', '.udev'];
-/** Devices in /dev that are separate for each container. */
-const OWN_NAMES: readonly string[] = ['console', 'ptmx'];
+const PER_CONTAINER_DEVICES: readonly string[] = ['console', 'ptmx'];
 /** Maximum depth below a mapped folder. */
 const MAX_DEPTH = 16;
 
@@ -78,8 +77,8 @@ async function devicesBelow(
 }
 
 /** Reports whether this entry of /dev is separate for each container, or hidden. */
-function isOwn(name: string, depth: number): boolean {
-  return SKIPPED_FOLDERS.includes(name) || (depth === 0 && OWN_NAMES.includes(name));
+function isPerContainer(name: string, depth: number): boolean {
+  return SKIPPED_FOLDERS.includes(name) || (depth === 0 && PER_CONTAINER_DEVICES.includes(name));
 }
 
 async function devicesOf(mapping: DeviceMapping): Promise<readonly DeviceNode[]> {
@@ -93,7 +92,7 @@ async function devicesOf(mapping: DeviceMapping): Promise<readonly DeviceNode[]>
   const nodes = await devicesBelow(
     path,
     { ...mapping, pathOnHost: path },
-    (name, depth) => path === '/dev' && isOwn(name, depth),
+    (name, depth) => path === '/dev' && isPerContainer(name, depth),
   );
   if (nodes.length === 0) throw refuse(mapping.pathOnHost, 'is a folder without devices');
   return nodes;
@@ -102,7 +101,7 @@ async function devicesOf(mapping: DeviceMapping): Promise<readonly DeviceNode[]>
 /** Returns all devices of the node's /dev except those that are separate for each container. */
 function allDevices(): Promise<readonly DeviceNode[]> {
   const mapping = { pathOnHost: '/dev', pathInContainer: '/dev', permissions: 'rwm' };
-  return devicesBelow('/dev', mapping, isOwn);
+  return devicesBelow('/dev', mapping, isPerContainer);
 }
 
 async function blockNumber(path: string): Promise<readonly [path: string, number: string]> {

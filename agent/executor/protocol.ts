@@ -8,7 +8,6 @@ import type { ContainerState, NetlinkAnswer } from './executor.ts';
 export const KEEPER_VERSION = 2;
 /** The keeper refuses longer requests. */
 export const MAX_REQUEST_BYTES = 1024 * 1024;
-/** The keeper never sends a longer answer. */
 export const MAX_ANSWER_BYTES = 8 * 1024 * 1024;
 
 export const MESSAGE_KINDS = {
@@ -91,7 +90,7 @@ export const STEP_KINDS = {
 } as const;
 export type StepKind = keyof typeof STEP_KINDS;
 
-/** One or a few system calls. agent/keeper/PROTOCOL.md lists the fields of each kind. */
+/** One step of a start or exec: one or a few system calls. agent/keeper/PROTOCOL.md lists the fields of each kind. */
 export interface Step {
   readonly kind: StepKind;
   /** For error messages. */

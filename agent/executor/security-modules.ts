@@ -24,7 +24,7 @@ import type { SecurityLabels } from './label-plan.ts';
 
 const LOAD_TIMEOUT_MS = 30_000;
 
-type KeptLabels = () => Promise<ReadonlyMap<string, SecurityLabels>>;
+type ListLabels = () => Promise<ReadonlyMap<string, SecurityLabels>>;
 
 /** Starts a container; returns null when the keeper's version cannot label files. */
 type LabelledStart<Result> = (labels: SecurityLabels) => Promise<Result | null>;
@@ -45,7 +45,7 @@ export async function startLabelled<Result>(
   if (unlabelled !== null) return unlabelled;
   throw new SkepError(
     'FAILED_PRECONDITION',
-    'the running keeper is of an earlier version, which cannot label files',
+    'the running container keeper is too old to set SELinux labels on files',
     {
       help: 'try again within 10 minutes, when the new keeper has taken over, or use --security-opt label=disable',
     },
@@ -64,7 +64,7 @@ export interface SecurityModules {
 }
 
 interface Profiles {
-  /** Returns the name if the profile is loaded; undefined when the node has no AppArmor or cannot load Skep's own. */
+  /** Returns the profile name once loaded; undefined if the node has no AppArmor or cannot load Skep's profile. */
   ensureLoaded(profile: string): Promise<string | undefined>;
 }
 
@@ -116,10 +116,10 @@ function openProfiles(log: Log): Profiles {
   return { ensureLoaded };
 }
 
-function labelRequestOf(request: ContainerRequest, kept: ReadonlyMap<string, SecurityLabels>): LabelRequest {
+function labelRequestOf(request: ContainerRequest, byId: ReadonlyMap<string, SecurityLabels>): LabelRequest {
   const { selinux, privileged, pidNamespace, ipcNamespace } = request;
   const { pid, ipc } = joinsOf(request);
-  const joined = kept.get(ipc ?? pid ?? '')?.program;
+  const joined = byId.get(ipc ?? pid ?? '')?.program;
   return {
     ...(selinux === undefined ? {} : { selinux }),
     ...(privileged === undefined ? {} : { privileged }),
@@ -138,7 +138,7 @@ async function readSelinuxFacts(log: Log): Promise<SelinuxFacts | null> {
   return facts;
 }
 
-export function openSecurityModules(log: Log, keptLabels: KeptLabels): SecurityModules {
+export function openSecurityModules(log: Log, listLabels: ListLabels): SecurityModules {
   const profiles = openProfiles(log);
   const selinux = readSelinuxFacts(log);
   /** SELinux levels, by the ID of a container that is starting: the keeper does not list these containers yet. */
@@ -147,20 +147,20 @@ export function openSecurityModules(log: Log, keptLabels: KeptLabels): SecurityM
   const contextsFor = async (request: ContainerRequest): Promise<Omit<SecurityLabels, 'profile'>> => {
     const facts = await selinux;
     const contexts = facts?.contexts ?? null;
-    // A container that requests a label gets it, or an error.
+    // A container that requests a label never starts without one: it gets either the label or an error.
     if (contexts === null || !(facts?.canStart === true || requestsLabel(request))) return {};
     for (const { source, relabel } of request.binds) {
-      // Missing sources are reported by the check of all binds.
+      // `checkBinds` reports a missing source later.
       if (relabel !== undefined) checkRelabel(await realpath(source).catch(() => source));
     }
-    const kept = await keptLabels();
+    const byId = await listLabels();
     const taken = new Set<string>();
-    for (const [id, { program = '' }] of kept)
+    for (const [id, { program = '' }] of byId)
       if (id !== request.id) taken.add(parseContext(program)?.level ?? '');
     for (const [id, level] of levels) if (id !== request.id) taken.add(level);
     const level = freeLevel(request.id, taken);
     levels.set(request.id, level);
-    return labelsOf(labelRequestOf(request, kept), contexts, level);
+    return labelsOf(labelRequestOf(request, byId), contexts, level);
   };
 
   return {

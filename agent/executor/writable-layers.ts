@@ -52,7 +52,7 @@ interface DiscardedFolders {
 
 const REMOVE_TIMEOUT_MS = 30 * 60_000;
 
-/** Removes a folder. Node cannot remove a tree that is deeper than a path can be, but the program `rm` can. */
+/** Removes a folder. Falls back to `rm`, because Node.js cannot remove a tree whose paths exceed PATH_MAX. */
 export async function removeTree(path: string): Promise<void> {
   try {
     await rm(path, { recursive: true, force: true });
@@ -67,7 +67,7 @@ export async function openDiscardedFolders(folder: string, log: Log): Promise<Di
   await mkdir(folder, { recursive: true, mode: 0o700 });
   const removeLater = (path: string): void => {
     removeTree(path).catch((thrown: unknown) => {
-      log('warn', 'The remains of a container cannot be removed; the next start tries again.', {
+      log('warn', 'Cannot delete the files of a removed container; retrying when the daemon next starts.', {
         path,
         error: describeError(thrown),
       });
@@ -139,8 +139,8 @@ async function removeCgroup(path: string, depth: number): Promise<void> {
 }
 
 /**
- * Ends the processes and removes the groups and folders of every container that is not in `owned`, after a keeper was
- * lost. Returns their IDs. Only containers with a folder in `stateFolder` count: the folder is created before the
+ * Cleans up after a lost keeper: kills the processes and removes the groups and folders of every container that is not
+ * in `owned`. Returns their IDs. Only containers with a folder in `stateFolder` count: the folder is created before the
  * groups and removed after them, so a group without a folder belongs to another daemon.
  */
 export async function removeLeftovers(

@@ -9,7 +9,7 @@ import {
 } from './core/access-counts.ts';
 
 /** How often the log is read. A busy node needs much longer to fill a log file. */
-const CHECK_MS = 5_000;
+const READ_INTERVAL_MS = 5_000;
 /** The number of bytes that are read in one turn of the event loop. */
 const PIECE_BYTES = 256 * 1024;
 
@@ -17,7 +17,7 @@ const PIECE_BYTES = 256 * 1024;
 export interface AccessLog {
   /** Reads the new lines of the log, and resolves with all requests counted so far. */
   requests(): Promise<readonly ServiceRequests[]>;
-  /** Returns requests by service name. A service is counted from its first call to the first call without it. */
+  /** Returns per-task requests by service name. A service is counted for as long as each call lists it. */
   requestsByTask(
     services: readonly string[],
     isLive: (taskId: string) => boolean,
@@ -25,7 +25,7 @@ export interface AccessLog {
   close(): Promise<void>;
 }
 
-interface Reading {
+interface LogReader {
   readonly path: string;
   readonly counts: AccessCounts;
   file: FileHandle | undefined;
@@ -36,60 +36,60 @@ interface Reading {
 
 /** Starts at the end of the file, because earlier requests were counted by an earlier daemon. */
 export async function followAccessLog(path: string, clock: Clock): Promise<AccessLog> {
-  const reading: Reading = { path, counts: createAccessCounts(), file: undefined, offset: 0, partial: '' };
-  reading.file = await open(path, 'r').catch(() => undefined);
-  reading.offset = (await reading.file?.stat())?.size ?? 0;
-  let busy: Promise<void> = Promise.resolve();
+  const reader: LogReader = { path, counts: createAccessCounts(), file: undefined, offset: 0, partial: '' };
+  reader.file = await open(path, 'r').catch(() => undefined);
+  reader.offset = (await reader.file?.stat())?.size ?? 0;
+  let pendingRead: Promise<void> = Promise.resolve();
   const catchUp = () => {
-    busy = busy.then(() => readNewRecords(reading)).catch(() => undefined);
-    return busy;
+    pendingRead = pendingRead.then(() => readNewRecords(reader)).catch(() => undefined);
+    return pendingRead;
   };
-  const stop = runPeriodically(clock, CHECK_MS, catchUp);
+  const stop = runPeriodically(clock, READ_INTERVAL_MS, catchUp);
   return {
     async requests() {
       await catchUp();
-      return reading.counts.read();
+      return reader.counts.read();
     },
     async requestsByTask(services, isLive) {
-      // Earlier requests do not belong to the services that are counted from now on.
+      // Catch up first, so that newly listed services do not count earlier requests.
       await catchUp();
-      reading.counts.countTasks(services, clock.nowMs());
-      return reading.counts.readTasks(isLive);
+      reader.counts.countTasks(services, clock.nowMs());
+      return reader.counts.readTasks(isLive);
     },
     async close() {
       stop();
-      await busy;
-      await reading.file?.close();
+      await pendingRead;
+      await reader.file?.close();
     },
   };
 }
 
 /** Reads the rest of the open file, and continues with the new one after a rotation. */
-async function readNewRecords(reading: Reading): Promise<void> {
-  await readFile(reading);
+async function readNewRecords(reader: LogReader): Promise<void> {
+  await readFile(reader);
   const [current, opened] = await Promise.all([
-    stat(reading.path).catch(() => undefined),
-    reading.file?.stat(),
+    stat(reader.path).catch(() => undefined),
+    reader.file?.stat(),
   ]);
   if (current === undefined || current.ino === opened?.ino) return;
-  await readFile(reading);
-  await reading.file?.close();
-  reading.file = await open(reading.path, 'r');
-  reading.offset = 0;
-  reading.partial = '';
-  await readFile(reading);
+  await readFile(reader);
+  await reader.file?.close();
+  reader.file = await open(reader.path, 'r');
+  reader.offset = 0;
+  reader.partial = '';
+  await readFile(reader);
 }
 
-async function readFile(reading: Reading): Promise<void> {
+async function readFile(reader: LogReader): Promise<void> {
   const piece = Buffer.allocUnsafe(PIECE_BYTES);
-  while (reading.file !== undefined) {
-    const { bytesRead } = await reading.file.read(piece, 0, PIECE_BYTES, reading.offset);
+  while (reader.file !== undefined) {
+    const { bytesRead } = await reader.file.read(piece, 0, PIECE_BYTES, reader.offset);
     if (bytesRead === 0) return;
-    reading.offset += bytesRead;
+    reader.offset += bytesRead;
     // The counted fields are ASCII.
-    const text = reading.partial + piece.toString('latin1', 0, bytesRead);
+    const text = reader.partial + piece.toString('latin1', 0, bytesRead);
     const end = text.lastIndexOf('\n') + 1;
-    reading.partial = text.slice(end);
-    reading.counts.add(text.slice(0, end));
+    reader.partial = text.slice(end);
+    reader.counts.add(text.slice(0, end));
   }
 }

@@ -6,12 +6,11 @@ import { readPids } from '../../platform/host-facts/port-holders.ts';
 import { runProgram, runToEnd } from '../../platform/run-program.ts';
 import { askHaproxy } from './runtime-socket.ts';
 
-/** The folders of HAProxy on this node. */
 export interface HaproxyPlace {
   /** The configuration, certificates and sockets, which HAProxy reads at each reload. */
   readonly folder: string;
   readonly accessLogPath: string;
-  /** The keeper's program, which can write logs. */
+  /** The keeper binary, which also serves as the writer of the access log. */
   readonly keeperBinaryPath: string;
 }
 
@@ -31,7 +30,7 @@ export function masterSocketPath({ folder }: HaproxyPlace): string {
   return join(folder, MASTER_SOCKET);
 }
 
-function writerWords({ accessLogPath }: HaproxyPlace): readonly string[] {
+function writerArgs({ accessLogPath }: HaproxyPlace): readonly string[] {
   return ['--write-log', accessLogPath, String(LOG_FILE_BYTES), String(LOG_FILES)];
 }
 
@@ -39,44 +38,44 @@ function sleep(durationMs: number): Promise<void> {
   return new Promise((resolve) => setTimeout(resolve, durationMs));
 }
 
-async function wordsOf(pid: number): Promise<readonly string[]> {
+async function commandLineOf(pid: number): Promise<readonly string[]> {
   const text = await readFile(`/proc/${pid}/cmdline`, 'utf8').catch(() => '');
   return text.split('\0').slice(0, -1);
 }
 
 /** Finds processes with these arguments, because an earlier daemon may have started them. */
-async function findProcesses(words: readonly string[]): Promise<readonly number[]> {
+async function findProcesses(args: readonly string[]): Promise<readonly number[]> {
   const found: number[] = [];
   for (const pid of await readPids()) {
-    const actualWords = await wordsOf(pid);
-    if (words.every((each) => actualWords.includes(each))) found.push(pid);
+    const actualArgs = await commandLineOf(pid);
+    if (args.every((arg) => actualArgs.includes(arg))) found.push(pid);
   }
   return found;
 }
 
-/** The master executes itself again at each reload. For a moment, its command line in /proc is empty. */
-const EXECUTION_MS = 50;
+/** How long to wait before searching again. On reload the master re-execs, and its /proc cmdline is briefly empty. */
+const REEXEC_DELAY_MS = 50;
 
 /** Returns the processes of this node's HAProxy: its master and workers, which have the same arguments. */
 export async function findHaproxy(place: HaproxyPlace): Promise<readonly number[]> {
-  const found = await findProcesses(haproxyWords(place));
+  const found = await findProcesses(haproxyArgs(place));
   if (found.length > 0) return found;
-  await sleep(EXECUTION_MS);
-  return findProcesses(haproxyWords(place));
+  await sleep(REEXEC_DELAY_MS);
+  return findProcesses(haproxyArgs(place));
 }
 
-function haproxyWords(place: HaproxyPlace): readonly string[] {
+function haproxyArgs(place: HaproxyPlace): readonly string[] {
   return ['-S', `${masterSocketPath(place)},mode,600`, '-f', CONFIGURATION_FILE];
 }
 
 /** Starts a program in a new session, so that it outlives the daemon. */
 async function startDetached(
   program: string,
-  words: readonly string[],
+  args: readonly string[],
   cwd: string,
   stdio: readonly ['ignore' | number, 'ignore' | number, number],
 ): Promise<void> {
-  const child = spawn(program, words, {
+  const child = spawn(program, args, {
     detached: true,
     stdio: [...stdio],
     cwd,
@@ -96,8 +95,8 @@ async function closeAll(handles: readonly FileHandle[]): Promise<void> {
 }
 
 /**
- * Starts HAProxy with the files in its folder. Both ends of the pipe stay open in HAProxy, so it continues without the
- * program that writes the log. Rejects with UNAVAILABLE and the reason when it does not start.
+ * Starts HAProxy with the files in its folder. HAProxy holds both ends of the log pipe, so it keeps running if the log
+ * writer exits. Rejects with UNAVAILABLE and the reason if HAProxy does not start.
  */
 export async function startHaproxy(place: HaproxyPlace): Promise<void> {
   const pipePath = join(place.folder, LOG_PIPE);
@@ -106,7 +105,7 @@ export async function startHaproxy(place: HaproxyPlace): Promise<void> {
   const pipe = await open(pipePath, 'r+');
   const errors = await open(join(place.folder, ERROR_FILE), 'w', 0o600);
   try {
-    await startDetached('haproxy', ['-W', ...haproxyWords(place)], place.folder, [
+    await startDetached('haproxy', ['-W', ...haproxyArgs(place)], place.folder, [
       'ignore',
       pipe.fd,
       errors.fd,
@@ -118,14 +117,14 @@ export async function startHaproxy(place: HaproxyPlace): Promise<void> {
   await untilReady(place);
 }
 
-/** Starts the program that writes the access log, unless it runs. It ends with HAProxy. */
+/** Starts the access log writer unless it is already running. The writer exits when HAProxy does. */
 export async function startLogWriter(place: HaproxyPlace): Promise<void> {
-  if ((await findProcesses(writerWords(place))).length > 0) return;
+  if ((await findProcesses(writerArgs(place))).length > 0) return;
   await mkdir(join(place.accessLogPath, '..'), { recursive: true, mode: 0o750 });
   const input = await open(join(place.folder, LOG_PIPE), 'r');
   const errors = await open(join(place.folder, `log-${ERROR_FILE}`), 'w', 0o600);
   try {
-    await startDetached(place.keeperBinaryPath, writerWords(place), '/', [input.fd, 'ignore', errors.fd]);
+    await startDetached(place.keeperBinaryPath, writerArgs(place), '/', [input.fd, 'ignore', errors.fd]);
   } finally {
     await closeAll([input, errors]);
   }
@@ -143,7 +142,7 @@ async function untilReady(place: HaproxyPlace): Promise<void> {
 async function startFailure(place: HaproxyPlace): Promise<SkepError> {
   const text = await readFile(join(place.folder, ERROR_FILE), 'utf8').catch(describeError);
   const reason = text.split('\n').find((line) => line.includes('[ALERT]')) ?? text.split('\n')[0] ?? '';
-  return new SkepError('UNAVAILABLE', `HAProxy does not start: ${reason.trim()}`);
+  return new SkepError('UNAVAILABLE', `HAProxy failed to start: ${reason.trim()}`);
 }
 
 /** Checks the configuration, and returns the first error; empty when there is none. */

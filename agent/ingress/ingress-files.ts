@@ -17,7 +17,7 @@ import { CERTIFICATE_FOLDER, type IngressPlan, MAP_FILES } from './core/ingress-
 import { MAINTENANCE_FILE } from './core/service-sections.ts';
 import { CONFIGURATION_FILE } from './haproxy-process.ts';
 
-/** The sections that do not depend on services, and the mark by which a running configuration is recognized. */
+/** `frame` holds the sections that all services share. `mark` is a digest that identifies the configuration. */
 export interface MarkedFrame {
   readonly frame: string;
   readonly mark: string;
@@ -42,15 +42,15 @@ export async function writeIngressFiles(
   });
   const list = plan.certificates.map(({ file }) => `${file}\n`);
   await Promise.all([
-    ...[...FIXED_FILES, ...tables, [CERTIFICATE_LIST_FILE, list.join('')] as const].map((each) =>
-      write(...each),
+    ...[...FIXED_FILES, ...tables, [CERTIFICATE_LIST_FILE, list.join('')] as const].map((entry) =>
+      write(...entry),
     ),
     writeCertificates(folder, plan),
   ]);
   await write(CONFIGURATION_FILE, configurationText(frame, plan, mark));
 }
 
-/** The name of a certificate follows from its content, so existing files are correct. */
+/** A certificate's file name contains a digest of its content, so an existing file is already correct. */
 async function writeCertificates(folder: string, { certificates }: IngressPlan): Promise<void> {
   for (const { file, pem } of certificates) {
     const path = join(folder, file);
@@ -82,8 +82,7 @@ body { font: 18px/1.5 system-ui, sans-serif; max-width: 32em; margin: 20vh auto;
 `;
 }
 
-/** An answer with its status line and headers. */
-function answer(status: string, title: string, text: string): string {
+function errorResponse(status: string, title: string, text: string): string {
   const headers = [
     `HTTP/1.1 ${status}`,
     'Content-Type: text/html; charset=utf-8',
@@ -104,11 +103,11 @@ export const FIXED_FILES: ReadonlyMap<string, string> = new Map([
   ],
   [
     errorFile(502),
-    answer('502 Bad Gateway', 'Invalid answer', 'The service of this site gave no valid answer.'),
+    errorResponse('502 Bad Gateway', 'Invalid answer', 'The service of this site gave no valid answer.'),
   ],
   [
     errorFile(503),
-    answer(
+    errorResponse(
       '503 Service Unavailable',
       'Not available',
       'No task of this service is ready. Please try again in a moment.',
@@ -116,6 +115,6 @@ export const FIXED_FILES: ReadonlyMap<string, string> = new Map([
   ],
   [
     errorFile(504),
-    answer('504 Gateway Timeout', 'No answer', 'The service of this site took too long to answer.'),
+    errorResponse('504 Gateway Timeout', 'No answer', 'The service of this site took too long to answer.'),
   ],
 ]);

@@ -24,12 +24,12 @@ import { listenToHaproxy } from './runtime-socket.ts';
 import { connectWorkers, type Workers } from './workers.ts';
 
 /** Changes within this time cause only one reload. */
-const GATHER_MS = 10;
+const RELOAD_DEBOUNCE_MS = 10;
 /** How often the process is checked. */
 const CHECK_MS = 1_000;
-/** How often everything is compared, and ended servers are removed. */
+/** How often the workers' state is reread and compared with the plan, and disabled servers are deleted. */
 const COMPARE_MS = 300_000;
-/** Without routes, HAProxy continues for this time at most while requests are open. */
+/** After the last route is removed, HAProxy keeps running for at most this long to finish open requests. */
 const LINGER_MS = 30_000;
 const RETRIES: RetryPauses = { firstMs: 200, longestMs: 30_000 };
 const RELOAD_TIMEOUT_MS = 60_000;
@@ -59,7 +59,7 @@ export interface Ingress {
   openRequestsByTask: Workers['openRequestsByTask'];
   /** Ends HAProxy, and removes everything that it needed. */
   end(): Promise<void>;
-  /** Stops the updates. HAProxy continues. */
+  /** Stops the updates. HAProxy keeps running. */
   close(): Promise<void>;
 }
 
@@ -72,7 +72,7 @@ interface State {
   readonly options: IngressOptions;
   readonly workers: Workers;
   latest: IngressState | undefined;
-  /** Counts states and requested comparisons; `done` is the latest one that HAProxy has applied. */
+  /** Increases with each new state or requested update; `done` is the latest generation that HAProxy has applied. */
   generation: number;
   done: number;
   running: Promise<void> | undefined;
@@ -104,7 +104,7 @@ function hasAllSections(loaded: IngressPlan['sections'] | undefined, { sections 
   return loaded !== undefined && [...sections].every(([head, text]) => loaded.get(head) === text);
 }
 
-/** Nothing happens before the first state. */
+/** Creates the ingress, which does nothing until the first call of `apply`. */
 export function createIngress(options: IngressOptions): Ingress {
   const { clock, place } = options;
   const state: State = {
@@ -132,13 +132,13 @@ export function createIngress(options: IngressOptions): Ingress {
     await state.running;
     state.listener?.close();
     state.done = state.generation;
-    release(state);
+    releaseWaiters(state);
   };
   return {
     apply(latest) {
       if (state.latest !== undefined && isSameState(state.latest, latest)) return;
       state.latest = latest;
-      request(state);
+      requestUpdate(state);
     },
     applied: () =>
       state.done === state.generation
@@ -148,7 +148,7 @@ export function createIngress(options: IngressOptions): Ingress {
           }),
     restart() {
       state.sections = undefined;
-      request(state);
+      requestUpdate(state);
     },
     openRequests: () =>
       state.master === undefined ? Promise.resolve(new Map()) : state.workers.openRequests(),
@@ -162,7 +162,7 @@ export function createIngress(options: IngressOptions): Ingress {
   };
 }
 
-/** Unchanged items are the same objects. */
+/** Compares items by identity, because an unchanged item is the same object in both states. */
 function isSameState(before: IngressState, after: IngressState): boolean {
   const lists = ['balancers', 'backends', 'certificates', 'challenges'] as const;
   return (
@@ -175,7 +175,7 @@ function isSameState(before: IngressState, after: IngressState): boolean {
   );
 }
 
-function request(state: State): void {
+function requestUpdate(state: State): void {
   state.generation++;
   wake(state);
 }
@@ -184,13 +184,13 @@ function wake(state: State): void {
   if (state.isClosed || state.running !== undefined || state.latest === undefined) return;
   if (state.done === state.generation) return;
   state.cancelRetry();
-  state.running = work(state).finally(() => {
+  state.running = applyLatest(state).finally(() => {
     state.running = undefined;
     if (state.retryMs === 0) wake(state);
   });
 }
 
-async function work(state: State): Promise<void> {
+async function applyLatest(state: State): Promise<void> {
   const { clock, log } = state.options;
   // States that arrive in the same turn are applied together.
   await Promise.resolve();
@@ -200,7 +200,7 @@ async function work(state: State): Promise<void> {
       await applyPlan(state, planIngress(latest));
       state.done = generation;
       state.retryMs = 0;
-      release(state);
+      releaseWaiters(state);
     } catch (thrown) {
       state.workers.forget();
       state.retryMs = nextPauseMs(RETRIES, state.retryMs);
@@ -208,18 +208,18 @@ async function work(state: State): Promise<void> {
         error: describeError(thrown),
         retryMs: state.retryMs,
       });
-      // Without HAProxy, no request can reach a task that stops.
+      // Release the waiters if HAProxy is not running: no request can then reach a task that is stopping.
       if ((await processesOf(state)) === undefined) {
         state.done = generation;
-        release(state);
+        releaseWaiters(state);
       }
-      state.cancelRetry = clock.schedule(state.retryMs, () => request(state));
+      state.cancelRetry = clock.schedule(state.retryMs, () => requestUpdate(state));
       return;
     }
   }
 }
 
-function release(state: State): void {
+function releaseWaiters(state: State): void {
   for (const waiter of state.waiters) if (waiter.generation <= state.done) waiter.resolve();
   state.waiters = state.waiters.filter((waiter) => waiter.generation > state.done);
 }
@@ -243,7 +243,7 @@ async function applyPlan(state: State, plan: IngressPlan): Promise<void> {
   }
   await updateAll(state, plan, found);
   if (hasAllSections(state.sections, plan)) return;
-  await pause(options.clock, GATHER_MS);
+  await pause(options.clock, RELOAD_DEBOUNCE_MS);
   const newest = state.latest === undefined ? plan : planIngress(state.latest);
   const current = await reload(state, newest, found);
   await updateAll(state, newest, current);
@@ -286,7 +286,7 @@ async function start(state: State, plan: IngressPlan): Promise<void> {
   options.log('info', 'HAProxy serves web requests.', { pid: state.master });
 }
 
-/** Listens to the scripts of HAProxy, in the folder that a new HAProxy starts with. */
+/** Opens the socket on which HAProxy's Lua scripts report the services that requests are waiting for. */
 async function listen(state: State): Promise<void> {
   const { place, onNeeded } = state.options;
   state.listener?.close();
@@ -300,20 +300,20 @@ async function reload(state: State, plan: IngressPlan, before: WorkerProcesses):
   await workers.reload();
   const deadlineMs = options.clock.nowMs() + RELOAD_TIMEOUT_MS;
   while (options.clock.nowMs() < deadlineMs) {
-    const now = await processesOf(state);
-    if (now === undefined) throw new SkepError('UNAVAILABLE', 'HAProxy ended during a reload');
-    if (now.reloads !== before.reloads && now.hasFailed) break;
-    if (now.reloads !== before.reloads && now.current !== undefined) {
+    const processes = await processesOf(state);
+    if (processes === undefined) throw new SkepError('UNAVAILABLE', 'HAProxy ended during a reload');
+    if (processes.reloads !== before.reloads && processes.hasFailed) break;
+    if (processes.reloads !== before.reloads && processes.current !== undefined) {
       state.sections = plan.sections;
-      return now;
+      return processes;
     }
     await pause(options.clock, POLL_MS);
   }
   const reason = await checkConfiguration(options.place);
-  throw new SkepError('INTERNAL', `HAProxy continues with its earlier configuration: ${reason}`);
+  throw new SkepError('INTERNAL', `HAProxy failed to reload and keeps its previous configuration: ${reason}`);
 }
 
-/** Notices when HAProxy has ended, or is no longer needed, and requests a complete comparison from time to time. */
+/** Restarts HAProxy if it has exited, stops it if it is no longer needed, and periodically starts a full comparison. */
 async function check(state: State): Promise<void> {
   const { master, options, workers, running, unneededSinceMs } = state;
   if (master === undefined || running !== undefined || state.isClosed) return;
@@ -322,7 +322,7 @@ async function check(state: State): Promise<void> {
     options.log('error', 'HAProxy has ended; restarting it.', {});
     state.master = undefined;
     state.sections = undefined;
-    return request(state);
+    return requestUpdate(state);
   }
   if (unneededSinceMs !== undefined && (await isIdle(workers, nowMs - unneededSinceMs)))
     return endUnneeded(state);
@@ -332,12 +332,12 @@ async function check(state: State): Promise<void> {
     .catch(() => undefined)
     .finally(() => {
       state.running = undefined;
-      request(state);
+      requestUpdate(state);
     });
 }
 
-async function isIdle(workers: Workers, sinceMs: number): Promise<boolean> {
-  if (sinceMs >= LINGER_MS) return true;
+async function isIdle(workers: Workers, unneededForMs: number): Promise<boolean> {
+  if (unneededForMs >= LINGER_MS) return true;
   const open = await workers.openRequests().catch(() => new Map<string, number>());
   return [...open.values()].every((count) => count === 0);
 }
@@ -349,7 +349,7 @@ function endUnneeded(state: State): void {
   state.unneededSinceMs = undefined;
   state.running = endHaproxy(state.options.place)
     .catch((thrown: unknown) => {
-      state.options.log('warn', 'HAProxy could not be ended.', { error: describeError(thrown) });
+      state.options.log('warn', 'Cannot stop HAProxy.', { error: describeError(thrown) });
     })
     .finally(() => {
       state.running = undefined;

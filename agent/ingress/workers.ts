@@ -31,7 +31,7 @@ export interface Workers {
   mark(pid: number): Promise<string>;
   /** Updates a worker to match the plan. Rejects with INTERNAL if it refuses a command. */
   update(pid: number, plan: IngressPlan, role: WorkerRole): Promise<void>;
-  /** Removes the servers that have ended. */
+  /** Deletes the disabled servers. */
   clean(pid: number): Promise<void>;
   /** Forgets the state of the workers, so that the next update reads it again. */
   forget(): void;
@@ -40,11 +40,11 @@ export interface Workers {
   reload(): Promise<void>;
 }
 
-/** After a change of more backends, the state of all servers is read at once. */
-const MAX_CHANGED = 20;
+/** If more backends than this have changed, the state of all servers is read at once. */
+const MAX_CHANGED_BACKENDS = 20;
 
 export function connectWorkers(socketPath: string): Workers {
-  const known = new Map<number, WorkerState>();
+  const cachedStates = new Map<number, WorkerState>();
   const ask = async (pid: number, ...commands: readonly string[]): Promise<string> => {
     let answers = '';
     for (const text of requestTexts(pid, commands)) answers += await askHaproxy(socketPath, text);
@@ -55,7 +55,8 @@ export function connectWorkers(socketPath: string): Workers {
     const answer = await askHaproxy(socketPath, 'show proc;quit\n').catch(() => undefined);
     if (answer === undefined) return undefined;
     const found = parseProcesses(answer);
-    for (const pid of known.keys()) if (pid !== found.current && !found.old.includes(pid)) known.delete(pid);
+    for (const pid of cachedStates.keys())
+      if (pid !== found.current && !found.old.includes(pid)) cachedStates.delete(pid);
     return found;
   }
 
@@ -69,22 +70,22 @@ export function connectWorkers(socketPath: string): Workers {
     };
   }
 
-  /** A change of a few services is checked without reading all others. */
+  /** Returns a worker's state after the commands. If only a few backends have changed, reads only those. */
   async function readAfter(
     pid: number,
     state: WorkerState,
     commands: readonly string[],
   ): Promise<WorkerState> {
     const changed = changedBackends(commands);
-    if (changed === undefined || changed.size > MAX_CHANGED) return read(pid);
+    if (changed === undefined || changed.size > MAX_CHANGED_BACKENDS) return read(pid);
     const answers = await ask(pid, ...[...changed].map((backend) => `show servers state ${backend}`));
     const servers = new Map([...state.servers, ...parseServers([...changed].join('\n'), answers)]);
     return { ...state, servers };
   }
 
   async function update(pid: number, plan: IngressPlan, role: WorkerRole): Promise<void> {
-    const state = known.get(pid) ?? (await read(pid));
-    known.delete(pid);
+    const state = cachedStates.get(pid) ?? (await read(pid));
+    cachedStates.delete(pid);
     const commands = workerCommands(plan, state, role);
     const answers = await ask(pid, ...commands);
     const after = commands.length === 0 ? state : await readAfter(pid, state, commands);
@@ -93,7 +94,7 @@ export function connectWorkers(socketPath: string): Workers {
     if (refused !== undefined) {
       throw new SkepError('INTERNAL', `HAProxy refused "${refused.split('\n')[0]}": ${answers.trim()}`);
     }
-    known.set(pid, after);
+    cachedStates.set(pid, after);
   }
 
   /**
@@ -122,12 +123,12 @@ export function connectWorkers(socketPath: string): Workers {
     mark: async (pid) => /^Description: (.*)$/im.exec(await ask(pid, 'show info'))?.[1]?.trim() ?? '',
     update,
     async clean(pid) {
-      const state = known.get(pid) ?? (await read(pid));
+      const state = cachedStates.get(pid) ?? (await read(pid));
       const commands = removalCommands(state);
-      if (commands.length > 0) known.delete(pid);
+      if (commands.length > 0) cachedStates.delete(pid);
       await ask(pid, ...commands);
     },
-    forget: () => known.clear(),
+    forget: () => cachedStates.clear(),
     openRequests: () =>
       sumOpen(
         () => ['-1 2 -1'],
@@ -137,7 +138,7 @@ export function connectWorkers(socketPath: string): Workers {
       const isWanted = (backend: string): boolean => services.has(backend.split(':')[0] ?? '');
       return sumOpen(
         (pid) => {
-          const backends = [...(known.get(pid)?.servers.keys() ?? [])].filter(isWanted);
+          const backends = [...(cachedStates.get(pid)?.servers.keys() ?? [])].filter(isWanted);
           return backends.map((backend) => `${backend} 4 -1`);
         },
         ({ svname = '' }) => svname,

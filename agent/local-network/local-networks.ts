@@ -50,7 +50,7 @@ export async function openLocalNetworks(options: LocalNetworksOptions): Promise<
   for (const network of await files.load()) networks.set(network.id, network);
   const list = () =>
     [...networks.values()].sort(
-      (one, other) => one.createdAtMs - other.createdAtMs || (one.id < other.id ? -1 : 1),
+      (left, right) => left.createdAtMs - right.createdAtMs || (left.id < right.id ? -1 : 1),
     );
 
   async function remove(network: Network): Promise<void> {
@@ -66,9 +66,9 @@ export async function openLocalNetworks(options: LocalNetworksOptions): Promise<
     get: (id) => networks.get(id),
     async create(spec) {
       const routes = await hostRoutes();
-      const made = { id: hexOf(random.bytes(ID_BYTES)), nowMs: clock.nowMs() };
+      const creation = { id: hexOf(random.bytes(ID_BYTES)), nowMs: clock.nowMs() };
       const inputs = { own: list(), cluster: cluster(), hostRoutes: routes };
-      const network = planLocalNetwork(spec, inputs, made);
+      const network = planLocalNetwork(spec, inputs, creation);
       // Stored before the next `await`, so that a simultaneous request sees the name and subnet.
       networks.set(network.id, network);
       try {

@@ -3,14 +3,13 @@ import type { LogRecord } from './log-files.ts';
 /** The keeper splits a line after this many bytes, or up to three earlier to keep characters whole. */
 const MAX_PIECE_BYTES = 16_384;
 const MIN_PIECE_BYTES = MAX_PIECE_BYTES - 3;
-/** The part of a line that is buffered. Longer lines are returned in parts of this size. */
+/** The maximum buffered length of a line. Longer lines are returned in parts of this size. */
 export const MAX_LINE_BYTES = 1024 * 1024;
 /** The largest number of UTF-8 bytes for one UTF-16 unit. */
 const MAX_BYTES_PER_UNIT = 3;
-/** The record that the keeper writes after it lost others because of a full disk. No line continues across it. */
+/** Matches the keeper's notice that records were lost because the disk was full. No line continues across it. */
 const LOSS = /^skep: \d+ records \(\d+ bytes\) of this log were lost here/;
 
-/** Joins the pieces of long lines. */
 export interface LineJoiner {
   /** Returns the lines that end in these records, each with the time of its end. */
   join(records: readonly LogRecord[]): readonly LogRecord[];
@@ -32,11 +31,11 @@ export function mayHoldPiece(lineBytes: number): boolean {
 /** Reports whether the line continues in the next record of the same stream. */
 export function lineContinues({ text }: LogRecord): boolean {
   if (text.endsWith('\n') || text.length * MAX_BYTES_PER_UNIT < MIN_PIECE_BYTES) return false;
-  // Shorter pieces are the end of a run without a line feed.
+  // A shorter piece is the last output of a container that exited without a final line feed.
   return Buffer.byteLength(text) >= MIN_PIECE_BYTES;
 }
 
-/** Reports whether all lines start anew after this record. */
+/** Reports whether this record is a loss notice, which ends all unfinished lines. */
 export function isBreak({ stream, text }: LogRecord): boolean {
   return stream === 'stderr' && LOSS.test(text);
 }
@@ -45,7 +44,7 @@ function lineOf({ texts, last }: OpenLine): LogRecord {
   return { ...last, text: texts.join('') };
 }
 
-/** Lines are returned in the order of their ends, because two streams may be interleaved. */
+/** Creates a joiner that returns lines in the order in which they end; stdout and stderr may be interleaved. */
 export function createLineJoiner(): LineJoiner {
   const openLines = new Map<LogRecord['stream'], OpenLine>();
 

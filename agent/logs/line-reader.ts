@@ -40,15 +40,15 @@ export interface LogReader {
 }
 
 /** Creates a reader at a position in `allFiles`, which must not be empty. The reader closes the files at the end. */
-function createLogReader(path: string, allFiles: readonly LogFile[], place: LogPosition): LogReader {
-  let files: readonly LogFile[] = allFiles.slice(place.index);
-  let offset = place.offset;
-  const olderClosed = closeFiles(allFiles.slice(0, place.index));
+function createLogReader(path: string, allFiles: readonly LogFile[], start: LogPosition): LogReader {
+  let files: readonly LogFile[] = allFiles.slice(start.index);
+  let offset = start.offset;
+  const olderClosed = closeFiles(allFiles.slice(0, start.index));
 
   async function skip(): Promise<void> {
-    const [first, ...others] = files;
-    if (first === undefined || others.length === 0) return;
-    files = others;
+    const [first, ...laterFiles] = files;
+    if (first === undefined || laterFiles.length === 0) return;
+    files = laterFiles;
     offset = 0;
     await first.handle.close();
   }
@@ -67,7 +67,7 @@ function createLogReader(path: string, allFiles: readonly LogFile[], place: LogP
         const lastLine = bytes.subarray(end < 2 ? 0 : bytes.lastIndexOf(LINE_FEED, end - 2) + 1, end);
         return { records: parseLines(bytes.subarray(0, end)), bytes: end, lastLine };
       }
-      // No record is that long. A shorter piece is read again, because the keeper may truncate half a record.
+      // No record fills a whole read, so skip it. Reread a shorter piece: the keeper may truncate a partial record.
       if (bytes.length >= READ_BYTES) {
         offset += bytes.length;
         return { records: [], bytes: bytes.length, lastLine: new Uint8Array() };
@@ -109,17 +109,17 @@ export interface LineReader extends LogReader {
 }
 
 /**
- * Creates a reader at a position. A line that ends after the position is complete, even if it starts before it. Like
- * `createLogReader`, it closes the files at the end unless it rejects.
+ * Creates a reader at a position. A line that spans the position is returned whole. Unless this function rejects, the
+ * reader takes over the files and closes them.
  */
 export async function createLineReader(
   path: string,
   allFiles: readonly LogFile[],
-  place: LogPosition,
+  start: LogPosition,
 ): Promise<LineReader> {
   const joiner = createLineJoiner();
-  joiner.join(await beginningsBefore(allFiles, place));
-  const reader = createLogReader(path, allFiles, place);
+  joiner.join(await beginningsBefore(allFiles, start));
+  const reader = createLogReader(path, allFiles, start);
   return {
     ...reader,
     read: async () => {

@@ -11,17 +11,17 @@ export interface LogFile {
   readonly key: string;
 }
 
-/** Attempts to open files during a rotation, which takes microseconds. */
+/** How often to try opening the files while they are being rotated, which takes microseconds. */
 const MAX_ATTEMPTS = 20;
 
-interface Identified {
+interface FileIdentity {
   readonly dev: bigint;
   readonly ino: bigint;
   readonly birthtimeNs: bigint;
 }
 
 /** File systems reuse inodes immediately. The creation time tells such files apart where it is recorded. */
-function keyOf({ dev, ino, birthtimeNs }: Identified): string {
+function keyOf({ dev, ino, birthtimeNs }: FileIdentity): string {
   return `${dev}:${ino}:${birthtimeNs}`;
 }
 
@@ -46,7 +46,7 @@ export async function closeFiles(files: readonly LogFile[]): Promise<void> {
   await Promise.all(files.map(({ handle }) => handle.close()));
 }
 
-/** Opens the files; null when one was renamed in the meantime. */
+/** Opens the paths and appends them to `files`. Returns false if one was renamed in the meantime. */
 async function openAll(paths: readonly string[], files: LogFile[]): Promise<boolean> {
   for (const path of paths) {
     const handle = await nullIfMissing(open(path, constants.O_RDONLY | constants.O_NOFOLLOW));
@@ -67,9 +67,9 @@ async function areUnchanged(
   paths: readonly string[],
   files: readonly LogFile[],
 ): Promise<boolean> {
-  const now = await pathsOf(path);
-  if (now.length !== paths.length || now.some((name, index) => name !== paths[index])) return false;
-  const keys = await Promise.all(now.map(newestKey));
+  const current = await pathsOf(path);
+  if (current.length !== paths.length || current.some((name, index) => name !== paths[index])) return false;
+  const keys = await Promise.all(current.map(newestKey));
   return keys.every((key, index) => key === files[index]?.key);
 }
 

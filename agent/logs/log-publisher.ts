@@ -10,7 +10,7 @@ import { effectiveLogDriver } from './core/log-settings.ts';
 import type { LogRecord } from './log-files.ts';
 import { readLog } from './read-log.ts';
 
-/** The limit for concurrent subscriptions. Others are ignored. */
+/** The maximum number of concurrent subscriptions; further ones are ignored. */
 const MAX_SUBSCRIPTIONS = 64;
 
 export interface LogPublisherDependencies {

@@ -4,7 +4,7 @@ import { type LogFile, type LogRecord, parseLines } from './log-files.ts';
 
 /** More than the longest record: 16 KiB of output with up to six bytes for each character, and its frame. */
 export const READ_BYTES = 128 * 1024;
-/** The last line feed is nearly always at the end of the file. */
+/** The read size for finding the last line feed, which is nearly always at the very end of the file. */
 const END_BYTES = 4 * 1024;
 /** The largest distance between two pieces of a line that is interleaved with other output. */
 const MAX_GAP_BYTES = 256 * 1024;
@@ -53,14 +53,14 @@ async function endOfLines(handle: FileHandle): Promise<number> {
 /** Returns the earlier pieces of lines that continue at the position, oldest first. */
 export async function beginningsBefore(
   files: readonly LogFile[],
-  place: LogPosition,
+  position: LogPosition,
 ): Promise<readonly LogRecord[]> {
   const pieces: LogRecord[] = [];
   const bytesOf = new Map<LogRecord['stream'], number>([
     ['stdout', 0],
     ['stderr', 0],
   ]);
-  let { index, offset } = place;
+  let { index, offset } = position;
   for (let gap = 0; bytesOf.size > 0 && gap < MAX_GAP_BYTES; ) {
     const file = files[index];
     if (file === undefined) break;
@@ -104,7 +104,7 @@ export interface TailSearch {
 }
 
 /** Reports whether a matching line ends here. */
-function endsWanted(record: Buffer, isWanted: TailSearch['isWanted']): boolean {
+function endsMatchingLine(record: Buffer, isWanted: TailSearch['isWanted']): boolean {
   if (isWanted === null && !mayHoldPiece(record.length)) return true;
   const [parsed] = parseLines(record);
   if (parsed === undefined) return isWanted === null;
@@ -112,8 +112,8 @@ function endsWanted(record: Buffer, isWanted: TailSearch['isWanted']): boolean {
 }
 
 /**
- * Returns the offset of the record that ends the `count`th match from the end; null and the number of matches if there
- * are fewer.
+ * Searches backwards for the `count`th matching line, and returns the offset of that line's last record. If there are
+ * fewer matches, the offset is null. `found` is the number of matches.
  */
 function findInLines(
   lines: Buffer,
@@ -123,7 +123,7 @@ function findInLines(
   for (let end = lines.length; end > 0; ) {
     // lastIndexOf counts a negative offset from the end of the buffer.
     const start = end === 1 ? 0 : lines.lastIndexOf(LINE_FEED, end - 2) + 1;
-    if (endsWanted(lines.subarray(start, end), isWanted) && ++found === count)
+    if (endsMatchingLine(lines.subarray(start, end), isWanted) && ++found === count)
       return { offset: start, found };
     end = start;
   }
@@ -135,19 +135,19 @@ function isAllTooOld(lines: Buffer, { isTooOld }: TailSearch): boolean {
   return records.length > 0 && records.every(isTooOld);
 }
 
-/** Returns the end of the first of the last matching lines. It reads backwards, and no more than necessary. */
+/** Returns the position from which a reader gets the last `count` matching lines. Reads backwards, only as needed. */
 export async function findTail(files: readonly LogFile[], search: TailSearch): Promise<LogPosition> {
   const unfinished = search.count === 0 ? [] : await unfinishedLines(files);
-  let left = Math.max(0, search.count - unfinished.filter(search.isWanted ?? (() => true)).length);
+  let remaining = Math.max(0, search.count - unfinished.filter(search.isWanted ?? (() => true)).length);
   const newest = files.at(-1);
-  if (left === 0 && newest !== undefined)
+  if (remaining === 0 && newest !== undefined)
     return { index: files.length - 1, offset: await endOfLines(newest.handle) };
   for (const [index, { handle }] of [...files.entries()].reverse()) {
     for (let end = await endOfLines(handle); end > 0; ) {
       const { start, lines } = await linesBefore(handle, end);
-      const { offset, found } = findInLines(lines, { ...search, count: left });
+      const { offset, found } = findInLines(lines, { ...search, count: remaining });
       if (offset !== null) return { index, offset: start + offset };
-      left -= found;
+      remaining -= found;
       if (found === 0 && search.isWanted !== null && isAllTooOld(lines, search))
         return { index, offset: end };
       end = start;

@@ -6,7 +6,7 @@ import { closeFiles, type LogFile, type LogRecord, openLogFiles } from './log-fi
 import { findSince, findTail, type LogPosition } from './log-search.ts';
 
 const FOLLOW_PERIOD_MS = 100;
-const REMOVED = 'skep: lines of this log were removed by rotation before they could be read\n';
+const LOSS_TEXT = 'skep: lines of this log were removed by rotation before they could be read\n';
 
 export interface FollowLog {
   readonly clock: Clock;
@@ -56,10 +56,10 @@ function isPast(records: readonly LogRecord[], { untilMs }: LogOptions): boolean
 
 /** Reads only what exists now, because a log can grow faster than it is read. */
 async function* readExisting(reader: LineReader, options: LogOptions): AsyncGenerator<readonly LogRecord[]> {
-  for (let left = await bytesAhead(reader); left > 0; ) {
+  for (let remainingBytes = await bytesAhead(reader); remainingBytes > 0; ) {
     const batch = await reader.read();
     if (batch === null) break;
-    left -= batch.bytes;
+    remainingBytes -= batch.bytes;
     yield batch.records.filter((record) => isWanted(record, options));
     if (isPast(batch.records, options)) return;
   }
@@ -72,7 +72,7 @@ async function* followLines(
   { clock, isLive, signal }: FollowLog,
 ): AsyncGenerator<readonly LogRecord[]> {
   while (!signal.aborted) {
-    // Asked before the read, so that the last lines of a container that just ended are included.
+    // Check before the read, so that the last lines of a container that has just exited are included.
     const live = isLive();
     const batch = await reader.read();
     if (batch !== null) {
@@ -84,7 +84,7 @@ async function* followLines(
     if (lost) {
       const timestampMs = clock.nowMs();
       yield reader.end().filter((record) => isWanted(record, options));
-      yield [{ stream: 'stderr', timestampMs, time: new Date(timestampMs).toISOString(), text: REMOVED }];
+      yield [{ stream: 'stderr', timestampMs, time: new Date(timestampMs).toISOString(), text: LOSS_TEXT }];
     }
     if (grew) continue;
     if (!live || clock.nowMs() > (options.untilMs ?? Number.POSITIVE_INFINITY)) {

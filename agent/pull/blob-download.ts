@@ -10,10 +10,10 @@ import { pauseUnlessCancelled, throwIfCancelled } from '../../registry/cancellat
 import { pauseMs } from '../../registry/core/retry-plan.ts';
 import type { BlobDescriptor, BlobDownload, RegistryClient } from '../../registry/registry-client.ts';
 
-/** Bytes that are buffered before each write. As many again may be on their way to the disk. */
+/** The number of bytes to buffer before each write. The previous buffer may still be on its way to the disk. */
 const WRITE_BYTES = 512 * 1024;
 const READ_BYTES = 1024 * 1024;
-/** Successive connection failures without new data. */
+/** How many connections in a row may fail without delivering new data. */
 const MAX_IDLE_FAILURES = 5;
 /** A connection that delivers less than this in a minute is replaced. */
 const MIN_PROGRESS_BYTES = 64 * 1024;
@@ -27,7 +27,7 @@ export interface DownloadDependencies {
   readonly random: Random;
   /** The folder of `<hex>.part` files. */
   readonly folder: string;
-  /** Called with the size of each piece, when only the pending write still needs it. */
+  /** Called with the size of each received piece, once the piece has been queued for writing. */
   readonly onPiece: (bytes: number) => void;
 }
 
@@ -62,7 +62,7 @@ function diskError(path: string, error: unknown): SkepError {
     : new SkepError('UNAVAILABLE', `cannot write ${path}`, { cause: error });
 }
 
-async function restart(part: Part): Promise<void> {
+async function discardContent(part: Part): Promise<void> {
   await part.file.truncate(0);
   part.hash = createHash('sha256');
   part.bytes = 0;
@@ -71,7 +71,7 @@ async function restart(part: Part): Promise<void> {
 /** Hashes the data of an earlier attempt, possibly of an earlier daemon. A file that is too long is discarded. */
 async function hashExisting(part: Part, { blob, signal }: DownloadRequest): Promise<void> {
   const { size } = await part.file.stat();
-  if (size > blob.sizeBytes) return restart(part);
+  if (size > blob.sizeBytes) return discardContent(part);
   const buffer = Buffer.allocUnsafe(Math.max(1, Math.min(READ_BYTES, size)));
   while (part.bytes < size) {
     throwIfCancelled(signal);
@@ -189,7 +189,7 @@ async function attempt(
     signal,
     onRetry,
   });
-  if (download.firstByte !== part.bytes) await restart(part);
+  if (download.firstByte !== part.bytes) await discardContent(part);
   const stopWatching = watchProgress(clock, part, () => tooSlow.abort());
   try {
     return { kind: await writeContent(dependencies, part, download, request, options.path) };
@@ -229,7 +229,7 @@ async function downloadRest(
   return 'ended';
 }
 
-/** After an error, the partial file stays for the next attempt. Throws DATA_LOSS for content with another digest. */
+/** Downloads a blob and returns its path. A partial file stays for a retry. Throws DATA_LOSS for a wrong digest. */
 export async function downloadBlob(
   dependencies: DownloadDependencies,
   request: DownloadRequest,
@@ -252,7 +252,7 @@ export async function downloadBlob(
         outcome === 'tooMuch'
           ? `more than ${blob.sizeBytes} bytes`
           : `${part.bytes} bytes with the digest ${digest}`;
-      await restart(part);
+      await discardContent(part);
       const message = `registry ${reference.domain} sent ${found} instead of the blob ${blob.digest} with ${blob.sizeBytes} bytes`;
       if (tries >= MAX_ATTEMPTS) {
         throw new SkepError('DATA_LOSS', message, {

@@ -95,7 +95,7 @@ async function findBlob(
   return null;
 }
 
-/** `onBytes` gets the offset reached. */
+/** Reads a file from `fromByte`, and calls `onBytes` with the offset after each piece. */
 async function* readCounted(
   path: string,
   fromByte: number,

@@ -20,7 +20,7 @@ import { checkPlatform, type LayerPair, layersToFetch, namesOf, pairLayers } fro
 import type { PulledImage, PullRequest, TransferOptions } from './image-puller.ts';
 import type { SharedDownloads } from './shared-downloads.ts';
 
-/** Concurrent downloads of one pull. */
+/** The maximum number of concurrent downloads in one pull. */
 const MAX_DOWNLOADS = 3;
 const MAX_UNPACKS = 2;
 const MAX_DOCUMENT_TRIES = 3;
@@ -131,7 +131,7 @@ function progressReporter({ blob }: LayerPair, onProgress: TransferOptions['onPr
     onProgress({ layer: blob.digest, phase, currentBytes, totalBytes: blob.sizeBytes, message });
 }
 
-/** The first failure stops the other downloads, and the error is thrown when all have ended. */
+/** Downloads and unpacks layers. The first failure cancels the others, and is thrown once they have all ended. */
 async function fetchLayers(
   { downloads }: PullDependencies,
   intake: ImageIntake,
@@ -226,7 +226,7 @@ async function addImage(
   return { image, digest: resolved.digest, isNew: previous?.id !== image.id || missing.length > 0 };
 }
 
-/** The image becomes visible when it is complete. After an error, partial downloads stay for the next attempt. */
+/** Pulls an image, which becomes visible only when complete. After an error, partial downloads stay for a retry. */
 export async function pullImage(
   dependencies: PullDependencies,
   reference: ImageReference,

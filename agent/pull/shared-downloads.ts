@@ -8,13 +8,13 @@ import { type DownloadDependencies, type DownloadRequest, downloadBlob } from '.
 const MAX_NODE_DOWNLOADS = 6;
 const NAME_BYTES = 8;
 
-/** Bytes received between two collections. */
+/** The number of bytes to receive between two garbage collections. */
 const COLLECT_BYTES = 4 << 20;
 
 /**
- * Returns a function that frees written pieces of downloads; call it with the size of each. V8 would wait until its
- * young generation is full of the small objects for them, by which time some 40 MB gather. Without --expose-gc it does
- * nothing.
+ * Returns a function that takes the size of each downloaded piece and regularly runs the garbage collector. On its own,
+ * V8 collects only when the small buffer objects fill its young generation, by which time they hold about 40 MB. Does
+ * nothing without --expose-gc.
  */
 function createPieceCollector(): (bytes: number) => void {
   let uncollectedBytes = 0;
@@ -32,7 +32,7 @@ export interface SharedDownloads {
   receivedBytes(): number;
 }
 
-interface Flight {
+interface ActiveDownload {
   readonly done: Promise<string>;
   readonly listeners: Set<DownloadRequest>;
   readonly controller: AbortController;
@@ -51,9 +51,9 @@ export function createSharedDownloads(dependencies: Omit<DownloadDependencies, '
     collectPieces(bytes);
   };
   const slots = createSlots(MAX_NODE_DOWNLOADS);
-  const flights = new Map<string, Flight>();
+  const downloads = new Map<string, ActiveDownload>();
 
-  function start(request: DownloadRequest): Flight {
+  function start(request: DownloadRequest): ActiveDownload {
     const controller = new AbortController();
     const listeners = new Set<DownloadRequest>();
     const done = slots.run(
@@ -66,32 +66,32 @@ export function createSharedDownloads(dependencies: Omit<DownloadDependencies, '
             onBytes: (bytes) => {
               for (const listener of listeners) listener.onBytes(bytes);
             },
-            onRetry: (sentence) => {
-              for (const listener of listeners) listener.onRetry(sentence);
+            onRetry: (message) => {
+              for (const listener of listeners) listener.onRetry(message);
             },
           },
         ),
       controller.signal,
     );
     done.catch(() => undefined);
-    const flight: Flight = { done, listeners, controller, waiters: 0, closing: null };
-    flights.set(request.blob.digest, flight);
-    return flight;
+    const download: ActiveDownload = { done, listeners, controller, waiters: 0, closing: null };
+    downloads.set(request.blob.digest, download);
+    return download;
   }
 
   /** The last caller cleans up: a complete file is removed, a partial one stays for the next attempt. */
-  function leave(digest: string, flight: Flight): void {
-    flight.waiters -= 1;
-    if (flight.waiters > 0) return;
-    flight.controller.abort();
-    flight.closing = flight.done
+  function leave(digest: string, download: ActiveDownload): void {
+    download.waiters -= 1;
+    if (download.waiters > 0) return;
+    download.controller.abort();
+    download.closing = download.done
       .then(
         (path) => rm(path, { force: true }),
         () => undefined,
       )
       .catch(() => undefined)
       .then(() => {
-        flights.delete(digest);
+        downloads.delete(digest);
       });
   }
 
@@ -105,14 +105,14 @@ export function createSharedDownloads(dependencies: Omit<DownloadDependencies, '
     return linkPath;
   }
 
-  async function waitFor(flight: Flight, request: DownloadRequest): Promise<string> {
-    flight.waiters += 1;
-    flight.listeners.add(request);
+  async function waitFor(download: ActiveDownload, request: DownloadRequest): Promise<string> {
+    download.waiters += 1;
+    download.listeners.add(request);
     try {
-      return await linkForCaller(await unlessCancelled(flight.done, request.signal), request.blob.digest);
+      return await linkForCaller(await unlessCancelled(download.done, request.signal), request.blob.digest);
     } finally {
-      flight.listeners.delete(request);
-      leave(request.blob.digest, flight);
+      download.listeners.delete(request);
+      leave(request.blob.digest, download);
     }
   }
 
@@ -122,7 +122,7 @@ export function createSharedDownloads(dependencies: Omit<DownloadDependencies, '
       const { digest } = request.blob;
       for (;;) {
         throwIfCancelled(request.signal);
-        const existing = flights.get(digest);
+        const existing = downloads.get(digest);
         if (existing === undefined) return waitFor(start(request), request);
         if (existing.closing !== null) {
           await existing.closing;
@@ -131,7 +131,7 @@ export function createSharedDownloads(dependencies: Omit<DownloadDependencies, '
         try {
           return await waitFor(existing, request);
         } catch {
-          // The download used the login and registry of another caller. The next round uses those of this request.
+          // The failed download used another caller's login and registry, so retry with those of this request.
           throwIfCancelled(request.signal);
         }
       }

@@ -54,7 +54,7 @@ export interface LocalSubject {
   };
   /** At most one; empty if the container uses the network of the node or of another container. */
   readonly attachments: readonly { readonly address: string }[];
-  /** True when it is in networks with a name service on the node; absent = false. */
+  /** True if the container is in a network whose names the node's DNS resolves; absent = false. */
   readonly hasNames?: boolean;
   readonly assignedGeneric?: GenericResources;
   /** Appended to the host name for the full name. */
@@ -201,11 +201,11 @@ export function programSetting(
   nodeHostname: string,
 ): ProgramSetting {
   const spec = task.spec.container;
-  const own = spec.env.map(expanderOf(task, nodeHostname));
+  const specEnv = spec.env.map(expanderOf(task, nodeHostname));
   const resources = genericEnvironment(task.assignedGeneric?.items ?? []);
   const terminal = spec.tty ? ['TERM=xterm'] : [];
   const defaults = [DEFAULT_PATH, `HOSTNAME=${hostnameOf(task, nodeHostname)}`, ...terminal];
-  const env = mergeEnv(defaults, config.env, own, resources);
+  const env = mergeEnv(defaults, config.env, specEnv, resources);
   return {
     env,
     workdir: spec.workdir ?? (config.workingDir || '/'),
@@ -227,7 +227,7 @@ export function networkFiles(
   ];
 }
 
-/** Returns the executor's request. Throws INVALID_ARGUMENT or FAILED_PRECONDITION when it cannot be met. */
+/** Builds the executor's request. Throws INVALID_ARGUMENT or FAILED_PRECONDITION if the specification cannot be met. */
 export function containerRequest(
   task: ContainerSubject,
   image: ContainerImage,
@@ -273,8 +273,8 @@ export function imageVolumeTargets(mounts: readonly Mount[], { volumes }: ImageV
 }
 
 /**
- * Returns the volumes of the container's mounts, then a new one for each that the image declares. The name of an
- * anonymous volume is derived from container and target, to find it after a restart of the daemon.
+ * Returns the volumes of the container's mounts, then an anonymous volume for each one that the image declares.
+ * Anonymous names are derived from the container ID, so that a restarted daemon finds the volumes again.
  */
 export function containerVolumes(
   id: string,
@@ -340,7 +340,7 @@ function linesOf(resolvConf: string): readonly (readonly string[])[] {
     .filter(([keyword = '', ...values]) => !/^[#;]/.test(keyword) && values.length > 0);
 }
 
-/** Returns the search domains of the last line. `domain` is the old keyword for a single domain. */
+/** Returns the domains of the last `search` line. `domain` is the old keyword for a single domain. */
 function searchOf(resolvConf: string): readonly string[] {
   const [keyword, ...domains] =
     linesOf(resolvConf).findLast(([word]) => word === 'search' || word === 'domain') ?? [];
@@ -351,7 +351,7 @@ function optionsOf(resolvConf: string): readonly string[] {
   return linesOf(resolvConf).flatMap(([keyword, ...options]) => (keyword === 'options' ? options : []));
 }
 
-/** Keeps only the last value: of `ndots:1` and `ndots:2`, glibc uses the last one, but musl the first. */
+/** Keeps only the last value of each option, because with duplicates glibc uses the last and musl the first. */
 function lastOfEach(options: readonly string[]): readonly string[] {
   const nameOf = (option: string) => option.split(':', 1)[0];
   return options.filter(

@@ -27,16 +27,16 @@ type NodeOptionName =
   | 'nanoCpus'
   | 'pids';
 
-function genericDevicesOf(user: NodeUser, known: readonly GenericDevices[]): DeviceMapping[] {
+function genericDevicesOf(user: NodeUser, available: readonly GenericDevices[]): DeviceMapping[] {
   const assigned = user.assignedGeneric?.items ?? [];
-  return known
+  return available
     .filter((devices) => assigned.some(({ kind, name }) => kind === devices.kind && name === devices.name))
     .flatMap(({ paths }) =>
       paths.map((path) => ({ pathOnHost: path, pathInContainer: path, permissions: ALL_PERMISSIONS })),
     );
 }
 
-/** Returns a task's limits, rights and devices, including those of its generic resources. */
+/** Returns a task's limits, privileges and devices, including the devices of its generic resources. */
 export function nodeOptions(
   user: NodeUser,
   genericDevices: readonly GenericDevices[] = [],
@@ -97,7 +97,7 @@ function idMapOf(mode: string | undefined, defaults: ContainerDefaults): IdMap |
   });
 }
 
-/** In `container:ID`, a name is not allowed. Throws FAILED_PRECONDITION for mapped users without an ID range. */
+/** `container:` modes must hold an ID, not a name. Throws FAILED_PRECONDITION for remapping without an ID range. */
 export function namespaceOptions(
   spec: ContainerSpec,
   defaults: ContainerDefaults,

@@ -17,7 +17,7 @@ export function versionsWanted(task: Pick<Task, 'spec' | 'files'>): readonly str
   return wantedFiles(task).map(({ reference }) => reference.id ?? '');
 }
 
-/** Returns the files that differ from the versions that a container has. */
+/** Returns the files whose version differs from the one that the container has mounted (`held`). */
 export function changedFiles(
   task: Pick<Task, 'spec' | 'files'>,
   held: readonly string[],

@@ -15,13 +15,13 @@ import { isMountPoint } from '../volume/volume-mount.ts';
 import { type WantedFile, wantedFiles } from './held-files.ts';
 
 /**
- * Provides secrets and configs to tasks. The files are in the node's memory only while a container starts. After that,
- * its mounts keep them for as long as the container exists.
+ * Provides secrets and configs to tasks. The files exist in an in-memory folder of the node only while a container
+ * starts. After that, only the container's bind mounts keep them alive.
  */
 export interface TaskSecrets {
   /**
-   * Fetches all files of a task, or only `files`, and calls `use` to mount them. Throws UNAVAILABLE when no manager
-   * answers, and the reason when they refuse.
+   * Fetches all files of a task, or only `files`, and calls `use` to mount them. Throws UNAVAILABLE if no manager
+   * answers, or the manager's error if it refuses.
    */
   lend<Result>(
     task: Task,
@@ -30,14 +30,14 @@ export interface TaskSecrets {
   ): Promise<Result>;
   /** Returns the content of one of the task's secrets, by the name of the secret or of its file. */
   read(task: Task, name: string): Promise<string>;
-  /** Removes files of a daemon that was killed. Must be called first. */
+  /** Removes the files that a killed daemon left behind. Must be called before any other method. */
   clear(): Promise<void>;
   /** Frees the memory when no file is in use. */
   close(): Promise<void>;
 }
 
 export interface TaskSecretsOptions {
-  /** Mounted with the first file, because mounting takes longer than starting a container. */
+  /** Mounted once, when the first file is needed, because mounting takes longer than starting a container. */
   readonly folder: string;
   readonly hostname: string;
   readonly contentOf: ContentOf;
@@ -124,8 +124,8 @@ const MOUNT_TIMEOUT_MS = 10_000;
 const OPTIONS = 'mode=0700,nosuid,nodev,noexec';
 
 /**
- * Creates a folder in memory that is never swapped to disk, unless it exists. Before Linux 6.4 tmpfs may be swapped,
- * and ramfs is used instead.
+ * Mounts an in-memory file system that is never swapped to disk, unless `path` is already mounted. Before Linux 6.4,
+ * tmpfs has no `noswap` option, so ramfs is used instead.
  */
 export async function mountMemory(path: string): Promise<void> {
   await mkdir(path, { recursive: true, mode: 0o700 });
@@ -136,7 +136,7 @@ export async function mountMemory(path: string): Promise<void> {
   await runProgram('mount', ['-t', 'ramfs', '-o', OPTIONS, 'skep-secrets', path], { timeoutMs });
 }
 
-/** Removes such a folder. Containers keep the files that they have mounted. */
+/** Unmounts and removes the folder. Containers keep the files that they have mounted. */
 async function unmountMemory(path: string): Promise<void> {
   if (await isMountPoint(path)) await runProgram('umount', ['-l', path], { timeoutMs: MOUNT_TIMEOUT_MS });
   await rm(path, { recursive: true, force: true });
@@ -152,10 +152,10 @@ interface SharedFiles {
 }
 
 /** The path, or the text of a template that differs between tasks. */
-type Original = { readonly path: string } | { readonly template: string };
+type FetchedFile = { readonly path: string } | { readonly template: string };
 
 function createSharedFiles(folder: string, hostname: string, contentOf: ContentOf): SharedFiles {
-  let originals = new Map<string, Promise<Original>>();
+  let fetchedFiles = new Map<string, Promise<FetchedFile>>();
   let paths: string[] = [];
   let fileCount = 0;
 
@@ -167,35 +167,35 @@ function createSharedFiles(folder: string, hostname: string, contentOf: ContentO
     return path;
   };
 
-  const obtain = async (task: Task, reference: FileReference): Promise<Original> => {
+  const fetchFile = async (task: Task, reference: FileReference): Promise<FetchedFile> => {
     const { data, templateDriver } = await contentOf(task.id, reference.id ?? '');
     if (templateDriver !== undefined) return { template: new TextDecoder().decode(data) };
     return { path: await write(reference, data) };
   };
 
-  const originalFor = async (task: Task, reference: FileReference): Promise<Original> => {
+  const fetchOnce = async (task: Task, reference: FileReference): Promise<FetchedFile> => {
     const { id, uid, gid, mode } = reference;
     // With mapped users the file has other owners on the node.
     const key = [id, uid, gid, mode, task.spec.container.usernsMode].join(' ');
     // A request that failed for one task may succeed for another.
-    const earlier = originals.get(key);
+    const earlier = fetchedFiles.get(key);
     const shared = earlier && (await earlier.catch(() => undefined));
     if (shared !== undefined) return shared;
-    const obtained = obtain(task, reference);
-    originals.set(key, obtained);
-    return obtained;
+    const fetching = fetchFile(task, reference);
+    fetchedFiles.set(key, fetching);
+    return fetching;
   };
 
   return {
     async pathFor(task, reference) {
-      const original = await originalFor(task, reference);
-      if ('path' in original) return original.path;
-      return write(reference, expandTemplate(original.template, { task, nodeHostname: hostname }));
+      const file = await fetchOnce(task, reference);
+      if ('path' in file) return file.path;
+      return write(reference, expandTemplate(file.template, { task, nodeHostname: hostname }));
     },
     async removeAll() {
       const old = paths;
       paths = [];
-      originals = new Map();
+      fetchedFiles = new Map();
       await Promise.all(old.map((path) => rm(path, { force: true })));
     },
   };
@@ -206,7 +206,7 @@ const CONTENT_TIMEOUT_MS = 10_000;
 export type ContentOf = (taskId: string, fileId: string) => Promise<TaskFileResponse>;
 
 /** Errors that another attempt would not change. */
-const FINAL = ['PERMISSION_DENIED', 'FAILED_PRECONDITION'];
+const PERMANENT_ERRORS = ['PERMISSION_DENIED', 'FAILED_PRECONDITION'];
 
 /** Asks the leader. Throws UNAVAILABLE when another attempt may help, for example after a change of leader. */
 export function createContentOf(broker: Pick<ImageBrokerLink, 'current'>): ContentOf {
@@ -222,7 +222,7 @@ export function createContentOf(broker: Pick<ImageBrokerLink, 'current'>): Conte
     try {
       return await calls.taskFile({ sessionId, taskId, fileId }, { timeoutMs: CONTENT_TIMEOUT_MS });
     } catch (cause) {
-      if (cause instanceof SkepError && FINAL.includes(cause.code)) throw cause;
+      if (cause instanceof SkepError && PERMANENT_ERRORS.includes(cause.code)) throw cause;
       const reason = describeError(cause);
       throw new SkepError(
         'UNAVAILABLE',

@@ -27,8 +27,8 @@ export function ratesBetween(
 export interface ConnectionRates {
   current(): readonly ServiceRate[];
   /**
-   * Handles a request from a heartbeat's answer. The counters are read in the background, so that no heartbeat waits
-   * for the kernel.
+   * Handles the leader's request for rates, which arrives in a heartbeat response. The counters are read in the
+   * background, so that no heartbeat waits for the kernel.
    */
   ask(serviceIds: readonly string[]): void;
 }
@@ -40,7 +40,7 @@ export function createConnectionRates(
   let last: ConnectionCounts | undefined;
   let rates: readonly ServiceRate[] = [];
   let isReading = false;
-  const check = async (serviceIds: readonly string[]): Promise<void> => {
+  const sample = async (serviceIds: readonly string[]): Promise<void> => {
     const byService = await read(serviceIds);
     const counts = { atMs: clock.nowMs(), byService };
     rates = last === undefined ? [] : ratesBetween(last, counts, serviceIds);
@@ -60,7 +60,7 @@ export function createConnectionRates(
         return;
       }
       isReading = true;
-      check(serviceIds)
+      sample(serviceIds)
         .catch(forget)
         .finally(() => {
           isReading = false;

@@ -4,16 +4,16 @@ import type { Connection } from '../../proto/rpc.ts';
 import type { dispatcherMethods } from '../../proto/services.ts';
 
 /** The number of managers to ask at once. */
-const MAX_ASKED = 7;
-/** After each answer without a leader, the other managers have this much time. */
-const OTHERS_MS = 300;
+const MAX_MANAGERS_ASKED = 7;
+/** When a manager knows no leader, how long to keep waiting for the answers of the other managers. */
+const OTHER_ANSWERS_TIMEOUT_MS = 300;
 
 export interface LeaderSearch {
   /** Addresses of the managers to ask. */
   readonly managers: readonly string[];
   /**
-   * The manager that was lost last, or an empty text. Other managers still name it as the leader until they elect a new
-   * one, so only its own answer counts.
+   * The manager of the last lost session; empty = none. The other managers keep naming it as the leader until they
+   * elect a new one, so it counts as the leader only if it says so itself.
    */
   readonly lost: string;
   readonly connectTo: (address: string) => Connection<typeof dispatcherMethods>;
@@ -26,7 +26,7 @@ export function managersToAsk(known: readonly string[], lost: string): readonly 
   return [...new Set(lost === '' ? known : [lost, ...known])];
 }
 
-/** Throws NOT_LEADER when the managers know no leader, or else the most informative error. */
+/** Returns the leader's address. Throws NOT_LEADER if the managers know none, or else the most informative error. */
 export async function findLeader(search: LeaderSearch, signal: AbortSignal): Promise<string> {
   const { managers, lost, connectTo, timeoutMs, clock } = search;
   const ended = new AbortController();
@@ -47,11 +47,11 @@ export async function findLeader(search: LeaderSearch, signal: AbortSignal): Pro
     }
     const error = new SkepError('NOT_LEADER', 'the managers have no leader');
     cancel();
-    cancel = clock.schedule(OTHERS_MS, () => rejectNoLeader(error));
+    cancel = clock.schedule(OTHER_ANSWERS_TIMEOUT_MS, () => rejectNoLeader(error));
     throw error;
   };
   try {
-    return await Promise.race([Promise.any(managers.slice(0, MAX_ASKED).map(ask)), noLeader]);
+    return await Promise.race([Promise.any(managers.slice(0, MAX_MANAGERS_ASKED).map(ask)), noLeader]);
   } catch (thrown) {
     throw thrown instanceof AggregateError ? mostInformative(thrown.errors) : thrown;
   } finally {
@@ -65,7 +65,7 @@ export function isNodeRefusal(thrown: unknown): thrown is SkepError {
   return thrown instanceof SkepError && ['UNAUTHENTICATED', 'PERMISSION_DENIED'].includes(thrown.code);
 }
 
-/** The order is: the node was removed, managers are electing, a manager cannot be reached. */
+/** Prefers a refusal of this node, then an election in progress, then an unreachable manager. */
 function mostInformative(errors: readonly unknown[]): unknown {
   const isLeaderless = (error: unknown) => error instanceof SkepError && error.code === 'NOT_LEADER';
   return errors.find(isNodeRefusal) ?? errors.find(isLeaderless) ?? errors[0];

@@ -3,7 +3,7 @@ import type { NodeLoad, ServiceLoad, SessionReference } from '../../proto/messag
 
 export type ReadLoad = (serviceIds: readonly string[]) => Promise<readonly ServiceLoad[]>;
 
-/** The time that a reading usually needs, so that its numbers are fresh in the next heartbeat. */
+/** The usual duration of a reading. It starts this long before the next heartbeat, so that the numbers are fresh. */
 const READ_MS = 100;
 
 /** The load of services in the heartbeats of a session. Nothing is measured until the leader asks. */
@@ -11,8 +11,8 @@ export interface LoadReports {
   /** Returns the load for the next heartbeat, once. */
   take(): Pick<SessionReference, 'load'>;
   /**
-   * Handles a request from a heartbeat's answer. The load is read shortly before the next heartbeat, in `nextMs`. After
-   * the last request, one call of `read` without services stops the measurement.
+   * Handles the leader's request for load, which arrives in a heartbeat response. The load is read shortly before the
+   * next heartbeat, due in `nextMs`. When requests end, one call of `read` without services stops the measurement.
    */
   ask(serviceIds: readonly string[], nextMs: number): void;
 }
@@ -21,7 +21,7 @@ export function createLoadReports(read: ReadLoad, clock: Clock): LoadReports {
   let load: NodeLoad | undefined;
   let isMeasuring = false;
   let isReading = false;
-  const check = async (serviceIds: readonly string[]): Promise<void> => {
+  const sample = async (serviceIds: readonly string[]): Promise<void> => {
     const services = await read(serviceIds);
     load = { sampledAtMs: clock.nowMs(), services };
   };
@@ -36,7 +36,7 @@ export function createLoadReports(read: ReadLoad, clock: Clock): LoadReports {
       isReading = true;
       isMeasuring = serviceIds.length > 0;
       clock.schedule(Math.max(0, nextMs - READ_MS), () => {
-        check(serviceIds)
+        sample(serviceIds)
           // A missing report tells the leader that it does not know the load.
           .catch(() => undefined)
           .finally(() => {

@@ -29,7 +29,7 @@ const LEADERLESS_PAUSES: RetryPauses = { ...PAUSES, longestMs: 300 };
 /** The timeout of a session's first message. */
 const REGISTER_TIMEOUT_MS = 5_000;
 const LEADER_TIMEOUT_MS = 2_000;
-/** Each call and stream of a session listens for its end. A dozen listeners would make Node warn of a leak. */
+/** Each call and stream listens to the session's abort signal, and Node warns of a leak above ten listeners. */
 const MAX_LISTENERS = 40;
 
 export interface AssignedTasks {
@@ -58,9 +58,9 @@ export interface SessionDependencies {
   };
   readonly ingress: {
     readonly apply: (state: IngressState) => void;
-    /** Resolves when requests are treated as in the last state. */
+    /** Resolves when requests are routed according to the last state. */
     readonly applied: () => Promise<void>;
-    /** Calls the listener while web requests wait for the first task of a service, until the function is called. */
+    /** Calls the listener while web requests wait for a service's first task. Returns a function that unsubscribes. */
     readonly onNeeded: (listener: (serviceId: string) => void) => () => void;
   };
   /** Returns the load of some services on this node, by ID. An empty list stops the measurement. */
@@ -82,7 +82,7 @@ export interface Session extends Describer {
 
 type Client = Connection<typeof dispatcherMethods>['call'];
 
-async function assignments(
+async function followAssignments(
   client: Client,
   sessionId: string,
   dependencies: SessionDependencies,
@@ -110,7 +110,7 @@ async function assignments(
   throw new SkepError('UNAVAILABLE', 'the manager ended the assignments stream');
 }
 
-async function sessionMessages(
+async function followSessionMessages(
   messages: AsyncIterator<SessionMessage>,
   onMessage: (message: SessionMessage) => void,
 ): Promise<void> {
@@ -126,8 +126,8 @@ interface OpenSession {
   readonly sessionId: string;
 }
 
-/** Asks a manager for the leader's address; null when it leads itself. Throws NOT_LEADER when it knows none. */
-async function leaderBy(client: Client, signal: AbortSignal): Promise<string | null> {
+/** Asks a manager for the leader's address; null if that manager is the leader. Throws NOT_LEADER if it knows none. */
+async function askForLeader(client: Client, signal: AbortSignal): Promise<string | null> {
   const { isSelf, address } = await client.leader({}, { timeoutMs: LEADER_TIMEOUT_MS, signal });
   if (isSelf) return null;
   if (address !== '') return address;
@@ -152,7 +152,7 @@ export function openSession(dependencies: SessionDependencies): Session {
     dependencies.onSession(message);
   }
 
-  /** Resolves with the leader's address when another manager leads. */
+  /** Runs one session. Resolves with the leader's address if another manager is the leader. */
   async function runOnce(address: string): Promise<string | null> {
     const connection = dependencies.connectTo(address);
     const abort = new AbortController();
@@ -163,7 +163,7 @@ export function openSession(dependencies: SessionDependencies): Session {
     const client = connection.call;
     let stopListening = (): void => undefined;
     try {
-      const leader = await leaderBy(client, abort.signal);
+      const leader = await askForLeader(client, abort.signal);
       if (leader !== null) return leader;
       const request = { description: dependencies.describeNode(), updates: reporter.waiting() };
       const messages = client.session(request, { signal: abort.signal })[Symbol.asyncIterator]();
@@ -195,15 +195,16 @@ export function openSession(dependencies: SessionDependencies): Session {
         abort.signal,
       );
       const newLeader = await Promise.race([
-        sessionMessages(messages, handle),
+        followSessionMessages(messages, handle),
         beats,
-        assignments(client, sessionId, dependencies, abort.signal),
+        followAssignments(client, sessionId, dependencies, abort.signal),
         reporter.run(async (updates) => {
           await client.updateTaskStatus({ sessionId, updates }, { signal: abort.signal });
         }, abort.signal),
         dependencies.whileOpen(address, sessionId, abort.signal),
       ]);
-      if (typeof newLeader === 'string') log('info', 'Another manager leads.', { address: newLeader });
+      if (typeof newLeader === 'string')
+        log('info', 'Another manager is now the leader.', { address: newLeader });
       return typeof newLeader === 'string' ? newLeader : null;
     } finally {
       open = null;
@@ -217,7 +218,7 @@ export function openSession(dependencies: SessionDependencies): Session {
   function search(lost: string): Promise<string> {
     const known = dependencies.managers().map((manager) => manager.address);
     const managers = managersToAsk(known, lost);
-    if (managers.length === 0) throw new SkepError('UNAVAILABLE', 'this node knows no manager');
+    if (managers.length === 0) throw new SkepError('UNAVAILABLE', 'this node has no manager address');
     const { connectTo } = dependencies;
     return findLeader({ managers, lost, connectTo, timeoutMs: LEADER_TIMEOUT_MS, clock }, stop.signal);
   }
@@ -247,8 +248,8 @@ export function openSession(dependencies: SessionDependencies): Session {
         }
         lastErrors.set(address, error);
       }
-      // A session that lasted resets the pauses. Time spent waiting does not count, or all nodes would overload
-      // managers that are too slow to answer.
+      // Reset the backoff only after a session has stayed open for a while. Time spent connecting does not count, or
+      // the nodes would overload managers that are already slow to answer.
       if (clock.nowMs() - openedAtMs > PAUSES.longestMs) pauseMs = 0;
       openedAtMs = Number.POSITIVE_INFINITY;
       pauseMs = nextPauseMs(pauses, pauseMs);
@@ -315,13 +316,13 @@ export function createConfirmer(
   };
 }
 
-/** The pause between two descriptions, because images come and go in groups. */
-const GAP_MS = 200;
+/** The pause between two updates of the node's description, because images are added and removed in bursts. */
+const DESCRIBE_PAUSE_MS = 200;
 
 interface Describer {
   /** Descriptions are sent one at a time, with a pause after each. Requests in the meantime are combined. */
   describe(): void;
-  /** Resolves when the managers have everything that `describe` was called for. */
+  /** Resolves once all descriptions requested so far have been sent. */
   described(): Promise<void>;
 }
 
@@ -334,7 +335,7 @@ export function createDescriber(clock: Clock, send: () => Promise<void>): Descri
     isPausing = true;
     isDue = false;
     sent = send().then(() => {
-      clock.schedule(GAP_MS, () => {
+      clock.schedule(DESCRIBE_PAUSE_MS, () => {
         isPausing = false;
         if (isDue) run();
       });
@@ -375,7 +376,7 @@ export interface HeartbeatOptions {
   readonly clock: Clock;
 }
 
-/** Services without tasks for which web requests wait. The next heartbeat is sent at once. */
+/** Services that have no task while web requests wait for them. Adding one sends the next heartbeat at once. */
 export interface NeededServices {
   readonly add: (serviceId: string) => void;
   /** Returns the services since the last call. */
@@ -407,9 +408,9 @@ export function createNeededServices(): NeededServices {
 }
 
 /**
- * Sends heartbeats until the signal aborts. Rejects when a heartbeat fails, or has no answer for two periods. While an
- * answer is late, the other managers are asked who leads, and a new leader's address is returned. A leader that loses
- * power closes no connection, and would otherwise be noticed much later.
+ * Sends heartbeats until the signal aborts. Rejects if a heartbeat fails or gets no answer for two periods. While an
+ * answer is late, asks the other managers for the leader, and returns the address of a new one. A leader that loses
+ * power closes no connections, so its failure would otherwise be noticed much later.
  */
 export async function heartbeats(options: HeartbeatOptions, signal: AbortSignal): Promise<string | null> {
   const { sessionId, connections, loads, needed } = options;
@@ -425,7 +426,7 @@ export async function heartbeats(options: HeartbeatOptions, signal: AbortSignal)
     );
     const result = await Promise.race([
       answer.finally(() => answered.abort()),
-      watchLate(options, answered.signal),
+      watchForNewLeader(options, answered.signal),
     ]);
     if (typeof result === 'string') {
       answer.catch(() => undefined);
@@ -440,7 +441,7 @@ export async function heartbeats(options: HeartbeatOptions, signal: AbortSignal)
 }
 
 /** Resolves with the address of another leader if one is found while the heartbeat is pending; otherwise never. */
-async function watchLate(options: HeartbeatOptions, answered: AbortSignal): Promise<string> {
+async function watchForNewLeader(options: HeartbeatOptions, answered: AbortSignal): Promise<string> {
   await pause(options.clock, LATE_MS, answered);
   while (!answered.aborted) {
     const found = await otherLeader(options, answered);

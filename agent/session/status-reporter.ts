@@ -1,15 +1,15 @@
 import type { TaskStatus } from '../../lib/domain/objects.ts';
 import type { TaskStatusUpdate } from '../../proto/messages.ts';
 
-/** Further statuses go into the next call. */
+/** The maximum number of statuses per call; the rest go into the next call. */
 const MAX_BATCH = 500;
 
 export interface StatusReporter {
   /** Stores the latest status of a task until a manager has received it. */
   add(taskId: string, status: TaskStatus): void;
-  /** Returns the next batch of statuses. */
+  /** Returns the next batch of unsent statuses. */
   waiting(): readonly TaskStatusUpdate[];
-  /** Runs until the signal aborts. Rejects with the first failure, and keeps what was not received. */
+  /** Sends statuses until the signal aborts. Rejects on the first failure; unsent statuses stay queued. */
   run(send: (updates: readonly TaskStatusUpdate[]) => Promise<void>, signal: AbortSignal): Promise<void>;
 }
 

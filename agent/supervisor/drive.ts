@@ -14,7 +14,7 @@ export interface DrivenRecord {
   cancelTimer: () => void;
 }
 
-/** No step is due before this time; null = before the next event. */
+/** No step is due before `untilMs`; null = wait for the next event. */
 export interface Wait {
   readonly kind: 'wait';
   readonly untilMs: number | null;
@@ -28,7 +28,7 @@ export interface Driver<Driven extends DrivenRecord, Step extends { readonly kin
   /** Performs a step. Errors are retried. */
   readonly perform: (record: Driven, step: Step) => Promise<void>;
   readonly describe: (record: Driven) => { readonly message: string; readonly fields: LogFields };
-  /** Called each time when the record waits, or when a step has failed. */
+  /** Called whenever the record starts to wait or a step has failed. */
   readonly onWait?: (record: Driven) => void;
   readonly isClosed: () => boolean;
 }
@@ -37,7 +37,7 @@ function isWait(step: { readonly kind: string }): step is Wait {
   return step.kind === 'wait';
 }
 
-/** Performs steps until the record waits. Returns when the next step is due; null = after the next event. */
+/** Performs steps until the record has to wait. Returns the delay until the next step; null = until the next event. */
 async function stepUntilWait<Driven extends DrivenRecord, Step extends { readonly kind: string }>(
   driver: Driver<Driven, Step>,
   record: Driven,

@@ -10,10 +10,10 @@ export interface RecordWriter<Content> {
   settled(id: string): Promise<void>;
 }
 
-/** `join` combines a pending write with a newer one; the newer one replaces it by default. */
+/** `merge` combines a pending write with a newer one. By default, the newer write replaces the pending one. */
 export function createRecordWriter<Content>(
   writeNow: (id: string, content: Content) => Promise<void>,
-  join: (waiting: Content, newer: Content) => Content = (_waiting, newer) => newer,
+  merge: (waiting: Content, newer: Content) => Content = (_waiting, newer) => newer,
 ): RecordWriter<Content> {
   const pending = new Map<string, Pending<Content>>();
 
@@ -34,7 +34,7 @@ export function createRecordWriter<Content>(
     write(id, content) {
       const existing = pending.get(id);
       if (existing !== undefined) {
-        existing.next = existing.next === null ? content : join(existing.next, content);
+        existing.next = existing.next === null ? content : merge(existing.next, content);
         return existing.running;
       }
       const entry: Pending<Content> = { running: Promise.resolve(), next: content };

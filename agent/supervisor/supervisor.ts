@@ -36,18 +36,17 @@ export interface SupervisorDependencies {
 export interface Supervisor<Supervised extends SupervisedRecord> {
   /** Finds containers of an earlier daemon, and removes those without a record. Exits are observed from then on. */
   restore(): Promise<void>;
-  /** Starts the regular comparisons. */
+  /** Starts to compare the records with the keeper's containers periodically. */
   begin(): void;
   /** Performs steps until the record waits. If a step is running, checks again after it. */
   drive(record: Supervised): Promise<void>;
-  /** `wasHealthy` is the result of an earlier daemon. */
+  /** Starts a container's health checks. `wasHealthy` is true if an earlier daemon found it healthy. */
   watchHealth(record: Supervised, check: HealthCheck | undefined, wasHealthy: boolean): void;
   isClosed(): boolean;
-  /** Stops the supervision. Containers continue. */
+  /** Stops supervising. The containers keep running. */
   close(): void;
 }
 
-/** The state that functions of one supervisor share. */
 interface Supervision extends SupervisorDependencies {
   readonly owner: Pick<
     Owner<SupervisedRecord, never>,
@@ -61,8 +60,8 @@ interface Supervision extends SupervisorDependencies {
 }
 
 async function ownContainers({ executor, owner }: Supervision): Promise<ReadonlyMap<string, ContainerState>> {
-  const own = (await executor.list()).filter(({ id }) => owner.isOwnId(id));
-  return new Map(own.map((state) => [state.id, state]));
+  const owned = (await executor.list()).filter(({ id }) => owner.isOwnId(id));
+  return new Map(owned.map((state) => [state.id, state]));
 }
 
 /**
@@ -111,14 +110,14 @@ async function compare(supervision: Supervision): Promise<void> {
   const before = [...owner.records].map(([id, record]) => ({ id, record, container: record.container }));
   const listed = await ownContainers(supervision);
   for (const { id, record, container } of before) {
-    // Changes during the request are newer than its answer.
+    // Skip records that changed during the list request, because the list may be older than the change.
     if (record.container !== container || record.busy) continue;
     const state = listed.get(id);
     if (container === undefined) {
       // The start timed out, but succeeded later.
       if (state !== undefined && owner.mustNotRun(record)) applyState(supervision, state);
     } else if (state === undefined) {
-      log('warn', 'The keeper no longer has a container whose end it did not report.', {
+      log('warn', 'A container disappeared from the keeper without an exit event.', {
         containerId: container.id,
       });
       record.container = undefined;
@@ -132,7 +131,7 @@ function compareRegularly(supervision: Supervision): void {
   const { clock, log } = supervision;
   supervision.stopComparing = runPeriodically(clock, COMPARE_PERIOD_MS, () =>
     compare(supervision).catch((thrown: unknown) => {
-      log('warn', 'The containers could not be compared.', { error: describeError(thrown) });
+      log('warn', 'Cannot sync containers with the keeper.', { error: describeError(thrown) });
     }),
   );
 }

@@ -32,7 +32,7 @@ export interface SupplyDependencies {
   readonly images: Pick<ImageStore, 'list' | 'inspect'>;
   /** Null when this node does not pull from registries. */
   readonly puller: Pick<ImagePuller, 'pull'> | null;
-  /** Null when this node does not ask others. */
+  /** Null when this node does not fetch images from other nodes. */
   readonly fetcher: ImageFetcher | null;
   readonly locate: Locate;
   readonly resolve: ResolveDigest;
@@ -54,7 +54,7 @@ interface Attempt {
 }
 
 /** One image in transit, and the callers that wait for it. */
-interface Flight {
+interface ActiveFetch {
   readonly result: Promise<Supplied>;
   readonly listeners: Set<OnProgress>;
   readonly abort: AbortController;
@@ -124,7 +124,7 @@ function supplyError(
   tried: readonly { readonly kind: SupplyStep['kind']; readonly error: SkepError }[],
 ): SkepError {
   const code = tried.at(-1)?.error.code ?? 'NOT_FOUND';
-  // Omits that no other node has the image, because the errors of registries are more helpful.
+  // Leave out "no other node has the image", because registry errors are more helpful.
   const relevant = tried.filter(({ kind, error }) => kind === 'registry' || error.code !== 'NOT_FOUND');
   const reasons = relevant.map(({ error }) => describeError(error)).join('; ');
   if (policy === 'always') {
@@ -193,9 +193,9 @@ async function supply(dependencies: SupplyDependencies, attempt: Attempt): Promi
  * several services may wait for the same image; the login of the first is used.
  */
 export function createImageSupply(dependencies: SupplyDependencies): ImageSupply {
-  const flights = new Map<string, Flight>();
+  const activeFetches = new Map<string, ActiveFetch>();
 
-  function start(key: string, request: SupplyRequest): Flight {
+  function start(key: string, request: SupplyRequest): ActiveFetch {
     const listeners = new Set<OnProgress>();
     const abort = new AbortController();
     const onProgress = (progress: ImageProgress) => {
@@ -204,30 +204,30 @@ export function createImageSupply(dependencies: SupplyDependencies): ImageSupply
     const result = Promise.resolve()
       .then(() => supply(dependencies, { request, onProgress, signal: abort.signal }))
       .finally(() => {
-        if (flights.get(key) === flight) flights.delete(key);
+        if (activeFetches.get(key) === activeFetch) activeFetches.delete(key);
       });
-    const flight: Flight = { result, listeners, abort };
+    const activeFetch: ActiveFetch = { result, listeners, abort };
     // All callers may have cancelled before it fails.
     result.catch(() => undefined);
-    flights.set(key, flight);
-    return flight;
+    activeFetches.set(key, activeFetch);
+    return activeFetch;
   }
 
   return {
     async obtain(request, { onProgress, signal }) {
       signal.throwIfAborted();
       const key = `${request.policy === 'always'} ${request.imageId ?? ''} ${request.reference}`;
-      const flight = flights.get(key) ?? start(key, request);
-      // A new function, because the same `onProgress` may wait twice.
+      const activeFetch = activeFetches.get(key) ?? start(key, request);
+      // Wrap `onProgress`, because two calls may pass the same function and each needs its own entry in the set.
       const listener: OnProgress = (progress) => onProgress(progress);
-      flight.listeners.add(listener);
+      activeFetch.listeners.add(listener);
       try {
-        return await unlessCancelled(flight.result, signal);
+        return await unlessCancelled(activeFetch.result, signal);
       } finally {
-        flight.listeners.delete(listener);
-        if (flight.listeners.size === 0) {
-          if (flights.get(key) === flight) flights.delete(key);
-          flight.abort.abort(new SkepError('CANCELLED', 'the image is no longer needed'));
+        activeFetch.listeners.delete(listener);
+        if (activeFetch.listeners.size === 0) {
+          if (activeFetches.get(key) === activeFetch) activeFetches.delete(key);
+          activeFetch.abort.abort(new SkepError('CANCELLED', 'the image is no longer needed'));
         }
       }
     },

@@ -14,7 +14,7 @@ export interface SupplyRequest {
 
 /** Provides images from this node, other nodes, or registries. */
 export interface ImageSupply {
-  /** The error lists each attempt with its reason. */
+  /** Gets the image onto this node. On failure, the error lists each attempt and why it failed. */
   obtain(
     request: SupplyRequest,
     options: { readonly onProgress: (progress: ImageProgress) => void; readonly signal: AbortSignal },

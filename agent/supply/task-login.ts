@@ -6,8 +6,8 @@ import type { LoginOf } from './create-image-supply.ts';
 const LOGIN_TIMEOUT_MS = 10_000;
 
 /**
- * Asks the leader for the login of a task's service, which is encrypted for this node's certificate. It is kept only
- * for the pull. `keyPem` returns the current private key.
+ * Asks the leader for the registry login of a task's service. The login arrives encrypted for this node's certificate
+ * and is kept only for the pull. `keyPem` returns the node's current private key.
  */
 export function createLoginOf(broker: Pick<ImageBrokerLink, 'current'>, keyPem: () => string): LoginOf {
   return async (taskId, signal) => {

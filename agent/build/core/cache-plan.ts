@@ -25,7 +25,7 @@ export const CACHE_LIMITS: CacheLimits = {
   maxRecords: 20_000,
 };
 
-/** Returns the records to remove: the expired ones, then the longest unused until the limits are met. */
+/** Returns the records to remove: all expired records, then the least recently used until the limits are met. */
 export function recordsToDrop(
   records: readonly CacheRecord[],
   limits: CacheLimits,

@@ -15,7 +15,7 @@ export interface GatheredEntry {
 export interface CopyBatch {
   readonly folder: string;
   readonly entries: readonly GatheredEntry[];
-  /** For all entries; missing = unchanged. */
+  /** The file mode for all entries; absent = each entry keeps its mode. */
   readonly mode?: number;
 }
 
@@ -31,7 +31,7 @@ export interface CopySettings {
 
 export type CopyFilter = Pick<CopySettings, 'keepsParents' | 'exclude'>;
 
-function joined(folder: string, path: string): string {
+function joinPath(folder: string, path: string): string {
   const fullPath = path === '' ? folder : `${folder}/${path}`;
   const plain = fullPath.replace(/\/+/g, '/');
   return plain.length > 1 && plain.endsWith('/') ? plain.slice(0, -1) : plain;
@@ -68,23 +68,23 @@ function folderBatch(match: SourceMatch, settings: CopySettings): readonly CopyB
   const entries = keptEntries(match, settings)
     .filter(({ path }) => path !== match.path)
     .map((source) => ({ source, name: relativeTo(match.path, source.path), follows: false }));
-  return [{ folder: joined(settings.destination, ''), entries }];
+  return [{ folder: joinPath(settings.destination, ''), entries }];
 }
 
-/** Includes the parent folders. All entries go in one batch, because a repository can have many packages. */
+/** Plans a copy with `--parents`. All entries share one batch, because a monorepo can have many package folders. */
 function batchWithParents(match: SourceMatch, settings: CopySettings): readonly CopyBatch[] {
   const follows = !isFolderMatch(match);
   const entries = keptEntries(match, settings)
     .map((source) => ({ source, name: relativeTo(match.pivot ?? '', source.path), follows }))
     .filter(({ name }) => name !== '');
-  return entries.length === 0 ? [] : [{ folder: joined(settings.destination, ''), entries }];
+  return entries.length === 0 ? [] : [{ folder: joinPath(settings.destination, ''), entries }];
 }
 
 function fileBatch(match: SourceMatch, settings: CopySettings, isOnlySource: boolean): readonly CopyBatch[] {
   const { destination, isFolder } = settings;
   const [source] = match.entries;
   if (source === undefined || isExcluded(match, match.path, settings)) return [];
-  const target = joined(destination, '');
+  const target = joinPath(destination, '');
   if (destination.endsWith('/') || isFolder || !isOnlySource)
     return [{ folder: target, entries: [{ source, name: lastName(match.path), follows: true }] }];
   return [{ folder: folderOf(target) || '/', entries: [{ source, name: lastName(target), follows: true }] }];
@@ -99,13 +99,13 @@ function batchesOf(match: SourceMatch, settings: CopySettings, isOnlySource: boo
 }
 
 /** Returns a batch for each resulting mode, because a mode applies to a whole archive. */
-function byMode({ folder, entries }: CopyBatch, change: ModeChange): readonly CopyBatch[] {
+function splitByMode({ folder, entries }: CopyBatch, change: ModeChange): readonly CopyBatch[] {
   const modes = new Map<number, GatheredEntry[]>();
   for (const entry of entries) {
     const mode = changeMode(change, entry.source.mode, entry.source.kind === 'folder');
-    const known = modes.get(mode) ?? [];
-    known.push(entry);
-    modes.set(mode, known);
+    const group = modes.get(mode) ?? [];
+    group.push(entry);
+    modes.set(mode, group);
   }
   if (modes.size === 0) return [{ folder, entries }];
   return [...modes].map(([mode, entriesOfMode]) => ({ folder, entries: entriesOfMode, mode }));
@@ -120,17 +120,17 @@ export function planCopy(matches: readonly SourceMatch[], settings: CopySettings
   const byFolder = new Map<string, GatheredEntry[]>();
   for (const match of matches) {
     for (const { folder, entries } of batchesOf(match, settings, matches.length === 1)) {
-      const known = byFolder.get(folder) ?? [];
-      for (const entry of entries) known.push(entry);
-      byFolder.set(folder, known);
+      const group = byFolder.get(folder) ?? [];
+      for (const entry of entries) group.push(entry);
+      byFolder.set(folder, group);
     }
   }
   const batches = [...byFolder].map(([folder, entries]) => ({ folder, entries }));
   const { modeChange } = settings;
-  return modeChange === undefined ? batches : batches.flatMap((batch) => byMode(batch, modeChange));
+  return modeChange === undefined ? batches : batches.flatMap((batch) => splitByMode(batch, modeChange));
 }
 
-/** Returns the native helper's list of entries (pack.h). */
+/** Encodes the entries as input for the native helper's `gather` command (pack.h). */
 export function gatherList(entries: readonly GatheredEntry[]): Buffer {
   const lines = entries
     .filter(({ source }) => source.kind !== 'other')

@@ -1,9 +1,6 @@
 import { isUtf8 } from 'node:buffer';
 
-/**
- * Bytes that are not UTF-8 become lone surrogates, which valid text never contains: FIRST_SURROGATE plus the byte, from
- * 0x80.
- */
+/** A byte that is not valid UTF-8 is decoded as FIRST_SURROGATE + byte, a lone surrogate that no valid text has. */
 const FIRST_SURROGATE = 0xdc00;
 const SURROGATES = /([\udc80-\udcff])/u;
 const LONGEST_CHARACTER_BYTES = 4;
@@ -47,7 +44,7 @@ export function encodeNames(text: string): Buffer {
   );
 }
 
-/** Encodes a path as a text argument of the native helper (build.h), with other bytes as `%XX`. */
+/** Encodes a path as an argument of the native helper (build.h); `%` and non-UTF-8 bytes become `%XX`. */
 export function pathArgument(path: string): string {
   return path.replace(/%|[\udc80-\udcff]/gu, (character) => {
     const code = character.charCodeAt(0);

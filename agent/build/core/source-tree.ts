@@ -81,7 +81,7 @@ export function followPath(tree: ReadonlyMap<string, SourceEntry>, path: string)
 
 export interface SourceMatch {
   readonly path: string;
-  /** The part before `/./`, which `--parents` does not keep. Missing = none. */
+  /** The part of the path before `/./`, which `--parents` strips. Absent = none. */
   readonly pivot?: string;
   /** The entry and its content, by path; a link that was named directly is replaced with its target. */
   readonly entries: readonly SourceEntry[];

@@ -30,9 +30,9 @@ function* foldersAbove(path: string): Generator<string> {
 }
 
 /**
- * Returns a container's changes to its image's files by path, with the parent folders, like `docker diff`. A start
- * creates missing mount points and their parent folders; these are not changes of the container unless it created
- * something in them. `mountPoints` have no leading slash.
+ * Returns the paths that a container has changed and their parent folders, sorted, like `docker diff`. Starting a
+ * container creates missing mount points and their parent folders. These count as changes only if the container has
+ * created something in them. `mountPoints` have no leading slash.
  */
 export function readChanges(bytes: Uint8Array, mountPoints: readonly string[]): readonly FileChange[] {
   const parsed = parse(bytes);
@@ -41,9 +41,9 @@ export function readChanges(bytes: Uint8Array, mountPoints: readonly string[]): 
   // Only empty files, new folders, and folders with a new time can be the result of a start.
   const mayBeFromStart = ({ letter, path }: ReportedChange): boolean =>
     (mountPaths.has(path) && /[EFT]/.test(letter)) || (aboveMounts.has(path) && /[FT]/.test(letter));
-  const ownChanges = parsed.filter((change) => !mayBeFromStart(change));
+  const realChanges = parsed.filter((change) => !mayBeFromStart(change));
   const kinds = new Map<string, FileChange['kind']>();
-  for (const { path } of ownChanges) for (const folder of foldersAbove(path)) kinds.set(folder, 'changed');
+  for (const { path } of realChanges) for (const folder of foldersAbove(path)) kinds.set(folder, 'changed');
   for (const change of parsed) {
     const { letter, path } = change;
     // A path that a start may have created counts only if the container changed something below it.

@@ -22,7 +22,7 @@ export interface JoinedNetwork {
   readonly kind: 'local' | 'macvlan' | 'cluster';
   readonly internal: boolean;
   readonly aliases: readonly string[];
-  /** Set by the user; absent = any. */
+  /** The address that the user requested; absent = any. */
   readonly wantedAddress?: string;
   readonly wantedAddress6?: string;
   readonly links?: readonly string[];
@@ -43,7 +43,7 @@ export interface StoredContainer {
   readonly removesVolumes: boolean;
   /** The keeper instance of the current run; empty when the container is not running. */
   readonly runBy: string;
-  /** The keeper instance at the time of writing, by which the next daemon notices a boot of the node. */
+  /** The keeper instance when the record was written. A different instance means that the node has rebooted. */
   readonly seenBy: string;
   /** The main address and the published ports in the current run. */
   readonly address: string;
@@ -104,14 +104,14 @@ export function beginRun(
   run: Pick<StoredContainer, 'address' | 'ports' | 'bridgeAddress'> & { readonly keeper: string },
 ): StoredContainer {
   const { keeper, ...addresses } = run;
-  const { bridgeAddress: _previous, ...others } = stored;
-  return { ...others, ...addresses, runBy: keeper, seenBy: keeper, error: '' };
+  const { bridgeAddress: _previous, ...fields } = stored;
+  return { ...fields, ...addresses, runBy: keeper, seenBy: keeper, error: '' };
 }
 
 /** Removes the data of the current run, also for a start that never reached the keeper. */
 export function withoutRun(stored: StoredContainer): StoredContainer {
-  const { bridgeAddress: _ended, ...others } = stored;
-  return { ...others, runBy: '', address: '', ports: [] };
+  const { bridgeAddress: _ended, ...fields } = stored;
+  return { ...fields, runBy: '', address: '', ports: [] };
 }
 
 function shouldRestart({ spec: { restart }, restartCount }: StoredContainer, exitCode: number): boolean {
@@ -126,7 +126,7 @@ function shouldRestart({ spec: { restart }, restartCount }: StoredContainer, exi
   }
 }
 
-function nextDelay(delayMs: number, ranMs: number): number {
+function nextDelayMs(delayMs: number, ranMs: number): number {
   if (delayMs === 0 || ranMs >= STEADY_RUN_MS) return FIRST_RESTART_DELAY_MS;
   return Math.min(delayMs * 2, MAX_RESTART_DELAY_MS);
 }
@@ -141,13 +141,12 @@ export function afterExit(stored: StoredContainer, run: EndedRun): StoredContain
     return {
       ...ended,
       restartCount: stored.restartCount + 1,
-      restartDelayMs: nextDelay(stored.restartDelayMs, finishedAtMs - startedAtMs),
+      restartDelayMs: nextDelayMs(stored.restartDelayMs, finishedAtMs - startedAtMs),
     };
   }
   return withoutRestart(ended);
 }
 
-/** Applies the end of a run without a restart. */
 function withoutRestart(stored: StoredContainer): StoredContainer {
   if (stored.spec.autoRemove) return { ...stored, goal: 'removed', removesVolumes: true };
   return { ...stored, goal: stored.startedAtMs === null ? 'created' : 'stopped', restartDelayMs: 0 };
@@ -171,7 +170,7 @@ export function afterFailedStart(
   return { ...afterExit(stored, run), startedAtMs: stored.startedAtMs, error };
 }
 
-/** Applies the end of a container whose keeper ended too, so that its exit code is unknown. */
+/** Applies the end of a run whose keeper was lost too, so that the exit code is unknown. */
 export function afterLostRun(stored: StoredContainer, nowMs: number): StoredContainer {
   const startedAtMs = stored.startedAtMs ?? nowMs;
   return afterExit(stored, {
@@ -183,8 +182,8 @@ export function afterLostRun(stored: StoredContainer, nowMs: number): StoredCont
 }
 
 /**
- * Applies the start of the daemon. After a boot, the restart policy `always` also starts containers that a user
- * stopped, as in Docker, and containers with `autoRemove` are removed.
+ * Updates a record that the daemon loads at startup. After a reboot, as in Docker, the restart policy `always` also
+ * starts containers that a user stopped, and containers with `autoRemove` are removed.
  */
 export function afterLoad(stored: StoredContainer, keeper: string): StoredContainer {
   if (stored.seenBy === keeper) return stored;
@@ -227,13 +226,13 @@ export type ContainerStep =
   | { readonly kind: 'start' }
   | { readonly kind: 'beginStop' }
   | StopStep
-  /** Saves the end of the run and the next goal. */
+  /** Records the exit and the next goal. */
   | { readonly kind: 'noteExit' }
-  /** Saves the loss of the run, whose keeper no longer exists. */
+  /** Records that the run was lost together with its keeper. */
   | { readonly kind: 'noteLoss' }
-  /** Saves that the start never reached the keeper. */
+  /** Records that the start never reached the keeper. */
   | { readonly kind: 'noteNoStart' }
-  /** Removes the ended container from the keeper, after its end was saved. */
+  /** Removes the exited container from the keeper, once the exit is recorded. */
   | { readonly kind: 'clear' }
   /** Removes the container with all its data. */
   | { readonly kind: 'forget' };

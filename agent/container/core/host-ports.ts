@@ -2,7 +2,7 @@ import type { PortBinding } from '../../../lib/domain/local-container.ts';
 import type { PortProtocol } from '../../../lib/domain/objects.ts';
 import { SkepError } from '../../../lib/errors.ts';
 
-/** Automatically chosen ports, as in Docker: the upper part of the ephemeral range. */
+/** The range of automatically chosen ports, as in Docker: the upper part of the ephemeral range. */
 const FIRST_FREE_PORT = 49_153;
 const LAST_FREE_PORT = 65_535;
 
@@ -52,20 +52,20 @@ export function wantedBindings(
   return bindings;
 }
 
-/** Throws ALREADY_EXISTS with the current holder. */
+/** Throws ALREADY_EXISTS if the port is in use; the error names the container or service that uses it. */
 export function requireFree(wanted: HostPort, held: readonly HeldPort[]): void {
   const taken = held.find((port) => collide(port, wanted));
   if (taken !== undefined) throw portInUseError(wanted, taken.holder);
 }
 
 export function portInUseError({ hostAddress, hostPort, protocol }: HostPort, holder: string): SkepError {
-  const place = hostAddress === '' ? String(hostPort) : `${hostAddress}:${hostPort}`;
-  return new SkepError('ALREADY_EXISTS', `port ${place}/${protocol} of this node is in use by ${holder}`, {
+  const endpoint = hostAddress === '' ? String(hostPort) : `${hostAddress}:${hostPort}`;
+  return new SkepError('ALREADY_EXISTS', `port ${endpoint}/${protocol} of this node is in use by ${holder}`, {
     help: 'publish another port, or omit the node port to get a free one',
   });
 }
 
-/** Returns the first free port, searching from `start`, a fraction of the range; null when all are in use. */
+/** Returns the first free port, or null if there is none. `start` (0 to 1) is where in the range to begin. */
 export function freePort(
   wanted: Pick<HostPort, 'protocol' | 'hostAddress'>,
   held: readonly HeldPort[],

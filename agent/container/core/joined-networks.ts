@@ -80,7 +80,7 @@ export function networksOfSpec(
   return joined;
 }
 
-/** Returns the networks on a container's link besides the node-local pool. */
+/** Returns the named networks that use the container's link, so neither the default bridge nor macvlan networks. */
 export function attachmentsOf({ joined = [] }: Pick<StoredContainer, 'joined'>): readonly TaskAttachment[] {
   return joined
     .filter(({ kind, address }) => kind !== 'macvlan' && address !== '')
@@ -118,7 +118,7 @@ export function mainAddress({
   return (joined.find(({ internal }) => !internal) ?? joined[0])?.address ?? '';
 }
 
-/** Returns the container with other networks and the matching main address. */
+/** Returns the container with its networks replaced and its main address updated. */
 export function withJoined(stored: StoredContainer, joined: readonly JoinedNetwork[]): StoredContainer {
   const changed = { ...stored, joined };
   return stored.runBy === '' ? changed : { ...changed, address: mainAddress(changed) };

@@ -11,7 +11,6 @@ export interface ProcessFacts {
   readonly commandLine: string;
 }
 
-/** Values shared by all processes. */
 export interface ProcessInputs {
   readonly nowMs: number;
   readonly bootedAtMs: number;
@@ -122,7 +121,7 @@ function lifetimeSeconds(program: Process, { nowMs }: ProcessInputs): number {
   return Math.max(0, nowMs - program.startedAtMs) / 1_000;
 }
 
-/** Returns the average use of one processor since the start. */
+/** Returns the average CPU usage since the process started, as a percentage of one processor. */
 function cpuPercent(program: Process, inputs: ProcessInputs): number {
   const seconds = lifetimeSeconds(program, inputs);
   return seconds < 0.01 ? 0 : (program.cpuSeconds * 100) / seconds;
@@ -270,22 +269,22 @@ export function processColumns(psArguments: readonly string[]): readonly Column[
   }
   if (words.length === 0) return FULL;
   const chosen: Column[] = [];
-  let form = BRIEF;
+  let defaultColumns = BRIEF;
   for (let index = 0; index < words.length; index++) {
     const word = words[index] ?? '';
     // One word can combine letters, and end with the columns: `-eopid,cmd`.
     const match = /^(-?)([aAdefxuw]*)(o?)(.*)$/s.exec(word);
     const [, dash = '', letters = '', wantsColumns = '', rest = ''] = match ?? [];
     if (wantsColumns === '' && rest !== '') refuse(word);
-    if (letters.includes('f')) form = FULL;
+    if (letters.includes('f')) defaultColumns = FULL;
     if (letters.includes('u')) {
       // `-u` selects the processes of a user, which is not supported. ps(1) reads `-aux` as `aux`.
       if (dash !== '' && !letters.includes('a')) refuse(word);
-      form = USER_ORIENTED;
+      defaultColumns = USER_ORIENTED;
     }
     if (wantsColumns !== '') chosen.push(...parseColumns(rest === '' ? (words[++index] ?? '') : rest));
   }
-  return chosen.length > 0 ? chosen : form;
+  return chosen.length > 0 ? chosen : defaultColumns;
 }
 
 export function processTable(

@@ -3,7 +3,7 @@ import { SkepError } from '../../../lib/errors.ts';
 import { planOverlay } from '../../executor/core/mount-plan.ts';
 import type { ContainerOnNode } from '../container-on-node.ts';
 
-/** PATH_MAX of Linux, including the final NUL. */
+/** PATH_MAX of Linux, minus the final NUL. */
 const MAX_PATH_BYTES = 4_095;
 /** The native helper's limit. */
 const MAX_VOLUMES = 128;
@@ -11,7 +11,7 @@ const MAX_VOLUMES = 128;
 export interface ContainerPath {
   /** Absolute, without `.`, `..` and doubled slashes. */
   readonly path: string;
-  /** The last name; `.` for the root. */
+  /** The last path element; `.` for the root. */
   readonly name: string;
   /** True when the path ended with a slash, which follows a link to its folder. */
   readonly followsLink: boolean;
@@ -112,7 +112,7 @@ export function changesArguments(container: ContainerOnNode): readonly string[] 
   return ['--changes', upper, ...image, writableFolder, String(pid)];
 }
 
-/** Returns the mount points of a container's start, without a leading slash. */
+/** Returns the mount points that a container gets when it starts, without leading slashes. */
 export function mountPointsOf({ spec }: Pick<ContainerOnNode, 'spec'>): readonly string[] {
   const defaults = ['proc', 'sys', 'dev', 'etc/hosts', 'etc/hostname', 'etc/resolv.conf'];
   const targets = spec.mounts.map(({ target }) => containerPath(target).path.slice(1));

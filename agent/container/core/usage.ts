@@ -2,7 +2,7 @@ import { KIB, NANOSECONDS_PER_MS } from '../../../lib/text/units.ts';
 import type { ContainerUsage, MemoryFigures } from '../../../proto/messages.ts';
 import { unescapeMountPath } from '../../executor/core/cgroup-plan.ts';
 
-/** The folders of a container's control group; absent without the controller. */
+/** The folders of a container's control group; a folder is absent if the node lacks that controller. */
 export interface UsageFolders {
   readonly version: 1 | 2;
   readonly cpu?: string;
@@ -76,7 +76,7 @@ export function usageFolders(mountinfo: string, cgroupPath: string): UsageFolder
   };
 }
 
-function count(text: string | undefined): number {
+function parseCount(text: string | undefined): number {
   const value = Number.parseInt(text ?? '', 10);
   return Number.isNaN(value) ? 0 : value;
 }
@@ -90,11 +90,11 @@ function statOf(text: string, name: string): number {
   const start = isFirst ? 0 : text.indexOf(`\n${name} `) + 1;
   if (start === 0 && !isFirst) return 0;
   const numberStart = start + name.length + 1;
-  return count(text.slice(numberStart, numberStart + NUMBER_LENGTH));
+  return parseCount(text.slice(numberStart, numberStart + NUMBER_LENGTH));
 }
 
 export function parseMemoryTotal(text: string): number {
-  return count(/^MemTotal:\s+(\d+) kB$/m.exec(text)?.[1]) * KIB;
+  return parseCount(/^MemTotal:\s+(\d+) kB$/m.exec(text)?.[1]) * KIB;
 }
 
 /** A line of /proc/PID/net/dev: bytes are the first of eight numbers in each direction. */
@@ -109,7 +109,7 @@ export interface NetworkBytes {
 export function parseLinks(text: string): ReadonlyMap<string, NetworkBytes> {
   const links = new Map<string, NetworkBytes>();
   for (const [, name = '', received, sent] of text.matchAll(LINK)) {
-    if (name !== 'lo') links.set(name, { receivedBytes: count(received), sentBytes: count(sent) });
+    if (name !== 'lo') links.set(name, { receivedBytes: parseCount(received), sentBytes: parseCount(sent) });
   }
   return links;
 }
@@ -124,7 +124,7 @@ export function parseNetworkBytes(text: string): NetworkBytes {
   return { receivedBytes, sentBytes };
 }
 
-/** Returns the number of processes killed at the limit, from memory.oom_control or memory.events. */
+/** Returns the number of OOM kills, from memory.oom_control or memory.events. */
 export function parseOomKills(text: string): number {
   return statOf(text, 'oom_kill');
 }
@@ -134,7 +134,7 @@ function parseBlocks(
   text: string,
 ): { readonly readBytes: number; readonly writtenBytes: number } {
   const sum = (pattern: RegExp): number =>
-    [...text.matchAll(pattern)].reduce((total, [, value]) => total + count(value), 0);
+    [...text.matchAll(pattern)].reduce((total, [, value]) => total + parseCount(value), 0);
   return version === 1
     ? { readBytes: sum(/^\d+:\d+ Read (\d+)$/gm), writtenBytes: sum(/^\d+:\d+ Write (\d+)$/gm) }
     : { readBytes: sum(/\brbytes=(\d+)/g), writtenBytes: sum(/\bwbytes=(\d+)/g) };
@@ -144,35 +144,35 @@ function parseBlocks(
 export function parseUsage(texts: UsageTexts, nodeMemoryBytes: number): Measured {
   const isVersion1 = texts.version === 1;
   const cache = statOf(texts.memoryStat, isVersion1 ? 'total_inactive_file' : 'inactive_file');
-  const used = count(texts.memory);
+  const used = parseCount(texts.memory);
   const limit = isVersion1
     ? statOf(texts.memoryStat, 'hierarchical_memory_limit') || nodeMemoryBytes
     : Number.parseInt(texts.memoryLimit, 10);
   return {
     cpuTimeMs: isVersion1
-      ? count(texts.cpu) / NANOSECONDS_PER_MS
+      ? parseCount(texts.cpu) / NANOSECONDS_PER_MS
       : statOf(texts.cpu, 'usage_usec') / MICROSECONDS_PER_MS,
     memoryBytes: cache < used ? used - cache : used,
     memoryLimitBytes: Number.isNaN(limit) ? nodeMemoryBytes : Math.min(limit, nodeMemoryBytes),
     ...texts.network,
     ...parseBlocks(texts.version, texts.blocks),
-    processes: count(texts.pids),
+    processes: parseCount(texts.pids),
   };
 }
 
 /** Parses the kernel's memory statistics; `maxUsage` is the text of memory.max_usage_in_bytes or memory.peak. */
 export function parseMemory({ memory, memoryStat }: UsageTexts, maxUsage: string): MemoryFigures {
   return {
-    usageBytes: count(memory),
-    ...(maxUsage === '' ? {} : { maxUsageBytes: count(maxUsage) }),
+    usageBytes: parseCount(memory),
+    ...(maxUsage === '' ? {} : { maxUsageBytes: parseCount(maxUsage) }),
     parts: [...memoryStat.matchAll(/^(\S+) (\d+)$/gm)].map(([, name = '', value]) => ({
       name,
-      value: count(value),
+      value: parseCount(value),
     })),
   };
 }
 
-/** Returns the use of one processor between two samples; undefined when they have the same time. */
+/** Returns the CPU usage between two samples, where 1 is one processor; undefined if it cannot be computed. */
 export function cpuRatio(before: UsageSample | undefined, now: UsageSample): number | undefined {
   if (before === undefined || now.sampledAtMs <= before.sampledAtMs) return undefined;
   // The counter of a restarted container begins at zero.

@@ -3,7 +3,6 @@ import { HEADER_BYTES, NO_ERROR, NO_SUCH_NAME, type Query, readResponse, uint32 
 /** The largest number of cached answers, and the largest size of each. The oldest answers are evicted first. */
 const MAX_ENTRIES = 1_000;
 const MAX_ANSWER_BYTES = 4_096;
-/** An upper bound for every TTL. */
 const MAX_CACHE_MS = 30_000;
 /** An upper bound for the TTL of negative answers. */
 const MAX_NEGATIVE_MS = 5_000;
@@ -52,9 +51,9 @@ export function createAnswerCache(): AnswerCache {
 }
 
 /**
- * Returns a key of everything that the answer depends on: the name in lower case, type, class, flags, and whether the
- * query has EDNS and wants signatures (DO). Null means that the answer is for this client only, because of EDNS options
- * such as cookies or the client subnet.
+ * Returns a key made of everything that the answer depends on: the lower-case name, type, class, flags, and whether the
+ * query uses EDNS and asks for signatures (DO). Returns null if EDNS options, such as cookies or the client subnet,
+ * make the answer specific to this client.
  */
 export function cacheKey(query: Query): string | null {
   if (query.edns?.hasOptions || (query.edns?.version ?? 0) > 0) return null;

@@ -28,7 +28,7 @@ export interface DnsQuestion {
   readonly type: number;
   /** The IPv4 address of the client. It can resolve the names of its own networks. */
   readonly client: string;
-  /** Rotates lists of tasks, so that clients that always take the first address are spread. */
+  /** Rotates lists of tasks, to spread the load of clients that always use the first address. */
   readonly rotation: number;
 }
 
@@ -54,10 +54,11 @@ interface NamedAddresses {
 }
 
 /**
- * Answers a question from the network state. A name matches in any letter case, with or without `.<network>` at its
- * end: a service (its VIP, or its ready tasks when it has none), an alias, `tasks.` followed by either, or the name, ID
- * or short ID of a task or container. A name that the client's networks do not have is forwarded to the resolvers,
- * unless it cannot exist elsewhere or the client has no access to other networks.
+ * Answers a question from the network state. Names are case-insensitive and may end with `.<network>`. A name can be:
+ * - a service or an alias, which resolves to the VIP, or to the ready tasks if there is no VIP;
+ * - `tasks.` followed by a service or an alias;
+ * - the name, ID or short ID of a task or container.
+ * Other names are forwarded, unless they cannot exist outside the cluster or the client has only internal networks.
  */
 export function answerQuestion(index: NetworkStateIndex, question: DnsQuestion): Answer {
   const attached = networksOf(index, question.client);
@@ -82,14 +83,14 @@ function answerWithin(scope: Scope, name: string, type: number): Answer {
   return isClusterName(scope, name) ? { kind: 'no-such-name' } : { kind: 'forward' };
 }
 
-/** Resolves a link: a container's own name for another container in a shared network. */
+/** Resolves a `--link` alias: a name that one container uses for another container in a shared network. */
 function linkedAddresses({ index, client }: Scope, name: string): NamedAddresses | null {
   for (const owner of index.owners.get(client) ?? []) {
     if (owner.kind !== 'backend') continue;
     const linked = linkTargets(owner, name).flatMap((target) => index.backends.get(target) ?? []);
     const candidates = linked.flatMap(({ attachments }) => attachments);
-    const addresses = owner.attachments.flatMap((own) =>
-      candidates.filter(({ networkId }) => networkId === own.networkId),
+    const addresses = owner.attachments.flatMap((attachment) =>
+      candidates.filter(({ networkId }) => networkId === attachment.networkId),
     );
     if (addresses.length > 0) return { addresses, ttl: TASK_TTL_SECONDS };
   }
@@ -121,9 +122,9 @@ function isIsolated(index: NetworkStateIndex, client: string, attached: readonly
 }
 
 /**
- * Reports whether a name cannot exist outside the cluster: its last label is one of the client's networks (or a
- * service, after `tasks.`) and contains a `_`, as names of stacks do and top-level domains do not. Other network names,
- * such as `dev`, may also be domains.
+ * Reports whether a name cannot exist outside the cluster. Its last label must be one of the client's networks (or a
+ * service, after `tasks.`) and contain `_`: names in a stack do, and top-level domains never do. A network name without
+ * `_`, such as `dev`, could also be a domain.
  */
 function isClusterName(scope: Scope, name: string): boolean {
   const last = name.slice(name.lastIndexOf('.') + 1);
@@ -231,7 +232,7 @@ function readyAddresses(scope: Scope, backends: Iterable<BackendItem>): readonly
   return [...addresses.slice(start), ...addresses.slice(0, start)];
 }
 
-/** The alias of a task means its whole service, and any other alias means one container. */
+/** An alias of a task resolves to its whole service; any other alias resolves to a single container. */
 function aliasAddresses(scope: Scope, name: string): NamedAddresses | null {
   for (const network of scope.networks) {
     const networkScope = { ...scope, networks: [network] };

@@ -72,8 +72,8 @@ export function uint32(bytes: Uint8Array, offset: number): number {
 }
 
 /**
- * Reads a query. `not-a-question` must not be answered, or two servers could answer each other forever. `malformed` has
- * a header, but no readable question.
+ * Parses a query. A `not-a-question` message must not be answered, or two servers could answer each other forever. A
+ * `malformed` message has a header but no readable question.
  */
 export function readQuery(bytes: Uint8Array): Query | 'malformed' | 'not-a-question' {
   if (bytes.length < HEADER_BYTES || (uint16(bytes, 2) & RESPONSE_FLAG) !== 0) return 'not-a-question';
@@ -145,7 +145,7 @@ function readRecords(bytes: Uint8Array, start: number): readonly WireRecord[] | 
   const sections = ['answer', 'authority', 'additional'] as const;
   for (const [index, section] of sections.entries()) {
     // A count that is too large soon reaches the end of the message.
-    for (let left = uint16(bytes, 6 + 2 * index); left > 0; left--) {
+    for (let remaining = uint16(bytes, 6 + 2 * index); remaining > 0; remaining--) {
       const name = skipName(bytes, offset);
       if (name === null || name + RECORD_TAIL_BYTES > bytes.length) return null;
       const dataOffset = name + RECORD_TAIL_BYTES;
@@ -184,15 +184,15 @@ export function readResponse(bytes: Uint8Array): ResponseFacts | null {
   const start = endOfQuestions(bytes);
   const records = start === null ? null : readRecords(bytes, start);
   if (records === null) return null;
-  const kept = records.filter(({ type }) => type !== TYPE_OPT);
-  const authority = kept.find(({ type, section }) => type === TYPE_SOA && section === 'authority');
+  const dataRecords = records.filter(({ type }) => type !== TYPE_OPT);
+  const authority = dataRecords.find(({ type, section }) => type === TYPE_SOA && section === 'authority');
   return {
     code: uint16(bytes, 2) & 15,
     isTruncated: (uint16(bytes, 2) & TRUNCATED_FLAG) !== 0,
     answers: uint16(bytes, 6),
-    lowestTtl: kept.length === 0 ? null : Math.min(...kept.map(({ ttl }) => ttl)),
+    lowestTtl: dataRecords.length === 0 ? null : Math.min(...dataRecords.map(({ ttl }) => ttl)),
     negativeTtl: authority === undefined ? null : negativeTtl(bytes, authority),
-    ttlOffsets: kept.map(({ ttlOffset }) => ttlOffset),
+    ttlOffsets: dataRecords.map(({ ttlOffset }) => ttlOffset),
   };
 }
 
@@ -210,7 +210,7 @@ function endOfQuestions(bytes: Uint8Array): number | null {
   return name === null || name + QUESTION_TAIL_BYTES > bytes.length ? null : name + QUESTION_TAIL_BYTES;
 }
 
-/** The question may differ in letter case, and servers that refuse or fail may omit it. */
+/** Reports whether a message answers the query. The question may differ in case, and an error response may omit it. */
 export function isResponseTo(message: Uint8Array, query: Query, id: number): boolean {
   if (message.length < HEADER_BYTES || uint16(message, 0) !== id) return false;
   const flags = uint16(message, 2);
@@ -225,7 +225,7 @@ export function isResponseTo(message: Uint8Array, query: Query, id: number): boo
   return uint32(message, nameEnd) === uint32(query.bytes, nameEnd);
 }
 
-/** Changes only letters. The length bytes of labels stay, because they are smaller than any letter. */
+/** Changes only letters. The length bytes of labels are unaffected, because they are smaller than any letter. */
 function lowerCase(byte: number): number {
   return byte >= 0x41 && byte <= 0x5a ? byte + 0x20 : byte;
 }

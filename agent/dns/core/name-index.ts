@@ -12,7 +12,6 @@ import {
   parseBlock6,
 } from '../../../lib/network/ip-address.ts';
 
-/** The task, service or container that an address belongs to. */
 export type AddressOwner = BackendItem | BalancerItem;
 
 /** An index of the network state, so that queries need no search. Names are in lower case. */
@@ -35,7 +34,6 @@ export interface NetworkStateIndex {
 
 export interface IndexedNetwork {
   readonly item: NetworkItem;
-  /** The name in lower case. */
   readonly name: string;
   readonly blocks: readonly AddressBlock[];
   readonly blocks6: readonly AddressBlock6[];
@@ -56,23 +54,23 @@ export function aliasKey(networkId: string, alias: string): string {
   return `${networkId} ${alias}`;
 }
 
-/** Successive states share most items, so only changes cost time. An index is valid until the next call. */
+/** Returns a function that indexes a network state incrementally. Each call invalidates the previous index. */
 export function createNetworkStateIndexer(): (networkState: NetworkState) => NetworkStateIndex {
   const index = emptyIndex();
-  let known: NetworkState = { peers: [], networks: [], balancers: [], backends: [] };
+  let indexedState: NetworkState = { peers: [], networks: [], balancers: [], backends: [] };
   return (networkState) => {
-    if (networkState === known) return index;
-    if (networkState.networks !== known.networks) {
+    if (networkState === indexedState) return index;
+    if (networkState.networks !== indexedState.networks) {
       index.networks = new Map(networkState.networks.map((item) => [item.id, indexNetwork(item)]));
     }
-    const balancers = listDifference(known.balancers, networkState.balancers);
-    const backends = listDifference(known.backends, networkState.backends);
-    // Removed items free their names and addresses for new ones.
+    const balancers = listDifference(indexedState.balancers, networkState.balancers);
+    const backends = listDifference(indexedState.backends, networkState.backends);
+    // Remove first, so that added items can reuse the names and addresses.
     for (const item of balancers.removed) removeBalancer(index, item);
     for (const item of backends.removed) removeBackend(index, item);
     for (const item of balancers.added) addBalancer(index, item);
     for (const item of backends.added) addBackend(index, item);
-    known = networkState;
+    indexedState = networkState;
     return index;
   };
 }
@@ -131,7 +129,7 @@ function addBackend(index: MutableIndex, item: BackendItem): void {
   index.tasks.set(item.serviceId, tasks.set(item.id, item));
   for (const name of namesOf(item)) addValue(index.backends, name, item);
   for (const address of addressesOf(item.attachments)) addValue(index.owners, address, item);
-  for (const key of ownKeysOf(item)) addValue(index.singleContainers, key, item);
+  for (const key of containerKeysOf(item)) addValue(index.singleContainers, key, item);
   for (const key of serviceKeysOf(item)) {
     const services = index.aliasServices.get(key) ?? new Map<string, number>();
     index.aliasServices.set(key, services.set(item.serviceId, (services.get(item.serviceId) ?? 0) + 1));
@@ -144,7 +142,7 @@ function removeBackend(index: MutableIndex, item: BackendItem): void {
   if (tasks?.size === 0) index.tasks.delete(item.serviceId);
   for (const name of namesOf(item)) removeValue(index.backends, name, item);
   for (const address of addressesOf(item.attachments)) removeValue(index.owners, address, item);
-  for (const key of ownKeysOf(item)) removeValue(index.singleContainers, key, item);
+  for (const key of containerKeysOf(item)) removeValue(index.singleContainers, key, item);
   for (const key of serviceKeysOf(item)) removeAliasService(index.aliasServices, key, item.serviceId);
 }
 
@@ -162,7 +160,7 @@ function namesOf(item: BackendItem): ReadonlySet<string> {
 }
 
 /** Returns names that stand for one container: host names, and aliases of standalone containers. */
-function ownKeysOf(item: BackendItem): ReadonlySet<string> {
+function containerKeysOf(item: BackendItem): ReadonlySet<string> {
   const hostnames = item.hostname === undefined ? [] : [item.hostname];
   return keysOf(item, (aliases) => (item.serviceId === '' ? [...hostnames, ...aliases] : hostnames));
 }

@@ -10,22 +10,19 @@ const MAX_RESOLVERS = 3;
 const DNS_PORT = 53;
 
 /** The default of resolv.conf(5) when it names no server. */
-const OWN_SERVER = '127.0.0.1';
+const DEFAULT_SERVER = '127.0.0.1';
 
 /** Returns at most three resolvers. `exclude` is the server's own address, which would cause a loop. */
 export function parseResolvers(resolvConf: string, exclude: string): readonly Resolver[] {
   const named = namedServers(resolvConf);
-  return resolversAt(named.length === 0 ? [OWN_SERVER] : named, exclude);
+  return resolversAt(named.length === 0 ? [DEFAULT_SERVER] : named, exclude);
 }
 
 function namedServers(resolvConf: string): readonly string[] {
   return resolvConf.split('\n').flatMap((line) => /^\s*nameserver\s+(\S+)/.exec(line)?.[1] ?? []);
 }
 
-/**
- * Returns the name servers that a container can ask without the node: none on the node's loopback interface, and none
- * with a link-local address.
- */
+/** Returns the name servers that a container can reach directly, so no loopback or link-local addresses. */
 export function outerServers(resolvConf: string, exclude: string): readonly string[] {
   const isOuter = (address: string) => !/^127\.|^::1$|%/.test(address);
   return resolversAt(namedServers(resolvConf).filter(isOuter), exclude).map(({ address }) => address);
@@ -39,7 +36,7 @@ export function resolversAt(addresses: readonly string[], exclude: string): read
     .map((address) => ({ address, port: DNS_PORT }));
 }
 
-/** The link of a link-local IPv6 address follows a `%`. */
+/** A link-local IPv6 address may end with `%` and an interface. */
 function isAddress(text: string): boolean {
   const [address = '', ...zone] = text.split('%');
   if (parseAddress6(address) !== undefined) return zone.length <= 1;
@@ -48,10 +45,10 @@ function isAddress(text: string): boolean {
 
 /** A resolver that did not answer is tried last for this long. */
 export const AVOIDED_MS = 30_000;
-/** A node has three resolvers, and tasks may have others. */
+/** The maximum number of avoided resolvers. A node has at most three, but tasks can configure their own. */
 const MAX_REMEMBERED = 256;
 
-/** The end of the time for which each resolver is avoided, by `resolverKey`. */
+/** Maps a `resolverKey` to the time until which that resolver is tried last. */
 export type Avoided = ReadonlyMap<string, number>;
 
 export function resolverKey({ address, port }: Resolver): string {

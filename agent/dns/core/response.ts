@@ -58,14 +58,15 @@ export function buildResponse(
   if (records.length === 0) {
     return assemble(query, AUTHORITATIVE_FLAGS | code, [], [negativeRecord()]);
   }
-  const room = responseLimit(query, transport) - query.questionEnd - (query.edns === null ? 0 : EDNS_BYTES);
+  const availableBytes =
+    responseLimit(query, transport) - query.questionEnd - (query.edns === null ? 0 : EDNS_BYTES);
   const fitting: Uint8Array[] = [];
-  let used = 0;
+  let usedBytes = 0;
   for (const record of records) {
     const bytes = recordBytes(record);
     if (bytes === null) continue;
-    used += bytes.length;
-    if (used > room) return assemble(query, AUTHORITATIVE_FLAGS | TRUNCATED_FLAG, fitting, []);
+    usedBytes += bytes.length;
+    if (usedBytes > availableBytes) return assemble(query, AUTHORITATIVE_FLAGS | TRUNCATED_FLAG, fitting, []);
     fitting.push(bytes);
   }
   return assemble(query, AUTHORITATIVE_FLAGS, fitting, fitting.length === 0 ? [negativeRecord()] : []);
@@ -75,7 +76,7 @@ export function buildFailure(query: Query, code: number): Uint8Array {
   return assemble(query, RESPONSE_FLAG | code, [], []);
 }
 
-/** An empty response that sends the client to TCP. */
+/** Builds an empty, truncated response, which makes the client retry over TCP. */
 export function buildTruncated(query: Query): Uint8Array {
   return assemble(query, RESPONSE_FLAG | TRUNCATED_FLAG, [], []);
 }
@@ -131,7 +132,7 @@ function withHead(type: number, ttl: number, data: Uint8Array | null): Uint8Arra
 
 /** Returns the SOA record with which clients cache a negative answer for a short time (RFC 2308). */
 function negativeRecord(): Uint8Array {
-  // The names of server and mailbox are the root. Of the five numbers only the last one, the minimum TTL, is set.
+  // The server and mailbox names are both the root. Of the five numbers, only the last is set: the minimum TTL.
   const data = new Uint8Array(2 + 5 * 4);
   data[data.length - 1] = NEGATIVE_TTL_SECONDS;
   return withHead(TYPE_SOA, NEGATIVE_TTL_SECONDS, data) ?? data;

@@ -78,7 +78,7 @@ export function normalizeCapability(name: string): string {
   return full;
 }
 
-/** Applies `add` and `drop` to the defaults as Docker does. If one is `ALL`, the names in the other are exceptions. */
+/** Applies `add` and `drop` to the defaults as Docker does. If one list has `ALL`, the other lists the exceptions. */
 export function applyCapabilities(add: readonly string[], drop: readonly string[]): string[] {
   const added = add.map(normalizeCapability);
   const dropped = drop.map(normalizeCapability);

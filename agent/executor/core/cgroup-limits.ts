@@ -42,7 +42,7 @@ export function writeLimit(folder: string, file: string, value: string, optional
   return optional ? { ...step, flags: WRITE_OPTIONAL } : step;
 }
 
-/** The start fails when the kernel has neither `file` nor `fallback`. */
+/** Returns a step that sets a limit. The start fails if the kernel has neither `file` nor `fallback`. */
 function requiredLimit(
   option: string,
   folder: string,
@@ -59,8 +59,8 @@ function requiredLimit(
   };
 }
 
-function unsupportedLimit(option: string, why: string): SkepError {
-  return new SkepError('FAILED_PRECONDITION', `cannot set ${option} on this node: ${why}`, {
+function unsupportedLimit(option: string, reason: string): SkepError {
+  return new SkepError('FAILED_PRECONDITION', `cannot set ${option} on this node: ${reason}`, {
     help: 'remove the option, or run the container on another node',
   });
 }
@@ -71,8 +71,8 @@ function quotaUs(nanoCpus: number): number {
 }
 
 /**
- * Converts version 1's shares to version 2's cpu.weight (1 to 10,000) like runc since 1.3.2: a parabola over the
- * logarithms that maps both ends, and the default of 1024 shares to a weight of 100.
+ * Converts cgroup v1 CPU shares to cgroup v2 cpu.weight (1 to 10,000), as runc does since 1.3.2. The curve is quadratic
+ * in the logarithms: it maps minimum to minimum, maximum to maximum, and the default of 1024 to 100.
  */
 export function weightOfShares(shares: number): number {
   if (shares <= MIN_SHARES) return 1;
@@ -136,7 +136,7 @@ function numberOf(numbers: BlockNumbers, option: string, { path }: DeviceRate): 
 }
 
 export function limitedDevices(settings: ControlGroupSettings = NO_SETTINGS): readonly string[] {
-  const rates = rateFiles(settings).flatMap((each) => each.rates);
+  const rates = rateFiles(settings).flatMap((file) => file.rates);
   return [...new Set([...rates, ...weightsOf(settings)].map(({ path }) => path))];
 }
 

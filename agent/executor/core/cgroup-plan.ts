@@ -17,7 +17,7 @@ export type CgroupLayout =
   | {
       readonly version: 1;
       readonly hierarchies: readonly CgroupHierarchy[];
-      /** Hierarchies that only containers with limits of their controllers enter; absent = none. */
+      /** Hierarchies that a container joins only if it needs their controllers; absent = none. */
       readonly additional?: readonly CgroupHierarchy[];
     }
   | { readonly version: 2; readonly mountPoint: string };
@@ -39,11 +39,11 @@ export interface GroupDevices {
 }
 
 export interface CgroupPlan {
-  /** Steps of the keeper before the clone: groups and limits. */
+  /** Steps that the keeper runs before clone(2), to create the groups and set their limits. */
   readonly keeperSteps: readonly Step[];
   /** The v2 group folder in which the first process is created; null when the process joins by itself. */
   readonly birthFolder: string | null;
-  /** Files to which an entering process first writes `0`. */
+  /** Files to which a process writes `0` to join the container's groups. */
   readonly joinPaths: readonly string[];
   /** Mounts the container's view at /sys/fs/cgroup, which is read-only unless `writableGroups` is set. */
   readonly mountSteps: readonly Step[];
@@ -51,7 +51,7 @@ export interface CgroupPlan {
   readonly oomPath: string | null;
 }
 
-/** File in a container's state folder with the path of its parent group, when this is not the executor's own. */
+/** A file in a container's state folder that holds its parent group, if that differs from the executor's default. */
 export const CGROUP_PARENT_FILE = 'cgroup-parent';
 
 /** Controllers that every limit needs; cpuacct, devices and freezer are used where they exist. */
@@ -65,7 +65,6 @@ const UNIFIED = 'unified';
 const UNIT_CONTROLLERS: readonly string[] = ['name=systemd', UNIFIED];
 const VERSION_2_NAMES: Readonly<Record<string, string>> = { cpuset: 'cpuset', blkio: 'io' };
 
-/** The settings of a container that requests no device. */
 const DEFAULT_DEVICES: GroupDevices = {
   rules: DEFAULT_DEVICE_RULES,
   blockNumbers: new Map(),
@@ -177,7 +176,7 @@ export function hierarchiesFor(
   return [...layout.hierarchies, ...additional.filter(isNeeded)];
 }
 
-/** Returns the file by which a process enters its group in version 1, or in the version 2 of a hybrid host. */
+/** Returns the file for joining a group in a version 1 hierarchy, or in the version 2 hierarchy of a hybrid host. */
 export function joinFile({ controllers }: CgroupHierarchy, folder: string): string {
   // With `tasks` a process moves only itself, so the kernel does not have to lock all processes.
   return `${folder}/${controllers.includes(UNIFIED) ? 'cgroup.procs' : 'tasks'}`;

@@ -51,7 +51,7 @@ export interface HostFacts {
   readonly hiddenPaths?: readonly string[];
 }
 
-/** The data that the keeper stores for a later exec, also by a later run of the agent. */
+/** Settings that the keeper stores with a container, so that an exec can use them even after the agent restarts. */
 export interface ContainerNote extends ProcessOptions, NamespaceNote, SecurityLabels {
   readonly capabilities: readonly string[];
   /** Files to which a process writes `0` to join the container's control groups. */
@@ -171,7 +171,6 @@ interface Program
 }
 
 export interface Confinement {
-  /** Steps before and after the change of user. */
   readonly beforeUser: readonly Step[];
   readonly afterUser: readonly Step[];
   /** Steps right before the exec. */
@@ -179,8 +178,8 @@ export interface Confinement {
 }
 
 /**
- * Plans the seccomp filter, which the keeper loads right before the exec. Without no_new_privs this needs CAP_SYS_ADMIN
- * (seccomp(2)), which is therefore kept during the change of user.
+ * Plans the seccomp filter, which the keeper loads right before the exec. Without no_new_privs, loading a filter needs
+ * CAP_SYS_ADMIN (seccomp(2)), so that capability is kept across the change of user.
  */
 export function planConfinement(filter: Uint8Array | null, noNewPrivileges: boolean): Confinement {
   const name = 'load the system call filter';
@@ -200,7 +199,7 @@ export function planConfinement(filter: Uint8Array | null, noNewPrivileges: bool
   };
 }
 
-/** Plans the steps from the container's root process to the program. Each needs rights that the next one drops. */
+/** Plans the steps that drop privileges and exec the program. Each step needs privileges that a later one drops. */
 function planProgram(program: Program): Step[] {
   const mask = capabilityMask(program.capabilities);
   const workdir = program.workdir === '' ? '/' : program.workdir;
@@ -390,7 +389,7 @@ export function planReplacement(
   return note.idMap === undefined ? steps : mapEnteringUsers(steps, note.idMap);
 }
 
-/** Without streams, the program's standard input is the null device. */
+/** Plans an exec in a running container. Without streams, the program's standard input is the null device. */
 export function planExec(
   note: ContainerNote,
   argv: readonly string[],
@@ -424,7 +423,7 @@ export function labelsOfNote(bytes: Uint8Array): SecurityLabels {
   }
 }
 
-/** Notes of the first release have no umask. Throws DATA_LOSS for an invalid note. */
+/** Decodes a note, adding the default umask to notes of the first release. Throws DATA_LOSS for an invalid note. */
 export function decodeNote(bytes: Uint8Array): ContainerNote {
   let note: Partial<ContainerNote> | null;
   try {

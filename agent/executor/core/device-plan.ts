@@ -70,11 +70,11 @@ function expandRule(rule: string): readonly string[] {
 /** Returns rules as in version 1's devices.allow; null = all devices. Throws INVALID_ARGUMENT for too many. */
 export function deviceRules(request: ContainerRequest, found: FoundDevices): readonly string[] | null {
   if (request.privileged === true) return null;
-  const own = found.nodes.map(
+  const nodeRules = found.nodes.map(
     ({ type, major, minor, permissions }) => `${type} ${major}:${minor} ${permissions}`,
   );
   const requested = (request.deviceRules ?? []).flatMap(expandRule);
-  const rules = [...new Set([...DEFAULT_DEVICE_RULES, ...own, ...requested])];
+  const rules = [...new Set([...DEFAULT_DEVICE_RULES, ...nodeRules, ...requested])];
   if (rules.length > MAX_DEVICE_RULES) {
     throw new SkepError(
       'INVALID_ARGUMENT',
@@ -86,8 +86,8 @@ export function deviceRules(request: ContainerRequest, found: FoundDevices): rea
 }
 
 /**
- * Plans the creation of the devices, in one step. With mapped users (`mapped`), each device is a separate step, because
- * it is created outside of the container, and has no owner.
+ * Plans the creation of the devices in one step. With user namespace remapping (`mapped`), each device gets its own
+ * step and no owner, because it is created outside the container.
  */
 export function planDeviceNodes(nodes: readonly DeviceNode[], mapped: boolean): Step[] {
   if (nodes.length === 0) return [];

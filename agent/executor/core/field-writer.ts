@@ -20,7 +20,7 @@ export interface FieldWriter {
   take(): Uint8Array;
 }
 
-const FIRST_BYTES = 64 * 1024;
+const INITIAL_BYTES = 64 * 1024;
 const LENGTH_BYTES = 4;
 /** A UTF-16 unit takes at most three bytes in UTF-8. */
 const MAX_BYTES_PER_UNIT = 3;
@@ -36,7 +36,7 @@ function refuseNul(text: string): never {
 }
 
 export function createFieldWriter(): FieldWriter {
-  let buffer = new Uint8Array(FIRST_BYTES);
+  let buffer = new Uint8Array(INITIAL_BYTES);
   let view = new DataView(buffer.buffer);
   let at = 0;
 

@@ -136,8 +136,8 @@ interface ShmPlan {
 }
 
 /**
- * Mounts /dev/shm, which belongs to the IPC namespace, because shared memory is a file there. `slot` is a free slot of
- * the keeper for an opened mount.
+ * Mounts /dev/shm, which is shared whenever the IPC namespace is, because it holds shared memory. `slot` is a free
+ * entry in the keeper's table of opened mounts.
  */
 function planShm(request: ContainerRequest, slot: number): ShmPlan {
   const path = '/dev/shm';
@@ -320,9 +320,9 @@ function commonFolder(paths: readonly string[]): string {
   let common = (paths[0] ?? '/').split('/').slice(0, -1);
   for (const path of paths) {
     const names = path.split('/');
-    let same = 0;
-    while (same < common.length && common[same] === names[same]) same++;
-    common = common.slice(0, same);
+    let sharedDepth = 0;
+    while (sharedDepth < common.length && common[sharedDepth] === names[sharedDepth]) sharedDepth++;
+    common = common.slice(0, sharedDepth);
   }
   const folder = common.join('/');
   return folder === '' ? '/' : folder;
@@ -348,18 +348,18 @@ export function planOverlay(
   // overlayfs refuses the same folder twice; the topmost one decides what is visible.
   const unique = layers.filter((layer, index) => layers.lastIndexOf(layer) === index);
   if (unique.length === 0) throw new SkepError('FAILED_PRECONDITION', 'the image has no layers');
-  const bad = [...unique, folder, writable.path].find(
+  const invalidPath = [...unique, folder, writable.path].find(
     (path) => !path.startsWith('/') || FORBIDDEN_IN_LAYERS.test(path),
   );
-  if (bad !== undefined) {
-    throw new SkepError('FAILED_PRECONDITION', `overlayfs cannot use the folder ${bad}`, {
+  if (invalidPath !== undefined) {
+    throw new SkepError('FAILED_PRECONDITION', `overlayfs cannot use the folder ${invalidPath}`, {
       help: 'use an absolute path without colon, comma and backslash',
     });
   }
   // Paths relative to a common folder are shorter, so that more layers fit in the options.
   const common = commonFolder(unique);
-  const skip = common === '/' ? 1 : common.length + 1;
-  const lower = unique.map((layer) => layer.slice(skip)).reverse();
+  const prefixLength = common === '/' ? 1 : common.length + 1;
+  const lower = unique.map((layer) => layer.slice(prefixLength)).reverse();
   const folders = `lowerdir=${lower.join(':')},upperdir=${writable.path}/upper,workdir=${writable.path}/work`;
   const options = writable.isVolatile ? `${folders},volatile` : folders;
   const length = new TextEncoder().encode(options).length;

@@ -21,9 +21,8 @@ export interface NetworkFile {
   readonly source: string;
 }
 
-/** The data that other containers need to join a container's namespaces, and programs to enter the container. */
+/** The data needed to join a container's namespaces, either from another container or with an exec. */
 export interface NamespaceNote {
-  /** True when other containers may join the IPC namespace. */
   readonly ipcShareable: boolean;
   readonly hostname: string;
   readonly files: readonly NetworkFile[];
@@ -60,7 +59,7 @@ export function joinedIds(request: ContainerRequest): readonly string[] {
   return [...new Set([pid, ipc, net].filter((id) => id !== undefined))];
 }
 
-function isOwn(choice: NamespaceChoice | undefined): boolean {
+function isPrivate(choice: NamespaceChoice | undefined): boolean {
   return choice === undefined || choice.kind === 'own';
 }
 
@@ -69,16 +68,16 @@ export function namespacesOf(request: ContainerRequest): number {
   const networkIsNew = request.network.kind === 'none' || request.network.kind === 'link';
   return (
     CLONE_FLAGS.mount +
-    (isOwn(request.pidNamespace) ? CLONE_FLAGS.pid : 0) +
-    (isOwn(request.ipcNamespace) ? CLONE_FLAGS.ipc : 0) +
-    (isOwn(request.utsNamespace) ? CLONE_FLAGS.uts : 0) +
+    (isPrivate(request.pidNamespace) ? CLONE_FLAGS.pid : 0) +
+    (isPrivate(request.ipcNamespace) ? CLONE_FLAGS.ipc : 0) +
+    (isPrivate(request.utsNamespace) ? CLONE_FLAGS.uts : 0) +
     (networkIsNew ? CLONE_FLAGS.network : 0)
   );
 }
 
 /** Returns the host name to set; empty when the container shares a UTS namespace, whose name must not change. */
 export function hostnameToSet(request: ContainerRequest): string {
-  return isOwn(request.utsNamespace) ? request.hostname : '';
+  return isPrivate(request.utsNamespace) ? request.hostname : '';
 }
 
 function refuse(request: ContainerRequest, problem: string, help = ''): SkepError {
@@ -109,10 +108,10 @@ function checkMapped(request: ContainerRequest): void {
 function checkSysctls(
   request: ContainerRequest,
   namespace: { readonly name: string; readonly kind: string | undefined },
-  belongsToIt: (sysctl: string) => boolean,
+  isInNamespace: (sysctl: string) => boolean,
 ): void {
   if (namespace.kind !== 'host' && namespace.kind !== 'container') return;
-  const sysctl = Object.keys(request.sysctls ?? {}).find(belongsToIt);
+  const sysctl = Object.keys(request.sysctls ?? {}).find(isInNamespace);
   if (sysctl === undefined) return;
   const owner = namespace.kind === 'host' ? 'the node' : 'another container';
   throw refuse(
@@ -137,7 +136,7 @@ export function checkNamespaces(request: ContainerRequest): void {
 export function namespaceNote(request: ContainerRequest, filesFolder: string): NamespaceNote {
   const sharing = request.ipcSharing ?? 'private';
   const base = {
-    ipcShareable: !isOwn(request.ipcNamespace) || sharing === 'shareable',
+    ipcShareable: !isPrivate(request.ipcNamespace) || sharing === 'shareable',
     hostname: request.hostname,
     files: [
       ...request.files.map(({ target }, index) => ({ target, source: `${filesFolder}/${index}` })),
@@ -152,14 +151,14 @@ export function namespaceNote(request: ContainerRequest, filesFolder: string): N
 function userNamespaceOwner(request: ContainerRequest, notes: ReadonlyMap<string, NamespaceNote>): string {
   const owners = new Set([...notes.values()].map((note) => note.usersOf));
   if (owners.size > 1) {
-    throw refuse(request, 'it joins containers with different user namespaces, but can have only one');
+    throw refuse(request, 'cannot join containers that are in different user namespaces');
   }
   const idMap = JSON.stringify(request.idMap ?? null);
   for (const [id, note] of notes) {
     if (JSON.stringify(note.idMap ?? null) === idMap) continue;
-    const other = note.idMap === undefined ? "uses the node's users" : 'has mapped users';
+    const userMode = note.idMap === undefined ? "uses the node's users" : 'has mapped users';
     const help = note.idMap === undefined ? UNMAPPED_HELP : 'run both with the same --userns';
-    throw refuse(request, `it cannot join container ${id}, which ${other}`, help);
+    throw refuse(request, `it cannot join container ${id}, which ${userMode}`, help);
   }
   return [...owners][0] ?? '';
 }
@@ -170,11 +169,11 @@ function shareFiles(request: ContainerRequest, note: NamespaceNote): ContainerRe
     return { source, target, readOnly: request.readOnlyRoot, propagation: 'rprivate', isManaged: true };
   });
   const targets = shared.map(({ target }) => target);
-  const own = `HOSTNAME=${request.hostname}`;
+  const defaultEntry = `HOSTNAME=${request.hostname}`;
   return {
     ...request,
     hostname: note.hostname,
-    env: request.env.map((entry) => (entry === own ? `HOSTNAME=${note.hostname}` : entry)),
+    env: request.env.map((entry) => (entry === defaultEntry ? `HOSTNAME=${note.hostname}` : entry)),
     files: request.files.filter(({ target }) => !targets.includes(target)),
     binds: [...shared, ...request.binds],
   };

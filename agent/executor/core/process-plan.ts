@@ -53,7 +53,7 @@ export function planOomScore(oomScoreAdj: number): Step {
   };
 }
 
-/** Sets sysctls in the container's namespaces, which exist at this point, including the network links. */
+/** Sets sysctls in the container's namespaces. These steps run after its network links have been created. */
 export function planSysctls(sysctls: Readonly<Record<string, string>>): Step[] {
   return Object.entries(sysctls).map(([name, value]) => ({
     kind: 'sysctl',

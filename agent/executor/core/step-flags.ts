@@ -1,18 +1,18 @@
-/** The bits of `flags` for each kind of step, as in the keeper's protocol/step_flags.h; others are the kernel's. */
+/** The `flags` bits of each kind of step, as in the keeper's protocol/step_flags.h. Other bits are kernel flags. */
 
-/** Of `hostWrite` and `write`. */
+/** For `hostWrite` and `write`. */
 export const WRITE_CREATE = 1n;
 export const WRITE_OPTIONAL = 2n;
-/** Of `hostFolder`: owned by the user in the high half of `number` and the group in its low half. */
+/** For `hostFolder`: owned by the user in the high half of `number` and the group in its low half. */
 export const FOLDER_OWNED = 1n;
-/** Of `mount`, above the MOUNT_ATTR_ bits. */
+/** For `mount`, above the MOUNT_ATTR_ bits. */
 export const MOUNT_MAKE_TARGET = 1n << 32n;
 export const MOUNT_REFUSE_LINKS = 1n << 33n;
 export const MOUNT_OPTIONAL = 1n << 34n;
 export const MOUNT_KEEP_MODE = 1n << 35n;
-/** Of `treeOpen`: with the IDs mapped by the user namespace, if there is one. */
+/** For `treeOpen`: with the IDs mapped by the user namespace, if there is one. */
 export const TREE_MAPPED = 1n << 40n;
-/** Of `treePlace`, above the MS_ propagation bits. */
+/** For `treePlace`, above the MS_ propagation bits. */
 export const TREE_READ_ONLY = 1n << 32n;
 export const TREE_PROPAGATE_RECURSIVE = 1n << 33n;
 /** `TOP` makes only the top mount read-only. `STRICT` fails when a nested mount cannot be read-only. */
@@ -20,32 +20,32 @@ export const TREE_READ_ONLY_TOP = 1n << 34n;
 export const TREE_READ_ONLY_STRICT = 1n << 35n;
 /** Replaces the mount at the target. */
 export const TREE_REPLACE = 1n << 36n;
-/** Of `filterSyscalls`. */
+/** For `filterSyscalls`. */
 export const FILTER_WITH_KEPT_RIGHTS = 1n;
-/** Of `joinNamespaces`: the user namespace too; its root is user `number`, group `mode` outside. */
+/** For `joinNamespaces`: also join the user namespace. Its root is user `number` and group `mode` on the node. */
 export const JOIN_USERS = 1n;
 export const WORKDIR_MUST_EXIST = 1n;
 export const EXEC_INIT = 1n;
 export const EXEC_OUTLIVES_KEEPER = 2n;
-/** Of `terminal`: also bound to /dev/console. */
+/** For `terminal`: also bound to /dev/console. */
 export const TERMINAL_CONSOLE = 1n;
-/** Of `treeOpen`: without the mounts below. */
+/** For `treeOpen`: omit nested mounts. */
 export const TREE_OPEN_ALONE = 1n;
-/** Of `user`: only the given groups, without the user's own from the image. */
+/** For `user`: use only the listed groups, not the groups that the image gives the user. */
 export const USER_EXACT_GROUPS = 1n;
-/** Of `stdinNull`: replaces only the descriptors from 0 to 2 that are the node's null device. */
+/** For `stdinNull`: replaces only the descriptors from 0 to 2 that are the node's null device. */
 export const ONLY_NULL_STREAMS = 1n;
-/** Of `awaitStart`. */
+/** For `awaitStart`. */
 export const AWAIT_GATE = 1n;
-/** Of `attributes`: the MS_ propagation bits start here, above the MOUNT_ATTR_ bits. */
+/** For `attributes`: the MS_ propagation bits start here, above the MOUNT_ATTR_ bits. */
 export const ATTRIBUTES_PROPAGATION = 32n;
-/** Of `borrowMounts`: return to the original namespace. */
+/** For `borrowMounts`: return to the original namespace. */
 export const RETURN_TO_MOUNTS = 1n;
-/** Of `label`: the path is below the root. */
+/** For `label`: the path is below the root. */
 export const LABEL_IN_ROOT = 1n;
-/** Of `label`: the label is for a copy of the reaper's program. */
+/** For `label`: the label is for a copy of the reaper's program. */
 export const LABEL_REAPER = 2n;
-/** Of `label`: skip a folder that has the label already. */
+/** For `label`: skip a folder that has the label already. */
 export const LABEL_ONCE = 4n;
-/** Of `console`: also bound to /dev/console. */
+/** For `console`: also bound to /dev/console. */
 export const CONSOLE_PLACE = 1n;

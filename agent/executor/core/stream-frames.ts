@@ -34,7 +34,6 @@ export type StreamMessage =
   | { readonly kind: 'ended'; readonly exitCode: number }
   /** The keeper closed the stream while the program runs. If `isTemporary` is set, the client can open a new stream. */
   | { readonly kind: 'detached'; readonly reason: string; readonly isTemporary?: true }
-  /** The program accepts no more input. */
   | { readonly kind: 'input-closed' }
   | { readonly kind: 'answer'; readonly message: KeeperMessage };
 

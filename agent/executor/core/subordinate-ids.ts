@@ -34,7 +34,7 @@ function parseId(text: string | undefined): number {
   return text !== undefined && /^\d+$/.test(text) ? Number(text) : Number.NaN;
 }
 
-/** Returns an owner's ranges in the order of the file, without gaps in the container. Ignores invalid lines. */
+/** Returns an owner's ID ranges in file order, mapped to consecutive container IDs. Ignores invalid lines. */
 function rangesOf(text: string, owner: Account): readonly IdRange[] {
   const ranges: IdRange[] = [];
   let inside = 0;

@@ -32,7 +32,7 @@ function isValid(range: IdRange): boolean {
 
 function checkRanges(kind: 'users' | 'groups', ranges: readonly IdRange[]): void {
   const refuse = (problem: string): never => {
-    throw new SkepError('INVALID_ARGUMENT', `the map of ${kind} has ${problem}`);
+    throw new SkepError('INVALID_ARGUMENT', `the ID map for ${kind} has ${problem}`);
   };
   const invalid = ranges.find((range) => !isValid(range));
   if (invalid !== undefined) {

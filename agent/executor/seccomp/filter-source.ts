@@ -26,7 +26,7 @@ const JUMP = 0x05;
 const JUMP_EQUAL = 0x15;
 const JUMP_GREATER = 0x25;
 const JUMP_AT_LEAST = 0x35;
-/** A conditional jump has eight bits. */
+/** The offset of a conditional jump has eight bits. */
 const MAX_SHORT_JUMP = 255;
 
 /** struct seccomp_data. */
@@ -46,7 +46,7 @@ interface Instruction {
   readonly operand: number;
 }
 
-function plain(code: number, operand: number): Instruction {
+function statement(code: number, operand: number): Instruction {
   return { code, whenTrue: 0, whenFalse: 0, operand };
 }
 
@@ -68,8 +68,8 @@ function returnValue(action: SeccompAction): number {
   }
 }
 
-function finish(action: SeccompAction): Instruction {
-  return plain(RETURN, returnValue(action));
+function returnAction(action: SeccompAction): Instruction {
+  return statement(RETURN, returnValue(action));
 }
 
 /** The target of a jump inside a condition: the next instruction, the end of the condition, or past the rule. */
@@ -78,7 +78,7 @@ type Draft =
   | Instruction
   | { readonly code: number; readonly operand: number; readonly to: readonly [Target, Target] };
 
-function test(code: number, operand: number, whenTrue: Target, whenFalse: Target): Draft {
+function jumpIf(code: number, operand: number, whenTrue: Target, whenFalse: Target): Draft {
   return { code, operand, to: [whenTrue, whenFalse] };
 }
 
@@ -86,32 +86,32 @@ function halves(value: bigint): readonly [high: number, low: number] {
   return [Number(value >> 32n), Number(value & 0xffff_ffffn)];
 }
 
-/** Compares the halves of an argument one after the other, as BPF is 32 bits wide; x86 puts the low one first. */
+/** Compares an argument in two halves, because BPF is 32 bits wide. On x86, the low half comes first in memory. */
 function draftCondition({ index, operator, value, valueTwo }: ArgumentCondition): readonly Draft[] {
-  const low = plain(LOAD, ARGUMENTS_OFFSET + index * ARGUMENT_BYTES);
-  const high = plain(LOAD, ARGUMENTS_OFFSET + index * ARGUMENT_BYTES + 4);
+  const low = statement(LOAD, ARGUMENTS_OFFSET + index * ARGUMENT_BYTES);
+  const high = statement(LOAD, ARGUMENTS_OFFSET + index * ARGUMENT_BYTES + 4);
   const [valueHigh, valueLow] = halves(value);
   const compare = (code: number, pass: Target, fail: Target): readonly Draft[] => [
     high,
-    test(JUMP_GREATER, valueHigh, pass, 'next'),
-    test(JUMP_EQUAL, valueHigh, 'next', fail),
+    jumpIf(JUMP_GREATER, valueHigh, pass, 'next'),
+    jumpIf(JUMP_EQUAL, valueHigh, 'next', fail),
     low,
-    test(code, valueLow, pass, fail),
+    jumpIf(code, valueLow, pass, fail),
   ];
   switch (operator) {
     case 'eq':
       return [
         high,
-        test(JUMP_EQUAL, valueHigh, 'next', 'fail'),
+        jumpIf(JUMP_EQUAL, valueHigh, 'next', 'fail'),
         low,
-        test(JUMP_EQUAL, valueLow, 'pass', 'fail'),
+        jumpIf(JUMP_EQUAL, valueLow, 'pass', 'fail'),
       ];
     case 'ne':
       return [
         high,
-        test(JUMP_EQUAL, valueHigh, 'next', 'pass'),
+        jumpIf(JUMP_EQUAL, valueHigh, 'next', 'pass'),
         low,
-        test(JUMP_EQUAL, valueLow, 'fail', 'pass'),
+        jumpIf(JUMP_EQUAL, valueLow, 'fail', 'pass'),
       ];
     case 'gt':
       return compare(JUMP_GREATER, 'pass', 'fail');
@@ -125,17 +125,17 @@ function draftCondition({ index, operator, value, valueTwo }: ArgumentCondition)
       const [wantedHigh, wantedLow] = halves(valueTwo);
       return [
         high,
-        plain(AND, valueHigh),
-        test(JUMP_EQUAL, wantedHigh, 'next', 'fail'),
+        statement(AND, valueHigh),
+        jumpIf(JUMP_EQUAL, wantedHigh, 'next', 'fail'),
         low,
-        plain(AND, valueLow),
-        test(JUMP_EQUAL, wantedLow, 'pass', 'fail'),
+        statement(AND, valueLow),
+        jumpIf(JUMP_EQUAL, wantedLow, 'pass', 'fail'),
       ];
     }
   }
 }
 
-/** Compiles conditions that jump past the action unless they hold. At most six, because jumps are short. */
+/** Compiles a rule whose action is skipped unless all conditions hold. With at most six, short jumps are enough. */
 function compileRule(rule: CallRule): readonly Instruction[] {
   const conditions = rule.conditions.map(draftCondition);
   const ruleLength = conditions.reduce((sum, drafts) => sum + drafts.length, 0) + 1;
@@ -149,17 +149,17 @@ function compileRule(rule: CallRule): readonly Instruction[] {
         continue;
       }
       const after = code.length + 1;
-      const places = { next: 0, pass: conditionEnd - after, fail: ruleLength - after };
+      const offsets = { next: 0, pass: conditionEnd - after, fail: ruleLength - after };
       const [whenTrue, whenFalse] = draft.to;
       code.push({
         code: draft.code,
-        whenTrue: places[whenTrue],
-        whenFalse: places[whenFalse],
+        whenTrue: offsets[whenTrue],
+        whenFalse: offsets[whenFalse],
         operand: draft.operand,
       });
     }
   }
-  return [...code, finish(rule.action)];
+  return [...code, returnAction(rule.action)];
 }
 
 /** Adjacent call numbers with the same action; the run ends before the start of the next one. */
@@ -174,9 +174,9 @@ function runOf(start: number, rules: readonly CallRule[], defaultAction: Seccomp
   const [first] = rules;
   const dependsOnArguments = first !== undefined && first.conditions.length > 0;
   if (dependsOnArguments)
-    return { start, action: null, code: [...rules.flatMap(compileRule), finish(defaultAction)] };
+    return { start, action: null, code: [...rules.flatMap(compileRule), returnAction(defaultAction)] };
   const action = first?.action ?? defaultAction;
-  return { start, action, code: [finish(action)] };
+  return { start, action, code: [returnAction(action)] };
 }
 
 function runsOf({ calls, defaultAction, unknownCalls }: ResolvedProfile): readonly Run[] {
@@ -187,7 +187,7 @@ function runsOf({ calls, defaultAction, unknownCalls }: ResolvedProfile): readon
     if (before === null || run.action === null || !isSameAction(before, run.action)) runs.push(run);
   };
   for (let number = 0; number <= last; number++) add(runOf(number, calls.get(number) ?? [], defaultAction));
-  add({ start: last + 1, action: unknownCalls, code: [finish(unknownCalls)] });
+  add({ start: last + 1, action: unknownCalls, code: [returnAction(unknownCalls)] });
   return runs;
 }
 
@@ -207,7 +207,7 @@ function searchTree(runs: readonly Run[]): readonly Instruction[] {
       whenFalse: isFar ? 1 : 0,
       operand: pivot.start,
     },
-    ...(isFar ? [plain(JUMP, below.length)] : []),
+    ...(isFar ? [statement(JUMP, below.length)] : []),
     ...below,
     ...above,
   ];
@@ -233,12 +233,12 @@ function encode(code: readonly Instruction[]): Uint8Array {
  */
 export function compileFilter(profile: ResolvedProfile): Uint8Array {
   const code: readonly Instruction[] = [
-    plain(LOAD, ARCHITECTURE_OFFSET),
+    statement(LOAD, ARCHITECTURE_OFFSET),
     { code: JUMP_EQUAL, whenTrue: 1, whenFalse: 0, operand: AUDIT_ARCH_X86_64 },
-    finish({ kind: 'kill-process' }),
-    plain(LOAD, NUMBER_OFFSET),
+    returnAction({ kind: 'kill-process' }),
+    statement(LOAD, NUMBER_OFFSET),
     { code: JUMP_AT_LEAST, whenTrue: 0, whenFalse: 1, operand: X32_BIT },
-    finish({ kind: 'errno', errno: ENOSYS }),
+    returnAction({ kind: 'errno', errno: ENOSYS }),
     ...searchTree(runsOf(profile)),
   ];
   if (code.length > MAX_FILTER_INSTRUCTIONS) {
@@ -251,7 +251,7 @@ export function compileFilter(profile: ResolvedProfile): Uint8Array {
   return encode(code);
 }
 
-/** The services of a node rarely differ in profile and capabilities, so few filters are needed. */
+/** The size of the filter cache. The services of a node rarely differ in profile and capabilities. */
 const MAX_CACHED_FILTERS = 64;
 const SUPPORTED_ARCHITECTURE = 'x64';
 
@@ -291,8 +291,8 @@ export function createFilterSource(kernel: NodeKernel): FilterSource {
       );
     }
     const key = `${capabilityMask(capabilities)} ${profileText ?? ''}`;
-    const known = cache.get(key);
-    if (known !== undefined) return known;
+    const cached = cache.get(key);
+    if (cached !== undefined) return cached;
     const profile = profileText === undefined ? DEFAULT_PROFILE : parseSeccompProfile(profileText);
     const filter = compileFilter(resolveProfile(profile, { capabilities, kernel: kernel.version }));
     const [oldest] = cache.keys();
@@ -393,14 +393,14 @@ function words(text: string): readonly string[] {
   return text.trim().split(/\s+/);
 }
 
-function rule(names: string, more: Partial<SeccompRule> = {}): SeccompRule {
+function rule(names: string, overrides: Partial<SeccompRule> = {}): SeccompRule {
   return {
     names: words(names),
     action: ALLOW,
     conditions: [],
     includes: ANYWHERE,
     excludes: ANYWHERE,
-    ...more,
+    ...overrides,
   };
 }
 

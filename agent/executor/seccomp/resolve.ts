@@ -60,10 +60,10 @@ function callRules({ conditions, action }: SeccompRule): readonly CallRule[] {
   return conditions.map((condition) => ({ conditions: [condition], action }));
 }
 
-/** Returns only the rule without conditions if there is one, wherever it stands, as libseccomp does. */
-function simplified(rules: readonly CallRule[]): readonly CallRule[] {
-  const plain = rules.find((rule) => rule.conditions.length === 0);
-  return plain === undefined ? rules : [plain];
+/** As in libseccomp, a rule without conditions overrides all other rules, whatever its position. */
+function simplifyRules(rules: readonly CallRule[]): readonly CallRule[] {
+  const unconditional = rules.find((rule) => rule.conditions.length === 0);
+  return unconditional === undefined ? rules : [unconditional];
 }
 
 /**
@@ -82,14 +82,14 @@ export function resolveProfile(profile: SeccompProfile, inputs: FilterInputs): R
       if (number === undefined) continue;
       last = Math.max(last, number);
       if (isSameAction(rule.action, defaultAction)) continue;
-      const known = calls.get(number) ?? [];
-      calls.set(number, [...known, ...callRules(rule)]);
+      const earlierRules = calls.get(number) ?? [];
+      calls.set(number, [...earlierRules, ...callRules(rule)]);
     }
   }
   const allows = defaultAction.kind === 'allow' || defaultAction.kind === 'log';
   // Calls above the last number in the profile are unknown to it, unless the profile names no calls.
   const unknownCalls: SeccompAction = allows || last < 0 ? defaultAction : { kind: 'errno', errno: ENOSYS };
-  const resolved = new Map([...calls].map(([number, rules]) => [number, simplified(rules)] as const));
+  const resolved = new Map([...calls].map(([number, rules]) => [number, simplifyRules(rules)] as const));
   // Numbers above the last entry count as unknown, so the last number of the profile needs an entry.
   if (last >= 0 && !resolved.has(last)) resolved.set(last, []);
   return { defaultAction, calls: resolved, unknownCalls };

@@ -15,7 +15,7 @@ export interface ServiceRequests {
   readonly responseSeconds: Distribution;
 }
 
-/** The requests for a service by task ID; empty for those that found no task. */
+/** The requests for a service, by task ID. Requests that found no task have the empty ID. */
 export interface RequestsByTask {
   readonly sinceMs: number;
   readonly tasks: ReadonlyMap<string, RequestCounts>;
@@ -38,7 +38,7 @@ const NO_SERVICE = '-';
 const RECORD =
   /"service":"([^"]*)","task":"([^"]*)","status":(\d+),"end":"(..)","connectMs":(-?\d+),"responseMs":(-?\d+)/g;
 
-/** Returns the reason of an incomplete answer from HAProxy's termination state (section 8.5 of its manual). */
+/** Returns why a response was incomplete, from HAProxy's termination state (section 8.5 of its manual). */
 export function errorOf(end: string, task: string): RequestError | undefined {
   const [cause = '-', phase = '-'] = end;
   if (cause === 'C' || cause === 'c') return 'client';
@@ -52,16 +52,16 @@ export function errorOf(end: string, task: string): RequestError | undefined {
 /** Errors that are not the fault of a client. */
 const SERVER_ERRORS = new Set<RequestError | undefined>(['no_task', 'connection', 'timeout', 'answer']);
 
-interface CountedTask {
+interface TaskCounters {
   requests: number;
   errors: number;
   readonly responseMs: Histogram;
   isChanged: boolean;
 }
 
-interface CountedTasks {
+interface CountersByTask {
   readonly sinceMs: number;
-  readonly tasks: Map<string, CountedTask>;
+  readonly tasks: Map<string, TaskCounters>;
 }
 
 interface TaskRecord {
@@ -72,24 +72,24 @@ interface TaskRecord {
   readonly waitedMs: number | undefined;
 }
 
-function countTask({ tasks }: CountedTasks, { task, status, error, waitedMs }: TaskRecord): void {
-  // HAProxy answered such a request itself, for example with a redirect.
+function countTask({ tasks }: CountersByTask, { task, status, error, waitedMs }: TaskRecord): void {
+  // Skip requests that HAProxy answered itself, for example with a redirect.
   if (task === NO_TASK && error !== 'no_task') return;
   const id = task === NO_TASK ? '' : idInTaskName(task);
-  const counted = tasks.get(id) ?? {
+  const counters = tasks.get(id) ?? {
     requests: 0,
     errors: 0,
     isChanged: true,
     responseMs: createHistogram(RESPONSE_BOUNDS_MS),
   };
-  tasks.set(id, counted);
-  counted.requests += 1;
-  if (status >= 500 || SERVER_ERRORS.has(error)) counted.errors += 1;
-  if (waitedMs !== undefined) counted.responseMs.observe(waitedMs);
-  counted.isChanged = true;
+  tasks.set(id, counters);
+  counters.requests += 1;
+  if (status >= 500 || SERVER_ERRORS.has(error)) counters.errors += 1;
+  if (waitedMs !== undefined) counters.responseMs.observe(waitedMs);
+  counters.isChanged = true;
 }
 
-function readCounted({ tasks }: CountedTasks, isLive: (taskId: string) => boolean) {
+function readTaskCounters({ tasks }: CountersByTask, isLive: (taskId: string) => boolean) {
   const counts = new Map<string, RequestCounts>();
   for (const [id, task] of tasks) {
     if (!task.isChanged && id !== '' && !isLive(id)) {
@@ -103,7 +103,7 @@ function readCounted({ tasks }: CountedTasks, isLive: (taskId: string) => boolea
   return counts;
 }
 
-interface Counted {
+interface ServiceCounters {
   readonly statuses: Map<string, number>;
   readonly errors: Map<RequestError, number>;
   readonly responseSeconds: ReturnType<typeof createHistogram>;
@@ -114,11 +114,11 @@ function increase<Key>(counts: Map<Key, number>, key: Key): void {
 }
 
 export function createAccessCounts(): AccessCounts {
-  const services = new Map<string, Counted>();
-  const byTask = new Map<string, CountedTasks>();
-  const countedOf = (service: string): Counted => {
-    const known = services.get(service);
-    if (known !== undefined) return known;
+  const services = new Map<string, ServiceCounters>();
+  const byTask = new Map<string, CountersByTask>();
+  const countersOf = (service: string): ServiceCounters => {
+    const existing = services.get(service);
+    if (existing !== undefined) return existing;
     const fresh = {
       statuses: new Map(),
       errors: new Map(),
@@ -132,7 +132,7 @@ export function createAccessCounts(): AccessCounts {
       for (const [, service = '', task = '', status = '', end = '', connectMs, responseMs] of lines.matchAll(
         RECORD,
       )) {
-        const { statuses, errors, responseSeconds } = countedOf(service === NO_SERVICE ? '' : service);
+        const { statuses, errors, responseSeconds } = countersOf(service === NO_SERVICE ? '' : service);
         increase(statuses, `${status.charAt(0)}xx`);
         const error = errorOf(end, task);
         if (error !== undefined) increase(errors, error);
@@ -150,9 +150,9 @@ export function createAccessCounts(): AccessCounts {
     },
     readTasks: (isLive) =>
       new Map(
-        [...byTask].map(([name, counted]) => [
+        [...byTask].map(([name, counters]) => [
           name,
-          { sinceMs: counted.sinceMs, tasks: readCounted(counted, isLive) },
+          { sinceMs: counters.sinceMs, tasks: readTaskCounters(counters, isLive) },
         ]),
       ),
     read: () =>

@@ -4,25 +4,25 @@ import { section } from './service-sections.ts';
 /** The certificate of the node, for host names that have none. */
 export const NODE_CERTIFICATE_FILE = 'node.pem';
 export const CERTIFICATE_LIST_FILE = 'certificates.txt';
-/** The folder that the workers see as their root. */
+/** The chroot of the workers. */
 export const EMPTY_FOLDER = 'empty';
 
 export interface WebServerFacts {
   readonly hasIpv6: boolean;
-  /** The user and group of Debian's package; false = the workers stay root. */
+  /** True if the `haproxy` user and group of Debian's package exist; otherwise the workers run as root. */
   readonly hasOwnUser: boolean;
   readonly memoryBytes: number;
   /** The limit of open files for programs that the daemon starts. */
   readonly maxOpenFiles: number;
-  /** Networks of load balancers before this node, which report the addresses of clients. */
+  /** The networks of load balancers in front of this node, which are trusted to report client addresses. */
   readonly trustedProxies: readonly string[];
   /** True when these load balancers send the PROXY protocol. */
   readonly usesProxyProtocol: boolean;
 }
 
-/** Connections may use a quarter of the memory; one with TLS and both buffers needs this much. */
+/** The memory of one connection with TLS and both buffers. Connections may use a quarter of the node's memory. */
 const CONNECTION_BYTES = 64 * 1024;
-const FEWEST_CONNECTIONS = 2_000;
+const MIN_CONNECTIONS = 2_000;
 const MAX_CONNECTIONS = 50_000;
 
 /** HAProxy needs two files for each connection, and some for listeners, logs and idle connections. */
@@ -30,9 +30,9 @@ const FILES_PER_CONNECTION = 2.2;
 const OTHER_FILES = 500;
 
 function maxConnections({ memoryBytes, maxOpenFiles }: WebServerFacts): number {
-  const affordable = Math.max(FEWEST_CONNECTIONS, Math.floor(memoryBytes / 4 / CONNECTION_BYTES));
-  const possible = Math.floor((maxOpenFiles - OTHER_FILES) / FILES_PER_CONNECTION);
-  return Math.max(1, Math.min(MAX_CONNECTIONS, affordable, possible));
+  const memoryLimit = Math.max(MIN_CONNECTIONS, Math.floor(memoryBytes / 4 / CONNECTION_BYTES));
+  const fileLimit = Math.floor((maxOpenFiles - OTHER_FILES) / FILES_PER_CONNECTION);
+  return Math.max(1, Math.min(MAX_CONNECTIONS, memoryLimit, fileLimit));
 }
 
 /** Mozilla's intermediate list of December 2026. */
@@ -73,7 +73,7 @@ const DEFAULTS = section('defaults', [
   'balance roundrobin',
   'option idle-close-on-response',
   'option dontlognull',
-  // A task that does not accept the connection has not seen the request, so another one gets it.
+  // A task that refuses the connection has not seen the request, so it is safe to retry with another task.
   'retries 3',
   'option redispatch 1',
   'timeout connect 2s',
@@ -94,7 +94,6 @@ const DEFAULTS = section('defaults', [
   ...[502, 503, 504].map((status) => `errorfile ${status} ${errorFile(status)}`),
 ]);
 
-/** Returns the name of the file with the answer for requests that no task could answer. */
 export function errorFile(status: number): string {
   return `${status}.http`;
 }
@@ -104,8 +103,8 @@ export function mapFileName(file: MapFile): string {
 }
 
 /**
- * The fields of a record in the access log. `access-counts.ts` reads the second line. Text of clients is escaped, so it
- * cannot look like a field. Names of services never begin with a colon.
+ * The fields of an access log record. `access-counts.ts` parses the second line. Client-supplied text is escaped, so it
+ * cannot imitate a field. Only built-in backends begin with a colon, so they are logged without a service.
  */
 const LOG_FORMAT = [
   '{"timeMs":%Ts%ms',
@@ -131,7 +130,7 @@ function bindLines({ hasIpv6 }: WebServerFacts, port: number, words: string): re
 /** A request may pass several trusted load balancers; each one adds the address from which it got the request. */
 const MAX_PROXIES = 3;
 
-/** These come before the lines that use the address of the client. */
+/** Returns the rules that take the client address from trusted proxies. They must precede any use of that address. */
 function proxyLines({ trustedProxies, usesProxyProtocol }: WebServerFacts): readonly string[] {
   if (trustedProxies.length === 0) return [];
   return [
@@ -150,7 +149,7 @@ function lookup(file: MapFile, kind: 'beg' | 'str'): string {
 }
 
 /** Removes the first label of a host name, to look up wildcards. */
-const PARENT = 'field(2,.,0)';
+const PARENT_DOMAIN = 'field(2,.,0)';
 
 /** Selects the route of a request, and replaces headers about the connection that a client could forge. */
 const REQUEST_LINES = [
@@ -158,7 +157,7 @@ const REQUEST_LINES = [
   'http-request set-var(txn.path) path',
   // Exact routes end with `#`, which the path of a request cannot contain.
   `http-request set-var(txn.route) 'var(txn.host),concat(,txn.path,/#),${lookup('routes', 'beg')}'`,
-  `http-request set-var(txn.route) 'var(txn.host),${PARENT},concat(,txn.path,/#),${lookup('wildcard-routes', 'beg')}' unless { var(txn.route) -m found }`,
+  `http-request set-var(txn.route) 'var(txn.host),${PARENT_DOMAIN},concat(,txn.path,/#),${lookup('wildcard-routes', 'beg')}' unless { var(txn.route) -m found }`,
   'http-request del-header x-forwarded- -m beg',
   'http-request del-header forwarded',
   'http-request del-header x-real-ip',
@@ -169,13 +168,13 @@ const REQUEST_LINES = [
   'http-request add-header X-Forwarded-Host %[req.hdr(host)]',
 ];
 
-/** The cookie that keeps a visitor with one version of a service. */
+/** The cookie that pins a visitor to one version of a service. */
 const VERSION_COOKIE = 'skep-version';
 
 /**
- * Divides the requests between two versions. The value of the route has the backend, the release, the share in percent
- * and the path. A visitor with a cookie stays with the new version until the end of the release, and with the old one
- * until the next step. All others get the new version if its share of the requests is too low.
+ * Splits requests between two versions of a service. The route's value is `backend~release~percent~path`. The cookie
+ * pins a visitor to the new version until the release ends, or to the old version until its next step. A visitor
+ * without a valid cookie gets the new version if that version is below its share of the requests.
  */
 function splitLines(): readonly string[] {
   const isSplit = '{ var(txn.release) -m found }';
@@ -201,12 +200,12 @@ function splitLines(): readonly string[] {
   ];
 }
 
-/** Counts the requests of each release and step, and those of its new version. */
+/** For each step of a release, counts all requests (gpc0) and the requests to the new version (gpc1). */
 const VERSIONS = section('backend :versions', [
   'stick-table type string len 64 size 1k expire 1h store gpc0,gpc1',
 ]);
 
-/** Requests of gRPC need HTTP/2 up to the task. Those of gRPC-Web do not. */
+/** gRPC requests need HTTP/2 all the way to the task; gRPC-Web requests do not. */
 const BACKEND_LINES = [
   'acl grpc req.hdr(content-type) -m beg application/grpc',
   'acl grpc_web req.hdr(content-type) -m beg application/grpc-web',
@@ -231,12 +230,12 @@ function httpFrontend(facts: WebServerFacts, hasSplits: boolean): string {
     ...bindLines(facts, 80, ''),
     ...LOG_LINES,
     ...proxyLines(facts),
-    // This rule precedes those of services, because a certificate authority cannot log in.
+    // Answer ACME challenges before the rules of services apply, because a certificate authority cannot log in.
     `http-request return status 200 content-type text/plain lf-string %[${CHALLENGE}] if { path_beg /.well-known/acme-challenge/ } { ${CHALLENGE} -m found }`,
     'http-request set-var(txn.plain) bool(true) unless { var(txn.proxied) -m found }',
     ...REQUEST_LINES,
     `http-request set-var(txn.certified) var(txn.host),${lookup('secure', 'str')} if ${isPlain}`,
-    `http-request set-var(txn.certified) var(txn.host),${PARENT},${lookup('wildcard-secure', 'str')} if ${isPlain} !{ var(txn.certified) -m found }`,
+    `http-request set-var(txn.certified) var(txn.host),${PARENT_DOMAIN},${lookup('wildcard-secure', 'str')} if ${isPlain} !{ var(txn.certified) -m found }`,
     ...(facts.trustedProxies.length === 0
       ? schemeLines('http', 80)
       : [...schemeLines('http', 80, ` if ${isPlain}`), ...schemeLines('https', 443, ` unless ${isPlain}`)]),
@@ -280,7 +279,7 @@ function serverLines(backend: string, servers: PlannedServers): string {
   return [...servers].map(([name, server]) => `  server ${name} ${serverWords(backend, server)}\n`).join('');
 }
 
-/** Returns the whole configuration. HAProxy reports `mark`, which identifies its current configuration. */
+/** Returns the whole configuration. HAProxy reports `mark` back, which shows which configuration it has loaded. */
 export function configurationText(frame: string, plan: IngressPlan, mark: string): string {
   const services = [...plan.sections].map(([head, text]) => {
     const backend = head.replace(/^backend /, '');
@@ -336,24 +335,24 @@ end)
 `;
 
 export const WAITING_SCRIPT_FILE = 'waiting.lua';
-/** The socket of the agent, in the folder that the workers see as their root. */
+/** The agent's socket, inside the workers' chroot. */
 export const WAITING_SOCKET = 'waiting.sock';
 
-/** How long a request waits for a task, which may need its image first. */
-const LONGEST_WAIT_SECONDS = 30;
-/** Further requests are refused at once. */
+/** How long a request waits for a task to start, which may include pulling its image. */
+const MAX_WAIT_SECONDS = 30;
+/** The maximum number of waiting requests; further requests are refused at once. */
 const MAX_WAITING = 1_000;
 /** The interval of messages to the agent. They are repeated, because the agent or the leader may restart. */
 const MESSAGE_INTERVAL_SECONDS = 1;
 
 /**
  * The action `lua.wait_for_task SERVICE` holds a request while its backend has no server, and tells the agent which
- * service is needed. Afterwards the request continues; without a server, it gets the page for the status 503.
+ * service is needed. If there is still no server after the wait, the request gets the 503 page.
  *
- * Requests of disconnected clients end without a notice, so each waiting request counts itself again every second.
+ * The script is not notified when a client disconnects, so waiting requests are recounted every second.
  */
 export const WAITING_SCRIPT = String.raw`local second, before, waiting = 0, 0, 0
-local told = {}
+local notifiedAt = {}
 
 local function count()
   local now = core.now().sec
@@ -365,9 +364,9 @@ local function count()
   return now
 end
 
-local function tell(service, now)
-  if now - (told[service] or 0) < ${MESSAGE_INTERVAL_SECONDS} then return end
-  told[service] = now
+local function notify(service, now)
+  if now - (notifiedAt[service] or 0) < ${MESSAGE_INTERVAL_SECONDS} then return end
+  notifiedAt[service] = now
   local socket = core.tcp()
   socket:settimeout(1)
   if socket:connect('unix@/${WAITING_SOCKET}') then socket:send(service .. '\n') end
@@ -378,9 +377,9 @@ core.register_action('wait_for_task', { 'http-req' }, function(txn, service)
   local backend = txn.f:be_name()
   local now = count()
   if math.max(before, waiting) > ${MAX_WAITING} then return end
-  local last = now + ${LONGEST_WAIT_SECONDS}
+  local last = now + ${MAX_WAIT_SECONDS}
   while txn.f:nbsrv(backend) == 0 and now <= last do
-    tell(service, now)
+    notify(service, now)
     core.msleep(10 + math.max(before, waiting) // 10)
     if core.now().sec ~= now then now = count() end
   end

@@ -9,7 +9,7 @@ import type { Ingress, IngressRoute } from '../../../lib/domain/objects.ts';
 import { digestOf } from '../../../lib/images/digest.ts';
 import { type BackendOptions, grpcName, redirectSection, serviceSections } from './service-sections.ts';
 
-/** The files with tables that HAProxy looks requests up in. */
+/** The map files: the tables in which HAProxy looks up requests. */
 export const MAP_FILES = ['routes', 'wildcard-routes', 'secure', 'wildcard-secure', 'challenges'] as const;
 export type MapFile = (typeof MAP_FILES)[number];
 export type MapContent = ReadonlyMap<string, string>;
@@ -47,7 +47,6 @@ export interface PlannedCertificate {
 export const CERTIFICATE_FOLDER = 'certificates';
 
 const HOST = /^(?:\*\.)?[a-z0-9](?:[a-z0-9.-]*[a-z0-9])?$/;
-/** A path without a slash at the end. */
 const PATH = /^(?:\/[!-~]*[!-.0-~])?$/;
 const MAX_PORT = 65_535;
 /** The default of `BackendItem.weight`. */
@@ -80,7 +79,7 @@ function plannedCertificate({ id, pem }: CertificateItem): PlannedCertificate {
   return { file: `${CERTIFICATE_FOLDER}/${id}-${digest}.pem`, pem: text };
 }
 
-interface GrowingPlan {
+interface MutablePlan {
   readonly sections: Map<string, string>;
   readonly servers: Map<string, PlannedServers>;
   readonly maps: Record<MapFile, Map<string, string>>;
@@ -109,9 +108,9 @@ function tasksByService({ backends, networkId }: IngressState): ReadonlyMap<stri
   for (const backend of backends) {
     const task = readyTask(backend, networkId);
     if (task === undefined) continue;
-    const others = tasks.get(backend.serviceId);
-    if (others === undefined) tasks.set(backend.serviceId, [task]);
-    else others.push(task);
+    const serviceTasks = tasks.get(backend.serviceId);
+    if (serviceTasks === undefined) tasks.set(backend.serviceId, [task]);
+    else serviceTasks.push(task);
   }
   return tasks;
 }
@@ -126,7 +125,7 @@ function readyTask(
 }
 
 function serversFor(tasks: readonly ReadyTask[], port: number): PlannedServers {
-  const largest = tasks.reduce((most, { weight }) => Math.max(most, weight), FULL_WEIGHT);
+  const largest = tasks.reduce((max, { weight }) => Math.max(max, weight), FULL_WEIGHT);
   return new Map(
     tasks.map(({ name, address, weight }) => [
       name,
@@ -143,11 +142,11 @@ function trimmed(path: string): string {
   return path.replace(/\/+$/, '');
 }
 
-/** The sections of services that have not changed since the last plan, because their items stay the same objects. */
-const SECTIONS = new WeakMap<BalancerItem, ReturnType<typeof serviceSections>>();
+/** Caches the sections of each service. The item of an unchanged service is the same object in every state. */
+const SECTION_CACHE = new WeakMap<BalancerItem, ReturnType<typeof serviceSections>>();
 
 function planService(
-  plan: GrowingPlan,
+  plan: MutablePlan,
   balancer: BalancerItem,
   routing: Ingress,
   tasks: readonly ReadyTask[],
@@ -169,12 +168,12 @@ function planService(
   }
   if (backends.size === 0) return;
   const sections =
-    SECTIONS.get(balancer) ??
+    SECTION_CACHE.get(balancer) ??
     serviceSections({ id, name, sleeps, routing, backends: [...backends.values()] });
-  SECTIONS.set(balancer, sections);
+  SECTION_CACHE.set(balancer, sections);
   for (const [head, text] of sections) plan.sections.set(head, text);
   for (const { name: backend, port } of backends.values()) {
-    // Without a split, both backends have all tasks, so no request is lost between the updates of servers and routes.
+    // Without a split, both backends get all tasks, so no request fails while servers and routes are being updated.
     const oneVersion = backend.endsWith(NEW_SUFFIX) ? newTasks : oldTasks;
     const servers = serversFor(isSplit ? oneVersion : tasks, port);
     plan.servers.set(backend, servers);
@@ -183,7 +182,7 @@ function planService(
   planRedirects(plan, name, routing);
 }
 
-function planRedirects(plan: GrowingPlan, service: string, routing: Ingress): void {
+function planRedirects(plan: MutablePlan, service: string, routing: Ingress): void {
   const target = routing.routes[0]?.host.toLowerCase() ?? '';
   const hosts = routing.redirects.filter((host) => HOST.test(host.toLowerCase()));
   if (hosts.length === 0 || !HOST.test(target) || target.startsWith('*')) return;
@@ -192,7 +191,6 @@ function planRedirects(plan: GrowingPlan, service: string, routing: Ingress): vo
   for (const host of hosts) addHost(plan.maps, 'routes', host, '/', backend);
 }
 
-/** The end of the names of the backends for the new version of a service. */
 const NEW_SUFFIX = ':new';
 
 function newName(backend: string): string {
@@ -216,9 +214,9 @@ function backendName(service: string, port: number, stripped: string): string {
   return path === '' ? `${service}:${port}` : `${service}:${port}:${path}`;
 }
 
-/** The first service with a host and path keeps it. */
+/** Adds a host to a map. If several services claim the same host and path, the first one wins. */
 function addHost(
-  maps: GrowingPlan['maps'],
+  maps: MutablePlan['maps'],
   file: 'routes' | 'secure',
   host: string,
   path: string,

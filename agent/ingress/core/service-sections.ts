@@ -34,7 +34,7 @@ const TOKEN = /^[A-Za-z0-9!#$&*+.^_`|~-]+$/;
 
 export interface BackendOptions {
   readonly name: string;
-  /** The path that the tasks do not see; empty = none. */
+  /** The path prefix that is removed before a request reaches a task; empty = none. */
   readonly stripped: string;
   readonly port: number;
 }
@@ -63,7 +63,7 @@ function loginsTable(service: string): string {
   return `${service}:logins`;
 }
 
-function named(head: string, lines: readonly string[]): Section {
+function namedSection(head: string, lines: readonly string[]): Section {
   return [head, section(head, lines)];
 }
 
@@ -74,8 +74,8 @@ export function serviceSections(service: RoutedService): readonly Section[] {
     ...(users.length === 0 ? [] : [userList(name, users), loginSection(name)]),
     ...(rateLimitOf(routing) === undefined ? [] : [clientSection(name)]),
     ...backends.flatMap((backend) => [
-      named(`backend ${backend.name}`, [...timeoutLines(routing), ...backendLines(service, backend)]),
-      named(`backend ${grpcName(backend.name)}`, [
+      namedSection(`backend ${backend.name}`, [...timeoutLines(routing), ...backendLines(service, backend)]),
+      namedSection(`backend ${grpcName(backend.name)}`, [
         ...timeoutLines({ responseTimeoutMs: LONGEST_STREAM_MS, ...routing }),
         ...backendLines(service, backend),
       ]),
@@ -83,7 +83,7 @@ export function serviceSections(service: RoutedService): readonly Section[] {
   ];
 }
 
-/** A gRPC stream may be silent as long as a WebSocket. */
+/** A gRPC stream may be idle for as long as a WebSocket. */
 const LONGEST_STREAM_MS = 3_600_000;
 
 function userList(service: string, users: readonly IngressUser[]): Section {
@@ -93,17 +93,17 @@ function userList(service: string, users: readonly IngressUser[]): Section {
   const lines = usable.map(
     ({ name, passwordHash }) => `user ${quoted(name)} password ${quoted(passwordHash)}`,
   );
-  return named(`userlist ${service}`, lines);
+  return namedSection(`userlist ${service}`, lines);
 }
 
 function loginSection(service: string): Section {
-  return named(`backend ${loginsTable(service)}`, [
+  return namedSection(`backend ${loginsTable(service)}`, [
     `stick-table type binary len 32 size ${LOGINS} expire ${LOGIN_EXPIRY} store gpt0`,
   ]);
 }
 
 function clientSection(service: string): Section {
-  return named(`backend ${clientsTable(service)}`, [
+  return namedSection(`backend ${clientsTable(service)}`, [
     `stick-table type ipv6 size ${RATE_CLIENTS} expire ${RATE_SECONDS}s store http_req_rate(${RATE_SECONDS}s)`,
   ]);
 }
@@ -138,8 +138,8 @@ function headerLine({ name, value }: IngressHeader): readonly string[] {
 }
 
 /**
- * Redirects to HTTPS when the host has a certificate, because browsers would refuse the connection otherwise. Passwords
- * are never sent without encryption.
+ * Redirects to HTTPS only if the host has a certificate, because browsers would otherwise refuse the connection. A
+ * service with passwords always redirects, so that they are never sent unencrypted.
  */
 function httpsLine(hasPasswords: boolean): string {
   const condition = hasPasswords ? 'plain' : 'certified';
@@ -180,16 +180,16 @@ function maintenanceLine(): string {
 
 function loginLines(service: string, users: readonly IngressUser[]): readonly string[] {
   const table = loginsTable(service);
-  const isKnown = `{ sc1_get_gpt0(${table}) eq 1 }`;
+  const isLoggedIn = `{ sc1_get_gpt0(${table}) eq 1 }`;
   return [
     `http-request track-sc1 req.hdr(authorization),sha2(256) table ${table} if { req.hdr(authorization) -m found }`,
     ...users
       .filter(({ name, passwordHash }) => name !== '' && isApacheHash(passwordHash))
       .map(({ name, passwordHash }) => {
-        const isRight = `{ http_auth_user -m str -- ${quoted(name)} } { ${quoted(`lua.apache_password(${passwordHash})`)} -m bool }`;
-        return `http-request set-var(txn.login) bool(true) if !${isKnown} ${isRight}`;
+        const credentialsMatch = `{ http_auth_user -m str -- ${quoted(name)} } { ${quoted(`lua.apache_password(${passwordHash})`)} -m bool }`;
+        return `http-request set-var(txn.login) bool(true) if !${isLoggedIn} ${credentialsMatch}`;
       }),
-    `http-request auth realm ${quoted(service)} unless ${isKnown} or { http_auth(${service}) } or { var(txn.login) -m found }`,
+    `http-request auth realm ${quoted(service)} unless ${isLoggedIn} or { http_auth(${service}) } or { var(txn.login) -m found }`,
     'http-request sc-set-gpt0(1) 1',
   ];
 }
@@ -218,7 +218,7 @@ export function redirectSection(
   target: string,
 ): { readonly backend: string; readonly head: string; readonly text: string } {
   const backend = `${service}:redirect`;
-  const [head, text] = named(`backend ${backend}`, [
+  const [head, text] = namedSection(`backend ${backend}`, [
     `http-request redirect code 308 location http://${target}%[pathq] if { var(txn.plain) -m found }`,
     `http-request redirect code 308 location https://${target}%[pathq]`,
   ]);

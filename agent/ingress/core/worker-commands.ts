@@ -71,7 +71,7 @@ export function changedBackends(commands: readonly string[]): ReadonlySet<string
   return backends;
 }
 
-/** Returns the commands that remove servers without requests. HAProxy refuses those with open connections. */
+/** Returns the commands that delete disabled servers. HAProxy refuses to delete a server with open connections. */
 export function removalCommands({ servers }: Pick<WorkerState, 'servers'>): readonly string[] {
   return [...servers].flatMap(([backend, actual]) =>
     [...actual].flatMap(([name, { isOpen }]) => (isOpen ? [] : [`del server ${backend}/${name}`])),
@@ -79,7 +79,7 @@ export function removalCommands({ servers }: Pick<WorkerState, 'servers'>): read
 }
 
 /** Escapes the separators of commands and words. */
-function word(text: string): string {
+function escapeWord(text: string): string {
   return text.replaceAll(/[\\; ]/g, '\\$&');
 }
 
@@ -88,10 +88,10 @@ function mapCommands(file: MapFile, planned: MapContent, actual: MapContent): re
   const added = [...planned].flatMap(([key, value]) => {
     const before = actual.get(key);
     if (before === value) return [];
-    return [`${before === undefined ? 'add' : 'set'} map ${name} ${word(key)} ${word(value)}`];
+    return [`${before === undefined ? 'add' : 'set'} map ${name} ${escapeWord(key)} ${escapeWord(value)}`];
   });
   const removed = [...actual.keys()].filter((key) => !planned.has(key));
-  return [...added, ...removed.map((key) => `del map ${name} ${word(key)}`)];
+  return [...added, ...removed.map((key) => `del map ${name} ${escapeWord(key)}`)];
 }
 
 function certificateCommands({ certificates }: IngressPlan, actual: ReadonlySet<string>): readonly string[] {
@@ -114,8 +114,8 @@ function certificateCommands({ certificates }: IngressPlan, actual: ReadonlySet<
   ];
 }
 
-/** Less than a buffer of HAProxy, which must hold a whole request. */
-const LONGEST_REQUEST = 12_000;
+/** Smaller than an HAProxy buffer, which must hold a whole request. */
+const MAX_REQUEST_LENGTH = 12_000;
 
 /**
  * Returns the texts that send commands to a worker through the socket of its master, one for each connection. A command
@@ -123,17 +123,17 @@ const LONGEST_REQUEST = 12_000;
  */
 export function requestTexts(pid: number, commands: readonly string[]): readonly string[] {
   const texts: string[] = [];
-  let waiting = '';
-  const finish = (): void => {
-    if (waiting !== '') texts.push(`@!${pid}${waiting};quit\n`);
-    waiting = '';
+  let batch = '';
+  const flush = (): void => {
+    if (batch !== '') texts.push(`@!${pid}${batch};quit\n`);
+    batch = '';
   };
   for (const command of commands) {
     const hasPayload = command.includes('\n');
-    if (hasPayload || waiting.length + command.length > LONGEST_REQUEST) finish();
+    if (hasPayload || batch.length + command.length > MAX_REQUEST_LENGTH) flush();
     if (hasPayload) texts.push(`@!${pid} ${command}\nquit\n`);
-    else waiting += `;${command}`;
+    else batch += `;${command}`;
   }
-  finish();
+  flush();
   return texts;
 }

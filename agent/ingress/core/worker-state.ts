@@ -1,18 +1,16 @@
 import type { MapContent, MapFile, PlannedServer } from './ingress-plan.ts';
 
 export interface ActualServer extends PlannedServer {
-  /** False when it gets no requests. */
+  /** False if the server is disabled and gets no new requests. */
   readonly isOpen: boolean;
 }
 
 export type ActualServers = ReadonlyMap<string, ReadonlyMap<string, ActualServer>>;
 
-/** The current state of a worker process of HAProxy. */
 export interface WorkerState {
   /** By backend and name. */
   readonly servers: ActualServers;
   readonly maps: Readonly<Record<MapFile, MapContent>>;
-  /** The files of the certificates of web sites. */
   readonly certificates: ReadonlySet<string>;
 }
 

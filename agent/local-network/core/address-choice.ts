@@ -31,8 +31,8 @@ export interface ChosenAddress {
   readonly address6?: string;
 }
 
-/** Returns the gateway, by default the address after the `first` one, and the addresses that the user excluded. */
-function reserved(network: Network, first: number): ReadonlySet<number> {
+/** Returns the gateway (by default `first` + 1) and the addresses that the user has excluded. */
+function reservedAddresses(network: Network, first: number): ReadonlySet<number> {
   const { gateway, auxAddresses = {} } = network.spec;
   const named = [...Object.values(auxAddresses), ...(gateway === undefined ? [] : [gateway])];
   const addresses = named.flatMap((text) => parseAddress(text) ?? []);
@@ -52,7 +52,7 @@ function fixedAddress(network: Network, wanted: string, used: ReadonlyMap<string
   if (
     address === block.first ||
     address === blockLast(block) ||
-    reserved(network, block.first).has(address)
+    reservedAddresses(network, block.first).has(address)
   ) {
     throw new SkepError('INVALID_ARGUMENT', `the address ${wanted} of network ${name} is reserved`);
   }
@@ -67,23 +67,23 @@ function fixedAddress(network: Network, wanted: string, used: ReadonlyMap<string
   return address;
 }
 
-/** Returns the first free address after the last one given, so that freed addresses are not reused at once. */
-function freeAddress(network: Network, used: ReadonlyMap<string, string>, lastGiven: string): number {
+/** Returns the first free address after the last assigned one, so that a released address is not reused at once. */
+function freeAddress(network: Network, used: ReadonlyMap<string, string>, lastAssigned: string): number {
   const block = parseBlock(network.subnet);
   const range = parseBlock(network.spec.ipRange ?? '') ?? block;
   if (block === undefined || range === undefined) {
     throw new SkepError('INTERNAL', `network ${network.spec.name} has no subnet`);
   }
-  const kept = reserved(network, block.first);
+  const reserved = reservedAddresses(network, block.first);
   const size = blockLast(range) - range.first + 1;
-  const last = parseAddress(lastGiven);
+  const last = parseAddress(lastAssigned);
   const start = last !== undefined && blockContains(range, last) ? last + 1 - range.first : 0;
   // Only used and reserved addresses and both ends of the subnet are skipped, so more steps would find nothing.
-  const steps = Math.min(size, used.size + kept.size + 3);
+  const steps = Math.min(size, used.size + reserved.size + 3);
   for (let step = 0; step < steps; step++) {
     const address = range.first + ((start + step) % size);
     const isEnd = address === block.first || address === blockLast(block);
-    if (!isEnd && !kept.has(address) && !used.has(formatAddress(address))) return address;
+    if (!isEnd && !reserved.has(address) && !used.has(formatAddress(address))) return address;
   }
   const { name } = network.spec;
   throw new SkepError(
@@ -124,12 +124,12 @@ export function chooseAddress(
   network: Network,
   held: readonly HeldAddress[],
   wanted: WantedAddress,
-  lastGiven: string,
+  lastAssigned: string,
 ): ChosenAddress {
   const used = new Map(held.map(({ address, holder }) => [address, holder]));
   const value =
     wanted.address === undefined
-      ? freeAddress(network, used, lastGiven)
+      ? freeAddress(network, used, lastAssigned)
       : fixedAddress(network, wanted.address, used);
   const address = formatAddress(value);
   if (wanted.address6 !== undefined) {

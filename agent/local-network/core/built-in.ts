@@ -22,7 +22,7 @@ const DRIVERS: Readonly<Record<BuiltInName, NetworkDriver>> = {
   none: 'none',
 };
 
-/** Returns the built-in networks; `bridge` has the containers' address pool. */
+/** Returns the built-in networks; `localPool` is the subnet of `bridge`. */
 export function builtInNetworks(localPool: string): readonly Network[] {
   return BUILT_IN_NAMES.map((name) => ({
     kind: 'network' as const,

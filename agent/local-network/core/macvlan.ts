@@ -30,7 +30,7 @@ const MAX_VLAN = 4_094;
 const FIRST_VLAN_INDEX = 0x0800_0000;
 const VLAN_INDEX_SPAN = 0x0800_0000;
 
-/** Returns the index of Skep's VLAN device with this name, by which Skep recognizes it. */
+/** Derives the interface index of a VLAN device from its name. Skep recognizes its own devices by this index. */
 function vlanIndex(name: string): number {
   return FIRST_VLAN_INDEX + Number(fingerprint(`vlan ${name}`) % BigInt(VLAN_INDEX_SPAN));
 }
@@ -74,11 +74,11 @@ function parentOf(network: Network, links: readonly KernelLink[]): Parent {
   const existing = links.find((link) => link.name === name);
   if (existing !== undefined) return { index: existing.index, messages: [] };
   const dot = name.lastIndexOf('.');
-  const below = dot < 0 ? undefined : links.find((link) => link.name === name.slice(0, dot));
+  const baseLink = dot < 0 ? undefined : links.find((link) => link.name === name.slice(0, dot));
   const vlan = Number(name.slice(dot + 1));
-  if (below !== undefined && Number.isInteger(vlan) && vlan >= 1 && vlan <= MAX_VLAN) {
+  if (baseLink !== undefined && Number.isInteger(vlan) && vlan >= 1 && vlan <= MAX_VLAN) {
     const index = vlanIndex(name);
-    return { index, messages: [createVlan(name, below.index, vlan), setLinkUp(index, name)] };
+    return { index, messages: [createVlan(name, baseLink.index, vlan), setLinkUp(index, name)] };
   }
   throw new SkepError(
     'FAILED_PRECONDITION',
@@ -94,7 +94,7 @@ function gatewayOf({ spec, subnet }: Network): string {
   return [...octets.slice(0, 3), String(Number(octets[3] ?? 0) + 1)].join('.');
 }
 
-/** Throws FAILED_PRECONDITION without the parent device. */
+/** Returns a container's link to a macvlan network. Throws FAILED_PRECONDITION if the parent device is missing. */
 export function macvlanLink(
   network: Network,
   address: string,
@@ -118,7 +118,7 @@ export function macvlanLink(
   };
 }
 
-/** Returns the removal of a network's VLAN device if Skep created it and no other network uses it. */
+/** Returns the messages that delete a network's VLAN device, if Skep created it and no other network uses it. */
 export function removeVlan(
   network: Network,
   others: readonly Network[],

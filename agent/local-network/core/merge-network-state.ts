@@ -56,9 +56,9 @@ export function overlappedNetworks(
  */
 export function mergeNetworkState(networkState: NetworkState, part: LocalPart): NetworkState {
   const { nodeId, networks, containers, isContainerId } = part;
-  const own = networks.filter(({ spec }) => spec.driver === 'bridge');
-  const overlapped = new Set(overlappedNetworks(own, networkState).map(({ id }) => id));
-  const isOwn = (backend: BackendItem) => backend.nodeId === nodeId && isContainerId(backend.id);
+  const bridges = networks.filter(({ spec }) => spec.driver === 'bridge');
+  const overlapped = new Set(overlappedNetworks(bridges, networkState).map(({ id }) => id));
+  const isLocalContainer = (backend: BackendItem) => backend.nodeId === nodeId && isContainerId(backend.id);
   const backends = containers.map(
     ({ id, name, attachments, links, macAddress }): BackendItem => ({
       ...(links === undefined ? {} : { links }),
@@ -74,7 +74,7 @@ export function mergeNetworkState(networkState: NetworkState, part: LocalPart): 
   );
   return {
     ...networkState,
-    networks: [...networkState.networks, ...own.filter(({ id }) => !overlapped.has(id)).map(itemOf)],
-    backends: [...networkState.backends.filter((backend) => !isOwn(backend)), ...backends],
+    networks: [...networkState.networks, ...bridges.filter(({ id }) => !overlapped.has(id)).map(itemOf)],
+    backends: [...networkState.backends.filter((backend) => !isLocalContainer(backend)), ...backends],
   };
 }

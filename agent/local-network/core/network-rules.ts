@@ -52,13 +52,13 @@ export interface NetworkInputs {
   readonly hostRoutes: readonly HostRoute[];
 }
 
-interface Taken {
+interface TakenBlock {
   readonly block: AddressBlock;
   /** The network or route, for messages. */
   readonly owner: string;
 }
 
-function takenBlocks({ own, cluster, hostRoutes }: NetworkInputs): readonly Taken[] {
+function takenBlocks({ own, cluster, hostRoutes }: NetworkInputs): readonly TakenBlock[] {
   const all = [
     ...own.flatMap((network) =>
       subnetsOf(network).map((text) => ({ text, owner: `network ${network.spec.name}` })),
@@ -96,10 +96,10 @@ function requireFreeName(name: string, { own, cluster }: NetworkInputs): void {
   }
 }
 
-function freeSubnet(subject: string, taken: readonly Taken[]): string {
+function freeSubnet(subject: string, taken: readonly TakenBlock[]): string {
   for (const { from, count, prefixLength } of POOLS) {
     let { first } = blockContaining(parseAddress(from) ?? 0, prefixLength);
-    for (let place = 0; place < count; place++, first += 2 ** (32 - prefixLength)) {
+    for (let index = 0; index < count; index++, first += 2 ** (32 - prefixLength)) {
       const block = { first, prefixLength };
       if (!taken.some((other) => blocksOverlap(other.block, block))) return formatBlock(block);
     }
@@ -183,13 +183,13 @@ function subnet6(subject: string, spec: NetworkSpec, id: string, inputs: Network
 }
 
 function checkMacvlan(subject: string, spec: NetworkSpec): void {
-  const { parent, macvlan_mode: mode, ...others } = spec.options ?? {};
-  const [unknown] = Object.keys(others);
+  const { parent, macvlan_mode: mode, ...unknownOptions } = spec.options ?? {};
+  const [unknown] = Object.keys(unknownOptions);
   if (unknown !== undefined)
     throw invalid(subject, `unknown option ${unknown}`, `use ${MACVLAN_OPTIONS.join(', ')}`);
   if (parent === undefined) throw invalid(subject, 'the parent device is missing', 'add -o parent=eth0');
   if (!DEVICE_PATTERN.test(parent)) throw invalid(subject, `${quote(parent)} is not a valid device name`);
-  if (mode !== undefined && !MACVLAN_MODES.some((known) => known === mode)) {
+  if (mode !== undefined && !MACVLAN_MODES.some((candidate) => candidate === mode)) {
     throw invalid(subject, `unknown macvlan_mode ${quote(mode)}`, `use ${MACVLAN_MODES.join(', ')}`);
   }
   if (spec.subnet === undefined) {
@@ -250,7 +250,7 @@ function requireLocalName(name: string): void {
 export function planLocalNetwork(
   spec: NetworkSpec,
   inputs: NetworkInputs,
-  made: { readonly id: string; readonly nowMs: number },
+  creation: { readonly id: string; readonly nowMs: number },
 ): Network {
   requireLocalName(spec.name);
   const subject = `network ${quote(spec.name)}`;
@@ -259,11 +259,11 @@ export function planLocalNetwork(
   if (inputs.own.length >= MAX_LOCAL_NETWORKS) {
     throw new SkepError(
       'RESOURCE_EXHAUSTED',
-      `${subject}: this node has ${MAX_LOCAL_NETWORKS} local networks, the maximum`,
+      `${subject}: this node has reached its limit of ${MAX_LOCAL_NETWORKS} local networks`,
       { help: 'remove unused networks with skep network prune' },
     );
   }
-  const { id, nowMs } = made;
+  const { id, nowMs } = creation;
   const subnet = subnet4(subject, spec, inputs);
   const block6 = subnet6(subject, spec, id, inputs);
   return {

@@ -18,19 +18,19 @@ export interface LogSettings {
   readonly tag: string;
 }
 
-/** `own` has priority, with options of the node if both are the same driver. */
-export function effectiveLogDriver(own: LogDriver | undefined, nodeDriver: LogDriver): LogDriver {
-  if (own === undefined) return nodeDriver;
-  if (own.name !== nodeDriver.name) return own;
-  return { name: own.name, options: { ...nodeDriver.options, ...own.options } };
+/** Returns the container's log driver, or else the node's. If both are the same driver, their options are merged. */
+export function effectiveLogDriver(containerDriver: LogDriver | undefined, nodeDriver: LogDriver): LogDriver {
+  if (containerDriver === undefined) return nodeDriver;
+  if (containerDriver.name !== nodeDriver.name) return containerDriver;
+  return { name: containerDriver.name, options: { ...nodeDriver.options, ...containerDriver.options } };
 }
 
 /** Returns how a container's output is stored and forwarded. Throws INVALID_ARGUMENT for an unknown driver. */
 export function logSettings(
-  own: LogDriver | undefined,
+  containerDriver: LogDriver | undefined,
   nodeDriver: LogDriver = DEFAULT_LOG_DRIVER,
 ): LogSettings {
-  const { files, receiver, tag } = parseLogDriver('log', effectiveLogDriver(own, nodeDriver));
+  const { files, receiver, tag } = parseLogDriver('log', effectiveLogDriver(containerDriver, nodeDriver));
   if (files === null) return { log: { kind: 'none' }, receiver, tag };
   return { log: { kind: 'json-file', ...files }, receiver, tag };
 }

@@ -51,7 +51,7 @@ export interface Forwarder {
   stop(graceMs: number): void;
 }
 
-interface Run extends ForwarderDependencies {
+interface ForwarderRun extends ForwarderDependencies {
   readonly source: LogSource;
   state: ForwardState;
   savedText: string;
@@ -64,7 +64,7 @@ interface Run extends ForwarderDependencies {
   wake: () => void;
 }
 
-function pause(run: Run, delayMs: number): Promise<void> {
+function pause(run: ForwarderRun, delayMs: number): Promise<void> {
   return new Promise((resolve) => {
     const cancel = run.clock.schedule(delayMs, resolve);
     run.wake = () => {
@@ -74,7 +74,7 @@ function pause(run: Run, delayMs: number): Promise<void> {
   });
 }
 
-async function save(run: Run): Promise<void> {
+async function save(run: ForwarderRun): Promise<void> {
   run.savedAtMs = run.clock.nowMs();
   const text = JSON.stringify(run.state);
   if (text === run.savedText) return;
@@ -96,7 +96,7 @@ async function isAtMark(file: LogFile | undefined, { offset, mark }: Cursor): Pr
 }
 
 /** Returns the position to continue from, and counts missing data. */
-async function findStart(run: Run, files: readonly LogFile[]): Promise<LogPosition> {
+async function findStart(run: ForwarderRun, files: readonly LogFile[]): Promise<LogPosition> {
   const { cursor } = run.state;
   const index = files.findIndex(({ key }) => key === cursor?.file);
   const isValid = cursor !== null && (await isAtMark(files[index], cursor));
@@ -104,13 +104,13 @@ async function findStart(run: Run, files: readonly LogFile[]): Promise<LogPositi
   return isValid ? { index, offset: cursor.offset } : { index: 0, offset: 0 };
 }
 
-function noticeRecord(run: Run, text: string): LogRecord {
+function noticeRecord(run: ForwarderRun, text: string): LogRecord {
   const timestampMs = run.clock.nowMs();
   return { stream: 'stderr', timestampMs, time: new Date(timestampMs).toISOString(), text };
 }
 
 async function sendRecords(
-  run: Run,
+  run: ForwarderRun,
   connection: ReceiverConnection,
   records: readonly LogRecord[],
 ): Promise<void> {
@@ -121,7 +121,7 @@ async function sendRecords(
 }
 
 /** Tells the receiver and the node's own log that lines are missing. */
-async function reportLoss(run: Run, connection: ReceiverConnection): Promise<void> {
+async function reportLoss(run: ForwarderRun, connection: ReceiverConnection): Promise<void> {
   const { lostBytes } = run.state;
   const { containerId, receiver } = run.source;
   run.log('warn', 'Rotation removed lines of a log before they could be forwarded.', {
@@ -142,7 +142,7 @@ function cursorAfter(batch: LogBatch, reader: LogReader): Cursor {
 
 /** Marks batches as received, and saves the progress from time to time. */
 async function confirmReceived(
-  run: Run,
+  run: ForwarderRun,
   reader: LogReader,
   sent: readonly SentBatch[],
 ): Promise<readonly SentBatch[]> {
@@ -163,13 +163,13 @@ async function confirmReceived(
   return open;
 }
 
-function isOverdue(run: Run): boolean {
+function isOverdue(run: ForwarderRun): boolean {
   return run.stopAtMs !== null && run.clock.nowMs() >= run.stopAtMs;
 }
 
 /** Sends lines that do not end with a line feed. */
 async function sendUnfinished(
-  run: Run,
+  run: ForwarderRun,
   reader: LineReader,
   connection: ReceiverConnection,
   sent: readonly SentBatch[],
@@ -181,7 +181,7 @@ async function sendUnfinished(
 }
 
 /** Sends over one connection. Resolves when everything was sent, and rejects when the connection is lost. */
-async function sendAll(run: Run, reader: LineReader, connection: ReceiverConnection): Promise<void> {
+async function sendAll(run: ForwarderRun, reader: LineReader, connection: ReceiverConnection): Promise<void> {
   let sent: readonly SentBatch[] = [];
   if (run.state.lostBytes > 0) await reportLoss(run, connection);
   while (!isOverdue(run)) {
@@ -208,7 +208,7 @@ async function sendAll(run: Run, reader: LineReader, connection: ReceiverConnect
   }
 }
 
-function reportOutage(run: Run, thrown: unknown): void {
+function reportOutage(run: ForwarderRun, thrown: unknown): void {
   if (run.isDown) return;
   run.isDown = true;
   run.log('warn', 'Cannot forward a log; its lines are sent when the receiver is available again.', {
@@ -218,13 +218,13 @@ function reportOutage(run: Run, thrown: unknown): void {
   });
 }
 
-/** Runs one connection. Returns true when everything is done. */
-async function session(run: Run, files: readonly LogFile[]): Promise<boolean> {
+/** Connects to the receiver and sends the log. Returns true when finished, and false if the connection failed. */
+async function runConnection(run: ForwarderRun, files: readonly LogFile[]): Promise<boolean> {
   let reader: LineReader | null = null;
   try {
-    const place = await findStart(run, files);
+    const position = await findStart(run, files);
     run.connection = await connectReceiver(run.source.receiver, run.clock);
-    reader = await createLineReader(run.source.path, files, place);
+    reader = await createLineReader(run.source.path, files, position);
     await sendAll(run, reader, run.connection);
     return true;
   } catch (thrown) {
@@ -238,7 +238,7 @@ async function session(run: Run, files: readonly LogFile[]): Promise<boolean> {
   }
 }
 
-async function forward(run: Run): Promise<void> {
+async function forward(run: ForwarderRun): Promise<void> {
   run.state = parseState(await readFile(statePath(run.source.path), 'utf8').catch(() => ''));
   while (run.stopAtMs === null) {
     const live = run.source.isLive();
@@ -248,18 +248,18 @@ async function forward(run: Run): Promise<void> {
       await pause(run, PERIOD_MS);
       continue;
     }
-    if (await session(run, files)) return;
+    if (await runConnection(run, files)) return;
     run.retryMs = nextPauseMs(RETRIES, run.retryMs);
     if (run.stopAtMs === null) await pause(run, run.retryMs);
   }
 }
 
 /**
- * Sends a log to its receiver, each existing line at least once. After an outage it continues where it stopped, and
- * reports lines that rotation removed. It only reads files, so a slow receiver does not slow down containers.
+ * Sends a log to its receiver, each line at least once. After an outage, the forwarder resumes where it stopped and
+ * reports lines that rotation has removed. It only reads files, so a slow receiver does not slow containers down.
  */
 export function startForwarder(source: LogSource, dependencies: ForwarderDependencies): Forwarder {
-  const run: Run = {
+  const run: ForwarderRun = {
     ...dependencies,
     source,
     state: NOTHING_SENT,
@@ -315,10 +315,15 @@ function receiverName(receiver: LogReceiver): string {
   return `${transport.kind}://${transport.host}:${transport.port}`;
 }
 
-async function withTimeout<T>(clock: Clock, limitMs: number, what: string, action: Promise<T>): Promise<T> {
+async function withTimeout<T>(
+  clock: Clock,
+  limitMs: number,
+  problem: string,
+  action: Promise<T>,
+): Promise<T> {
   let cancel = (): void => undefined;
   const limit = new Promise<never>((_resolve, reject) => {
-    cancel = clock.schedule(limitMs, () => reject(unavailable(`${what} within ${limitMs} ms`)));
+    cancel = clock.schedule(limitMs, () => reject(unavailable(`${problem} within ${limitMs} ms`)));
   });
   try {
     return await Promise.race([action, limit]);
@@ -348,7 +353,7 @@ function streamTo(name: string, socket: Socket, clock: Clock): ReceiverConnectio
           else reject(unavailable(lost, error));
         });
       });
-      await withTimeout(clock, SEND_TIMEOUT_MS, `${name} accepts no data`, written);
+      await withTimeout(clock, SEND_TIMEOUT_MS, `${name} did not accept data`, written);
     },
     failure: () => failure,
     close: () => {
@@ -364,7 +369,7 @@ async function openStream(name: string, socket: Socket, clock: Clock): Promise<R
     socket.once('error', (error) => reject(unavailable(`cannot reach ${name}`, error)));
   });
   try {
-    await withTimeout(clock, CONNECT_TIMEOUT_MS, `${name} does not answer`, connected);
+    await withTimeout(clock, CONNECT_TIMEOUT_MS, `${name} did not answer`, connected);
   } catch (thrown) {
     socket.on('error', () => undefined);
     socket.destroy();
@@ -392,7 +397,7 @@ async function openDatagrams(
       socket.once('error', reject);
       socket.connect(port, host, () => resolve());
     });
-    await withTimeout(clock, CONNECT_TIMEOUT_MS, `${name} cannot be found`, connected);
+    await withTimeout(clock, CONNECT_TIMEOUT_MS, `${name} could not be resolved`, connected);
   } catch (thrown) {
     socket.close();
     throw unavailable(`cannot reach ${name}`, ensureError(thrown));

@@ -1,7 +1,7 @@
 import { type Forwarder, type ForwarderDependencies, type LogSource, startForwarder } from './forwarder.ts';
 
-/** How often the wanted logs are compared with the forwarded ones. */
-const COMPARE_PERIOD_MS = 1_000;
+/** How often forwarders are started and stopped to match the list of logs. */
+const RECONCILE_PERIOD_MS = 1_000;
 /** How long the last lines of a removed log may take to be sent. */
 const STOP_GRACE_MS = 5_000;
 
@@ -22,7 +22,7 @@ interface Entry {
 export function createLogForwarding(dependencies: ForwarderDependencies): LogForwarding {
   const providers = new Set<() => readonly LogSource[]>();
   const entries = new Map<string, Entry>();
-  const leaving = new Set<Promise<void>>();
+  const stopping = new Set<Promise<void>>();
   let cancel = (): void => undefined;
   let isClosed = false;
 
@@ -37,11 +37,11 @@ export function createLogForwarding(dependencies: ForwarderDependencies): LogFor
   function end({ source, forwarder }: Entry, graceMs: number): void {
     entries.delete(source.containerId);
     forwarder.stop(graceMs);
-    leaving.add(forwarder.done);
-    void forwarder.done.then(() => leaving.delete(forwarder.done));
+    stopping.add(forwarder.done);
+    void forwarder.done.then(() => stopping.delete(forwarder.done));
   }
 
-  function compare(): void {
+  function reconcile(): void {
     const wanted = new Map<string, LogSource>();
     for (const provider of providers) for (const source of provider()) wanted.set(source.containerId, source);
     for (const entry of [...entries.values()])
@@ -53,23 +53,23 @@ export function createLogForwarding(dependencies: ForwarderDependencies): LogFor
     }
   }
 
-  function compareRegularly(): void {
-    compare();
-    cancel = dependencies.clock.schedule(COMPARE_PERIOD_MS, compareRegularly);
+  function reconcilePeriodically(): void {
+    reconcile();
+    cancel = dependencies.clock.schedule(RECONCILE_PERIOD_MS, reconcilePeriodically);
   }
 
   return {
     addSources(sources) {
       providers.add(sources);
       cancel();
-      if (!isClosed) compareRegularly();
+      if (!isClosed) reconcilePeriodically();
       return () => providers.delete(sources);
     },
     close: async () => {
       isClosed = true;
       cancel();
       for (const entry of [...entries.values()]) end(entry, 0);
-      await Promise.all(leaving);
+      await Promise.all(stopping);
     },
   };
 }

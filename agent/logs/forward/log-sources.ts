@@ -16,7 +16,7 @@ export interface LoggedContainer {
 
 function sourceOf(container: LoggedContainer, nodeDriver: LogDriver): readonly LogSource[] {
   const { id, name, spec, path, isLive } = container;
-  // This runs every second for all containers, of which few have such a driver.
+  // Return early: this runs every second for every container, and few containers forward their logs.
   if (!forwardsLogs(effectiveLogDriver(spec.logDriver, nodeDriver).name)) return [];
   let settings: LogSettings;
   try {

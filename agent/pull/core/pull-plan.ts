@@ -14,12 +14,12 @@ export interface LayerPair {
 export function pairLayers(
   diffIds: readonly string[],
   blobs: readonly BlobDescriptor[],
-  what: string,
+  imageName: string,
 ): readonly LayerPair[] {
   if (diffIds.length !== blobs.length) {
     throw new SkepError(
       'INVALID_ARGUMENT',
-      `${what} has ${blobs.length} layers, but its configuration lists ${diffIds.length}`,
+      `${imageName} has ${blobs.length} layers, but its configuration lists ${diffIds.length}`,
     );
   }
   return blobs.map((blob, index) => ({ blob, diffId: diffIds[index] ?? '' }));

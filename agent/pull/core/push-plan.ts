@@ -14,7 +14,7 @@ import {
 import type { BlobDescriptor } from '../../../registry/registry-client.ts';
 import type { ImageDocuments, StoredLayer } from '../../image/image-exchange.ts';
 
-/** Blobs to check in the registry before the layer is compressed again. */
+/** The maximum number of blobs to look for in the registry before a layer is compressed again. */
 const MAX_CANDIDATES = 5;
 
 /** A blob that the registry may already have. */
@@ -55,7 +55,7 @@ export function originalManifest({ id, diffIds, manifests }: ImageDocuments): Or
   return null;
 }
 
-/** The best candidates come first: that of the image's manifest, then those of this repository, then others. */
+/** Returns the known blobs of a layer, best first: from the image's manifest, from this repository, then the rest. */
 export function candidatesOf(
   layer: StoredLayer,
   original: BlobDescriptor | undefined,
@@ -78,15 +78,15 @@ export function candidatesOf(
   return [...candidates.values()].slice(0, MAX_CANDIDATES);
 }
 
-/** Reports whether a layer is not pushed, because the manifest refers to the URLs of its owner. */
+/** Reports whether a layer is foreign: the manifest gives URLs for it, so it is not pushed. */
 export function isForeignLayer({ mediaType, urls }: BlobDescriptor): boolean {
   return layerKind(mediaType) === 'foreign' && urls !== undefined;
 }
 
 /**
- * If the registry has exactly the blobs of the original manifest, that one is pushed unchanged, so that the digest
- * stays the same. Otherwise a Docker schema 2 manifest is pushed, which all registries and engines support, or an OCI
- * manifest for zstd and uncompressed layers.
+ * Returns the manifest to push. If the registry has exactly the original blobs, this is the original manifest, so that
+ * the digest stays the same. Otherwise it is a Docker schema 2 manifest, which all registries and engines support, or
+ * an OCI manifest if there are zstd or uncompressed layers.
  */
 export function planManifest(
   config: BlobDescriptor,

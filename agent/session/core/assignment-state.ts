@@ -18,7 +18,7 @@ function keyOf({ kind, id }: AssignmentKey): string {
   return `${kind}/${id}`;
 }
 
-/** Null means that a message is missing: the stream must be reopened, which starts with a complete set. */
+/** Applies a message. Returns null if one was missed; the caller then reopens the stream to get a complete set. */
 export function applyAssignments(
   state: AssignmentState | null,
   message: AssignmentMessage,

@@ -80,7 +80,7 @@ export function adoptedHealth(check: HealthCheck, nowMs: number, phase: number):
  */
 export function afterProbe(health: Health, check: HealthCheck, probe: ProbeResult, nowMs: number): Health {
   if (probe.healthy) {
-    // Only the first pause is shorter, which moves the container to its own phase.
+    // Shorten only the first pause, by the container's phase, so that containers started together spread their checks.
     const share = health.status === 'starting' ? 1 - health.phase / 2 : 1;
     return {
       ...health,

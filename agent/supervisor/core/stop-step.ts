@@ -20,14 +20,14 @@ export type StopStep =
   | { readonly kind: 'kill' }
   | { readonly kind: 'wait'; readonly untilMs: number | null };
 
-/** The interval of further kills, because a process may hang in the kernel for a while. */
+/** How often the kill is repeated, because a process may hang in the kernel for a while. */
 export const KILL_AGAIN_AFTER_MS = 5_000;
 
 function killAt(dueMs: number, nowMs: number): StopStep {
   return nowMs < dueMs ? { kind: 'wait', untilMs: dueMs } : { kind: 'kill' };
 }
 
-/** The order is: stop signal, grace period, kills. */
+/** Returns the next step of a stop: send the stop signal, wait for the grace period, then kill repeatedly. */
 export function nextStopStep(stop: ContainerStop, nowMs: number): StopStep {
   const { signal, graceMs, signalledAtMs, killedAtMs } = stop;
   if (killedAtMs !== null) return killAt(killedAtMs + KILL_AGAIN_AFTER_MS, nowMs);
@@ -79,8 +79,8 @@ export const SIGNAL_TERM = 15;
 /** Parses `SIGTERM`, `term`, `15` or `RTMIN+3`. Throws INVALID_ARGUMENT for others. */
 export function parseSignal(text: string): number {
   const name = text.trim().toUpperCase().replace(/^SIG/, '');
-  const known = NUMBERS[name];
-  if (known !== undefined) return known;
+  const signalNumber = NUMBERS[name];
+  if (signalNumber !== undefined) return signalNumber;
   const realtime = /^RTM(IN|AX)([+-]\d{1,2})?$/.exec(name);
   let number = Number(name);
   if (realtime !== null) {

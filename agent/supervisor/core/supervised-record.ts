@@ -8,9 +8,8 @@ export interface SupervisedRecord extends DrivenRecord, ProbedRecord {
   container: ContainerState | undefined;
 }
 
-const nothing = () => undefined;
+const noop = () => undefined;
 
-/** Returns the supervisor's fields for a new record. */
 export function supervisionOf(container: ContainerState | undefined): SupervisedRecord {
   return {
     container,
@@ -19,7 +18,7 @@ export function supervisionOf(container: ContainerState | undefined): Supervised
     busy: false,
     hasChanged: false,
     retryDelayMs: 0,
-    cancelTimer: nothing,
-    cancelProbe: nothing,
+    cancelTimer: noop,
+    cancelProbe: noop,
   };
 }

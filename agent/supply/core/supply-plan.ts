@@ -5,12 +5,12 @@ import type { SupplyRequest } from '../image-supply.ts';
 /** One way to get an image. */
 export type SupplyStep =
   | { readonly kind: 'here'; readonly imageId: string }
-  /** From nodes with this image ID or digest; empty to search by name. */
+  /** From other nodes that have this image ID or digest. If `digest` is empty, they are searched by name. */
   | { readonly kind: 'nodes'; readonly digest: string; readonly name: string }
   | { readonly kind: 'registry'; readonly reference: string; readonly server: string };
 
 function nodesStep(digest: string, name: string, images: readonly Image[]): SupplyStep {
-  // A name that another image has on this node must not move to the new one.
+  // If another image on this node already has the name, do not move the name to the fetched image.
   const isTaken = images.some(({ references }) => references.includes(name));
   return { kind: 'nodes', digest, name: isTaken || isDigest(name) ? '' : name };
 }
@@ -40,7 +40,7 @@ export function nameToResolve(request: SupplyRequest, images: readonly Image[]):
   return images.some(({ localReferences }) => localReferences.includes(name)) ? undefined : name;
 }
 
-/** `newest` is the digest in the registry. Without it, the image on this node is used. */
+/** `newest` is the tag's current digest in the registry. If it is unknown, an image on this node is preferred. */
 function planUnpinned(
   name: string,
   images: readonly Image[],
@@ -56,9 +56,9 @@ function planUnpinned(
 }
 
 /**
- * Returns the ways to get an image, in order. `images` are those of this node, and `newest` is the digest of {@link
- * nameToResolve}. An image that was pinned by ID is never pulled, because a registry may have another image under
- * the same name. Throws INVALID_ARGUMENT for an invalid reference.
+ * Returns the ways to get an image, in order of preference. `images` are the images on this node, and `newest` is the
+ * digest that the name from {@link nameToResolve} resolved to. An image pinned by ID is never pulled, because a
+ * registry may have another image under the same name. Throws INVALID_ARGUMENT for an invalid reference.
  */
 export function planSupply(
   request: SupplyRequest,
@@ -68,8 +68,8 @@ export function planSupply(
   const { reference, policy } = request;
   const pinnedId = request.imageId ?? (isDigest(reference) ? reference : undefined);
   if (pinnedId !== undefined) {
-    const here = images.find(({ id }) => id === pinnedId);
-    if (here !== undefined) return [{ kind: 'here', imageId: here.id }];
+    const localImage = images.find(({ id }) => id === pinnedId);
+    if (localImage !== undefined) return [{ kind: 'here', imageId: localImage.id }];
     return [nodesStep(pinnedId, reference, images)];
   }
   const unpinned = unpinnedName(request);
@@ -77,7 +77,7 @@ export function planSupply(
   const parsed = parseReference(reference);
   const name = formatReference({ ...parsed, digest: null });
   if (parsed.digest === null || (policy === 'always' && parsed.tag !== null)) return [registryStep(name)];
-  const here = findByDigest(images, parsed.digest);
-  if (here !== undefined) return [{ kind: 'here', imageId: here.id }];
+  const localImage = findByDigest(images, parsed.digest);
+  if (localImage !== undefined) return [{ kind: 'here', imageId: localImage.id }];
   return [nodesStep(parsed.digest, parsed.tag === null ? '' : name, images), registryStep(reference)];
 }

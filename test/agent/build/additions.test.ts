@@ -89,7 +89,7 @@ describe('ADD of a remote file or repository', { skip: skipReason }, () => {
   it('checks --checksum, and uses the cache for the same checksum', async () => {
     const digest = createHash('sha256').update('a tool').digest('hex');
     const add = (sum: string) => node.build(`FROM box\nADD --checksum=sha256:${sum} ${FILES}/tool.txt /x\n`);
-    await assert.rejects(add('0'.repeat(64)), new RegExp(`has sha256:${digest}, expected sha256:000`));
+    await assert.rejects(add('0'.repeat(64)), new RegExp(`sha256:${digest}, expected sha256:000`));
     await add(digest);
     assert.ok((await add(digest)).steps.some((step) => step.startsWith('cached')));
     await assert.rejects(node.build(`FROM box\nADD ${FILES}/none /x\n`), /http.*does not exist/);

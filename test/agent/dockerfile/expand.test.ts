@@ -174,7 +174,7 @@ describe('the limits of variable expansion', () => {
       () => {
         for (let round = 0; round < 1_000; round++) expandWord(shared, word);
       },
-      { code: 'RESOURCE_EXHAUSTED', message: /texts of this stage exceed/ },
+      { code: 'RESOURCE_EXHAUSTED', message: /instructions of this stage exceed/ },
     );
   });
 

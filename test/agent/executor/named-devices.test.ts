@@ -65,8 +65,8 @@ describe('named devices', () => {
       /has no GPU: no file in \/etc\/cdi describes/,
     );
     assert.throws(() => chosen('other.com/nic=1'), /no file in \/etc\/cdi describes other.com\/nic/);
-    assert.throws(() => chosen('gpu=7'), /no device vendor.com\/gpu=7: available are 0, 1, all/);
-    assert.throws(() => chosen('gpus=3'), /has 2 devices vendor.com\/gpu, but 3 were requested/);
+    assert.throws(() => chosen('gpu=7'), /no device vendor.com\/gpu=7; available devices: 0, 1, all/);
+    assert.throws(() => chosen('gpus=3'), /has 2 devices of kind vendor.com\/gpu, but 3 were requested/);
     assert.throws(() => readDeviceFile('x.json', { kind: 'a/b' }), /x\.json describes no devices/);
   });
 

@@ -34,7 +34,7 @@ describe('a container on a node with SELinux or AppArmor', () => {
     const { requests, start } = keeper(false);
     await assert.rejects(
       startLabelled(LABELS, true, start),
-      refusal('FAILED_PRECONDITION', /earlier version, which cannot label files/),
+      refusal('FAILED_PRECONDITION', /too old to set SELinux labels/),
     );
     assert.deepEqual(requests, [LABELS]);
   });

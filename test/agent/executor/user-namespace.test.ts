@@ -171,7 +171,7 @@ describe('a container with mapped users', { skip: skipReason }, () => {
     await start('second', { ipcSharing: 'shareable' });
     await assert.rejects(
       start('both', { network: choice, ipcNamespace: { kind: 'container', id: 'second' } }),
-      /can have only one/,
+      /in different user namespaces/,
     );
     await node.end('giver', 'plain', 'second');
     assert.equal((await node.ended('guest')).exit?.signal, 9);

@@ -221,7 +221,7 @@ describe('networks of a node', { skip: skipReason }, () => {
     assert.match(node.inNetwork('ip neigh show 10.55.0.10'), new RegExp(macAddress));
     await assert.rejects(
       node.networks().connect({ network: 'red', container: 'm1', aliases: [] }),
-      /a macvlan device is only added at the start/,
+      /a macvlan device can be added only when a container starts/,
     );
   });
 

@@ -17,11 +17,11 @@ export interface FileSize {
 
 /** The progress of forwarding a log. It is stored on disk. */
 export interface ForwardState {
-  /** Everything before this position counts as received; null for nothing. */
+  /** Everything before this position counts as received; null if nothing has been received yet. */
   readonly cursor: Cursor | null;
   /** The files from the cursor on at the last check, oldest first. */
   readonly files: readonly FileSize[];
-  /** At least this many bytes were removed by rotation before they were sent, since the last report to the receiver. */
+  /** A lower bound on the unsent bytes that rotation has removed since the last loss report to the receiver. */
   readonly lostBytes: number;
 }
 
@@ -86,7 +86,7 @@ function isCursor(value: unknown): value is Cursor {
   return typeof file === 'string' && typeof mark === 'string' && Number.isSafeInteger(offset);
 }
 
-/** Reads the state from a file. An empty or damaged one starts again, so that lines are sent twice instead of lost. */
+/** Parses a saved state. If it is empty or damaged, forwarding starts over: lines are sent twice rather than lost. */
 export function parseState(text: string): ForwardState {
   try {
     const { cursor, files, lostBytes } = JSON.parse(text) as Partial<ForwardState>;
@@ -102,7 +102,6 @@ export function parseState(text: string): ForwardState {
   }
 }
 
-/** The container that sends messages. */
 interface MessageOrigin {
   readonly hostname: string;
   readonly tag: string;
@@ -116,8 +115,8 @@ const SHORT_ID_LENGTH = 12;
 const MAX_HOSTNAME_LENGTH = 255;
 const MAX_APP_NAME_LENGTH = 48;
 /**
- * With its header, a message fits into a datagram (65,507 bytes) and into the default limits of receivers such as
- * syslog-ng.
+ * Small enough that a message with its header fits in a datagram (65,507 bytes) and within the default limits of
+ * receivers such as syslog-ng.
  */
 const MAX_SYSLOG_TEXT_BYTES = 64_000;
 
@@ -149,7 +148,7 @@ function partsOf(text: string): readonly string[] {
   return parts;
 }
 
-/** Formats a line as RFC 5424 messages without framing. A long line has several, with the same header. */
+/** Formats a line as RFC 5424 messages without framing. A long line becomes several messages with the same header. */
 export function syslogMessages(
   record: LogRecord,
   facility: number,
