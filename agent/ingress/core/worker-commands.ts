@@ -40,19 +40,21 @@ function serverCommands(
     isOpen && !planned.has(name) ? [`set server ${backend}/${name} state maint`] : [],
   );
   const opened = [...planned].flatMap(([name, server]) =>
-    openCommands(`${backend}/${name}`, server, actual.get(name)),
+    openCommands(backend, name, server, actual.get(name)),
   );
   // New servers come first, so that the service always has a server.
   return [...opened, ...closed];
 }
 
 function openCommands(
-  name: string,
+  backend: string,
+  serverName: string,
   server: PlannedServer,
   actual: ActualServer | undefined,
 ): readonly string[] {
+  const name = `${backend}/${serverName}`;
   if (actual === undefined) {
-    return [`add server ${name} ${serverWords(name, server)}`, `set server ${name} state ready`];
+    return [`add server ${name} ${serverWords(backend, server)}`, `set server ${name} state ready`];
   }
   return [
     ...(actual.weight === server.weight ? [] : [`set server ${name} weight ${server.weight}`]),

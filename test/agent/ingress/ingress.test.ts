@@ -230,6 +230,10 @@ describe('the ingress of a node', { skip }, () => {
     const call = (...messages: readonly string[]) => host.callGrpc('rpc.example', certificate.pem, messages);
     assert.deepEqual(await call('one', 'two'), ['one', 'two', 'OK OK']);
     assert.deepEqual(await call('one', 'abort'), ['one', 'ABORTED as asked']);
+    // As in an update, the next task is added without a reload.
+    await host.serve('127.0.0.14', PORT, true);
+    await apply(stateOf({ rpc: { tasks: ['127.0.0.14'] } }, [certificate]));
+    assert.deepEqual(await call('three'), ['three', 'OK OK']);
   });
 
   it('holds a request until the first task of the service is ready', async () => {
