@@ -10,9 +10,6 @@ import { effectiveLogDriver } from './core/log-settings.ts';
 import type { LogRecord } from './log-files.ts';
 import { readLog } from './read-log.ts';
 
-/** The maximum number of concurrent subscriptions; further ones are ignored. */
-const MAX_SUBSCRIPTIONS = 64;
-
 export interface LogPublisherDependencies {
   readonly nodeId: string;
   readonly tasks: () => readonly Task[];
@@ -66,6 +63,10 @@ async function* publishRequests(
   yield { subscriptionId, lines: [], done: true };
 }
 
+/**
+ * Answers the log requests of the leader. The leader limits the number of requests, but a request that follows a
+ * service has a subscription for each group of tasks that started since.
+ */
 export async function publishLogs(
   client: Client,
   sessionId: string,
@@ -79,7 +80,7 @@ export async function publishLogs(
   signal.addEventListener('abort', endAll, { once: true });
   for await (const subscription of client.listen({ sessionId }, { signal })) {
     open.get(subscription.id)?.abort();
-    if (subscription.close || open.size >= MAX_SUBSCRIPTIONS) {
+    if (subscription.close) {
       open.delete(subscription.id);
       continue;
     }
