@@ -202,7 +202,7 @@ function idOf(text: string, table: string, kind: 'user' | 'group'): number {
   const number = numberOf(text) ?? numberOf(rowsOf(table).find(([name]) => name === text)?.[2] ?? '');
   if (number !== null) return number;
   throw new SkepError('INVALID_ARGUMENT', `the image has no ${kind} ${JSON.stringify(text)}`, {
-    help: `use a number, or add the ${kind} in an earlier instruction`,
+    help: `use a numeric ID, or create the ${kind} in the image first`,
   });
 }
 
