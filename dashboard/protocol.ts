@@ -37,7 +37,7 @@ export interface NodeRow {
 
 export interface ServiceRow {
   readonly id: string;
-  /** The version of the stored service. Calls that change it name this version. */
+  /** The version of the stored service. Update calls must pass this version. */
   readonly version: number;
   readonly name: string;
   /** Empty without a stack. */
@@ -60,12 +60,12 @@ export interface ServiceRow {
   readonly files: readonly string[];
   /** Names of its volumes. */
   readonly volumes: readonly string[];
-  /** Why the service has its number of replicas, and since when; only if it scales itself. */
+  /** Why the service has its number of replicas, and since when; only with autoscaling. */
   readonly scaling?: { readonly text: string; readonly changedAtMs: number };
   readonly update?: { readonly state: string; readonly message: string; readonly startedAtMs: number };
   /** Only for services that run at certain times. */
   readonly schedule?: {
-    /** With the time zone, unless that is UTC. */
+    /** The schedule as text, with the time zone unless it is UTC. */
     readonly times: string;
     /** Absent while suspended. */
     readonly nextAtMs?: number;
@@ -139,7 +139,7 @@ export type ServerMessage =
       readonly kind: 'changes';
       /** New and changed rows. */
       readonly put: Partial<Tables>;
-      /** Ids. */
+      /** The IDs of removed rows. */
       readonly gone: Partial<Readonly<Record<TableName, readonly string[]>>>;
     }
   | { readonly kind: 'answer'; readonly call: number; readonly value: unknown }
@@ -169,7 +169,7 @@ export type ClientMessage =
 /**
  * The methods that the page can call, with the lowest role that may call them. `inspect`, `stats` and `exec` work for
  * tasks on any node. Methods that name a node are answered by that node. `planChange` needs an operator, because it may
- * contact any registry, and so does `getFile`, because it returns the content of configs.
+ * contact any registry. `getFile` needs an operator because it returns the content of configs.
  */
 export const CALLS = {
   getService: 'viewer',

@@ -9,10 +9,10 @@ import type { Query } from './query.ts';
 import type { ExecTable } from './server/exec-table.ts';
 import type { FirstStreams } from './server/first-streams.ts';
 
-/** The node's API on its socket. */
+/** The handlers of the API that the node serves on its local socket. */
 type NodeHandlers = { readonly [Name in keyof NodeServices]: Handlers<NodeServices[Name]> };
 
-/** In-process calls, without encoding. */
+/** The node as the endpoints see it. Calls stay in the process and are not serialized. */
 export interface NodeCalls extends NodeHandlers {
   readonly taskOf: (taskId: string) => Task | undefined;
   /** Returns an image's data in a registry. Throws NOT_FOUND, UNAUTHENTICATED, UNAVAILABLE. */
@@ -24,7 +24,7 @@ export interface NodeCalls extends NodeHandlers {
   /** Returns the ID of a local image; undefined when it came from a registry or does not exist. */
   readonly localImageId: (reference: string) => string | undefined;
   readonly registries: RegistryRules;
-  /** Measures the size of a volume, which reads all of it. */
+  /** Measures the size of a volume by walking all its files. */
   readonly volumeBytes: (name: string) => Promise<number>;
   readonly buildCache: () => readonly CachedStep[];
   /** State for operations that clients split into several requests. */
@@ -49,7 +49,7 @@ export interface ImageDistribution {
 
 export interface RegistryRules {
   readonly mirrors: readonly string[];
-  /** Hosts and networks. */
+  /** Registries that do not need verified TLS, as host names or CIDR ranges. */
   readonly insecure: readonly string[];
 }
 
@@ -82,7 +82,7 @@ export type Answer =
   | { readonly kind: 'json'; readonly value: unknown; readonly status?: number; readonly headers?: Headers }
   | { readonly kind: 'text'; readonly text: string; readonly headers?: Headers }
   | { readonly kind: 'empty'; readonly status: number; readonly headers?: Headers }
-  /** A stream. The head is sent at once or with the first part; earlier failures have their own status. */
+  /** A stream. `head` says when the HTTP headers are sent. Only an error before then sets the HTTP status. */
   | {
       readonly kind: 'stream';
       readonly contentType: string;
@@ -99,7 +99,7 @@ export type Answer =
       readonly talk: (input: AsyncIterable<Uint8Array>) => AsyncIterable<Uint8Array>;
     };
 
-/** Answers a request with calls to the node, without rules of its own. */
+/** Answers a request by calling the node. The rules are enforced by the node, not here. */
 export type Endpoint = (request: DockerRequest, node: NodeCalls) => Promise<Answer>;
 
 export interface Route {
@@ -113,7 +113,7 @@ export interface Route {
   readonly statuses?: Readonly<Partial<Record<ErrorCode, number>>>;
 }
 
-/** An endpoint of Docker that returns 501. */
+/** A Docker endpoint that Skep does not support. Requests for it get status 501. */
 export interface MissingRoute {
   readonly method: Route['method'];
   readonly path: string;
@@ -121,14 +121,14 @@ export interface MissingRoute {
   readonly instead: string;
 }
 
-/** Running builds by the client's name for them. */
+/** The running builds, keyed by the build ID that the client chose. */
 interface BuildTable {
   /** Returns a signal that aborts with the caller or when the build is canceled; `done` removes the build. */
   add(name: string, caller: AbortSignal): { readonly signal: AbortSignal; done(): void };
   cancel(name: string): void;
 }
 
-/** Docker's clients cancel a build with another request. */
+/** Docker clients cancel a build with a separate request, so running builds are tracked. */
 export function createBuildTable(): BuildTable {
   const builds = new Set<{ readonly name: string; readonly cancelled: AbortController }>();
   return {
@@ -146,13 +146,13 @@ export function createBuildTable(): BuildTable {
   };
 }
 
-/** The maximum number of remembered containers, oldest removed first. */
+/** The maximum number of stored terminal sizes. The oldest is evicted first. */
 const MAX_SIZES = 4_096;
 
-/** Terminal sizes given when a container is created, for its first stream. */
+/** Holds the terminal size from the request that created a container until the first client attaches. */
 interface FirstSizes {
   add(containerId: string, size: TerminalSize): void;
-  /** Returns the size once; undefined without one. */
+  /** Removes and returns the size; undefined if none is stored. */
   take(containerId: string): TerminalSize | undefined;
 }
 

@@ -4,16 +4,16 @@ import { isObject } from './json/fields.ts';
 import { parseJson } from './json/json-text.ts';
 
 export interface Filters {
-  /** Returns an empty list without the filter. */
+  /** Returns the values of a filter; an empty list if the filter is not set. */
   values(name: string): readonly string[];
-  /** Returns a boolean filter; undefined without it. Throws INVALID_ARGUMENT for other values. */
+  /** Returns a boolean filter; undefined if it is not set. Throws INVALID_ARGUMENT for other values. */
   flag(name: string): boolean | undefined;
 }
 
 const YES: ReadonlySet<string> = new Set(['1', 'true']);
 const NO: ReadonlySet<string> = new Set(['0', 'false']);
 
-/** Accepts `["a", "b"]`, or `{"a": true, "b": true}` from old clients. */
+/** Accepts both forms that clients send: `["a", "b"]` and `{"a": true, "b": true}`. */
 function valuesOf(name: string, value: unknown): readonly string[] {
   if (Array.isArray(value) && value.every((item) => typeof item === 'string')) return value;
   if (isObject(value) && Object.values(value).every((item) => typeof item === 'boolean'))
@@ -21,7 +21,7 @@ function valuesOf(name: string, value: unknown): readonly string[] {
   throw invalidArgument(`the filter ${name} must be a list of strings`);
 }
 
-/** Returns the node's tests for `label` and `label!`: `key!=value` matches objects without that label. */
+/** Converts the `label` and `label!` filters to the node's syntax, where `key!=value` excludes that label. */
 export function labelTests(filters: Filters): readonly string[] {
   return [...filters.values('label'), ...filters.values('label!').map(negatedLabelTest)];
 }

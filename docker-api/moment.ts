@@ -11,7 +11,7 @@ export function parseTime(name: string, text: string, nowMs: number): number | u
   });
 }
 
-/** Returns the earliest time of a filter `until`; undefined without it. Throws INVALID_ARGUMENT. */
+/** Returns the earliest value of the `until` filter; undefined if it is not set. Throws INVALID_ARGUMENT. */
 export function untilOf(texts: readonly string[], nowMs: number): number | undefined {
   const moments = texts.map((text) => parseTime('until', text, nowMs) ?? 0);
   return moments.length === 0 ? undefined : Math.min(...moments);

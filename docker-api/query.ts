@@ -7,7 +7,7 @@ export interface Query {
   text(name: string): string;
   texts(name: string): readonly string[];
   has(name: string): boolean;
-  /** Everything except a few words is true, as in Docker. */
+  /** As in Docker, every value is true except an empty one, `0`, `no`, `false` and `none`. */
   flag(name: string): boolean;
   /** Returns undefined when absent or empty. Throws INVALID_ARGUMENT unless it is an integer. */
   number(name: string): number | undefined;

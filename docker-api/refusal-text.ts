@@ -1,12 +1,12 @@
 import { describeError, type ErrorCode } from '../lib/errors.ts';
 
-/** Clients compare these words exactly. */
+/** Clients match these messages exactly, including Docker's capital N. */
 const DOCKER_WORDS = /^no such (container|image)\b/;
 /** Commands that exist in both Skep and Docker. */
 const SHARED_COMMANDS =
   /\bskep (?=(?:ps|start|unpause|login|(?:container|network|volume|image) (?:ls|prune|rm)|network create|service (?:update|rm|ls)|swarm (?:init|join))\b)/g;
 
-/** Returns an error with its hint, with Docker's commands. */
+/** Formats an error and its hint for Docker clients, replacing `skep` commands with their `docker` equivalents. */
 export function refusalText(thrown: unknown): string {
   return describeError(thrown).replace(DOCKER_WORDS, 'No such $1').replace(SHARED_COMMANDS, 'docker ');
 }

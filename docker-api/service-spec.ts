@@ -21,7 +21,7 @@ import { healthJson } from './json/health-json.ts';
 
 type Json = Readonly<Record<string, unknown>>;
 
-/** Always a number: the command line also writes specifications with encoders without bigints. */
+/** Never returns a bigint, because the CLI also passes specifications to encoders that do not support bigints. */
 function nanoseconds(durationMs: number): number {
   return Math.round(durationMs * NANOSECONDS_PER_MS);
 }
@@ -71,7 +71,7 @@ function appArmorJson({ apparmorProfile }: ContainerSpec): Json {
   return apparmorProfile === UNCONFINED ? { AppArmor: { Mode: 'disabled' } } : {};
 }
 
-/** Docker has no field for the file type. */
+/** Omits the SELinux file type, for which Docker has no field. */
 function selinuxJson({ selinux }: ContainerSpec): Json | null {
   if (selinux === undefined) return null;
   const { disabled = false, user = '', role = '', type = '', level = '' } = selinux;

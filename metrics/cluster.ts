@@ -15,7 +15,7 @@ export interface ServiceTally {
   readonly ready: number;
   /** Restarts that led to the current tasks. */
   readonly restarts: number;
-  /** Successive early failures, in the slot with the most. */
+  /** Consecutive failures soon after the start; the maximum over all slots. */
   readonly quickFailures: number;
   readonly outOfMemory: number;
   /** Empty before the first update. */
@@ -153,7 +153,7 @@ export const CLUSTER_DEFINITIONS = [
   ...[TASKS, SCHEDULING, STARTING, CERTIFICATE_EXPIRY, CERTIFICATE_FAILURES, OBJECTS],
 ];
 
-/** Counts the tasks of a service; `wanted` is the desired number of `service ls`. */
+/** Counts the tasks of a service; `wanted` is the desired count that `service ls` shows. */
 export function tallyService(
   { spec, updateStatus }: Service,
   tasks: readonly Task[],

@@ -1,9 +1,9 @@
 import { each, type Family, type FamilyDefinition } from './family.ts';
 
-/** The resource usage of a running container, from its control group and link. */
+/** The resource usage of a running container, from its control group and network interface. */
 export interface ContainerFacts {
   readonly name: string;
-  /** Empty for a standalone container; so is `task`. */
+  /** `service` and `task` are empty for a standalone container. */
   readonly service: string;
   readonly task: string;
   readonly cpuTimeMs: number;

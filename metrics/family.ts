@@ -18,7 +18,7 @@ export interface FamilyDefinition {
 }
 
 export interface Sample {
-  /** Values in the order of the definition. An empty value equals a missing label. */
+  /** Label values, in the order of the definition's labels. An empty value omits the label. */
   readonly labels: readonly string[];
   readonly value: number | Distribution;
 }

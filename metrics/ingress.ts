@@ -4,7 +4,7 @@ import { each, type Family, type FamilyDefinition, type Sample } from './family.
 export interface IngressFacts {
   /** Empty for requests that belong to no service. */
   readonly service: string;
-  /** By class: `2xx`. */
+  /** Response counts by status class, such as `2xx`. */
   readonly statuses: ReadonlyMap<string, number>;
   readonly errors: ReadonlyMap<string, number>;
   readonly responseSeconds: Distribution;

@@ -4,7 +4,7 @@ import { each, type Family, type FamilyDefinition, single } from './family.ts';
 export interface NodeFacts {
   readonly version: string;
   readonly hostname: string;
-  /** Empty outside a swarm, like the role and the expiry. */
+  /** Outside a swarm, the node ID and the role are empty, and the certificate expiry is undefined. */
   readonly nodeId: string;
   readonly role: string;
   readonly certificateExpiresAtMs: number | undefined;

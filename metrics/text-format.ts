@@ -44,17 +44,17 @@ function distributionText(
 ): string {
   const { bounds, counts, sum } = distribution;
   let text = '';
-  let soFar = 0;
+  let cumulative = 0;
   for (const [index, count] of counts.entries()) {
-    soFar += count;
+    cumulative += count;
     const bound = boundText(bounds[index] ?? Number.POSITIVE_INFINITY);
-    text += `${name}_bucket${labelsText(labels, values, bound)} ${soFar}\n`;
+    text += `${name}_bucket${labelsText(labels, values, bound)} ${cumulative}\n`;
   }
-  const own = labelsText(labels, values);
-  return `${text}${name}_count${own} ${soFar}\n${name}_sum${own} ${numberText(sum)}\n`;
+  const labelText = labelsText(labels, values);
+  return `${text}${name}_count${labelText} ${cumulative}\n${name}_sum${labelText} ${numberText(sum)}\n`;
 }
 
-/** The samples of a histogram have more suffixes. */
+/** Returns the name of a family's samples. Histogram samples add `_bucket`, `_count` or `_sum` to it. */
 export function sampleNameOf({ name, type }: FamilyDefinition): string {
   if (type === 'counter') return `${name}_total`;
   return type === 'info' ? `${name}_info` : name;
@@ -73,7 +73,7 @@ function headText(definition: FamilyDefinition, format: TextFormat): string {
 }
 
 /** Returns a function that formats labels and reuses the text, because successive families have the same labels. */
-function createLabelling(): (names: readonly string[], values: readonly string[]) => string {
+function createLabelFormatter(): (names: readonly string[], values: readonly string[]) => string {
   let current: readonly string[] = [];
   const texts = new Map<readonly string[], string>();
   return (names, values) => {
@@ -91,7 +91,7 @@ function createLabelling(): (names: readonly string[], values: readonly string[]
 function familyText(
   { definition, samples }: Family,
   format: TextFormat,
-  labelling: ReturnType<typeof createLabelling>,
+  formatLabels: ReturnType<typeof createLabelFormatter>,
 ): string {
   if (samples.length === 0) return '';
   const sampleName = sampleNameOf(definition);
@@ -99,7 +99,7 @@ function familyText(
   for (const { labels, value } of samples) {
     text +=
       typeof value === 'number'
-        ? `${sampleName}${labelling(definition.labels, labels)} ${numberText(value)}\n`
+        ? `${sampleName}${formatLabels(definition.labels, labels)} ${numberText(value)}\n`
         : distributionText(definition, labels, value);
   }
   return text;
@@ -107,8 +107,8 @@ function familyText(
 
 /** Returns the text of a scrape, one piece for each family with samples. */
 export function* metricsPieces(families: readonly Family[], format: TextFormat): Generator<string> {
-  const labelling = createLabelling();
-  for (const family of families) yield familyText(family, format, labelling);
+  const formatLabels = createLabelFormatter();
+  for (const family of families) yield familyText(family, format, formatLabels);
   if (format === 'openmetrics') yield '# EOF\n';
 }
 

@@ -41,7 +41,7 @@ fingerprints() {
 
 sign() { gpg --batch --yes --local-user "$key" --armor "$@"; }
 
-# Runs before the packages are built, which takes minutes.
+# The URL and the key are checked before the build, which takes minutes.
 choose_url() {
   if [ -z "$url" ] && [ -e "$folder/install.sh" ]; then
     # shellcheck disable=SC2016
@@ -86,7 +86,7 @@ build_packages() {
   mv "$work"/skep* "$folder/"
 }
 
-# The newest version is the first, which install.sh relies on.
+# Lists the newest version first, which install.sh relies on.
 write_checksums() {
   (cd "$folder" && find . -maxdepth 1 -type f \( -name 'skep_*.deb' -o -name 'skep_*.tar.gz' -o -name 'skep-*.tgz' \) -printf '%f\n' |
     LC_ALL=C sort -t _ -k 2,2Vr -k 1,1Vr | xargs -r sha256sum) >"$work/SHA256SUMS"
@@ -128,12 +128,12 @@ report() {
     echo "    curl -fsSL URL/install.sh | SKEP_PACKAGES_URL=URL sh"
     echo "package: with --url URL, install.sh contains the address"
   fi
-  [ -n "$key" ] || echo "package: the packages are not signed, so there is no apt repository: --key KEY signs them with a key of gpg"
+  [ -n "$key" ] || echo "package: the packages are not signed, so there is no apt repository: --key KEY signs them with a gpg key"
 }
 
 choose_url
 choose_key
-# In the same file system, so that each file is replaced atomically.
+# The work folder is on the same file system, so that each file is replaced atomically.
 work=$folder/.new.$$
 # Remove the folders of runs that were killed.
 for left in "$folder"/.new.*; do [ -e "/proc/${left##*.}" ] || rm -rf "$left"; done

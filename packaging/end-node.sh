@@ -1,8 +1,8 @@
 #!/bin/sh
 # usage: end-node.sh [CONTROL-GROUP [RUN-FOLDER]]
-# Stops the keeper and all containers, which continue without the daemon on purpose, and removes their networks from the
-# kernel. Runs when Skep is removed from the machine, or when its node is reset. Prints a line for each removed object,
-# and exits with 1 when processes are still running. Keeps all data.
+# Stops the keeper and all containers, which by design outlive the daemon, and removes their networks from the kernel.
+# Runs when Skep is removed from the machine, or when its node is reset. Prints a line for each removed object, and
+# exits with 1 when processes are still running. Keeps all data.
 set -u
 left=0
 group=${1:-/skep}
@@ -51,7 +51,7 @@ end_keeper() {
   fi
 }
 
-# Stops HAProxy. The daemon usually does this with its containers, unless it was no longer running.
+# Stops HAProxy. The daemon normally does this when it stops the containers, but it may not have been running.
 end_web_server() {
   servers=$(find_processes "-S $run/web/master.sock,")
   [ -z "$servers" ] && return

@@ -39,7 +39,7 @@ run_apt() {
   apt-get -q -o Dir::Etc::sourcelist="$work/sources.list" -o Dir::Etc::sourceparts=/dev/null \
     -o Dir::State::lists="$work/lists" -o Dir::Cache="$work" -o APT::Architectures::=amd64 -o APT::Architectures::=arm64 \
     -o APT::Sandbox::User=root -o Acquire::Languages=none "$@" >"$work/log" 2>&1 ||
-    { tail -n 20 "$work/log" >&2; echo "package: apt-get could not do this: $*" >&2; exit 1; }
+    { tail -n 20 "$work/log" >&2; echo "package: apt-get $* failed" >&2; exit 1; }
 }
 
 update_lists() {

@@ -32,7 +32,7 @@ main() {
   }
 
   # usage: fetch_newest ENDING
-  # Downloads the newest package with this ending as $name, unless Skep is as new.
+  # Downloads the newest package with this ending and sets $name. Exits if the installed version is up to date.
   fetch_newest() {
     fetch SHA256SUMS
     # The newest package is first in the list.
@@ -73,7 +73,7 @@ main() {
     printf '%s\n' 'Types: deb' "URIs: $url" 'Suites: stable' 'Components: main' "Architectures: $architecture" "Signed-By: $1"
   }
 
-  # The new source is tried before it replaces the old one: a wrong one would also stop other updates.
+  # Tests the new apt source before it replaces the old one, because a broken source would block all updates.
   add_source() {
     echo "$key" >"$work/skep.asc"
     describe_source "$work/skep.asc" >"$work/skep.sources"
@@ -89,12 +89,12 @@ main() {
   # usage: install_with_apt skep|FILE
   install_with_apt() {
     set -- install "$1"
-    # The lists of other packages are missing on a new server, or are too old.
+    # The package lists may be missing, as on a new server, or out of date.
     if ! apt --download-only "$@" && ! { update_lists && apt --download-only "$@"; }; then
       set -- --no-install-recommends "$@"
       apt --download-only "$@" ||
         fail_with_log "apt cannot install Skep, for the reason above: it needs Debian 12, Ubuntu 22.04 or newer"
-      echo "This server cannot download the packages that Skep recommends. Domains need one of them, haproxy."
+      echo "This server cannot download the packages that Skep recommends. To serve domains, install haproxy later."
     fi
     apt "$@" || fail_with_log "apt could not install Skep: solve the problem above, then run this again"
   }

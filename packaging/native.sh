@@ -24,7 +24,7 @@ if [ "$architecture" = arm64 ]; then
   libraries=$fetched/arm64-libraries/usr
   options="$options -isystem $libraries/include -isystem $libraries/include/$machine-linux-gnu -L$libraries/lib/$machine-linux-gnu"
 fi
-# The keeper of this machine's build is already static.
+# The keeper from the regular amd64 build is already static.
 if [ "$architecture" = amd64 ]; then
   cp build/skep-keeper "$output/skep-keeper.$$"
   mv "$output/skep-keeper.$$" "$output/skep-keeper"

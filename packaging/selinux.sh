@@ -10,7 +10,7 @@ type=$(sed -n 's/^SELINUXTYPE=//p' /etc/selinux/config)
 # The policies of other distributions have different names and rules.
 [ "$type" = default ] && [ -d /var/lib/selinux/default ] || exit 0
 
-# Versions before 3.4 print no checksums, so the module is always loaded again.
+# semodule before 3.4 prints no checksums, so with those versions the module is always reloaded.
 list_modules() { semodule --store=default --list-modules=full "$@" 2>/dev/null; }
 
 label() {
@@ -22,13 +22,13 @@ label() {
 case ${1:-} in
 load)
   if list_modules --checksum | grep -q "^400 skep .*$(sha256sum <"$module" | cut -d ' ' -f 1)"; then exit 0; fi
-  echo "skep: adding its containers to the SELinux policy"
+  echo "skep: adding the container module to the SELinux policy"
   semodule --store=default --priority=400 --install="$module"
   label
   ;;
 unload)
   list_modules | grep -q '^400 skep ' || exit 0
-  echo "skep: taking its containers out of the SELinux policy"
+  echo "skep: removing the container module from the SELinux policy"
   semodule --store=default --priority=400 --remove=skep
   label
   ;;

@@ -15,7 +15,7 @@ export interface NewFileOptions {
 }
 
 export interface ReplaceOptions extends NewFileOptions {
-  /** The temporary file on the same file system; absent = `FILE.new`. Only one writer at a time. */
+  /** The temporary file, on the same file system; default `FILE.new`. Two writers must not use it at once. */
   readonly temporary?: string;
 }
 
@@ -42,7 +42,7 @@ function partsOf(content: FileContent): readonly Uint8Array[] {
   return content instanceof Uint8Array ? [content] : content;
 }
 
-/** Creates a new file. Its content is on disk afterwards, its name only after a sync of the folder. */
+/** Creates a file and syncs its content. The directory entry is only durable after `syncFolder`. */
 export async function writeNewFile(
   file: string,
   content: FileContent,
@@ -124,15 +124,15 @@ export function recordPath(folder: string, id: string): string {
   return join(folder, `${id}.json`);
 }
 
-/** Reads a record; calls `unreadable` and returns null when that fails. */
+/** Reads a record; calls `onUnreadable` and returns null when that fails. */
 export async function readRecord<Stored>(
   path: string,
-  unreadable: (path: string, thrown: unknown) => unknown,
+  onUnreadable: (path: string, thrown: unknown) => unknown,
 ): Promise<Stored | null> {
   try {
     return JSON.parse(await readFile(path, 'utf8')) as Stored;
   } catch (thrown) {
-    await unreadable(path, thrown);
+    await onUnreadable(path, thrown);
     return null;
   }
 }
@@ -150,14 +150,14 @@ export async function readRecords<Stored>(
   return found;
 }
 
-/** Reads the JSON records in a folder, which is created if necessary. Removes incomplete files of a crash. */
+/** Reads the JSON records in a folder, which is created if necessary. Removes temporary files left by a crash. */
 export async function readRecordFolder<Stored>(
   folder: string,
-  unreadable: (path: string, thrown: unknown) => unknown,
+  onUnreadable: (path: string, thrown: unknown) => unknown,
 ): Promise<readonly Stored[]> {
   await mkdir(folder, { recursive: true, mode: 0o700 });
   const names = await readdir(folder);
   for (const name of names) if (name.endsWith('.new')) await rm(join(folder, name));
   const records = names.filter((name) => name.endsWith('.json'));
-  return readRecords(records, (name) => readRecord<Stored>(join(folder, name), unreadable));
+  return readRecords(records, (name) => readRecord<Stored>(join(folder, name), onUnreadable));
 }

@@ -3,10 +3,10 @@ import { type ProgramEnd, type ProgramOptions, runToEnd } from './run-program.ts
 
 const TIMEOUT_MS = 5 * 60_000;
 
-/** Runs the system's git to its end, successful or not. Throws FAILED_PRECONDITION when it is not installed. */
-export async function askGit(words: readonly string[], options: ProgramOptions = {}): Promise<ProgramEnd> {
+/** Runs git and returns the result, whatever the exit code. Throws FAILED_PRECONDITION if git is not installed. */
+export async function askGit(args: readonly string[], options: ProgramOptions = {}): Promise<ProgramEnd> {
   try {
-    return await runToEnd('git', words, { timeoutMs: TIMEOUT_MS, ...options });
+    return await runToEnd('git', args, { timeoutMs: TIMEOUT_MS, ...options });
   } catch (thrown) {
     if (thrown instanceof SkepError && systemCodeOf(thrown.cause) === 'ENOENT') {
       const help = 'install it, for example with apt-get install git';
@@ -30,8 +30,8 @@ export function gitProblem({ code, signal, stderr }: ProgramEnd): string {
 }
 
 /** Runs git and returns its output; throws with its message when it fails. */
-export async function runGit(words: readonly string[], options: ProgramOptions = {}): Promise<string> {
-  const end = await askGit(words, options);
+export async function runGit(args: readonly string[], options: ProgramOptions = {}): Promise<string> {
+  const end = await askGit(args, options);
   if (end.code === 0) return end.stdout;
   throw new SkepError('INTERNAL', gitProblem(end));
 }

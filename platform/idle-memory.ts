@@ -5,8 +5,8 @@ const PERIOD_MS = 10_000;
 const LARGE_BYTES = 4_000_000;
 
 /**
- * Returns memory of this thread to the system after a busy time. The young generation grows under load, and V8 only
- * shrinks it when it collects garbage, which an idle program does not need. Without --expose-gc this has no effect.
+ * Returns this thread's memory to the system after a busy period. V8's young generation grows under load and only
+ * shrinks during garbage collection, which an idle program never triggers. Has no effect without --expose-gc.
  */
 export function releaseIdleMemory(): void {
   setInterval(() => {

@@ -1,6 +1,6 @@
 import type { Clock } from '../lib/seams.ts';
 
-/** With `follow`, lines wait at most this long for earlier lines of an idle log. */
+/** With `follow`, how long lines are held back in case an idle log produces an earlier line. */
 const QUIET_MS = 100;
 
 interface Timed {
@@ -28,7 +28,7 @@ function readMore<Line>(reader: Reader<Line>): void {
   reader.next.catch(() => undefined);
 }
 
-/** Returns lines in order of time, up to the point where a log without lines may still get an earlier one. */
+/** Takes lines in time order. Stops when a log has no buffered lines but could still produce an earlier one. */
 function takeInOrder<Line extends Timed>(readers: readonly Reader<Line>[]): readonly Line[] {
   const taken: Line[] = [];
   const heads = readers.map((reader) => ({ reader, at: 0 }));
@@ -74,7 +74,7 @@ async function waitForOne(reads: readonly Promise<void>[], clock: Clock, limitMs
   }
 }
 
-/** Merges the lines of logs by time. With `follow`, the next line of an idle log may come too late for the order. */
+/** Merges the lines of several logs by time. With `follow`, a late line from an idle log may be out of order. */
 export async function* mergeByTime<Line extends Timed>(
   sources: readonly AsyncGenerator<readonly Line[]>[],
   follow: boolean,

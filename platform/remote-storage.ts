@@ -8,8 +8,8 @@ const REMOTE_TYPE = /^(?:9p|afs|beegfs|ceph|cifs|fuse(?:\.|$)|glusterfs|lustre|n
 const ANSWER_TIMEOUT_MS = 10_000;
 
 /**
- * Throws FAILED_PRECONDITION if a path is on storage that does not answer. A separate program checks this, because a
- * file operation of this process would block one of its few threads for files until the server is back.
+ * Throws FAILED_PRECONDITION if a path is on remote storage that does not respond. The check runs in a child process,
+ * because a hung file operation would block one of Node's few I/O threads until the server is back.
  */
 export async function requireAnswer(path: string): Promise<void> {
   const { fileSystem } = mountOf(await readFile('/proc/self/mountinfo', 'utf8'), path);
@@ -17,6 +17,6 @@ export async function requireAnswer(path: string): Promise<void> {
   const { signal } = await runToEnd('stat', ['--', path], { timeoutMs: ANSWER_TIMEOUT_MS });
   if (signal === null) return;
   throw failedPrecondition(`the storage of ${path} did not answer within ${ANSWER_TIMEOUT_MS / 1_000} s`, {
-    help: 'check the server that it is mounted from',
+    help: 'check that the file server is running and reachable',
   });
 }

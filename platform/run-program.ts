@@ -3,19 +3,19 @@ import { SkepError } from '../lib/errors.ts';
 import { lastName } from '../lib/text/plain-path.ts';
 
 export interface ProgramOptions {
-  /** Absent = only PATH, and messages in English. */
+  /** The default environment has only PATH, and LC_ALL=C for messages in English. */
   readonly env?: NodeJS.ProcessEnv;
   readonly cwd?: string;
   /** The program's own name; absent = its path. */
   readonly argv0?: string;
   /** Standard input, which the program need not read. */
   readonly input?: string;
-  /** The program is killed after this time. The call ends even if the program cannot, as with an unreachable disk. */
+  /** The program is killed after this time. The call returns even if the program is stuck, as on a hung disk. */
   readonly timeoutMs?: number;
   readonly signal?: AbortSignal;
   /** True if the program may start others that keep its outputs open. The call does not wait for them. */
   readonly mayLeaveProcesses?: boolean;
-  /** Limit of each output; absent = 4,096. */
+  /** The number of characters kept from each of stdout and stderr; default 4,096. */
   readonly maxCharacters?: number;
 }
 
@@ -28,14 +28,14 @@ export interface ProgramEnd {
 }
 
 const MAX_OUTPUT_CHARACTERS = 4_096;
-const KILL_MS = 1_000;
+const KILL_GRACE_MS = 1_000;
 /** The time for reading the last output of a program after its end. */
 const LAST_OUTPUT_MS = 200;
 
-/** Runs a program to its end, successful or not. Rejects with INTERNAL when it cannot start or was aborted. */
+/** Runs a program until it exits, with any exit code. Rejects with INTERNAL if it cannot start or is aborted. */
 export function runToEnd(
   path: string,
-  words: readonly string[],
+  args: readonly string[],
   options: ProgramOptions = {},
 ): Promise<ProgramEnd> {
   const {
@@ -46,7 +46,7 @@ export function runToEnd(
     ...spawnOptions
   } = options;
   return new Promise((resolve, reject) => {
-    const child = spawn(path, words, {
+    const child = spawn(path, args, {
       env: { PATH: process.env.PATH, LC_ALL: 'C' },
       ...spawnOptions,
       stdio: 'pipe',
@@ -66,7 +66,7 @@ export function runToEnd(
         child.unref();
         for (const name of ['stdin', 'stdout', 'stderr'] as const) child[name].destroy();
         resolve({ code: null, signal: 'SIGKILL', ...outputs });
-      }, timeoutMs + KILL_MS);
+      }, timeoutMs + KILL_GRACE_MS);
       for (const event of ['close', 'error']) child.once(event, () => clearTimeout(timer));
     }
     if (mayLeaveProcesses === true) {
@@ -84,10 +84,10 @@ export function runToEnd(
 /** Rejects with the first line of standard error: RESOURCE_EXHAUSTED for a full disk, INTERNAL otherwise. */
 export async function runProgram(
   path: string,
-  words: readonly string[],
+  args: readonly string[],
   options: ProgramOptions,
 ): Promise<string> {
-  const { code, signal, stdout, stderr } = await runToEnd(path, words, options);
+  const { code, signal, stdout, stderr } = await runToEnd(path, args, options);
   if (code === 0) return stdout;
   const ending = signal === null ? `exit code ${code}` : `signal ${signal}`;
   const reason = stderr.trim().split('\n')[0] ?? '';

@@ -2,7 +2,7 @@ import { SkepError, toCancellation } from '../lib/errors.ts';
 
 /** Limits concurrent work; waiters are served in order. */
 export interface Slots {
-  /** Throws `toCancellation` of an aborted signal while waiting, and RESOURCE_EXHAUSTED when too many wait. */
+  /** Throws if `signal` aborts during the wait, and RESOURCE_EXHAUSTED if too many callers are waiting. */
   run<Result>(work: () => Promise<Result>, signal?: AbortSignal): Promise<Result>;
 }
 
@@ -66,11 +66,11 @@ export function createTurns(): InTurn {
 
 /** Returns a function whose concurrent callers share one result. */
 export function sharedAnswer<Answer>(find: () => Promise<Answer>): () => Promise<Answer> {
-  let underWay: Promise<Answer> | undefined;
+  let pending: Promise<Answer> | undefined;
   return () => {
-    underWay ??= find().finally(() => {
-      underWay = undefined;
+    pending ??= find().finally(() => {
+      pending = undefined;
     });
-    return underWay;
+    return pending;
   };
 }

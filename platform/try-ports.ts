@@ -2,7 +2,7 @@ import { connect, type Socket } from 'node:net';
 import { systemCodeOf } from '../lib/errors.ts';
 import type { TestedPort } from '../lib/host-check/peer-check.ts';
 
-/** A lost packet is sent again after one second, and after three. */
+/** Long enough for two retransmissions of a lost SYN, which happen after one and three seconds. */
 const CONNECT_TIMEOUT_MS = 4_000;
 
 function isReached(host: string, port: number): Promise<boolean> {
@@ -20,10 +20,10 @@ function isReached(host: string, port: number): Promise<boolean> {
 
 /** The times at which a connection is tried, because single packets may get lost. */
 const ATTEMPTS_AT_MS = [0, 100, 250];
-/** Enough for a connection around the world. */
+/** Long enough for a round trip to the other side of the world. */
 const MAX_ANSWER_MS = 500;
 
-/** A timer that is later than this shows that this process is busy. */
+/** If a timer fires more than this late, the process was busy. */
 const MAX_LATE_MS = 50;
 
 /** `refused` means that the machine runs, but nothing listens on the port. */

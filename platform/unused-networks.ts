@@ -4,7 +4,7 @@ import { SkepError } from '../lib/errors.ts';
 /** Errors for a network that is in use or was removed meanwhile. */
 const EXPECTED_ERRORS: ReadonlySet<string> = new Set(['FAILED_PRECONDITION', 'NOT_FOUND']);
 
-/** Removes unused swarm networks and returns their names; the managers refuse the others. */
+/** Tries to remove each network and returns the names of those removed. The managers refuse networks in use. */
 export async function removeUnused(
   candidates: readonly Network[],
   remove: (reference: string) => Promise<unknown>,

@@ -4,15 +4,15 @@ import { endSource } from './send-requests.ts';
 
 export type AnyHandler = (request: unknown, call: Call) => unknown;
 
-/** Returns the answers of a handler for any kind of method. Throws the errors of the handler. */
+/** Runs a handler of any method kind and yields its responses. Errors from the handler propagate. */
 export async function* answerCall(
   { kind }: Pick<Method, 'kind'>,
   handler: AnyHandler,
   requests: AsyncGenerator<unknown>,
   call: Call,
 ): AsyncGenerator<unknown> {
-  const isManyRequests = kind === 'clientStream' || kind === 'bidi';
-  const request = isManyRequests ? requests : await singleRequest(requests);
+  const streamsRequests = kind === 'clientStream' || kind === 'bidi';
+  const request = streamsRequests ? requests : await singleRequest(requests);
   if (kind === 'unary' || kind === 'clientStream') {
     yield await handler(request, call);
     return;
@@ -20,7 +20,7 @@ export async function* answerCall(
   yield* untilCancelled(() => handler(request, call) as AsyncIterable<unknown>, call.signal);
 }
 
-/** Returns a stream of answers, which is closed at its end or when the signal aborts. */
+/** Yields the responses of `produce`, and closes the producer at the end or when the signal aborts. */
 export async function* untilCancelled(
   produce: () => AsyncIterable<unknown>,
   signal: AbortSignal,

@@ -14,7 +14,7 @@ export interface GeneratedMessage<T> {
   toObject(message: object, options: Record<string, unknown>): T;
 }
 
-/** The number of list items in a piece: some milliseconds of encoding. */
+/** The number of list items per piece. Encoding that many takes a few milliseconds. */
 const ITEMS_IN_PIECE = 200;
 
 function isLongList(value: unknown): value is readonly unknown[] {
@@ -39,7 +39,7 @@ function* splitLists<T extends object>(message: T): Generator<T, void> {
 
 const TO_OBJECT_OPTIONS = { defaults: true, arrays: true, objects: true, longs: Number, enums: String };
 
-/** Only unset optional fields stay absent. */
+/** Decoding fills in default values. Only optional fields that are not set stay absent. */
 export function messageCodec<T extends object>(type: GeneratedMessage<T>): Codec<T> {
   const encode = (value: T): Uint8Array => type.encode(type.fromObject(value)).finish();
   return {

@@ -8,13 +8,13 @@ const METHODS = Object.values<MethodTable>(services).flatMap((table) => Object.v
 
 export async function* callThroughGrpc(
   { address, path }: { readonly address: string; readonly path: string },
-  given: unknown,
+  request: unknown,
   settings: CallSettings,
 ): AsyncGenerator<unknown> {
   const called = METHODS.find((method) => method.path === path);
   if (called === undefined) throw new SkepError('UNIMPLEMENTED', `unknown call ${path}`);
   const { call, close } = connect({ called }, address, credentials.createInsecure());
-  const outcome: unknown = call.called(given as never, settings);
+  const outcome: unknown = call.called(request as never, settings);
   try {
     if (called.kind === 'unary' || called.kind === 'clientStream') yield await outcome;
     else yield* outcome as AsyncIterable<unknown>;

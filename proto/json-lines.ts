@@ -4,9 +4,9 @@ import type { ErrorDetail } from './messages.ts';
 import { MAX_MESSAGE_BYTES } from './method.ts';
 
 /**
- * The protocol between `skep` and its daemon: a line of JSON for each message. First both send {@link GREETING}, then
- * the caller sends the path of its call, its requests and an end. Each answer is one line, or several whose lists are
- * joined; then follows the end or an error.
+ * The protocol between `skep` and its daemon: one line of JSON per message. Both sides first send {@link GREETING}. The
+ * caller then sends `call`, its requests, and `end`. The daemon sends its answers, then `end` or `error`. An answer
+ * with long lists is preceded by `part` lines, which the caller merges.
  */
 export type Line =
   | { readonly call: string }
@@ -19,7 +19,7 @@ export type Line =
 /** If caller and daemon have different .proto files, they use gRPC instead, which tolerates unknown fields. */
 export const GREETING = JSON.stringify({ contract: CONTRACT });
 
-/** `{"$bytes":[3]}` represents three bytes after the line. No field has this name, and maps contain only text. */
+/** `{"$bytes":[3]}` stands for three raw bytes that follow the line. No real field or map entry looks like this. */
 const BYTES = /\{"\$bytes":\[(\d+)\]\}/g;
 const LINE_END = 0x0a;
 
@@ -38,7 +38,7 @@ function toJson(value: unknown, bytesAfter: Uint8Array[]): unknown {
   return Object.fromEntries(Object.entries(value).map(([name, inner]) => [name, toJson(inner, bytesAfter)]));
 }
 
-/** Returns the bytes of a line, including those after it. */
+/** Encodes a line, followed by the raw bytes that it refers to. */
 export function writeLine(line: Line): Buffer {
   const bytesAfter: Uint8Array[] = [];
   const text = JSON.stringify(toJson(line, bytesAfter));
@@ -59,32 +59,32 @@ export function readLine({ text, bytes }: ReceivedLine): Line {
 /** Throws RESOURCE_EXHAUSTED for a line that is too long. */
 export async function* linesOf(data: AsyncIterable<Buffer>): AsyncGenerator<ReceivedLine> {
   let pieces: Buffer[] = [];
-  let heldBytes = 0;
+  let bufferedBytes = 0;
   let text: string | undefined;
   let bytesAfterLine = 0;
   for await (const chunk of data) {
     pieces.push(chunk);
-    heldBytes += chunk.length;
-    if (heldBytes > 2 * MAX_MESSAGE_BYTES) {
+    bufferedBytes += chunk.length;
+    if (bufferedBytes > 2 * MAX_MESSAGE_BYTES) {
       throw new SkepError('RESOURCE_EXHAUSTED', `a message is larger than ${MAX_MESSAGE_BYTES} bytes`);
     }
     // Join a long line only once, after its last piece.
-    if (text === undefined ? !chunk.includes(LINE_END) : heldBytes < bytesAfterLine) continue;
-    let held = Buffer.concat(pieces);
+    if (text === undefined ? !chunk.includes(LINE_END) : bufferedBytes < bytesAfterLine) continue;
+    let buffered = Buffer.concat(pieces);
     for (;;) {
       if (text === undefined) {
-        const end = held.indexOf(LINE_END);
+        const end = buffered.indexOf(LINE_END);
         if (end < 0) break;
-        text = held.toString('utf8', 0, end);
-        held = held.subarray(end + 1);
+        text = buffered.toString('utf8', 0, end);
+        buffered = buffered.subarray(end + 1);
         bytesAfterLine = [...text.matchAll(BYTES)].reduce((sum, [, length]) => sum + Number(length), 0);
       }
-      if (held.length < bytesAfterLine) break;
-      yield { text, bytes: held.subarray(0, bytesAfterLine) };
-      held = held.subarray(bytesAfterLine);
+      if (buffered.length < bytesAfterLine) break;
+      yield { text, bytes: buffered.subarray(0, bytesAfterLine) };
+      buffered = buffered.subarray(bytesAfterLine);
       text = undefined;
     }
-    pieces = [held];
-    heldBytes = held.length;
+    pieces = [buffered];
+    bufferedBytes = buffered.length;
   }
 }

@@ -17,34 +17,34 @@ type CallShape = Pick<Method, 'kind' | 'path'>;
 /** The calls of a service in `proto/generated/calls.ts`. */
 export type CallTable<Table extends MethodTable> = { readonly [Name in keyof Table]: CallShape };
 
-/** The maximum of a timer. */
+/** The longest delay that setTimeout supports. */
 const MAX_TIMEOUT_MS = 2 ** 31 - 1;
 
 interface Callee extends CallShape {
   /** The daemon's address, for errors. */
   readonly address: string;
-  /** Returns the path of its socket. */
+  /** Returns the path of the daemon's socket. */
   readonly openSocket: () => Promise<string>;
 }
 
 /** No daemon answers at the address, as opposed to an error of the daemon. */
 export class UnreachableDaemon extends SkepError {}
 
-function isBounded({ kind }: CallShape): boolean {
+function hasSingleResponse({ kind }: CallShape): boolean {
   return kind === 'unary' || kind === 'clientStream';
 }
 
-/** Sends all requests of a call and their end; the returned function cancels this. */
+/** Sends all requests of a call, then the `end` line. The returned function stops the sending. */
 function send(
   socket: Socket,
   { kind, path }: Callee,
-  given: unknown,
+  input: unknown,
   onFailure: (thrown: unknown) => void,
 ): () => void {
   socket.write(writeLine({ call: path }));
   const end = () => void socket.write(writeLine({ end: true }));
   if (kind === 'unary' || kind === 'serverStream') {
-    socket.write(writeLine({ request: given }));
+    socket.write(writeLine({ request: input }));
     end();
     return () => undefined;
   }
@@ -52,10 +52,10 @@ function send(
     if (!socket.write(writeLine({ request }))) await drained(socket, signal);
     return !socket.destroyed;
   };
-  return sendRequests({ write, end }, given as AsyncIterable<unknown>, onFailure);
+  return sendRequests({ write, end }, input as AsyncIterable<unknown>, onFailure);
 }
 
-/** Returns the answers up to their end. Throws the daemon's error. */
+/** Yields the answers until the `end` line. Throws the daemon's error. */
 async function* answersOf(lines: AsyncIterable<ReceivedLine>): AsyncGenerator<unknown> {
   let parts: Record<string, unknown>[] = [];
   for await (const received of lines) {
@@ -64,15 +64,15 @@ async function* answersOf(lines: AsyncIterable<ReceivedLine>): AsyncGenerator<un
     if ('end' in line) return;
     if ('part' in line) parts.push(line.part as Record<string, unknown>);
     if ('answer' in line) {
-      yield parts.length === 0 ? line.answer : joined([...parts, line.answer as Record<string, unknown>]);
+      yield parts.length === 0 ? line.answer : mergeParts([...parts, line.answer as Record<string, unknown>]);
       parts = [];
     }
   }
   throw new Error('the connection was lost');
 }
 
-/** Joins the long lists of all parts with the other fields, which are in the first one. */
-function joined([first = {}, ...others]: readonly Record<string, unknown>[]): unknown {
+/** Merges the parts of an answer: the first part has the ordinary fields, and later parts add list items. */
+function mergeParts([first = {}, ...others]: readonly Record<string, unknown>[]): unknown {
   for (const other of others) {
     for (const [name, items] of Object.entries(other)) {
       if (Array.isArray(items)) (first[name] as unknown[]).push(...items);
@@ -84,12 +84,14 @@ function joined([first = {}, ...others]: readonly Record<string, unknown>[]): un
 /** Makes a call on a new connection; requests and answers are concurrent. */
 async function* exchange(
   callee: Callee,
-  given: unknown,
+  input: unknown,
   settings: CallSettings = {},
 ): AsyncGenerator<unknown> {
   const { address } = callee;
-  const { signal, timeoutMs = isBounded(callee) ? DEFAULT_CALL_TIMEOUT_MS : Number.POSITIVE_INFINITY } =
-    settings;
+  const {
+    signal,
+    timeoutMs = hasSingleResponse(callee) ? DEFAULT_CALL_TIMEOUT_MS : Number.POSITIVE_INFINITY,
+  } = settings;
   const path = await callee.openSocket();
   const socket = connectSocket(path);
   let ended: { readonly reason: unknown } | undefined;
@@ -108,12 +110,12 @@ async function* exchange(
     const lines = linesOf(socket);
     const { value: greeting } = await lines.next();
     if (greeting?.text === GREETING) {
-      stop = send(socket, callee, given, endWith);
+      stop = send(socket, callee, input, endWith);
       yield* answersOf(lines);
     } else {
       // The daemon has another version, as during an upgrade. Load gRPC only for this case.
       const { callThroughGrpc } = await import('./grpc-call.ts');
-      yield* callThroughGrpc({ ...callee, address: `unix:${path}` }, given, settings);
+      yield* callThroughGrpc({ ...callee, address: `unix:${path}` }, input, settings);
     }
   } catch (thrown) {
     if (ended !== undefined) throw ended.reason;
@@ -133,7 +135,7 @@ async function singleAnswer(answers: AsyncIterable<unknown>): Promise<unknown> {
   throw new SkepError('INTERNAL', 'the daemon ended the call without an answer');
 }
 
-/** Returns a client for a daemon with lines of JSON, because loading gRPC takes longer than most commands. */
+/** Returns a client that uses the JSON lines protocol, because loading gRPC takes longer than most commands. */
 export function connectLocally<Table extends MethodTable>(
   table: CallTable<Table>,
   address: string,
@@ -141,9 +143,9 @@ export function connectLocally<Table extends MethodTable>(
 ): RpcClient<Table> {
   const entries = Object.entries<CallShape>(table).map(([name, { kind, path }]) => {
     const callee = { address, openSocket, kind, path };
-    const call = (given: unknown, settings?: CallSettings) => {
-      const answers = exchange(callee, given, settings);
-      return isBounded(callee) ? singleAnswer(answers) : answers;
+    const call = (input: unknown, settings?: CallSettings) => {
+      const answers = exchange(callee, input, settings);
+      return hasSingleResponse(callee) ? singleAnswer(answers) : answers;
     };
     return [name, call];
   });

@@ -11,16 +11,16 @@ import { serve } from './rpc.ts';
 import { drained } from './send-requests.ts';
 import { createSlot } from './slot.ts';
 
-/** A server on one socket, with lines of JSON for `skep` and gRPC for all others. */
+/** Serves two protocols on one socket: JSON lines for `skep`, and gRPC for all other clients. */
 export interface LocalServer {
-  /** The caller gets the complete errors of a handler. */
+  /** Registers the handlers. Their errors reach the caller with code, hint and causes. */
   serve<Table extends MethodTable>(table: Table, handlers: Handlers<Table>): void;
   /** Not yet listening. */
   readonly listener: SocketServer;
   close(): void;
 }
 
-/** By the path of the method. */
+/** The handlers, keyed by method path. */
 type Served = Map<string, { readonly method: Method; readonly handler: AnyHandler }>;
 
 export function createLocalServer(): LocalServer {
@@ -102,7 +102,7 @@ async function answerCaller(socket: Socket, served: Served): Promise<void> {
   }
 }
 
-/** Returns the requests up to their end. Throws CANCELLED when the caller disconnected before. */
+/** Yields the requests until the `end` line. Throws CANCELLED if the caller disconnects first. */
 async function* requestsOf(
   codec: Codec<unknown>,
   lines: AsyncIterator<ReceivedLine>,
@@ -125,7 +125,7 @@ function withDefaults(codec: Codec<unknown>, message: unknown): unknown {
   return codec.decode(codec.encode(message));
 }
 
-/** Returns the lines of an answer. Long lists take several lines, with a turn for other calls after each. */
+/** Yields the lines of an answer. Long lists take several lines, and other calls can run between them. */
 async function* piecesOf(codec: Codec<unknown>, answer: unknown): AsyncGenerator<Line> {
   let last: object | undefined;
   for (const bytes of codec.encodePieces?.(answer) ?? [codec.encode(answer)]) {

@@ -8,15 +8,15 @@ import type { StoreObjectKind } from '../lib/domain/objects.ts';
 export const LOG_FORMAT = 7;
 
 /**
- * The format of the second release, with task edits, four more kinds of objects, and more fields of services, nodes and
- * the cluster. The first release has no format, which counts as 0.
+ * The second release's format. It added task edits, four kinds of objects, and fields of services, nodes and the
+ * cluster. The first release had no format number, which counts as 0.
  */
 export const SECOND_FORMAT = 6;
 
 const SECOND_KINDS: readonly StoreObjectKind[] = ['revision', 'secret', 'config', 'stack'];
 const THIRD_KINDS: readonly StoreObjectKind[] = ['volume', 'backup', 'certificate', 'repository'];
 
-/** The format that introduced volumes with a node, their backups, and web routes with certificates. */
+/** The format that added volumes tracked by the managers, their backups, and web routes with certificates. */
 export const THIRD_FORMAT = 7;
 
 export function formatOfKind(kind: StoreObjectKind): number {

@@ -15,7 +15,7 @@ import {
 import type { TaskEdit } from './task-edit.ts';
 
 export type * from './generated/skep.js';
-/** Other names for messages, because the code that uses them has types with the same name. */
+/** Aliases for messages whose names clash with other types in the code that uses them. */
 export type {
   ContainerAttachment as ContainerAttachmentMessage,
   HealthProbe as HealthProbeMessage,
@@ -100,10 +100,10 @@ function itemFromWire(wire: WireItem): AssignmentItem {
   if (fields === undefined) {
     throw invalidArgument(`the assignments contain an item of unknown kind "${wire.kind}"`);
   }
-  const kept = Object.keys(fields)
+  const entries = Object.keys(fields)
     .map((field) => [field, wire[field as keyof WireItem]] as const)
     .filter(([field, value]) => value !== undefined && !(OPTIONAL_LISTS.has(field) && isEmptyList(value)));
-  return Object.fromEntries(kept) as unknown as AssignmentItem;
+  return Object.fromEntries(entries) as unknown as AssignmentItem;
 }
 
 function isEmptyList(value: unknown): boolean {

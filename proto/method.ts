@@ -86,7 +86,7 @@ type HandlerOf<Method> =
 export type Handlers<Table extends MethodTable> = { readonly [Name in keyof Table]: HandlerOf<Table[Name]> };
 
 export interface CallSettings {
-  /** Limits a unary or client-stream call (Infinity = none); streams of answers have no default limit. */
+  /** The timeout; Infinity disables it. Calls that stream their responses have no timeout by default. */
   readonly timeoutMs?: number;
   readonly signal?: AbortSignal;
   readonly headers?: Readonly<Record<string, string>>;

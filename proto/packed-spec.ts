@@ -5,7 +5,7 @@ import { skep } from './generated/skep.js';
 
 const codec = messageCodec(skep.v1.ServiceSpec);
 
-/** Compresses a specification as base64, to save memory, because most are rarely read. */
+/** Compresses a specification and encodes it in base64. This saves memory, and most revisions are rarely read. */
 export function packSpec(spec: ServiceSpec): string {
   return deflateRawSync(codec.encode(spec)).toString('base64');
 }

@@ -11,7 +11,7 @@ import {
 
 export type { RaftConfState, RaftHello, RaftSnapshot as RaftSnapshotHead } from './generated/skep.js';
 
-/** The index is the number in the protocol, so the order must never change. */
+/** A type's index is its number on the wire, so the order must never change. */
 export const RAFT_MESSAGE_TYPES = [
   'MsgProp',
   'MsgApp',
@@ -69,7 +69,7 @@ export interface RaftSnapshotChunk {
   readonly data: Uint8Array;
 }
 
-/** The message in generated classes, with null for no snapshot. */
+/** A message as the generated classes represent it: a missing snapshot is null. */
 interface WireMessage extends Omit<WholeWireMessage, 'snapshot'> {
   readonly snapshot: RaftSnapshotHead | null;
 }
@@ -151,7 +151,7 @@ const VARINT = 0;
 const BYTES = 2;
 const tag = (field: number, wireType: number): number => (field << 3) | wireType;
 
-/** Encodes a RaftFrame without generated code, which is slower. Most messages between managers are frames. */
+/** Encodes a RaftFrame by hand, because the generated code is slower and most traffic between managers is frames. */
 function encodeFrame({ messages }: RaftFrame): Uint8Array {
   const writer = protobuf.Writer.create();
   for (const message of messages) {
@@ -196,7 +196,7 @@ function writeEntry(writer: protobuf.Writer, entry: RaftEntry): void {
   if (entry.data.byteLength > 0) writer.uint32(tag(4, BYTES)).bytes(entry.data);
 }
 
-/** Writes an integer that fits a double exactly; 32-bit numbers need no splitting. */
+/** Writes a safe integer, omitting zero. Values that fit in 32 bits take a faster path. */
 function writeNumber(writer: protobuf.Writer, field: number, value: number): void {
   if (value === 0) return;
   writer.uint32(tag(field, VARINT));

@@ -111,7 +111,7 @@ async function writeAll(
   }
 }
 
-/** The caller gets the complete errors of a handler. */
+/** Registers the handlers on a gRPC server. Their errors reach the caller with code, hint and causes. */
 export function serve<Table extends MethodTable>(
   server: Server,
   table: Table,
@@ -175,8 +175,8 @@ function toMetadata(settings: CallSettings | undefined): Metadata {
   return metadata;
 }
 
-function toCallOptions(settings: CallSettings | undefined, isBounded: boolean): CallOptions {
-  const timeoutMs = settings?.timeoutMs ?? (isBounded ? DEFAULT_CALL_TIMEOUT_MS : undefined);
+function toCallOptions(settings: CallSettings | undefined, hasSingleResponse: boolean): CallOptions {
+  const timeoutMs = settings?.timeoutMs ?? (hasSingleResponse ? DEFAULT_CALL_TIMEOUT_MS : undefined);
   return timeoutMs === undefined || timeoutMs === Number.POSITIVE_INFINITY
     ? {}
     : { deadline: new Date(Date.now() + timeoutMs) };
@@ -349,7 +349,7 @@ export function connect<Table extends MethodTable>(
   return { call: Object.fromEntries(entries) as RpcClient<Table>, close: () => closeClient(client) };
 }
 
-/** Encodes long lists in pieces, with turns for other calls, so the message must not change meanwhile. */
+/** Encodes long lists in pieces and lets other calls run in between. The message must not change meanwhile. */
 export async function encodeInTurns<T>(codec: Codec<T>, message: T): Promise<Uint8Array> {
   if (codec.encodePieces === undefined) return codec.encode(message);
   const pieces: Uint8Array[] = [];
@@ -375,7 +375,7 @@ export function closeClient(client: Client): void {
     clearInterval(timer);
     client.close();
   }, CHECK_MS);
-  // Connections must not keep an ending program alive.
+  // The timer must not keep the process from exiting.
   timer.unref();
 }
 
@@ -405,8 +405,8 @@ interface RunningCall {
 }
 
 /**
- * Makes a unary call on the channel of a client and calls `onDone` once. The client's own method takes a stack trace
- * for each call and uses interceptors that are not needed here, a fifth of the caller's time. Throws when the client is
+ * Makes a unary call directly on the client's channel and calls `onDone` once. `makeUnaryRequest` captures a stack
+ * trace and runs unneeded interceptors for each call, which costs a fifth of the caller's time. Throws if the client is
  * closed.
  */
 function startUnaryCall({ client, ...options }: UnaryCall): RunningCall {

@@ -60,7 +60,7 @@ export function sealLogin(login: RegistryLogin, taskId: string, certificateDer: 
   return { ephemeralKey, nonce, ciphertext };
 }
 
-/** Decrypts a login with the node's key `keyPem`. Throws DATA_LOSS for another key or task, or after changes. */
+/** Decrypts a login with the node's key. Throws DATA_LOSS if it is for another key or task, or was tampered with. */
 export function openLogin(sealed: SealedLogin, taskId: string, keyPem: string): RegistryLogin {
   const { ephemeralKey, nonce, ciphertext } = sealed;
   try {
@@ -68,9 +68,9 @@ export function openLogin(sealed: SealedLogin, taskId: string, keyPem: string): 
       throw new SkepError('DATA_LOSS', 'it is truncated');
     const privateKey = createPrivateKey(keyPem);
     const recipient = pointOf(createPublicKey(privateKey));
-    const own = createECDH(CURVE);
-    own.setPrivateKey(Buffer.from(privateKey.export({ format: 'jwk' }).d ?? '', 'base64url'));
-    const key = keyOf(own.computeSecret(ephemeralKey), ephemeralKey, recipient);
+    const nodeKey = createECDH(CURVE);
+    nodeKey.setPrivateKey(Buffer.from(privateKey.export({ format: 'jwk' }).d ?? '', 'base64url'));
+    const key = keyOf(nodeKey.computeSecret(ephemeralKey), ephemeralKey, recipient);
     const decipher = createDecipheriv(CIPHER, key, nonce, { authTagLength: TAG_BYTES });
     decipher.setAAD(Buffer.from(taskId));
     const end = ciphertext.byteLength - TAG_BYTES;
@@ -78,7 +78,7 @@ export function openLogin(sealed: SealedLogin, taskId: string, keyPem: string): 
     return loginCodec.decode(Buffer.concat([decipher.update(ciphertext.subarray(0, end)), decipher.final()]));
   } catch (cause) {
     throw new SkepError('DATA_LOSS', 'cannot decrypt the login from a manager with the key of this node', {
-      help: 'it is requested again at the next attempt; the certificate may have been renewed',
+      help: 'the node certificate may have just been renewed; the next attempt requests the login again',
       cause,
     });
   }

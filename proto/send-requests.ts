@@ -1,6 +1,6 @@
 import type { Writable } from 'node:stream';
 
-/** Closes a source without waiting for it, because it may wait for user input. Ignores its errors. */
+/** Closes a source without waiting, because the source may be blocked on user input. Ignores its errors. */
 export function endSource(source: AsyncIterator<unknown> | undefined): void {
   (async () => source?.return?.())().catch(() => undefined);
 }

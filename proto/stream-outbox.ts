@@ -1,12 +1,12 @@
 import type { StreamInput, TerminalSize } from './messages.ts';
 
-const NOTHING = new Uint8Array();
+const NO_DATA = new Uint8Array();
 
 export function streamInput(fields: Partial<StreamInput>): StreamInput {
-  return { data: NOTHING, end: false, ...fields };
+  return { data: NO_DATA, end: false, ...fields };
 }
 
-/** The pending messages of a command: at most one input message, and the latest terminal size. */
+/** Messages waiting to be sent on an attach or exec stream: at most one input, and the latest terminal size. */
 export interface StreamOutbox {
   /** Resolves once the message was taken, so that input is read only as fast as it is sent. */
   put(message: StreamInput): Promise<void>;

@@ -5,7 +5,7 @@ import { isSameData } from '../lib/same-data.ts';
 type FixedField = 'kind' | 'id' | 'version' | 'createdAtMs' | 'updatedAtMs';
 type EditedField = Exclude<keyof Task, FixedField>;
 
-/** Logs contain these bits, so a bit must never be reused. */
+/** These bits are stored in the Raft log, so a bit must never be reused. */
 const FIELD_BITS: Readonly<Record<EditedField, number>> = {
   serviceId: 1 << 0,
   serviceName: 1 << 1,
@@ -31,14 +31,14 @@ const FIELD_BITS: Readonly<Record<EditedField, number>> = {
 };
 const FIELDS = Object.entries(FIELD_BITS) as readonly (readonly [EditedField, number])[];
 
-/** A task as the difference to another one or to its earlier version. */
+/** A task encoded as its difference from a base task: either its own earlier version or another task. */
 export interface TaskEdit {
   readonly kind: 'edit';
   /** The ID and the changed fields; removed ones are absent. */
   readonly task: Pick<Task, 'id'> & Partial<Task>;
   /** The bits of the changed fields. */
   readonly fields: number;
-  /** ID of the other task; empty = the task itself. */
+  /** The ID of the base task; empty if the base is the task's own earlier version. */
   readonly like: string;
 }
 

@@ -23,15 +23,15 @@ export function* piecesOf(message: Uint8Array): Generator<TunnelFrame> {
   } while (start < message.byteLength);
 }
 
-/** Returns the frames of all requests or answers, then of their end. Throws the errors of the source. */
+/** Yields the frames of each message, then the end frame. Errors from the source propagate. */
 export async function* framesOf(messages: AsyncIterable<Uint8Array>): AsyncGenerator<TunnelFrame> {
   for await (const message of messages) yield* piecesOf(message);
   yield END_FRAME;
 }
 
 /**
- * Returns the requests or answers. Throws the error of the other side, UNAVAILABLE when the frames end early,
- * RESOURCE_EXHAUSTED for a message that is too large.
+ * Reassembles messages from frames. Throws the other side's error, UNAVAILABLE if the frames end early, or
+ * RESOURCE_EXHAUSTED if a message is too large.
  */
 export async function* messagesOf(frames: AsyncIterable<TunnelFrame>): AsyncGenerator<Uint8Array> {
   let pieces: Uint8Array[] = [];

@@ -23,7 +23,7 @@ export const STATUS_OF_CODE: Readonly<Record<ErrorCode, number>> = {
   INTERNAL: 13,
 };
 
-/** Returns the content of the header. */
+/** Encodes an error as the value of the ERROR_HEADER trailer. */
 export function encodeError(error: SkepError): Uint8Array {
   return errorDetailCodec.encode(errorToDetail(error));
 }

@@ -18,7 +18,7 @@ import type { RegistrySettings } from './registry-client.ts';
 import { type HttpAnswer, NoAnswer, type Transport } from './transport.ts';
 
 const MAX_TOKEN_BYTES = 1 << 20;
-const MAX_KEPT_AUTHORIZATIONS = 1000;
+const MAX_CACHED_AUTHORIZATIONS = 1000;
 const TOKEN_TIMEOUT_MS = 60_000;
 
 /** The requested access to a registry, with the login for it. */
@@ -36,7 +36,7 @@ export interface Subject {
 export interface Authorizer {
   /** Returns the last accepted Authorization header that is still valid; null without one. */
   known(subject: Subject): string | null;
-  /** Returns a new header; null when nothing is left to try. `refused` is the one that the registry rejected. */
+  /** Returns a new header; null if nothing is left to try. `refused` is the header that the registry just rejected. */
   answer(
     subject: Subject,
     challenges: readonly Challenge[],
@@ -51,7 +51,7 @@ interface CachedHeader {
 }
 
 function keyOf({ host, scopes, extraScopes, login }: Subject): string {
-  // A hash, so that passwords are not kept in memory.
+  // The key is hashed so that it does not hold the password in memory.
   return createHash('sha256')
     .update(JSON.stringify([host, scopes, extraScopes, login]))
     .digest('base64');
@@ -96,7 +96,7 @@ export function createAuthorizer(transport: Transport, settings: RegistrySetting
     cache.delete(key);
     cache.set(key, entry);
     const [oldest] = cache.keys();
-    if (cache.size > MAX_KEPT_AUTHORIZATIONS && oldest !== undefined) cache.delete(oldest);
+    if (cache.size > MAX_CACHED_AUTHORIZATIONS && oldest !== undefined) cache.delete(oldest);
   }
 
   function known(subject: Subject): string | null {
@@ -109,7 +109,7 @@ export function createAuthorizer(transport: Transport, settings: RegistrySetting
   }
 
   async function fetchToken(subject: Subject, challenge: Challenge): Promise<CachedHeader> {
-    const askedAtMs = clock.nowMs();
+    const requestedAtMs = clock.nowMs();
     const plan = planTokenRequest(challenge, subject);
     const server = new URL(plan.url).host;
     const context = {
@@ -126,7 +126,7 @@ export function createAuthorizer(transport: Transport, settings: RegistrySetting
         throw errorOfAnswer({ status, body, retryAfterMs: null }, context);
       }
       const token = parseToken(body, server);
-      return { header: `Bearer ${token.value}`, usableUntilMs: askedAtMs + token.usableMs };
+      return { header: `Bearer ${token.value}`, usableUntilMs: requestedAtMs + token.usableMs };
     } catch (error) {
       if (error instanceof NoAnswer) {
         throw errorOfFailure(error.failure, error.failureCode, {
@@ -134,7 +134,7 @@ export function createAuthorizer(transport: Transport, settings: RegistrySetting
           what: `get a token from ${server}`,
         });
       }
-      // The only signal is that of the timeout.
+      // Only the timeout can cancel this request.
       if (error instanceof SkepError && error.code === 'CANCELLED') {
         throw new SkepError('UNAVAILABLE', `the token server ${server} did not answer in time`);
       }
@@ -142,7 +142,7 @@ export function createAuthorizer(transport: Transport, settings: RegistrySetting
     }
   }
 
-  /** Returns the header for a login with a password; null without one, or when it was already rejected. */
+  /** Returns the Basic header; null if there is no password or the registry already rejected it. */
   function passwordHeader(key: string, { login }: Subject, refused: string | null): string | null {
     if (login === null || login.password === '') return null;
     const header = basicAuthorization(login);

@@ -46,7 +46,7 @@ export interface RegistryClientDependencies extends Seams {
   readonly hubSearchBase?: string;
 }
 
-function askManifest(
+function requestManifest(
   requester: Requester,
   method: 'GET' | 'HEAD',
   reference: ImageReference,
@@ -70,7 +70,7 @@ async function fetchManifest(
   reference: ImageReference,
   call: RegistryCall,
 ): Promise<FetchedManifest> {
-  const answer = await askManifest(requester, 'GET', reference, call);
+  const answer = await requestManifest(requester, 'GET', reference, call);
   const bytes = await readWhole(
     answer,
     MAX_MANIFEST_BYTES,
@@ -80,7 +80,7 @@ async function fetchManifest(
   const mediaType = bareMediaType(answer.header('content-type') ?? '');
   const digest = digestOf(bytes);
   const header = answer.header('docker-content-digest');
-  // The digest of the old schema excludes its signature. The parser refuses that schema.
+  // A schema 1 digest excludes the signature, so it is not checked here. The parser rejects schema 1 anyway.
   const expected = reference.digest ?? (manifestKind(mediaType) === 'schema1' ? digest : (header ?? digest));
   if (expected !== digest && isDigest(expected)) {
     requester.distrust(answer.endpoint);
@@ -99,7 +99,7 @@ async function resolveTag(
   call: RegistryCall,
 ): Promise<string> {
   if (reference.digest !== null) return reference.digest;
-  const answer = await askManifest(requester, 'HEAD', reference, call);
+  const answer = await requestManifest(requester, 'HEAD', reference, call);
   await answer.discard();
   const header = answer.header('docker-content-digest') ?? '';
   return isDigest(header) ? header : (await fetchManifest(requester, reference, call)).digest;
@@ -155,7 +155,7 @@ async function openAt(
   return { firstByte, content: content() };
 }
 
-/** Opens a blob from the registry, or else from the URLs of the image's author, without a login. */
+/** Opens a blob from the registry. Falls back to the blob's external URLs, which never get the login. */
 async function openBlob(
   requester: Requester,
   reference: ImageReference,
@@ -256,7 +256,7 @@ async function putManifest(
   return digest;
 }
 
-/** Connects only on request. Throws INVALID_ARGUMENT for invalid settings. */
+/** Opens no connection until the first request. Throws INVALID_ARGUMENT for invalid settings. */
 export function createRegistryClient(
   settings: RegistrySettings,
   { clock, random, log, stallTimeoutMs = STALL_TIMEOUT_MS, hubSearchBase }: RegistryClientDependencies,
@@ -292,14 +292,14 @@ export function createRegistryClient(
   };
 }
 
-const TAGS_OF_A_PAGE = 1000;
+const TAGS_PER_PAGE = 1000;
 const MAX_TAGS = 10_000;
 const MAX_PAGE_BYTES = 4 << 20;
 
-/** Removes a mirror's own path. */
+/** Strips the path of a mirror's base URL from `path`. */
 function pathBelow({ base }: Endpoint, path: string | null): string | null {
-  const own = new URL(base).pathname.replace(/\/+$/, '');
-  return path?.startsWith(`${own}/`) ? path.slice(own.length) : path;
+  const basePath = new URL(base).pathname.replace(/\/+$/, '');
+  return path?.startsWith(`${basePath}/`) ? path.slice(basePath.length) : path;
 }
 
 /** Returns all tags of a repository, sorted. */
@@ -309,9 +309,9 @@ async function listTags(
   call: RegistryCall,
 ): Promise<readonly string[]> {
   const tags = new Set<string>();
-  let path: string | null = `/v2/${reference.path}/tags/list?n=${TAGS_OF_A_PAGE}`;
+  let path: string | null = `/v2/${reference.path}/tags/list?n=${TAGS_PER_PAGE}`;
   const what = `list the tags of ${repositoryOf(reference)}`;
-  for (let pages = 0; path !== null && pages < MAX_TAGS / TAGS_OF_A_PAGE; pages++) {
+  for (let pages = 0; path !== null && pages < MAX_TAGS / TAGS_PER_PAGE; pages++) {
     const answer: RegistryAnswer = await requester.ask({
       method: 'GET',
       domain: reference.domain,
@@ -321,7 +321,7 @@ async function listTags(
       accepted: [200],
       what,
       call,
-      // A mirror has only what was requested before.
+      // A mirror only knows the tags that were already pulled through it.
       mirrorsLast: true,
     });
     const bytes = await readWhole(answer, MAX_PAGE_BYTES, call, 'a list of tags');
@@ -337,11 +337,11 @@ async function listTags(
   return [...tags].sort();
 }
 
-/** Docker's registry is searched at another address. */
+/** Docker Hub serves searches from a different host than its registry. */
 const HUB_SEARCH = 'https://index.docker.io';
 const HUB_DOMAIN = 'docker.io';
-const REPOSITORIES_OF_A_PAGE = 1_000;
-/** The limit for rare terms in a large catalogue. */
+const REPOSITORIES_PER_PAGE = 1_000;
+/** Bounds a search for a rare term in a large catalog. */
 const MAX_PAGES = 100;
 
 interface RegistrySearch {
@@ -350,7 +350,7 @@ interface RegistrySearch {
   readonly limit: number;
 }
 
-function foundByHub(value: unknown): FoundRepository {
+function parseHubResult(value: unknown): FoundRepository {
   const entry = asRecord(value, 'a search result');
   const { name, description, star_count: stars, is_official: isOfficial } = entry;
   return {
@@ -383,7 +383,7 @@ async function searchHub(
     call: { ...call, login: null },
   });
   const { results } = asRecord(parseJson(await readWhole(answer, MAX_PAGE_BYTES, call, what), what), what);
-  return (Array.isArray(results) ? results : []).slice(0, limit).map(foundByHub);
+  return (Array.isArray(results) ? results : []).slice(0, limit).map(parseHubResult);
 }
 
 /** Searches names only, because a catalogue has no descriptions (Docker's registry protocol, `/v2/_catalog`). */
@@ -394,7 +394,7 @@ async function searchCatalogue(
 ): Promise<readonly FoundRepository[]> {
   const found: FoundRepository[] = [];
   const what = 'list its repositories';
-  let path: string | null = `/v2/_catalog?n=${REPOSITORIES_OF_A_PAGE}`;
+  let path: string | null = `/v2/_catalog?n=${REPOSITORIES_PER_PAGE}`;
   for (let pages = 0; path !== null && pages < MAX_PAGES && found.length < limit; pages++) {
     const answer: RegistryAnswer = await requester.ask({
       method: 'GET',

@@ -35,7 +35,7 @@ export interface RegistryCall {
 export interface BlobRequest extends RegistryCall {
   /** The first byte to read. The registry may ignore it; see `firstByte` of the result. */
   readonly fromByte: number;
-  /** True after a mirror sent wrong data. */
+  /** Skips the mirrors. Set after a mirror has sent wrong data. */
   readonly withoutMirrors?: boolean;
 }
 
@@ -60,7 +60,7 @@ export interface FoundRepository {
  * NOT_FOUND, UNAVAILABLE, RESOURCE_EXHAUSTED, DATA_LOSS (wrong digest).
  */
 export interface RegistryClient {
-  /** By digest if the reference has one, otherwise by tag. */
+  /** Fetches a manifest by digest if the reference has one, otherwise by tag. */
   manifest(reference: ImageReference, request: RegistryCall): Promise<FetchedManifest>;
   /** Returns the current digest of a tag, if possible without downloading the manifest. */
   resolve(reference: ImageReference, request: RegistryCall): Promise<string>;

@@ -11,16 +11,16 @@ import { parseChallenges } from './core/token-plan.ts';
 import type { RegistryCall, RegistrySettings } from './registry-client.ts';
 import { type HttpAnswer, type HttpRequest, NoAnswer, type Transport } from './transport.ts';
 
-/** The cached credentials, a new token, and another one in case the token was just being replaced. */
+/** Allows three tries: the cached credentials, a new token, and one more in case that token was just replaced. */
 const MAX_AUTHORIZATIONS = 3;
 const MAX_ERROR_BYTES = 64 * 1024;
 /** A failed mirror is skipped for this long. */
 const MIRROR_PAUSE_MS = 60_000;
-const MAX_KEPT_HOSTS = 1000;
+const MAX_CACHED_HOSTS = 1000;
 
 export interface RegistryRequest {
   readonly method: HttpRequest['method'];
-  /** Domain as in references. */
+  /** The registry's domain, as written in image references. */
   readonly domain: string;
   /** The path below the endpoint, `/v2/…`; or a whole URL from this registry, with its endpoint. */
   readonly path: string | { readonly url: URL; readonly endpoint: Endpoint };
@@ -32,13 +32,13 @@ export interface RegistryRequest {
   readonly body?: () => Uint8Array | AsyncIterable<Uint8Array>;
   /** Successful statuses. All others are errors. */
   readonly accepted: readonly number[];
-  /** The request in messages: `get the manifest of web:1`. */
+  /** Describes the request in error messages: `get the manifest of web:1`. */
   readonly what: string;
   readonly call: RegistryCall;
   readonly withoutMirrors?: boolean;
   /** Asks the registry before its mirrors. */
   readonly mirrorsLast?: boolean;
-  /** True for upload data, which must not be repeated before the received range is known. */
+  /** Disables retries. Upload data must not be sent again before the client knows how much has arrived. */
   readonly isOneShot?: boolean;
 }
 
@@ -59,7 +59,7 @@ export interface RequesterDependencies extends Seams {
   readonly settings: RegistrySettings;
 }
 
-/** Credentials are not sent to other addresses. */
+/** Follows redirects, but never sends the credentials to another origin. */
 async function sendWithRedirects(
   { transport, settings }: RequesterDependencies,
   request: RegistryRequest,
@@ -95,7 +95,7 @@ async function sendWithRedirects(
 }
 
 /** Sends a request to one address, and answers its challenges. */
-async function askEndpoint(
+async function requestFromEndpoint(
   dependencies: RequesterDependencies,
   request: RegistryRequest,
   endpoint: Endpoint,
@@ -134,28 +134,28 @@ interface Outcome {
   readonly error: SkepError;
 }
 
-/** Returns the answer, or the error and whether to retry. */
+/** Returns the error and whether to retry; null if the request succeeded. */
 async function outcomeOf(
   { clock, random }: RequesterDependencies,
   request: RegistryRequest,
   result: HttpAnswer | NoAnswer,
   attempt: number,
 ): Promise<Outcome | null> {
-  const question = { what: request.what, registry: request.domain, hasLogin: request.call.login !== null };
+  const context = { what: request.what, registry: request.domain, hasLogin: request.call.login !== null };
   const timing = { attempt, fraction: random.fraction() };
   if (result instanceof NoAnswer) {
-    const error = errorOfFailure(result.failure, result.failureCode, question);
+    const error = errorOfFailure(result.failure, result.failureCode, context);
     return { decision: afterFailure(result.failureCode, timing), error };
   }
   if (request.accepted.includes(result.status)) return null;
   const waitMs = retryAfterMs(result.header('retry-after'), clock.nowMs(), Date.parse);
   const body = await result.collect(MAX_ERROR_BYTES).catch(() => new Uint8Array());
-  const error = errorOfAnswer({ status: result.status, body, retryAfterMs: waitMs }, question);
+  const error = errorOfAnswer({ status: result.status, body, retryAfterMs: waitMs }, context);
   return { decision: afterStatus(result.status, { ...timing, retryAfterMs: waitMs }), error };
 }
 
 /** Tries the addresses in turn until one answers. */
-async function askFirst(
+async function tryEndpoints(
   dependencies: RequesterDependencies,
   request: RegistryRequest,
   endpoints: readonly Endpoint[],
@@ -163,7 +163,7 @@ async function askFirst(
   let failed = new NoAnswer(new Error('no address'));
   for (const endpoint of endpoints) {
     try {
-      return { ...(await askEndpoint(dependencies, request, endpoint)), endpoint };
+      return { ...(await requestFromEndpoint(dependencies, request, endpoint)), endpoint };
     } catch (error) {
       if (!(error instanceof NoAnswer)) throw error;
       failed = error;
@@ -173,7 +173,7 @@ async function askFirst(
 }
 
 /** Retries a group of equivalent addresses until one answers or the limit is reached. */
-async function askGroup(
+async function requestWithRetries(
   dependencies: RequesterDependencies,
   request: RegistryRequest,
   endpoints: readonly Endpoint[],
@@ -181,7 +181,7 @@ async function askGroup(
   const { clock } = dependencies;
   for (let attempt = 1; ; attempt++) {
     throwIfCancelled(request.call.signal);
-    const result = await askFirst(dependencies, request, endpoints);
+    const result = await tryEndpoints(dependencies, request, endpoints);
     const outcome = await outcomeOf(dependencies, request, result, attempt);
     if (outcome === null) return result as RegistryAnswer;
     const { decision, error } = outcome;
@@ -204,35 +204,35 @@ export function createRequester(dependencies: RequesterDependencies): Requester 
     if (endpoint.isMirror) skippedUntilMs.set(endpoint.base, clock.nowMs() + MIRROR_PAUSE_MS);
   }
 
-  function ownAddresses(own: readonly Endpoint[]): readonly Endpoint[] {
-    const kept = own.find(({ base }) => working.has(base));
-    if (kept === undefined) return own;
-    // A host that used TLS once is never contacted without it. Plain HTTP may be replaced by TLS later.
-    return kept.trust === 'plain' || isLoopback(new URL(kept.base).host)
-      ? [kept, ...own.filter((endpoint) => endpoint !== kept)]
-      : [kept];
+  function preferWorking(direct: readonly Endpoint[]): readonly Endpoint[] {
+    const lastWorking = direct.find(({ base }) => working.has(base));
+    if (lastWorking === undefined) return direct;
+    // Once a remote host has answered over TLS, never fall back to plain HTTP. An upgrade to TLS is still possible.
+    return lastWorking.trust === 'plain' || isLoopback(new URL(lastWorking.base).host)
+      ? [lastWorking, ...direct.filter((endpoint) => endpoint !== lastWorking)]
+      : [lastWorking];
   }
 
   function remember(endpoint: Endpoint): void {
     working.set(endpoint.base, endpoint);
     const [oldest] = working.keys();
-    if (working.size > MAX_KEPT_HOSTS && oldest !== undefined) working.delete(oldest);
+    if (working.size > MAX_CACHED_HOSTS && oldest !== undefined) working.delete(oldest);
   }
 
   function isSkipped({ base }: Endpoint): boolean {
     return clock.nowMs() < (skippedUntilMs.get(base) ?? 0);
   }
 
-  async function askMirrors(
+  async function tryMirrors(
     request: RegistryRequest,
     mirrors: readonly Endpoint[],
   ): Promise<RegistryAnswer | undefined> {
     for (const mirror of mirrors) {
       try {
-        return await askGroup(dependencies, request, [mirror]);
+        return await requestWithRetries(dependencies, request, [mirror]);
       } catch (error) {
         throwIfCancelled(request.call.signal);
-        // A mirror without the content still works.
+        // A mirror that merely lacks the content is not considered broken.
         if (!(error instanceof SkepError && error.code === 'NOT_FOUND')) skipForNow(mirror);
         log('debug', 'A mirror could not provide the content.', {
           mirror: mirror.base,
@@ -246,22 +246,23 @@ export function createRequester(dependencies: RequesterDependencies): Requester 
   return {
     distrust: skipForNow,
     async ask(request) {
-      if (typeof request.path !== 'string') return askGroup(dependencies, request, [request.path.endpoint]);
+      if (typeof request.path !== 'string')
+        return requestWithRetries(dependencies, request, [request.path.endpoint]);
       const all = endpointsOf(request.domain, settings, request.purpose);
       const mirrors =
         request.withoutMirrors === true
           ? []
           : all.filter((endpoint) => endpoint.isMirror && !isSkipped(endpoint));
-      const mirrored = request.mirrorsLast === true ? undefined : await askMirrors(request, mirrors);
+      const mirrored = request.mirrorsLast === true ? undefined : await tryMirrors(request, mirrors);
       if (mirrored !== undefined) return mirrored;
-      const own = all.filter((endpoint) => !endpoint.isMirror);
+      const direct = all.filter((endpoint) => !endpoint.isMirror);
       try {
-        const answer = await askGroup(dependencies, request, ownAddresses(own));
+        const answer = await requestWithRetries(dependencies, request, preferWorking(direct));
         remember(answer.endpoint);
         return answer;
       } catch (error) {
         throwIfCancelled(request.call.signal);
-        const fromMirror = request.mirrorsLast === true ? await askMirrors(request, mirrors) : undefined;
+        const fromMirror = request.mirrorsLast === true ? await tryMirrors(request, mirrors) : undefined;
         if (fromMirror === undefined) throw error;
         return fromMirror;
       }

@@ -10,13 +10,13 @@ import { throwIfCancelled } from './cancellation.ts';
 import { isLoopback, type Trust } from './core/endpoints.ts';
 import type { RegistrySettings } from './registry-client.ts';
 
-/** Hosts with open connections. The least recently used one is closed. */
-const MAX_KEPT_HOSTS = 32;
-const MAX_CONNECTIONS_OF_A_HOST = 16;
+/** The maximum number of hosts with open connections. The least recently used host is disconnected first. */
+const MAX_CONNECTED_HOSTS = 32;
+const MAX_CONNECTIONS_PER_HOST = 16;
 const CONNECT_TIMEOUT_MS = 10_000;
-/** The system asks the next name server after 5 s. With an unavailable one a lookup would take 10 s or more. */
+/** The resolver tries the next name server after 5 s. Without this limit, a failing lookup takes 10 s or more. */
 const LOOKUP_TIMEOUT_MS = 6_000;
-/** The timeout for the response headers. A registry may need long to assemble an upload. */
+/** The timeout for the response headers. A registry may take a long time to assemble an upload. */
 const ANSWER_TIMEOUT_MS = { reading: 30_000, writing: 300_000 } as const;
 
 export interface HttpRequest {
@@ -57,7 +57,7 @@ export class NoAnswer extends Error {
  * redirects nor retries.
  */
 export interface Transport {
-  /** Throws NoAnswer when there is none, and CANCELLED when the signal aborts. */
+  /** Throws NoAnswer if no response arrives, and CANCELLED if the signal aborts. */
   send(http: HttpRequest): Promise<HttpAnswer>;
   close(): Promise<void>;
 }
@@ -68,7 +68,7 @@ export function codeOfFailure(failure: Error): string {
   return failure.cause instanceof Error ? codeOfFailure(failure.cause) : '';
 }
 
-const lookupInTime: LookupFunction = (hostname, options, callback) => {
+const lookupWithTimeout: LookupFunction = (hostname, options, callback) => {
   const end: typeof callback = (...answer) => {
     clearTimeout(timer);
     if (!isOver) callback(...answer);
@@ -97,17 +97,17 @@ async function makeDispatcher(
           ...name,
         };
   const options = {
-    connections: MAX_CONNECTIONS_OF_A_HOST,
+    connections: MAX_CONNECTIONS_PER_HOST,
     bodyTimeout: stallTimeoutMs,
-    connect: { timeout: CONNECT_TIMEOUT_MS, lookup: lookupInTime, ...secure },
+    connect: { timeout: CONNECT_TIMEOUT_MS, lookup: lookupWithTimeout, ...secure },
   };
   const { Agent, EnvHttpProxyAgent } = await loadClient();
-  // A proxy has another loopback device.
+  // Bypass the proxy for loopback addresses, which would refer to the proxy's own machine.
   if (isLoopback(url.host)) return new Agent(options);
   return new EnvHttpProxyAgent({ ...options, requestTls: secure, proxyTunnel: false });
 }
 
-/** Loaded with the first request, because it needs 20 MB of memory, and most nodes rarely contact registries. */
+/** undici is loaded on the first request, because it needs 20 MB of memory and most nodes rarely use registries. */
 function loadClient(): Promise<typeof import('undici')> {
   return import('undici');
 }
@@ -149,23 +149,23 @@ export function createTransport(settings: RegistrySettings, stallTimeoutMs: numb
   const dispatchers = new Map<string, Promise<Dispatcher>>();
   const closing = new Set<Promise<unknown>>();
 
-  function drop(key: string, kept: Promise<Dispatcher>): void {
+  function drop(key: string, cached: Promise<Dispatcher>): void {
     dispatchers.delete(key);
-    const closed = kept.then((dispatcher) => dispatcher.close()).catch(() => undefined);
+    const closed = cached.then((dispatcher) => dispatcher.close()).catch(() => undefined);
     closing.add(closed);
     void closed.then(() => closing.delete(closed));
   }
 
   function dispatcherOf(url: URL, trust: Trust): Promise<Dispatcher> {
     const key = `${trust} ${url.host}`;
-    const kept = dispatchers.get(key) ?? makeDispatcher(url, trust, settings, stallTimeoutMs);
-    // Moved to the end, so that the first one is the least recently used.
+    const cached = dispatchers.get(key) ?? makeDispatcher(url, trust, settings, stallTimeoutMs);
+    // Reinsert the entry, so that the map stays ordered from least to most recently used.
     dispatchers.delete(key);
-    dispatchers.set(key, kept);
-    kept.catch(() => dispatchers.delete(key));
+    dispatchers.set(key, cached);
+    cached.catch(() => dispatchers.delete(key));
     const [oldest] = dispatchers;
-    if (dispatchers.size > MAX_KEPT_HOSTS && oldest !== undefined) drop(...oldest);
-    return kept;
+    if (dispatchers.size > MAX_CONNECTED_HOSTS && oldest !== undefined) drop(...oldest);
+    return cached;
   }
 
   return {
@@ -191,8 +191,8 @@ export function createTransport(settings: RegistrySettings, stallTimeoutMs: numb
       }
     },
     async close() {
-      for (const [, kept] of dispatchers)
-        await kept.then((dispatcher) => dispatcher.destroy()).catch(() => undefined);
+      for (const [, cached] of dispatchers)
+        await cached.then((dispatcher) => dispatcher.destroy()).catch(() => undefined);
       dispatchers.clear();
       await Promise.all(closing);
     },
@@ -218,7 +218,7 @@ function pemText(bytes: Uint8Array): string {
   }
 }
 
-async function readIfThere(path: string): Promise<string | null> {
+async function readIfExists(path: string): Promise<string | null> {
   try {
     return pemText(await readFile(path));
   } catch (error) {
@@ -227,10 +227,10 @@ async function readIfThere(path: string): Promise<string | null> {
   }
 }
 
-/** Returns the first existing file; null when there is none. */
+/** Returns the content of the first file that exists; null if none does. */
 export async function firstBundle(paths: readonly string[]): Promise<string | null> {
   for (const path of paths) {
-    const text = await readIfThere(path);
+    const text = await readIfExists(path);
     if (text !== null) return text;
   }
   return null;
@@ -257,18 +257,18 @@ async function readFolder(folder: string): Promise<HostCertificates> {
   const names = await filesOf(folder);
   const authorities: string[] = [];
   for (const name of names.filter((file) => file.endsWith('.crt'))) {
-    authorities.push((await readIfThere(join(folder, name))) ?? '');
+    authorities.push((await readIfExists(join(folder, name))) ?? '');
   }
   const client = names.find((file) => file.endsWith('.cert'));
   if (client === undefined) return { authorities, certificate: null, key: null };
   const keyPath = join(folder, client.replace(/\.cert$/, '.key'));
-  const key = await readIfThere(keyPath);
+  const key = await readIfExists(keyPath);
   if (key === null) {
     throw new SkepError('FAILED_PRECONDITION', `the certificate ${join(folder, client)} has no key`, {
       help: `save its key as ${keyPath}`,
     });
   }
-  return { authorities, certificate: await readIfThere(join(folder, client)), key };
+  return { authorities, certificate: await readIfExists(join(folder, client)), key };
 }
 
 /**

@@ -13,7 +13,7 @@ export interface UploadRequest extends RegistryCall {
 }
 
 interface Upload {
-  /** The URL for the rest. It changes with every answer. */
+  /** The URL for the remaining data. It changes with every response. */
   readonly url: URL;
   readonly endpoint: Endpoint;
   /** The number of bytes that the registry has. */
@@ -41,7 +41,7 @@ export function uploadOf(answer: RegistryAnswer, receivedBytes: number): Upload 
 /** Returns the number of received bytes from a Range header: 100 for `0-99`, 0 when it is missing or invalid. */
 export function receivedBytesOf(range: string | undefined): number {
   const match = /^(?:bytes=)?0-([0-9]{1,15})$/.exec(range?.trim() ?? '');
-  // The registry `distribution` sends `0-0` both for no byte and for one byte.
+  // The registry `distribution` sends `0-0` both for zero bytes and for one byte.
   return match === null || match[1] === '0' ? 0 : Number(match[1]) + 1;
 }
 

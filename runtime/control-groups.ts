@@ -5,7 +5,7 @@ import { type CgroupLayout, readCgroupLayout } from '../agent/executor/core/cgro
 import { SkepError, systemCodeOf } from '../lib/errors.ts';
 import { BUNDLE_CONTROLLERS, type CpusetValues, type LimitWrite } from './core/groups-plan.ts';
 
-/** Accesses the node's control groups through files. */
+/** Reads and changes the node's control groups (cgroups) through the cgroup file system. */
 
 /** A group stays busy for a moment after its last process has ended. */
 const REMOVE_TIMEOUT_MS = 2_000;
@@ -17,7 +17,7 @@ export async function readLayout(): Promise<CgroupLayout> {
   return readCgroupLayout(await readFile('/proc/self/mountinfo', 'utf8'), BUNDLE_CONTROLLERS);
 }
 
-/** Creates the parent folders of the group `path` in version 1's cpuset, each with the values of its parent. */
+/** Creates the ancestors of `path` in the v1 cpuset hierarchy. Each inherits its parent's CPUs and memory nodes. */
 export async function prepareCpuset(layout: CgroupLayout, path: string): Promise<CpusetValues> {
   const hierarchies = layout.version === 1 ? layout.hierarchies : [];
   const cpuset = hierarchies.find(({ controllers }) => controllers.includes('cpuset'));
@@ -78,7 +78,7 @@ async function removeGroup(folder: string): Promise<void> {
   }
 }
 
-/** Removes the groups and those below, but not shared parents. Idempotent. */
+/** Removes the groups and their descendants, but not their parents, which are shared. Idempotent. */
 export async function removeGroups(groupFolders: readonly string[]): Promise<void> {
   for (const top of groupFolders) for (const folder of await foldersBelow(top)) await removeGroup(folder);
 }
@@ -126,7 +126,7 @@ export async function setFrozen(groupFolders: readonly string[], freeze: boolean
   }
 }
 
-/** Changes limits; retries refused ones last, because one can block another. Throws FAILED_PRECONDITION. */
+/** Writes limits. Retries failed writes at the end, because one limit can block another. Throws FAILED_PRECONDITION. */
 export async function writeLimits(limits: readonly LimitWrite[]): Promise<void> {
   const refused: LimitWrite[] = [];
   for (const limit of limits) {

@@ -45,7 +45,7 @@ import {
   writeRecord,
 } from './state-folder.ts';
 
-/** Enough for the largest environment of Linux with every byte escaped. */
+/** Enough for the largest environment that Linux allows, with every byte escaped. */
 const MAX_JSON_BYTES = 16 * 1024 * 1024;
 
 /** Reads a JSON file in any Unicode encoding; `-` is standard input. `name` is for errors. */
@@ -134,7 +134,7 @@ const UPDATE_OPTIONS: readonly OptionDefinition[] = [
   text('cpuset-mems'),
   ...RESOURCE_OPTION_NAMES.map((name) => text(name)),
 ];
-/** Signals for the program; the relay handles changes of the terminal size itself. */
+/** Signals that are forwarded to the program. SIGWINCH is not among them: the terminal relay handles it. */
 const FORWARDED_SIGNALS = ['SIGINT', 'SIGTERM', 'SIGHUP', 'SIGQUIT', 'SIGUSR1', 'SIGUSR2'] as const;
 
 function refuseUnsupported(options: ReadOptions): void {
@@ -186,8 +186,9 @@ async function execCommand(runtime: Runtime, options: ReadOptions): Promise<numb
   const file = textOption(options, 'process');
   const fromFile = file === undefined ? null : readProcess('process', await readJsonFile(file));
   const wait = !options.flags.has('detach');
-  if (fromFile !== null) warnOfUnknown(runtime, fromFile);
-  const choose = (own: BundleProcess) => fromFile ?? chooseProcess(own, argv, options);
+  if (fromFile !== null) warnOfUnknownCapabilities(runtime, fromFile);
+  const choose = (containerProcess: BundleProcess) =>
+    fromFile ?? chooseProcess(containerProcess, argv, options);
   const program = await execInContainer(runtime, id, choose, {
     consoleSocket: textOption(options, 'console-socket') ?? null,
     pidFile: textOption(options, 'pid-file') ?? null,
@@ -201,7 +202,7 @@ async function updateCommand(runtime: Runtime, options: ReadOptions): Promise<nu
   const file = textOption(options, 'resources');
   const limits: unknown = file === undefined ? resourcesOfOptions(options) : await readJsonFile(file);
   const resources = readResources('resources', limits);
-  // Like runc, this ignores device rules; the container keeps its own.
+  // Like runc, `update` ignores device rules: the container keeps its current rules.
   await writeLimits(planLimits(await readLayout(), record.groupsPath, resources));
   return 0;
 }
@@ -264,15 +265,15 @@ async function readBundleFile(bundlePath: string): Promise<string> {
   }
 }
 
-function readOwnBundle(runtime: Runtime, configText: string): Bundle {
+function readBundleWithFileLimit(runtime: Runtime, configText: string): Bundle {
   const bundle = readBundle(configText);
   const limits = readFileSync('/proc/self/limits', 'utf8');
   return { ...bundle, program: withOpenFiles(bundle.program, runtime.openFiles, limits) };
 }
 
 /**
- * Ignores a profile where AppArmor is off, because callers always set one. Throws UNIMPLEMENTED for labels where
- * SELinux is off, as runc does.
+ * Drops the AppArmor profile if AppArmor is disabled, because callers always set one. Like runc, throws UNIMPLEMENTED
+ * for an SELinux label if SELinux is disabled.
  */
 async function withLabels(program: BundleProcess, mountLabel: string): Promise<BundleProcess> {
   const label = program.selinuxLabel === '' ? 'linux.mountLabel' : 'process.selinuxLabel';
@@ -282,7 +283,7 @@ async function withLabels(program: BundleProcess, mountLabel: string): Promise<B
   return { ...program, apparmorProfile: '' };
 }
 
-function warnOfUnknown(runtime: Runtime, { capabilities }: BundleProcess): void {
+function warnOfUnknownCapabilities(runtime: Runtime, { capabilities }: BundleProcess): void {
   const names = capabilities.unknown.join(', ');
   if (names !== '') runtime.warn(`process.capabilities: ignored unknown capabilities: ${names}`);
 }
@@ -362,10 +363,10 @@ async function createContainer(
   const id = checkId(requestedId);
   const bundlePath = resolve(options.bundlePath);
   const configText = await readBundleFile(bundlePath);
-  const original = readOwnBundle(runtime, configText);
+  const original = readBundleWithFileLimit(runtime, configText);
   const bundle = { ...original, program: await withLabels(original.program, original.mountLabel) };
   checkConsole(bundle.program, options);
-  warnOfUnknown(runtime, bundle.program);
+  warnOfUnknownCapabilities(runtime, bundle.program);
   const rootFolder = isAbsolute(bundle.rootPath) ? bundle.rootPath : join(bundlePath, bundle.rootPath);
   const record: ContainerRecord = {
     id,
@@ -409,20 +410,20 @@ interface ExecOptions {
 async function execInContainer(
   runtime: Runtime,
   id: string | undefined,
-  choose: (own: BundleProcess) => BundleProcess,
+  choose: (containerProcess: BundleProcess) => BundleProcess,
   options: ExecOptions,
 ): Promise<OneShotProgram> {
   const record = await readRecord(runtime.root, checkId(id));
   const status = await statusOf(runtime.root, record);
   if (status === 'stopped') throw new SkepError('FAILED_PRECONDITION', 'cannot exec in a stopped container');
   if (status === 'paused') throw new SkepError('FAILED_PRECONDITION', 'cannot exec in a paused container');
-  const bundle = readOwnBundle(runtime, await readSavedConfig(runtime.root, record.id));
-  const entering = await withLabels(choose(bundle.program), '');
-  checkConsole(entering, options);
+  const bundle = readBundleWithFileLimit(runtime, await readSavedConfig(runtime.root, record.id));
+  const execProcess = await withLabels(choose(bundle.program), '');
+  checkConsole(execProcess, options);
   const filter = await readSavedFilter(runtime.root, record.id);
   const program = await runOneShot(runtime.keeperPath, {
     operation: 'exec failed',
-    steps: planBundleExec(bundle, entering, record.pid, record.joinPaths, filter),
+    steps: planBundleExec(bundle, execProcess, record.pid, record.joinPaths, filter),
     namespaces: 0,
     joinPid: record.pid,
     birthFolder: null,

@@ -9,7 +9,7 @@ import { isAlive, openGate, readRecord, removeStateFolder, statusOf } from './st
 export interface Runtime {
   readonly root: string;
   readonly keeperPath: string;
-  /** The caller's soft limit of open files, which Node has raised for itself; null = unknown. */
+  /** The caller's soft limit on open files, from before Node.js raised it; null if unknown. */
   readonly openFiles: number | null;
   readonly warn: (message: string) => void;
 }
@@ -37,7 +37,7 @@ function send(pid: number, signal: number): boolean {
   }
 }
 
-/** Signals the first process, or `all`. Throws FAILED_PRECONDITION `container not running`. */
+/** Signals the first process, or every process if `all` is set. Throws FAILED_PRECONDITION if it is not running. */
 export async function signalContainer(
   runtime: Runtime,
   id: string | undefined,
@@ -49,7 +49,7 @@ export async function signalContainer(
   if (!all && !alive) throw new SkepError('FAILED_PRECONDITION', 'container not running');
   if (!all) send(record.pid, signal);
   else for (const pid of await processesOf(record.groupFolders)) send(pid, signal);
-  // A frozen process cannot end.
+  // A frozen process cannot exit, so thaw the container.
   if (signal === SIGKILL && (await isFrozen(record.groupFolders)))
     await setFrozen(record.groupFolders, false);
 }
@@ -125,7 +125,7 @@ export async function runHooks(kind: string, hooks: readonly BundleHook[], state
   for (const hook of hooks) await runHook(kind, hook, state);
 }
 
-/** Runs hooks after the start; failures are only reported (runtime-spec, runtime.md, "Lifecycle"). */
+/** Runs poststart or poststop hooks, whose failures are only warnings (runtime-spec, runtime.md, "Lifecycle"). */
 export async function runLateHooks(
   kind: string,
   hooks: readonly BundleHook[],

@@ -108,7 +108,7 @@ const STATE_COMMANDS: ReadonlyMap<string, Command> = new Map<string, Command>([
 const PROJECT_ROOT = join(import.meta.dirname, '..', '..');
 /** The newest supported runtime-spec. */
 const SPEC_VERSION = '1.1.0';
-/** Only systemd may write to its own tree (systemd, "Control Group APIs and Delegation"). */
+/** Only systemd may write to its cgroup tree (systemd, "Control Group APIs and Delegation"). */
 const CGROUPFS_HELP =
   'the systemd cgroup driver is not supported; start Docker Engine with --exec-opt native.cgroupdriver=cgroupfs';
 const DEFAULT_ROOT = '/run/skep-runtime';
@@ -164,7 +164,7 @@ async function runCommandLine(globals: ReadOptions): Promise<number> {
     return 0;
   }
   if (globals.flags.has('systemd-cgroup')) throw unsupported('--systemd-cgroup', CGROUPFS_HELP);
-  // Load only the needed modules: after the start of Node, reading files takes most of the time.
+  // The other commands are imported lazily, because loading modules takes most of the startup time.
   const command =
     STATE_COMMANDS.get(name) ?? (await import('./create-commands.ts')).CREATE_COMMANDS.get(name);
   if (command === undefined) throw new SkepError('INVALID_ARGUMENT', `unknown command ${name}`);

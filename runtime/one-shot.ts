@@ -16,7 +16,7 @@ import {
 import { SkepError } from '../lib/errors.ts';
 import { joinBytes } from '../lib/text/units.ts';
 
-/** Runs the one-shot keeper: agent/keeper/one_shot/one_shot.c. It inherits the standard streams. */
+/** Runs the keeper, Skep's native helper, for one program (agent/keeper/one_shot/one_shot.c), with inherited stdio. */
 
 export interface OneShotRequest {
   /** For errors: `create`, `exec`. */
@@ -24,7 +24,7 @@ export interface OneShotRequest {
   readonly steps: readonly Step[];
   /** CLONE_NEW… flags; 0 when the program enters a container. */
   readonly namespaces: number;
-  /** The first process of the container to enter; 0 = a new one. */
+  /** The PID of the first process of the container to enter; 0 to create a new container. */
   readonly joinPid: number;
   readonly birthFolder: string | null;
   /** The FIFO at which the program waits for its start. */
@@ -38,7 +38,7 @@ export interface OneShotRequest {
 
 export interface OneShotProgram {
   readonly pid: number;
-  /** The exit code, 128 + signal for a signal; never resolves without `wait`. */
+  /** Resolves with the exit code, or 128 plus the signal number. Never resolves unless `wait` was set. */
   readonly ended: Promise<number>;
 }
 
@@ -57,7 +57,7 @@ function encode(request: OneShotRequest): Uint8Array {
   ]);
 }
 
-/** Returns the fields of the answers until the end. Throws INTERNAL or FAILED_PRECONDITION for a refusal. */
+/** Yields the fields of each reply. Throws INTERNAL or FAILED_PRECONDITION if the keeper reports an error. */
 async function* readAnswers(channel: Socket, operation: string): AsyncGenerator<readonly Field[]> {
   let received: Uint8Array = new Uint8Array();
   for await (const chunk of channel) {
@@ -88,7 +88,7 @@ async function nextAnswer(
   return next.value;
 }
 
-/** Resolves once the program runs or waits for its start. Rejects like `readAnswers`; then only groups are left. */
+/** Resolves once the program runs or waits for `start`. After a failure, the caller must remove the cgroups. */
 export async function runOneShot(keeperPath: string, request: OneShotRequest): Promise<OneShotProgram> {
   const frame = encode(request);
   const { child, channel } = launch(keeperPath);

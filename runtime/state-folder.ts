@@ -12,7 +12,10 @@ import {
   readProcessStat,
 } from './core/container-record.ts';
 
-/** The content of `<root>/<id>`: state.json, the config.json, the filter, and the gate until the start. */
+/**
+ * A container's state in `<root>/<id>`: its record, its config.json, its seccomp filter, and the gate, a FIFO on which
+ * a created container waits for `start`.
+ */
 
 const RECORD_FILE = 'state.json';
 const CONFIG_FILE = 'config.json';

@@ -30,7 +30,7 @@ function View({ route }: { readonly route: Route }) {
   }, []);
   if (isMap) return <MapView />;
   if (views !== undefined) return views.viewOf(route);
-  // The files of the other views are missing after an upgrade of the manager.
+  // After a manager upgrade, the script files that this page refers to no longer exist.
   return isOutdated ? (
     <p class="warning">This page is out of date: reload it.</p>
   ) : (

@@ -86,7 +86,7 @@ function bindText(mount: Mount): readonly string[] {
   return [options.length === 0 ? text : `${text}:${options.join(',')}`];
 }
 
-function processorsAndMemory({ spec }: LocalContainerMessage) {
+function resourceFields({ spec }: LocalContainerMessage) {
   const { controlGroup } = spec.container;
   const rates = (list: readonly { path: string; rate: number }[] = []) =>
     list.map(({ path, rate }) => ({ Path: path, Rate: rate }));
@@ -147,7 +147,7 @@ function extraHosts(lines: readonly string[]): readonly string[] {
 
 /**
  * Docker's defaults for fields that Skep does not support. Tools recreate containers from this data, so `create`
- * accepts all of it.
+ * accepts all of these values.
  */
 const DEFAULTS = {
   ContainerIDFile: '',
@@ -167,7 +167,7 @@ const DEFAULTS = {
   ReadonlyPaths: null,
 };
 
-/** Returns the links of the default bridge, including the container's own name as in Docker. */
+/** Formats the links. On the default bridge, Docker's format includes the container's name: `/db:/web/alias`. */
 function linksJson({ name, spec: { network, links = [] } }: LocalContainerMessage): readonly string[] | null {
   if (links.length === 0) return null;
   if (network !== '' && network !== 'bridge') return links;
@@ -224,7 +224,7 @@ function hostConfigOf(container: LocalContainerMessage) {
     CgroupnsMode: spec.cgroupnsMode ?? 'private',
     Annotations: spec.annotations ?? {},
     VolumesFrom: orNull(spec.volumesFrom),
-    ...processorsAndMemory(container),
+    ...resourceFields(container),
   };
 }
 
@@ -303,7 +303,7 @@ function networkSettingsOf(container: LocalContainerMessage, { networks, image }
     SecondaryIPv6Addresses: null,
     Ports: portsOf(container, image),
     IPAddress: container.address,
-    // Docker sets these only for the default bridge.
+    // Docker sets the following fields only for the default bridge.
     Gateway: bridge?.Gateway ?? '',
     IPPrefixLen: bridge?.IPPrefixLen ?? 0,
     MacAddress: bridge?.MacAddress ?? '',

@@ -30,7 +30,7 @@ const HEALTH_ROWS: readonly Row<ContainerSpec>[] = [
   valueRow('StartInterval', healthFields.startInterval, durationText),
 ];
 
-/** Takes missing fields from the image's health check (moby, `merge`). */
+/** Fills unset fields from the image's health check, like the function `merge` in moby. */
 function healthRow(imageHealth: HealthCheck | undefined): Row<ContainerSpec> {
   return (spec, body) => {
     const check = body.fields('Healthcheck');
@@ -51,15 +51,15 @@ function keysOf(body: Fields, name: string): readonly string[] {
     .map(([key]) => key);
 }
 
-/** Keeps names without a value, which remove the variable of the image. */
-const variables: Row<ContainerSpec> = (spec, body) => {
+/** Keeps entries without a value: a name alone unsets that variable of the image. */
+const envRow: Row<ContainerSpec> = (spec, body) => {
   const lines = body.texts('Env');
   return lines.length === 0 ? spec : { ...spec, env: lines };
 };
 
 const CONFIG_ROWS: readonly Row<LocalContainerSpec>[] = [
   rowsOf(CONTAINER_OF_RUN, [
-    variables,
+    envRow,
     valueRow('Hostname', containerFields.hostname),
     valueRow('User', containerFields.user),
     valueRow('Tty', containerFields.tty),
@@ -80,14 +80,14 @@ function wordsOf(body: Fields, name: string): readonly string[] {
   return typeof value === 'string' ? [value] : body.texts(name);
 }
 
-/** An empty list or word removes the image's entrypoint; null keeps it. */
+/** An `Entrypoint` of `[]` or `[""]` removes the image's entrypoint; null keeps it. */
 function commandOf(config: Fields): Pick<ContainerSpec, 'command' | 'args'> {
   const entrypoint = wordsOf(config, 'Entrypoint');
   const args = wordsOf(config, 'Cmd');
   const isEmpty = entrypoint.length === 0 || (entrypoint.length === 1 && entrypoint[0] === '');
   const isRemoved = isEmpty && config.has('Entrypoint');
   if (!isRemoved) return { command: entrypoint, args };
-  if (args.length === 0) throw invalidField(config, 'Entrypoint', 'no command would remain');
+  if (args.length === 0) throw invalidField(config, 'Entrypoint', 'it is empty, and no command is set');
   return { command: args, args: [] };
 }
 
@@ -104,7 +104,7 @@ function publishedPorts(host: Fields): readonly PortBinding[] {
   );
 }
 
-/** With `PublishAllPorts`, the node chooses the ports for exposed ones. */
+/** With `PublishAllPorts`, the exposed ports are published too, on host ports that the node chooses. */
 function portsOf(config: Fields, host: Fields): readonly PortBinding[] {
   const published = publishedPorts(host);
   if (!host.flag('PublishAllPorts')) return published;
@@ -143,16 +143,18 @@ export function endpointOf(name: string, endpoint: Fields): LocalNetworkSpec {
   };
 }
 
-/** Since API 1.44, clients set the address per network. A container has one interface for all of them. */
+/** Since API 1.44, clients set a MAC address per network, but a container has one interface for all networks. */
 function macAddressOf(body: Fields): Pick<LocalContainerSpec, 'macAddress'> {
   const endpoints = body.fields('NetworkingConfig').fields('EndpointsConfig');
-  const ofNetworks = endpoints.entries().map(([name]) => endpoints.fields(name).text('MacAddress'));
-  const [macAddress, other] = new Set([body.text('MacAddress'), ...ofNetworks].filter((mac) => mac !== ''));
+  const networkAddresses = endpoints.entries().map(([name]) => endpoints.fields(name).text('MacAddress'));
+  const [macAddress, other] = new Set(
+    [body.text('MacAddress'), ...networkAddresses].filter((mac) => mac !== ''),
+  );
   if (other !== undefined)
     throw invalidField(
       endpoints,
       'MacAddress',
-      'a container has the same address in all networks',
+      'a container has the same MAC address in all networks',
       'set it only once',
     );
   return macAddress === undefined ? {} : { macAddress };
@@ -162,7 +164,7 @@ function isJoinable(network: string): boolean {
   return !isNodeNetwork(network) && network !== 'default';
 }
 
-/** With networks but without a mode, the container joins only those networks. */
+/** If the request lists networks but sets no `NetworkMode`, the container joins only those networks. */
 function networkModeOf(body: Fields, host: Fields, networks: readonly string[]): string {
   const mode = host.text('NetworkMode');
   if (body.flag('NetworkDisabled')) return 'none';
@@ -171,8 +173,8 @@ function networkModeOf(body: Fields, host: Fields, networks: readonly string[]):
   return networks.every(isJoinable) ? first : 'bridge';
 }
 
-/** A container in the network of another one has the host name and links of that container. */
-function refuseOwnNames(body: Fields, host: Fields): void {
+/** With the network mode `container:NAME`, the host name and links come from the other container. */
+function rejectHostnameAndLinks(body: Fields, host: Fields): void {
   if (body.text('Hostname') !== '')
     throw invalidField(
       body,
@@ -184,19 +186,19 @@ function refuseOwnNames(body: Fields, host: Fields): void {
     throw invalidField(host, 'Links', "conflicting options: container type network can't be used with links");
 }
 
-/** The network in the mode comes first, regardless of its place in the list of endpoints. */
+/** The network named in `NetworkMode` comes first, regardless of its position in the list of endpoints. */
 function networksOf(body: Fields, host: Fields): Pick<LocalContainerSpec, 'network' | 'networks'> {
   const endpoints = body.fields('NetworkingConfig').fields('EndpointsConfig');
   const names = endpoints.entries().map(([name]) => name);
   const mode = networkModeOf(body, host, names);
   const joined = names.filter(isJoinable).map((name) => endpointOf(name, endpoints.fields(name)));
-  if (mode.startsWith('container:')) refuseOwnNames(body, host);
+  if (mode.startsWith('container:')) rejectHostnameAndLinks(body, host);
   if (isNodeNetwork(mode)) return { network: mode, ...(joined.length === 0 ? {} : { networks: joined }) };
   const first = joined.find(({ network }) => network === mode) ?? { network: mode, aliases: [] };
   return { network: mode, networks: [first, ...joined.filter(({ network }) => network !== mode)] };
 }
 
-/** Unsupported fields that would change the container. */
+/** Unsupported fields that cannot safely be ignored, each with the hint for its error. */
 const UNSUPPORTED: Readonly<Record<string, string>> = {
   StorageOpt: 'the size of container file systems cannot be limited',
   CpuRealtimePeriod: 'remove it',
@@ -224,7 +226,7 @@ function requireSupportedOptions(host: Fields): void {
     );
 }
 
-/** Removes anonymous volumes with the same target as another mount, which replaces them. */
+/** Removes each anonymous volume whose target is also the target of another mount. */
 function withoutReplacedVolumes(mounts: readonly Mount[]): readonly Mount[] {
   return mounts.filter((mount) => {
     const isAnonymous = mount.kind === 'volume' && mount.source === '';
@@ -233,8 +235,8 @@ function withoutReplacedVolumes(mounts: readonly Mount[]): readonly Mount[] {
 }
 
 /**
- * Returns the specification for `POST /containers/create`; `healthOfImage` is the image's check. Throws
- * INVALID_ARGUMENT with the field.
+ * Returns the specification for `POST /containers/create`; `healthOfImage` is the image's health check. Throws
+ * INVALID_ARGUMENT with the name of the invalid field.
  */
 export function parseContainer(
   name: string,
@@ -250,7 +252,7 @@ export function parseContainer(
   const spec = applyRows(applyRows(blank, CONFIG_ROWS, body), HOST_CONFIG_ROWS, host);
   const requested = host.list('Mounts').map((mount) => mountOf(mount, warn, true));
   const mounts = withoutReplacedVolumes([...spec.container.mounts, ...requested]);
-  // The driver only matters for volumes. This call refuses an unknown one.
+  // The driver only matters for volumes. The row is applied only to reject an unknown driver.
   if (mounts.some(({ kind }) => kind === 'volume'))
     valueRow('VolumeDriver', runFields.volumeDriver)(spec.container, host);
   return {

@@ -6,7 +6,7 @@ import { formatAge, formatSince, MS_PER_SECOND, parseTruth } from '../../lib/tex
 import type { ImageMessage, LocalContainerMessage } from '../../proto/messages.ts';
 import { endpointsJson } from './endpoint-json.ts';
 
-/** Data about a container from other sources than its node. */
+/** Related objects that are needed to describe a container in Docker's format. */
 export interface ContainerContext {
   /** Undefined when the image no longer exists. */
   readonly image: ImageMessage | undefined;
@@ -14,7 +14,7 @@ export interface ContainerContext {
   readonly networks: readonly Network[];
 }
 
-/** Returns the labels of the image, the container, and its task as in Docker. */
+/** Merges the labels of the image, the container and its task, as Docker does. */
 export function containerLabels(container: LocalContainerMessage, { image, task }: ContainerContext) {
   return { ...image?.config.labels, ...container.spec.container.labels, ...swarmLabels(container, task) };
 }
@@ -96,7 +96,7 @@ function swarmLabels(
 
 type ContainerTests = Readonly<Record<string, (container: LocalContainerMessage, value: string) => boolean>>;
 
-function healthWord(container: LocalContainerMessage): string {
+function healthSuffix(container: LocalContainerMessage): string {
   if (container.health === '') return '';
   return container.health === 'starting' ? ' (health: starting)' : ` (${container.health})`;
 }
@@ -107,7 +107,7 @@ export function containerStatus(container: LocalContainerMessage, nowMs: number)
   const up = `Up ${formatAge(Math.max(0, nowMs - startedAtMs))}`;
   switch (state) {
     case 'running':
-      return `${up}${healthWord(container)}`;
+      return `${up}${healthSuffix(container)}`;
     case 'paused':
       return `${up} (Paused)`;
     case 'restarting':
@@ -123,7 +123,7 @@ export function containerStatus(container: LocalContainerMessage, nowMs: number)
   }
 }
 
-/** Returns the built-in network, then those that the container joined. */
+/** Returns the names of the container's networks, starting with the built-in network if it uses one. */
 export function networkNames({ spec, attachments = [] }: LocalContainerMessage): readonly string[] {
   const joined = attachments.map(({ network }) => network);
   const isJoined = attachments.some(
@@ -132,18 +132,17 @@ export function networkNames({ spec, attachments = [] }: LocalContainerMessage):
   return isJoined ? joined : [spec.network === '' ? 'bridge' : spec.network, ...joined];
 }
 
-/** Matches any part of the name. */
 function containsName(name: string, value: string): boolean {
   return name.includes(value.replace(/^\//, ''));
 }
 
 function usesImage({ spec, imageId }: LocalContainerMessage, value: string): boolean {
   const { image } = spec.container;
-  const isIdStart = /^(?:sha256:)?[0-9a-f]{3,64}$/.test(value);
+  const isIdPrefix = /^(?:sha256:)?[0-9a-f]{3,64}$/.test(value);
   return (
     image === value ||
     (!value.includes(':') && image === `${value}:latest`) ||
-    (isIdStart && imageId.replace(/^sha256:/, '').startsWith(value.replace(/^sha256:/, '')))
+    (isIdPrefix && imageId.replace(/^sha256:/, '').startsWith(value.replace(/^sha256:/, '')))
   );
 }
 
@@ -155,16 +154,16 @@ function hasPort(ports: readonly PortBinding[], value: string, side: 'hostPort' 
   );
 }
 
-/** Returns the filters of `ps`; `before` and `since` refer to `all`, and `isNamed` compares names. */
+/** Returns the filters of `ps`. `before` and `since` look up their container in `all`. */
 export function containerFilters(
   all: readonly LocalContainerMessage[],
-  isNamed = containsName,
+  matchesName = containsName,
 ): ContainerTests {
   const creationTimeMs = (reference: string) =>
     all.find((other) => other.id.startsWith(reference) || other.name === reference)?.createdAtMs;
   return {
     id: ({ id }, value) => id.startsWith(value),
-    name: ({ name }, value) => isNamed(name, value),
+    name: ({ name }, value) => matchesName(name, value),
     label: ({ spec }, value) => matchesLabel(spec.container.labels, value),
     status: ({ state }, value) => state === value,
     exited: ({ state, exitCode }, value) => state === 'exited' && exitCode === Number(value),
@@ -183,12 +182,12 @@ export function containerFilters(
   };
 }
 
-/** Returns the name of a volume, for anonymous ones from the directory: `…/volumes/NAME/data`. */
+/** Returns a volume's name. The name of an anonymous volume is taken from its path: `.../volumes/NAME/data`. */
 function volumeName(source: string, folder: string): string {
   return source === '' ? (folder.split('/').at(-2) ?? '') : source;
 }
 
-/** Returns the equivalent options of `--volume`; with SELinux, all containers may share a volume. */
+/** Returns the mode as written in `--volume`. Named volumes get `z`: SELinux lets all containers share them. */
 function modeOf(mount: Exclude<Mount, { kind: 'tmpfs' }>): string {
   if (mount.readOnly) return 'ro';
   if (mount.kind === 'volume') return mount.source === '' ? '' : 'z';
@@ -206,7 +205,7 @@ function mountPoint(mount: Exclude<Mount, { kind: 'tmpfs' }>, folders: Readonly<
   return { Type: 'volume', Name, Source, ...common, Driver: 'local', Propagation: '' };
 }
 
-/** Returns the mounts of a container as Docker does, with tmpfs mounts in `HostConfig.Tmpfs` instead. */
+/** Returns a container's mounts. As in Docker, tmpfs mounts are omitted: they appear in `HostConfig.Tmpfs`. */
 export function mountPoints({ spec, volumeFolders }: LocalContainerMessage) {
   const { mounts } = spec.container;
   const requested = mounts.flatMap((mount) =>

@@ -10,7 +10,7 @@ function prefixLength(addressAndLength: string): number {
 /** The IPv6 gateway of every container. */
 const GATEWAY_6 = 'fe80::1';
 
-/** Returns the gateway, which all networks share with `bridge`; empty when unknown, and for drivers without one. */
+/** Returns the gateway of `bridge`, which all networks share. Empty for unknown, internal and macvlan networks. */
 function gatewayIn(network: Network | undefined, networks: readonly Network[]): string {
   if (network === undefined || network.spec.internal || network.spec.driver === 'macvlan') return '';
   return networks.find(({ spec }) => spec.name === 'bridge' && spec.driver === 'bridge')?.spec.gateway ?? '';

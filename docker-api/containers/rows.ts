@@ -17,7 +17,7 @@ import type { TerminalSize } from '../../proto/messages.ts';
 import { type Fields, wrongKind } from '../json/fields.ts';
 import { fieldPath } from '../swarm/field-values.ts';
 
-/** Applies one field of a request to a specification, which stays the same if the field is missing. */
+/** One row of a conversion table: applies a request field to a specification. A missing field changes nothing. */
 export type Row<Spec> = (spec: Spec, fields: Fields) => Spec;
 
 const MAX_SHOWN_LENGTH = 80;
@@ -30,13 +30,13 @@ function errorsFor(fields: Fields, name: string, text: string): Refuse {
   };
 }
 
-/** Requests contain the content of files instead of their names. */
+/** Where a flag takes a file name, a request holds the file's content, so the content serves as its own name. */
 function inputsFor(text: string): Inputs {
   const content = text.slice(text.indexOf('=') + 1);
   return { environment: {}, files: { [content]: content } };
 }
 
-/** Formats a field for the flag with the same meaning; undefined when it is missing. */
+/** Formats a field as the value of the equivalent command-line flag; undefined if the field is missing. */
 type TextOf = (fields: Fields, name: string) => string | undefined;
 
 /** Returns a string, number or boolean as text, including zero. */
@@ -47,7 +47,7 @@ export function scalarText(fields: Fields, name: string): string | undefined {
   return String(value);
 }
 
-/** Go encodes missing values as zero. */
+/** Treats zero as missing, because Go encodes missing values as zero. */
 function unlessZero(fields: Fields, name: string): string | undefined {
   const text = scalarText(fields, name);
   return text === '0' ? undefined : text;
@@ -119,7 +119,7 @@ export function consoleSize(fields: Fields): TerminalSize | undefined {
 
 const namespaces = namespaceFields(true);
 
-/** Returns pairs of device and number. */
+/** Returns a formatter that converts a list of device limits to `PATH:NUMBER` strings. */
 function rates(valueName: string) {
   return (fields: Fields, name: string) =>
     fields.list(name).map((item) => `${item.text('Path')}:${item.number(valueName) ?? 0}`);

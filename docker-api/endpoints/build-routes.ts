@@ -4,7 +4,7 @@ import { invalidArgument } from '../../lib/errors.ts';
 import type { BuildInput, BuildMessage } from '../../proto/messages.ts';
 import type { Answer, DockerRequest, NodeCalls, Route } from '../endpoint.ts';
 import { filtersOf } from '../filters.ts';
-import { buildWarnings, parseBuildRequest, withoutBuildkit } from '../images/build-request.ts';
+import { buildkitUnsupportedError, buildWarnings, parseBuildRequest } from '../images/build-request.ts';
 import { createBuildLines } from '../images/progress-json.ts';
 import { untilOf } from '../moment.ts';
 import { refusalText } from '../refusal-text.ts';
@@ -63,13 +63,13 @@ function prunedJson(reclaimedBytes: number): Answer {
   return { kind: 'json', value: { CachesDeleted: null, SpaceReclaimed: reclaimedBytes } };
 }
 
-/** Unsupported limits for the remaining cache. */
+/** Parameters that limit the size of the remaining cache. Skep does not support them. */
 const BOUNDS = ['keep-storage', 'reserved-space', 'max-used-space', 'min-free-space'];
 
 async function prune({ query, call }: DockerRequest, { images }: NodeCalls): Promise<Answer> {
   const bound = BOUNDS.find((name) => (query.number(name) ?? 0) !== 0);
   if (bound !== undefined) {
-    throw invalidArgument(`${bound}: the build cache cannot be limited by this`, {
+    throw invalidArgument(`${bound}: the build cache cannot be pruned to a size`, {
       help: 'filter by age: until=24h',
     });
   }
@@ -92,18 +92,18 @@ async function prune({ query, call }: DockerRequest, { images }: NodeCalls): Pro
 
 /** Refuses BuildKit in a gRPC response, because its clients ignore the HTTP status. */
 async function refuseBuildkit({ header }: DockerRequest): Promise<Answer> {
-  if (header('Upgrade') === undefined) throw withoutBuildkit();
+  if (header('Upgrade') === undefined) throw buildkitUnsupportedError();
   return {
     kind: 'connection',
     contentType: 'application/grpc',
     protocol: 'h2c',
-    talk: (input) => refuseCalls(input, refusalText(withoutBuildkit())),
+    talk: (input) => refuseCalls(input, refusalText(buildkitUnsupportedError())),
   };
 }
 
-/** Keeps the session of a BuildKit client open without responses. The client gets the error from `/grpc`. */
+/** Keeps the session of a BuildKit client open but never responds. The client gets its error from `/grpc`. */
 async function openSession({ header }: DockerRequest): Promise<Answer> {
-  if (header('Upgrade') === undefined) throw withoutBuildkit();
+  if (header('Upgrade') === undefined) throw buildkitUnsupportedError();
   async function* talk(input: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
     // Sends nothing while the client is connected.
     for await (const piece of input) yield piece.subarray(0, 0);

@@ -103,7 +103,7 @@ export const CONTAINER_FILE_ROUTES: readonly Route[] = [
   { method: 'POST', path: '/commit', answer: commit },
 ];
 
-/** File types of stat(2) with the bits of Go's os.FileMode. */
+/** Maps the file types of stat(2) to the bits of Go's os.FileMode. */
 const TYPE_MASK = 0o170000;
 const TYPE_BITS: ReadonlyMap<number, number> = new Map([
   [0o040000, 2 ** 31],
@@ -159,7 +159,7 @@ function healthCheck(check: Fields): readonly string[] {
 export function configInstructions(config: Fields): readonly string[] {
   const entrypoint = config.texts('Entrypoint');
   const command = config.texts('Cmd');
-  const single = (name: string, instruction: string) => {
+  const instructionFor = (name: string, instruction: string) => {
     const text = config.text(name);
     return text === '' ? [] : [`${instruction} ${text.replace(/["'\\$]/g, '\\$&')}`];
   };
@@ -175,11 +175,11 @@ export function configInstructions(config: Fields): readonly string[] {
       ([key, value]) => `LABEL ${quoted(key)}=${quoted(value)}`,
     ),
     ...(entrypoint.length === 0 ? [] : [`ENTRYPOINT ${JSON.stringify(entrypoint)}`]),
-    // A new entrypoint also replaces the arguments of the old one.
+    // A new entrypoint also resets CMD, which held the arguments of the old entrypoint.
     ...(entrypoint.length + command.length === 0 ? [] : [`CMD ${JSON.stringify(command)}`]),
-    ...single('User', 'USER'),
-    ...single('WorkingDir', 'WORKDIR'),
-    ...single('StopSignal', 'STOPSIGNAL'),
+    ...instructionFor('User', 'USER'),
+    ...instructionFor('WorkingDir', 'WORKDIR'),
+    ...instructionFor('StopSignal', 'STOPSIGNAL'),
     ...keysOf('ExposedPorts').map((port) => `EXPOSE ${port}`),
     ...(volumes.length === 0 ? [] : [`VOLUME ${JSON.stringify(volumes)}`]),
     ...healthCheck(config.fields('Healthcheck')),

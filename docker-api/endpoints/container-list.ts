@@ -11,10 +11,10 @@ import type { Answer, DockerRequest, NodeCalls } from '../endpoint.ts';
 import { type Filters, filtersOf } from '../filters.ts';
 import { namePattern, requireWords } from '../swarm/object-filters.ts';
 
-const LIVE: readonly LocalContainerMessage['state'][] = ['running', 'paused', 'restarting'];
-/** Filters that also select stopped containers. As in Docker, `exited` needs `all`. */
-const STOPPED_STATES = ['status'];
-const COMPARISONS = ['before', 'since'];
+const LIVE_STATES: readonly LocalContainerMessage['state'][] = ['running', 'paused', 'restarting'];
+/** Filters that also select stopped containers. As in Docker, the `exited` filter still needs `all`. */
+const FILTERS_IMPLYING_ALL = ['status'];
+const RELATIVE_FILTERS = ['before', 'since'];
 
 /** Returns the image of a container; undefined when it no longer exists. */
 export async function imageOf(
@@ -30,7 +30,7 @@ export interface ContainerWithContext {
   readonly context: ContainerContext;
 }
 
-/** Adds the networks of the service to a task's container, as if it had joined them itself. */
+/** Adds a task's networks to its container, so that they appear like the networks of any other container. */
 function withTaskNetworks(
   container: LocalContainerMessage,
   task: Task | undefined,
@@ -71,17 +71,17 @@ export async function withContext(
 }
 
 /** Matches a pattern in the name, with and without Docker's leading slash. */
-function isNamed(name: string, value: string): boolean {
+function matchesName(name: string, value: string): boolean {
   const matches = namePattern('name', [value]);
   return matches(name) || matches(`/${name}`);
 }
 
 /** Returns a test for all filters except labels, which need the labels of images and tasks. */
-function matching(
+function containerPredicate(
   all: readonly LocalContainerMessage[],
   filters: Filters,
 ): (container: LocalContainerMessage) => boolean {
-  const tests = Object.entries(containerFilters(all, isNamed)).filter(
+  const tests = Object.entries(containerFilters(all, matchesName)).filter(
     ([name]) => name !== 'label' && filters.values(name).length > 0,
   );
   return (container) =>
@@ -108,17 +108,17 @@ export async function listContainers(request: DockerRequest, node: NodeCalls): P
   requireWords(filters, 'health', HEALTH);
   const isUsed = (name: string) => filters.values(name).length > 0;
   const limit = query.number('limit') ?? 0;
-  const showsEnded = query.flag('all') || limit > 0 || STOPPED_STATES.some(isUsed);
+  const includesStopped = query.flag('all') || limit > 0 || FILTERS_IMPLYING_ALL.some(isUsed);
   const { containers } = await node.containers.list(
-    { all: showsEnded || COMPARISONS.some(isUsed), size: query.flag('size') },
+    { all: includesStopped || RELATIVE_FILTERS.some(isUsed), size: query.flag('size') },
     call,
   );
-  for (const reference of COMPARISONS.flatMap(filters.values)) {
+  for (const reference of RELATIVE_FILTERS.flatMap(filters.values)) {
     if (!containers.some(({ id, name }) => id.startsWith(reference) || name === reference.replace(/^\//, '')))
       throw notFound(`No such container: ${reference}`);
   }
-  const shown = containers.filter(({ state }) => showsEnded || LIVE.includes(state));
-  const chosen = shown.filter(matching(containers, filters));
+  const shown = containers.filter(({ state }) => includesStopped || LIVE_STATES.includes(state));
+  const chosen = shown.filter(containerPredicate(containers, filters));
   const summaries = await summariesOf(chosen, request, node);
   const labels = filters.values('label');
   const value = summaries.filter(({ Labels }) => labels.every((label) => matchesLabel(Labels, label)));

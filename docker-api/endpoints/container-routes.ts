@@ -21,10 +21,10 @@ import { listContainers, withContext } from './container-list.ts';
 import { platformOf } from './image-routes.ts';
 import { jsonLine } from './json-lines.ts';
 
-const DONE: Answer = { kind: 'empty', status: 204 };
-const UNCHANGED: Answer = { kind: 'empty', status: 304 };
+const NO_CONTENT: Answer = { kind: 'empty', status: 204 };
+const NOT_MODIFIED: Answer = { kind: 'empty', status: 304 };
 
-/** Returns the container in the path with its full ID and state. */
+/** Looks up the container that the request path names. */
 export function containerOf(
   { parameters, call }: DockerRequest,
   { containers }: NodeCalls,
@@ -33,7 +33,7 @@ export function containerOf(
   return containers.inspect({ reference: parameters.id ?? '', size }, call);
 }
 
-/** Only a missing image causes a 404, because `docker run` then pulls it. */
+/** Only a missing image may cause a 404, because `docker run` responds to a 404 by pulling the image. */
 async function createContainer(
   spec: LocalContainerSpec,
   { call }: DockerRequest,
@@ -49,7 +49,7 @@ async function createContainer(
   }
 }
 
-/** Throws 404 for an image of another platform, which makes the client pull it. */
+/** Throws NOT_FOUND if the image is for another platform, so that the client pulls the right image. */
 function requirePlatform(image: ImageMessage, text: string): void {
   const wanted = platformOf(text);
   if (wanted === undefined || platformRank(wanted, image) !== undefined) return;
@@ -65,7 +65,7 @@ async function create(request: DockerRequest, node: NodeCalls): Promise<Answer> 
   const warnings: string[] = [];
   const body = await request.body();
   const { query, call } = request;
-  // The node reports a missing image.
+  // A missing image is ignored here: `createContainer` reports it.
   const image = await node.local.inspectImage({ reference: body.text('Image') }, call).catch(() => undefined);
   if (image !== undefined) requirePlatform(image, query.text('platform'));
   const name = query.text('name').replace(/^\//, '');
@@ -91,10 +91,10 @@ async function inspect(request: DockerRequest, node: NodeCalls): Promise<Answer>
   return { kind: 'json', value: value[0] };
 }
 
-/** A program that is missing or not executable is an error of the request. */
-function startRefusal(thrown: unknown): unknown {
-  const isOfProgram = [126, 127].includes(exitCodeOfError(thrown) ?? 0);
-  if (!isOfProgram || !(thrown instanceof SkepError)) return thrown;
+/** Converts the error for a missing or non-executable program to INVALID_ARGUMENT. */
+function toStartError(thrown: unknown): unknown {
+  const isProgramError = [126, 127].includes(exitCodeOfError(thrown) ?? 0);
+  if (!isProgramError || !(thrown instanceof SkepError)) return thrown;
   return invalidArgument(thrown.message, { help: thrown.help, cause: thrown });
 }
 
@@ -102,22 +102,22 @@ async function start(request: DockerRequest, node: NodeCalls): Promise<Answer> {
   const { containers, sessions } = node;
   const { id, state, spec } = await containerOf(request, node);
   if (state === 'paused') throw failedPrecondition('cannot start a paused container, try unpause instead');
-  if (state === 'running' || state === 'restarting') return UNCHANGED;
+  if (state === 'running' || state === 'restarting') return NOT_MODIFIED;
   try {
     const isStarted = await sessions.firstStreams.start(id);
     if (!isStarted) await containers.start({ reference: id }, request.call);
   } catch (thrown) {
-    // Remove a container that did not start for `--rm`.
+    // With `--rm`, a container that failed to start is removed too.
     if (spec.autoRemove)
       await containers
         .remove({ reference: id, force: true, volumes: true }, request.call)
         .catch(() => undefined);
-    throw startRefusal(thrown);
+    throw toStartError(thrown);
   }
-  return DONE;
+  return NO_CONTENT;
 }
 
-/** Parses `t` in seconds, negative for unlimited; absent = the container's own. */
+/** Parses the grace period `t`, in seconds. Negative means unlimited; absent means the container's setting. */
 function gracePeriodOf({ query }: DockerRequest): { readonly graceMs?: number } {
   const seconds = query.number('t');
   return seconds === undefined ? {} : { graceMs: seconds * MS_PER_SECOND };
@@ -125,10 +125,10 @@ function gracePeriodOf({ query }: DockerRequest): { readonly graceMs?: number } 
 
 async function stop(request: DockerRequest, node: NodeCalls): Promise<Answer> {
   const { id, state } = await containerOf(request, node);
-  if (!['running', 'paused', 'restarting'].includes(state)) return UNCHANGED;
+  if (!['running', 'paused', 'restarting'].includes(state)) return NOT_MODIFIED;
   const signal = request.query.text('signal');
   await node.containers.stop({ reference: id, signal, ...gracePeriodOf(request) }, request.call);
-  return DONE;
+  return NO_CONTENT;
 }
 
 async function restart(request: DockerRequest, { containers }: NodeCalls): Promise<Answer> {
@@ -137,20 +137,20 @@ async function restart(request: DockerRequest, { containers }: NodeCalls): Promi
   try {
     await containers.restart({ reference: parameters.id ?? '', signal, ...gracePeriodOf(request) }, call);
   } catch (thrown) {
-    throw startRefusal(thrown);
+    throw toStartError(thrown);
   }
-  return DONE;
+  return NO_CONTENT;
 }
 
 async function kill({ parameters, query, call }: DockerRequest, { containers }: NodeCalls): Promise<Answer> {
   await containers.kill({ reference: parameters.id ?? '', signal: query.text('signal') }, call);
-  return DONE;
+  return NO_CONTENT;
 }
 
 function simpleEndpoint(action: 'pause' | 'unpause'): Endpoint {
   return async ({ parameters, call }, { containers }) => {
     await containers[action]({ reference: parameters.id ?? '' }, call);
-    return DONE;
+    return NO_CONTENT;
   };
 }
 
@@ -159,7 +159,7 @@ async function rename(request: DockerRequest, node: NodeCalls): Promise<Answer> 
   const { id, name: before } = await containerOf(request, node);
   if (name === before) throw invalidArgument('Renaming a container with the same name as its current name');
   await node.containers.rename({ reference: id, name }, request.call);
-  return DONE;
+  return NO_CONTENT;
 }
 
 async function remove(request: DockerRequest, node: NodeCalls): Promise<Answer> {
@@ -179,7 +179,7 @@ async function remove(request: DockerRequest, node: NodeCalls): Promise<Answer> 
     throw failedPrecondition(`cannot remove container "${name}": container is ${state}: ${reason}`);
   }
   await node.containers.remove({ reference: id, force, volumes }, call);
-  return DONE;
+  return NO_CONTENT;
 }
 
 /** Missing fields are unchanged. */
@@ -193,23 +193,23 @@ async function update(request: DockerRequest, node: NodeCalls): Promise<Answer> 
   return { kind: 'json', value: { Warnings: null } };
 }
 
-/** Sends the head immediately, because clients start the container only after that. */
+/** Sends the HTTP headers immediately, because clients wait for them before they start the container. */
 async function wait(request: DockerRequest, node: NodeCalls): Promise<Answer> {
   const { query, call } = request;
   const { id } = await containerOf(request, node);
   const ended = node.containers.wait({ reference: id, condition: query.text('condition') }, call);
-  // An invalid condition fails immediately, with its own status.
+  // Wait one tick, so that an invalid condition fails before the headers are sent and sets the HTTP status.
   await Promise.race([ended, new Promise((resolve) => setImmediate(resolve))]);
   ended.catch(() => undefined);
   async function* parts(): AsyncGenerator<Uint8Array> {
-    // If the start fails, the client that requested it gets the error.
+    // If the container fails to start, the error goes to the start request, not to this one.
     const { exitCode } = await ended;
     yield jsonLine({ StatusCode: exitCode });
   }
   return { kind: 'stream', contentType: 'application/json', parts: parts() };
 }
 
-const ENDED: readonly LocalContainerMessage['state'][] = ['created', 'exited', 'dead'];
+const STOPPED_STATES: readonly LocalContainerMessage['state'][] = ['created', 'exited', 'dead'];
 
 /** Keeps the containers of tasks, which are the history of their service. */
 async function prune(request: DockerRequest, node: NodeCalls): Promise<Answer> {
@@ -219,7 +219,8 @@ async function prune(request: DockerRequest, node: NodeCalls): Promise<Answer> {
   const untilMs = untilOf(filters.values('until'), Date.now()) ?? Number.POSITIVE_INFINITY;
   const all = await containers.list({ all: true, size: true }, call);
   const ended = all.containers.filter(
-    ({ state, taskId, createdAtMs }) => ENDED.includes(state) && taskId === '' && createdAtMs < untilMs,
+    ({ state, taskId, createdAtMs }) =>
+      STOPPED_STATES.includes(state) && taskId === '' && createdAtMs < untilMs,
   );
   const tests = labelTests(filters);
   // Labels of the image count too.

@@ -58,13 +58,13 @@ async function create(request: DockerRequest, node: NodeCalls): Promise<Answer> 
 
 interface Run {
   readonly exec: Exec;
-  /** True without the headers that separate the outputs. */
+  /** True if output is sent without the frame headers that distinguish stdout from stderr. */
   readonly isPlain: boolean;
   readonly call: Call;
   readonly onOpen: () => void;
 }
 
-/** Runs the program to its end. Throws when it cannot start, and stores the exit code. */
+/** Runs the program until it exits, and stores the exit code. Throws if the program cannot start. */
 async function* run(
   { exec, isPlain, call, onOpen }: Run,
   { containers }: NodeCalls,
@@ -142,13 +142,13 @@ async function start(request: DockerRequest, node: NodeCalls): Promise<Answer> {
     await runDetached(exec, node, call);
     return { kind: 'empty', status: 200 };
   }
-  // The client chooses the output format at the start, regardless of the program's terminal.
+  // The start request decides the output format, whether or not the program has a terminal.
   const isPlain = body.flag('Tty');
   async function* talk(input: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
     try {
       yield* run({ exec, isPlain, call, onOpen: () => undefined }, node, input);
     } catch (thrown) {
-      // The head was already sent, so the error is part of the output, as in Docker.
+      // The HTTP headers are already sent, so the error is written to the output, as in Docker.
       yield outputPart(isPlain, 'stdout', Buffer.from(`${refusalText(thrown)}\r\n`));
     }
   }

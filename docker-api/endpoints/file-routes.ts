@@ -64,7 +64,7 @@ function routesOf(kind: FileKind): readonly Route[] {
 
 export const FILE_ROUTES: readonly Route[] = managerRoutes([...routesOf('secret'), ...routesOf('config')]);
 
-/** Returns a secret or config; the content of secrets is never known. */
+/** Converts a secret or config to Docker's JSON. The content of a secret is never included. */
 function fileJson(file: StoredFile): Json {
   const { name, labels, templateDriver } = file.spec;
   return {
@@ -95,8 +95,8 @@ function parseFile(body: Fields): { readonly spec: FileSpec; readonly data: Uint
 }
 
 /**
- * Returns the changes of an update: labels, and content if given. Docker only allows labels; here new content creates a
- * version. Throws INVALID_ARGUMENT for another name or template.
+ * Returns the changes that an update requests. Docker only allows changes to labels; Skep also accepts new content,
+ * which creates a new version. Throws INVALID_ARGUMENT if the name or the template driver differs.
  */
 export function fileChange(
   kind: FileKind,

@@ -33,16 +33,16 @@ const TAR = 'application/x-tar';
 function isMatch(reference: string, pattern: string): boolean {
   const [wanted = '', tag] = pattern.split(/:(?=[^/]*$)/);
   const expression = new RegExp(`^${wanted.replace(/[.+^${}()|[\]\\]/g, '\\$&').replaceAll('*', '[^/]*')}$`);
-  const [name = '', ownTag] = reference.split(/[:@](?=[^/]*$)/);
-  return expression.test(name) && (tag === undefined || tag === '*' || tag === ownTag);
+  const [name = '', actualTag] = reference.split(/[:@](?=[^/]*$)/);
+  return expression.test(name) && (tag === undefined || tag === '*' || tag === actualTag);
 }
 
-/** Returns an image with the names that match a pattern; all without patterns. */
+/** Returns the image with only the names that match a pattern. With no patterns, all names are kept. */
 function withNames(image: ImageMessage, patterns: readonly string[]): ImageMessage {
   if (patterns.length === 0) return image;
-  const fitting = (names: readonly string[]) =>
+  const matching = (names: readonly string[]) =>
     names.filter((name) => patterns.some((pattern) => isMatch(name, pattern)));
-  return { ...image, references: fitting(image.references), digests: fitting(image.digests) };
+  return { ...image, references: matching(image.references), digests: matching(image.digests) };
 }
 
 const LIST_FILTERS = ['dangling', 'label', 'reference', 'before', 'since', 'until'];
@@ -90,12 +90,12 @@ async function history({ parameters, call }: DockerRequest, { images, local }: N
     images.history(reference, call),
     local.inspectImage(reference, call),
   ]);
-  const isOwn = ({ imageId }: ImageHistoryEntry) => imageId === image.id;
+  const isImageEntry = ({ imageId }: ImageHistoryEntry) => imageId === image.id;
   return {
     kind: 'json',
-    // The newest entry of an imported image may have no time, so it gets that of the image.
+    // The newest entry of an imported image may have no time, so the image's creation time is used.
     value: entries.map((entry) =>
-      isOwn(entry)
+      isImageEntry(entry)
         ? historyJson({ ...entry, createdAtMs: entry.createdAtMs || image.createdAtMs }, image.references)
         : historyJson(entry, []),
     ),
@@ -127,8 +127,8 @@ function referenceOf(name: string, tag: string): string {
 }
 
 export function platformOf(text: string): Platform | undefined {
-  const own = { os: 'linux', architecture: normalArchitecture(arch()), variant: '' };
-  return text === '' ? undefined : parsePlatform(text, own);
+  const nodePlatform = { os: 'linux', architecture: normalArchitecture(arch()), variant: '' };
+  return text === '' ? undefined : parsePlatform(text, nodePlatform);
 }
 
 async function* importParts(
@@ -164,7 +164,7 @@ async function create(request: DockerRequest, node: NodeCalls): Promise<Answer> 
   const pulled = node.images.pull(
     {
       reference: referenceOf(name, tag),
-      // A name alone means all its tags; clients add `latest` explicitly.
+      // A name without a tag means all tags; clients add `latest` explicitly.
       allTags: !isSingleTag,
       ...(login === undefined ? {} : { login }),
       ...(platform === undefined ? {} : { platform }),
@@ -307,15 +307,15 @@ async function load({ input, call }: DockerRequest, { local }: NodeCalls): Promi
   return { kind: 'stream', contentType: 'application/json', head: 'with the first part', parts: parts() };
 }
 
-const MAX_FOUND = 25;
+const DEFAULT_SEARCH_LIMIT = 25;
 
 async function search(request: DockerRequest, { images }: NodeCalls): Promise<Answer> {
   const { query, call } = request;
   const login = registryLoginOf(request.header('X-Registry-Auth'), query.text('term'));
   const term = query.text('term');
-  const limit = query.number('limit') ?? MAX_FOUND;
-  const question = { domain: 'docker.io', term, limit, ...(login === undefined ? {} : { login }) };
-  const { repositories } = await images.search(question, call);
+  const limit = query.number('limit') ?? DEFAULT_SEARCH_LIMIT;
+  const searchRequest = { domain: 'docker.io', term, limit, ...(login === undefined ? {} : { login }) };
+  const { repositories } = await images.search(searchRequest, call);
   const value = repositories.map(({ name, description, stars, isOfficial }) => ({
     name,
     description,

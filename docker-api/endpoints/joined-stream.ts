@@ -9,19 +9,19 @@ export interface JoinedStream {
   readonly open: (inputs: AsyncIterable<StreamInput>, call: Call) => AsyncIterable<StreamOutput>;
   readonly call: Call;
   readonly isTerminal: boolean;
-  /** True without the headers that separate the outputs; a terminal has only one. */
+  /** True if output is sent without the frame headers that distinguish stdout from stderr. Default: `isTerminal`. */
   readonly isPlain?: boolean;
   readonly stdin: boolean;
   readonly outputs: readonly string[];
   /** Empty = detaching is disabled. */
   readonly detachKeys: readonly number[];
-  /** `pid` is 0 for a stream without its own program. */
+  /** `pid` is the process ID of an exec, and 0 for an attach. */
   readonly onOpen?: (resize: (size: TerminalSize) => void, pid: number) => void;
   /** Called when the program has exited, not when only the stream ended. */
   readonly onExit?: (exitCode: number) => void;
 }
 
-/** Forwards the client's input until it ends; returns true after the detach keys. */
+/** Forwards the client's input until it ends; returns true if the client typed the detach keys. */
 async function forwardInput(
   input: AsyncIterable<Uint8Array>,
   outbox: StreamOutbox,

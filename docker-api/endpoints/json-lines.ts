@@ -6,7 +6,7 @@ export function jsonLine(value: unknown): Uint8Array {
   return Buffer.from(`${jsonText(value)}\r\n`);
 }
 
-/** Formats an error in a stream; clients search for Docker's words about a failed command. */
+/** Formats an error as a line of a stream. A failed command uses Docker's wording, which clients search for. */
 export function failureLine(thrown: unknown): Uint8Array {
   const cause = thrown instanceof Error ? thrown.cause : undefined;
   if (cause instanceof CommandFailure) {
@@ -18,7 +18,7 @@ export function failureLine(thrown: unknown): Uint8Array {
   return jsonLine({ errorDetail: { message }, error: message });
 }
 
-/** Adds errors after the head to the stream; `first` is always the first line. */
+/** Streams `first`, then the messages, as JSON lines. After the first line, an error is sent as a line too. */
 export async function* withErrors<Message>(
   messages: AsyncIterable<Message>,
   linesOf: (message: Message) => readonly unknown[],

@@ -24,7 +24,7 @@ function withManagerErrors(answer: Endpoint): Endpoint {
   return (request, node) => callManagers(node, request.call, () => answer(request, node));
 }
 
-/** Docker returns 500 for an update of an old version. Clients only read the text of the error. */
+/** Docker returns 500 for an update with an outdated version number. Clients only read the error text. */
 const STATUSES = { FAILED_PRECONDITION: 400, CONFLICT: 500 } as const;
 
 export function managerRoutes(routes: readonly Route[]): readonly Route[] {

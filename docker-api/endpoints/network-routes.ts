@@ -20,7 +20,7 @@ import {
 } from '../swarm/object-filters.ts';
 import { callManagers } from './managers.ts';
 
-/** Errors after which the response only contains the networks of the node. */
+/** Errors that mean that no manager is available. The response then lists only the node's networks. */
 const NO_MANAGER: ReadonlySet<string> = new Set(['FAILED_PRECONDITION', 'UNAVAILABLE', 'NOT_LEADER']);
 
 async function networksOfSwarm({ control }: NodeCalls, call: Call): Promise<readonly Network[] | undefined> {
@@ -32,7 +32,7 @@ async function networksOfSwarm({ control }: NodeCalls, call: Call): Promise<read
   }
 }
 
-/** Returns the node's networks and those of the swarm, which has its own `host`. */
+/** Returns the networks of the node and of the swarm. Both have a network named `host`. */
 async function allNetworks(node: NodeCalls, call: Call): Promise<readonly ShownNetwork[]> {
   const [{ networks: nodeNetworks }, swarm] = await Promise.all([
     node.networks.list({}, call),
@@ -55,7 +55,7 @@ async function allNetworks(node: NodeCalls, call: Call): Promise<readonly ShownN
   ];
 }
 
-/** Hides the swarm's `host`, which is the same as the node's. */
+/** Hides the swarm's `host` network, which duplicates the node's. */
 function isListed({ network, scope }: ShownNetwork): boolean {
   return scope === 'local' || network.spec.driver === 'overlay';
 }
@@ -177,7 +177,7 @@ export const NETWORK_ROUTES: readonly Route[] = [
   { method: 'POST', path: '/networks/create', answer: create },
   { method: 'POST', path: '/networks/prune', answer: prune },
   { method: 'GET', path: '/networks/{id}', answer: inspect },
-  // For networks in use, and built-in ones.
+  // Docker returns 403 for a network that is in use or built in.
   { method: 'DELETE', path: '/networks/{id}', answer: remove, statuses: { FAILED_PRECONDITION: 403 } },
   {
     method: 'POST',
@@ -230,9 +230,14 @@ function addressingOf(ipam: Fields, warn: Warn): Addressing {
 }
 
 function driverOf(body: Fields): NetworkDriver {
-  const isOfSwarm = wordOf(body, 'Scope', ['swarm', 'local'], 'local') === 'swarm';
-  const driver = wordOf(body, 'Driver', ['overlay', 'bridge', 'macvlan'], isOfSwarm ? 'overlay' : 'bridge');
-  if (isOfSwarm && driver !== 'overlay') {
+  const isSwarmScoped = wordOf(body, 'Scope', ['swarm', 'local'], 'local') === 'swarm';
+  const driver = wordOf(
+    body,
+    'Driver',
+    ['overlay', 'bridge', 'macvlan'],
+    isSwarmScoped ? 'overlay' : 'bridge',
+  );
+  if (isSwarmScoped && driver !== 'overlay') {
     throw invalidField(
       body,
       'Scope',

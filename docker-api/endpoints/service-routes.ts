@@ -21,7 +21,7 @@ const serviceInClientForm = (service: Service, networks: NetworksById) =>
   serviceJson(service, networks, false);
 const cachedServiceJson = rememberJson(serviceInClientForm);
 
-/** Returns a service for lists, which tools poll. The result is cached when the networks of all addresses are known. */
+/** Converts a service for a list. Tools poll lists, so the result is cached once all its networks are known. */
 function listedService(service: Service, networks: NetworksById): object {
   const isComplete = (service.endpoint?.vips ?? []).every(({ networkId }) => networks.has(networkId));
   return isComplete ? cachedServiceJson(service, networks) : serviceInClientForm(service, networks);
@@ -51,7 +51,7 @@ async function inspect({ parameters, query, call }: DockerRequest, node: NodeCal
 }
 
 /** The first API version whose clients look up the digests of images themselves. */
-const DIGESTS_BY_CLIENT = 30;
+const CLIENT_RESOLVES_DIGESTS_SINCE = 30;
 
 /** Adds the ID of an image that was built or loaded on this node, because the managers may not know it yet. */
 function withLocalImage(spec: ServiceSpec, { localImageId }: NodeCalls): ServiceSpec {
@@ -70,7 +70,7 @@ async function create(request: DockerRequest, node: NodeCalls): Promise<Answer> 
   const answer = await node.control.createService(
     {
       spec: withLocalImage(spec, node),
-      noResolveImage: version >= DIGESTS_BY_CLIENT,
+      noResolveImage: version >= CLIENT_RESOLVES_DIGESTS_SINCE,
       writtenForm,
       ...(registryLogin === undefined ? {} : { registryLogin }),
     },
@@ -90,8 +90,8 @@ async function update(request: DockerRequest, node: NodeCalls): Promise<Answer> 
   if (query.text('rollback') === 'previous') {
     const { writtenForm: form } = current;
     const before = previousForm(form);
-    const exchanged = before === undefined ? {} : { writtenForm: withPreviousForm(before, form) };
-    const { warnings } = await control.updateService({ ...common, ...exchanged, rollback: true }, call);
+    const swappedForms = before === undefined ? {} : { writtenForm: withPreviousForm(before, form) };
+    const { warnings } = await control.updateService({ ...common, ...swappedForms, rollback: true }, call);
     return { kind: 'json', value: { Warnings: warnings } };
   }
   const { spec, writtenForm, warnings } = parseServiceUpdate(await request.body(), current);
@@ -100,7 +100,7 @@ async function update(request: DockerRequest, node: NodeCalls): Promise<Answer> 
     {
       ...common,
       spec: withLocalImage(spec, node),
-      noResolveImage: request.version >= DIGESTS_BY_CLIENT,
+      noResolveImage: request.version >= CLIENT_RESOLVES_DIGESTS_SINCE,
       writtenForm,
       rollback: false,
       ...(registryLogin === undefined ? {} : { registryLogin }),
@@ -116,7 +116,7 @@ async function remove({ parameters, call }: DockerRequest, { control }: NodeCall
   return { kind: 'empty', status: 200 };
 }
 
-/** Returns the origin of a line, which Docker's command line needs. */
+/** Returns the node, service and task IDs of a log line, which the Docker CLI needs. */
 function contextOf({ nodeId, serviceId, taskId }: LogLine): string {
   const parts = [`node.id=${nodeId}`, `service.id=${serviceId}`, `task.id=${taskId}`];
   return parts.map((part) => `com.docker.swarm.${part}`).join(',');
@@ -179,7 +179,7 @@ async function listTasks({ query, call }: DockerRequest, node: NodeCalls): Promi
     .filter((task) => isWanted(task, known.get(task.serviceId)))
     .map((task) => {
       const mode = known.get(task.serviceId)?.spec.mode;
-      // Caches the result only when the service is known.
+      // `listedTask` caches its result, so it is used only when the service's mode is known.
       return mode === undefined ? taskJson(task, networks, false) : listedTask(task, networks, isJob(mode));
     });
   return { kind: 'json', value };

@@ -38,13 +38,13 @@ async function logs(request: DockerRequest, node: NodeCalls): Promise<Answer> {
   return {
     kind: 'stream',
     contentType: outputType(container.spec.container.tty, version),
-    // With `follow`, clients get the head immediately; others get an error status.
+    // With `follow`, the headers are sent at once. Otherwise they are delayed, so an error can set the HTTP status.
     head: options.follow ? 'at once' : 'with the first part',
     parts: logParts(request, node, container, outputs, options),
   };
 }
 
-/** Waits until the container is started. Returns undefined when it was removed, or ran without this client. */
+/** Waits for a start request. Returns undefined if the container is removed or runs without this client. */
 async function awaitStart(request: DockerRequest, node: NodeCalls, id: string): Promise<Turn | undefined> {
   const finished = new AbortController();
   const signal = AbortSignal.any([request.call.signal, finished.signal]);
@@ -79,7 +79,7 @@ async function attachWith(
   const isLive = query.flag('stream');
   if (state === 'paused')
     throw failedPrecondition(`container ${container.name} is paused, unpause the container before attach`);
-  // This must begin before the client gets the response, because the client then starts the container.
+  // The wait must begin before the response is sent, because the client then starts the container.
   const start = isLive && state !== 'running' ? awaitStart(request, node, id) : undefined;
   start?.catch(() => undefined);
   async function* talk(input: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
@@ -111,7 +111,7 @@ async function attachWith(
       yield* joinStream(stream, input);
     } catch (thrown) {
       turn?.done(thrown);
-      // The client that started the container gets the error.
+      // If there was a start request, `turn.done` has passed the error to it.
       if (turn === undefined) throw thrown;
     }
   }
@@ -163,7 +163,7 @@ async function* statsParts(
 
 async function stats(request: DockerRequest, node: NodeCalls): Promise<Answer> {
   const { id, name, pid } = await containerOf(request, node);
-  // A client that follows gets data once the container runs.
+  // A stopped container has no samples. A streaming client instead waits until the container runs.
   if (pid === 0 && request.query.has('stream') && !request.query.flag('stream'))
     return { kind: 'json', value: idleStats(id, name) };
   return { kind: 'stream', contentType: 'application/json', parts: statsParts(request, node, id) };
@@ -186,7 +186,7 @@ function processorTimes(usage: ContainerUsage | undefined, processors: number) {
   const used = usage === undefined ? 0 : nanoseconds(usage.cpuTimeMs);
   return {
     cpu_usage: { total_usage: used, usage_in_kernelmode: 0, usage_in_usermode: used },
-    // Clients divide by the difference of two samples: the time on all CPUs.
+    // The elapsed time on all CPUs. Clients divide by its increase between two samples to get a percentage.
     system_cpu_usage: usage === undefined ? 0 : nanoseconds(usage.sampledAtMs * processors),
     online_cpus: processors,
     throttling_data: { periods: 0, throttled_periods: 0, throttled_time: 0 },
@@ -200,7 +200,7 @@ function blockCounts({ readBytes, writtenBytes }: ContainerUsage) {
 
 /** Clients subtract the file cache in `stats` from `usage`. */
 function memoryFigures({ memory, memoryBytes, memoryLimitBytes }: ContainerUsage) {
-  // An earlier version of a node reports only the difference.
+  // Nodes of earlier versions report only the usage without the file cache.
   if (memory === undefined) return { usage: memoryBytes, limit: memoryLimitBytes, stats: {} };
   const { usageBytes, maxUsageBytes, parts } = memory;
   return {

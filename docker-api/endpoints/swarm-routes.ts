@@ -11,7 +11,7 @@ import { noManager, versionOf } from '../swarm/no-manager.ts';
 import { nodeJson } from '../swarm/node-json.ts';
 import { NODE_FILTERS, nodeFilter } from '../swarm/object-filters.ts';
 import { clusterJson, swarmInfoJson, swarmJson } from '../swarm/swarm-json.ts';
-import { keptSettings, settingsToKeep } from '../swarm/written-form.ts';
+import { keptSettings, settingsToStore } from '../swarm/written-form.ts';
 import { managerRoutes } from './managers.ts';
 
 async function inspect({ call }: DockerRequest, { control }: NodeCalls): Promise<Answer> {
@@ -37,7 +37,7 @@ async function init(request: DockerRequest, node: NodeCalls): Promise<Answer> {
   return { kind: 'json', value: nodeId };
 }
 
-/** Tries one manager after another while they cannot be reached. */
+/** Tries each manager address in turn until one is reachable. */
 async function join(request: DockerRequest, node: NodeCalls): Promise<Answer> {
   const { local } = node;
   const attempts = parseJoin(await request.body());
@@ -76,8 +76,8 @@ async function update(request: DockerRequest, { control }: NodeCalls): Promise<A
     call,
   );
   const authority = body.fields('CAConfig');
-  const isRaised = keptSettings(spec).forceRotate > keptSettings(current.spec).forceRotate;
-  if (isRaised || authority.text('SigningCACert') !== '') {
+  const isRotationForced = keptSettings(spec).forceRotate > keptSettings(current.spec).forceRotate;
+  if (isRotationForced || authority.text('SigningCACert') !== '') {
     const certificatePem = authority.text('SigningCACert');
     const keyPem = authority.text('SigningCAKey');
     await control.rotateRoot(certificatePem === '' ? {} : { certificatePem, keyPem }, call);
@@ -159,7 +159,7 @@ export const SWARM_ROUTES: readonly Route[] = [
     { method: 'DELETE', path: '/nodes/{id}', answer: removeNode },
     { method: 'POST', path: '/nodes/{id}/update', answer: updateNode },
   ]),
-  // 503 is the status for being in a swarm already, or in none.
+  // Docker returns 503 if the node is already in a swarm (init, join) or is not in one (leave).
   { method: 'POST', path: '/swarm/init', answer: init, statuses: { FAILED_PRECONDITION: 503 } },
   { method: 'POST', path: '/swarm/join', answer: join, statuses: { FAILED_PRECONDITION: 503 } },
   { method: 'POST', path: '/swarm/leave', answer: leave, statuses: { FAILED_PRECONDITION: 503 } },
@@ -186,7 +186,7 @@ export function parseClusterSpec(spec: Fields, current: ClusterSpec): ClusterSpe
   const encryption = spec.fields('EncryptionConfig');
   return {
     ...current,
-    ...settingsToKeep(spec, current),
+    ...settingsToStore(spec, current),
     taskHistoryLimit:
       countOf(spec.fields('Orchestration'), 'TaskHistoryRetentionLimit') ?? current.taskHistoryLimit,
     heartbeatPeriodMs: durationOf(spec.fields('Dispatcher'), 'HeartbeatPeriod') || current.heartbeatPeriodMs,

@@ -24,7 +24,7 @@ function swarmHeader({ swarmState, role }: Pick<NodeInfo, 'swarmState' | 'role'>
 
 async function ping({ call }: DockerRequest, { local }: NodeCalls): Promise<Answer> {
   const headers = {
-    // The default builder of clients: the classic one.
+    // Tells clients to use the classic builder by default, not BuildKit.
     'Builder-Version': '1',
     'Cache-Control': 'no-cache, no-store, must-revalidate',
     Pragma: 'no-cache',
@@ -62,7 +62,7 @@ async function volumesJson(
   return shown;
 }
 
-/** Returns images with the size of their unique layers. An image removed meanwhile has no history. */
+/** Returns images with the size of their shared layers. An image removed in the meantime counts as sharing none. */
 async function imagesJson(
   images: readonly ImageMessage[],
   containers: readonly LocalContainerMessage[],
@@ -117,7 +117,7 @@ async function inspectPlugin({ parameters }: DockerRequest): Promise<Answer> {
 }
 
 async function info({ call }: DockerRequest, node: NodeCalls): Promise<Answer> {
-  const [own, { containers }, swarm, system] = await Promise.all([
+  const [nodeInfo, { containers }, swarm, system] = await Promise.all([
     node.local.info({}, call),
     node.containers.list({ all: true, size: false }, call),
     swarmInfo(node, call),
@@ -125,7 +125,7 @@ async function info({ call }: DockerRequest, node: NodeCalls): Promise<Answer> {
   ]);
   return {
     kind: 'json',
-    value: infoJson(own, containers, swarm, {
+    value: infoJson(nodeInfo, containers, swarm, {
       machine: ownMachine(),
       system,
       registries: node.registries,

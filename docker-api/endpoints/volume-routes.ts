@@ -54,12 +54,12 @@ async function remove({ query, parameters, call }: DockerRequest, { local }: Nod
   return { kind: 'empty', status: 204 };
 }
 
-/** Before version 1.42, named volumes were removed too. */
-const ONLY_ANONYMOUS = 42;
+/** Since API 1.42, prune removes only anonymous volumes by default. */
+const ONLY_ANONYMOUS_SINCE = 42;
 
 async function prune({ version, query, call }: DockerRequest, { local }: NodeCalls): Promise<Answer> {
   const filters = filtersOf(query.text('filters'), ['all', 'label', 'label!']);
-  const all = filters.flag('all') ?? version < ONLY_ANONYMOUS;
+  const all = filters.flag('all') ?? version < ONLY_ANONYMOUS_SINCE;
   const { deleted, reclaimedBytes } = await local.pruneVolumes({ all, labels: labelTests(filters) }, call);
   return { kind: 'json', value: { VolumesDeleted: deleted, SpaceReclaimed: reclaimedBytes } };
 }

@@ -10,10 +10,10 @@ import type { Query } from '../query.ts';
 import { loginAt } from '../system/login.ts';
 
 /** Values that clients send for an empty field. */
-const NOTHING: ReadonlySet<string> = new Set(['', '0', 'null', '[]', '{}', 'false', 'default']);
+const EMPTY_VALUES: ReadonlySet<string> = new Set(['', '0', 'null', '[]', '{}', 'false', 'default']);
 
 /** Unsupported parameters that would change the image or the build. */
-const REFUSED: Readonly<Record<string, readonly [reason: string, help: string]>> = {
+const UNSUPPORTED: Readonly<Record<string, readonly [reason: string, help: string]>> = {
   remote: ['the node does not fetch build contexts', 'clone or download it first, and upload it'],
   outputs: ['the result is always an image on the node', 'save the image, or copy files from a container'],
   squash: ['every step creates a layer', 'copy the needed files to a last stage: COPY --from'],
@@ -24,22 +24,23 @@ const REFUSED: Readonly<Record<string, readonly [reason: string, help: string]>>
 
 const BUILDKIT_VERSION = '2';
 
-export function withoutBuildkit(): SkepError {
+export function buildkitUnsupportedError(): SkepError {
   return new SkepError('UNIMPLEMENTED', 'Skep does not support BuildKit', {
     help: 'set DOCKER_BUILDKIT=0, or build with "skep build"',
   });
 }
 
 function requireSupportedOptions(query: Query): void {
-  if (query.text('version') === BUILDKIT_VERSION || query.text('session') !== '') throw withoutBuildkit();
-  for (const [name, [reason, help]] of Object.entries(REFUSED)) {
-    if (query.texts(name).every((text) => NOTHING.has(text.trim().toLowerCase()))) continue;
+  if (query.text('version') === BUILDKIT_VERSION || query.text('session') !== '')
+    throw buildkitUnsupportedError();
+  for (const [name, [reason, help]] of Object.entries(UNSUPPORTED)) {
+    if (query.texts(name).every((text) => EMPTY_VALUES.has(text.trim().toLowerCase()))) continue;
     throw invalidArgument(`${name}: ${reason}`, { help });
   }
 }
 
 export function buildWarnings(query: Query): readonly string[] {
-  return NOTHING.has(query.text('cachefrom').trim())
+  return EMPTY_VALUES.has(query.text('cachefrom').trim())
     ? []
     : ['cachefrom has no effect: the cache is on the node that builds'];
 }
@@ -74,7 +75,7 @@ function loginsOf(header: string | undefined): readonly RegistryLogin[] {
     .filter(({ username, identityToken }) => username !== '' || identityToken !== '');
 }
 
-/** Parses limits like those of containers, which have other names here. */
+/** Parses the resource limits by mapping the query parameters to the equivalent `HostConfig` fields. */
 function limitsOf(query: Query): BuildLimits | undefined {
   const texts = {
     Memory: query.text('memory'),
@@ -86,9 +87,9 @@ function limitsOf(query: Query): BuildLimits | undefined {
     CpusetMems: query.text('cpusetmems'),
     ShmSize: query.text('shmsize'),
   };
-  const nonEmpty = Object.fromEntries(Object.entries(texts).filter(([, text]) => !NOTHING.has(text)));
+  const nonEmpty = Object.fromEntries(Object.entries(texts).filter(([, text]) => !EMPTY_VALUES.has(text)));
   const ulimits = parseJson(query.text('ulimits') || 'null', 'ulimits');
-  if (Object.keys(nonEmpty).length === 0 && NOTHING.has(JSON.stringify(ulimits))) return undefined;
+  if (Object.keys(nonEmpty).length === 0 && EMPTY_VALUES.has(JSON.stringify(ulimits))) return undefined;
   const host = fieldsOf({ ...nonEmpty, Ulimits: ulimits });
   const { container, limits } = applyRows(blankLocalContainer('', ''), HOST_CONFIG_ROWS, host);
   const { shmSizeBytes, controlGroup } = container;

@@ -80,7 +80,7 @@ export function imageInspection(image: ImageMessage) {
     DockerVersion: '',
     Author: image.author,
     Config: configJson(image),
-    // docker-compose 1 looks for volumes there when it recreates a container.
+    // docker-compose 1 looks for volumes in `ContainerConfig` when it recreates a container.
     Container: '',
     ContainerConfig: configJson(image),
     Architecture: architecture,
@@ -127,7 +127,7 @@ export function sharedBytes(all: readonly ImageWithHistory[]): ReadonlyMap<strin
   );
 }
 
-/** No entry is in use, because builds copy them. */
+/** `InUse` is always false, because a build copies the cache entries that it uses. */
 export function cachedStepJson({ key, createdAtMs, lastUsedAtMs, sizeBytes }: CachedStep) {
   return {
     ID: key.replace(/^sha256:/, ''),

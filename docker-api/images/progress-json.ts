@@ -2,7 +2,7 @@ import type { ImageProgress, LayerPhase } from '../../lib/domain/image.ts';
 import { shortId } from '../../lib/identifiers.ts';
 import type { BuildMessage } from '../../proto/messages.ts';
 
-const COUNTED: readonly ImageProgress['phase'][] = ['downloading', 'unpacking', 'pushing'];
+const PHASES_WITH_BYTE_COUNTS: readonly ImageProgress['phase'][] = ['downloading', 'unpacking', 'pushing'];
 
 export function progressJson(
   transfer: Transfer,
@@ -10,7 +10,7 @@ export function progressJson(
 ) {
   const named = layer === '' ? {} : { id: shortId(layer) };
   if (message !== '') return { status: message, ...named };
-  const isCounted = COUNTED.includes(phase) && totalBytes > 0;
+  const isCounted = PHASES_WITH_BYTE_COUNTS.includes(phase) && totalBytes > 0;
   const progressDetail = isCounted ? { current: currentBytes, total: totalBytes } : {};
   return { status: phaseWord(transfer, phase), progressDetail, ...named };
 }
@@ -38,7 +38,7 @@ export function phaseWord(transfer: Transfer, phase: LayerPhase): string {
 
 const SHORT_ID = /^sha256:([0-9a-f]{12}).*$/;
 /** `[build 2/5] `: the step's number in its stage, which the classic builder does not show. */
-const PLACE = /^\[(?:.* )?(\d+)\/(\d+)\] /;
+const STEP_PREFIX = /^\[(?:.* )?(\d+)\/(\d+)\] /;
 
 /** Converts the progress of a build to the output of Docker's classic builder. */
 type BuildLines = (message: BuildMessage) => readonly unknown[];
@@ -47,11 +47,11 @@ function streamLine(stream: string) {
   return { stream };
 }
 
-/** Steps of other stages count when they are known. */
+/** Formats `Step 2/5`. The total is the known number of steps, or at least enough to finish the current stage. */
 function stepLine({ number, name }: NonNullable<BuildMessage['step']>, totalSteps: number) {
-  const [, place = '1', last = '1'] = PLACE.exec(name) ?? [];
+  const [, place = '1', last = '1'] = STEP_PREFIX.exec(name) ?? [];
   const total = Math.max(totalSteps, number + Number(last) - Number(place));
-  return streamLine(`Step ${number}/${total} : ${name.replace(PLACE, '')}\n`);
+  return streamLine(`Step ${number}/${total} : ${name.replace(STEP_PREFIX, '')}\n`);
 }
 
 /** The classic builder prints errors in red. */
@@ -70,8 +70,8 @@ function resultLines(
 }
 
 /**
- * Returns the converter for a new build; with concurrent steps, it marks whose output follows. `references` are the
- * requested names.
+ * Returns the converter for one build. When steps run concurrently, it prints the step's number before the step's
+ * output. `references` are the requested image names.
  */
 export function createBuildLines(references: readonly string[]): BuildLines {
   const decoders = new Map<string, InstanceType<typeof TextDecoder>>();

@@ -6,8 +6,8 @@ const MAX_SHOWN_LENGTH = 60;
 const INT64_BITS = 64;
 
 /**
- * An object from a client. Field names ignore case, as in Go; absent and null mean the empty value of the type. Values
- * of other types throw INVALID_ARGUMENT with the field.
+ * A JSON object from a client. As in Go, field names are case-insensitive, and an absent or null field has the zero
+ * value of its type. A value of the wrong type throws INVALID_ARGUMENT with the field's path.
  */
 export interface Fields {
   /** The path in the body: `HostConfig`. */
@@ -62,11 +62,11 @@ function requireList(path: string, value: unknown): readonly unknown[] {
   return value;
 }
 
-/** Errors name the object by its `path`. */
+/** `path` identifies the object in error messages. */
 export function fieldsOf(value: unknown, path = ''): Fields {
   const source = value === undefined || value === null ? {} : value;
   if (!isObject(source)) throw wrongKind(path, 'an object', value);
-  // Of names that differ only in case, the last one wins, like duplicate names.
+  // If names differ only in case, the last one wins, as with duplicate names.
   const byName = new Map(Object.entries(source).map(([name, field]) => [name.toLowerCase(), field]));
   const raw = (name: string) => byName.get(name.toLowerCase()) ?? undefined;
   const pathOf = (name: string) => (path === '' ? name : `${path}.${name}`);

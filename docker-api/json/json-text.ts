@@ -11,7 +11,6 @@ export function orNull<Item>(items: readonly Item[] | undefined): readonly Item[
   return items === undefined || items.length === 0 ? null : items;
 }
 
-/** Converts milliseconds to Docker's nanoseconds. */
 export function nanoseconds(ms: number): WholeNumber {
   const rounded = Math.round(ms * NANOSECONDS_PER_MS);
   if (Number.isSafeInteger(rounded)) return rounded;
@@ -37,28 +36,28 @@ function writeParts(value: unknown): string {
 /** Objects with cached JSON: see {@link rememberJson}. */
 const BYTES = Symbol('bytes');
 
-interface Remembered {
+interface CachedJson {
   readonly [BYTES]: Uint8Array;
 }
 
-function isRemembered(value: unknown): value is Remembered {
+function isCachedJson(value: unknown): value is CachedJson {
   return typeof value === 'object' && value !== null && BYTES in value;
 }
 
 /**
- * Caches the JSON of immutable objects, so that lists of thousands only copy bytes. The result can only be a whole
- * response, or an item of a list that is one. `context` must always have the same effect on the same object.
+ * Caches the JSON of immutable objects, so that long lists only copy bytes. Use the result only as a whole response or
+ * as an item of a top-level list. The cache ignores `context`, so `context` must not change an object's JSON.
  */
 export function rememberJson<Source extends object, Context extends readonly unknown[]>(
   translate: (source: Source, ...context: Context) => object,
 ): (source: Source, ...context: Context) => object {
-  const known = new WeakMap<Source, Remembered>();
+  const cache = new WeakMap<Source, CachedJson>();
   return (source, ...context) => {
-    const cached = known.get(source);
+    const cached = cache.get(source);
     if (cached !== undefined) return cached;
-    const remembered = { [BYTES]: jsonBytes(translate(source, ...context)) };
-    known.set(source, remembered);
-    return remembered;
+    const entry = { [BYTES]: jsonBytes(translate(source, ...context)) };
+    cache.set(source, entry);
+    return entry;
   };
 }
 
@@ -90,8 +89,8 @@ function listBytes(items: readonly Uint8Array[]): Buffer {
 
 /** Encodes JSON with integers of any size. */
 export function jsonBytes(value: unknown): Uint8Array {
-  if (isRemembered(value)) return value[BYTES];
-  if (Array.isArray(value) && value.some(isRemembered)) return listBytes(value.map(jsonBytes));
+  if (isCachedJson(value)) return value[BYTES];
+  if (Array.isArray(value) && value.some(isCachedJson)) return listBytes(value.map(jsonBytes));
   return Buffer.from(jsonText(value));
 }
 
@@ -111,7 +110,7 @@ const TOKEN = /"(?:[^"\\]|\\.)*"|-?\d+(?:\.\d+)?(?:[eE][+-]?\d+)?/g;
 
 /** Parses JSON with integers above 2^53 as bigints. Throws SyntaxError. */
 function parseLongNumbers(text: string): unknown {
-  // Removes escapes, which could hide the marker in a string.
+  // Long integers are parsed as strings with a unique marker. Normalize escapes first: they could hide the marker.
   const plain = text.replace(TOKEN, (token) =>
     token.startsWith('"') && token.includes('\\') ? JSON.stringify(JSON.parse(token)) : token,
   );
@@ -125,7 +124,7 @@ function parseLongNumbers(text: string): unknown {
   );
 }
 
-/** Throws INVALID_ARGUMENT, which names the text as `subject`. */
+/** Throws INVALID_ARGUMENT. `subject` names the text in the error message. */
 export function parseJson(text: string, subject: string): unknown {
   try {
     return LONG_NUMBER.test(text) ? parseLongNumbers(text) : JSON.parse(text);

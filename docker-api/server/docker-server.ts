@@ -18,9 +18,9 @@ import { refusalText, STATUS_OF_ERROR } from '../refusal-text.ts';
 import { ROUTES } from '../routes.ts';
 import { endResponse, type Recipient, responseOn, sendAnswer, writeJson } from './send-answer.ts';
 
-/** Bodies and streams have no time limit. */
+/** The time limit for request headers. Uploads and streams have none. */
 const HEADERS_TIMEOUT_MS = 30_000;
-/** Clients reuse connections, and report an error when one closes during a request. */
+/** The timeout is long because a client reports an error if a connection closes just as the client reuses it. */
 const IDLE_TIMEOUT_MS = 600_000;
 const HTTP_OPTIONS = {
   headersTimeout: HEADERS_TIMEOUT_MS,
@@ -29,7 +29,7 @@ const HTTP_OPTIONS = {
   // Handwritten requests often have no host.
   requireHostHeader: false,
 };
-/** Anybody can open TCP connections: reserves descriptors for other parts of the daemon. */
+/** Anyone can open a TCP connection, so this limit leaves file descriptors for the rest of the daemon. */
 const MAX_TCP_CONNECTIONS = 1_000;
 const HANDSHAKE_TIMEOUT_MS = 10_000;
 /** The lowest supported TLS version, as some Docker clients are old. */
@@ -67,8 +67,8 @@ function sendError(recipient: Recipient, thrown: unknown, statuses: Route['statu
   const status = statuses?.[error.code] ?? STATUS_OF_ERROR[error.code];
   const { complete, headers } = request;
   const isRead = complete || (headers['content-length'] ?? headers['transfer-encoding'] ?? '0') === '0';
-  const more = !isRead && isUpgrade ? { Connection: 'close' } : {};
-  writeJson(recipient, status, { message: refusalText(error) }, more);
+  const extraHeaders = !isRead && isUpgrade ? { Connection: 'close' } : {};
+  writeJson(recipient, status, { message: refusalText(error) }, extraHeaders);
   endResponse(recipient);
 }
 
@@ -85,7 +85,7 @@ async function serve(
   socket.once('close', onClose);
   recipient.response.once('close', () => {
     if (recipient.isUpgrade) return;
-    // The connection may be used for thousands of further requests.
+    // Remove the listener, because the connection may serve thousands more requests.
     socket.off('close', onClose);
     onClose();
   });
@@ -108,7 +108,7 @@ async function serve(
       },
       node,
     );
-    // The following data is input, not a body.
+    // Skip the request body, so that only the data after it is treated as input.
     if (answer.kind === 'connection') await discard(input);
     await sendAnswer(recipient, answer);
   } catch (thrown) {
@@ -126,16 +126,16 @@ async function serve(
 
 async function discard(input: AsyncIterable<Uint8Array>): Promise<void> {
   for await (const _ of input) {
-    // Clients repeat the options of the query there.
+    // The body only repeats the options in the query.
   }
 }
 
-function splitOnce(text: string, mark: string): readonly string[] {
-  const at = text.indexOf(mark);
-  return at < 0 ? [text] : [text.slice(0, at), text.slice(at + mark.length)];
+function splitOnce(text: string, separator: string): readonly string[] {
+  const at = text.indexOf(separator);
+  return at < 0 ? [text] : [text.slice(0, at), text.slice(at + separator.length)];
 }
 
-/** Reads the body after Node has released the connection, with the length in the headers. */
+/** Reads Content-Length bytes from the socket. Node does not parse the body of an upgrade request. */
 async function* bodyOnSocket(request: IncomingMessage): AsyncGenerator<Uint8Array> {
   const { socket } = request;
   let remaining = Number(request.headers['content-length'] ?? 0);
@@ -164,7 +164,7 @@ function bodyOf(request: IncomingMessage): AsyncIterable<Uint8Array> {
 }
 
 /** Error codes of the HTTP parser. */
-const STATUS_OF_FAULT: Readonly<Record<string, string>> = {
+const STATUS_OF_PARSER_ERROR: Readonly<Record<string, string>> = {
   HPE_HEADER_OVERFLOW: '431 Request Header Fields Too Large',
   ERR_HTTP_REQUEST_TIMEOUT: '408 Request Timeout',
 };
@@ -172,12 +172,12 @@ const STATUS_OF_FAULT: Readonly<Record<string, string>> = {
 /** Responds to an invalid request, unless a response has started. */
 function refuseInvalidRequest(error: Error, socket: Duplex, isAnswered: boolean): void {
   const code = systemCodeOf(error);
-  const isOfRequest = code.startsWith('HPE_') || code in STATUS_OF_FAULT;
-  if (!isOfRequest || isAnswered || !socket.writable) {
+  const isRequestError = code.startsWith('HPE_') || code in STATUS_OF_PARSER_ERROR;
+  if (!isRequestError || isAnswered || !socket.writable) {
     socket.destroy();
     return;
   }
-  const status = STATUS_OF_FAULT[code] ?? '400 Bad Request';
+  const status = STATUS_OF_PARSER_ERROR[code] ?? '400 Bad Request';
   const body = `${JSON.stringify({ message: `invalid HTTP/1.1 request: ${error.message}` })}\n`;
   const head = ['Connection: close', 'Content-Type: application/json', `Content-Length: ${body.length}`];
   socket.end(`HTTP/1.1 ${status}\r\n${head.join('\r\n')}\r\n\r\n${body}`);
@@ -201,7 +201,7 @@ function handleRequests(
     const { socket } = request;
     answered.add(socket);
     response.once('finish', () => answered.delete(socket));
-    // The end of the connection reports a client that disconnects.
+    // Ignore errors: a disconnected client is detected when the socket closes.
     request.on('error', () => undefined);
     response.on('error', () => undefined);
     void serve(serverOptions, { request, response, isUpgrade: false, headers }, bodyOf(request));
@@ -250,14 +250,14 @@ const JSON_TIMEOUT_MS = 60_000;
 
 async function withTimeout<T>(work: Promise<T>): Promise<T> {
   let timer: NodeJS.Timeout | undefined;
-  const late = new Promise<never>((_resolve, reject) => {
+  const timeout = new Promise<never>((_resolve, reject) => {
     timer = setTimeout(
       () => reject(new SkepError('DEADLINE_EXCEEDED', 'timeout while reading the request body')),
       JSON_TIMEOUT_MS,
     );
   });
   try {
-    return await Promise.race([work, late]);
+    return await Promise.race([work, timeout]);
   } finally {
     clearTimeout(timer);
   }

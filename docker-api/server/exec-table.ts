@@ -11,13 +11,13 @@ const ID_BYTES = 32;
 export interface Exec {
   readonly id: string;
   readonly header: ExecHeader;
-  /** The effective user, also from the container or the image. */
+  /** The effective user: from the request, else from the container, else from the image. */
   readonly user: string;
   /** The detach sequence; undefined = the default. */
   readonly detachKeys: string | undefined;
   /** The requested outputs: `stdout`, `stderr`. */
   readonly outputs: readonly string[];
-  /** The start of the container's run that the exec belongs to: it cannot be used in a later one. */
+  /** The container's start time when the exec was created. The exec is invalid once the container restarts. */
   readonly runStartedAtMs: number;
   state: 'created' | 'running' | 'ended';
   /** Null while unknown. */
@@ -33,11 +33,11 @@ export interface ExecTable {
   add(header: ExecHeader, options: Pick<Exec, 'user' | 'detachKeys' | 'outputs' | 'runStartedAtMs'>): Exec;
   /** Throws NOT_FOUND. */
   get(id: string): Exec;
-  /** Returns those that are running or can still be started. */
+  /** Returns the IDs of the container's execs that are running or can still be started. */
   ofContainer(containerId: string, runStartedAtMs: number): readonly string[];
 }
 
-/** Docker splits a single call of Skep into several requests. */
+/** An exec is one call in Skep but several requests in Docker's API. This table holds the state between them. */
 export function createExecTable(): ExecTable {
   const execs = new Map<string, Exec>();
   const removeOldest = () => {

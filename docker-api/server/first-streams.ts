@@ -1,6 +1,6 @@
 import { toCancellation } from '../../lib/errors.ts';
 
-/** The state of a client that attached to a stopped container. */
+/** Passed to a client that attached to a stopped container, once the start request arrives. */
 export interface Turn {
   /** True when this client starts the container with its stream, so that no output is lost. */
   readonly starts: boolean;
@@ -9,13 +9,13 @@ export interface Turn {
 }
 
 /**
- * Docker's clients attach to a container and start it with another request; Skep starts a container together with its
- * first stream. This combines both requests.
+ * Docker clients attach to a container and then start it with a separate request. Skep attaches and starts in one call.
+ * This interface pairs the two requests.
  */
 export interface FirstStreams {
   /** Resolves when the container should be started. Throws CANCELLED when `signal` aborts. */
   turnOf(containerId: string, signal: AbortSignal): Promise<Turn>;
-  /** Lets a waiting client start the container; returns false without one. Throws when the start fails. */
+  /** Lets a waiting client start the container; returns false if none is waiting. Throws when the start fails. */
   start(containerId: string): Promise<boolean>;
 }
 

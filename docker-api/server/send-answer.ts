@@ -5,7 +5,7 @@ import { createWebSocketStream, WebSocketServer } from 'ws';
 import type { Answer, Headers } from '../endpoint.ts';
 import { jsonBytes } from '../json/json-text.ts';
 
-/** The time that a client may continue to send a request after its response. */
+/** How long a client may keep sending its request after the response has been written. */
 const REST_OF_REQUEST_MS = 5_000;
 
 export interface Recipient {
@@ -21,12 +21,12 @@ export function writeJson(
   { response, headers }: Recipient,
   status: number,
   value: unknown,
-  more: Headers = {},
+  extraHeaders: Headers = {},
 ): void {
   const bytes = jsonBytes(value);
   response.writeHead(status, {
     ...headers,
-    ...more,
+    ...extraHeaders,
     'Content-Type': 'application/json',
     'Content-Length': bytes.length + 1,
   });
@@ -44,8 +44,8 @@ export function endResponse({ request, response, isUpgrade }: Recipient): void {
     return;
   }
   const { socket } = request;
-  const ending = setTimeout(() => response.end(() => socket.destroy()), REST_OF_REQUEST_MS);
-  request.once('close', () => clearTimeout(ending));
+  const closeTimer = setTimeout(() => response.end(() => socket.destroy()), REST_OF_REQUEST_MS);
+  request.once('close', () => clearTimeout(closeTimer));
   request.once('end', () => response.end());
   request.resume();
 }
@@ -55,7 +55,7 @@ async function* inputOf(socket: Duplex): AsyncGenerator<Uint8Array> {
   try {
     yield* socket.iterator({ destroyOnReturn: false });
   } catch {
-    // A broken connection ends the input; its signal reports the rest.
+    // A broken connection just ends the input. The request's abort signal reports the disconnect.
   }
 }
 
@@ -65,7 +65,7 @@ function takeConnection({ request, response, isUpgrade }: Recipient): Duplex {
     response.detachSocket(socket);
     return socket;
   }
-  // A data listener makes the parser release the socket; then its own listeners are removed.
+  // Adding a data listener makes Node's HTTP parser release the socket. The parser's listeners are then removed.
   socket.on('data', () => undefined);
   socket.pause();
   for (const event of ['data', 'end', 'drain', 'timeout']) socket.removeAllListeners(event);
@@ -86,7 +86,7 @@ async function forward(answer: Connection, connection: Duplex): Promise<void> {
 async function talk(recipient: Recipient, answer: Connection): Promise<void> {
   const { headers, isUpgrade } = recipient;
   const connection = takeConnection(recipient);
-  closeWithoutClient(connection);
+  closeOnDisconnect(connection);
   if (answer.protocol === 'websocket') {
     await forward(answer, await openWebSocket(recipient.request, connection));
     return;
@@ -101,7 +101,7 @@ async function talk(recipient: Recipient, answer: Connection): Promise<void> {
   await forward(answer, connection);
 }
 
-/** Throws errors of a stream; the response knows whether the head was sent. */
+/** Throws if a stream fails. `response.headersSent` then shows whether an error status can still be sent. */
 export async function sendAnswer(recipient: Recipient, answer: Answer): Promise<void> {
   const { response, headers } = recipient;
   switch (answer.kind) {
@@ -138,7 +138,7 @@ export async function sendAnswer(recipient: Recipient, answer: Answer): Promise<
   }
 }
 
-/** Returns a response for a request without one from Node. */
+/** Creates the response to an upgrade request, for which Node does not create one. */
 export function responseOn(request: IncomingMessage): ServerResponse {
   const { socket } = request;
   const response = new ServerResponse(request);
@@ -148,13 +148,13 @@ export function responseOn(request: IncomingMessage): ServerResponse {
     socket.end();
     // The connection closes only after all its data has been read.
     socket.resume();
-    const ending = setTimeout(() => socket.destroy(), REST_OF_REQUEST_MS);
-    socket.once('close', () => clearTimeout(ending));
+    const closeTimer = setTimeout(() => socket.destroy(), REST_OF_REQUEST_MS);
+    socket.once('close', () => clearTimeout(closeTimer));
   });
   return response;
 }
 
-const NOTHING = Buffer.alloc(0);
+const EMPTY_BUFFER = Buffer.alloc(0);
 const server = new WebSocketServer({ noServer: true, clientTracking: false });
 
 /** Accepts a WebSocket (RFC 6455); written data is sent as binary messages. */
@@ -162,7 +162,7 @@ function openWebSocket(request: IncomingMessage, socket: Duplex): Promise<Duplex
   return new Promise((resolve, reject) => {
     // An invalid WebSocket request is rejected on the connection, which closes it.
     socket.once('close', () => reject(new Error('the client did not open a WebSocket')));
-    server.handleUpgrade(request, socket, NOTHING, (opened) => resolve(createWebSocketStream(opened)));
+    server.handleUpgrade(request, socket, EMPTY_BUFFER, (opened) => resolve(createWebSocketStream(opened)));
   });
 }
 
@@ -181,8 +181,8 @@ function drained(stream: Writable): Promise<void> {
 }
 
 /**
- * Writes all parts at the reader's speed. When the reader disconnects, the source is stopped and its errors are thrown.
- * `onFirst` is called before the first part, or at the end without any.
+ * Writes all parts with backpressure, and throws if the source fails. Stops the source when the reader disconnects.
+ * `onFirst` is called before the first part, or at the end if there are no parts.
  */
 async function sendParts(
   stream: Writable,
@@ -209,19 +209,19 @@ async function sendParts(
 
 /** The interval for detecting a lost local client. */
 const CHECK_EVERY_MS = 1_000;
-/** The interval for a remote client, plus the kernel's own timeout. */
+/** The TCP keep-alive delay for detecting a lost remote client. The kernel's probe timeout adds to it. */
 const KEEP_ALIVE_MS = 15_000;
 /**
- * Closes a connection whose client has disconnected. Until something is written, this looks like a client that has
- * finished sending. An empty write shows the difference on a local socket, and the kernel's keep-alive on others.
+ * Closes a connection once its client has disconnected. Until something is written, a disconnect looks like a client
+ * that has only finished sending. An empty write detects the disconnect on a Unix socket, and keep-alive on TCP.
  */
-function closeWithoutClient(connection: Duplex): void {
+function closeOnDisconnect(connection: Duplex): void {
   if (connection instanceof Socket) connection.setKeepAlive(true, KEEP_ALIVE_MS);
-  // An error also closes the connection, and the other code handles that.
+  // Ignore errors: an error also closes the connection, and the close is handled elsewhere.
   connection.on('error', () => undefined);
   const timer = setInterval(() => {
     // Pending data has the same effect as an empty write.
-    if (connection.writable && connection.writableLength === 0) connection.write(NOTHING);
+    if (connection.writable && connection.writableLength === 0) connection.write(EMPTY_BUFFER);
   }, CHECK_EVERY_MS);
   connection.once('close', () => clearInterval(timer));
 }

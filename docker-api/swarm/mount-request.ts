@@ -34,7 +34,7 @@ function bindOf(mount: Fields, common: Common, warn: Warn, isLocal: boolean): Mo
   };
 }
 
-/** Docker's plugins do not run here: their volumes are folders of the node. */
+/** Docker's volume plugins are not supported: a volume that names one becomes a directory on the node. */
 function driverOf(options: Fields, warn: Warn): VolumeDriver | undefined {
   const driver = partOf(options, 'DriverConfig');
   const name = driver?.text('Name') || LOCAL_DRIVER;
@@ -47,8 +47,7 @@ function driverOf(options: Fields, warn: Warn): VolumeDriver | undefined {
   }
   if (name !== LOCAL_DRIVER) return volumeDriver(name, driver.textMap('Options'));
   const { size, ...others } = driver.textMap('Options');
-  if (size !== undefined)
-    warn(`${fieldPath(driver, 'Options.size')}: it does nothing: volumes have no quota`);
+  if (size !== undefined) warn(`${fieldPath(driver, 'Options.size')}: no effect: volumes have no quota`);
   return volumeDriver(undefined, others);
 }
 
@@ -66,7 +65,7 @@ function volumeOf(mount: Fields, common: Common, warn: Warn): Mount {
   };
 }
 
-/** Converts options: lists of one word, or of a name and a value. */
+/** Converts tmpfs options from `[["noexec"], ["uid", "1"]]` to `["noexec", "uid=1"]`. */
 function wordsOf(options: Fields): readonly string[] {
   const driverOptions = options.raw('Options') ?? [];
   const isWords = (item: unknown): item is readonly string[] =>

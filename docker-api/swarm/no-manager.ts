@@ -4,10 +4,7 @@ import type { NodeInfo } from '../../proto/messages.ts';
 /** Clients search for the first sentence and print the rest. */
 const NO_MANAGER = 'This node is not a swarm manager.';
 
-/**
- * Returns Docker's error when the node cannot answer for managers; undefined when it is one and the error has another
- * reason.
- */
+/** Returns Docker's error for a node that is locked, not in a swarm, or a worker; undefined for a manager. */
 export function noManager({
   swarmState,
   role,
@@ -33,12 +30,12 @@ export function noManager({
 
 const SEQUENCE = 'update out of sequence';
 
-/** Throws INVALID_ARGUMENT, or CONFLICT for an impossible one. */
+/** Parses the object version of an update. Throws INVALID_ARGUMENT, or CONFLICT for version 0. */
 export function versionOf(text: string, subject: string): number {
   if (!/^\d{1,15}$/.test(text)) {
     throw invalidArgument(`invalid ${subject} version '${text.slice(0, 60)}': expected a number`);
   }
-  // Zero would disable the managers' check.
+  // Zero would disable the managers' version check.
   if (Number(text) === 0) throw new SkepError('CONFLICT', `${subject}: ${SEQUENCE}`);
   return Number(text);
 }

@@ -14,7 +14,7 @@ export function machineOf(architecture: string): string {
   return MACHINES[architecture] ?? architecture;
 }
 
-/** The nodes' features under the names that tools look for. */
+/** Skep's built-in drivers, listed as plugins because tools look for them there. */
 const PLUGINS = [
   ...['json-file', 'none', 'syslog', 'tcp'].map((name) => ({ Type: 'Log', Name: name })),
   ...['bridge', 'host', 'macvlan', 'null', 'overlay'].map((name) => ({ Type: 'Network', Name: name })),
@@ -41,7 +41,7 @@ function descriptionJson(description: NodeDescription, rootCertificate: string):
   };
 }
 
-/** `rootCertificate` is the cluster's, in PEM. */
+/** `rootCertificate` is the cluster's root certificate, in PEM format. */
 export function nodeJson(node: Node, rootCertificate: string): Json {
   const { spec, description, status, manager } = node;
   return {

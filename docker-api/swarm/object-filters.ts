@@ -37,9 +37,9 @@ export const TASK_FILTERS = [
 export const SECRET_FILTERS = ['id', 'label', 'name', 'names'];
 export const CONFIG_FILTERS = ['id', 'label', 'name'];
 
-/** Swarms match the start of IDs and names. */
-function beginsWithAny(text: string, beginnings: readonly string[]): boolean {
-  return beginnings.length === 0 || beginnings.some((beginning) => text.startsWith(beginning));
+/** As in Docker Swarm, ID and name filters match by prefix. */
+function beginsWithAny(text: string, prefixes: readonly string[]): boolean {
+  return prefixes.length === 0 || prefixes.some((prefix) => text.startsWith(prefix));
 }
 
 function isAnyOf(word: string, words: readonly string[]): boolean {
@@ -60,7 +60,7 @@ export function requireWords(filters: Filters, name: string, words: readonly str
   });
 }
 
-/** In Docker, tasks may be plugins; here all are containers. */
+/** Applies the `runtime` filter. Docker's tasks can also be plugins, but Skep's are always containers. */
 function hasRuntime(filters: Filters): boolean {
   return isAnyOf('container', filters.values('runtime'));
 }
@@ -93,7 +93,7 @@ export function nodeFilter(filters: Filters): (node: Node) => boolean {
     isAnyOf('accepted', memberships);
 }
 
-/** Reports whether no update has to replace the task. */
+/** Reports whether the task matches its service's current specification, so that it needs no replacement. */
 export function isUpToDate(task: Task, service: Service | undefined): boolean {
   if (service === undefined) return false;
   if (task.specVersion === service.specVersion) return true;
@@ -103,14 +103,14 @@ export function isUpToDate(task: Task, service: Service | undefined): boolean {
   );
 }
 
-/** Returns the labels for the filter. The tasks of a removed service still have the label of its stack. */
+/** Returns the labels that the `label` filter tests. Tasks of a removed service still have its stack label. */
 function labelsOf(task: Task, service: Service | undefined): Labels {
   return service?.spec.labels ?? task.serviceLabels?.items ?? task.spec.container.labels;
 }
 
 /**
- * Returns the requested filter for tasks, which managers already selected by `service` and `node`. The service of a
- * task may be gone. Throws INVALID_ARGUMENT.
+ * Returns a predicate for the task filters, except `service` and `node`, which the managers have already applied.
+ * `service` is undefined if the task's service was removed. Throws INVALID_ARGUMENT.
  */
 export function taskFilter(filters: Filters): (task: Task, service: Service | undefined) => boolean {
   const states = requireWords(filters, 'desired-state', STATES);
@@ -124,7 +124,7 @@ export function taskFilter(filters: Filters): (task: Task, service: Service | un
     (!upToDate || isUpToDate(task, service));
 }
 
-/** Returns the requested filter for secrets or configs; `names` match completely. */
+/** Returns a predicate for secrets or configs. `name` matches by prefix, and `names` matches exactly. */
 export function fileFilter(filters: Filters): (file: StoredFile) => boolean {
   return ({ id, spec }) =>
     beginsWithAny(id, filters.values('id')) &&

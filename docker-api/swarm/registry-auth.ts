@@ -5,17 +5,14 @@ import { fieldsOf } from '../json/fields.ts';
 import { parseJson } from '../json/json-text.ts';
 import { loginAt } from '../system/login.ts';
 
-/**
- * Parses the login for an image's registry in the header X-Registry-Auth; undefined without one. Throws
- * INVALID_ARGUMENT.
- */
+/** Parses the login in the X-Registry-Auth header; undefined if there is none. Throws INVALID_ARGUMENT. */
 export function registryLoginOf(header: string | undefined, image: string): RegistryLogin | undefined {
   if (header === undefined || header === '' || image === '' || isDigest(image)) return undefined;
   // Node accepts both base64 alphabets.
   const text = Buffer.from(header, 'base64').toString('utf8');
   const auth = fieldsOf(parseJson(text === '' ? '{}' : text, 'the header X-Registry-Auth'));
   if (auth.text('registrytoken') !== '') {
-    throw invalidArgument('a registry token cannot be stored for the nodes', {
+    throw invalidArgument('registry tokens (registrytoken) are not supported', {
       help: 'log in with a username, or with an identity token',
     });
   }

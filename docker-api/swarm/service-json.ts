@@ -41,14 +41,14 @@ function withRuntime(spec: Json): Json {
   return { ...spec, TaskTemplate: { ...(spec.TaskTemplate as Json), Runtime: 'container' } };
 }
 
-/** Clients wait for the tasks of a job, but those of a service with a schedule start later. */
+/** Reports a scheduled job as updated. Otherwise clients would wait for its tasks, which only start later. */
 function idleStatus({ spec, updatedAtMs }: Service): UpdateStatus | undefined {
   if (!isJob(spec.mode) || scheduleOf(spec) === undefined) return undefined;
   const times = { startedAtMs: updatedAtMs, completedAtMs: updatedAtMs };
   return { state: 'completed', ...times, message: 'the next run starts at its time' };
 }
 
-/** Every change of a job's tasks starts a new run, and so does its schedule. */
+/** `JobIteration` identifies the run. A run starts when the job's tasks change or its schedule fires. */
 function jobStatusJson(service: Service): Json {
   const startedAtMs = service.runs?.items.findLast((run) => run.startedAtMs !== undefined)?.startedAtMs;
   return {
@@ -57,12 +57,12 @@ function jobStatusJson(service: Service): Json {
   };
 }
 
-/** `hasDefaults` includes defaults that the client did not set. */
-export function serviceJson(service: Service, networks: NetworksById, hasDefaults = true): Json {
+/** With `includeDefaults`, the result also has the default values of fields that the client did not set. */
+export function serviceJson(service: Service, networks: NetworksById, includeDefaults = true): Json {
   const { spec, previousSpec, updateStatus, writtenForm } = service;
   const status = updateStatus ?? idleStatus(service);
   const specJson = (shown: ServiceSpec, form: string | undefined) =>
-    withRuntime(asWritten(serviceSpecJson(shown), form, hasDefaults));
+    withRuntime(asWritten(serviceSpecJson(shown), form, includeDefaults));
   return {
     ...metaJson(service),
     Spec: specJson(spec, writtenForm),

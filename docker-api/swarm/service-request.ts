@@ -65,7 +65,7 @@ function modeOf(body: Fields): ServiceMode {
   }
 }
 
-/** A missing parallelism in an existing policy means 0: all tasks at once, as in Docker. */
+/** As in Docker, a policy without `Parallelism` has a parallelism of 0, which means all tasks at once. */
 function policyOf(policy: Fields | undefined): UpdatePolicy {
   if (policy === undefined) return DEFAULT_UPDATE_POLICY;
   return {
@@ -94,7 +94,7 @@ function genericOf(resource: Fields): GenericResource {
   return { kind: counted.text('Kind'), count: countOf(counted, 'Value') ?? 0 };
 }
 
-/** Zero, and -1 for processes, mean no value. */
+/** A value of zero means not set, and so does -1 for `Pids`. */
 function resourcesOf(resources: Fields): Resources {
   const items = resources.list('GenericResources').map(genericOf);
   const amounts = {
@@ -160,7 +160,7 @@ function taskOf(body: Fields, blank: TaskSpec, warn: Warn): TaskSpec {
   }
   wordOf(task, 'Runtime', ['container'], 'container');
   const resources = task.fields('Resources');
-  // Clients before version 1.25 list the networks beside the task.
+  // Clients before API 1.25 put `Networks` at the top level, not in `TaskTemplate`.
   const taskNetworks = task.list('Networks');
   const networks = taskNetworks.length > 0 ? taskNetworks : body.list('Networks');
   return {
@@ -177,7 +177,7 @@ function taskOf(body: Fields, blank: TaskSpec, warn: Warn): TaskSpec {
 
 export interface ParsedService {
   readonly spec: ServiceSpec;
-  /** The client's original format. */
+  /** Records how the client wrote the specification: see written-form.ts. */
   readonly writtenForm: string;
   readonly warnings: readonly string[];
 }
@@ -205,7 +205,7 @@ export function parseService(body: Fields): ParsedService {
   return { spec, writtenForm: formOf(body, spec), warnings };
 }
 
-/** Resolves an image without a digest again when the reference changes or all tasks are replaced. */
+/** Drops the pinned image ID if the image name changed or the update is forced, so the name is resolved again. */
 function withoutStalePin(spec: ServiceSpec, before: ServiceSpec): ServiceSpec {
   const { container, forceUpdate } = spec.task;
   if (container.image === before.task.container.image && forceUpdate === before.task.forceUpdate) return spec;
@@ -214,8 +214,8 @@ function withoutStalePin(spec: ServiceSpec, before: ServiceSpec): ServiceSpec {
 }
 
 /**
- * Clients send back the whole specification that they got, so fields that Docker does not have are kept, and
- * warnings are not repeated. Throws INVALID_ARGUMENT.
+ * Parses an update, in which the client sends back the whole specification that it received. Fields that Docker does
+ * not have keep their values, and earlier warnings are not repeated. Throws INVALID_ARGUMENT.
  */
 export function parseServiceUpdate(
   body: Fields,
@@ -233,7 +233,7 @@ export function parseServiceUpdate(
 
 const READABLE_BY_ALL = 0o444;
 
-/** The image's health check is unknown here, so its times cannot be changed. */
+/** The image's health check is not known here, so timing options without a `Test` have no effect. */
 function healthOf(health: Fields | undefined, warn: Warn): HealthCheck | undefined {
   if (health === undefined) return undefined;
   const test = health.texts('Test');
@@ -249,7 +249,7 @@ function healthOf(health: Fields | undefined, warn: Warn): HealthCheck | undefin
     health.number(name),
   );
   if (isTimed)
-    warn(`${health.path}: no effect: the times of the image's health check cannot be changed without a test`);
+    warn(`${health.path}: no effect: set Test too, to change the timing of the image's health check`);
   return undefined;
 }
 
@@ -287,7 +287,7 @@ function requireLinuxPrivileges(privileges: Fields | undefined): void {
   }
 }
 
-/** Uses only the name, which means the newest content: an ID would pin the version. */
+/** Prefers the name, which refers to the newest content; an ID would pin one version. */
 function referenceOf(kind: 'Secret' | 'Config', reference: Fields): FileReference {
   if (reference.has('Runtime')) {
     throw invalidField(reference, 'Runtime', 'credential specs work only with Windows containers');

@@ -27,7 +27,7 @@ function statusJson({ state, timestampMs, message, error, container }: TaskStatu
 }
 
 /**
- * Without published ports, tasks have no address in the ingress network for clients: Traefik would choose one of the
+ * Hides the ingress address of a task without published ports. Otherwise Traefik would choose one of the task's
  * networks at random.
  */
 function attachmentsJson({ attachments, ports }: Task, networks: NetworksById): readonly Json[] {
@@ -39,7 +39,7 @@ function attachmentsJson({ attachments, ports }: Task, networks: NetworksById): 
   });
 }
 
-/** Returns the desired state in Docker's words: tasks of jobs should complete. */
+/** Returns the desired state as Docker reports it: `complete` instead of `running` for the tasks of a job. */
 export function desiredStateOf({ desiredState, status }: Task, isJob: boolean): string {
   const isToComplete = status.state === 'COMPLETE' || compareTaskStates(desiredState, 'RUNNING') <= 0;
   return isJob && isToComplete ? 'complete' : desiredState.toLowerCase();
@@ -47,7 +47,7 @@ export function desiredStateOf({ desiredState, status }: Task, isJob: boolean): 
 
 function taskFields(task: Task, networks: NetworksById, isJob: boolean): Json {
   const { nodeId, assignedGeneric } = task;
-  // Slots of jobs start at 0, and clients wait for each of them.
+  // Docker numbers the slots of a job from 0, and clients wait for each slot.
   const slot = isJob ? Math.max(0, task.slot - 1) : task.slot;
   const attachments = attachmentsJson(task, networks);
   return {
@@ -64,7 +64,6 @@ function taskFields(task: Task, networks: NetworksById, isJob: boolean): Json {
   };
 }
 
-/** `isJob`: the service of the task is a job. */
 export function taskJson(task: Task, networks: NetworksById, isJob: boolean): Json {
   return { ...taskFields(task, networks, isJob), Spec: taskSpecJson(task.spec) };
 }
@@ -76,7 +75,7 @@ const cachedTaskJson = rememberJson((task: Task, networks: NetworksById, isJob: 
   withField(taskFields(task, networks, isJob), 'Spec', cachedSpecJson(task.spec)),
 );
 
-/** Returns a task for lists, which tools poll. The result is cached when all of its networks are known. */
+/** Converts a task for a list. Tools poll lists, so the result is cached once all its networks are known. */
 export function listedTask(task: Task, networks: NetworksById, isJob: boolean): object {
   const isComplete = task.attachments.every(({ networkId }) => networks.has(networkId));
   return isComplete ? cachedTaskJson(task, networks, isJob) : taskJson(task, networks, isJob);

@@ -3,7 +3,7 @@ import { isObject } from '../json/fields.ts';
 
 type Fields = Readonly<Record<string, unknown>>;
 
-/** Keeps the original of each item that was shown; others are new. */
+/** Items that the client left unchanged keep their full value from `current`. Other items come from `wanted`. */
 function changeList(
   current: readonly unknown[],
   shown: readonly unknown[],

@@ -5,20 +5,20 @@ import { countOf } from './field-values.ts';
 import type { Json } from './object-json.ts';
 
 /**
- * The client's original format of a specification, which Docker returns: without defaults, and with fields that have no
- * effect here.
+ * Records how a client wrote a specification. Docker returns a specification as it was written: without defaults, and
+ * with fields that have no effect in Skep.
  */
 interface WrittenForm {
-  /** Defaults for the missing fields by path: `TaskTemplate.RestartPolicy`. */
+  /** The default values of the fields that the client omitted, by path: `TaskTemplate.RestartPolicy`. */
   readonly leftOut: Json;
   /** Fields that Skep does not have, by path. */
   readonly unused: Json;
-  /** True when the networks are beside the task, as before version 1.25. */
+  /** True if `Networks` was at the top level instead of in `TaskTemplate`, as before API 1.25. */
   readonly hasNetworksBeside?: true;
   readonly previous?: WrittenForm;
 }
 
-/** Fields without effect that Docker keeps; `*` means every item of a list. */
+/** Fields that have no effect in Skep but are returned to clients. `*` means every item of a list. */
 const UNUSED = [
   'TaskTemplate.Placement.Platforms',
   'TaskTemplate.Placement.Preferences',
@@ -27,7 +27,7 @@ const UNUSED = [
   'TaskTemplate.ContainerSpec.Mounts.*.VolumeOptions.Labels',
   'TaskTemplate.ContainerSpec.Mounts.*.VolumeOptions.DriverConfig',
 ];
-/** Always included, as in Docker; Traefik needs the endpoint to find the address of a service. */
+/** Fields that are returned even if the client omitted them, as in Docker. Traefik needs `EndpointSpec`. */
 const ALWAYS_SHOWN: readonly string[] = [
   ...['Name', 'Labels', 'Mode', 'TaskTemplate.ForceUpdate', 'EndpointSpec'],
   ...['UpdateConfig', 'RollbackConfig'].flatMap((policy) =>
@@ -41,22 +41,22 @@ const MAPS: readonly string[] = ['Labels', 'Sysctls', 'Options'];
 function entryOf(value: unknown, name: string): unknown {
   if (Array.isArray(value)) return value[Number(name)];
   if (!isObject(value)) return undefined;
-  const key = Object.keys(value).findLast((own) => own.toLowerCase() === name.toLowerCase());
+  const key = Object.keys(value).findLast((candidate) => candidate.toLowerCase() === name.toLowerCase());
   return key === undefined ? undefined : (value[key] ?? undefined);
 }
 
 /** Returns the fields of the complete specification that the client did not write, by path. */
-function leftOutOf(shown: Json, written: unknown, prefix = ''): readonly (readonly [string, unknown])[] {
+function omittedFields(shown: Json, written: unknown, prefix = ''): readonly (readonly [string, unknown])[] {
   return Object.entries(shown).flatMap(([name, value]) => {
     const path = `${prefix}${name}`;
     if (ALWAYS_SHOWN.includes(path) || value === undefined) return [];
     const entry = entryOf(written, name);
     if (entry === undefined) return [[path, value] as const];
-    return isObject(value) && !MAPS.includes(name) ? leftOutOf(value, entry, `${path}.`) : [];
+    return isObject(value) && !MAPS.includes(name) ? omittedFields(value, entry, `${path}.`) : [];
   });
 }
 
-/** Returns the values at a path with the path of each, in which an index replaces `*`. */
+/** Returns `[path, value]` for each match of a path pattern. In the returned paths, an index replaces `*`. */
 function valuesAt(
   value: unknown,
   [name, ...rest]: readonly string[],
@@ -74,7 +74,7 @@ function isFilledList(value: unknown): boolean {
   return Array.isArray(value) && value.length > 0;
 }
 
-/** Returns the client's format to store; `shown` is the complete specification. */
+/** Returns the serialized `WrittenForm` of a request. `shown` is the complete specification. */
 export function writtenForm(written: unknown, shown: Json): string {
   const taskNetworks = entryOf(entryOf(written, 'TaskTemplate'), 'Networks');
   const serviceNetworks = entryOf(written, 'Networks');
@@ -84,7 +84,9 @@ export function writtenForm(written: unknown, shown: Json): string {
     .flatMap((path) => valuesAt(written, path.split('.')))
     .filter(([path]) => valuesAt(shown, path.split('.')).length === 0);
   const form: WrittenForm = {
-    leftOut: Object.fromEntries(leftOutOf(hasNetworksBeside ? withNetworksBeside(shown) : shown, written)),
+    leftOut: Object.fromEntries(
+      omittedFields(hasNetworksBeside ? withTopLevelNetworks(shown) : shown, written),
+    ),
     unused: Object.fromEntries(unused),
     ...(hasNetworksBeside ? { hasNetworksBeside } : {}),
   };
@@ -103,7 +105,7 @@ export function previousForm(form: string | undefined): string | undefined {
   return previous === undefined ? undefined : JSON.stringify(previous);
 }
 
-function withNetworksBeside(shown: Json): Json {
+function withTopLevelNetworks(shown: Json): Json {
   const { Networks, ...task } = shown.TaskTemplate as Json;
   return { ...shown, TaskTemplate: task, Networks };
 }
@@ -119,12 +121,12 @@ function withValueAt(value: unknown, [name = '', ...rest]: readonly string[], ne
   return changed === undefined ? others : { ...fields, [name]: changed };
 }
 
-/** Returns a specification in the client's format, including later changes. `hasDefaults` includes defaults. */
-export function asWritten(shown: Json, form: string | undefined, hasDefaults: boolean): Json {
+/** Returns the current specification as the client wrote it. `includeDefaults` adds the omitted fields. */
+export function asWritten(shown: Json, form: string | undefined, includeDefaults: boolean): Json {
   if (form === undefined || form === '') return shown;
   const { leftOut, unused, hasNetworksBeside }: WrittenForm = JSON.parse(form);
-  let result: unknown = hasNetworksBeside ? withNetworksBeside(shown) : shown;
-  for (const [path, value] of hasDefaults ? [] : Object.entries(leftOut)) {
+  let result: unknown = hasNetworksBeside ? withTopLevelNetworks(shown) : shown;
+  for (const [path, value] of includeDefaults ? [] : Object.entries(leftOut)) {
     const names = path.split('.');
     const [[, current] = []] = valuesAt(result, names);
     if (isSameData(current, value)) result = withValueAt(result, names, undefined);
@@ -132,7 +134,7 @@ export function asWritten(shown: Json, form: string | undefined, hasDefaults: bo
   for (const [path, value] of Object.entries(unused)) {
     const names = path.split('.');
     const item = names.findLastIndex((name) => /^\d+$/.test(name));
-    // A field of a list item only returns if the item still exists.
+    // A field of a list item is restored only if the item still exists.
     const hasItem = item < 0 || valuesAt(result, names.slice(0, item + 1)).length > 0;
     if (hasItem) result = withValueAt(result, names, value);
   }
@@ -149,36 +151,35 @@ const RAFT = {
 };
 
 /** Swarm settings that managers only store for clients. */
-interface KeptSettings {
+interface StoredSettings {
   readonly labels: Readonly<Record<string, string>>;
   readonly raft: Readonly<Record<string, number>>;
-  /** Clients increase it to replace the root CA. */
+  /** Clients increment this counter to rotate the root CA. */
   readonly forceRotate: number;
 }
 
-const NOTHING: KeptSettings = { labels: {}, raft: {}, forceRotate: 0 };
+const DEFAULT_SETTINGS: StoredSettings = { labels: {}, raft: {}, forceRotate: 0 };
 
-export function keptSettings({ keptSettings: text }: Pick<ClusterSpec, 'keptSettings'>): KeptSettings {
-  return text === undefined ? NOTHING : { ...NOTHING, ...JSON.parse(text) };
+export function keptSettings({ keptSettings: text }: Pick<ClusterSpec, 'keptSettings'>): StoredSettings {
+  return text === undefined ? DEFAULT_SETTINGS : { ...DEFAULT_SETTINGS, ...JSON.parse(text) };
 }
 
-/** Returns the settings to store; missing ones are kept. Throws INVALID_ARGUMENT. */
-export function settingsToKeep(spec: Fields, current: ClusterSpec): Pick<ClusterSpec, 'keptSettings'> {
+/** Returns the settings to store. Omitted settings keep their current values. Throws INVALID_ARGUMENT. */
+export function settingsToStore(spec: Fields, current: ClusterSpec): Pick<ClusterSpec, 'keptSettings'> {
   const before = keptSettings(current);
   const raft = spec.fields('Raft');
   const numbers = Object.keys(RAFT).flatMap((name) => {
     const number = countOf(raft, name);
     return number === undefined ? [] : [[name, number] as const];
   });
-  const kept: KeptSettings = {
+  const settings: StoredSettings = {
     labels: spec.has('Labels') ? spec.textMap('Labels') : before.labels,
     raft: { ...before.raft, ...Object.fromEntries(numbers) },
     forceRotate: countOf(spec.fields('CAConfig'), 'ForceRotate') ?? before.forceRotate,
   };
-  return { keptSettings: JSON.stringify(kept) };
+  return { keptSettings: JSON.stringify(settings) };
 }
 
-/** Returns the stored settings in Docker's format. */
 export function storedDockerSettings(spec: ClusterSpec): {
   readonly labels: Json;
   readonly raft: Json;

@@ -37,9 +37,9 @@ function registriesJson({ mirrors, insecure }: RegistryRules) {
 
 const NO_COMMIT = { ID: '', Expected: '' };
 
-/** Returns the node for Docker's `info`. `swarm` is its part about the swarm. */
+/** Returns the response to `GET /info`. `swarm` becomes its `Swarm` field. */
 export function infoJson(
-  own: NodeInfo,
+  nodeInfo: NodeInfo,
   containers: readonly Pick<LocalContainerMessage, 'state'>[],
   swarm: unknown,
   { machine, system, registries, nowMs }: HostInfo,
@@ -48,12 +48,12 @@ export function infoJson(
   const running = count('running');
   const paused = count('paused');
   return {
-    ID: own.nodeId,
+    ID: nodeInfo.nodeId,
     Containers: containers.length,
     ContainersRunning: running,
     ContainersPaused: paused,
     ContainersStopped: containers.length - running - paused,
-    Images: own.images,
+    Images: nodeInfo.images,
     Driver: 'overlay',
     DriverStatus: null,
     Plugins: {
@@ -82,9 +82,9 @@ export function infoJson(
     Architecture: machineOf(machine.architecture),
     NCPU: machine.processors,
     MemTotal: machine.memoryBytes,
-    DockerRootDir: own.dataRoot,
-    Name: own.hostname,
-    ServerVersion: own.version,
+    DockerRootDir: nodeInfo.dataRoot,
+    Name: nodeInfo.hostname,
+    ServerVersion: nodeInfo.version,
     Swarm: swarm,
     Runtimes: { [RUNTIME]: { path: RUNTIME } },
     DefaultRuntime: RUNTIME,

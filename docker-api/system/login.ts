@@ -1,10 +1,10 @@
 import type { RegistryLogin } from '../../lib/domain/image.ts';
 import type { Fields } from '../json/fields.ts';
 
-/** Docker Hub's address from the first version of its API. */
+/** Addresses that clients use for Docker Hub. */
 const DOCKER_HUB: ReadonlySet<string> = new Set(['', 'index.docker.io', 'registry-1.docker.io']);
 
-/** Returns the login in the client's format for a registry address. */
+/** Parses a client's login for the registry at `address`. */
 export function loginAt(address: string, login: Fields): RegistryLogin {
   const [host = ''] = address.replace(/^https?:\/\//, '').split('/');
   return {

@@ -3,7 +3,7 @@ import type { NodeInfo } from '../../proto/messages.ts';
 import { formatApiVersion, MAX_API_VERSION, MIN_API_VERSION } from '../api-version.ts';
 
 export function versionJson(info: Pick<NodeInfo, 'version'>, machine: Machine) {
-  const own = {
+  const common = {
     ApiVersion: formatApiVersion(MAX_API_VERSION),
     MinAPIVersion: formatApiVersion(MIN_API_VERSION),
     Os: 'linux',
@@ -14,11 +14,11 @@ export function versionJson(info: Pick<NodeInfo, 'version'>, machine: Machine) {
     GitCommit: '',
     BuildTime: '',
   };
-  const { Experimental, ...details } = own;
+  const { Experimental, ...details } = common;
   const engine = {
     Name: 'Engine',
     Version: info.version,
     Details: { ...details, Experimental: String(Experimental) },
   };
-  return { Platform: { Name: 'Skep' }, Components: [engine], Version: info.version, ...own };
+  return { Platform: { Name: 'Skep' }, Components: [engine], Version: info.version, ...common };
 }

@@ -58,11 +58,11 @@ function rowsOf(command: Command, path: string): readonly Row[] {
   const operands = command.registeredArguments.map(
     (argument): Row => [path, 'argument', argument.variadic ? '...' : '', argument.name(), ''],
   );
-  const below = command.commands.flatMap((child) =>
+  const subcommandRows = command.commands.flatMap((child) =>
     [child.name(), ...child.aliases()].flatMap((name) => [
       [path, 'command', name, '', child.description()] as const,
       ...rowsOf(child, path === '' ? name : `${path} ${name}`),
     ]),
   );
-  return [...flags, ...operands, ...below];
+  return [...flags, ...operands, ...subcommandRows];
 }

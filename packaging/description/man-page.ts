@@ -11,7 +11,7 @@ export interface ManPage {
 }
 
 /** Escapes a text for troff, where backslashes, hyphens, and a dot at the start of a line have a special meaning. */
-function plain(text: string): string {
+function escapeTroff(text: string): string {
   return text
     .replaceAll(/\s+/g, ' ')
     .replaceAll('\\', '\\e')
@@ -25,7 +25,7 @@ export function pageNameOf(path: string): string {
 }
 
 function heading(name: string, section: number, version: string): string {
-  return `.TH "${plain(name.toUpperCase())}" "${section}" "" "Skep ${plain(version)}" "Skep"`;
+  return `.TH "${escapeTroff(name.toUpperCase())}" "${section}" "" "Skep ${escapeTroff(version)}" "Skep"`;
 }
 
 function usageOf({ name, isRequired, isVariadic }: DescribedArgument): string {
@@ -34,7 +34,7 @@ function usageOf({ name, isRequired, isVariadic }: DescribedArgument): string {
 }
 
 function tagged(terms: readonly (readonly [term: string, text: string])[]): readonly string[] {
-  return terms.flatMap(([term, text]) => ['.TP', `\\fB${plain(term)}\\fR`, plain(text)]);
+  return terms.flatMap(([term, text]) => ['.TP', `\\fB${escapeTroff(term)}\\fR`, escapeTroff(text)]);
 }
 
 function flagSection(title: string, flags: readonly DescribedFlag[]): readonly string[] {
@@ -49,10 +49,10 @@ function commandPage(command: DescribedCommand, path: string, version: string): 
   const lines = [
     heading(pageNameOf(path), 1, version),
     '.SH NAME',
-    `${plain(pageNameOf(path))} \\- ${plain(command.description)}`,
+    `${escapeTroff(pageNameOf(path))} \\- ${escapeTroff(command.description)}`,
     '.SH SYNOPSIS',
-    `\\fB${plain(path)}\\fR ${plain(usage.join(' '))}`.trimEnd(),
-    ...(others.length === 0 ? [] : ['.SH ALIASES', plain(others.join(', '))]),
+    `\\fB${escapeTroff(path)}\\fR ${escapeTroff(usage.join(' '))}`.trimEnd(),
+    ...(others.length === 0 ? [] : ['.SH ALIASES', escapeTroff(others.join(', '))]),
     ...(explained.length === 0 ? [] : ['.SH ARGUMENTS']),
     ...tagged(explained.map((argument) => [usageOf(argument), argument.description])),
     ...flagSection('OPTIONS', command.flags),
@@ -62,7 +62,7 @@ function commandPage(command: DescribedCommand, path: string, version: string): 
   return { name: `${pageNameOf(path)}.1`, text: `${lines.join('\n')}\n` };
 }
 
-/** Returns a page for each command. Its other names lead to the same page. */
+/** Returns a page for each command. The aliases of a command link to its page. */
 export function commandPages(commands: readonly DescribedCommand[], version: string): readonly ManPage[] {
   return commands.flatMap((command) => {
     const [first = '', ...others] = command.paths;
@@ -84,12 +84,11 @@ interface Program {
   readonly sections: readonly (readonly [title: string, terms: readonly (readonly [string, string])[]])[];
 }
 
-/** Returns the page of a whole program. */
 export function programPage(program: Program, version: string): ManPage {
   const lines = [
     heading(program.name, program.section, version),
     '.SH NAME',
-    `${program.name} \\- ${plain(program.description)}`,
+    `${program.name} \\- ${escapeTroff(program.description)}`,
     '.SH SYNOPSIS',
     `\\fB${program.name}\\fR [options]${program.section === 1 ? ' <command> ...' : ''}`,
     ...flagSection('OPTIONS', program.flags),

@@ -5,7 +5,7 @@ import { readTar } from './tar-reader.ts';
 const PIECE_BYTES = 256 * 1024;
 
 /** Files that the node adds to every running container. */
-const FILES_OF_NODE: readonly string[] = ['etc/hosts', 'etc/hostname', 'etc/resolv.conf', '.dockerenv'];
+const INJECTED_FILES: readonly string[] = ['etc/hosts', 'etc/hostname', 'etc/resolv.conf', '.dockerenv'];
 const SYSTEM_FOLDERS: readonly string[] = ['dev', 'proc', 'sys'];
 
 function relative(name: string): string {
@@ -23,7 +23,7 @@ async function* parts(
     const name = relative(member.name);
     const text = fromByteString(name);
     const isMounted = mounted.some((folder) => text.startsWith(`${folder}/`) && text !== `${folder}/`);
-    if (name === '' || isMounted || FILES_OF_NODE.includes(text)) continue;
+    if (name === '' || isMounted || INJECTED_FILES.includes(text)) continue;
     // Only hard links name another member.
     const linkName = member.type === '1' ? relative(member.linkName) : member.linkName;
     yield renamedHeader(header, records, { name, linkName });

@@ -14,8 +14,8 @@ const NO_RECORDS: ReadonlyMap<string, string> = new Map();
 
 /** Reads a stream in pieces of the requested size. */
 interface ByteSource {
-  /** Returns between one and `most` bytes; null at the end. */
-  some(most: number): Promise<Buffer | null>;
+  /** Returns between one and `maxBytes` bytes; null at the end. */
+  some(maxBytes: number): Promise<Buffer | null>;
   /** Returns exactly `count` bytes; null at the end. Throws INVALID_ARGUMENT when the stream ends in between. */
   exactly(count: number): Promise<Buffer | null>;
 }
@@ -23,13 +23,13 @@ interface ByteSource {
 function createByteSource(bytes: AsyncIterable<Uint8Array>): ByteSource {
   const iterator = bytes[Symbol.asyncIterator]();
   let rest: Buffer = Buffer.alloc(0);
-  const some = async (most: number): Promise<Buffer | null> => {
+  const some = async (maxBytes: number): Promise<Buffer | null> => {
     while (rest.length === 0) {
       const next = await iterator.next();
       if (next.done === true) return null;
       rest = Buffer.from(next.value.buffer, next.value.byteOffset, next.value.byteLength);
     }
-    const taken = rest.subarray(0, most);
+    const taken = rest.subarray(0, maxBytes);
     rest = rest.subarray(taken.length);
     return taken;
   };
@@ -62,7 +62,7 @@ async function readExtension(source: ByteSource, { sizeBytes }: TarMember): Prom
   return (bytes ?? Buffer.alloc(0)).subarray(0, sizeBytes);
 }
 
-/** A member with its data, which are skipped unless read before the next member. */
+/** A member and its data. Data that is not read before the next member is skipped. */
 export interface TarPart {
   readonly member: TarMember;
   readonly data: AsyncIterable<Buffer>;
@@ -83,7 +83,7 @@ async function* dataOf(source: ByteSource, left: { bytes: number }): AsyncGenera
   }
 }
 
-/** Reads the members of a tar archive (ustar, pax, GNU) and any data after it. Throws INVALID_ARGUMENT. */
+/** Reads the members of a tar archive (ustar, pax, GNU) and discards any trailing data. Throws INVALID_ARGUMENT. */
 export async function* readTar(bytes: AsyncIterable<Uint8Array>): AsyncGenerator<TarPart> {
   const source = createByteSource(bytes);
   let records = NO_RECORDS;
@@ -110,6 +110,6 @@ export async function* readTar(bytes: AsyncIterable<Uint8Array>): AsyncGenerator
       longNames = {};
     }
   }
-  // The sender waits until everything was read.
+  // Drain the stream, because the sender blocks until everything has been read.
   while ((await source.some(Number.MAX_SAFE_INTEGER)) !== null);
 }

@@ -18,7 +18,7 @@ async function socketsOf(pid: number): Promise<readonly string[]> {
   return links.flatMap((link) => /^socket:\[(\d+)\]$/.exec(link)?.[1] ?? []);
 }
 
-/** Finds the process of each socket, one after the other, because a busy machine has thousands of processes. */
+/** Finds the process that owns each socket. Scans one process at a time, because there may be thousands. */
 async function findOwners(inodes: ReadonlySet<string>): Promise<ReadonlyMap<string, number>> {
   const owners = new Map<string, number>();
   if (inodes.size === 0) return owners;
@@ -35,7 +35,7 @@ async function describeHolder(
 ): Promise<PortHolder> {
   const pid = owners.get(inode) ?? null;
   if (pid === null) {
-    // Root sees the sockets of all programs, so the others belong to the kernel.
+    // Root can see the sockets of every process, so for root a socket without an owner belongs to the kernel.
     const program = process.getuid?.() === 0 ? '' : 'another program';
     return { protocol, port, address, pid, program, isSkep: false };
   }

@@ -27,20 +27,20 @@ import { textOrNull } from './text-or-null.ts';
 
 /** A program that does not answer in time counts as missing. */
 const PROGRAM_TIMEOUT_MS = 10_000;
-/** Docker creates a few chains for each network. */
+/** The nft listing can be large, because Docker creates several chains for each network. */
 const MAX_LISTING_CHARACTERS = 16 * 1024 * 1024;
 
-/** Returns the output of a read-only program; null when it is missing. */
-async function ask(program: string, ...words: string[]): Promise<ProgramEnd | null> {
+/** Runs a program and returns its result; null if it is not installed. */
+async function tryRun(program: string, ...args: string[]): Promise<ProgramEnd | null> {
   const options = { timeoutMs: PROGRAM_TIMEOUT_MS, maxCharacters: MAX_LISTING_CHARACTERS };
-  return runToEnd(program, words, options).catch(() => null);
+  return runToEnd(program, args, options).catch(() => null);
 }
 
 export async function readFirewall({ api }: ChosenPorts): Promise<FirewallFacts> {
   const [nftVersion, listing, iptables, ufwRules, trustedZone] = await Promise.all([
     readNftVersion(),
-    ask('nft', '-j', 'list', 'chains'),
-    ask('iptables', '--version'),
+    tryRun('nft', '-j', 'list', 'chains'),
+    tryRun('iptables', '--version'),
     textOrNull('/etc/ufw/user.rules'),
     textOrNull('/etc/firewalld/zones/trusted.xml'),
   ]);
@@ -52,7 +52,7 @@ export async function readFirewall({ api }: ChosenPorts): Promise<FirewallFacts>
 }
 
 async function isClockSynced(): Promise<boolean | null> {
-  const answer = await ask('timedatectl', 'show', '--property=NTPSynchronized', '--value');
+  const answer = await tryRun('timedatectl', 'show', '--property=NTPSynchronized', '--value');
   return answer?.code === 0 ? answer.stdout.trim() === 'yes' : null;
 }
 

@@ -13,7 +13,7 @@ import { runToEnd } from '../run-program.ts';
 import { textOrNull } from './text-or-null.ts';
 
 const POLICY_FOLDER = '/sys/kernel/security/apparmor';
-/** The program that loads profiles, by name, because its folder differs between systems. */
+/** The program that loads profiles. It is found through PATH, because its location differs between systems. */
 export const PROFILE_LOADER = 'apparmor_parser';
 const LOADER_TIMEOUT_MS = 10_000;
 
@@ -28,7 +28,7 @@ async function hasLoader(): Promise<boolean> {
   return end?.code === 0;
 }
 
-/** Returns the facts about AppArmor; null where it confines nothing. */
+/** Returns the facts about AppArmor; null if it is disabled or not accessible. */
 export async function readAppArmor(): Promise<AppArmorFacts | null> {
   const enabled = await textOrNull('/sys/module/apparmor/parameters/enabled');
   if (enabled?.startsWith('Y') !== true) return null;
@@ -41,11 +41,11 @@ const CONFIGURATION = '/etc/selinux';
 const ANSWER_BYTES = 256;
 
 /** Queries the kernel's policy through one of its files; null when it refuses. */
-async function ask(file: string, question: string): Promise<string | null> {
+async function queryPolicy(file: string, query: string): Promise<string | null> {
   const handle = await open(`${SELINUX}/${file}`, 'r+').catch(() => null);
   if (handle === null) return null;
   try {
-    await handle.write(question);
+    await handle.write(query);
     const { buffer, bytesRead } = await handle.read(Buffer.alloc(ANSWER_BYTES), 0, ANSWER_BYTES, 0);
     return buffer.toString('utf8', 0, bytesRead);
   } catch {
@@ -55,14 +55,14 @@ async function ask(file: string, question: string): Promise<string | null> {
   }
 }
 
-/** Reports whether the policy allows an access. No policy can deny permissions that it does not define. */
+/** Reports whether the policy allows an access. A permission that the policy does not define is allowed. */
 async function allows(source: string, target: string, kind: string, permission: string): Promise<boolean> {
   const [index, place] = await Promise.all([
     textOrNull(`${SELINUX}/class/${kind}/index`),
     textOrNull(`${SELINUX}/class/${kind}/perms/${permission}`),
   ]);
   if (index === null || place === null) return true;
-  const answer = await ask('access', `${source} ${target} ${index.trim()}`);
+  const answer = await queryPolicy('access', `${source} ${target} ${index.trim()}`);
   const allowed = Number.parseInt(answer?.split(' ')[0] ?? '', 16);
   return ((allowed >>> (Number(place) - 1)) & 1) === 1;
 }
@@ -70,7 +70,7 @@ async function allows(source: string, target: string, kind: string, permission: 
 /** Some policies name contexts for containers but do not define them. */
 async function isKnown({ program, file, layer }: ContainerContexts): Promise<boolean> {
   const answers = await Promise.all(
-    [program, file, layer].map((context) => ask('context', contextText(context))),
+    [program, file, layer].map((context) => queryPolicy('context', contextText(context))),
   );
   return answers.every((answer) => answer !== null);
 }
@@ -91,29 +91,31 @@ async function readContexts(): Promise<ContainerContexts | undefined> {
  */
 async function canStart(context: SelinuxContext): Promise<boolean> {
   const program = contextText(context);
-  const own = contextText({ ...context, type: parseContext(await ownLabel())?.type ?? '' });
+  const daemon = contextText({ ...context, type: parseContext(await readProcessLabel())?.type ?? '' });
   const answers = await Promise.all([
-    allows(own, program, 'process', 'transition'),
-    allows(program, own, 'fd', 'use'),
-    allows(program, own, 'fifo_file', 'write'),
+    allows(daemon, program, 'process', 'transition'),
+    allows(program, daemon, 'fd', 'use'),
+    allows(program, daemon, 'fifo_file', 'write'),
   ]);
   return answers.every((allowed) => allowed);
 }
 
-/** Returns the label of this process; without a policy, all processes have the same. */
-async function ownLabel(): Promise<string> {
+/** Without a policy, all processes have the same label. */
+async function readProcessLabel(): Promise<string> {
   return ((await textOrNull('/proc/self/attr/current')) ?? '').replace(/\0$/, '').trim();
 }
 
 /** Reports whether SELinux is on and has a policy, enforcing or not. */
 export async function hasSelinux(): Promise<boolean> {
-  return (await textOrNull(`${SELINUX}/enforce`)) !== null && parseContext(await ownLabel()) !== undefined;
+  return (
+    (await textOrNull(`${SELINUX}/enforce`)) !== null && parseContext(await readProcessLabel()) !== undefined
+  );
 }
 
 export async function readSelinux(): Promise<SelinuxFacts | null> {
   if (!(await hasSelinux())) return null;
   let known: ContainerContexts | null = null;
-  // Debian 13 has contexts for other engines, which this process may not start.
+  // Debian 13 defines contexts for other container engines, which this process may not be allowed to use.
   for (const contexts of [await readContexts(), OWN_CONTEXTS]) {
     if (contexts === undefined || !(await isKnown(contexts))) continue;
     if (await canStart(contexts.program)) return { contexts, canStart: true };

@@ -1,4 +1,4 @@
-// The contract in the .proto files, and the TypeScript written from it.
+// Parses the .proto files into a description of the API (the "contract") and generates TypeScript from it.
 
 import { createHash } from 'node:crypto';
 import { readdir, readFile } from 'node:fs/promises';
@@ -7,7 +7,7 @@ import protobuf from 'protobufjs';
 
 const PACKAGE = 'skep.v1';
 
-/** A field of a message as the codecs name it. */
+/** A field of a message, with its name in camelCase as the codecs use it. */
 export interface ContractField {
   readonly name: string;
   readonly number: number;
@@ -19,7 +19,7 @@ export interface ContractField {
   readonly type: string;
   /** The allowed strings when a comment lists them; empty = any. */
   readonly values: readonly string[];
-  /** Without those that only list the values. */
+  /** The field's comments, except those that only list the allowed values. */
   readonly comments: readonly string[];
 }
 
@@ -44,7 +44,6 @@ interface ContractService {
   readonly methods: readonly ContractMethod[];
 }
 
-/** The content of the `.proto` files. */
 export interface Contract {
   readonly messages: readonly ContractMessage[];
   readonly services: readonly ContractService[];
@@ -61,7 +60,7 @@ export async function readContract(folder: string): Promise<Contract> {
 /** Throws for an invalid file. */
 export function parseContract(texts: readonly string[]): Contract {
   const leading = parseAll(texts, false);
-  // The parser returns only one comment of a field: the one above or the one behind it.
+  // The parser returns only one comment of a field: the leading or the trailing one.
   const trailing = parseAll(texts, true);
   const messages: ContractMessage[] = [];
   const services: ContractService[] = [];
@@ -70,8 +69,10 @@ export function parseContract(texts: readonly string[]): Contract {
     if (entry instanceof protobuf.Enum) enumerationNumbers.set(entry.name, entry.values);
     if (entry instanceof protobuf.Service) services.push(contractService(entry));
     if (!(entry instanceof protobuf.Type)) continue;
-    const twin = trailing.lookupType(entry.name);
-    const fields = entry.fieldsArray.map((field) => contractField(field, twin.fields[field.name]?.comment));
+    const withTrailing = trailing.lookupType(entry.name);
+    const fields = entry.fieldsArray.map((field) =>
+      contractField(field, withTrailing.fields[field.name]?.comment),
+    );
     messages.push({ name: entry.name, comment: entry.comment ?? '', fields });
   }
   const enumerations = new Map(
@@ -99,7 +100,7 @@ function contractService({ name, comment, methodsArray }: protobuf.Service): Con
   return { fullName: `${PACKAGE}.${name}`, name, comment: comment ?? '', methods };
 }
 
-/** By whether the requests and the responses are streams. */
+/** Keyed by whether the requests are streamed and whether the responses are. */
 const METHOD_KINDS = {
   'false-false': 'unary',
   'false-true': 'serverStream',
@@ -132,7 +133,7 @@ function contractField(field: protobuf.Field, trailingComment: string | null | u
 
 const VALUES = /^(?:always ([\w-]+)$|([\w-]+(?:, [\w-]+)+)(?:;|$))/;
 
-/** Returns the values in a comment: two for `tcp, udp; absent = tcp`, one for `always task`, none for a sentence. */
+/** Extracts the allowed values from a comment such as `tcp, udp; absent = tcp` or `always task`. Prose has none. */
 function valuesIn(comment: string): readonly string[] {
   const [, only, list] = VALUES.exec(comment) ?? [];
   return only === undefined ? (list?.split(', ') ?? []) : [only];
@@ -150,17 +151,17 @@ export function exportedTypes(source: string): readonly string[] {
   return [...source.matchAll(/^export (?:interface|type) (\w+)/gm)].map(([, name = '']) => name);
 }
 
-/** Returns the `lib/domain` types of replicated objects, except those that a message cannot express. */
-export function writeDomainTypes({ messages }: Contract, byHand: DomainTypes): string {
-  const made = messages.filter(({ name }) => !byHand.has(name) && !REWRITTEN.has(name));
-  const named = new Set(made.flatMap(({ fields }) => fields.map(({ type }) => type)));
+/** Generates the `lib/domain` types of the replicated objects, except the types that are written by hand. */
+export function writeDomainTypes({ messages }: Contract, handWritten: DomainTypes): string {
+  const generated = messages.filter(({ name }) => !handWritten.has(name) && !REWRITTEN.has(name));
+  const named = new Set(generated.flatMap(({ fields }) => fields.map(({ type }) => type)));
   return [
     '// Written by proto/generate.sh from proto/objects.proto.',
-    ...[...byHand]
+    ...[...handWritten]
       .filter(([name]) => named.has(name))
       .map(([name, module]) => `import type { ${name} } from '../${module}';`),
     '',
-    ...made.map(interfaceOf),
+    ...generated.map(interfaceOf),
   ].join('\n');
 }
 
@@ -221,7 +222,7 @@ function docComment(comments: readonly string[], indent: string): string {
 }
 
 /** Messages with hand-written codecs, by their module in proto/. */
-const OWN_CODECS: ReadonlyMap<string, string> = new Map([
+const CUSTOM_CODECS: ReadonlyMap<string, string> = new Map([
   ['AssignmentMessage', 'messages.ts'],
   ['RaftFrame', 'raft-messages.ts'],
   ['RaftSnapshotChunk', 'raft-messages.ts'],
@@ -235,9 +236,9 @@ export function writeMethodTables({ services }: Contract): string {
   return [
     '// Written by proto/generate.sh from the .proto files.',
     "import { messageCodec } from '../codec.ts';",
-    ...[...OWN_CODECS]
+    ...[...CUSTOM_CODECS]
       .filter(([message]) => named.has(message))
-      .map(([message, module]) => `import { ${ownCodec(message)} } from '../${module}';`),
+      .map(([message, module]) => `import { ${customCodecName(message)} } from '../${module}';`),
     "import { bidi, clientStream, serverStream, unary } from '../method.ts';",
     "import { skep } from './skep.js';",
     '',
@@ -257,7 +258,7 @@ function methodOf(service: string, { name, comment, request, response, kind }: C
   return `${docComment([comment], '  ')}  ${lowerFirst(name)}: ${call},\n`;
 }
 
-/** Returns kind and path of each call for `skep`, because the codecs would take long to load. */
+/** Generates only the kind and path of each call, for the CLI, because loading the codecs would slow its start. */
 export function writeCallTables({ messages, services, enumerationNumbers }: Contract): string {
   const contract = JSON.stringify([messages, services, [...enumerationNumbers]]);
   const tables = services.map(({ fullName, name, methods }) => {
@@ -276,10 +277,10 @@ export function writeCallTables({ messages, services, enumerationNumbers }: Cont
 }
 
 function codecOf(message: string): string {
-  return OWN_CODECS.has(message) ? ownCodec(message) : `messageCodec(skep.v1.${message})`;
+  return CUSTOM_CODECS.has(message) ? customCodecName(message) : `messageCodec(skep.v1.${message})`;
 }
 
-function ownCodec(message: string): string {
+function customCodecName(message: string): string {
   return `${lowerFirst(message)}Codec`;
 }
 

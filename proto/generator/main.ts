@@ -16,19 +16,19 @@ import {
 const protoFolder = path.join(import.meta.dirname, '..');
 const domainFolder = path.join(protoFolder, '../lib/domain');
 
-const byHand = new Map<string, string>();
+const handWritten = new Map<string, string>();
 for (const module of (await readdir(domainFolder)).filter((name) => name.endsWith('.ts'))) {
   const source = await readFile(path.join(domainFolder, module), 'utf8');
-  for (const name of exportedTypes(source)) byHand.set(name, module);
+  for (const name of exportedTypes(source)) handWritten.set(name, module);
 }
 const objects = parseContract([await readFile(path.join(protoFolder, 'objects.proto'), 'utf8')]);
-const domainTypes = writeDomainTypes(objects, byHand);
+const domainTypes = writeDomainTypes(objects, handWritten);
 await mkdir(path.join(domainFolder, 'generated'), { recursive: true });
 await writeFile(path.join(domainFolder, 'generated/objects.ts'), domainTypes);
 
-const made = exportedTypes(domainTypes).map((name) => [name, 'generated/objects.ts'] as const);
+const generated = exportedTypes(domainTypes).map((name) => [name, 'generated/objects.ts'] as const);
 const contract = await readContract(protoFolder);
-const declarations = writeDeclarations(contract, new Map([...byHand, ...made]));
+const declarations = writeDeclarations(contract, new Map([...handWritten, ...generated]));
 await writeFile(path.join(protoFolder, 'generated/skep.d.ts'), declarations);
 await writeFile(path.join(protoFolder, 'generated/services.ts'), writeMethodTables(contract));
 await writeFile(path.join(protoFolder, 'generated/calls.ts'), writeCallTables(contract));

@@ -10,7 +10,7 @@ import {
 } from '../../lib/network/ip-address.ts';
 import type { RegistrySettings } from '../registry-client.ts';
 
-/** How a server is authenticated. */
+/** The security of a connection: verified TLS, unverified TLS, or plain HTTP. */
 export type Trust = 'checked' | 'unchecked' | 'plain';
 
 export interface Endpoint {
@@ -20,7 +20,7 @@ export interface Endpoint {
   readonly isMirror: boolean;
 }
 
-/** The host behind Docker's name for its registry. */
+/** Images are named docker.io, but Docker Hub's registry is served from another host. */
 const DOCKER_HUB = 'docker.io';
 const DOCKER_HUB_HOST = 'registry-1.docker.io';
 const MAX_MIRRORS = 16;
@@ -73,7 +73,7 @@ export function isInsecure(hostAndPort: string, settings: RegistrySettings): boo
   return settings.insecure.some((entry) => matchesHost(entry, host));
 }
 
-function ownEndpoints(host: string, settings: RegistrySettings): readonly Endpoint[] {
+function directEndpoints(host: string, settings: RegistrySettings): readonly Endpoint[] {
   if (!isInsecure(host, settings)) {
     return [{ base: `https://${host}`, trust: 'checked', isMirror: false }];
   }
@@ -84,7 +84,7 @@ function ownEndpoints(host: string, settings: RegistrySettings): readonly Endpoi
   ];
 }
 
-/** Returns how an address may be contacted. Throws FAILED_PRECONDITION for plain HTTP that is not allowed. */
+/** Returns the connection security for a URL. Throws FAILED_PRECONDITION if plain HTTP is not allowed. */
 export function trustOf(url: URL, settings: RegistrySettings): Trust {
   // A URL omits the default port, which the user may have written.
   const port = url.port || (url.protocol === 'https:' ? '443' : '80');
@@ -115,20 +115,20 @@ export function hostOf(domain: string): string {
   return domain === DOCKER_HUB || domain === 'index.docker.io' ? DOCKER_HUB_HOST : domain;
 }
 
-/** Returns the addresses for a domain, in order of preference. Mirrors get neither pushes nor logins. */
+/** Returns the addresses for a domain, in order of preference. Mirrors are never used to push or to log in. */
 export function endpointsOf(
   domain: string,
   settings: RegistrySettings,
   purpose: 'read' | 'write',
 ): readonly Endpoint[] {
   const host = hostOf(domain);
-  const own = ownEndpoints(host, settings);
-  if (host !== DOCKER_HUB_HOST || purpose === 'write') return own;
+  const direct = directEndpoints(host, settings);
+  if (host !== DOCKER_HUB_HOST || purpose === 'write') return direct;
   const mirrors = settings.mirrors.map((mirror): Endpoint => {
     const url = new URL(mirror);
     return { base: mirror.replace(/\/+$/, ''), trust: trustOf(url, settings), isMirror: true };
   });
-  return [...mirrors, ...own];
+  return [...mirrors, ...direct];
 }
 
 /** Throws INVALID_ARGUMENT. Mirrors are `https://host[:port][/path]`; plain HTTP requires an insecure host. */
@@ -145,7 +145,7 @@ export function checkRegistrySettings(settings: RegistrySettings): void {
   if (settings.mirrors.length > MAX_MIRRORS) {
     throw new SkepError(
       'INVALID_ARGUMENT',
-      `${settings.mirrors.length} mirrors, more than the ${MAX_MIRRORS} allowed`,
+      `too many registry mirrors: ${settings.mirrors.length}, the limit is ${MAX_MIRRORS}`,
     );
   }
   for (const mirror of settings.mirrors) {

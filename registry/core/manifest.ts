@@ -19,7 +19,7 @@ export const MAX_MANIFEST_BYTES = 4 << 20;
 /** An index may refer to another index. */
 export const MAX_INDEX_DEPTH = 2;
 const MAX_INDEX_ENTRIES = 1000;
-/** More than overlayfs supports. The store has its own limit. */
+/** More layers than overlayfs supports. The image store enforces its own limit. */
 const MAX_MANIFEST_LAYERS = 1000;
 const MAX_LISTED_PLATFORMS = 20;
 
@@ -66,24 +66,26 @@ function readPlatform(value: unknown, what: string): Platform | null {
   };
 }
 
-function bounded(value: unknown, what: string, limit: number): readonly unknown[] {
+function boundedList(value: unknown, what: string, limit: number): readonly unknown[] {
   const list = asList(value, what);
-  if (list.length > limit) refuse(`${what} are too many: ${list.length}, the limit is ${limit}`);
+  if (list.length > limit) refuse(`cannot read ${what}: there are ${list.length}, the limit is ${limit}`);
   return list;
 }
 
 function readImage(record: JsonRecord, what: string): Manifest {
-  const layers = bounded(record.layers, `the layers of ${what}`, MAX_MANIFEST_LAYERS).map((layer, index) =>
-    readDescriptor(layer, `layer ${index + 1} of ${what}`),
+  const layers = boundedList(record.layers, `the layers of ${what}`, MAX_MANIFEST_LAYERS).map(
+    (layer, index) => readDescriptor(layer, `layer ${index + 1} of ${what}`),
   );
   return { kind: 'image', config: readDescriptor(record.config, `the configuration of ${what}`), layers };
 }
 
 function readIndex(record: JsonRecord, what: string): Manifest {
-  const entries = bounded(record.manifests, `the manifests of ${what}`, MAX_INDEX_ENTRIES).map((entry) => ({
-    descriptor: readDescriptor(entry, `a manifest of ${what}`),
-    platform: readPlatform(asRecord(entry, what).platform, `a platform of ${what}`),
-  }));
+  const entries = boundedList(record.manifests, `the manifests of ${what}`, MAX_INDEX_ENTRIES).map(
+    (entry) => ({
+      descriptor: readDescriptor(entry, `a manifest of ${what}`),
+      platform: readPlatform(asRecord(entry, what).platform, `a platform of ${what}`),
+    }),
+  );
   return { kind: 'index', entries };
 }
 
@@ -92,25 +94,25 @@ function readIndex(record: JsonRecord, what: string): Manifest {
  * different images under one digest (CVE-2021-41190).
  */
 function kindOf(record: JsonRecord, mediaType: string, what: string): ManifestKind {
-  const ownType = bareMediaType(textOrEmpty(record.mediaType, `mediaType of ${what}`));
+  const documentType = bareMediaType(textOrEmpty(record.mediaType, `mediaType of ${what}`));
   const sentType = bareMediaType(mediaType);
   const declared = manifestKind(sentType);
   if (declared === 'schema1' || record.schemaVersion === 1) return 'schema1';
-  if (ownType !== '' && declared !== 'unknown' && ownType !== sentType) {
-    refuse(`${what} has the media type ${ownType}, but the registry sent it as ${sentType}`);
+  if (documentType !== '' && declared !== 'unknown' && documentType !== sentType) {
+    refuse(`${what} has the media type ${documentType}, but the registry sent it as ${sentType}`);
   }
   if (record.manifests !== undefined && (record.layers !== undefined || record.config !== undefined)) {
     refuse(`${what} has the fields of both an image and an index`);
   }
   if (declared !== 'unknown') return declared;
-  if (ownType !== '') return manifestKind(ownType);
+  if (documentType !== '') return manifestKind(documentType);
   // A document in an OCI layout without a mediaType.
   return record.manifests === undefined ? 'image' : 'index';
 }
 
 /**
- * Parses a manifest or an index. `what` names it in errors. Throws INVALID_ARGUMENT with the reason; for schema 1,
- * which has no digests of layer contents, with a hint.
+ * Parses a manifest or an index; `what` names it in errors. Throws INVALID_ARGUMENT if it is invalid or uses schema 1,
+ * which has no digests of layer contents.
  */
 export function parseManifest(bytes: Uint8Array, mediaType: string, what: string): Manifest {
   if (bytes.length > MAX_MANIFEST_BYTES) {
@@ -203,9 +205,7 @@ const FOREIGN_LAYERS: Readonly<Record<string, string>> = {
 };
 const OCI_FOREIGN_LAYER = /^application\/vnd\.oci\.image\.layer\.nondistributable\.v1\.tar(\+gzip|\+zstd)?$/;
 
-/**
- * Supported types, best first. Without the list types, a registry would convert the document, and digests would differ.
- */
+/** Supported types, best first. Without the index types, a registry would send another manifest with another digest. */
 export const ACCEPTED_MANIFESTS: readonly string[] = [OCI_INDEX, DOCKER_INDEX, OCI_MANIFEST, DOCKER_MANIFEST];
 
 /** Returns the type in lower case without parameters: `text/html` for `text/html; charset=utf-8`. */

@@ -1,6 +1,6 @@
 import { SkepError } from '../../lib/errors.ts';
 
-/** RFC 9110, 15.4, sets no limit. The storage of a registry is one or two redirects away. */
+/** RFC 9110, 15.4, sets no limit. Registries need one or two redirects to reach their storage. */
 export const MAX_REDIRECTS = 5;
 const REDIRECTS: readonly number[] = [301, 302, 303, 307, 308];
 

@@ -7,7 +7,7 @@ export interface RefusedAnswer {
   readonly retryAfterMs: number | null;
 }
 
-export interface Question {
+export interface RequestContext {
   /** The request: `get the manifest of library/web:1`. */
   readonly what: string;
   /** The host as users write it. */
@@ -62,35 +62,35 @@ function codeOf(status: number): ErrorCode {
   return status >= 500 || status === 408 ? 'UNAVAILABLE' : 'FAILED_PRECONDITION';
 }
 
-function helpOf({ status, retryAfterMs }: RefusedAnswer, { registry, hasLogin }: Question): string {
+function helpOf({ status, retryAfterMs }: RefusedAnswer, { registry, hasLogin }: RequestContext): string {
   const wait = retryAfterMs === null ? '' : ` in ${Math.ceil(retryAfterMs / MS_PER_SECOND)} s`;
   if (status === 401) {
     return hasLogin
       ? `the login may be wrong or have no access; log in again with "skep login ${registry}"`
-      : `if it exists, it needs a login; log in with "skep login ${registry}"`;
+      : `the repository may not exist, or it needs a login; log in with "skep login ${registry}"`;
   }
-  if (status === 403) return hasLogin ? 'try a login with more rights' : `try "skep login ${registry}"`;
+  if (status === 403) return hasLogin ? 'log in as a user who has access' : `try "skep login ${registry}"`;
   if (status === 404) return 'check the name and the tag';
   if (status === 429) return `the registry has a rate limit; try again${wait === '' ? ' later' : wait}`;
   return status >= 500 ? `try again${wait === '' ? ' later' : wait}` : '';
 }
 
 /** Describes an error answer in one line: the request, the registry, its message, and what would help. */
-export function errorOfAnswer(answer: RefusedAnswer, question: Question): SkepError {
+export function errorOfAnswer(answer: RefusedAnswer, context: RequestContext): SkepError {
   const message = messageOf(answer.body);
   const reason =
     message === '' ? `answered with status ${answer.status}` : `says "${message}" (${answer.status})`;
   return new SkepError(
     codeOf(answer.status),
-    `cannot ${question.what}: registry ${question.registry} ${reason}`,
-    { help: helpOf(answer, question) },
+    `cannot ${context.what}: registry ${context.registry} ${reason}`,
+    { help: helpOf(answer, context) },
   );
 }
 
-const UNANSWERED = ['ETIMEDOUT', 'EHOSTUNREACH', 'ENETUNREACH', 'UND_ERR_CONNECT_TIMEOUT'];
+const NO_RESPONSE_CODES = ['ETIMEDOUT', 'EHOSTUNREACH', 'ENETUNREACH', 'UND_ERR_CONNECT_TIMEOUT'];
 
-/** Returns a message that needs no cause; undefined for rare failures. */
-function plainFailure(
+/** Returns a message and a hint for a common connection failure; undefined for any other failure. */
+function describeCommonFailure(
   registry: string,
   failureCode: string,
 ): readonly [message: string, help: string] | undefined {
@@ -106,14 +106,18 @@ function plainFailure(
       `registry ${registry} was not found: no name server answered`,
       'check the DNS settings of this node',
     ];
-  if (UNANSWERED.includes(failureCode))
+  if (NO_RESPONSE_CODES.includes(failureCode))
     return [`registry ${registry} did not answer`, 'check that it is running and reachable from this node'];
   return undefined;
 }
 
 /** Describes a connection failure. `failureCode` comes from the system or the HTTP client. */
-export function errorOfFailure(failure: Error, failureCode: string, { registry, what }: Question): SkepError {
-  const plain = plainFailure(registry, failureCode);
+export function errorOfFailure(
+  failure: Error,
+  failureCode: string,
+  { registry, what }: RequestContext,
+): SkepError {
+  const plain = describeCommonFailure(registry, failureCode);
   if (plain !== undefined) return new SkepError('UNAVAILABLE', plain[0], { help: plain[1] });
   let help = 'check that it is running and reachable from this node';
   if (/^(ERR_TLS|CERT_|DEPTH_ZERO|SELF_SIGNED|UNABLE_TO_)/.test(failureCode)) {

@@ -3,7 +3,7 @@ import { pauseAfterMs, type RetryPauses } from '../../lib/time/timing.ts';
 
 /** The number of requests, including the first. */
 export const MAX_ATTEMPTS = 5;
-const PAUSES: RetryPauses = { firstMs: 500, longestMs: 10_000 };
+const BACKOFF: RetryPauses = { firstMs: 500, longestMs: 10_000 };
 /** A longer Retry-After is reported as an error. */
 export const MAX_RETRY_AFTER_MS = 60_000;
 
@@ -27,9 +27,9 @@ export function retryAfterMs(
   return Number.isNaN(atMs) ? null : Math.max(0, atMs - nowMs);
 }
 
-/** The maximum doubles from 0.5 to 10 s. Half of the pause is random, so that not all nodes retry at the same time. */
+/** The delay doubles from 0.5 s up to 10 s. Half of it is random, so that nodes do not all retry at once. */
 export function pauseMs(attempt: number, fraction: number): number {
-  const maxMs = pauseAfterMs(PAUSES, attempt);
+  const maxMs = pauseAfterMs(BACKOFF, attempt);
   return Math.round(maxMs / 2 + (maxMs / 2) * fraction);
 }
 
@@ -51,7 +51,7 @@ export function afterFailure(
 ): RetryDecision {
   const isPermanent =
     /^(ENOTFOUND|ETIMEOUT|ERR_TLS|CERT_|DEPTH_ZERO|SELF_SIGNED|UNABLE_TO_|ERR_SSL|EPROTO)/.test(failureCode);
-  // These errors come at once. Two retries are enough for a restart of the registry.
+  // These errors occur immediately. Two retries are enough to cover a restart of the registry.
   const isUnreachable = /^(ECONNREFUSED|EAI_AGAIN|ENETUNREACH|EHOSTUNREACH)$/.test(failureCode);
   const limit = isUnreachable ? Math.min(3, MAX_ATTEMPTS) : MAX_ATTEMPTS;
   return isPermanent || attempt >= limit

@@ -7,8 +7,8 @@ const CLIENT_ID = 'skep';
 /** The default lifetime in Docker's token specification. */
 const DEFAULT_LIFETIME_S = 60;
 const LONGEST_LIFETIME_S = 24 * 3600;
-/** The share of the lifetime that is used, to allow for delays and clock differences. */
-const USED_SHARE = 0.8;
+/** A token is used for only this fraction of its lifetime, to allow for delays and clock skew. */
+const USABLE_LIFETIME_FRACTION = 0.8;
 
 export interface TokenRequest {
   readonly method: 'GET' | 'POST';
@@ -88,7 +88,10 @@ export function parseToken(bytes: Uint8Array, server: string): Token {
   if (!/^[\x21-\x7e]+$/.test(value))
     throw new SkepError('UNAUTHENTICATED', `${what} contains no valid token`);
   const lifetime = countOrZero(record.expires_in, 'expires_in') || DEFAULT_LIFETIME_S;
-  return { value, usableMs: Math.min(lifetime, LONGEST_LIFETIME_S) * MS_PER_SECOND * USED_SHARE };
+  return {
+    value,
+    usableMs: Math.min(lifetime, LONGEST_LIFETIME_S) * MS_PER_SECOND * USABLE_LIFETIME_FRACTION,
+  };
 }
 
 /** One authentication scheme that a server offers (RFC 9110, 11.3). */
@@ -163,7 +166,7 @@ function challenge(reader: Reader): Challenge {
   skipSpace(reader);
   const parameters = new Map<string, string>();
   const token68 = take(reader, TOKEN68);
-  // A single word is the next scheme after a comma, or a token68, which none of the supported schemes use.
+  // A single word here is the next scheme or a token68 value. No supported scheme uses token68.
   if (token68 !== null) return { scheme: scheme.toLowerCase(), parameters: {} };
   for (;;) {
     skipSeparators(reader);

@@ -122,7 +122,7 @@ export const readResources = entryOf(
       'hugepageLimits',
       listOf(entryOf({ size: ['pageSize', readText], limitBytes: ['limit', numberOr(0)] })),
     ],
-    /** Content for any files of a version 2 group, by file name. */
+    /** Raw values for cgroup v2 files, by file name. */
     unified: readTextMap,
   },
   ['network', 'rdma'],
@@ -130,7 +130,7 @@ export const readResources = entryOf(
 
 export type BundleResources = ReturnType<typeof readResources>;
 
-const readEntry = entryOf({
+const readHookEntry = entryOf({
   path: readText,
   args: readTexts,
   env: readTexts,
@@ -138,11 +138,11 @@ const readEntry = entryOf({
   timeout: readNumber,
 });
 
-export type BundleHook = ReturnType<typeof readEntry>;
+export type BundleHook = ReturnType<typeof readHookEntry>;
 
 /** Parses the hooks of one kind, in order. Throws INVALID_ARGUMENT. */
 export const readHookList = listOf((where, value): BundleHook => {
-  const hook = readEntry(where, value);
+  const hook = readHookEntry(where, value);
   if (!hook.path.startsWith('/')) throw new SkepError('INVALID_ARGUMENT', `${where}.path must be absolute`);
   return hook;
 });
@@ -154,7 +154,7 @@ export type NamespaceKind = (typeof NAMESPACE_KINDS)[number];
 const UNSUPPORTED = ['intelRdt', 'personality', 'timeOffsets', 'netDevices', 'memoryPolicy'];
 const DEVICE_TYPES = ['c', 'u', 'b', 'p'];
 const DEFAULT_DEVICE_MODE = 0o666;
-/** Accepted without effect: it loads the filter in all threads, and the process has only one at that time. */
+/** This flag applies the filter to all threads. It can be ignored, because the process has only one thread then. */
 const IGNORED_FILTER_FLAG = 'SECCOMP_FILTER_FLAG_TSYNC';
 
 function invalid(message: string): SkepError {
@@ -297,7 +297,7 @@ const readLinux = entryOf(
     users: ['uidMappings', readRanges],
     groups: ['gidMappings', readRanges],
     resources: readResources,
-    /** Empty = the container's ID. */
+    /** If empty, the container's ID is used. */
     cgroupsPath: readText,
     /** SELinux label of mounted files; empty = not set. */
     mountLabel: readText,
@@ -339,7 +339,7 @@ export function readBundle(text: string) {
     ...rest,
     ...root,
     ...linuxRest,
-    /** The IDs of the container's new user namespace; null = the node's users. */
+    /** The ID mappings of the container's user namespace; null if it has no user namespace of its own. */
     idMap: idMapOf(users, groups, linux.namespaces),
     sysctls: { ...linux.sysctls, ...(domain === '' ? {} : { 'kernel.domainname': domain }) },
     hooks: { create: [...prestart, ...createRuntime], poststart, poststop },

@@ -9,12 +9,12 @@ const readStored = entryOf({
   rootFolder: readText,
   /** The container's first process. */
   pid: numberOr(0),
-  /** The process's start time in ticks, because the kernel reuses PIDs. */
+  /** The process's start time in clock ticks. It identifies the process even if the kernel reuses the PID. */
   startTicks: readText,
   createdAt: readText,
   /** The container's control groups, as absolute folders. */
   groupFolders: readTexts,
-  /** The files that take the PID of a process that joins these groups. */
+  /** The files to which a process writes its PID to join these groups. */
   joinPaths: readTexts,
   /** The path of the group below the mount point of each hierarchy. */
   groupsPath: readText,

@@ -11,7 +11,7 @@ import { SkepError } from '../../lib/errors.ts';
 import type { BundleResources, DeviceRule, DeviceValue } from './bundle-reader.ts';
 import { unsupported } from './json-reader.ts';
 
-/** A limit, as a control group's file and its new content. If `optional`, a missing file is no error. */
+/** A write to a control group file. If `optional` is set, a missing file is not an error. */
 export interface LimitWrite {
   readonly path: string;
   readonly text: string;
@@ -27,11 +27,11 @@ export interface GroupsPlan {
   readonly keeperSteps: readonly Step[];
   /** The v2 group folder in which the first process is created; null when the process joins by itself. */
   readonly birthFolder: string | null;
-  /** The files that take the PID of a process that joins the groups. */
+  /** The files to which a process writes its PID to join the groups. */
   readonly joinPaths: readonly string[];
 }
 
-/** The version 1 controllers of a container's groups, where they are mounted. */
+/** The cgroup v1 controllers that a container joins, if they are mounted. */
 export const BUNDLE_CONTROLLERS = [
   'cpu',
   'cpuacct',
@@ -92,7 +92,7 @@ function limitsOfController(folder: string, controller: string, resources: Bundl
     case 'memory':
       return [
         ...limit(folder, 'memory.limit_in_bytes', memory.limitBytes),
-        // -1 means no limit, which a kernel without swap accounting meets anyway.
+        // -1 means no limit, so the write is optional: a kernel without swap accounting has no limit anyway.
         ...limit(folder, 'memory.memsw.limit_in_bytes', memory.swapBytes, memory.swapBytes === -1),
         ...limit(folder, 'memory.soft_limit_in_bytes', memory.reservationBytes),
         ...limit(folder, 'memory.swappiness', memory.swappiness),
@@ -128,14 +128,14 @@ function limitsOfController(folder: string, controller: string, resources: Bundl
   }
 }
 
-/** Returns the limit of swap alone, as in version 2. The bundle limits the sum of memory and swap. */
+/** Returns the swap limit for cgroup v2, which counts swap alone. The bundle's limit is memory plus swap. */
 function swapOnly(memory: BundleResources['memory']): string | null {
   if (memory.swapBytes === null) return null;
   if (memory.swapBytes === -1) return 'max';
   if (memory.limitBytes === null || memory.swapBytes < memory.limitBytes)
     throw new SkepError(
       'INVALID_ARGUMENT',
-      'linux.resources.memory.swap needs a memory limit that is not larger',
+      'linux.resources.memory.swap includes the memory, so memory.limit must be set and must not exceed it',
     );
   return String(memory.swapBytes - memory.limitBytes);
 }
@@ -238,7 +238,8 @@ function allowedDevices(rules: readonly DeviceRule[]): readonly string[] | null 
     } else if (rule.allow) {
       if (!all) allowed.push(text);
     } else {
-      if (all) throw unsupported('linux.resources.devices', `cgroup v2 and all devices but ${text}`);
+      if (all)
+        throw unsupported('linux.resources.devices', `cgroup v2 cannot allow all devices except ${text}`);
       allowed = allowed.filter((known) => known !== text);
     }
   }
@@ -255,7 +256,7 @@ export interface CpusetValues {
   readonly mems: string;
 }
 
-/** `parentCpuset` are the values of the parent group (v1). */
+/** `parentCpuset` holds the parent group's CPUs and memory nodes, and is only used with cgroup v1. */
 export function planGroups(
   layout: CgroupLayout,
   path: string,

@@ -6,7 +6,7 @@ import { SkepError } from '../../lib/errors.ts';
 
 export type Entry = Readonly<Record<string, unknown>>;
 export type Read<Value> = (where: string, value: unknown) => Value;
-/** The parser of a field, with the name in the file if that differs. */
+/** A field's parser, preceded by the field's JSON name if that differs from the property name. */
 type Field = Read<unknown> | readonly [nameInFile: string, read: Read<unknown>];
 type ValueOf<Parser extends Field> = Parser extends readonly [string, Read<infer Value>]
   ? Value

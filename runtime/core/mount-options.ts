@@ -23,7 +23,7 @@ const ATTRIBUTES: ReadonlyMap<string, AttributeChange> = new Map([
   ['symfollow', [0n, NOSYMFOLLOW]],
 ]);
 
-/** Options that change nothing: the kernel's defaults, and binds, which `readMount` has recognized already. */
+/** Options that need no action: the kernel's defaults, and the bind options, which `readMount` already handled. */
 const WITHOUT_EFFECT: readonly string[] = [
   'defaults',
   'async',

@@ -27,13 +27,13 @@ import { type MountOptions, propagationBits, readMountOptions } from './mount-op
 import type { BundleProcess } from './process-reader.ts';
 
 export interface BundleMountsPlan {
-  /** Open the sources of binds, while the node's mounts are still visible. */
+  /** Steps that open the sources of bind mounts, while the node's mounts are still visible. */
   readonly openSteps: readonly Step[];
-  /** Makes the root folder a mount. */
+  /** The step that makes the root folder a mount point. */
   readonly bindStep: Step;
-  /** Mount everything below the root folder. */
+  /** Steps that mount everything below the root folder. */
   readonly rootSteps: readonly Step[];
-  /** Set the propagation of the root, after the pivot into it. */
+  /** Steps that set the propagation of the root, after pivot_root. */
   readonly lastSteps: readonly Step[];
 }
 
@@ -109,8 +109,8 @@ interface MountSteps {
 
 function attributeSteps(target: string, options: MountOptions): Step[] {
   const name = `set the options of ${target}`;
-  // Like runc, ignore options that only clear flags unless others set some.
-  const own: Step[] =
+  // Like runc, apply the options that clear flags only if another option sets a flag.
+  const thisMount: Step[] =
     options.set === 0n
       ? []
       : [{ kind: 'attributes', name, path: target, flags: options.set, mode: options.clear & ATIME_MASK }];
@@ -127,10 +127,10 @@ function attributeSteps(target: string, options: MountOptions): Step[] {
             number: 1n,
           },
         ];
-  return [...own, ...all];
+  return [...thisMount, ...all];
 }
 
-/** The keeper keeps the opened source in `slot` until it can be mounted below the root. */
+/** The keeper, Skep's native helper, holds the opened source in `slot` until it can be mounted below the root. */
 function planBind(
   source: string,
   target: string,
@@ -198,7 +198,7 @@ function cgroupMount(type: string, target: string, attributes: bigint, text?: st
   return mount(type, target, attributes | MOUNT_MAKE_TARGET | MOUNT_REFUSE_LINKS, text);
 }
 
-/** In a new cgroup namespace, the file system shows only the container's own groups; otherwise these are bound. */
+/** In a cgroup namespace, a new mount shows only the container's groups. Otherwise the groups are bind-mounted. */
 function planCgroupMount(target: string, options: MountOptions, view: GroupsView, slot: number): MountSteps {
   const flags = SEALED & (options.set | ~READ_ONLY);
   const seal = (path: string): Step => ({ kind: 'attributes', name: `seal ${path}`, path, flags });
@@ -264,7 +264,7 @@ function planMount(
   return { ...bind, rootSteps: [...bind.rootSteps, ...attributeSteps(target, options)] };
 }
 
-/** `flags` are 0 or CONSOLE_PLACE. */
+/** Plans the program's terminal, if it has one. `flags` is 0 or CONSOLE_PLACE. */
 export function planConsole({ terminal, consoleSize }: BundleProcess, flags: bigint): Step[] {
   if (!terminal) return [];
   const step: Step = { kind: 'console', name: 'open the terminal', flags };

@@ -17,8 +17,8 @@ import {
 /** The kernel's number of RLIMIT_AS, for which Docker has no name. */
 const ADDRESS_SPACE = 9;
 const UNSIGNED_64_BITS = 2n ** 64n;
-/** JSON numbers above this are inexact. Only "no limit" is so large. */
-const LOSSY = BigInt(Number.MAX_SAFE_INTEGER);
+/** JSON numbers above this value lose precision. Such large limits are treated as "no limit". */
+const MAX_EXACT_LIMIT = BigInt(Number.MAX_SAFE_INTEGER);
 
 /** Fields of `process` that are refused when they are set. */
 const UNSUPPORTED = ['scheduler', 'ioPriority', 'execCPUAffinity'];
@@ -27,7 +27,7 @@ function readLimit(where: string, value: unknown): bigint {
   const limit = typeof value === 'number' && value >= 0 ? BigInt(value) : null;
   if (limit === null || limit > UNSIGNED_64_BITS)
     throw new SkepError('INVALID_ARGUMENT', `${where} is not a valid limit: ${JSON.stringify(value)}`);
-  return limit > LOSSY ? UNSIGNED_64_BITS - 1n : limit;
+  return limit > MAX_EXACT_LIMIT ? UNSIGNED_64_BITS - 1n : limit;
 }
 
 const readRlimitEntry = entryOf({ type: readText, soft: readLimit, hard: readLimit });
@@ -98,9 +98,9 @@ const readEntry = entryOf(
     noNewPrivileges: readFlag,
     /** Empty = not set. */
     apparmorProfile: readText,
-    /** Empty = the caller's. */
+    /** If empty, the label is inherited from the caller. */
     selinuxLabel: readText,
-    /** Null = the caller's. */
+    /** If null, the value is inherited from the caller. */
     oomScoreAdj: readNumber,
   },
   UNSUPPORTED,

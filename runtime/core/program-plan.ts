@@ -15,16 +15,14 @@ export function planRlimits({ rlimits }: BundleProcess): Step[] {
   return rlimits.map(({ type, resource, soft, hard }) => planLimit(type, resource, soft, hard));
 }
 
-/**
- * Omits, like runc, the capabilities that the kernel would refuse: an ambient one must be permitted and inheritable.
- */
+/** Like runc, omits ambient capabilities that the kernel would reject: each must also be permitted and inheritable. */
 function ambientOf({ ambient, inheritable, permitted }: BundleCapabilities): readonly string[] {
   return ambient.filter((name) => inheritable.includes(name) && permitted.includes(name));
 }
 
 /**
- * Adds the caller's limit of open files unless the bundle sets one: Node raised its soft limit to the hard one, which
- * slows down old programs that close every possible descriptor. `limits` is the text of /proc/self/limits.
+ * Restores the caller's open file limit unless the bundle sets one. Node.js raises the soft limit to the hard limit,
+ * which slows down old programs that close every possible descriptor. `limits` is the text of /proc/self/limits.
  */
 export function withOpenFiles(program: BundleProcess, soft: number | null, limits: string): BundleProcess {
   const [, hard] = /^Max open files\s+\d+\s+(\d+)/m.exec(limits) ?? [];
@@ -58,7 +56,7 @@ function planUser({ userId, groupId, groups }: BundleProcess): Step {
   };
 }
 
-/** Plans the wait of a created container for its start, after a check that its program can run. */
+/** Plans the step in which a created container checks that its program can run and then waits for `start`. */
 function planGate(program: BundleProcess): Step {
   return {
     kind: 'awaitStart',
@@ -73,7 +71,7 @@ function planGate(program: BundleProcess): Step {
  * Like `planConfinement`, but the change of user always keeps all capabilities: a process can only set inheritable and
  * ambient capabilities that it still has.
  */
-function planWithKeptRights(
+function planKeepingCapabilities(
   program: BundleProcess,
   filter: Uint8Array | null,
 ): ReturnType<typeof planConfinement> {
@@ -84,11 +82,11 @@ function planWithKeptRights(
   return { beforeUser: [keepRights], afterUser: [loadFilter], last: [] };
 }
 
-/** Plans the steps from the container's root process to its program. If `gated`, the program waits for `start`. */
+/** Plans the steps that drop privileges and execute the program. If `gated`, the program waits for `start`. */
 export function planBundleProgram(program: BundleProcess, filter: Uint8Array | null, gated: boolean): Step[] {
   const confinement =
     program.capabilities.inheritable.length > 0
-      ? planWithKeptRights(program, filter)
+      ? planKeepingCapabilities(program, filter)
       : planConfinement(filter, program.noNewPrivileges);
   return [
     { kind: 'workdir', name: `change to ${program.workdir}`, path: program.workdir },

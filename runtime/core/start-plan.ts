@@ -23,7 +23,6 @@ import { type BundleMountsPlan, planBundleMounts, planConsole } from './mounts-p
 import type { BundleProcess } from './process-reader.ts';
 import { planBundleProgram, planRlimits } from './program-plan.ts';
 
-/** The node's control groups. */
 export interface BundleHost {
   readonly layout: CgroupLayout;
   readonly cpuset: CpusetValues;
@@ -39,7 +38,7 @@ export interface BundleStart {
   readonly joinPaths: readonly string[];
 }
 
-/** Omits empty labels. The program then has those of the caller. */
+/** Omits empty labels, so that the program inherits the caller's. */
 function labelsOfProgram({ apparmorProfile, selinuxLabel }: BundleProcess): SecurityLabels {
   return {
     ...(apparmorProfile === '' ? {} : { profile: apparmorProfile }),
@@ -47,7 +46,7 @@ function labelsOfProgram({ apparmorProfile, selinuxLabel }: BundleProcess): Secu
   };
 }
 
-/** Replaces only standard streams that are the node's /dev/null. All others belong to the caller. */
+/** Reopens the standard streams that refer to the node's /dev/null. The caller's other streams are left alone. */
 const NULL_STREAMS: Step = { kind: 'stdinNull', name: 'open /dev/null', flags: ONLY_NULL_STREAMS };
 
 function isNew(bundle: Bundle, kind: NamespaceKind): boolean {
@@ -73,9 +72,7 @@ function planJoins(bundle: Bundle): Step[] {
     );
 }
 
-/**
- * Plans the cgroup namespace separately, because the process's group at this time becomes the root of the namespace.
- */
+/** The cgroup namespace is created separately, because the process's cgroup at that moment becomes its root. */
 function planGroupsNamespace(bundle: Bundle): Step[] {
   if (!isNew(bundle, 'cgroup')) return [];
   return [{ kind: 'unshare', name: 'make a cgroup namespace', flags: BigInt(CLONE_FLAGS.cgroup) }];
@@ -96,7 +93,7 @@ function planSharedMounts(bundle: Bundle): { readonly leave: Step[]; readonly re
   };
 }
 
-/** New mounts of the node still appear in the child's copy of its mounts, but no mount of the child on the node. */
+/** Mounts propagate from the node to the container, but not from the container to the node. */
 const RECEIVE_MOUNTS_ONLY: Step = {
   kind: 'propagation',
   name: 'hide new mounts from the node',
@@ -191,7 +188,7 @@ export function planBundle(
     NULL_STREAMS,
     ...mounts.lastSteps,
     ...(isNew(bundle, 'network') ? [netlinkStep('netlink', loopbackUp())] : []),
-    ...planSettings(bundle),
+    ...planNamespacedSysctls(bundle),
     ...planSharedMounts(bundle).restore,
     ...planBundleProgram(program, filter, gated),
   ];
@@ -233,7 +230,7 @@ function namespaceOfSysctl(name: string): NamespaceKind | null {
 }
 
 /** Sets sysctls of the container's namespaces. Throws INVALID_ARGUMENT for one that would change the node. */
-function planSettings({ sysctls, namespaces }: Bundle): readonly Step[] {
+function planNamespacedSysctls({ sysctls, namespaces }: Bundle): readonly Step[] {
   for (const name of Object.keys(sysctls)) {
     const namespace = namespaceOfSysctl(name);
     const reason =
@@ -257,7 +254,7 @@ function readGroup(text: string): number {
 
 /** Returns the process for `exec`: the container's process, changed by the options. Throws INVALID_ARGUMENT. */
 export function chooseProcess(
-  own: BundleProcess,
+  containerProcess: BundleProcess,
   argv: readonly string[],
   options: ReadOptions,
 ): BundleProcess {
@@ -267,16 +264,18 @@ export function chooseProcess(
   if (user !== undefined && userId === undefined)
     throw new SkepError('INVALID_ARGUMENT', `--user ${user} must have the form UID[:GID]`);
   const added = options.values.get('cap') ?? [];
-  const { capabilities } = own;
+  const { capabilities } = containerProcess;
   return {
-    ...own,
+    ...containerProcess,
     argv,
-    env: [...own.env, ...(options.values.get('env') ?? [])],
-    workdir: textOption(options, 'cwd') ?? own.workdir,
+    env: [...containerProcess.env, ...(options.values.get('env') ?? [])],
+    workdir: textOption(options, 'cwd') ?? containerProcess.workdir,
     terminal: options.flags.has('tty'),
-    noNewPrivileges: own.noNewPrivileges || options.flags.has('no-new-privs'),
-    ...(userId === undefined ? {} : { userId: Number(userId), groupId: Number(groupId ?? own.groupId) }),
-    groups: [...own.groups, ...(options.values.get('additional-gids') ?? []).map(readGroup)],
+    noNewPrivileges: containerProcess.noNewPrivileges || options.flags.has('no-new-privs'),
+    ...(userId === undefined
+      ? {}
+      : { userId: Number(userId), groupId: Number(groupId ?? containerProcess.groupId) }),
+    groups: [...containerProcess.groups, ...(options.values.get('additional-gids') ?? []).map(readGroup)],
     capabilities: {
       ...capabilities,
       bounding: [...capabilities.bounding, ...added],

@@ -57,7 +57,7 @@ export type InJson<Value> = Value extends Uint8Array
 
 type Nothing = Readonly<Record<string, never>>;
 
-/** Methods with one answer. */
+/** The unary methods, each as `[request, response]`. */
 export interface Calls {
   getService: [ObjectRequest, Service];
   listRevisions: [ObjectRequest, ListRevisionsResponse];
@@ -100,7 +100,7 @@ export interface Calls {
   moveVolume: [MoveVolumeRequest, Volume];
 }
 
-/** Methods with a stream of answers. */
+/** The streaming methods, each as `[request, response]`. */
 export interface Streams {
   serviceConnections: [ObjectRequest, ServiceConnectionsMessage];
   events: [EventsRequest, EventsMessage];

@@ -2,7 +2,7 @@ import { nextPauseMs, type RetryPauses } from '../../../lib/time/timing.ts';
 import { type ClientMessage, LIVE_PATH, SESSION_ENDED, type ServerMessage } from '../../protocol.ts';
 import type { Calls, InJson, Streams } from './calls.ts';
 
-const PAUSES: RetryPauses = { firstMs: 500, longestMs: 15_000 };
+const RECONNECT_BACKOFF: RetryPauses = { firstMs: 500, longestMs: 15_000 };
 
 /** The error of a call, with the manager's message and help. */
 export class Refusal extends Error {
@@ -31,7 +31,7 @@ export interface StreamHandlers<Item> {
 
 export interface OpenStream<Request> {
   say(value: Request): void;
-  /** No more answers are delivered. */
+  /** Cancels the stream. No more items are delivered. */
   cancel(): void;
 }
 
@@ -104,7 +104,7 @@ export function openConnection(listeners: Listeners): Connection {
     const failed = [...pending.values()];
     pending.clear();
     for (const { end } of failed) end(new Refusal('UNAVAILABLE', CONNECTION_LOST));
-    pauseMs = nextPauseMs(PAUSES, pauseMs);
+    pauseMs = nextPauseMs(RECONNECT_BACKOFF, pauseMs);
     listeners.status({ kind: 'lost' });
     timer = window.setTimeout(connect, pauseMs);
     if (code === SESSION_ENDED || (await isSessionOver())) {

@@ -10,7 +10,7 @@ type Hello = Extract<ServerMessage, { kind: 'hello' }>;
 /** The state that all views share. */
 export interface Live {
   readonly status: ConnectionStatus;
-  /** Absent before the first message of a manager. */
+  /** Undefined until the manager's first message arrives. */
   readonly hello: Hello | undefined;
   /** False until the whole state has arrived. */
   readonly isLoaded: boolean;
@@ -73,7 +73,7 @@ export function useConnectedLive(): Live | undefined {
   return live;
 }
 
-/** Returns the manager's time, which all timestamps use. */
+/** Returns the current time by the manager's clock, which all timestamps are based on. */
 export function managerNowMs(): number {
   return Date.now() + clockAheadMs;
 }
@@ -89,7 +89,7 @@ export interface CallResult<Answer> {
  * answer arrives, the previous one is returned if it has the same `subject`.
  */
 export function useAnswer<Answer>(
-  ask: (connection: Connection) => Promise<Answer>,
+  request: (connection: Connection) => Promise<Answer>,
   subject: string,
   dependencies: readonly unknown[] = [],
 ): CallResult<Answer> {
@@ -99,7 +99,7 @@ export function useAnswer<Answer>(
   useEffect(() => {
     if (!isLive) return;
     let isCurrent = true;
-    ask(connection).then(
+    request(connection).then(
       (answer) => isCurrent && setResult({ subject, answer, refusal: undefined }),
       (thrown: unknown) => isCurrent && setResult({ subject, answer: undefined, refusal: refusalOf(thrown) }),
     );
@@ -114,12 +114,12 @@ const REFRESH_MS = 5_000;
 
 /** Like {@link useAnswer}, but repeats the call while the page is visible. */
 export function useFreshAnswer<Answer>(
-  ask: (connection: Connection) => Promise<Answer>,
+  request: (connection: Connection) => Promise<Answer>,
   subject: string,
   dependencies: readonly unknown[] = [],
 ): CallResult<Answer> {
   const [refreshes, setRefreshes] = useState(0);
-  const result = useAnswer(ask, subject, [...dependencies, refreshes]);
+  const result = useAnswer(request, subject, [...dependencies, refreshes]);
   const isAnswered = result.answer !== undefined || result.refusal !== undefined;
   useEffect(() => {
     if (!isAnswered) return;
@@ -133,17 +133,17 @@ export function useFreshAnswer<Answer>(
   return result;
 }
 
-/** Below the manager's limit for the concurrent calls of a page. */
+/** Stays below the manager's limit on concurrent calls per page. */
 const MAX_CONCURRENT = 16;
 
 /** Makes one call for each subject, a few at a time. */
 export async function askEach<Subject, Answer>(
   subjects: readonly Subject[],
-  ask: (subject: Subject) => Promise<Answer>,
+  request: (subject: Subject) => Promise<Answer>,
 ): Promise<readonly Answer[]> {
   const answers: Answer[] = [];
   for (let at = 0; at < subjects.length; at += MAX_CONCURRENT) {
-    answers.push(...(await Promise.all(subjects.slice(at, at + MAX_CONCURRENT).map(ask))));
+    answers.push(...(await Promise.all(subjects.slice(at, at + MAX_CONCURRENT).map(request))));
   }
   return answers;
 }

@@ -18,7 +18,7 @@ export function Ago({
     const age = formatAge(Math.max(0, managerNowMs() - ms));
     return age.charAt(0).toLowerCase() + age.slice(1);
   };
-  // A new text renders the component again.
+  // The state is never read. Setting it re-renders the component whenever the text changes.
   const [, setText] = useState('');
   useEffect(() => {
     const timer = setInterval(() => setText(textNow()), TICK_MS);

@@ -5,7 +5,7 @@ import { useLive } from '../live/live.ts';
 import { curvePath, ratePerSecond, type Sample, shortRate, withSample } from '../state/curve.ts';
 
 const SPAN_MS = 60_000;
-/** The pause before a new stream. A stream ends when another manager becomes the leader. */
+/** The delay before a stream is reopened. A stream ends when the leader changes. */
 const RETRY_MS = 3_000;
 const SIZE = { width: 240, height: 44, spanMs: SPAN_MS };
 
@@ -76,7 +76,7 @@ function ConnectionsCurve({ serviceId }: { readonly serviceId: string }) {
   useEffect(() => {
     if (!isLive) return;
     let timer = 0;
-    const ask = () =>
+    const subscribe = () =>
       connection.stream(
         'serviceConnections',
         { reference: serviceId },
@@ -87,12 +87,12 @@ function ConnectionsCurve({ serviceId }: { readonly serviceId: string }) {
           },
           end: () => {
             timer = window.setTimeout(() => {
-              stream = ask();
+              stream = subscribe();
             }, RETRY_MS);
           },
         },
       );
-    let stream = ask();
+    let stream = subscribe();
     return () => {
       clearTimeout(timer);
       setSamples([]);
@@ -104,10 +104,7 @@ function ConnectionsCurve({ serviceId }: { readonly serviceId: string }) {
   );
 }
 
-/**
- * Shows the processor, memory and network usage of some containers together, and the new connections to a service if
- * one is given.
- */
+/** Shows the total CPU, memory and network usage of the tasks, and the connection rate of `serviceId` if set. */
 export function UsageCurves({
   taskIds,
   serviceId,

@@ -4,7 +4,7 @@ import type { Connection, Refusal } from '../live/connection.ts';
 import { refusalOf, useLive } from '../live/live.ts';
 import { Command, Refused } from './notices.tsx';
 
-/** When the dialog closes, the focus returns to where it was. */
+/** A modal dialog. When it closes, the focus returns to the element that opened it. */
 export function Dialog({
   title,
   onClose,
@@ -39,7 +39,7 @@ export function Dialog({
   );
 }
 
-/** A dialog for a change without a plan, with the equivalent command. */
+/** A dialog that confirms a change and shows the equivalent command. `PlannedChange` adds a preview. */
 export function CallDialog({
   title,
   verb,
@@ -95,7 +95,7 @@ export function CallDialog({
   );
 }
 
-/** Surrounding blanks are removed. */
+/** A text input that trims leading and trailing whitespace. */
 export function TextField({
   label,
   value,

@@ -88,10 +88,10 @@ export function Logs({
     if (isFollowing && box.current !== null) box.current.scrollTop = box.current.scrollHeight;
   }, [shown, isFollowing]);
   const width = useRef(0);
-  const scrolled = () => {
+  const onScroll = () => {
     const at = box.current;
     if (at === null) return;
-    // A change of width also scrolls, because it wraps the lines differently.
+    // A change of width rewraps the lines and fires a scroll event, which must not turn following off.
     if (at.clientWidth === width.current) {
       setFollowing(at.scrollHeight - at.scrollTop - at.clientHeight < FOLLOW_PX);
     } else if (isFollowing) at.scrollTop = at.scrollHeight;
@@ -120,7 +120,7 @@ export function Logs({
       {refusal !== undefined && <Refused refusal={refusal} />}
       {lines.length === 0 && refusal === undefined && <Empty>The log is empty.</Empty>}
       {/* biome-ignore lint/a11y/noNoninteractiveTabindex: it scrolls, by keys too */}
-      <div class="lines" ref={box} onScroll={scrolled} tabIndex={0} role="log" aria-live="off">
+      <div class="lines" ref={box} onScroll={onScroll} tabIndex={0} role="log" aria-live="off">
         {shown.map(({ key, taskId: writer, atMs, isError, text }) => (
           <div key={key} class={isError ? 'error' : ''}>
             {atMs > 0 && (

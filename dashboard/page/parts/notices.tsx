@@ -21,7 +21,7 @@ export function Empty({
 
 const COPIED_MS = 1_500;
 
-/** A command line that can be copied. */
+/** Shows a command with a copy button. */
 export function Command({ line }: { readonly line: string }) {
   const [isCopied, setCopied] = useState(false);
   const copy = async () => {
@@ -32,7 +32,7 @@ export function Command({ line }: { readonly line: string }) {
   return (
     <div class="command">
       <code>{line}</code>
-      {/* Without TLS, browsers only allow pages from this machine to use the clipboard. */}
+      {/* Browsers only provide the clipboard API over HTTPS or on localhost. */}
       {navigator.clipboard !== undefined && (
         <button type="button" class="quiet" onClick={() => void copy()} aria-label="Copy the command">
           {isCopied ? 'Copied' : 'Copy'}

@@ -80,7 +80,7 @@ function Plan({ change, plan }: { readonly change: Change; readonly plan: PlanRe
         </ul>
       )}
       {differences.length > 0 && moves.length === 0 && <p>No task starts or stops.</p>}
-      {plan.cutShort && <p class="warning">The change takes hours. Only its beginning is shown.</p>}
+      {plan.cutShort && <p class="warning">The change takes hours. Only the start is shown.</p>}
     </div>
   );
 }
@@ -107,7 +107,7 @@ function usePlan(change: Change | undefined) {
   return result?.key === key ? result : undefined;
 }
 
-/** A dialog for a change with its fields, plan and equivalent command. */
+/** A dialog for a change. Shows the input fields, a preview of the effects (the plan), and the equivalent command. */
 export function PlannedChange({
   title,
   verb,
@@ -130,7 +130,7 @@ export function PlannedChange({
 }) {
   const result = usePlan(change);
   const act = async (connection: Connection) => {
-    if (change !== undefined) await carryOut(connection, change);
+    if (change !== undefined) await applyChange(connection, change);
   };
   return (
     <CallDialog
@@ -158,13 +158,13 @@ export type Change =
   | { readonly kind: 'create'; readonly spec: ServiceSpec }
   /** `service` is the state that the user saw. */
   | { readonly kind: 'update'; readonly service: Service; readonly spec: ServiceSpec }
-  /** `number` is that of a revision. */
+  /** `number` is the revision to restore. */
   | { readonly kind: 'rollBack'; readonly service: Service; readonly number: number }
   | { readonly kind: 'node'; readonly node: Node; readonly spec: NodeSpec };
 
-/** Images are not resolved, because the name may be incomplete. */
+/** Requests the plan. The image is not looked up in its registry, because the user may still be typing its name. */
 function planOf(connection: Connection, change: Change): Promise<PlanResponse> {
-  const version = 0; // The current one.
+  const version = 0; // 0 matches any version.
   switch (change.kind) {
     case 'create':
       return connection.call('planChange', { createService: { spec: change.spec, noResolveImage: true } });
@@ -194,11 +194,14 @@ interface Versioned {
 }
 
 /**
- * Returns the current version of an object if its specification is still the one that the user saw. Its version also
- * changes with its status, for example during an update.
+ * Returns an object's current version, or throws if its specification changed since the user saw it. Comparing versions
+ * would not work, because status changes also increase the version.
  */
-function asSeen(seen: Versioned, now: Versioned): { readonly reference: string; readonly version: number } {
-  if (isSameData(seen.spec, now.spec)) return { reference: now.id, version: now.version };
+function requireUnchanged(
+  seen: Versioned,
+  latest: Versioned,
+): { readonly reference: string; readonly version: number } {
+  if (isSameData(seen.spec, latest.spec)) return { reference: latest.id, version: latest.version };
   throw new Refusal(
     'CONFLICT',
     'someone else changed these settings after you opened this window',
@@ -207,19 +210,19 @@ function asSeen(seen: Versioned, now: Versioned): { readonly reference: string; 
 }
 
 /** Performs the change, unless someone else changed the same object in the meantime. */
-async function carryOut(connection: Connection, change: Change): Promise<void> {
+async function applyChange(connection: Connection, change: Change): Promise<void> {
   if (change.kind === 'create') {
     await connection.call('createService', { spec: change.spec });
   } else if (change.kind === 'node') {
-    const now = await connection.call('getNode', { reference: change.node.id });
-    await connection.call('updateNode', { ...asSeen(change.node, now), spec: change.spec });
+    const latest = await connection.call('getNode', { reference: change.node.id });
+    await connection.call('updateNode', { ...requireUnchanged(change.node, latest), spec: change.spec });
   } else {
-    const now = await connection.call('getService', { reference: change.service.id });
-    const named = asSeen(change.service, now);
+    const latest = await connection.call('getService', { reference: change.service.id });
+    const target = requireUnchanged(change.service, latest);
     if (change.kind === 'update') {
-      await connection.call('updateService', { ...named, spec: change.spec, rollback: false });
+      await connection.call('updateService', { ...target, spec: change.spec, rollback: false });
     } else {
-      await connection.call('rollBackService', { ...named, number: change.number });
+      await connection.call('rollBackService', { ...target, number: change.number });
     }
   }
 }

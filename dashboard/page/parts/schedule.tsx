@@ -9,7 +9,7 @@ import { Facts, Table } from './tables.tsx';
 
 const timeText = (timeMs: number): string => new Date(timeMs).toLocaleString();
 
-/** The times of a service in short, with its next run and the last result. */
+/** Summarizes a service's schedule, its next run and its last result. */
 export function scheduleLines({ schedule }: ServiceRow): readonly string[] {
   if (schedule === undefined) return [];
   const { times, nextAtMs, isSuspended, last } = schedule;
@@ -19,7 +19,7 @@ export function scheduleLines({ schedule }: ServiceRow): readonly string[] {
 
 /** The actions of the buttons, with the texts of their dialogs. */
 const ACTIONS = {
-  'run-now': { verb: 'Run', effect: 'A run starts now, besides those of the schedule.' },
+  'run-now': { verb: 'Run', effect: 'A run starts now, in addition to the scheduled runs.' },
   suspend: {
     verb: 'Suspend',
     effect: 'No further runs start until you resume the schedule. Runs in progress continue.',

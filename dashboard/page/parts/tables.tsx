@@ -3,7 +3,7 @@ import { useState } from 'preact/hooks';
 import { sortedRows } from '../state/cluster.ts';
 import { hrefOf } from '../state/route.ts';
 
-/** A list of names and values. */
+/** A list of names and values. Entries without a value are omitted. */
 export function Facts({ of }: { readonly of: readonly (readonly [string, ComponentChildren])[] }) {
   return (
     <dl class="facts">

@@ -1,6 +1,5 @@
 import { hrefOf } from '../state/route.ts';
 
-/** Links between the parts of a page. */
 export function Tabs({
   base,
   current,

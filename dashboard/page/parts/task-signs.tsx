@@ -2,7 +2,7 @@ import type { TaskRow } from '../../protocol.ts';
 import { useLive } from '../live/live.ts';
 import { stateWord, type Tone, toneOf } from '../state/task-view.ts';
 
-/** A coloured icon. Its text is beside it, or is its label. */
+/** A coloured status icon. Without `label` it is hidden from screen readers, because text next to it says the same. */
 export function Sign({ tone, label }: { readonly tone: Tone; readonly label?: string }) {
   return label === undefined ? (
     <span class={`cell ${tone}`} aria-hidden="true" />

@@ -41,9 +41,7 @@ export function TerminalWindow({
       <div class="terminal-place" ref={place} />
       {refusal !== undefined && <Refused refusal={refusal} />}
       <p role="status">
-        {exitCode === undefined
-          ? 'Shift and Escape close the terminal.'
-          : `The shell ended with ${exitCode}.`}
+        {exitCode === undefined ? 'Shift+Escape closes the terminal.' : `The shell ended with ${exitCode}.`}
       </p>
     </Dialog>
   );

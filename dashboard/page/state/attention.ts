@@ -44,7 +44,7 @@ function countByMessage(tasks: readonly TaskRow[]): ReadonlyMap<string, number> 
   return counts;
 }
 
-/** A fast check, because most services have no problems. */
+/** A fast path for the common case of a healthy service. */
 function hasNoProblems({ running, desired }: ServiceRow, tasks: readonly TaskRow[]): boolean {
   return (
     running >= desired &&
@@ -141,20 +141,20 @@ export function concernsOf(cluster: Cluster, { byService }: TaskGroups): readonl
   );
 }
 
-/** An underused node has less than this share of the average of the other nodes … */
+/** A node is underused if it has less than this fraction of the other nodes' average number of tasks. */
 const UNDERUSED_SHARE = 1 / 3;
-/** … and at least this many tasks less. */
+/** An underused node must also be at least this many tasks below that average. */
 const MIN_MISSING_TASKS = 3;
 
 /** Returns available nodes with far fewer tasks than others, for example after their restart. */
 export function underusedNodes({ nodes }: Cluster, { byNode }: TaskGroups): readonly NodeRow[] {
-  const open = [...nodes.values()].filter(
+  const available = [...nodes.values()].filter(
     ({ state, availability }) => state === 'ready' && availability === 'active',
   );
   const countOf = ({ id }: NodeRow) => byNode.get(id)?.length ?? 0;
-  const total = open.reduce((sum, node) => sum + countOf(node), 0);
-  return open.filter((node) => {
-    const average = (total - countOf(node)) / (open.length - 1);
+  const total = available.reduce((sum, node) => sum + countOf(node), 0);
+  return available.filter((node) => {
+    const average = (total - countOf(node)) / (available.length - 1);
     return countOf(node) < average * UNDERUSED_SHARE && average - countOf(node) >= MIN_MISSING_TASKS;
   });
 }

@@ -2,7 +2,7 @@ import type { ServerMessage, TableName, Tables } from '../../protocol.ts';
 
 type Rows<Row> = ReadonlyMap<string, Row>;
 
-/** The tables from the manager, each by ID. An unchanged table stays the same object. */
+/** The tables from the manager, each keyed by ID. A table keeps its object identity until it changes. */
 export type Cluster = { readonly [Name in TableName]: Rows<Tables[Name][number]> };
 
 export const EMPTY_CLUSTER: Cluster = {
@@ -46,7 +46,7 @@ export function byName<Row extends { readonly name: string }>(rows: Rows<Row>): 
 
 const NAMES = new Intl.Collator(undefined, { numeric: true });
 
-/** Compares names with numbers in natural order. */
+/** Compares names in natural order. */
 export function compareNames(left: string, right: string): number {
   return NAMES.compare(left, right) || (left < right ? -1 : Number(left > right));
 }
@@ -68,8 +68,8 @@ export function sortedRows<Row>(
 ): readonly Row[] {
   const sign = isDescending ? -1 : 1;
   const isAbsent = (value: string | number | undefined) => value === undefined || value === '';
-  return rows.toSorted((one, other) => {
-    const [left, right] = [by(one), by(other)];
+  return rows.toSorted((leftRow, rightRow) => {
+    const [left, right] = [by(leftRow), by(rightRow)];
     if (isAbsent(left) || isAbsent(right)) return Number(isAbsent(left)) - Number(isAbsent(right));
     if (typeof left === 'number' && typeof right === 'number') return sign * (left - right);
     return sign * compareNames(String(left), String(right));

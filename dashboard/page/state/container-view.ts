@@ -18,7 +18,7 @@ export function containerStateText({ state, exitCode, health }: ContainerState):
   return state === 'running' && health === 'unhealthy' ? 'running, unhealthy' : state;
 }
 
-/** Returns the time since which the state applies. */
+/** Returns when the container entered its current state. */
 export function sinceMs({ state, createdAtMs, startedAtMs, finishedAtMs }: HeldContainer): number {
   if (state === 'created') return createdAtMs;
   return (state === 'exited' || state === 'dead' ? finishedAtMs : startedAtMs) ?? createdAtMs;

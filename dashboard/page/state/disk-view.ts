@@ -21,7 +21,7 @@ const WORDS: Readonly<Record<DiskShare['kind'], readonly [title: string, command
 /** Returns the parts of a disk, which add up to its size, with free space last. */
 export function partsOfDisk({ shares, sizeBytes, freeBytes }: HeldDisk): readonly DiskPart[] {
   const known = shares.flatMap(({ kind, usedBytes, reclaimableBytes }): DiskPart[] => {
-    // Kinds of a later version of Skep count as other files.
+    // Unknown kinds, from a newer version of Skep, are counted under "Other files".
     const [title, command] = WORDS[kind] ?? [];
     return title === undefined || command === undefined
       ? []

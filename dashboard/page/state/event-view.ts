@@ -34,16 +34,16 @@ export function eventSubject({ type, id, attributes }: Event, nodes: NodeNames =
   if (type === 'node') return nodes.get(id)?.name ?? (name || id);
   if (name === '') return id.slice(0, 12);
   if (type !== 'task' || !name.endsWith(`.${id}`)) return name;
-  const place = name.slice(0, -id.length - 1);
-  const nodeId = place.slice(place.lastIndexOf('.') + 1);
+  const shortName = name.slice(0, -id.length - 1);
+  const nodeId = shortName.slice(shortName.lastIndexOf('.') + 1);
   const node = nodes.get(nodeId);
-  return node === undefined ? place : place.slice(0, -nodeId.length) + node.name;
+  return node === undefined ? shortName : shortName.slice(0, -nodeId.length) + node.name;
 }
 
 /** The states in which a task stays for a while. It passes through the others quickly. */
 const LASTING_STATES = ['running', 'complete', 'failed', 'rejected', 'orphaned'];
 
-/** Reports whether an event is about a short step of a task. The list hides these by default. */
+/** Reports whether an event is about a transient task state. The list hides such events by default. */
 export function isStep({ type, action, attributes }: Event): boolean {
   return type === 'task' && (action !== 'update' || !LASTING_STATES.includes(attributes['state.new'] ?? ''));
 }

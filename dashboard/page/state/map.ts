@@ -6,7 +6,7 @@ export interface TaskMovement {
   readonly fromNodeId: string;
 }
 
-/** The limit for animations. More of them at once would be confusing. */
+/** The maximum number of moves that are animated at once. More would be confusing. */
 const MAX_MOVES = 40;
 
 /** Returns the new tasks that replace a task on another node. */
@@ -36,7 +36,7 @@ export function movesBetween(
   });
 }
 
-/** Sizes in the style sheet. */
+/** These sizes must match the style sheet. */
 const COLUMN_PX = 168;
 const COLUMN_TITLE_PX = 60;
 const CELL_PX = 28;
@@ -45,7 +45,7 @@ const ABOVE_PX = 240;
 const BESIDE_PX = 360;
 const NARROW_PX = 800;
 
-/** At most twice the height of the window is used. `tasks` is the number on the fullest node. */
+/** Reports whether the map fits in two window heights with task names. `tasks` is the count on the fullest node. */
 export function hasRoomForNames({
   nodes,
   tasks,

@@ -18,7 +18,7 @@ export function moveInWords(move: TaskMove, nodeName: (id: string) => string): M
   return { task, outcome: fromNodeId === toNodeId ? `is replaced on ${to}` : `moves from ${from} to ${to}` };
 }
 
-/** Returns the end of the sentence about a task that moves without the data of its volumes; otherwise an empty text. */
+/** Returns a warning to append if a task moves away from the data in its volumes; otherwise an empty string. */
 export function volumeWarning(
   { serviceName, fromNodeId, toNodeId }: TaskMove,
   services: Iterable<Pick<ServiceRow, 'name' | 'volumes'>>,
@@ -29,7 +29,7 @@ export function volumeWarning(
   return `, without the data of volume ${volumes.join(' and ')}`;
 }
 
-/** The first group is the part that is shown. */
+/** Matches a digest. The first group is the short form that is shown. */
 const DIGEST = /(sha256:[0-9a-f]{12})[0-9a-f]{52}/g;
 
 /** Formats a value of a specification; empty for a missing one. */

@@ -3,12 +3,12 @@ import { formatSteps } from '../../../lib/specification/release-fields.ts';
 import { serviceFields } from '../../../lib/specification/service-fields.ts';
 import { durationText, type ServiceField, value } from './service-field.ts';
 
-/** Returns the update policy if it is of this kind, otherwise an empty one. */
+/** Returns the release policy if it is of this kind, otherwise an empty object. */
 function policyOf({ release }: ServiceSpec, kind: ReleasePolicy['kind']): Partial<ReleasePolicy> {
   return release?.kind === kind ? release : {};
 }
 
-/** The fields that both kinds have: the criteria for keeping the new version. */
+/** The fields that canary and blue-green updates share: the criteria for keeping the new version. */
 function decisionFields(kind: ReleasePolicy['kind']): readonly ServiceField[] {
   const fields = serviceFields[kind === 'canary' ? 'canary' : 'blueGreen'];
   return [

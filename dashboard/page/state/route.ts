@@ -1,4 +1,4 @@
-/** The part of the address after `#`: a view and its object. */
+/** The part of the URL after `#`: a view, the object that it shows, and the selected tab (`part`). */
 export interface Route {
   readonly view: string;
   /** The name or ID of the object; empty for a list. */
@@ -23,7 +23,6 @@ function decoded(text: string): string {
   }
 }
 
-/** Returns the address of a view for links. */
 export function hrefOf(...parts: readonly string[]): string {
   return `#/${parts.map(encodeURIComponent).join('/')}`;
 }

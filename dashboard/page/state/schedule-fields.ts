@@ -8,7 +8,7 @@ const { schedule, beforeDeploy, afterDeploy } = serviceFields;
 
 const commandText = (command: DeployCommand | undefined) => command && formatCommand(command.command);
 
-/** The schedule of a job, and the commands that run before and after a new version of another service. */
+/** The schedule of a job, and the commands that run before and after a service is deployed. */
 export const SCHEDULE: readonly ServiceField[] = [
   value('Schedule', 'schedule', 'schedule.cron', {
     field: schedule.cron,

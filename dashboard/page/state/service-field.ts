@@ -7,12 +7,12 @@ import { formatDuration } from '../../../lib/text/units.ts';
 export type NetworkNames = ReadonlyMap<string, { readonly name: string }>;
 
 /** A flag of `skep service update` without dashes, and its value. */
-export type GivenFlag = readonly [flag: string, value: string];
+export type FlagWithValue = readonly [flag: string, value: string];
 
 /** A changed specification, and the flags that make the same change on the command line. */
 export interface Edit {
   readonly spec: ServiceSpec;
-  readonly flags: readonly GivenFlag[];
+  readonly flags: readonly FlagWithValue[];
 }
 
 /** A field of a service on the page, as editable text. */
@@ -42,7 +42,7 @@ interface Value<Read> {
   readonly text: (spec: ServiceSpec) => string | undefined;
   readonly example?: string;
   readonly words?: readonly string[];
-  /** The value of the flag if the field is empty. */
+  /** The flag value that an empty field stands for. */
   readonly none?: string;
 }
 
@@ -107,13 +107,13 @@ export function list<Item>(
       };
       const add = (to: ServiceSpec, more: readonly Item[]) =>
         more.length === 0 ? to : field.add(to, more, inputs);
-      // A new item replaces an old one with the same name, so only other old items need the flag that removes them.
+      // Adding an item replaces an old item with the same name, so only the remaining old items need a `-rm` flag.
       const withNew = add(spec, missing(wanted, itemsOf(spec)));
       const removed = [...new Set(missing(itemsOf(withNew), wanted).map((item) => nameOf(item, networks)))];
-      const kept = removed.length === 0 ? spec : field.remove(spec, removed, inputs);
-      const added = missing(wanted, itemsOf(kept));
+      const afterRemoval = removed.length === 0 ? spec : field.remove(spec, removed, inputs);
+      const added = missing(wanted, itemsOf(afterRemoval));
       return {
-        spec: add(kept, added),
+        spec: add(afterRemoval, added),
         flags: [
           ...removed.map((name) => [`${flag}-rm`, name] as const),
           ...added.map((item) => [`${flag}-add`, text(item, networks)] as const),

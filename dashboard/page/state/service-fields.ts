@@ -61,7 +61,7 @@ const pairs = {
   nameOf: ([name]: readonly [string, string]) => name,
 };
 
-/** The page has no variables of a shell, whose value the flag `--env KEY` would use. */
+/** Rejects a name without a value: `--env KEY` reads the shell's environment, which the page does not have. */
 const variables: ListField<ServiceSpec, string> = {
   ...listInContainer(environment),
   read: (line, bad, inputs) => {

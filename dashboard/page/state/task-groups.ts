@@ -3,9 +3,9 @@ import { hasEnded, newestFirst, slotKey } from './task-view.ts';
 
 type Group = readonly TaskRow[];
 
-/** Tasks grouped for the views. An unchanged group stays the same object, so that it is not rendered again. */
+/** Tasks grouped for the views. An unchanged group keeps its object identity, so that it is not rendered again. */
 export interface TaskGroups {
-  /** Current tasks by node. Those without a node have an empty key. */
+  /** Current tasks by node. Unassigned tasks are under the empty key. */
   readonly byNode: ReadonlyMap<string, Group>;
   readonly byService: ReadonlyMap<string, Group>;
   /** The same groups before sorting, to detect unchanged ones. */

@@ -18,7 +18,7 @@ export const TONE_WORDS: Readonly<Record<Tone, string>> = {
 
 const STATES = new Set(Object.keys(TASK_STATE_ORDER));
 
-/** Returns the state, with a default for states of later versions. */
+/** Parses a task state. An unknown state, from a newer version of Skep, is treated as PREPARING. */
 function stateOf(text: string): TaskState {
   return STATES.has(text) ? (text as TaskState) : 'PREPARING';
 }
@@ -28,7 +28,7 @@ export function hasEnded({ state }: TaskRow): boolean {
   return isTerminal(stateOf(state));
 }
 
-/** Reports whether a task should run, or should have run to its end. */
+/** Reports whether the managers want the task to run, as opposed to having told it to stop. */
 export function isDesired({ desiredState }: TaskRow): boolean {
   return isWanted({ desiredState: stateOf(desiredState) });
 }

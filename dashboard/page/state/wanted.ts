@@ -6,7 +6,7 @@ import { formatCommand } from '../../../lib/specification/field.ts';
 import { isRecord } from '../../../lib/text/json-fields.ts';
 import { formatByteCount, formatDuration } from '../../../lib/text/units.ts';
 import { type Difference, lineDifference, valueText } from './plan-view.ts';
-import type { Edit, GivenFlag, NetworkNames, ServiceField } from './service-field.ts';
+import type { Edit, FlagWithValue, NetworkNames, ServiceField } from './service-field.ts';
 import { SECTIONS } from './service-fields.ts';
 
 export function replicasOf({ mode }: ServiceSpec): number | undefined {
@@ -21,7 +21,7 @@ export function scaled(spec: ServiceSpec, replicas: number): ServiceSpec {
   return 'replicas' in spec.mode ? { ...spec, mode: { ...spec.mode, replicas } } : spec;
 }
 
-/** Returns the service with a change that replaces all its tasks by its update policy. */
+/** Returns the specification with a forced update, which replaces all tasks according to the update policy. */
 export function restarted(spec: ServiceSpec): ServiceSpec {
   return { ...spec, task: { ...spec.task, forceUpdate: spec.task.forceUpdate + 1 } };
 }
@@ -31,7 +31,6 @@ export function commandLine(...words: readonly string[]): string {
   return formatCommand(words);
 }
 
-/** Returns the lines that a user typed, without empty ones. */
 export function linesOf(text: string): readonly string[] {
   return text
     .split('\n')
@@ -65,7 +64,7 @@ export function editService(
 ): EditedService {
   const faults: Record<string, string> = {};
   let spec = before;
-  const flags: GivenFlag[] = [];
+  const flags: FlagWithValue[] = [];
   for (const field of fields) {
     const text = typed[field.flag];
     if (text === undefined) continue;
@@ -86,17 +85,17 @@ export function editService(
 /** Flags with an optional value, which therefore needs the form `--flag=value`. */
 const OPTIONAL_VALUE = ['blue-green', 'domain-http', 'domain-sticky'];
 
-function flagWords([flag, value]: GivenFlag): readonly string[] {
+function flagWords([flag, value]: FlagWithValue): readonly string[] {
   return OPTIONAL_VALUE.includes(flag) ? [`--${flag}=${value}`] : [`--${flag}`, value];
 }
 
-export function updateCommand(name: string, flags: readonly GivenFlag[]): string {
+export function updateCommand(name: string, flags: readonly FlagWithValue[]): string {
   const words = flags.flatMap(flagWords);
   return commandLine('skep', 'service', 'update', ...words, name);
 }
 
-/** `flags` are those for the settings of the service. */
-export function createCommand({ name, task }: ServiceSpec, flags: readonly GivenFlag[]): string {
+/** Returns the `skep service create` command. `flags` are the update flags from `editService`. */
+export function createCommand({ name, task }: ServiceSpec, flags: readonly FlagWithValue[]): string {
   const { image, args } = task.container;
   const words = flags.flatMap(([flag, value]) =>
     flag === 'args' ? [] : flagWords([flag.replace(/-add$/, ''), value]),
@@ -104,7 +103,7 @@ export function createCommand({ name, task }: ServiceSpec, flags: readonly Given
   return commandLine('skep', 'service', 'create', '--name', name, ...words, image, ...args);
 }
 
-/** Returns the values of an object by path. A list is one value. */
+/** Flattens an object to `[path, value]` pairs. Lists are not flattened. */
 function leavesOf(value: unknown, path = ''): readonly (readonly [path: string, value: unknown])[] {
   if (!isRecord(value)) return [[path, value]];
   return Object.entries(value).flatMap(([name, inner]) =>
@@ -127,18 +126,18 @@ function settingText(path: string, value: unknown): readonly [title: string, tex
   return [title, valueText(value)];
 }
 
-/** Returns the settings without a field on the page that differ from their defaults. */
+/** Returns the non-default settings for which the page has no field. */
 export function furtherSettings(spec: ServiceSpec): readonly (readonly [title: string, text: string])[] {
   const covered = [...HIDDEN, ...SECTIONS.flatMap(({ fields }) => fields.map(({ path }) => path))];
   const defaults = new Map(leavesOf(blankServiceSpec(spec.name, spec.mode, '')));
   const isCustom = (path: string, value: unknown) =>
     value !== undefined && !isSameData(value, defaults.get(path));
   const { sidecars, ...task } = spec.task;
-  const ofService = leavesOf({ ...spec, task })
+  const serviceSettings = leavesOf({ ...spec, task })
     .filter(([path]) => !covered.some((known) => path === known || path.startsWith(`${known}.`)))
     .filter(([path, value]) => isCustom(path, value))
     .map(([path, value]) => settingText(path, value));
-  const ofSidecars = (sidecars?.items ?? []).flatMap(({ name, ...sidecar }) =>
+  const sidecarSettings = (sidecars?.items ?? []).flatMap(({ name, ...sidecar }) =>
     leavesOf(sidecar)
       .filter(([path, value]) => isCustom(`task.${path}`, value))
       .map(([path, value]) => {
@@ -146,7 +145,7 @@ export function furtherSettings(spec: ServiceSpec): readonly (readonly [title: s
         return [`Sidecar ${name}: ${title.toLowerCase()}`, text] as const;
       }),
   );
-  return [...ofService, ...ofSidecars];
+  return [...serviceSettings, ...sidecarSettings];
 }
 
 /** Returns the differences between two specifications, by the titles of the fields. */
@@ -155,9 +154,9 @@ export function serviceDifferences(
   after: ServiceSpec,
   networks: NetworkNames,
 ): readonly Difference[] {
-  const ofFields = SECTIONS.flatMap(({ title: section, fields }) =>
+  const fieldDifferences = SECTIONS.flatMap(({ title: section, fields }) =>
     fields.flatMap(({ title, flag, lines }) => {
-      // The sections about updates and rollbacks have fields in common.
+      // These sections have fields with the same titles, so the section's name is added.
       const isPolicy = /^(?:update|rollback|canary|blue-green)\b/.test(flag);
       const name = isPolicy ? `${section}: ${title.toLowerCase()}` : title;
       return lineDifference(name, lines(before, networks), lines(after, networks)) ?? [];
@@ -169,5 +168,5 @@ export function serviceDifferences(
     const [left, right] = [old?.get(title), current?.get(title)];
     return lineDifference(title, left === undefined ? [] : [left], right === undefined ? [] : [right]) ?? [];
   });
-  return [...ofFields, ...others];
+  return [...fieldDifferences, ...others];
 }

@@ -10,20 +10,20 @@ export interface TerminalSession {
   close(): void;
 }
 
-function sizeIn(place: HTMLElement, terminal: Terminal) {
-  const screen = place.querySelector('.xterm-screen')?.getBoundingClientRect();
+function sizeIn(container: HTMLElement, terminal: Terminal) {
+  const screen = container.querySelector('.xterm-screen')?.getBoundingClientRect();
   if (screen === undefined || screen.width === 0) return { columns: terminal.cols, rows: terminal.rows };
   const [cellWidth, cellHeight] = [screen.width / terminal.cols, screen.height / terminal.rows];
-  const edges = 2 * Number.parseFloat(getComputedStyle(place).paddingLeft);
+  const edges = 2 * Number.parseFloat(getComputedStyle(container).paddingLeft);
   return {
-    columns: Math.max(20, Math.floor((place.clientWidth - edges) / cellWidth)),
-    rows: Math.max(5, Math.floor((place.clientHeight - edges) / cellHeight)),
+    columns: Math.max(20, Math.floor((container.clientWidth - edges) / cellWidth)),
+    rows: Math.max(5, Math.floor((container.clientHeight - edges) / cellHeight)),
   };
 }
 
 /** Opens a terminal with a shell in the container of a task. `ended` is called with its exit code or error. */
 export function openTerminal(
-  place: HTMLElement,
+  container: HTMLElement,
   connection: Connection,
   taskId: string,
   ended: (end: number | Refusal) => void,
@@ -35,10 +35,10 @@ export function openTerminal(
     screenReaderMode: true,
     theme: { background: '#14171a', foreground: '#e8e9ea' },
   });
-  // This key closes the window. The shell gets all others.
+  // Shift+Escape closes the dialog. All other keys go to the shell.
   terminal.attachCustomKeyEventHandler(({ key, shiftKey }) => !(key === 'Escape' && shiftKey));
-  withReplacedStyles(() => terminal.open(place));
-  const size = sizeIn(place, terminal);
+  withReplacedStyles(() => terminal.open(container));
+  const size = sizeIn(container, terminal);
   terminal.resize(size.columns, size.rows);
   const encoder = new TextEncoder();
   const exec = {
@@ -67,10 +67,10 @@ export function openTerminal(
   terminal.onData((text) => shell.say({ data: base64Of(encoder.encode(text)) }));
   terminal.onResize(({ cols, rows }) => shell.say({ size: { columns: cols, rows } }));
   const watcher = new ResizeObserver(() => {
-    const { columns, rows } = sizeIn(place, terminal);
+    const { columns, rows } = sizeIn(container, terminal);
     terminal.resize(columns, rows);
   });
-  watcher.observe(place);
+  watcher.observe(container);
   terminal.focus();
   return {
     close: () => {
@@ -81,8 +81,8 @@ export function openTerminal(
   };
 }
 
-// The terminal's library creates style elements and style attributes, which the page's content security policy forbids.
-// The functions below replace them with constructed style sheets and properties of `style`, which it allows.
+// xterm.js creates style elements and style attributes, which the page's content security policy forbids. The functions
+// below replace them with constructed style sheets and `style` properties, which the policy allows.
 
 /** Returns an element that behaves like a style element for the library. */
 function styleReplacement(): HTMLElement {

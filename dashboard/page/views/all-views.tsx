@@ -25,7 +25,7 @@ import { ServiceView } from './service.tsx';
 import { ServicesView } from './services.tsx';
 import { VolumesView } from './volumes.tsx';
 
-/** The map has its own file, because it is loaded first. */
+/** Returns the view for a route. The map is not included, because it is loaded first, from a separate file. */
 export function viewOf({ view, subject, part }: Route): ComponentChildren {
   switch (view) {
     case 'services':

@@ -50,7 +50,7 @@ export function CertificatesView() {
               </td>
               <td class="long">
                 <ServiceLinks
-                  of={[...cluster.services.values()].filter((one) => services.includes(one.name))}
+                  of={[...cluster.services.values()].filter((service) => services.includes(service.name))}
                 />
               </td>
               <td>{signedByCluster && issuer !== '' ? 'this cluster' : issuer}</td>

@@ -74,7 +74,7 @@ function CreateFile({ onClose }: { readonly onClose: () => void }) {
   );
 }
 
-/** A dialog that replaces the content of a secret or config. Only that of a config is shown. */
+/** A dialog that replaces the content of a secret or config. The current content is shown only for a config. */
 function ChangeFile({
   file: { id, kind, name },
   onClose,
@@ -187,8 +187,8 @@ export function FileTable({ files }: { readonly files: readonly FileRow[] }) {
           onClose={close}
         >
           <p>
-            The {opened.file.kind} and all its versions are deleted. One that a service uses cannot be
-            removed.
+            The {opened.file.kind} and all its versions are deleted. It cannot be removed while a service uses
+            it.
           </p>
         </CallDialog>
       )}
@@ -196,7 +196,6 @@ export function FileTable({ files }: { readonly files: readonly FileRow[] }) {
   );
 }
 
-/** Shows all secrets and configs, without the content of secrets. */
 export function FilesView() {
   const { cluster, isLoaded, mayAct } = useLive();
   const [isCreating, setCreating] = useState(false);

@@ -32,7 +32,7 @@ function columnClass(node: NodeRow | undefined): string {
   return `column${state}${node.availability === 'active' ? '' : ' closed'}`;
 }
 
-/** Describes the state and role of a node. An ordinary one is a `worker`. */
+/** Describes the state and role of a node. A ready, active worker is just `worker`. */
 function nodeNote({ state, availability, isLeader, role }: NodeRow): string {
   const words = [
     ...(state === 'ready' ? [] : [state]),
@@ -42,7 +42,7 @@ function nodeNote({ state, availability, isLeader, role }: NodeRow): string {
   return words.join(', ') || 'worker';
 }
 
-/** Long names are shortened before their last part, which distinguishes tasks. */
+/** Splits a name so that CSS truncates its start and keeps the last part, which distinguishes the tasks. */
 function CellName({ label }: { readonly label: string }) {
   const end = label.lastIndexOf('.');
   return (
@@ -102,7 +102,7 @@ function moveFocus(event: KeyboardEvent): void {
   next.focus();
 }
 
-/** Moves the icon of a new task on the screen from the node of the task that it replaces. */
+/** Animates the icon of a new task, starting at the node of the task that it replaces. */
 function useMoves({ groups }: Live): void {
   const before = useRef(groups);
   useLayoutEffect(() => {

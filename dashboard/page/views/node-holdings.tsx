@@ -67,7 +67,7 @@ function Part({ title, about, children }: { title: string; about: string; childr
   );
 }
 
-function OwnContainers({ node }: NodeProps) {
+function StandaloneContainers({ node }: NodeProps) {
   const result = useFreshAnswer(
     (connection) => connection.call('nodeContainers', { reference: node.id }),
     node.id,
@@ -126,7 +126,7 @@ export function Containers({ node }: NodeProps) {
         title="Containers of this node alone"
         about="Started here with skep run or through Docker’s API. They stay on this node."
       >
-        <OwnContainers node={node} />
+        <StandaloneContainers node={node} />
       </Part>
     </>
   );

@@ -191,7 +191,7 @@ function NodeActions({ node }: { readonly node: Node }) {
   if (!mayAct) return null;
   const { availability, role } = node.spec;
   const actions: readonly (readonly [Action, string])[] = [
-    ...(Object.entries(AVAILABILITIES) as [Availability, string][]).filter(([one]) => one !== availability),
+    ...(Object.entries(AVAILABILITIES) as [Availability, string][]).filter(([to]) => to !== availability),
     ['labels', 'Labels'],
     ['role', role === 'worker' ? 'Promote' : 'Demote'],
     ['remove', 'Remove'],

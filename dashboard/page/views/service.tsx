@@ -37,7 +37,7 @@ function takesConnections(endpoint: ServiceEndpoint | undefined): boolean {
   return endpoint !== undefined && endpoint.vips.length + endpoint.ports.length > 0;
 }
 
-/** The limit for tasks whose usage is shown, because each needs a stream. */
+/** The maximum number of tasks whose usage is shown, because each task needs its own stream. */
 const MAX_WITH_USAGE = 12;
 
 function Tasks({ service, endpoint }: { service: ServiceRow; endpoint: ServiceEndpoint | undefined }) {
@@ -404,7 +404,6 @@ function Remove({ service, onClose }: ActionProps) {
 
 const ACTIONS = { Scale, Update, Restart, Rebalance, Remove };
 
-/** The buttons for operators. */
 function ServiceActions({ service }: { readonly service: Service }) {
   const { mayAct } = useLive();
   const [opened, setOpened] = useState<{ name: keyof typeof ACTIONS; service: Service }>();

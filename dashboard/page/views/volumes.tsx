@@ -112,8 +112,8 @@ function MoveVolume({ volume: { name, node }, onClose, onDone }: VolumeDialog) {
         </label>
       </div>
       <p class="faint">
-        Tasks that mount the volume move along. They stop only while the last changes are copied. The old copy
-        stays on {node.name}.
+        Tasks that mount the volume move with it. They stop only while the last changes are copied. The old
+        copy stays on {node.name}.
       </p>
     </CallDialog>
   );
@@ -213,7 +213,7 @@ export function VolumesView() {
         );
       })}
       {result.answer !== undefined && listed.length === 0 && (
-        <Empty command="skep volume create data">There are no volumes with a name yet.</Empty>
+        <Empty command="skep volume create data">There are no named volumes yet.</Empty>
       )}
       {listed.length > 0 && (
         <Table label="Volumes" columns={columns} rows={listed}>

@@ -3,7 +3,7 @@ import { MS_PER_SECOND } from '../../../lib/text/units.ts';
 
 export const TAR_BLOCK_BYTES = 512;
 
-/** A member of a tar archive. Names have a character for each byte, because they can have any encoding. */
+/** A member of a tar archive. Names are byte strings (one character per byte): their encoding is unknown. */
 export interface TarMember {
   readonly name: string;
   /** '0' file, '1' hard link, '2' symbolic link, '3' and '4' devices, '5' folder, '6' pipe; others are extensions. */
@@ -142,7 +142,7 @@ function paxRecord(key: string, value: string): string {
   return `${length}${rest}`;
 }
 
-/** Returns the zeros that fill the last block after so many bytes. */
+/** Returns the zeros that pad `sizeBytes` of data to a whole number of blocks. */
 export function paddingFor(sizeBytes: number): Buffer {
   return Buffer.alloc((TAR_BLOCK_BYTES - (sizeBytes % TAR_BLOCK_BYTES)) % TAR_BLOCK_BYTES);
 }
@@ -155,7 +155,7 @@ function octal(value: number, length: number): string {
 
 function headerBlock(member: TarMember): Buffer {
   const block = Buffer.alloc(TAR_BLOCK_BYTES);
-  const valueOrZero = (value: number, most: number) => (value >= 0 && value <= most ? value : 0);
+  const valueOrZero = (value: number, max: number) => (value >= 0 && value <= max ? value : 0);
   block.write(member.name, 0, NAME_BYTES, 'latin1');
   block.write(octal(member.mode & PERMISSIONS, 8), 100);
   block.write(octal(valueOrZero(member.uid, MAX_OCTAL_ID), 8), 108);
@@ -172,8 +172,8 @@ function headerBlock(member: TarMember): Buffer {
 
 function paxHeader(records: string): readonly Buffer[] {
   const data = Buffer.from(records, 'latin1');
-  const nobody = { linkName: '', mode: 0o644, uid: 0, gid: 0, modifiedAtMs: 0 };
-  const member = { ...nobody, name: 'PaxHeaders/0', type: 'x', sizeBytes: data.length };
+  const defaults = { linkName: '', mode: 0o644, uid: 0, gid: 0, modifiedAtMs: 0 };
+  const member = { ...defaults, name: 'PaxHeaders/0', type: 'x', sizeBytes: data.length };
   return [headerBlock(member), data, paddingFor(data.length)];
 }
 
@@ -184,18 +184,18 @@ export function renamedHeader(
   { name, linkName }: Pick<TarMember, 'name' | 'linkName'>,
 ): Buffer {
   const block = Buffer.from(header);
-  const kept = new Map([...records].filter(([key]) => key !== 'path' && key !== 'linkpath'));
-  if (name.length > NAME_BYTES) kept.set('path', name);
-  if (linkName.length > NAME_BYTES) kept.set('linkpath', linkName);
+  const newRecords = new Map([...records].filter(([key]) => key !== 'path' && key !== 'linkpath'));
+  if (name.length > NAME_BYTES) newRecords.set('path', name);
+  if (linkName.length > NAME_BYTES) newRecords.set('linkpath', linkName);
   block.fill(0, 0, NAME_BYTES).write(name, 0, NAME_BYTES, 'latin1');
   block.fill(0, 157, 157 + NAME_BYTES).write(linkName, 157, NAME_BYTES, 'latin1');
   block.fill(0, 345, 345 + PREFIX_BYTES);
   block.write(`${octal(checksumOf(block), 7)} `, 148);
-  const lines = [...kept].map(([key, value]) => paxRecord(key, value)).join('');
+  const lines = [...newRecords].map(([key, value]) => paxRecord(key, value)).join('');
   return lines === '' ? block : Buffer.concat([...paxHeader(lines), block]);
 }
 
-/** Returns the header of a member, after an extended one if a value does not fit. */
+/** Encodes a member's header, preceded by an extended header if a value does not fit. */
 export function encodeHeader(member: TarMember): Buffer {
   const seconds = member.modifiedAtMs / MS_PER_SECOND;
   const records = [
