@@ -128,7 +128,7 @@ export function UsageCurves({
         {
           item: ({ containers }) => {
             isFresh = true;
-            for (const usage of containers) latest.set(usage.id, usage);
+            for (const usage of containers) latest.set(reference, usage);
           },
           end: () => latest.delete(reference),
         },
