@@ -6,7 +6,7 @@ import { CallDialog, TextField } from '../parts/dialog.tsx';
 import { Empty } from '../parts/notices.tsx';
 import { type Column, ServiceLinks, Table } from '../parts/tables.tsx';
 import { byName } from '../state/cluster.ts';
-import { base64Of, bytesOf } from '../state/log-text.ts';
+import { base64Of, bytesOf, editableText } from '../state/log-text.ts';
 import { hrefOf } from '../state/route.ts';
 import { commandLine } from '../state/wanted.ts';
 
@@ -90,9 +90,8 @@ function ChangeFile({
       kind === 'config' ? connection.call('getFile', { kind, reference: id }) : Promise.resolve(undefined),
     id,
   );
-  useEffect(() => {
-    if (answer?.data !== undefined) setText(new TextDecoder().decode(bytesOf(answer.data)));
-  }, [answer]);
+  const current = editableText(bytesOf(answer?.data ?? ''));
+  useEffect(() => setText(current ?? ''), [current]);
   const data = file === '' ? inBase64(text) : file;
   const users = byName(cluster.services).filter(({ files }) => files.includes(id));
   return (
@@ -107,6 +106,9 @@ function ChangeFile({
       onClose={onClose}
     >
       <ContentField text={text} onText={setText} onFile={setFile} />
+      {current === undefined && (
+        <p class="faint">The current content is not shown, because it is not UTF-8 text.</p>
+      )}
       <p class="faint">
         {users.length === 0 ? (
           'No service uses it.'

@@ -8,7 +8,13 @@ import {
   isStep,
   matchesEvent,
 } from '../../../../dashboard/page/state/event-view.ts';
-import { base64Of, bytesOf, plainLine, withLines } from '../../../../dashboard/page/state/log-text.ts';
+import {
+  base64Of,
+  bytesOf,
+  editableText,
+  plainLine,
+  withLines,
+} from '../../../../dashboard/page/state/log-text.ts';
 import {
   moveInWords,
   plainDifferences,
@@ -172,5 +178,13 @@ describe('events', () => {
     assert.equal(matchesEvent(event, 'task', ''), true);
     assert.equal(matchesEvent(event, 'node', ''), false);
     assert.equal(matchesEvent(event, '', 'web complete'), false);
+  });
+});
+
+describe('the content of a config', () => {
+  it('can be edited only if saving it unchanged keeps its bytes', () => {
+    assert.equal(editableText(Buffer.from('\uFEFFgrün\r\n')), '\uFEFFgrün\r\n');
+    assert.equal(editableText(Buffer.from('grün', 'latin1')), undefined);
+    assert.equal(editableText(Buffer.from('\uFEFFa=1', 'utf16le')), undefined);
   });
 });
