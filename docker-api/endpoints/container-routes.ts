@@ -250,7 +250,7 @@ export const CONTAINER_ROUTES: readonly Route[] = [
     method: 'POST',
     path: '/containers/create',
     answer: create,
-    missing: 'links, storage options, other runtimes and masked paths (rejected)',
+    missing: 'storage options, other runtimes and masked paths (rejected)',
   },
   { method: 'POST', path: '/containers/prune', answer: prune },
   { method: 'GET', path: '/containers/{id}/json', answer: inspect },
