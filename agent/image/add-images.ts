@@ -84,8 +84,8 @@ async function writeDocuments(
 }
 
 /**
- * Adds images whose layers are in the layer store, all or none. Call only inside `inTurn`, with the layers claimed and
- * on disk. The images exist after the rename of `references.json`; a failure before it undoes every step.
+ * Adds all of the images, or none. Call only inside `inTurn`, with their layers claimed and on disk. The images exist
+ * once `references.json` is replaced; a failure before that undoes every step.
  */
 export async function addImages(
   core: StoreCore,
@@ -101,13 +101,13 @@ export async function addImages(
     await undoAll();
     throw error;
   }
-  // Manifests of earlier pulls may have been replaced.
+  // Remove manifests of earlier pulls that the new manifests have replaced.
   await core.sweep(before);
-  const shown = prepared.map(({ image }) => core.show(image.id));
-  for (const { id, references } of shown) {
+  const addedImages = prepared.map(({ image }) => core.show(image.id));
+  for (const { id, references } of addedImages) {
     core.log('info', 'Added an image.', { id, references: references.join(' ') });
   }
-  return shown;
+  return addedImages;
 }
 
 interface DigestedManifest {
@@ -125,7 +125,7 @@ function referredDigests({ digest, bytes }: DigestedManifest): readonly unknown[
   return [asRecord(record.config, `config of manifest ${digest}`).digest];
 }
 
-/** Throws INVALID_ARGUMENT unless every manifest leads to the image, directly or through others. */
+/** Throws INVALID_ARGUMENT unless every manifest leads to the image, directly or through an index. */
 function checkManifests(imageId: string, manifests: readonly DigestedManifest[]): void {
   if (manifests.length > MAX_MANIFESTS) {
     throw new SkepError(
@@ -133,11 +133,11 @@ function checkManifests(imageId: string, manifests: readonly DigestedManifest[])
       `image ${imageId} has ${manifests.length} manifests, more than the ${MAX_MANIFESTS} allowed`,
     );
   }
-  const large = manifests.find(({ bytes }) => bytes.length > MAX_DOCUMENT_BYTES);
-  if (large !== undefined) {
+  const oversized = manifests.find(({ bytes }) => bytes.length > MAX_DOCUMENT_BYTES);
+  if (oversized !== undefined) {
     throw new SkepError(
       'INVALID_ARGUMENT',
-      `manifest ${large.digest} is larger than ${MAX_DOCUMENT_BYTES} bytes`,
+      `manifest ${oversized.digest} is larger than ${MAX_DOCUMENT_BYTES} bytes`,
     );
   }
   const reached = new Set<unknown>([imageId]);

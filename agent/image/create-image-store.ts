@@ -27,13 +27,13 @@ export interface ImageStoreOptions {
   readonly folder: string;
   readonly unpackBinaryPath: string;
   readonly nowMs: () => number;
-  /** Delay before replaceable layers are synced to disk; absent = a few seconds. */
+  /** The delay before layers that can be fetched again are synced to disk; absent = a few seconds. */
   readonly lateSyncMs?: number;
   readonly log: Log;
 }
 
 const MAX_RECEIVING = 8;
-/** Maximum number of open intakes: of uploads, pulls, transfers and builds. */
+/** The limit for images that uploads, pulls, transfers and builds add at the same time. */
 const MAX_INTAKES = 256;
 
 function tooMany(message: string): SkepError {
@@ -79,26 +79,26 @@ async function openCore({
   return createStoreCore({ disk, layerStore, unpackBinaryPath, nowMs, log, inTurn, catalog });
 }
 
-/** Rejects with DATA_LOSS when its list of images is damaged. */
+/** Rejects with DATA_LOSS when the list of images on disk is damaged. */
 export async function createImageStore(options: ImageStoreOptions): Promise<ImageStore & ImageExchange> {
   const core = await openCore(options);
-  let receiving = 0;
-  let intakes = 0;
+  let uploadCount = 0;
+  let intakeCount = 0;
   const whileReceiving = async <Result>(work: () => Promise<Result>): Promise<Result> => {
-    if (receiving >= MAX_RECEIVING)
+    if (uploadCount >= MAX_RECEIVING)
       throw tooMany(`too many uploads: ${MAX_RECEIVING} images are being received already`);
-    receiving++;
+    uploadCount++;
     try {
       return await work();
     } finally {
-      receiving--;
+      uploadCount--;
     }
   };
   const open = () => {
-    if (intakes >= MAX_INTAKES)
+    if (intakeCount >= MAX_INTAKES)
       throw tooMany(`too many transfers: ${MAX_INTAKES} images are being added to this node already`);
-    intakes++;
-    return openIntake(core, () => intakes--);
+    intakeCount++;
+    return openIntake(core, () => intakeCount--);
   };
   const find = (reference: string) => core.show(findImage(core.catalog(), reference));
   return {
@@ -165,9 +165,9 @@ function readHistory(
   return entries.reverse().map((entry, index) => (index === 0 ? { ...entry, imageId: image.id } : entry));
 }
 
-/** Older unfinished downloads are removed. */
+/** An unfinished download is removed when nothing was written to it for this long. */
 const MAX_IDLE_MS = 24 * 60 * 60_000;
-/** Limit of all downloads together; above it the longest untouched are removed first. */
+/** The limit for all downloads together. Above it, the least recently written downloads are removed. */
 const MAX_DOWNLOADS_BYTES = 32 * 2 ** 30;
 /** A download this recent may still be in progress. */
 const RECENT_MS = 10 * 60_000;
@@ -196,7 +196,7 @@ function planDownloads(downloads: readonly Download[], nowMs: number): readonly 
 async function cleanDownloads(folder: string, nowMs: number): Promise<void> {
   const downloads: Download[] = [];
   for (const name of await readdir(folder)) {
-    // A download may have become a layer.
+    // A download that has finished in the meantime no longer exists.
     const facts = await stat(join(folder, name)).catch(() => null);
     if (facts !== null) downloads.push({ name, sizeBytes: facts.size, touchedAtMs: facts.mtimeMs });
   }
@@ -239,7 +239,7 @@ async function checkLayer(core: StoreCore, diffId: string, signal: AbortSignal):
 }
 
 /** Returns the names of an image for messages: its references, or else its digests or ID. */
-function userNames({ id, references, digests }: Image): readonly string[] {
+function displayNames({ id, references, digests }: Image): readonly string[] {
   if (references.length > 0) return references;
   return digests.length > 0 ? digests : [id];
 }
@@ -248,7 +248,7 @@ function listChecks(core: StoreCore, images: readonly Image[]): readonly StoredC
   const references = new Map<string, Set<string>>();
   const addReferences = (digest: string, image: Image): void => {
     const known = references.get(digest) ?? new Set();
-    for (const name of userNames(image)) known.add(name);
+    for (const name of displayNames(image)) known.add(name);
     references.set(digest, known);
   };
   const checks = new Map<string, StoredCheck['check']>();
@@ -289,11 +289,11 @@ function createVerifier(
     try {
       const checks = listChecks(core, selected);
       let done = 0;
-      for (const { digest, references: named, check } of checks) {
+      for (const { digest, references: imageNames, check } of checks) {
         const problem = await slots.run(() => check(signal), signal);
         done++;
         yield {
-          layer: { digest, ok: problem === '', problem, references: named },
+          layer: { digest, ok: problem === '', problem, references: imageNames },
           done,
           total: checks.length,
         };
@@ -387,7 +387,7 @@ async function* memberBytes(
   }
 }
 
-/** Writes images as one archive, reading one layer after the other. They cannot be removed meanwhile. */
+/** Writes images as one archive, reading one layer after the other. The images cannot be removed meanwhile. */
 async function* saveImages(
   core: StoreCore,
   references: readonly string[],

@@ -20,7 +20,7 @@ async function* withStart(start: Buffer, rest: AsyncIterator<Uint8Array>): Async
   }
 }
 
-async function* gunzipped(source: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
+async function* decompressGzip(source: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
   const input = Readable.from(source, { objectMode: false });
   const gunzip = createGunzip({ chunkSize: GUNZIP_CHUNK_BYTES });
   // Pass the source's own error on to the reader.
@@ -39,7 +39,10 @@ async function* gunzipped(source: AsyncIterable<Uint8Array>): AsyncGenerator<Uin
 }
 
 /** Decompresses with skep-unpack, which supports all formats. */
-async function* decoded(source: AsyncIterable<Uint8Array>, helperPath: string): AsyncGenerator<Uint8Array> {
+async function* runDecoder(
+  source: AsyncIterable<Uint8Array>,
+  helperPath: string,
+): AsyncGenerator<Uint8Array> {
   const stop = new AbortController();
   const program = startLayerProgram(helperPath, ['--decode'], {
     task: 'decompress the archive',
@@ -49,7 +52,7 @@ async function* decoded(source: AsyncIterable<Uint8Array>, helperPath: string): 
   });
   let sourceError: Error | null = null;
   const inputSent = pipeline(source, program.stdin).catch((thrown: unknown) => {
-    // The program may end before its input does; any other error must not look like the end of the archive.
+    // Ignore EPIPE: the program has ended. Other errors stop it, so that they do not look like the end of the input.
     if ((thrown as NodeJS.ErrnoException).code === 'EPIPE') return;
     sourceError = ensureError(thrown);
     program.stop();
@@ -80,8 +83,8 @@ export async function* decompressed(
   const archive = withStart(start, iterator);
   const signature = start.toString('hex');
   try {
-    if (signature.startsWith(GZIP_MAGIC)) yield* gunzipped(archive);
-    else if (OTHER_MAGIC.some((magic) => signature.startsWith(magic))) yield* decoded(archive, helperPath);
+    if (signature.startsWith(GZIP_MAGIC)) yield* decompressGzip(archive);
+    else if (OTHER_MAGIC.some((magic) => signature.startsWith(magic))) yield* runDecoder(archive, helperPath);
     else yield* archive;
   } finally {
     await iterator.return?.();

@@ -8,7 +8,7 @@ import type {
   ImageExchange,
   LayerParts,
   PartCompression,
-  PartPlace,
+  PartLocation,
 } from './image-exchange.ts';
 import { assembleLayerToFile, type RecordedLayer } from './layer-assemble.ts';
 import { abortReason, type LayerProgram, startLayerProgram } from './layer-program.ts';
@@ -79,7 +79,7 @@ async function openParts(
     await releaseLayer(core, diffId, release);
     throw error;
   } finally {
-    // The file has been unlinked.
+    // The file of parts is already unlinked, so the folder is no longer needed.
     await core.disk.discard(folder);
   }
 }
@@ -110,7 +110,7 @@ export function createExchange(core: StoreCore, openIntake: () => OpenIntake): I
   };
 }
 
-/** The program answers each request with a line that contains a number. */
+/** skep-unpack answers each request with a line that contains a number. */
 const MAX_ANSWER_CHARACTERS = 32;
 
 /** Returns a function that sends one request at a time and returns the answer; null when the program has ended. */
@@ -138,7 +138,7 @@ function createRequester(program: LayerProgram): (request: string) => Promise<st
     });
 }
 
-/** The parts are in a new file at the absolute `path`, which is unlinked at once. An abort ends the program. */
+/** Writes the parts to a new file at the absolute `path`, and unlinks it at once. An abort stops skep-unpack. */
 export async function openLayerParts(
   layer: RecordedLayer,
   path: string,
@@ -156,7 +156,7 @@ export async function openLayerParts(
   const inTurn = createTurns();
   let fileBytes = 0;
 
-  async function makePart(fromByte: number, toByte: number): Promise<PartPlace> {
+  async function makePart(fromByte: number, toByte: number): Promise<PartLocation> {
     const answer = await sendRequest(`${fromByte} ${toByte}\n`);
     const byteLength = Number(answer ?? Number.NaN);
     if (!Number.isSafeInteger(byteLength)) {

@@ -19,7 +19,7 @@ import type { ImageConfig, ImageDocument } from './image-store.ts';
 
 /** The limit of Docker; overlayfs itself supports 500. */
 export const MAX_LAYERS = 127;
-/** The largest known documents have some hundred kilobytes. */
+/** The largest known image documents are a few hundred kilobytes. */
 export const MAX_DOCUMENT_BYTES = 4 << 20;
 
 export const DEFAULT_PATH = 'PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin';
@@ -150,7 +150,6 @@ function healthRecord(health: HealthCheck): JsonRecord {
   };
 }
 
-/** Returns the `config` part of a configuration document. */
 export function configRecord(config: ImageConfig): JsonRecord {
   return {
     ...(config.user === '' ? {} : { User: config.user }),
@@ -189,7 +188,7 @@ export function encodeImageDocument(
 }
 
 export const PORT_FORM = 'PORT[-PORT][/tcp|udp|sctp]';
-/** Maximum per image; more than all ports of one protocol. */
+/** The limit per image, which is enough for all ports of one protocol. */
 export const MAX_EXPOSED_PORTS = 70_000;
 
 interface PortRange {
@@ -205,16 +204,16 @@ function parseRange(text: string): PortRange | null {
 }
 
 /** Reports whether the text before the container's port is a valid `ADDRESS:PORT` or `PORT`. */
-function isHostPart(text: string, inside: PortRange): boolean {
+function isHostPart(text: string, containerPorts: PortRange): boolean {
   const colon = text.lastIndexOf(':');
   const port = text.slice(colon + 1);
   const address = text.slice(0, Math.max(0, colon)).replace(/^\[(.*)\]$/, '$1');
   if (address !== '' && parseAddress(address) === undefined && parseAddress6(address) === undefined)
     return false;
   if (port === '') return colon >= 0;
-  const outside = parseRange(port);
-  const count = inside.last - inside.first;
-  return outside !== null && (count === 0 || outside.last - outside.first === count);
+  const hostPorts = parseRange(port);
+  const count = containerPorts.last - containerPorts.first;
+  return hostPorts !== null && (count === 0 || hostPorts.last - hostPorts.first === count);
 }
 
 /** Reports whether a word is like `8080:80` in `--publish`, of which an image uses only the container port. */
@@ -234,7 +233,7 @@ function parsePorts(word: string): readonly string[] | null {
   return Array.from({ length: last - first + 1 }, (_, index) => `${first + index}/${name}`);
 }
 
-/** Parses the ports of several words and calls `refuse` for invalid ones. Returns null when there are too many. */
+/** Parses the ports of several words and calls `refuse` for an invalid word. Returns null when there are too many. */
 export function parsePortList(
   words: readonly string[],
   refuse: (word: string) => never,

@@ -10,7 +10,7 @@ export interface ImageExchange {
   documents(reference: string): Promise<ImageDocuments>;
   layer(diffId: string): StoredLayer | null;
   /**
-   * Opens a layer to read parts of its original tar, byte for byte. The layer stays on disk until it is closed. Reading
+   * Opens a layer to read parts of its original tar, byte for byte. The layer cannot be removed until `close`. Reading
    * fails with DATA_LOSS when a file of the layer was changed on disk.
    */
   openParts(diffId: string, compression: PartCompression, signal: AbortSignal): Promise<LayerParts>;
@@ -49,17 +49,17 @@ export interface StoredLayer {
 /** Each part is compressed separately. */
 export type PartCompression = 'none' | 'zstd';
 
-/** An open layer. Its finished parts follow each other in one file. */
+/** A layer that is open for reading. Each part is a range of the layer's tar, and is appended to one file. */
 export interface LayerParts {
-  /** Makes a part; calls run in order. After a failure, all further calls fail. */
-  make(fromByte: number, toByte: number): Promise<PartPlace>;
-  /** Fills the buffer with finished parts, from `position` on. */
+  /** Appends a part to the file. Calls run in order; after a failure, all further calls fail. */
+  make(fromByte: number, toByte: number): Promise<PartLocation>;
+  /** Fills the buffer from the file of parts, starting at `position`. */
   read(into: Uint8Array, position: number): Promise<void>;
   /** Cancels the current part and frees the space. */
   close(): Promise<void>;
 }
 
-export interface PartPlace {
+export interface PartLocation {
   readonly position: number;
   readonly byteLength: number;
 }

@@ -1,7 +1,7 @@
 import type { ImageOrigin } from '../../lib/domain/image.ts';
 import type { Image } from './image-store.ts';
 
-/** The bytes of a layer: a plain tar, or one compressed with gzip or zstd, detected by the first bytes. */
+/** The bytes of a layer: a tar, plain or compressed with gzip or zstd, detected by the first bytes. */
 export interface LayerBlob {
   /** Digest of the uncompressed tar, which is checked during unpacking. */
   readonly diffId: string;
@@ -14,7 +14,7 @@ export interface LayerBlob {
         readonly path: string;
       }
     | {
-        /** Each piece may be reused once the next one is requested. */
+        /** The producer may reuse the buffer of a chunk once the next chunk is requested. */
         readonly kind: 'stream';
         readonly bytes: AsyncIterable<Uint8Array>;
       };
@@ -25,28 +25,29 @@ export interface ReceivedImage {
   readonly documentBytes: Uint8Array;
   /** New names of the image, in the shortest form with a tag. */
   readonly references: readonly string[];
-  /** The `repository@sha256:…` digests by which it was requested or found. */
+  /** The `repository@sha256:…` digests by which the image was requested or found. */
   readonly digests: readonly string[];
   /** The manifest, and the index above it if any, byte for byte. */
   readonly manifests: readonly Uint8Array[];
   readonly origin: ImageOrigin;
-  /** When a user of another node named it; absent = now, on this node. */
+  /** When a user tagged the image on another node; absent = now. */
   readonly namedAtMs?: number;
   /** True when the image can be fetched again, so that a crash of the machine may lose it. */
   readonly canBeFetchedAgain?: boolean;
   /**
-   * True for a step of a build: it can be found by ID, but is not listed, reported to managers, pruned or collected.
-   * Its creator removes it. Ends for good when the same image is added without this flag.
+   * True for an intermediate image of a build. Such an image can be found by ID, but is not listed, reported to
+   * managers, pruned or collected; the build removes it. Adding the same image without this flag makes it a normal
+   * image.
    */
   readonly isIntermediate?: boolean;
 }
 
 /**
- * Adds an image to the store. Nothing is visible before `finish`. Added layers are kept until `finish` or `abandon`,
- * one of which must be called. Two intakes that add the same layer unpack it once.
+ * Adds an image to the store. Nothing is visible before `finish`. The caller must end with `finish` or `abandon`; until
+ * then, added layers cannot be removed. Two intakes that add the same layer unpack it once.
  */
 export interface ImageIntake {
-  /** Returns the layers that are missing, in the given order; the others cannot be removed until the end. */
+  /** Returns the missing layers, in order. The existing layers cannot be removed until the intake ends. */
   missing(diffIds: readonly string[]): readonly string[];
   /** Throws INVALID_ARGUMENT or DATA_LOSS. `onBytes` gets the compressed bytes read so far. */
   add(blob: LayerBlob, onBytes: (bytes: number) => void, signal: AbortSignal): Promise<void>;

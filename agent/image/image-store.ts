@@ -18,9 +18,9 @@ export interface ImageConfig {
   /** Empty = SIGTERM. */
   readonly stopSignal: string;
   readonly health?: HealthCheck;
-  /** Instructions for builds on this image. */
+  /** The ONBUILD instructions. */
   readonly onBuild?: readonly string[];
-  /** Runs shell commands; absent = `/bin/sh -c`. */
+  /** The shell for commands in shell form; absent = `/bin/sh -c`. */
   readonly shell?: readonly string[];
 }
 
@@ -40,13 +40,13 @@ export interface Image extends Omit<ImageDocument, 'createdAtMs'> {
   readonly references: readonly string[];
   readonly createdAtMs: number;
   readonly sizeBytes: number;
-  /** The `repository@sha256:…` digests by which it was pulled or pushed. */
+  /** The `repository@sha256:…` digests by which the image was pulled or pushed. */
   readonly digests: readonly string[];
-  /** The references that no registry gave. */
+  /** The references that a user created, as opposed to those that were pulled from a registry. */
   readonly localReferences: readonly string[];
-  /** When a user gave each of them, in the same order; 0 = unknown. */
+  /** When each of `localReferences` was created, in the same order; 0 = unknown. */
   readonly localNamedAtMs: readonly number[];
-  /** When a task, a container or a build last used it, or when it was added. */
+  /** When a task, a container or a build last used the image, or when it was added. */
   readonly lastUsedAtMs: number;
 }
 
@@ -75,7 +75,7 @@ export interface PruneRequest {
 }
 
 export interface PrunedImages extends RemovedImage {
-  /** Removed file content. */
+  /** The size of the files in the removed layers. */
   readonly reclaimedBytes: number;
 }
 
@@ -117,7 +117,7 @@ export interface ImageStore {
   tag(source: string, target: string): Promise<Image>;
   /** Removes all matching images that are neither `inUse` nor being transferred. */
   prune(request: PruneRequest, inUse: (imageId: string) => boolean): Promise<PrunedImages>;
-  /** Removes the longest unused images from a full disk, except used, transferred and locally named ones. */
+  /** Frees disk space, least recently used images first. Skips images that are in use, in transfer or named locally. */
   collect(
     disk: DiskSpace,
     policy: CollectionPolicy,
@@ -127,7 +127,7 @@ export interface ImageStore {
   /** Saves a reproducible docker-archive that is also an OCI layout. NOT_FOUND for a missing image. */
   save(references: readonly string[], signal: AbortSignal): AsyncIterable<Uint8Array>;
   history(reference: string): Promise<readonly ImageHistoryEntry[]>;
-  /** Checks stored images (none named: all) against their digests, with messages. One check runs at a time. */
+  /** Checks the images, or all images if the list is empty, against their digests. One check runs at a time. */
   verify(references: readonly string[], signal: AbortSignal): AsyncIterable<VerifyImagesMessage>;
   diskUsage(
     inUse: (imageId: string) => boolean,

@@ -4,9 +4,9 @@ import { asList, asRecord, asText, parseJson } from '../../lib/text/json-fields.
 import type { StoreFolder } from './store-state.ts';
 
 /**
- * Syncs replaceable layers in the background: `unsynced.json` lists them with the machine's boot ID. After a crash of
- * the machine their files may be incomplete, so the next start removes layers listed by another boot. After a crash of
- * only the daemon they are intact.
+ * Syncs layers to disk in the background, if they can be fetched again. Until then, `unsynced.json` lists the layers
+ * with the machine's boot ID. After a crash of the machine their files may be incomplete, so the next start removes
+ * layers that were listed during another boot. If only the daemon crashes, the layers are intact.
  */
 export interface LateSync {
   /** Resolves once a crash of the machine would be detected; the layers are synced a moment later. */
@@ -36,14 +36,14 @@ export async function findUnsynced(
   boot: string,
 ): Promise<{ readonly suspect: ReadonlySet<string>; readonly pending: readonly string[] }> {
   const bytes = await disk.readUnsynced();
-  const mark = bytes === null ? null : parseUnsynced(bytes);
-  if (mark === null) return { suspect: new Set(), pending: [] };
-  return mark.boot === boot
-    ? { suspect: new Set(), pending: mark.layers }
-    : { suspect: new Set(mark.layers), pending: [] };
+  const recorded = bytes === null ? null : parseUnsynced(bytes);
+  if (recorded === null) return { suspect: new Set(), pending: [] };
+  return recorded.boot === boot
+    ? { suspect: new Set(), pending: recorded.layers }
+    : { suspect: new Set(recorded.layers), pending: [] };
 }
 
-/** A new image should run first; the kernel waits as long before it writes (proc_sys_vm(5), dirty_writeback). */
+/** Lets containers of a new image start before the sync. Equal to the kernel's default writeback interval. */
 export const LATE_SYNC_MS = 5_000;
 
 /** `pending` are unsynced layers of an earlier daemon of this boot. `sync` syncs all layers. */
@@ -65,14 +65,14 @@ export function createLateSync(options: {
       new TextEncoder().encode(`${JSON.stringify({ boot, layers: [...unsynced].sort() })}\n`),
     );
   const forget = async (diffIds: readonly string[]): Promise<void> => {
-    const known = diffIds.filter((diffId) => unsynced.delete(diffId));
-    if (known.length > 0) await inTurn(write);
+    const forgotten = diffIds.filter((diffId) => unsynced.delete(diffId));
+    if (forgotten.length > 0) await inTurn(write);
   };
   const syncAll = async (): Promise<void> => {
     running = true;
     try {
       while (unsynced.size > 0) {
-        // The process may end earlier without a loss, because `unsynced.json` is written.
+        // The timer need not keep the process alive, because `unsynced.json` already lists the layers.
         await new Promise((resolve) => setTimeout(resolve, delayMs).unref());
         const layers = [...unsynced];
         await sync();

@@ -23,7 +23,7 @@ export interface RecordedLayer {
 export interface LayerVerification {
   /** `sha256:…` of the tar from the current files; null when a file is missing or has another size. */
   readonly diffId: string | null;
-  /** The number of differences, and the first of them as sentences with their paths. */
+  /** The number of all differences. `differences` describes the first few, each with its path. */
   readonly differenceCount: number;
   readonly differences: readonly string[];
 }
@@ -122,15 +122,13 @@ interface LayerUnpackRequest {
   /** An empty folder for the files of the layer. */
   readonly treeFolder: string;
   /**
-   * An existing folder on the same file system, outside the tree, for the file `record`, and a folder `kept` for
-   * content that is not in the tree; together with the tree they reproduce the tar. Null = no record.
+   * An existing folder outside the tree, on the same file system; null = write no record. It receives the file `record`
+   * and the folder `kept`, which contain the parts of the tar that are not in the tree (see unpack/record.h).
    */
   readonly recordFolder: string | null;
-  /**
-   * True when the caller compares the digest of the tar: then the end marker, which some tools omit, may be missing.
-   */
-  readonly isKnown?: boolean;
-  /** Also computes the digest of the input as it is. */
+  /** Accepts a tar without the end marker, which some tools omit. Safe only if the caller checks the digest. */
+  readonly allowsMissingEnd?: boolean;
+  /** Also computes the digest of the input before decompression. */
   readonly hashesInput: boolean;
   readonly binaryPath: string;
 }
@@ -138,7 +136,7 @@ interface LayerUnpackRequest {
 export interface UnpackedBlob extends UnpackedLayer {
   readonly tarBytes: number;
   readonly inputBytes: number;
-  /** `sha256:…` of the input as it is; null when not requested. */
+  /** `sha256:…` of the input before decompression; null when not requested. */
   readonly inputDigest: string | null;
 }
 
@@ -169,7 +167,7 @@ export async function unpackBlob(
   const args = ['--unpack', request.treeFolder, '--progress'];
   if (source.kind === 'file') args.push('--input', source.path);
   if (request.recordFolder !== null) args.push('--record', request.recordFolder);
-  if (request.isKnown === true) args.push('--open-end');
+  if (request.allowsMissingEnd === true) args.push('--open-end');
   if (request.hashesInput) args.push('--input-digest');
   if (signal.aborted) throw abortReason(signal, UNPACK_TASK);
   const program = startLayerProgram(request.binaryPath, args, {
@@ -180,7 +178,7 @@ export async function unpackBlob(
   const sourceFailure: { error: Error | null } = { error: null };
   if (source.kind === 'stream') {
     // Do not wait for the rest of a stream when the layer was refused; the program reports the problem.
-    void feed(source.bytes, program.stdin, sourceFailure, program.stop).catch(() => undefined);
+    void pipeToProgram(source.bytes, program.stdin, sourceFailure, program.stop).catch(() => undefined);
   }
   const outcome = resultOf(program, (line) => {
     const read = /^{"read":(\d+)}$/.exec(line)?.[1];
@@ -197,10 +195,11 @@ export async function unpackBlob(
 }
 
 /**
- * Writes a stream to the program, each piece completely before requesting the next, so that buffers can be reused. A
- * failure of the stream is kept in `failure`, and stops the program, which would see the end of the archive instead.
+ * Writes a stream to the program. Each chunk is written before the next is requested, so that buffers can be reused. If
+ * the stream fails, stores the error in `failure` and stops the program, which would otherwise take the failure for the
+ * end of the archive.
  */
-async function feed(
+async function pipeToProgram(
   bytes: AsyncIterable<Uint8Array>,
   stdin: Writable,
   failure: { error: Error | null },

@@ -7,7 +7,6 @@ const MAX_OUTPUT_CHARACTERS = 65_536;
 const EXIT_BAD_ARCHIVE = 1;
 const EXIT_DAMAGED = 7;
 
-/** A run of skep-unpack for a layer. */
 export interface LayerProgram {
   readonly stdin: Writable;
   readonly stdout: Readable;
@@ -32,7 +31,7 @@ function failure(code: number | null, stderr: string, task: string, input: strin
   );
 }
 
-/** Returns the reason of an abort: the signal's when it is one of Skep's errors. */
+/** Returns the error for an abort: the signal's reason if that is a SkepError, otherwise CANCELLED. */
 export function abortReason(signal: AbortSignal, task: string): SkepError {
   const reason: unknown = signal.reason;
   if (reason instanceof SkepError) return reason;
@@ -55,9 +54,9 @@ export function startLayerProgram(
 ): LayerProgram {
   const { task, signal, file } = options;
   const extra = file === undefined ? [] : [file];
-  // The types support only three descriptors.
+  // Node's types describe only three descriptors.
   const stdio = ['pipe', 'pipe', 'pipe', ...extra] as unknown as ['pipe', 'pipe', 'pipe'];
-  // stdin is always a pipe, because a process without it has another type.
+  // stdin is always a pipe, so that the child process has the same TypeScript type in both cases.
   const child: ChildProcessByStdio<Writable, Readable, Readable> = spawn(binaryPath, [...args], {
     stdio,
     env: {},
@@ -90,7 +89,7 @@ export function startLayerProgram(
   return { stdin: child.stdin, stdout: child.stdout, ended, stop };
 }
 
-/** Runs skep-unpack and returns its last line. Throws the reason of a failure or an abort. */
+/** Runs skep-unpack and returns its last line. Throws after a failure or an abort. */
 export async function runLayerProgram(
   binaryPath: string,
   args: readonly string[],
@@ -101,7 +100,7 @@ export async function runLayerProgram(
   return resultOf(startLayerProgram(binaryPath, args, { task, signal, stdin: 'ignore' }), () => undefined);
 }
 
-/** Collects the program's lines and returns the last one, its result. Throws the reason of a failure. */
+/** Collects the program's lines and returns the last line, which is the result. Throws after a failure. */
 export async function resultOf(program: LayerProgram, onLine: (line: string) => void): Promise<string> {
   let rest = '';
   let last = '';

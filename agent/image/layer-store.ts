@@ -31,13 +31,13 @@ export interface ReceivedLayer {
 export interface LayerStore {
   /** Properties of every layer on disk, including those of images that are being added. */
   facts(diffId: string): StoredFacts | undefined;
-  /** Protects a layer, present or future, until the returned function is called. */
+  /** Protects a layer from removal until the returned function is called. The layer need not exist yet. */
   claim(diffId: string): () => void;
   isClaimed(diffId: string): boolean;
-  /** Adds and claims a layer; concurrent ones are unpacked once. INVALID_ARGUMENT for a wrong digest. */
+  /** Adds and claims a layer. Concurrent calls for a layer unpack it once. INVALID_ARGUMENT for a wrong digest. */
   receive(arriving: ArrivingLayer): Promise<ReceivedLayer>;
-  /** Syncs these layers to disk; with `canWait`, only ensures that a crash before the sync is detected. */
-  sync(diffIds: readonly string[], canWait: boolean): Promise<void>;
+  /** Syncs the layers to disk. With `mayDefer`, only records them for a later sync (see late-sync.ts). */
+  sync(diffIds: readonly string[], mayDefer: boolean): Promise<void>;
   /** Removes an unclaimed layer. Call only inside `inTurn`. */
   drop(diffId: string): Promise<void>;
   remember(diffId: string, blob: KnownBlob): Promise<void>;
@@ -45,13 +45,13 @@ export interface LayerStore {
   recorded(diffId: string): RecordedLayer;
 }
 
-/** Concurrent unpacking; more would only compete for the processors. */
+/** The limit for layers that are unpacked at once; more would only compete for the processors. */
 const MAX_UNPACKING = 3;
 
 interface LayerStoreOptions {
   readonly disk: StoreFolder;
   readonly unpackBinaryPath: string;
-  /** Of layers on disk at the start. */
+  /** The layers that are on disk at the start. */
   readonly facts: ReadonlyMap<string, StoredFacts>;
   readonly inTurn: <Result>(work: () => Promise<Result>) => Promise<Result>;
   readonly boot: string;
@@ -93,7 +93,7 @@ async function unpackToTemporary(
         source: arriving.source,
         treeFolder,
         recordFolder: temporary,
-        isKnown: arriving.diffId !== null,
+        allowsMissingEnd: arriving.diffId !== null,
         hashesInput: arriving.inputDigest !== null,
         binaryPath: unpackBinaryPath,
       },
@@ -158,11 +158,11 @@ export function createLayerStore(options: LayerStoreOptions): LayerStore {
     if (diffId === null) return unpackAndAdopt(arriving);
     for (;;) {
       if (facts.has(diffId)) return { diffId, release: claims.take(diffId), wasRead: false };
-      const other = unpackings.get(diffId);
-      if (other === undefined) break;
-      // If the other source fails, the layer is unpacked from this one.
+      const runningUnpack = unpackings.get(diffId);
+      if (runningUnpack === undefined) break;
+      // If the running unpack fails, this call unpacks the layer from its own source.
       await unlessCancelled(
-        other.catch(() => undefined),
+        runningUnpack.catch(() => undefined),
         arriving.signal,
       );
     }
@@ -179,10 +179,10 @@ export function createLayerStore(options: LayerStoreOptions): LayerStore {
     claim: claims.take,
     isClaimed: (diffId) => claims.has(diffId),
     receive,
-    sync: async (diffIds, canWait) => {
+    sync: async (diffIds, mayDefer) => {
       const waiting = diffIds.filter((diffId) => unsynced.has(diffId));
       if (waiting.length === 0) return;
-      if (canWait) return lateSync.syncLater(waiting);
+      if (mayDefer) return lateSync.syncLater(waiting);
       const synced = [...unsynced];
       await syncNow();
       await lateSync.forget(synced);

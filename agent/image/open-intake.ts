@@ -7,11 +7,11 @@ import type { ImageIntake, LayerBlob, ReceivedImage } from './image-intake.ts';
 import type { Image } from './image-store.ts';
 import type { StoreCore } from './store-core.ts';
 
-/** An intake that can add several images at once, or an image based on the current ones. */
+/** An intake that can add several images at once, or an image that is derived from a stored image. */
 export interface OpenIntake extends ImageIntake {
-  /** Like `add`, for a layer whose digest is unknown; returns it. */
+  /** Like `add`, for a layer whose digest is unknown. Returns the digest. */
   addUnknown(bytes: AsyncIterable<Uint8Array>, signal: AbortSignal): Promise<string>;
-  /** Runs `make` inside `inTurn`, so that nothing changes before the end. */
+  /** Adds the images that `make` returns. `make` runs inside `inTurn`, so the store cannot change meanwhile. */
   finishAll(make: () => Promise<readonly ReceivedImage[]>): Promise<readonly Image[]>;
 }
 
@@ -24,11 +24,11 @@ async function discardContent(core: StoreCore, { content }: LayerBlob, error: un
     return;
   }
   // After these errors the file is still valid, and should not be downloaded again.
-  const isKept =
+  const keepsFile =
     error instanceof SkepError &&
     ['CANCELLED', 'RESOURCE_EXHAUSTED'].includes(error.code) &&
     dirname(content.path) === core.disk.downloads;
-  if (!isKept) await rm(content.path, { force: true });
+  if (!keepsFile) await rm(content.path, { force: true });
 }
 
 /** Returns the repository of each `nginx@sha256:…` in the form `docker.io/library/nginx`, as stored for blobs. */
@@ -76,11 +76,11 @@ export function openIntake(core: StoreCore, onEnd: () => void): OpenIntake {
   };
   const finishAll = async (
     make: () => Promise<readonly ReceivedImage[]>,
-    canWait: boolean,
+    mayDefer: boolean,
   ): Promise<readonly Image[]> => {
     requireOpen();
     try {
-      await layerStore.sync([...releases.keys()], canWait);
+      await layerStore.sync([...releases.keys()], mayDefer);
       return await core.inTurn(async () => addImages(core, await make()));
     } finally {
       await end();
@@ -106,7 +106,7 @@ export function openIntake(core: StoreCore, onEnd: () => void): OpenIntake {
         const { release, wasRead } = await layerStore.receive(arriving);
         keep(diffId, release);
         if (hasEnded) await core.dropUnneeded([diffId]);
-        // Only checked bytes prove that the blob is the layer.
+        // Remember the blob only if its bytes were read, because only that proves that it contains the layer.
         else if (wasRead) blobs.push(blob);
       } catch (error) {
         failure = error;

@@ -42,10 +42,10 @@ import type { OpenIntake } from './open-intake.ts';
 import { type SpooledArchive, spoolArchive } from './spooled-archive.ts';
 import type { StoreCore } from './store-core.ts';
 
-type Opener = () => OpenIntake;
+type IntakeOpener = () => OpenIntake;
 
 /** An upload has no signal: when the sender stops, its stream fails. */
-const NEVER = new AbortController().signal;
+const NEVER_ABORTED = new AbortController().signal;
 
 /** Returns this machine's architecture as image documents name it (Go's GOARCH). */
 function hostArchitecture(): string {
@@ -63,7 +63,7 @@ function firstImage(images: readonly Image[]): Image {
 }
 
 async function withIntake<Result>(
-  open: Opener,
+  open: IntakeOpener,
   work: (intake: OpenIntake) => Promise<Result>,
 ): Promise<Result> {
   const intake = open();
@@ -81,14 +81,14 @@ function requestedNames({ reference }: { readonly reference: string }): readonly
 /** Creates an image with one layer from a root file system. Checks everything else before reading the tar. */
 export function importRootfs(
   core: StoreCore,
-  open: Opener,
+  open: IntakeOpener,
   tar: AsyncIterable<Uint8Array>,
   request: Parameters<ImageStore['importRootfs']>[1],
 ): Promise<Image> {
   const references = requestedNames(request);
   const config = applyChanges(EMPTY_IMAGE_CONFIG, request.changes);
   return withIntake(open, async (intake) => {
-    const layer = await intake.addUnknown(tar, NEVER);
+    const layer = await intake.addUnknown(tar, NEVER_ABORTED);
     if (core.layerStore.facts(layer)?.entries === 0) {
       throw new SkepError('INVALID_ARGUMENT', 'the archive contains no files: expected a root file system');
     }
@@ -101,14 +101,14 @@ export function importRootfs(
 /** Throws NOT_FOUND when the base was removed meanwhile. */
 export function deriveImage(
   core: StoreCore,
-  open: Opener,
+  open: IntakeOpener,
   tar: AsyncIterable<Uint8Array>,
   request: DeriveRequest,
 ): Promise<Image> {
   const references = requestedNames(request);
   const config = applyChanges(request.config, request.changes);
   return withIntake(open, async (intake) => {
-    const layer = await intake.addUnknown(tar, NEVER);
+    const layer = await intake.addUnknown(tar, NEVER_ABORTED);
     return firstImage(
       await intake.finishAll(async () => {
         const base = await core.disk.readImage(core.show(request.baseId).id);
@@ -152,19 +152,19 @@ async function addLayers(
     }
   });
   // Wait for all before closing the archive, and report the first failure.
-  const first = Promise.all(adding).then(
+  const firstFailure = Promise.all(adding).then(
     () => null,
     (error: unknown) => ensureError(error),
   );
   await Promise.allSettled(adding);
-  const failure = await first;
+  const failure = await firstFailure;
   if (failure !== null) throw failure;
 }
 
 /** Loads all images of an archive, or none. Returns the names in the archive. */
 export async function loadArchive(
   core: StoreCore,
-  open: Opener,
+  open: IntakeOpener,
   tar: AsyncIterable<Uint8Array>,
 ): Promise<readonly Image[]> {
   const temporary = await core.disk.newTemporary();
@@ -194,7 +194,7 @@ export async function loadArchive(
   }
 }
 
-/** The changes of a new image to its base. */
+/** The differences between a new image and its base. */
 interface Derivation extends Pick<DeriveRequest, 'config' | 'createdBy' | 'author' | 'message'> {
   /** `sha256:…` of the new uncompressed layer. */
   readonly layer: string;
@@ -272,7 +272,7 @@ interface PlannedImage {
   readonly documentBytes: Uint8Array;
   readonly document: ImageDocument;
   readonly references: readonly string[];
-  /** The member of each of `document.layers`, with the digest of its stored bytes if known. */
+  /** The archive member for each of `document.layers`, with the digest of the member's bytes if known. */
   readonly layerMembers: readonly { readonly name: string; readonly digest: string | null }[];
   /** From an OCI layout: the manifest and the indexes above it, except `index.json`. */
   readonly manifests: readonly Uint8Array[];
@@ -348,7 +348,7 @@ async function planLayerFolders(archive: SpooledArchive): Promise<readonly Plann
   for (const [top, references] of images) {
     const layers: (FolderLayer & { readonly name: string })[] = [];
     for (let folder: string | null = top; folder !== null; ) {
-      // Folders may form a cycle.
+      // The limit also ends a cycle of parent references.
       if (layers.length === MAX_LAYERS)
         throw new SkepError('INVALID_ARGUMENT', `image ${top} has more than ${MAX_LAYERS} layers`);
       const { parent, ...layer }: Awaited<ReturnType<typeof layerIn>> = await layerIn(folder);

@@ -5,7 +5,7 @@ import { formatMemory } from '../../lib/text/units.ts';
 import { parsePaxRecords, parseTarHeader, TAR_BLOCK_BYTES, type TarHeader } from './core/tar-header.ts';
 import { decompressed } from './decompressed.ts';
 
-/** An image archive on disk. Its members are never unpacked by name. */
+/** An image archive on disk. Members are read from the archive, and never extracted under their own names. */
 export interface SpooledArchive {
   has(name: string): boolean;
   /** Reads a small member; INVALID_ARGUMENT when it is missing, larger than `maxBytes`, or does not match `digest`. */

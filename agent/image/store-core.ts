@@ -25,13 +25,13 @@ export interface StoreCore {
   show(id: string): Image;
   /** Runs one change of the store at a time, in order of arrival. */
   inTurn<Result>(work: () => Promise<Result>): Promise<Result>;
-  /** Writes a catalog to disk, which makes it valid, and then publishes it. Call only inside `inTurn`. */
+  /** Writes a catalog to disk, makes it current, and notifies the listeners. Call only inside `inTurn`. */
   commit(after: ImageCatalog): Promise<void>;
   /** Removes files that images of `before` needed and no image needs now. Call only inside `inTurn`. */
   sweep(before: ImageCatalog): Promise<void>;
-  /** Removes those of the layers that no image needs and nobody claims. */
+  /** Removes each of the layers that no image needs and nobody has claimed. */
   dropUnneeded(diffIds: readonly string[]): Promise<void>;
-  /** Records a use of an image; written within a minute of the next use or change. */
+  /** Records a use of an image in memory. Uses are written with the next change, or at most once a minute. */
   use(imageId: string): void;
   flushUses(): Promise<void>;
   hold(imageId: string): () => void;

@@ -15,7 +15,7 @@ import { type LayerFacts, parseLayerFacts } from './layer-assemble.ts';
 
 export interface StoreState {
   readonly catalog: ImageCatalog;
-  /** Of every layer on disk. */
+  /** The properties of every layer on disk. */
   readonly facts: ReadonlyMap<string, StoredFacts>;
 }
 
@@ -166,7 +166,7 @@ export interface StoreFolder {
   listLayers(): Promise<readonly string[]>;
   readLayerFacts(digest: string): Promise<Uint8Array>;
   replaceLayerFacts(digest: string, bytes: Uint8Array): Promise<void>;
-  /** Absolute path of the layer's `tree` and record. */
+  /** Returns the absolute path of the folder that contains the layer's `tree` and `record`. */
   layerFolder(digest: string): string;
   layerTree(digest: string): string;
   writeImage(id: string, document: Uint8Array): Promise<void>;
@@ -220,7 +220,7 @@ export async function openStoreFolder(folder: string): Promise<StoreFolder> {
     replaceFile(path, bytes, { temporary: join(temporary, `${randomBytes(8).toString('hex')}.file`) });
   const discard = (path: string): Promise<void> => rm(path, REMOVE_OPTIONS);
   const dropLayer = async (digest: string): Promise<void> => {
-    // Move it first, so that a crash cannot leave a partial layer in its place.
+    // Move the layer away first, so that a crash cannot leave a partial layer in the store.
     const removed = await newTemporary();
     await rename(join(layers, hexOf(digest)), join(removed, 'layer'));
     await syncFolder(layers);
@@ -233,7 +233,7 @@ export async function openStoreFolder(folder: string): Promise<StoreFolder> {
     downloads,
     layers,
     adoptLayer: async (path, digest) => {
-      // A layer that exists here is not in the store: it is damaged, or left by a failed step.
+      // If the folder already exists, it is damaged or left over from a failed step.
       if (await pathExists(join(layers, hexOf(digest)))) await dropLayer(digest);
       await rename(path, join(layers, hexOf(digest)));
     },
@@ -264,7 +264,7 @@ export interface StoredFacts extends LayerFacts {
   readonly blobs: readonly KnownBlob[];
 }
 
-/** Maximum number of registry blobs per layer; a new one replaces the oldest. */
+/** Maximum number of registry blobs per layer; a new blob replaces the oldest. */
 const MAX_BLOBS = 16;
 
 function readBlob(value: unknown): KnownBlob {
@@ -291,7 +291,7 @@ export function encodeStoredFacts(facts: StoredFacts): Uint8Array {
   return new TextEncoder().encode(`${JSON.stringify(facts)}\n`);
 }
 
-/** Adds a blob from which the layer can be fetched; returns the same object when it is known. */
+/** Adds a blob from which the layer can be fetched; returns `facts` itself when the blob is already listed. */
 export function withBlob(facts: StoredFacts, blob: KnownBlob): StoredFacts {
   const isSame = (other: KnownBlob): boolean =>
     other.digest === blob.digest && other.repository === blob.repository;

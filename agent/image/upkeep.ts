@@ -87,7 +87,7 @@ function candidateOf(
     lastUsedAtMs,
     layers: layers.map((digest) => ({ digest, sizeBytes: contentBytes(core, [digest]) })),
     isUsed: inUse(id) || core.isHeld(id),
-    isKept: isIntermediate || localReferences.length > 0,
+    isProtected: isIntermediate || localReferences.length > 0,
   };
 }
 
@@ -139,7 +139,7 @@ interface CollectorOptions {
   /** A folder on the file system to watch. */
   readonly folder: string;
   readonly policy: CollectionPolicy;
-  /** Called at each check. */
+  /** Called once per check. Returns a function that reports whether an image is in use. */
   readonly inUse: () => (imageId: string) => boolean;
   readonly clock: Clock;
   readonly log: Log;

@@ -48,7 +48,7 @@ static void thaw_containers(void) {
 /* Kills the processes of containers without their own PID namespace, which would survive the keeper. */
 static void kill_containers(void) {
   for (struct container *container = container_first(); container != NULL; container = container->next)
-    if (!container->own_pids) (void)kill_all_processes(container->cgroups, container->cgroup_count);
+    if (!container->has_pid_namespace) (void)kill_all_processes(container->cgroups, container->cgroup_count);
 }
 
 static struct watch child_signals;
@@ -171,7 +171,7 @@ static int begin(const struct arguments *arguments, char **argv) {
 /* After a takeover, all descriptors that are already open belong to the state of the previous keeper. */
 static int resume(const struct arguments *arguments, char **argv) {
   SCOPED_FD program = open("/proc/self/exe", O_RDONLY | O_CLOEXEC);
-  if (!set_up(program, argv) || !read_whole_state(arguments->saved_state, arguments->socket)) {
+  if (!set_up(program, argv) || !read_keeper_state(arguments->saved_state, arguments->socket)) {
     takeover_revert(arguments->previous_program, arguments->socket, arguments->state_folder, arguments->saved_state);
     return 1;
   }

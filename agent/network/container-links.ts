@@ -4,10 +4,10 @@ import type { ContainerNetwork } from '../executor/executor.ts';
 import { readKernelState } from './kernel-port.ts';
 import {
   afterReading,
+  chooseLocalAddress,
   knownLinkEnd,
   type LinkEnd,
   linkEndFor,
-  ownLocalAddress,
   withLink,
 } from './link/core/links-in-use.ts';
 import { type LinkAddress, linkMessages, linkSteps } from './link/core/task-link.ts';
@@ -15,9 +15,9 @@ import { type LostLink, sendSteps } from './link/lost-links.ts';
 import { allLinkAddresses, attachedIn, mtusOf, type RunningNetwork } from './running-network.ts';
 
 export interface LinkMembership {
-  /** In order. The first network that is not internal provides the default route. */
+  /** The order matters: the first network that is not internal provides the default route. */
   readonly attachments: readonly TaskAttachment[];
-  /** True when the container also has an address of the node-local pool, which then is the default route. */
+  /** True when the container also has an address of the node-local pool, which then provides the default route. */
   readonly local: boolean;
   /** The MAC address of the device; generated when absent. */
   readonly mac?: string | undefined;
@@ -36,7 +36,7 @@ export function reserveLink(
   return linkMessages({ ...end, addresses, mac }, mtusOf(network).link);
 }
 
-/** An address of the node-local pool comes first. */
+/** Returns the addresses of the container's link. An address of the node-local pool comes first. */
 export function membershipAddresses(
   network: RunningNetwork,
   containerId: string,
@@ -44,7 +44,7 @@ export function membershipAddresses(
 ): readonly LinkAddress[] {
   const networks = [...(network.latest?.networks ?? []), ...network.seen.values()];
   const attached = attachedIn(network, attachments, networks);
-  return local ? [ownLocalAddress(network.inUse, containerId), ...attached] : attached;
+  return local ? [chooseLocalAddress(network.inUse, containerId), ...attached] : attached;
 }
 
 /** Changes both ends of a running container's link. Returns its address of the node-local pool, or an empty text. */
@@ -80,23 +80,23 @@ async function findLinkEnd(network: RunningNetwork, containerId: string): Promis
   );
 }
 
-/** Returns the links that the kernel did not have at its last reading. Some of their containers may not be running. */
+/** Returns the links that were missing when the kernel's state was last read. Their containers may be stopped. */
 export function findLostLinks(network: RunningNetwork): readonly LostLink[] {
   const { inUse, latest, facts } = network;
   const existingLinks = new Set(inUse.state?.links.map(({ name }) => name));
   const networks = latest?.networks ?? [];
-  const own = new Map(
+  const localBackends = new Map(
     latest?.backends.filter(({ nodeId }) => nodeId === facts.nodeId).map((backend) => [backend.id, backend]),
   );
-  const ids = new Set([...own.keys(), ...inUse.assigned.keys()]);
+  const ids = new Set([...localBackends.keys(), ...inUse.assigned.keys()]);
   return [...ids].flatMap((containerId) => {
     const end = linkEndFor(inUse, containerId);
     if (existingLinks.has(end.name)) return [];
-    const attachments = own.get(containerId)?.attachments ?? [];
+    const attachments = localBackends.get(containerId)?.attachments ?? [];
     const known = attachments.filter(({ networkId }) => networks.some(({ id }) => id === networkId));
     const addresses = allLinkAddresses(network, containerId, known, networks);
     return addresses.length === 0
       ? []
-      : [{ containerId, link: { ...end, addresses, mac: own.get(containerId)?.macAddress } }];
+      : [{ containerId, link: { ...end, addresses, mac: localBackends.get(containerId)?.macAddress } }];
   });
 }

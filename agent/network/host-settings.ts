@@ -13,7 +13,7 @@ export interface KernelSettings {
 const OFF = '0';
 const ON = '1';
 /** Accepts router advertisements although the node forwards packets. */
-const LISTENS_ALWAYS = '2';
+const ACCEPT_RA_ALWAYS = '2';
 
 /** The settings of this process's network namespace. */
 export const kernelSettings: KernelSettings = {
@@ -31,31 +31,32 @@ export const kernelSettings: KernelSettings = {
 };
 
 /**
- * Enables forwarding, for IPv6 only if a network uses it. Returns whether the kernel supports IPv6. A node that learned
- * its default route from a router would lose it, so its devices are set to accept router advertisements first. Devices
- * that already forwarded are left alone.
+ * Enables forwarding, for IPv6 only if a network uses it. Returns whether the kernel supports IPv6. With IPv6
+ * forwarding, a node would lose a default route that it learned from a router, so its devices are set to accept router
+ * advertisements first. Devices that already forwarded are left alone.
  */
-export async function forwardPackets(
+export async function enableForwarding(
   settings: KernelSettings,
   links: readonly KernelLink[],
-  wants6: boolean,
+  wantsIpv6: boolean,
 ): Promise<boolean> {
   await settings.write('net/ipv4/ip_forward', ON);
   // New devices inherit the settings of `default`.
   const ipv6 =
     (await settings.read('net/ipv6/conf/all/disable_ipv6')) === OFF &&
     (await settings.read('net/ipv6/conf/default/disable_ipv6')) === OFF;
-  if (!ipv6 || !wants6) return ipv6;
+  if (!ipv6 || !wantsIpv6) return ipv6;
   if ((await settings.read('net/ipv6/conf/all/forwarding')) !== OFF) return true;
-  const own = (name: string) => name === OVERLAY_LINK || name.startsWith(TASK_LINK_PREFIX) || name === 'lo';
-  const names = links.map(({ name }) => name).filter((name) => !own(name));
+  const isInternal = (name: string) =>
+    name === OVERLAY_LINK || name.startsWith(TASK_LINK_PREFIX) || name === 'lo';
+  const names = links.map(({ name }) => name).filter((name) => !isInternal(name));
   // `default` is left out, because the links of tasks would inherit it, and tasks are not routers.
   for (const name of names) {
     const folder = `net/ipv6/conf/${name}`;
     const forwards = await settings.read(`${folder}/forwarding`);
     if (forwards !== OFF || (await settings.read(`${folder}/accept_ra`)) !== ON) continue;
     // The device may have disappeared in the meantime.
-    await settings.write(`${folder}/accept_ra`, LISTENS_ALWAYS).catch(() => {});
+    await settings.write(`${folder}/accept_ra`, ACCEPT_RA_ALWAYS).catch(() => {});
   }
   await settings.write('net/ipv6/conf/all/forwarding', ON);
   return true;

@@ -29,7 +29,7 @@ export type SendNetlink = (
   containerId?: string,
 ) => Promise<readonly NetlinkAnswer[]>;
 
-/** Messages per frame to the keeper, which stays well below its limit of 1 MiB. */
+/** The number of messages per frame to the keeper, so that a frame stays well below the limit of 1 MiB. */
 const BATCH_MESSAGES = 1_000;
 /** The number of refused changes that an error message describes. */
 const MAX_NAMED_FAILURES = 3;
@@ -67,7 +67,7 @@ export async function sendAll(
 export async function readKernelState(send: SendNetlink): Promise<KernelState> {
   const kinds = ['links', 'addresses', 'routes', 'neighbours', 'forwarding', 'rules'] as const;
   const answers = await sendAll(send, kinds.map(dumpMessage));
-  const messages = (place: number) => answers[place]?.messages ?? [];
+  const messages = (index: number) => answers[index]?.messages ?? [];
   return {
     links: parseLinks(messages(0)),
     addresses: parseAddresses(messages(1)),

@@ -14,7 +14,7 @@ import {
   closedAddresses,
   closedPorts,
   endedAddresses,
-  NO_ENDINGS,
+  NO_STALE_TARGETS,
   openedPorts,
 } from './connections/core/stale-connections.ts';
 import type { LocalPort } from './core/address.ts';
@@ -23,11 +23,11 @@ import { type NodeFacts, planNode, usesIpv6 } from './core/node-plan.ts';
 import { type Changes, reconcile, stateOfPlan } from './core/reconcile.ts';
 import { usableNetworks } from './core/usable-networks.ts';
 import type { Firewall } from './firewall/firewall.ts';
-import { forwardPackets, type KernelSettings } from './host-settings.ts';
+import { enableForwarding, type KernelSettings } from './host-settings.ts';
 import { readKernelState, type SendNetlink, sendAll } from './kernel-port.ts';
 import { planMesh } from './mesh/core/mesh-plan.ts';
 import {
-  carryOutMesh,
+  applyMeshChange,
   changeSize,
   compareMesh,
   type MeshChange,
@@ -36,7 +36,7 @@ import {
 } from './mesh/mesh-pump.ts';
 import type { RunNft } from './mesh/nft-command.ts';
 import type { NetlinkMessage } from './netlink/netlink-message.ts';
-import { isUndone, QUICK_CHECK_MS } from './quick-look.ts';
+import { hasDrifted, QUICK_CHECK_MS } from './quick-check.ts';
 
 const FULL_COMPARE_MS = 60_000;
 const RETRIES: RetryPauses = { firstMs: 100, longestMs: 15_000 };
@@ -63,7 +63,7 @@ export interface PumpOptions {
   readonly onState: (state: KernelState, ipv6: boolean) => void;
 }
 
-interface Tools extends PumpOptions {
+interface PumpContext extends PumpOptions {
   readonly narrow: ReturnType<typeof createNetworkStateNarrower>;
 }
 
@@ -106,7 +106,7 @@ export interface NetworkPump {
 interface PumpState {
   latest: NetworkState | null;
   known: Applied | null;
-  /** Counts network states and requested comparisons; `done` is the latest one that reached the kernel. */
+  /** Counts network states and requested comparisons; `done` is the latest generation that reached the kernel. */
   generation: number;
   done: number;
   fullWanted: boolean;
@@ -120,7 +120,7 @@ interface PumpState {
 
 /** The first network state starts a full comparison. */
 export function createNetworkPump(pumpOptions: PumpOptions): NetworkPump {
-  const options: Tools = { ...pumpOptions, narrow: createNetworkStateNarrower() };
+  const options: PumpContext = { ...pumpOptions, narrow: createNetworkStateNarrower() };
   const { clock, log } = options;
   const state: PumpState = {
     latest: null,
@@ -138,15 +138,15 @@ export function createNetworkPump(pumpOptions: PumpOptions): NetworkPump {
   const compare = () => {
     state.generation++;
     state.fullWanted = true;
-    wake(options, state);
+    startIfNeeded(options, state);
   };
   const stopComparing = runPeriodically(clock, FULL_COMPARE_MS, async () => compare());
   const stopChecking = runPeriodically(clock, QUICK_CHECK_MS, async () => {
     const { known, running } = state;
     if (known === null || running !== null) return;
-    const undone = await isUndone(options, known).catch(() => false);
+    const drifted = await hasDrifted(options, known).catch(() => false);
     // The difference may come from an update that was applied in the meantime.
-    if (undone && state.known === known && !state.closed) compare();
+    if (drifted && state.known === known && !state.closed) compare();
   });
   return {
     apply: (networkState) => {
@@ -155,11 +155,11 @@ export function createNetworkPump(pumpOptions: PumpOptions): NetworkPump {
       }
       state.latest = networkState;
       state.generation++;
-      wake(options, state);
+      startIfNeeded(options, state);
     },
     refresh: () => {
       state.generation++;
-      wake(options, state);
+      startIfNeeded(options, state);
     },
     compare,
     applied: () =>
@@ -175,24 +175,24 @@ export function createNetworkPump(pumpOptions: PumpOptions): NetworkPump {
       stopChecking();
       await state.running;
       state.done = state.generation;
-      release(state);
+      resolveWaiters(state);
     },
   };
 }
 
-function wake(options: Tools, state: PumpState): void {
+function startIfNeeded(options: PumpContext, state: PumpState): void {
   if (state.closed || state.running !== null || state.latest === null) return;
   if (state.done === state.generation) return;
   state.cancelRetry();
-  state.running = work(options, state).finally(() => {
+  state.running = applyPending(options, state).finally(() => {
     state.running = null;
     // A network state may have arrived after the last check. After a failure the retry is already scheduled.
-    if (state.retryMs === 0) wake(options, state);
+    if (state.retryMs === 0) startIfNeeded(options, state);
   });
 }
 
-async function work(options: Tools, state: PumpState): Promise<void> {
-  // Network states that arrive in the same turn are applied together.
+async function applyPending(options: PumpContext, state: PumpState): Promise<void> {
+  // Network states that arrive in the same turn of the event loop are applied together.
   await Promise.resolve();
   let applies = 0;
   while (!state.closed && state.latest !== null && state.done !== state.generation) {
@@ -209,7 +209,7 @@ async function work(options: Tools, state: PumpState): Promise<void> {
       state.firstCompare = false;
       state.done = current;
       state.retryMs = 0;
-      release(state);
+      resolveWaiters(state);
       applies++;
       if (state.done !== state.generation && applies < MAX_APPLIES_BEFORE_CLEANUP) continue;
       applies = 0;
@@ -221,28 +221,28 @@ async function work(options: Tools, state: PumpState): Promise<void> {
         error: describeError(error),
         retryMs: state.retryMs,
       });
-      state.cancelRetry = options.clock.schedule(state.retryMs, () => wake(options, state));
+      state.cancelRetry = options.clock.schedule(state.retryMs, () => startIfNeeded(options, state));
       return;
     }
   }
 }
 
-function release(state: PumpState): void {
+function resolveWaiters(state: PumpState): void {
   for (const waiter of state.waiters) if (waiter.generation <= state.done) waiter.resolve();
   state.waiters = state.waiters.filter((waiter) => waiter.generation > state.done);
 }
 
 /** Sends only the difference from the last update if the kernel's state is known; otherwise compares everything. */
 async function applyNetworkState(
-  options: Tools,
+  options: PumpContext,
   networkState: NetworkState,
   known: Applied | null,
   phase: 'start' | 'running',
 ): Promise<Applied> {
   const inputs = { networkState, facts: options.facts(), localPorts: options.localPorts() };
   if (known === null) return { ...inputs, ...(await compareWithKernel(options, inputs, phase)) };
-  // The first network with IPv6 needs settings of the node, which only a full comparison makes. The phase `start` keeps
-  // it from logging them as repairs.
+  // The first network with IPv6 needs kernel settings, which only a full comparison writes. The phase `start` prevents
+  // these changes from being logged as repairs.
   if (usesIpv6(known.networkState) !== usesIpv6(networkState))
     return { ...inputs, ...(await compareWithKernel(options, inputs, 'start')) };
   await applyDifference(options, known, inputs);
@@ -256,7 +256,7 @@ async function compareWithKernel(
   phase: 'start' | 'running',
 ): Promise<KernelFacts> {
   const before = await readKernelState(options.send);
-  const ipv6 = await forwardPackets(options.settings, before.links, usesIpv6(networkState));
+  const ipv6 = await enableForwarding(options.settings, before.links, usesIpv6(networkState));
   options.onState(before, ipv6);
   if (!ipv6 && usesIpv6(networkState) && phase === 'start')
     options.log('warn', 'The kernel of this node has no IPv6, so its tasks only have IPv4 addresses.', {});
@@ -264,18 +264,18 @@ async function compareWithKernel(
   const changes = reconcile(planNode(networkState, facts, mtu, ipv6), before);
   const plan = planMesh(networkState, facts, localPorts);
   const mesh = await compareMesh(options, plan);
-  await carryOut(options, changes, mesh);
+  await applyChangesInOrder(options, changes, mesh);
   await options.firewall.open(networkState, facts);
   options.cleanup.addOrphans();
-  // Packets to missing ports reached the node itself until now, and open UDP flows would still reach it.
-  if (mesh.kind !== 'none') options.cleanup.add({ ...NO_ENDINGS, opened: openedPorts(null, plan) });
+  // While a port was missing from the ruleset, its packets went to the node itself. End those UDP flows.
+  if (mesh.kind !== 'none') options.cleanup.add({ ...NO_STALE_TARGETS, opened: openedPorts(null, plan) });
   if (phase === 'running') logRepairs(options.log, changes, mesh);
   return { links: before.links, mtu, ipv6 };
 }
 
-async function applyDifference(options: Tools, known: Applied, inputs: NetworkInputs): Promise<void> {
-  const isOnlyState = known.facts === inputs.facts && known.localPorts === inputs.localPorts;
-  const { before, after } = isOnlyState
+async function applyDifference(options: PumpContext, known: Applied, inputs: NetworkInputs): Promise<void> {
+  const onlyStateChanged = known.facts === inputs.facts && known.localPorts === inputs.localPorts;
+  const { before, after } = onlyStateChanged
     ? options.narrow(known.networkState, inputs.networkState)
     : { before: known.networkState, after: inputs.networkState };
   const { mtu, ipv6 } = known;
@@ -286,7 +286,11 @@ async function applyDifference(options: Tools, known: Applied, inputs: NetworkIn
     before: planMesh(before, known.facts, known.localPorts),
     after: planMesh(after, inputs.facts, inputs.localPorts),
   };
-  await carryOut(options, changes, meshChange(plans.before, plans.after, await meshFamilies(options)));
+  await applyChangesInOrder(
+    options,
+    changes,
+    meshChange(plans.before, plans.after, await meshFamilies(options)),
+  );
   await options.firewall.follow(inputs.networkState, inputs.facts);
   const ended = endedAddresses(before, after);
   const closed = closedAddresses(known.localPorts, inputs.localPorts);
@@ -299,9 +303,9 @@ async function applyDifference(options: Tools, known: Applied, inputs: NetworkIn
 }
 
 /** Routes are added before the rules that use them, and removed after them. */
-async function carryOut(options: PumpOptions, changes: Changes, mesh: MeshChange): Promise<void> {
+async function applyChangesInOrder(options: PumpOptions, changes: Changes, mesh: MeshChange): Promise<void> {
   await sendAll(options.send, changes.additions);
-  await carryOutMesh(options, mesh);
+  await applyMeshChange(options, mesh);
   await sendAll(options.send, changes.removals);
 }
 
@@ -348,10 +352,10 @@ const NOTHING: NetworkState = { peers: [], networks: [], balancers: [], backends
 
 /**
  * Returns a function that reduces two network states to the services that differ, so that the cost of an update depends
- * on the changes and not on the size of the cluster. The plans of the reduced states differ in the same way as those of
- * the whole ones. The states stay whole when peers or networks differ, or when a changed service shares an address or
- * port with another one. Unchanged items must be the same objects. The function remembers `after`, because it usually
- * is `before` in the next call.
+ * on the changes and not on the size of the cluster. Planning the reduced states gives the same difference as planning
+ * the full states. The states are not reduced when peers or networks differ, or when a changed service shares an
+ * address or port with another service. Unchanged items must be the same objects. The function remembers `after`, which
+ * is usually `before` in the next call.
  */
 export function createNetworkStateNarrower(): (
   before: NetworkState,
@@ -376,8 +380,8 @@ export function createNetworkStateNarrower(): (
   };
 }
 
-function sameItems<T>(one: readonly T[], other: readonly T[]): boolean {
-  return one.length === other.length && one.every((item, index) => item === other[index]);
+function sameItems<T>(left: readonly T[], right: readonly T[]): boolean {
+  return left.length === right.length && left.every((item, index) => item === right[index]);
 }
 
 function changesBetween(before: NetworkState, after: NetworkState): ListDifference<ServiceItem> {

@@ -18,8 +18,13 @@ import { removeEverything } from './core/reconcile.ts';
 import { createFirewall, type Iptables, iptablesPrograms } from './firewall/firewall.ts';
 import { type KernelSettings, kernelSettings } from './host-settings.ts';
 import { kernelHasIpv6, readKernelState, type SendNetlink, sendAll } from './kernel-port.ts';
-import { afterReading, NO_LINKS, ownLocalAddress, withoutLink } from './link/core/links-in-use.ts';
-import { additionMessages, type LinkAddress, onGrownNetworks, taskObjects } from './link/core/task-link.ts';
+import { afterReading, chooseLocalAddress, NO_LINKS, withoutLink } from './link/core/links-in-use.ts';
+import {
+  additionMessages,
+  backendsWithNewSubnets,
+  type LinkAddress,
+  taskObjects,
+} from './link/core/task-link.ts';
 import { recreateLostLinks } from './link/lost-links.ts';
 import { readServiceConnections, removeMesh } from './mesh/mesh-pump.ts';
 import { nftProgram, type RunNft } from './mesh/nft-command.ts';
@@ -51,9 +56,9 @@ export interface Network {
   ): { readonly address: string; readonly network: ContainerNetwork };
   /**
    * Changes the networks of a running container. Connections on networks that stay are not interrupted. The latest
-   * network state or an earlier one must contain all old and new networks. The caller also updates the network
-   * state itself, before this call when the container leaves a network. Calls can be repeated. Throws NOT_FOUND when
-   * the container is not running, and FAILED_PRECONDITION when a network is unknown or the container has no link.
+   * network state or an earlier one must contain all old and new networks. The caller must also update the network
+   * state; when the container leaves a network, it must do so before this call. Calls can be repeated. Throws NOT_FOUND
+   * when the container is not running, and FAILED_PRECONDITION when a network is unknown or the container has no link.
    */
   attachmentsChanged(
     containerId: string,
@@ -68,7 +73,7 @@ export interface Network {
   moveTo(facts: NodeFacts): void;
   /** Reads the kernel's state without changing it, so that links can be assigned before the first network state. */
   readState(): Promise<KernelState>;
-  /** Returns counts by service ID, which continue when tasks change, and after a restart of the daemon. */
+  /** Returns the number of connections by service ID. Counts survive task changes and daemon restarts. */
   serviceConnections(serviceIds?: readonly string[]): Promise<ReadonlyMap<string, number>>;
   /** Stops the updates. The kernel's state stays, so tasks can still communicate. */
   close(): Promise<void>;
@@ -101,9 +106,9 @@ export function createNetwork(options: NetworkOptions): Network {
     apply: (networkState) => {
       const before = network.latest;
       network.latest = networkState;
-      remember(network.seen, networkState.networks);
+      rememberNetworks(network.seen, networkState.networks);
       pump.apply(networkState);
-      followGrowth(network, before, networkState);
+      routeNewSubnets(network, before, networkState);
     },
     applied: pump.applied,
     compare: async () => {
@@ -118,8 +123,11 @@ export function createNetwork(options: NetworkOptions): Network {
           help: 'the task starts once the managers have sent the state of the network',
         });
       }
-      const own = local ? [ownLocalAddress(inUse, id)] : [];
-      return reserveLink(network, id, [...own, ...attachedIn(network, attachments, latest.networks)]);
+      const localAddresses = local ? [chooseLocalAddress(inUse, id)] : [];
+      return reserveLink(network, id, [
+        ...localAddresses,
+        ...attachedIn(network, attachments, latest.networks),
+      ]);
     },
     memberLink: (containerId, membership) => reserveMemberLink(network, containerId, membership),
     attachmentsChanged: async (containerId, before, after) => ({
@@ -207,7 +215,7 @@ function reserveMemberLink(
   return { address, network: reserveLink(network, containerId, addresses, membership.mac) };
 }
 
-function remember(seen: Map<string, NetworkItem>, networks: readonly NetworkItem[]): void {
+function rememberNetworks(seen: Map<string, NetworkItem>, networks: readonly NetworkItem[]): void {
   for (const network of networks) {
     seen.delete(network.id);
     seen.set(network.id, network);
@@ -216,10 +224,10 @@ function remember(seen: Map<string, NetworkItem>, networks: readonly NetworkItem
     seen.delete(id);
 }
 
-/** Adds routes to new subnets of growing networks on the links of running containers. */
-function followGrowth(network: RunningNetwork, before: NetworkState | null, after: NetworkState): void {
-  const grown = onGrownNetworks(before, after, network.facts.nodeId).map(({ id }) => id);
-  network.needingRoutes = new Set([...network.needingRoutes, ...grown]);
+/** When a network gets another subnet, adds a route to it in each running container of the network. */
+function routeNewSubnets(network: RunningNetwork, before: NetworkState | null, after: NetworkState): void {
+  const backendIds = backendsWithNewSubnets(before, after, network.facts.nodeId).map(({ id }) => id);
+  network.needingRoutes = new Set([...network.needingRoutes, ...backendIds]);
   if (network.needingRoutes.size > 0) void addRoutes(network);
 }
 

@@ -7,7 +7,7 @@ import { OVERLAY_MTU } from './core/names.ts';
 import type { NodeFacts } from './core/node-plan.ts';
 import type { Firewall } from './firewall/firewall.ts';
 import type { SendNetlink } from './kernel-port.ts';
-import { heldLocalAddress, type LinksInUse } from './link/core/links-in-use.ts';
+import { assignedLocalAddress, type LinksInUse } from './link/core/links-in-use.ts';
 import { attachedAddresses, type LinkAddress } from './link/core/task-link.ts';
 import type { NetworkPump } from './network-pump.ts';
 
@@ -54,7 +54,7 @@ export function allLinkAddresses(
   attachments: readonly TaskAttachment[],
   networks: readonly NetworkItem[],
 ): readonly LinkAddress[] {
-  const local = heldLocalAddress(network.inUse, containerId);
+  const local = assignedLocalAddress(network.inUse, containerId);
   const attached = attachedIn(network, attachments, networks);
   return local === null ? attached : [local, ...attached];
 }
@@ -71,10 +71,8 @@ interface PathMtu {
 const OVERLAY_BYTES = 50;
 /** The largest overhead of WireGuard: IPv6 40, UDP 8, header and tag 32. */
 const ENCRYPTION_BYTES = 80;
-/**
- * A device with a smaller MTU has no IPv6 (RFC 8200, 5). Below this limit, the outer packets are fragmented instead.
- */
-const LEAST_MTU = 1_280;
+/** The smallest MTU for IPv6 (RFC 8200, 5). On a smaller underlay, the outer packets are fragmented instead. */
+const MIN_MTU = 1_280;
 /** Underlying devices with a larger MTU, such as the loopback device, count as having jumbo frames. */
 const MAX_UNDERLAY_MTU = 9_216;
 
@@ -83,9 +81,9 @@ const MAX_UNDERLAY_MTU = 9_216;
  * user's setting and has priority. If no device has the address, the MTU of Ethernet is assumed.
  */
 export function pathMtu(state: KernelState | null, dataPathAddress: string, linkMtu?: number): PathMtu {
-  const holder = state?.addresses.find(({ address }) => address === dataPathAddress)?.linkIndex;
-  const found = state?.links.find(({ index }) => index === holder)?.mtu ?? OVERLAY_MTU + OVERLAY_BYTES;
+  const linkIndex = state?.addresses.find(({ address }) => address === dataPathAddress)?.linkIndex;
+  const found = state?.links.find(({ index }) => index === linkIndex)?.mtu ?? OVERLAY_MTU + OVERLAY_BYTES;
   const underlay = linkMtu === undefined ? Math.min(found, MAX_UNDERLAY_MTU) : linkMtu + OVERLAY_BYTES;
-  const without = (bytes: number) => Math.max(underlay - bytes, LEAST_MTU);
+  const without = (bytes: number) => Math.max(underlay - bytes, MIN_MTU);
   return { link: linkMtu ?? without(OVERLAY_BYTES), encrypted: without(ENCRYPTION_BYTES) };
 }

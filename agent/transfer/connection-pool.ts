@@ -39,7 +39,7 @@ interface WaitingRequest {
 
 interface Pool {
   readonly options: ConnectionPoolOptions;
-  /** The context of the current certificate. Creating one takes as long as sending a part of a layer. */
+  /** The context of the current certificate. Reused, because creating it takes as long as sending a part. */
   secureContext: SecureContext;
   connections: PooledConnection[];
   waiting: WaitingRequest[];
@@ -168,7 +168,6 @@ export function createConnectionPool(options: ConnectionPoolOptions): Connection
 export const CONNECTIONS_PER_NODE = 4;
 export const MAX_CONNECTIONS = 32;
 
-/** The facts about a connection that matter for the choice. */
 export interface ConnectionUse {
   /** The same for all connections to one node at one address. */
   readonly peer: string;
@@ -178,7 +177,7 @@ export interface ConnectionUse {
 
 type ConnectionChoice<T> =
   | { readonly kind: 'use'; readonly connection: T }
-  /** `closing` is closed to make room. */
+  /** `closing` is an idle connection to close first, because the pool is full. */
   | { readonly kind: 'open'; readonly closing: T | null }
   | { readonly kind: 'wait' };
 
@@ -220,12 +219,11 @@ interface PeerConnectionOptions {
   readonly source: ImageSource;
   readonly clusterId: string;
   readonly secureContext: SecureContext;
-  /** Called once for any reason. */
+  /** Called once when the connection has closed, for whatever reason. */
   readonly onClosed: () => void;
 }
 
 interface PendingRequest {
-  /** The HTTP request. */
   readonly text: string;
   readonly request: PeerRequest;
   readonly reader: AnswerReader;
@@ -281,8 +279,8 @@ function openPeerConnection(options: PeerConnectionOptions): PeerConnection {
     host: source.address.slice(0, split).replace(/^\[(.*)\]$/, '$1'),
     port: Number(source.address.slice(split + 1)),
     secureContext,
-    // A fixed name, because addresses are not allowed here, and identities are checked instead. Sessions are never
-    // resumed, because a resumed connection has no certificate to check.
+    // A fixed name, because TLS allows no IP address here; `identityCheck` checks the node. Sessions are never resumed,
+    // because a resumed connection has no certificate to check.
     servername: 'skep-node',
     checkServerIdentity: identityCheck(clusterId, source.nodeId),
     timeout: NO_PROGRESS_MS,

@@ -13,8 +13,8 @@ import type { PeerClient } from './peer-client.ts';
 
 const FETCHES_AT_ONCE = 4;
 /** The longest pause before a node that is still preparing an image is asked again. */
-const ASK_AGAIN_MS = 1_000;
-const MAX_READY_MS = 30 * 60_000;
+const RETRY_PAUSE_MS = 1_000;
+const MAX_PREPARE_WAIT_MS = 30 * 60_000;
 /** Unused buffers are kept this long for the next fetch. */
 const KEEP_BUFFERS_MS = 10_000;
 
@@ -30,7 +30,7 @@ export interface FetcherOptions extends Seams {
 
 type FetchOptions = Parameters<ImageFetcher['fetch']>[1];
 
-/** The description of an image by the first source that has it, and all sources for its layers. */
+/** The image as the first source that has it describes it, and all sources for its layers. */
 interface Offer {
   readonly image: OfferedImage;
   readonly sources: readonly ImageSource[];
@@ -41,7 +41,7 @@ interface Refusal {
   readonly error: SkepError;
 }
 
-/** Asks the sources in turn until one has the image; otherwise returns the answer of each. */
+/** Asks the sources in turn until one has the image; otherwise returns the error of each source. */
 async function findOffer(
   client: PeerClient,
   sources: readonly ImageSource[],
@@ -73,7 +73,7 @@ async function waitForOffer(
   { onProgress, signal }: FetchOptions,
 ): Promise<Offer> {
   const wanted = digest || reference;
-  const giveUpAtMs = clock.nowMs() + MAX_READY_MS;
+  const giveUpAtMs = clock.nowMs() + MAX_PREPARE_WAIT_MS;
   for (;;) {
     const answer = await findOffer(client, sources, wanted, signal);
     if ('image' in answer) return answer;
@@ -84,7 +84,7 @@ async function waitForOffer(
       throw new SkepError(code, `cannot get image ${wanted} from other nodes: ${formatRefusals(answer)}`);
     }
     onProgress(imageMessage(formatRefusals(preparing)));
-    await pauseUnlessCancelled(clock, ASK_AGAIN_MS, signal);
+    await pauseUnlessCancelled(clock, RETRY_PAUSE_MS, signal);
   }
 }
 
@@ -154,7 +154,6 @@ async function fetchImage(
 
 /** A fetcher that can be closed when no fetch is running. */
 export interface ClosableImageFetcher extends ImageFetcher {
-  /** Frees the buffers. */
   close(): void;
 }
 

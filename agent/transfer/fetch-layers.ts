@@ -1,16 +1,22 @@
 import type { LayerPhase } from '../../lib/domain/image.ts';
 import { describeError, SkepError, toSkepError } from '../../lib/errors.ts';
 import { createWakeup } from '../../lib/time/timing.ts';
-import { afterFailure, type Flight, nextCheckMs, nextFlights, slowFlights } from './core/fetch-plan.ts';
+import {
+  afterFailure,
+  nextCheckMs,
+  nextRequests,
+  type PartRequest,
+  slowRequests,
+} from './core/fetch-plan.ts';
 import { isTarSize } from './core/wire.ts';
 import {
+  type ActiveRequest,
   type FetchJob,
   type FetchRun,
   fetchStateOf,
   finishRestart,
   giveUpSource,
   mergeSources,
-  type OpenFlight,
   type OpenLayer,
   openRun,
   restartLayer,
@@ -36,29 +42,29 @@ export async function fetchLayers(job: FetchJob, client: PeerClient, signal: Abo
   try {
     while (run.layers.some(({ isDone }) => !isDone)) {
       runSignal.throwIfAborted();
-      updateFlights(run, client);
+      updateRequests(run, client);
       if (run.failure !== undefined) throw run.failure;
       await waitForChange(run);
     }
   } finally {
     stop.abort();
-    for (const flight of run.flights) flight.abort.abort();
+    for (const request of run.requests) request.abort.abort();
     // The intake must stay open while a layer is being written.
     await Promise.all(run.layers.map(({ delivery }) => delivery));
   }
 }
 
 /** Starts and cancels requests according to the plan, and starts deliveries to the store. */
-function updateFlights(run: FetchRun, client: PeerClient): void {
+function updateRequests(run: FetchRun, client: PeerClient): void {
   const { clock } = run.job;
   const nowMs = clock.nowMs();
   for (const layer of run.layers) replaceGivenUpSource(run, layer);
-  for (const { layer, part, nodeId } of slowFlights(fetchStateOf(run), nowMs)) {
+  for (const { layer, part, nodeId } of slowRequests(fetchStateOf(run), nowMs)) {
     run.layers[layer]?.moved.add(part);
-    endFlights(run, (flight) => flight.layer === layer && flight.part === part);
+    cancelRequests(run, (request) => request.layer === layer && request.part === part);
     updateSource(run, nodeId, (source) => afterFailure(source, 'it is slow', nowMs));
   }
-  for (const flight of nextFlights(fetchStateOf(run), nowMs)) startFlight(run, client, flight);
+  for (const request of nextRequests(fetchStateOf(run), nowMs)) startRequest(run, client, request);
   for (const layer of run.layers) {
     if (layer.delivery === undefined && !layer.isDone && hasData(run, layer)) startDelivery(run, layer);
   }
@@ -67,12 +73,12 @@ function updateFlights(run: FetchRun, client: PeerClient): void {
   if (!run.isLocating) findMoreSources(run, nowMs);
 }
 
-/** Asks the managers for sources: at regular times, and when none is left. Fails the fetch if they know no other. */
+/** Asks the managers for sources periodically, and when no source is left. Fails the fetch if they know no more. */
 function findMoreSources(run: FetchRun, nowMs: number): void {
   const hasSource = usableSource(run) !== '';
   // Another node may have received the image since the last source was given up.
   const mustLocate = !hasSource && run.locatedAtMs < run.lostAtMs;
-  if (!hasSource && !mustLocate && run.flights.length === 0) run.failure ??= noSourceError(run);
+  if (!hasSource && !mustLocate && run.requests.length === 0) run.failure ??= noSourceError(run);
   if (mustLocate || nowMs >= run.locateAtMs) locateAgain(run);
 }
 
@@ -93,7 +99,7 @@ function leaveSources(run: FetchRun, client: PeerClient): void {
 /** Reports whether parts of a layer have arrived or are requested. */
 function hasData(run: FetchRun, layer: OpenLayer): boolean {
   const number = run.layers.indexOf(layer);
-  return layer.waiting.size > 0 || run.flights.some((flight) => flight.layer === number);
+  return layer.waiting.size > 0 || run.requests.some((request) => request.layer === number);
 }
 
 /** If the only source of a layer was given up, fetches the whole layer from another node. */
@@ -108,13 +114,13 @@ function replaceGivenUpSource(run: FetchRun, layer: OpenLayer): void {
 /** Cancels the requests for a layer, and fetches it again from the beginning. */
 function restart(run: FetchRun, layer: OpenLayer): void {
   const number = run.layers.indexOf(layer);
-  endFlights(run, (flight) => flight.layer === number);
+  cancelRequests(run, (request) => request.layer === number);
   restartLayer(layer);
 }
 
-function endFlights(run: FetchRun, isSelected: (flight: OpenFlight) => boolean): void {
-  const ended = run.flights.filter(isSelected);
-  run.flights = run.flights.filter((flight) => !isSelected(flight));
+function cancelRequests(run: FetchRun, isSelected: (request: ActiveRequest) => boolean): void {
+  const ended = run.requests.filter(isSelected);
+  run.requests = run.requests.filter((request) => !isSelected(request));
   for (const { abort } of ended) abort.abort();
 }
 
@@ -155,43 +161,43 @@ function locateAgain(run: FetchRun): void {
     });
 }
 
-function startFlight(run: FetchRun, client: PeerClient, planned: Flight): void {
+function startRequest(run: FetchRun, client: PeerClient, planned: PartRequest): void {
   const layer = run.layers[planned.layer];
   const range = layer?.parts[planned.part];
   const peer = run.peers.get(planned.nodeId);
   if (layer === undefined || range === undefined || peer === undefined) return;
-  const flight: OpenFlight = { ...planned, abort: new AbortController() };
-  run.flights = [...run.flights, flight];
+  const request: ActiveRequest = { ...planned, abort: new AbortController() };
+  run.requests = [...run.requests, request];
   const part = { ...range, compression: run.job.compression };
   client
-    .part(peer, layer.diffId, part, run.job.buffers, AbortSignal.any([run.signal, flight.abort.signal]))
+    .part(peer, layer.diffId, part, run.job.buffers, AbortSignal.any([run.signal, request.abort.signal]))
     .then(
       (answer) => {
-        const isWanted = endFlight(run, flight);
+        const isWanted = finishRequest(run, request);
         if (answer.kind === 'part') {
-          if (isWanted) storePart(run, layer, flight, answer);
+          if (isWanted) storePart(run, layer, request, answer);
           else run.job.buffers.giveBack(answer.bytes);
-        } else if (isWanted) pauseSource(run, flight.nodeId, answer.retryAfterMs);
+        } else if (isWanted) pauseSource(run, request.nodeId, answer.retryAfterMs);
       },
       (thrown: unknown) => {
-        if (endFlight(run, flight)) recordFailure(run, flight.nodeId, thrown);
+        if (finishRequest(run, request)) recordFailure(run, request.nodeId, thrown);
       },
     )
     .finally(() => run.wakeup.wake());
 }
 
 /** Removes a finished request. Returns false when it was cancelled before. */
-function endFlight(run: FetchRun, flight: OpenFlight): boolean {
-  const isOpen = run.flights.includes(flight);
-  if (isOpen) run.flights = run.flights.filter((candidate) => candidate !== flight);
+function finishRequest(run: FetchRun, request: ActiveRequest): boolean {
+  const isOpen = run.requests.includes(request);
+  if (isOpen) run.requests = run.requests.filter((candidate) => candidate !== request);
   return isOpen;
 }
 
 function pauseSource(run: FetchRun, nodeId: string, retryAfterMs: number): void {
   const { clock, random } = run.job;
-  // A random delay, so that nodes do not return at the same time.
-  const restUntilMs = clock.nowMs() + retryAfterMs * (0.5 + random.fraction());
-  updateSource(run, nodeId, (source) => ({ ...source, restUntilMs }));
+  // A random delay, so that nodes do not retry at the same time.
+  const pausedUntilMs = clock.nowMs() + retryAfterMs * (0.5 + random.fraction());
+  updateSource(run, nodeId, (source) => ({ ...source, pausedUntilMs }));
 }
 
 function recordFailure(run: FetchRun, nodeId: string, thrown: unknown): void {
@@ -207,7 +213,7 @@ function recordFailure(run: FetchRun, nodeId: string, thrown: unknown): void {
 function storePart(
   run: FetchRun,
   layer: OpenLayer,
-  { nodeId, part }: Flight,
+  { nodeId, part }: PartRequest,
   { bytes, tarBytes }: { readonly bytes: Uint8Array; readonly tarBytes: number },
 ): void {
   if (tarBytes !== layer.tarBytes) {
@@ -215,7 +221,7 @@ function storePart(
       giveUpSource(run, nodeId, 'it reported different sizes for the same layer');
       return;
     }
-    // Digests do not prove sizes, so one of the two nodes is wrong. Fetch the whole layer from this one.
+    // Digests do not prove sizes, so one of the two nodes is wrong. Fetch the whole layer from this node.
     layer.tarBytes = tarBytes;
     layer.sizeFrom = nodeId;
     layer.onlyFrom = nodeId;
@@ -226,7 +232,7 @@ function storePart(
   layer.sentBy.add(nodeId);
   run.serving.add(nodeId);
   run.progressAtMs = run.job.clock.nowMs();
-  updateSource(run, nodeId, (source) => ({ ...source, failuresInRow: 0 }));
+  updateSource(run, nodeId, (source) => ({ ...source, consecutiveFailures: 0 }));
   layer.wakeup.wake();
   reportProgress(run, layer, 'downloading');
 }
@@ -258,7 +264,7 @@ function startDelivery(run: FetchRun, layer: OpenLayer): void {
         layer.isDone = true;
         layer.waiting.clear();
         // The store may have received the layer from another source.
-        endFlights(run, (flight) => run.layers[flight.layer] === layer);
+        cancelRequests(run, (request) => run.layers[request.layer] === layer);
         reportProgress(run, layer, 'done');
       },
       (thrown: unknown) => handleRejectedLayer(run, layer, thrown),
@@ -307,7 +313,7 @@ function handleRejectedLayer(run: FetchRun, layer: OpenLayer, thrown: unknown): 
   });
   const [firstSender = ''] = senders;
   if (senders.length <= 1) giveUpSource(run, firstSender, 'it sent data that does not match the digest');
-  // Fetching the whole layer from each source alone shows which one was wrong.
+  // Several nodes sent parts. Fetching the whole layer from one node at a time shows which node was wrong.
   else layer.onlyFrom = firstSender;
   restart(run, layer);
 }

@@ -5,11 +5,11 @@ import { createWakeup, type Wakeup } from '../../lib/time/timing.ts';
 import type { PartCompression } from '../image/image-exchange.ts';
 import type { ImageIntake } from '../image/image-intake.ts';
 import {
-  cutLayer,
   type FetchState,
-  type Flight,
   type LayerState,
+  type PartRequest,
   type SourceState,
+  splitLayer,
 } from './core/fetch-plan.ts';
 import type { OfferedLayer } from './core/wire.ts';
 import type { ImageSource } from './image-fetcher.ts';
@@ -20,7 +20,6 @@ const MAX_SOURCES = 64;
 /** The managers are asked for more sources after this time. */
 const FIRST_LOCATE_MS = 500;
 
-/** Layers to fetch into an intake. */
 export interface FetchJob extends Seams {
   readonly imageId: string;
   readonly layers: readonly OfferedLayer[];
@@ -42,13 +41,11 @@ export interface OpenLayer extends LayerState {
   delivered: number;
   readonly waiting: Map<number, Uint8Array>;
   readonly moved: Set<number>;
-  /** Nodes that sent parts of it. */
+  /** The nodes that sent parts of the layer. */
   readonly sentBy: Set<string>;
   onlyFrom: string;
   isDone: boolean;
-  /**
-   * Resolves when the store has accepted or rejected the layer, and never rejects; absent while no delivery is running.
-   */
+  /** Resolves when the store has accepted or rejected the layer; never rejects. Absent when no delivery is running. */
   delivery?: Promise<void> | undefined;
   attempt: AbortController;
   /** Wakes the delivery when a part arrives. */
@@ -57,7 +54,7 @@ export interface OpenLayer extends LayerState {
   mustRestart: boolean;
 }
 
-export interface OpenFlight extends Flight {
+export interface ActiveRequest extends PartRequest {
   readonly abort: AbortController;
 }
 
@@ -69,7 +66,7 @@ export interface FetchRun {
   readonly peers: Map<string, ImageSource>;
   /** Nodes that no longer have the image. */
   readonly missing: Set<string>;
-  flights: readonly OpenFlight[];
+  requests: readonly ActiveRequest[];
   readonly wakeup: Wakeup;
   isLocating: boolean;
   locateAtMs: number;
@@ -79,7 +76,7 @@ export interface FetchRun {
   /** When the last source was given up. */
   lostAtMs: number;
   progressAtMs: number;
-  /** Nodes that sent parts and still reserve a place for this fetch. */
+  /** Nodes that sent parts and still reserve an upload slot for this fetch. */
   readonly serving: Set<string>;
   failure?: SkepError;
 }
@@ -88,7 +85,7 @@ function openLayer({ diffId, tarBytes }: OfferedLayer, signal: AbortSignal): Ope
   return {
     diffId,
     tarBytes,
-    parts: cutLayer(tarBytes),
+    parts: splitLayer(tarBytes),
     delivered: 0,
     waiting: new Map(),
     moved: new Set(),
@@ -110,7 +107,7 @@ export function openRun(job: FetchJob, signal: AbortSignal): FetchRun {
     sources: [],
     peers: new Map(),
     missing: new Set(),
-    flights: [],
+    requests: [],
     wakeup: createWakeup(signal),
     isLocating: false,
     locateAtMs: nowMs + FIRST_LOCATE_MS,
@@ -125,9 +122,9 @@ export function openRun(job: FetchJob, signal: AbortSignal): FetchRun {
 }
 
 /** Returns the state for the plan. A layer that must restart is left out until its delivery has ended. */
-export function fetchStateOf({ layers, sources, flights }: FetchRun): FetchState {
+export function fetchStateOf({ layers, sources, requests }: FetchRun): FetchState {
   const fetchable = layers.map((layer) => (layer.mustRestart ? { ...layer, parts: [] } : layer));
-  return { layers: fetchable, sources, flights };
+  return { layers: fetchable, sources, requests };
 }
 
 /** Sources that were given up are not used again. */
@@ -135,7 +132,7 @@ export function mergeSources(run: FetchRun, found: readonly ImageSource[]): void
   for (const source of found) {
     if (run.peers.has(source.nodeId) || run.peers.size >= MAX_SOURCES) continue;
     run.peers.set(source.nodeId, source);
-    run.sources = [...run.sources, { nodeId: source.nodeId, restUntilMs: 0, failuresInRow: 0 }];
+    run.sources = [...run.sources, { nodeId: source.nodeId, pausedUntilMs: 0, consecutiveFailures: 0 }];
   }
 }
 
@@ -181,11 +178,11 @@ export function restartLayer(layer: OpenLayer): void {
   if (layer.delivery === undefined) finishRestart(layer);
 }
 
-/** Ends a delivery, and restarts the layer if necessary. */
+/** Resets the layer if a restart was requested. Call only when no delivery is running. */
 export function finishRestart(layer: OpenLayer): void {
   if (!layer.mustRestart) return;
   layer.mustRestart = false;
-  layer.parts = cutLayer(layer.tarBytes);
+  layer.parts = splitLayer(layer.tarBytes);
   layer.delivered = 0;
   layer.waiting.clear();
   layer.moved.clear();

@@ -17,7 +17,7 @@ export interface ImageBrokerLink {
     signal?: AbortSignal,
   ): Promise<readonly ImageSource[]>;
   current(): BrokerSession | null;
-  /** Starts using a session. The returned function stops that. */
+  /** Starts using a session. The returned function detaches the session. */
   attach(session: BrokerSession): () => void;
 }
 

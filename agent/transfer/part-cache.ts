@@ -1,17 +1,14 @@
 import type { Clock } from '../../lib/seams.ts';
 import { createSlots } from '../../platform/slots.ts';
-import type { ImageExchange, LayerPart, LayerParts, PartPlace } from '../image/image-exchange.ts';
+import type { ImageExchange, LayerPart, LayerParts, PartLocation } from '../image/image-exchange.ts';
 
-/**
- * The disk space for parts that other nodes may request next. Nodes that fetch the same image are usually close
- * together.
- */
-export const MAX_KEPT_BYTES = 256 * 1024 * 1024;
-/** A layer with this much cached data is reopened for later parts, so that old parts can be removed. */
+/** The disk space for cached parts. Nodes that fetch an image usually need the same parts at about the same time. */
+export const MAX_CACHE_BYTES = 256 * 1024 * 1024;
+/** At this size, later parts of a layer go to a new cache file, so that the old file can be removed. */
 export const MAX_CACHE_FILE_BYTES = 64 * 1024 * 1024;
-/** Open layers without a transfer. Each has a process. */
+/** The limit for cache files that are not in use, because each keeps a skep-unpack process running. */
 const MAX_IDLE = 8;
-export const KEPT_MS = 10_000;
+export const CACHE_TTL_MS = 10_000;
 const READS_AT_ONCE = 2;
 
 /** A cached part. It stays readable until it is released, which must happen exactly once. */
@@ -25,7 +22,7 @@ export interface CachedPart {
 export interface PartCache {
   /** Concurrent requests for a part read it once. */
   get(diffId: string, part: LayerPart): Promise<CachedPart>;
-  /** Stops new parts. Those in transit stay readable until they are released. */
+  /** Refuses new requests. Parts that are being sent stay readable until they are released. */
   close(): Promise<void>;
 }
 
@@ -33,12 +30,12 @@ export interface PartCache {
 interface CacheFile {
   readonly layer: string;
   readonly opened: Promise<LayerParts>;
-  readonly places: Map<string, Promise<PartPlace>>;
+  readonly locations: Map<string, Promise<PartLocation>>;
   byteLength: number;
   /** The number of parts that are being created or sent. */
   users: number;
   usedAtMs: number;
-  /** True when new requests do not use it. */
+  /** True when the file was evicted, so that new requests do not use it. */
   isDropped: boolean;
 }
 
@@ -73,24 +70,24 @@ export function createPartCache(options: {
   function sweep(): void {
     cancelSweep?.();
     const nowMs = clock.nowMs();
-    let keptBytes = cacheFiles.reduce((sum, { byteLength }) => sum + byteLength, 0);
+    let cachedBytes = cacheFiles.reduce((sum, { byteLength }) => sum + byteLength, 0);
     const idle = cacheFiles.filter(({ users }) => users === 0);
     let idleCount = idle.length;
     for (const cacheFile of idle) {
-      const isRecent = nowMs - cacheFile.usedAtMs < KEPT_MS;
-      if (isRecent && keptBytes <= MAX_KEPT_BYTES && idleCount <= MAX_IDLE) continue;
-      keptBytes -= cacheFile.byteLength;
+      const isRecent = nowMs - cacheFile.usedAtMs < CACHE_TTL_MS;
+      if (isRecent && cachedBytes <= MAX_CACHE_BYTES && idleCount <= MAX_IDLE) continue;
+      cachedBytes -= cacheFile.byteLength;
       idleCount--;
       drop(cacheFile);
     }
-    cancelSweep = cacheFiles.length > 0 ? clock.schedule(KEPT_MS, sweep) : undefined;
+    cancelSweep = cacheFiles.length > 0 ? clock.schedule(CACHE_TTL_MS, sweep) : undefined;
   }
   function use(cacheFile: CacheFile): void {
     cacheFile.users++;
     cacheFile.usedAtMs = clock.nowMs();
     cacheFiles = [...cacheFiles.filter((other) => other !== cacheFile), cacheFile];
   }
-  function leave(cacheFile: CacheFile): void {
+  function release(cacheFile: CacheFile): void {
     cacheFile.users--;
     closeUnused(cacheFile);
   }
@@ -98,19 +95,22 @@ export function createPartCache(options: {
     const layer = `${diffId} ${compression}`;
     const sameLayer = cacheFiles.filter((cacheFile) => cacheFile.layer === layer);
     const found =
-      sameLayer.find(({ places }) => places.has(range)) ??
+      sameLayer.find(({ locations }) => locations.has(range)) ??
       sameLayer.find(({ byteLength }) => byteLength < MAX_CACHE_FILE_BYTES);
     if (found !== undefined) return found;
     const opened = open(diffId, compression, stop.signal);
     // Callers that wait for a part receive the error.
     opened.catch(() => undefined);
-    return { layer, opened, places: new Map(), byteLength: 0, users: 0, usedAtMs: 0, isDropped: false };
+    return { layer, opened, locations: new Map(), byteLength: 0, users: 0, usedAtMs: 0, isDropped: false };
   }
-  async function make(cacheFile: CacheFile, { fromByte, toByte }: LayerPart): Promise<PartPlace> {
+  async function make(cacheFile: CacheFile, { fromByte, toByte }: LayerPart): Promise<PartLocation> {
     try {
-      const place = await slots.run(async () => (await cacheFile.opened).make(fromByte, toByte), stop.signal);
-      cacheFile.byteLength += place.byteLength;
-      return place;
+      const location = await slots.run(
+        async () => (await cacheFile.opened).make(fromByte, toByte),
+        stop.signal,
+      );
+      cacheFile.byteLength += location.byteLength;
+      return location;
     } catch (error) {
       drop(cacheFile);
       throw error;
@@ -124,18 +124,18 @@ export function createPartCache(options: {
       const cacheFile = cacheFileFor(diffId, part, range);
       use(cacheFile);
       try {
-        const making = cacheFile.places.get(range) ?? make(cacheFile, part);
-        cacheFile.places.set(range, making);
+        const making = cacheFile.locations.get(range) ?? make(cacheFile, part);
+        cacheFile.locations.set(range, making);
         const { position, byteLength } = await making;
         const parts = await cacheFile.opened;
         sweep();
         return {
           byteLength,
           read: (into, offset) => parts.read(into, position + offset),
-          release: () => leave(cacheFile),
+          release: () => release(cacheFile),
         };
       } catch (error) {
-        leave(cacheFile);
+        release(cacheFile);
         throw error;
       }
     },
@@ -154,15 +154,14 @@ const STEP_BYTES = 1024 * 1024;
 const MAX_FREE = 12;
 
 /**
- * Reuses buffers for parts, because V8 runs a full garbage collection for every few new ones. Shared memory would avoid
- * this, but V8 copies into it much more slowly.
+ * Reuses buffers for parts, because V8 runs a full garbage collection after every few new buffers. Shared memory would
+ * avoid this, but V8 copies into it much more slowly.
  */
 export interface PartBuffers {
   /** Returns a buffer of exactly this length with undefined content. */
   take(byteLength: number): Buffer;
   /** Takes back a buffer that nobody reads any more. */
   giveBack(bytes: Uint8Array): void;
-  /** Frees unused buffers. */
   forget(): void;
 }
 

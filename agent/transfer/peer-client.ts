@@ -19,7 +19,7 @@ import {
 import type { ImageSource } from './image-fetcher.ts';
 import type { PartBuffers } from './part-cache.ts';
 
-/** Incompressible data grows a little. */
+/** Compression makes incompressible data slightly larger. */
 const COMPRESSION_SLACK_BYTES = 64 * 1024;
 const MAX_RETRY_AFTER_MS = 10_000;
 
@@ -38,11 +38,10 @@ export interface ReceivedPart {
   readonly tarBytes: number;
 }
 
-/** Requests images and parts of layers from other nodes. */
 export interface PeerClient {
   /**
-   * Returns the description of an image, which is not verified yet. Throws NOT_FOUND when the node does not have it,
-   * and RESOURCE_EXHAUSTED when it will have it soon.
+   * Returns the description of an image, which is not verified yet. Throws NOT_FOUND when the node does not have the
+   * image, and RESOURCE_EXHAUSTED when the node will have it soon.
    */
   image(source: ImageSource, reference: string, signal: AbortSignal): Promise<Uint8Array>;
   part(
@@ -54,7 +53,7 @@ export interface PeerClient {
   ): Promise<ReceivedPart | BusySource>;
   /** Tells the node that the fetch is over, so that it can serve others. */
   leave(source: ImageSource, signal: AbortSignal): Promise<void>;
-  /** Asks the node to connect to ports of this one. Throws NOT_FOUND when it has an earlier version. */
+  /** Asks `source` to connect to ports of this node. Throws NOT_FOUND when it runs an earlier version of Skep. */
   reach(source: ImageSource, ports: readonly number[], signal: AbortSignal): Promise<ReachAnswer>;
   close(): void;
 }
@@ -71,7 +70,6 @@ interface BoundedRequest {
   readonly signal: AbortSignal;
 }
 
-/** Allocates a new buffer each time. */
 const NEW_BUFFERS: PartBuffers = {
   take: (byteLength) => Buffer.allocUnsafe(byteLength),
   giveBack: () => undefined,

@@ -28,14 +28,11 @@ const REQUEST_TIMEOUT_MS = 10_000;
 const IDLE_TIMEOUT_MS = 60_000;
 /** The size of one write to a connection. */
 const WRITE_BYTES = 512 * 1024;
-/** The same with a rate limit: smaller, so that all connections progress at low rates. */
+/** The size of one write with a rate limit: smaller, so that all connections progress at low rates. */
 const LIMITED_WRITE_BYTES = 256 * 1024;
 /** The certificate of a connection is checked again after this time. */
 const AUTHENTICATED_MS = 1_000;
-/**
- * The number of unused buffers that are kept, because V8 runs a full garbage collection for every few megabytes of new
- * ones.
- */
+/** Unused buffers are kept, because V8 runs a full garbage collection after every few megabytes of new buffers. */
 const MAX_FREE_BUFFERS = 12;
 
 /** The node's TLS identity and trusted roots. */
@@ -52,7 +49,7 @@ export interface TransferServerOptions {
   readonly onTlsChange: (listener: () => void) => () => void;
   /** Returns the owner of a certificate (DER). Throws UNAUTHENTICATED unless it is a current node of this cluster. */
   readonly authenticate: (certificate: Uint8Array | null) => { readonly nodeId: string };
-  /** Sends a volume that was offered to a node. Throws when there is none under the path. */
+  /** Sends a volume that was offered to a node. Throws when no volume is offered at the path. */
   readonly sendVolume: (path: string, nodeId: string, socket: Duplex) => Promise<void>;
   /** Port 0 chooses any free port. */
   readonly listen: { readonly host: string; readonly port: number };
@@ -70,14 +67,13 @@ export interface TransferServer {
   close(): Promise<void>;
 }
 
-/** The state that requests share. */
-interface Serving extends TransferServerOptions {
+interface ServerState extends TransferServerOptions {
   readonly parts: PartCache;
   readonly freeBuffers: Buffer[];
   readonly callers: WeakMap<Socket, { readonly nodeId: string; readonly seenAtMs: number }>;
   slots: UploadSlots;
   /** See {@link RateLimit}. */
-  paidUntilMs: number;
+  reservedUntilMs: number;
   sentBytes: number;
 }
 
@@ -96,8 +92,8 @@ function secureOptions({ rootCertificatePem, certificatePem, keyPem }: TransferT
   return { ca: rootCertificatePem, cert: certificatePem, key: keyPem, minVersion: 'TLSv1.3' } as const;
 }
 
-async function sendImage(serving: Serving, reference: string, response: ServerResponse): Promise<void> {
-  const { exchange, images } = serving;
+async function sendImage(state: ServerState, reference: string, response: ServerResponse): Promise<void> {
+  const { exchange, images } = state;
   const documents = await exchange.documents(reference);
   const layers = documents.diffIds.map((diffId) => {
     const layer = exchange.layer(diffId);
@@ -111,12 +107,14 @@ async function sendImage(serving: Serving, reference: string, response: ServerRe
   response.end(body);
 }
 
-/** Resolves when the kernel has the whole piece, so that it can be overwritten. Rejects when the connection is lost. */
-function written(piece: Uint8Array, response: ServerResponse): Promise<void> {
+/**
+ * Resolves when the kernel has the whole chunk, so that its buffer can be reused. Rejects when the connection is lost.
+ */
+function writeChunk(chunk: Uint8Array, response: ServerResponse): Promise<void> {
   return new Promise((resolve, reject) => {
     const end = () => reject(new Error('the connection was closed'));
     response.once('close', end);
-    response.write(piece, (error) => {
+    response.write(chunk, (error) => {
       response.off('close', end);
       if (error) reject(error);
       else resolve();
@@ -124,20 +122,20 @@ function written(piece: Uint8Array, response: ServerResponse): Promise<void> {
   });
 }
 
-async function send(serving: Serving, part: CachedPart, response: ServerResponse): Promise<void> {
-  const { freeBuffers, rateBytesPerSecond: bytesPerSecond, clock } = serving;
+async function send(state: ServerState, part: CachedPart, response: ServerResponse): Promise<void> {
+  const { freeBuffers, rateBytesPerSecond: bytesPerSecond, clock } = state;
   const buffer = freeBuffers.pop() ?? Buffer.allocUnsafeSlow(WRITE_BYTES);
   const stepBytes = bytesPerSecond > 0 ? LIMITED_WRITE_BYTES : WRITE_BYTES;
   for (let start = 0; start < part.byteLength; start += stepBytes) {
-    const piece = buffer.subarray(0, Math.min(stepBytes, part.byteLength - start));
-    await part.read(piece, start);
-    const { paidUntilMs } = serving;
-    const { limit, delayMs } = grant({ paidUntilMs, bytesPerSecond }, piece.byteLength, clock.nowMs());
-    serving.paidUntilMs = limit.paidUntilMs;
+    const chunk = buffer.subarray(0, Math.min(stepBytes, part.byteLength - start));
+    await part.read(chunk, start);
+    const { reservedUntilMs } = state;
+    const { limit, delayMs } = grant({ reservedUntilMs, bytesPerSecond }, chunk.byteLength, clock.nowMs());
+    state.reservedUntilMs = limit.reservedUntilMs;
     if (delayMs > 0) await pause(clock, delayMs);
     if (response.destroyed) return;
-    await written(piece, response);
-    serving.sentBytes += piece.byteLength;
+    await writeChunk(chunk, response);
+    state.sentBytes += chunk.byteLength;
   }
   response.end();
   // After a failed write, the buffer may still be in use, so it is not reused.
@@ -147,39 +145,39 @@ async function send(serving: Serving, part: CachedPart, response: ServerResponse
 const EMPTY_PART: CachedPart = { byteLength: 0, read: async () => undefined, release: () => undefined };
 
 async function sendPart(
-  serving: Serving,
+  state: ServerState,
   { diffId, part }: Extract<TransferRequest, { kind: 'part' }>,
   nodeId: string,
   response: ServerResponse,
 ): Promise<void> {
-  const { exchange, clock } = serving;
+  const { exchange, clock } = state;
   const layer = exchange.layer(diffId);
   if (layer === null) throw new SkepError('NOT_FOUND', `this node does not have layer ${diffId}`);
-  const slots = beginUpload(serving.slots, nodeId, clock.nowMs());
+  const slots = beginUpload(state.slots, nodeId, clock.nowMs());
   if (slots === null) throw busy();
-  serving.slots = slots;
+  state.slots = slots;
   try {
     // A client that expected a larger layer gets an empty part with the correct size, and asks again.
     const isInLayer = part.toByte <= layer.tarBytes;
-    const sent = isInLayer ? await serving.parts.get(diffId, part) : EMPTY_PART;
+    const sent = isInLayer ? await state.parts.get(diffId, part) : EMPTY_PART;
     try {
       response.writeHead(200, {
         'content-type': 'application/octet-stream',
         'content-length': sent.byteLength,
         [TAR_BYTES_HEADER]: layer.tarBytes,
       });
-      await send(serving, sent, response);
+      await send(state, sent, response);
     } finally {
       sent.release();
     }
   } finally {
-    serving.slots = endUpload(serving.slots, nodeId, clock.nowMs());
+    state.slots = endUpload(state.slots, nodeId, clock.nowMs());
   }
 }
 
-/** Connects only to the address of the client, so that it cannot make this node scan others. */
+/** Connects only to the address of the client, so that a client cannot make this node scan other hosts. */
 async function sendReach(
-  { clock }: Serving,
+  { clock }: ServerState,
   ports: readonly number[],
   caller: Socket,
   response: ServerResponse,
@@ -194,7 +192,7 @@ async function sendReach(
 }
 
 /** Returns the ID of the connected node. Its certificate is not parsed for each part, because that is slow. */
-function callerOf({ authenticate, callers, clock }: Serving, socket: Socket): string {
+function callerOf({ authenticate, callers, clock }: ServerState, socket: Socket): string {
   const nowMs = clock.nowMs();
   const known = callers.get(socket);
   if (known !== undefined && Math.abs(nowMs - known.seenAtMs) < AUTHENTICATED_MS) return known.nodeId;
@@ -204,19 +202,19 @@ function callerOf({ authenticate, callers, clock }: Serving, socket: Socket): st
   return nodeId;
 }
 
-async function answer(serving: Serving, message: IncomingMessage, response: ServerResponse): Promise<void> {
-  const nodeId = callerOf(serving, message.socket);
+async function answer(state: ServerState, message: IncomingMessage, response: ServerResponse): Promise<void> {
+  const nodeId = callerOf(state, message.socket);
   if (message.method !== 'GET') throw new SkepError('INVALID_ARGUMENT', 'only GET is supported');
   const request = parsePath(message.url ?? '');
   switch (request.kind) {
     case 'image':
-      return sendImage(serving, request.reference, response);
+      return sendImage(state, request.reference, response);
     case 'part':
-      return sendPart(serving, request, nodeId, response);
+      return sendPart(state, request, nodeId, response);
     case 'reach':
-      return sendReach(serving, request.ports, message.socket, response);
+      return sendReach(state, request.ports, message.socket, response);
     case 'leave':
-      serving.slots = leavePlace(serving.slots, nodeId);
+      state.slots = releaseSlot(state.slots, nodeId);
       response.writeHead(200, { 'content-length': 0 });
       response.end();
   }
@@ -280,13 +278,13 @@ function listen(server: Server, { host, port }: TransferServerOptions['listen'])
 export async function startTransferServer(options: TransferServerOptions): Promise<TransferServer> {
   const { exchange, clock, log } = options;
   const parts = createPartCache({ open: exchange.openParts, clock });
-  const serving: Serving = {
+  const state: ServerState = {
     ...options,
     parts,
     freeBuffers: [],
     callers: new WeakMap(),
     slots: new Map(),
-    paidUntilMs: 0,
+    reservedUntilMs: 0,
     sentBytes: 0,
   };
   const server = createServer({
@@ -304,7 +302,7 @@ export async function startTransferServer(options: TransferServerOptions): Promi
   server.maxRequestsPerSocket = MAX_REQUESTS_PER_CONNECTION;
   server.timeout = IDLE_TIMEOUT_MS;
   server.on('request', (request, response) => {
-    answer(serving, request, response).catch((thrown: unknown) => refuse(thrown, response, log));
+    answer(state, request, response).catch((thrown: unknown) => refuse(thrown, response, log));
   });
   server.on('upgrade', (request, socket) => {
     sendVolume(options, request, socket).catch((thrown: unknown) => {
@@ -326,7 +324,7 @@ export async function startTransferServer(options: TransferServerOptions): Promi
   const unwatch = options.onTlsChange(() => server.setSecureContext(secureOptions(options.tls())));
   return {
     port: (server.address() as AddressInfo).port,
-    sentBytes: () => serving.sentBytes,
+    sentBytes: () => state.sentBytes,
     async close() {
       unwatch();
       const closed = new Promise<void>((resolve) => server.close(() => resolve()));
@@ -337,14 +335,14 @@ export async function startTransferServer(options: TransferServerOptions): Promi
   };
 }
 
-/** The burst after a pause, in milliseconds of the rate. */
+/** After an idle time, the bytes for this many milliseconds may be sent at once. */
 const BURST_MS = 100;
 
 interface RateLimit {
   /** 0 means no limit. */
   readonly bytesPerSecond: number;
-  /** The time until which the bytes granted so far use up the rate. */
-  readonly paidUntilMs: number;
+  /** The time by which all bytes granted so far will have been sent at this rate. */
+  readonly reservedUntilMs: number;
 }
 
 /** Returns the delay after which `bytes` may be sent. */
@@ -354,19 +352,19 @@ export function grant(
   nowMs: number,
 ): { readonly limit: RateLimit; readonly delayMs: number } {
   if (limit.bytesPerSecond <= 0) return { limit, delayMs: 0 };
-  const beginMs = Math.max(limit.paidUntilMs, nowMs - BURST_MS);
-  const paidUntilMs = beginMs + (bytes / limit.bytesPerSecond) * 1_000;
-  return { limit: { ...limit, paidUntilMs }, delayMs: Math.max(0, beginMs - nowMs) };
+  const beginMs = Math.max(limit.reservedUntilMs, nowMs - BURST_MS);
+  const reservedUntilMs = beginMs + (bytes / limit.bytesPerSecond) * 1_000;
+  return { limit: { ...limit, reservedUntilMs }, delayMs: Math.max(0, beginMs - nowMs) };
 }
 
-/** Nodes that are served at once. Others wait, so that the served ones soon become sources themselves. */
+/** The number of nodes that are served at once. Others wait, so that these nodes soon become sources themselves. */
 export const PEERS_AT_ONCE = 4;
-/** A node keeps its place for this long after its last request, unless it says that it has finished. */
-export const PLACE_KEPT_MS = 1_000;
+/** A node keeps its upload slot for this long after its last request, unless it reports that it has finished. */
+export const SLOT_RESERVED_MS = 1_000;
 export const UPLOADS_PER_PEER = 6;
 const RETRY_AFTER_MS = 100;
 
-interface Place {
+interface UploadSlot {
   readonly uploads: number;
   /** The end of the last upload. */
   readonly endedAtMs: number;
@@ -374,34 +372,34 @@ interface Place {
   readonly isLeaving: boolean;
 }
 
-export type UploadSlots = ReadonlyMap<string, Place>;
+export type UploadSlots = ReadonlyMap<string, UploadSlot>;
 
-/** Adds an upload; null when there is no place for it. */
+/** Adds an upload; null when no slot is free, or the node has too many uploads. */
 export function beginUpload(slots: UploadSlots, nodeId: string, nowMs: number): UploadSlots | null {
-  const places = new Map(
-    [...slots].filter(([, { uploads, endedAtMs }]) => uploads > 0 || nowMs - endedAtMs < PLACE_KEPT_MS),
+  const active = new Map(
+    [...slots].filter(([, { uploads, endedAtMs }]) => uploads > 0 || nowMs - endedAtMs < SLOT_RESERVED_MS),
   );
-  const place = places.get(nodeId);
-  if (place === undefined && places.size >= PEERS_AT_ONCE) return null;
-  if (place !== undefined && place.uploads >= UPLOADS_PER_PEER) return null;
-  return places.set(nodeId, { uploads: (place?.uploads ?? 0) + 1, endedAtMs: nowMs, isLeaving: false });
+  const slot = active.get(nodeId);
+  if (slot === undefined && active.size >= PEERS_AT_ONCE) return null;
+  if (slot !== undefined && slot.uploads >= UPLOADS_PER_PEER) return null;
+  return active.set(nodeId, { uploads: (slot?.uploads ?? 0) + 1, endedAtMs: nowMs, isLeaving: false });
 }
 
 export function endUpload(slots: UploadSlots, nodeId: string, nowMs: number): UploadSlots {
-  const place = slots.get(nodeId);
-  if (place === undefined) return slots;
-  return updatePlace(slots, nodeId, { ...place, uploads: Math.max(0, place.uploads - 1), endedAtMs: nowMs });
+  const slot = slots.get(nodeId);
+  if (slot === undefined) return slots;
+  return updateSlot(slots, nodeId, { ...slot, uploads: Math.max(0, slot.uploads - 1), endedAtMs: nowMs });
 }
 
-/** Frees the place of a node that has finished, when its last upload ends. */
-export function leavePlace(slots: UploadSlots, nodeId: string): UploadSlots {
-  const place = slots.get(nodeId);
-  return place === undefined ? slots : updatePlace(slots, nodeId, { ...place, isLeaving: true });
+/** Frees the slot of a node that has finished, when its last upload ends. */
+export function releaseSlot(slots: UploadSlots, nodeId: string): UploadSlots {
+  const slot = slots.get(nodeId);
+  return slot === undefined ? slots : updateSlot(slots, nodeId, { ...slot, isLeaving: true });
 }
 
-function updatePlace(slots: UploadSlots, nodeId: string, place: Place): UploadSlots {
+function updateSlot(slots: UploadSlots, nodeId: string, slot: UploadSlot): UploadSlots {
   const changed = new Map(slots);
-  if (place.isLeaving && place.uploads === 0) changed.delete(nodeId);
-  else changed.set(nodeId, place);
+  if (slot.isLeaving && slot.uploads === 0) changed.delete(nodeId);
+  else changed.set(nodeId, slot);
   return changed;
 }

@@ -7,7 +7,7 @@ import { createSlot } from '../../proto/slot.ts';
 import { BLANK_FRAME, errorFrame, framesOf, messagesOf } from '../../proto/tunnel-frames.ts';
 import type { tunnelAgentMethods } from '../../proto/tunnel-services.ts';
 
-/** The number of calls at once. Others are refused. */
+/** The limit for concurrent calls. Further calls are refused. */
 export const MAX_CALLS = 64;
 
 type Client = RpcClient<typeof tunnelAgentMethods>;
@@ -18,7 +18,7 @@ export interface TunnelService<Table extends MethodTable> {
   readonly handlers: Handlers<Table>;
 }
 
-type Answer = (requests: AsyncIterable<Uint8Array>, call: Call) => AsyncIterable<Uint8Array>;
+type Responder = (requests: AsyncIterable<Uint8Array>, call: Call) => AsyncIterable<Uint8Array>;
 
 /** Serves until the signal aborts. Throws when the leader ends the stream, after all calls have ended. */
 export async function serveTunnels<Table extends MethodTable>(
@@ -38,22 +38,22 @@ export async function serveTunnels<Table extends MethodTable>(
         calls.get(opening.id)?.abort();
         continue;
       }
-      const answer = calls.size < MAX_CALLS ? answerTo(service, opening) : refuse;
+      const answer = calls.size < MAX_CALLS ? responderFor(service, opening) : refuse;
       const abort = new AbortController();
       calls.set(opening.id, abort);
-      void serveOne(client, opening.id, answer, abort).finally(() => calls.delete(opening.id));
+      void serveCall(client, opening.id, answer, abort).finally(() => calls.delete(opening.id));
     }
-    throw new SkepError('UNAVAILABLE', 'the manager ended the stream of tunnels');
+    throw new SkepError('UNAVAILABLE', 'the manager closed the connection that forwards calls to this node');
   } finally {
     signal.removeEventListener('abort', endAll);
     endAll();
   }
 }
 
-function answerTo<Table extends MethodTable>(
+function responderFor<Table extends MethodTable>(
   { table, handlers }: TunnelService<Table>,
   opening: TunnelOpening,
-): Answer {
+): Responder {
   const found = Object.entries(table).find(([, { path }]) => path === opening.method);
   if (found === undefined) {
     return () => {
@@ -87,7 +87,12 @@ function refuse(): never {
 }
 
 /** Errors are sent to the caller. */
-async function serveOne(client: Client, id: string, answer: Answer, abort: AbortController): Promise<void> {
+async function serveCall(
+  client: Client,
+  id: string,
+  answer: Responder,
+  abort: AbortController,
+): Promise<void> {
   const { signal } = abort;
   // Frames are read one ahead of the handler, so that the end of the stream is noticed even while the handler reads
   // nothing.

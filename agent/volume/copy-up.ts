@@ -9,8 +9,8 @@ const COPY_TIMEOUT_MS = 30 * 60_000;
 
 /**
  * Copies the image's content at `target` into `folder`/data, with owners, modes, times, extended attributes and hard
- * links. Without a folder in the image nothing is copied. A child process does the work inside the image, so that links
- * cannot lead out of it. `folder` must be empty; anything in it beside `data` can be discarded.
+ * links. If `target` is not a folder in the image, nothing is copied. A child process does the work inside the image,
+ * so that links cannot lead out of it. `folder` must be empty; anything in it beside `data` can be discarded.
  */
 export async function copyUp(
   copyBinaryPath: string,
@@ -23,7 +23,7 @@ export async function copyUp(
   for (const path of [overlay, ...['upper', 'work', 'root'].map((name) => join(overlay, name))]) {
     await mkdir(path, { mode: 0o700 });
   }
-  // The mode is for a target that the image does not have.
+  // Creates `data` with the default mode, which stays if the image does not have the target.
   await makeEmpty(folder);
   const data = join(folder, 'data');
   await runProgram(

@@ -7,7 +7,7 @@ import type { MakeContent, VolumeFolder } from './volume-folder.ts';
 export interface VolumeContent {
   /** Throws ALREADY_EXISTS. */
   createWith(name: string, labels: Labels, make: MakeContent): Promise<void>;
-  /** Gives an unused volume other content. The former content becomes the volume `former`. */
+  /** Replaces the content of an unused volume. The old content becomes the volume `former`. */
   replaceWith(
     name: string,
     former: { readonly name: string; readonly labels: Labels },

@@ -6,17 +6,14 @@ import { ensureError, SkepError } from '../../lib/errors.ts';
 import { runProgram } from '../../platform/run-program.ts';
 import type { TransferTls } from '../transfer/transfer-server.ts';
 
-/**
- * `everything` is one stream for an empty copy, which is the fastest way for many small files. `changes` compares both
- * sides and sends what differs.
- */
+/** `everything` sends a tar into an empty folder, which is fastest for many small files. `changes` uses rsync. */
 export type CopyKind = 'everything' | 'changes';
 
 /** A connection without traffic for this long is broken. Comparing a large file takes a while. */
 const IDLE_TIMEOUT_MS = 10 * 60_000;
 const CONNECT_TIMEOUT_MS = 10_000;
 const SYNC_TIMEOUT_MS = 5 * 60_000;
-/** Owners, modes, times, hard links, holes, extended attributes and ACLs. */
+/** Preserves owners, modes, times, hard links, holes, extended attributes and ACLs. */
 const TAR_OPTIONS = [
   '--format=posix',
   '--xattrs',
@@ -33,18 +30,18 @@ const RSYNC_OPTIONS = [
 /** Connects rsync to file descriptor 3 instead of a remote shell. The command must end when the other side does. */
 const REMOTE_SHELL = "sh -c 'exec 4<&0; cat <&4 >&3 & exec cat <&3' sh";
 
-/** After the sync, a program that writes through memory sets a new modification time. */
+/** Syncs to disk. Afterwards, the next write to a memory-mapped file updates its modification time. */
 export async function syncVolume(folder: string): Promise<void> {
   await runProgram('sync', ['--file-system', folder], { timeoutMs: SYNC_TIMEOUT_MS });
 }
 
-interface Ended {
+interface ProgramResult {
   readonly code: number | null;
   readonly errors: string;
 }
 
 /** Resolves when a program has ended and closed its outputs. */
-function endOf(child: ChildProcess, program: string): Promise<Ended> {
+function endOf(child: ChildProcess, program: string): Promise<ProgramResult> {
   let errors = '';
   child.stderr?.setEncoding('utf8').on('data', (text: string) => {
     errors = (errors + text).slice(0, 4_096);
@@ -58,12 +55,12 @@ function endOf(child: ChildProcess, program: string): Promise<Ended> {
   });
 }
 
-function failure({ code, errors }: Ended, program: string): SkepError {
+function failure({ code, errors }: ProgramResult, program: string): SkepError {
   const isFull = errors.includes('No space left on device');
   const reason = errors.trim().split('\n')[0] || `${program} ended with exit code ${code}`;
   return isFull
     ? new SkepError('RESOURCE_EXHAUSTED', 'the disk of the new node is full', {
-        help: 'free some space there',
+        help: 'free disk space on that node',
       })
     : new SkepError('UNAVAILABLE', `the copy was interrupted: ${reason}`);
 }
@@ -128,7 +125,7 @@ function openCopy(source: VolumeSource, path: string, signal: AbortSignal): Prom
       checkServerIdentity: (_name: string, { subject }: PeerCertificate) =>
         subject.O === clusterId && subject.CN === nodeId
           ? undefined
-          : new Error(`another node answers at ${address}`),
+          : new Error(`${address} belongs to a different node`),
       timeout: CONNECT_TIMEOUT_MS,
       signal,
     });
@@ -142,7 +139,7 @@ function openCopy(source: VolumeSource, path: string, signal: AbortSignal): Prom
     httpRequest.once('error', fail);
     httpRequest.once('response', (answer) => {
       answer.resume();
-      fail(new Error(`it refuses the copy (status ${answer.statusCode})`));
+      fail(new Error(`it refused to send the volume (status ${answer.statusCode})`));
     });
     httpRequest.once('upgrade', (_answer, socket, head) => {
       if (head.length > 0) socket.unshift(head);
@@ -211,12 +208,12 @@ export async function copyEverything(copy: VolumeCopy): Promise<void> {
   if (end.code !== 0) throw failure(end, 'tar');
 }
 
-/** Copies what differs, and returns a line of rsync for each difference. With `isDry`, nothing is copied. */
-export async function copyChanges(copy: VolumeCopy, isDry = false): Promise<readonly string[]> {
+/** Copies what differs, and returns a line of rsync for each difference. With `isDryRun`, nothing is copied. */
+export async function copyChanges(copy: VolumeCopy, isDryRun = false): Promise<readonly string[]> {
   const args = [
     ...RSYNC_OPTIONS,
     '--itemize-changes',
-    ...(isDry ? ['--dry-run'] : []),
+    ...(isDryRun ? ['--dry-run'] : []),
     '--rsh',
     REMOTE_SHELL,
   ];
@@ -229,7 +226,7 @@ export async function copyChanges(copy: VolumeCopy, isDry = false): Promise<read
   });
   const connection = child.stdio[3] as Duplex;
   const end = await receive(copy, 'changes', child, connection, connection);
-  // Files that vanished during a copy are no failure (exit code 24).
+  // Files that vanished during a copy do not count as a failure (exit code 24).
   if (end.code !== 0 && end.code !== 24) throw failure(end, 'rsync');
   return listed.split('\n').filter((line) => line !== '');
 }
@@ -238,7 +235,7 @@ export async function copyChanges(copy: VolumeCopy, isDry = false): Promise<read
  * Marks copied files that changed at or after `sinceMs`, so that the next comparison copies them again: they may have
  * changed after they were read, without a new modification time.
  */
-export async function forgetRecentChanges(folder: string, sinceMs: number): Promise<void> {
+export async function markRecentFilesStale(folder: string, sinceMs: number): Promise<void> {
   const since = `@${Math.floor(sinceMs / 1_000) - 1}`;
   const args = [folder, '-type', 'f', '-newermt', since, '-exec', 'touch', '--date=@0', '{}', '+'];
   await runProgram('find', args, { timeoutMs: SYNC_TIMEOUT_MS });

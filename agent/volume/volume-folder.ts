@@ -25,9 +25,9 @@ export interface VolumeFolder {
   moveContent(from: string, to: string): Promise<void>;
   /** Replaces the record of a volume, which may get another name. */
   replace(name: string, record: VolumeRecord): Promise<void>;
-  /** Removes the volume, and returns the path of its content until it is discarded. */
+  /** Moves the volume to a temporary folder, and returns that folder for `discard`. */
   detach(name: string): Promise<string>;
-  /** Deletes removed content. After a failure the next start does it. */
+  /** Deletes removed content. After a failure, the next start of the daemon deletes it. */
   discard(path: string): Promise<void>;
   dataFolder(name: string): string;
   isEmpty(name: string): Promise<boolean>;
@@ -54,10 +54,7 @@ const LIST_TIMEOUT_MS = 30_000;
 const REMOVE_ATTEMPTS = 5;
 const REMOVE_PAUSE_MS = 50;
 
-/**
- * Uses `rm`, because containers can create trees that are deeper than a path can express, and to keep the work out of
- * this process.
- */
+/** Uses `rm`, which handles trees deeper than PATH_MAX, and keeps the work out of this process. */
 async function removeTree(path: string): Promise<void> {
   await runProgram('rm', ['-rf', '--one-file-system', '--', path], { timeoutMs: DISK_WORK_TIMEOUT_MS });
 }
@@ -81,7 +78,6 @@ async function removeLeftover(path: string, log: Log): Promise<void> {
   }
 }
 
-/** Creates the folder `data` of an empty volume. */
 export async function makeEmpty(temporary: string): Promise<void> {
   const data = join(temporary, 'data');
   await mkdir(data);

@@ -16,7 +16,8 @@ function escapeField(text: string): string {
 }
 
 export async function isMountPoint(path: string): Promise<boolean> {
-  // The table contains no symbolic links. The folder itself is not resolved, because a silent server would block that.
+  // The mount table lists resolved paths. Resolve only the parent, because an unresponsive server would block access to
+  // the folder itself.
   const parent = await nullIfMissing(realpath(dirname(path)));
   if (parent === null) return false;
   const table = await readFile('/proc/self/mountinfo', 'utf8');
@@ -29,15 +30,15 @@ async function addressOf(volume: string, host: string): Promise<string> {
     return (await lookup(host)).address;
   } catch (cause) {
     throw new SkepError('UNAVAILABLE', `volume ${volume}: the server ${host} was not found`, {
-      help: 'check the name, and the DNS of this node',
+      help: 'check the name of the server and the DNS settings of this node',
       cause,
     });
   }
 }
 
 /**
- * Mounts a volume's storage on a folder. The options go into the file `table`, which only root can read, because they may
- * contain a password; the caller removes it. Throws UNAVAILABLE when the server does not answer in time.
+ * Mounts a volume's storage on a folder. The options may contain a password, so they are passed in the file `table`,
+ * which only root can read. The caller removes the file. Throws UNAVAILABLE when the server does not answer in time.
  */
 export async function mountVolume(
   volume: string,

@@ -20,7 +20,7 @@ import { hasStorage, isArriving } from './core/volume-record.ts';
 import {
   copyChanges,
   copyEverything,
-  forgetRecentChanges,
+  markRecentFilesStale,
   sendVolume,
   syncVolume,
   type VolumeCopy,
@@ -28,7 +28,7 @@ import {
 import type { VolumeStore } from './volume-store.ts';
 
 const PROGRESS_PERIOD_MS = 500;
-/** An unfinished copy is removed after this time: longer than tasks may take to change nodes. */
+/** An unfinished copy is removed after this time, which is longer than a task needs to move to another node. */
 const MAX_UNFINISHED_MS = 15 * 60_000;
 /** Space that a copy leaves free. */
 const SPARE_BYTES = 64 * 1024 * 1024;
@@ -56,18 +56,18 @@ function pathOf(name: string, moveId: string): string {
   return `/v1/volumes/${name}?move=${moveId}`;
 }
 
-/** Removes unfinished copies whose moves do not continue, because the leader may not reach this node to request it. */
+/** Removes the copies of abandoned moves. The node does this itself, because the leader may be unable to reach it. */
 function createCopyRemoval({ volumes, clock, log }: Pick<VolumeMovesOptions, 'volumes' | 'clock' | 'log'>) {
   const scheduled = new Map<string, () => void>();
   const removeLater = ({ name, moveId }: MovedVolume): void => {
     scheduled.get(name)?.();
     const clear = async (): Promise<void> => {
-      const volume = volumes.list().find((one) => one.name === name);
+      const volume = volumes.list().find((candidate) => candidate.name === name);
       if (volume === undefined || volume.moveId !== moveId || !isArriving(volume)) return;
       if (volume.users.length === 0) await volumes.drop(name, moveId);
       else removeLater({ name, moveId });
     };
-    const cancelOne = clock.schedule(MAX_UNFINISHED_MS, () => {
+    const cancelTimer = clock.schedule(MAX_UNFINISHED_MS, () => {
       scheduled.delete(name);
       clear().catch((thrown: unknown) => {
         log('warn', 'An unfinished copy of a volume cannot be removed.', {
@@ -76,14 +76,14 @@ function createCopyRemoval({ volumes, clock, log }: Pick<VolumeMovesOptions, 'vo
         });
       });
     });
-    scheduled.set(name, cancelOne);
+    scheduled.set(name, cancelTimer);
   };
   for (const { name, moveId } of volumes.list()) if (moveId !== undefined) removeLater({ name, moveId });
   return {
     removeLater,
     cancel: (name: string) => scheduled.get(name)?.(),
     close() {
-      for (const cancelOne of scheduled.values()) cancelOne();
+      for (const cancelTimer of scheduled.values()) cancelTimer();
     },
   };
 }
@@ -146,11 +146,11 @@ export function createVolumeMoves({ volumes, identity, clock, log }: VolumeMoves
       await requireSpace(name, folder, usedBytes);
       await copyEverything(volumeCopy);
     } else {
-      if (!wasComplete) await forgetRecentChanges(folder, 0);
+      if (!wasComplete) await markRecentFilesStale(folder, 0);
       await copyChanges(volumeCopy);
     }
     if (!final) {
-      await forgetRecentChanges(folder, sinceMs);
+      await markRecentFilesStale(folder, sinceMs);
       completeRounds.add(path);
       // Sync now, so that the last copy is fast.
       return syncVolume(folder);

@@ -59,7 +59,7 @@ async function readSecrets(
     if (/[,\p{Cc}]/u.test(content)) {
       throw new SkepError(
         'FAILED_PRECONDITION',
-        `volume ${name}: the secret ${secret} has a comma or a line break, which options cannot have`,
+        `volume ${name}: the secret ${secret} contains a comma or a line break, which is not allowed in volume options`,
       );
     }
     contents.set(secret, content);
@@ -152,7 +152,7 @@ export const DRIVER_FOLDER = '/etc/skep/volume-drivers';
 const DRIVER_TIMEOUT_MS = 60_000;
 /** After this time a driver that ignores SIGTERM is killed. */
 const KILL_AFTER_S = 5;
-/** Twice the time of a call, which may have to wait for one that a killed daemon has begun. */
+/** Twice the limit of one call, because a call may have to wait for a call that a killed daemon started. */
 const TIMEOUT_MS = 2 * (DRIVER_TIMEOUT_MS + KILL_AFTER_S * 1_000);
 
 interface VolumeDrivers {
@@ -173,13 +173,13 @@ async function requireExecutable(volume: string, driver: string, path: string): 
   }
 }
 
-/** Calls the drivers of a folder, for each volume one call at a time. */
+/** Calls the drivers in `folder`. Calls for the same volume run one at a time. */
 export function createVolumeDrivers(folder: string, timeoutMs = DRIVER_TIMEOUT_MS): VolumeDrivers {
   const require = (volume: string, driver: string) => requireExecutable(volume, driver, join(folder, driver));
   const call: VolumeDrivers['call'] = async (driver, request) => {
     const path = join(folder, driver);
     await require(request.name, driver);
-    // timeout(1) also ends the processes that the driver has started, and works without this daemon.
+    // timeout(1) also ends the processes that the driver has started, even if this daemon is killed.
     const limit = ['timeout', `--kill-after=${KILL_AFTER_S}`, String(timeoutMs / 1_000)];
     const command = ['--close', dirname(request.folder), ...limit, path, request.operation];
     const end = await runToEnd('flock', command, {

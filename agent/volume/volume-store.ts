@@ -36,7 +36,7 @@ export interface PrunedVolumes {
 }
 
 export interface VolumeStore extends VolumeContent {
-  /** Creates a volume, or returns the existing one with this name, as in Docker. */
+  /** Creates a volume. If the name exists, returns that volume, as in Docker. */
   create(request: {
     readonly name: string;
     readonly driver: string;
@@ -49,7 +49,7 @@ export interface VolumeStore extends VolumeContent {
   isEmpty(name: string): Promise<boolean>;
   /** Returns the disk usage of the content; 0 for an unknown name. */
   usedBytes(name: string): Promise<number>;
-  /** Throws FAILED_PRECONDITION with the users of a volume in use. `force`: also succeeds for an unknown name. */
+  /** Throws FAILED_PRECONDITION, which lists the users, if the volume is in use. `force` accepts an unknown name. */
   remove(name: string, options: { readonly force: boolean }): Promise<void>;
   /** Removes unused volumes for which `matches` returns true: only anonymous ones, or all with `all`. */
   prune(options: {
@@ -78,7 +78,7 @@ export interface VolumeStore extends VolumeContent {
   drop(name: string, moveId: string): Promise<void>;
   /**
    * Refuses new users of a volume until the returned function is called. Throws FAILED_PRECONDITION while the volume is
-   * in use, unless its users may continue.
+   * in use, unless `usersContinue` is set.
    */
   lock(name: string, reason: string, options?: { readonly usersContinue: boolean }): () => void;
   /** Gives an unused volume another name. */
@@ -92,9 +92,9 @@ export type VolumeListener = (name: string, exists: boolean) => void;
 export interface VolumeStoreOptions {
   /** An absolute path, which is created if missing. One store for each folder at a time. */
   readonly folder: string;
-  /** skep-unpack. */
+  /** The path of skep-unpack. */
   readonly copyBinaryPath: string;
-  /** Contains the executables of drivers; absent = the folder for users. */
+  /** The folder with the executables of drivers; absent = `DRIVER_FOLDER`. */
   readonly driverFolder?: string;
   readonly nowMs: () => number;
   readonly log: Log;
@@ -102,7 +102,6 @@ export interface VolumeStoreOptions {
 export const MAX_VOLUMES = 10_000;
 const SUBJECT = 'volume';
 
-/** The state that functions of one store share. */
 interface StoreContext extends VolumeStoreOptions {
   readonly disk: VolumeFolder;
   readonly storage: VolumeStorage;
@@ -157,8 +156,8 @@ async function createMissing(
   if (existing !== undefined && !isUnfinished(existing)) return existing;
   if (existing !== undefined) await removeVolume(context, existing.name);
   if (context.records.size >= MAX_VOLUMES) {
-    throw new SkepError('RESOURCE_EXHAUSTED', `the node has ${MAX_VOLUMES} volumes, no more are allowed`, {
-      help: 'remove unused ones with skep volume prune',
+    throw new SkepError('RESOURCE_EXHAUSTED', `this node has reached its limit of ${MAX_VOLUMES} volumes`, {
+      help: 'remove unused volumes with skep volume prune',
     });
   }
   await context.storage.require(record);
@@ -222,7 +221,7 @@ function removeUser(context: StoreContext, name: string, taskId: string): void {
 }
 
 /** Prepares one volume for a task. A volume that another task may have mounted is never filled. */
-async function holdOne(
+async function holdVolume(
   context: StoreContext,
   user: VolumeUser,
   wanted: WantedVolume,
@@ -277,7 +276,6 @@ function driverOf({
   };
 }
 
-/** Unmounts the storage of a volume that nothing uses any more. */
 async function unmountUnused(context: StoreContext, name: string): Promise<void> {
   const record = context.records.get(name);
   if (record === undefined || !hasStorage(record) || usersOf(context, name).length > 0) return;
@@ -337,7 +335,7 @@ async function prune(
       reclaimedBytes += bytes;
     }).catch((thrown: unknown) => {
       // The driver may have failed. The other volumes are removed all the same, as in Docker.
-      context.log('warn', 'Unused volume not removed.', { volume: name, error: describeError(thrown) });
+      context.log('warn', 'Cannot remove an unused volume.', { volume: name, error: describeError(thrown) });
     });
   }
   return { deleted, reclaimedBytes };
@@ -371,7 +369,7 @@ function methods(context: StoreContext): VolumeStore {
         requireVolumeName(SUBJECT, volume.name);
         // After a failure, the storage may be mounted without a user.
         const hold = () =>
-          holdOne(context, user, volume, layerFolders).finally(() => unmountUnused(context, volume.name));
+          holdVolume(context, user, volume, layerFolders).finally(() => unmountUnused(context, volume.name));
         folders.set(volume.target, await inTurn(context, volume.name, hold));
       }
       return folders;

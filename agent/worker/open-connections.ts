@@ -10,7 +10,7 @@ async function readTable(pid: number, name: string): Promise<string> {
   }
 }
 
-/** When the state of the sockets is unknown, the task has its full drain time. */
+/** If the sockets cannot be read, reports a connected client, so that the task gets its full drain time. */
 export async function readOpenSockets(
   pid: number,
 ): Promise<{ readonly isConnected: boolean; readonly isWaiting: boolean }> {

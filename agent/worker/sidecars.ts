@@ -13,7 +13,7 @@ import {
 import { stopSignalOf, type WorkerContext } from './worker-context.ts';
 
 const RESTARTS: RetryPauses = { firstMs: 100, longestMs: 60_000 };
-/** After a run of this length the next pause is the shortest again. */
+/** After a sidecar has run for this long, its restart delay is reset. */
 const STEADY_RUN_MS = 10_000;
 
 /** Connects the stored sidecars of an earlier daemon with their tasks, and removes those without a task. */
@@ -47,8 +47,8 @@ function newRun({ name, startsAfter = false }: Sidecar, main: TaskRecord): Sidec
   return { name, startsAfter, main, startedAtMs: 0, restartDelayMs: 0, lastError: undefined };
 }
 
-/** Continues the other containers of a task after the steps of one of them, because they wait for each other. */
-export function wakeOthers(context: WorkerContext, record: TaskRecord): void {
+/** Wakes the sidecars of a task, or the task of a sidecar, because they wait for each other. */
+export function driveRelated(context: WorkerContext, record: TaskRecord): void {
   if (record.sidecar === undefined) updateSidecars(context, record);
   else void context.supervisor.drive(record.sidecar.main);
 }
@@ -98,13 +98,13 @@ export function startAgain({ clock }: WorkerContext, record: TaskRecord): TaskSt
   return { state: 'READY', timestampMs: clock.nowMs(), message: 'starting again' };
 }
 
-/** All containers of a task share the network of the first one. */
+/** All containers of a task share the network of the container that started first. */
 export function networkOf(context: WorkerContext, record: TaskRecord): ContainerNetwork {
   const main = record.sidecar?.main ?? record;
   const running = [main, ...main.sidecars].find(
     (other) => other !== record && other.container?.exit === null,
   );
   if (running === undefined || main.task.attachments.length === 0) return context.networkFor(main.task);
-  // The other container's files for host names and DNS are removed with it, so this container has its own.
+  // This container needs its own hosts and resolv.conf files, because those of the other container are removed with it.
   return { kind: 'container', id: running.task.id, hasOwnFiles: true };
 }

@@ -64,7 +64,7 @@ async function setStatus(context: WorkerContext, record: TaskRecord, status: Tas
   }
 }
 
-/** Prepares the volumes of a task, once in the life of this agent. */
+/** Prepares the volumes of a task, at most once per run of the agent. */
 async function holdVolumes(
   context: WorkerContext,
   record: TaskRecord,
@@ -88,7 +88,7 @@ async function prepare(context: WorkerContext, record: TaskRecord): Promise<void
     if (!isWanted(record)) return;
     await holdVolumes(context, record, context.images.resolve(imageOf(record)));
   } catch (thrown) {
-    // The next step reports that the task stops. An agent that ends leaves the task as it is.
+    // If the task is no longer wanted, the next step reports that. If the agent is stopping, the task stays as it is.
     if (!isWanted(record) || context.supervisor.isClosed()) return;
     const error = describeError(thrown);
     const timestampMs = context.clock.nowMs();
@@ -133,7 +133,7 @@ async function start(context: WorkerContext, record: TaskRecord): Promise<void> 
   }
 }
 
-/** After a crash all steps are repeated, so that the program gets its signal at least once. */
+/** After a crash the whole function runs again, so that the program gets its signal at least once. */
 async function replaceFiles(context: WorkerContext, record: TaskRecord): Promise<void> {
   const { task } = record;
   const { executor, secrets, log } = context;
@@ -157,7 +157,7 @@ async function forget(context: WorkerContext, record: TaskRecord): Promise<void>
   context.records.delete(id);
 }
 
-/** `wasHealthy` is the result of an earlier agent. */
+/** `wasHealthy` is the last result that an earlier agent saw. */
 export function watchHealth(context: WorkerContext, record: TaskRecord, wasHealthy: boolean): void {
   const check = healthCheckOf(context.images, record);
   record.staysUnhealthy = check?.onUnhealthy === 'drop';

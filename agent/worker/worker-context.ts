@@ -35,7 +35,6 @@ export interface WorkerDependencies {
   readonly report: (taskId: string, status: TaskStatus) => void;
 }
 
-/** The state that functions of one worker share. */
 export interface WorkerContext extends WorkerDependencies {
   readonly files: TaskFiles;
   readonly records: Map<string, TaskRecord>;

@@ -20,7 +20,7 @@ import {
   volumeUser,
 } from './core/task-record.ts';
 import { nextStep } from './core/task-step.ts';
-import { addSidecars, connectSidecars, restartAtMs, wakeOthers } from './sidecars.ts';
+import { addSidecars, connectSidecars, driveRelated, restartAtMs } from './sidecars.ts';
 import { type PerformedStep, perform, watchHealth } from './task-effects.ts';
 import {
   createTaskFiles,
@@ -45,7 +45,7 @@ export interface TaskContainer {
 }
 
 export interface Worker {
-  /** Replaces the assigned tasks: starts new ones, updates changed ones, and ends missing ones. */
+  /** Replaces the assigned tasks: starts new tasks, updates changed tasks, and stops missing tasks. */
   assign(assigned: AssignedTasks): void;
   statuses(): ReadonlyMap<string, TaskStatus>;
   tasks(): readonly Task[];
@@ -86,7 +86,7 @@ function superviseTasks(
         ? nextStep(observation)
         : nextSidecarStep(observation, restartAtMs(record));
     },
-    onWait: (record) => wakeOthers(contextOf(), record),
+    onWait: (record) => driveRelated(contextOf(), record),
     perform: (record, step) => perform(contextOf(), record, step),
     describe: ({ task, status }) => ({
       message: 'A step of a task failed; retrying.',
@@ -155,8 +155,8 @@ async function loadTasks(
   for (const stored of await context.files.loadAll()) {
     const { task, status, startedBy, imageId = '', fileVersions } = stored;
     const container = containers.get(task.id);
-    // If the keeper is the same and has no such container, it never got the request to start it. If another keeper runs
-    // now, this is unknown.
+    // If the same keeper still runs and has no such container, the start request never reached it. With a new keeper,
+    // the container may have been started.
     const startTried = startedBy !== '' && (container !== undefined || startedBy !== context.keeperInstance);
     const record = newRecord(task, status, startTried, stopSignalOf(context, { task, imageId }));
     record.container = container;
@@ -182,7 +182,7 @@ function adoptVolumes({ volumes, images, facts, log }: WorkerContext, record: Ta
     volumes.adopt(volumeUser(task), volumesOf(task, facts.hostname, configOf(images, imageOf(record))));
   } catch (thrown) {
     // The name of a volume is an invalid template, so the task never had volumes.
-    log('debug', 'A stored task has volumes without a name.', {
+    log('debug', 'Cannot determine the volume names of a stored task.', {
       taskId: task.id,
       error: describeError(thrown),
     });
@@ -222,7 +222,7 @@ function isLive(record: TaskRecord | undefined): boolean {
 }
 
 /** Reports whether a running container ended while no agent was watching, or with the node. */
-function hasEndedUnseen({ status, container }: TaskRecord): boolean {
+function hasEndedUnobserved({ status, container }: TaskRecord): boolean {
   return status.state === 'RUNNING' && container?.exit !== null;
 }
 
@@ -242,7 +242,7 @@ function leaveTraffic({ clock, report }: WorkerContext, record: TaskRecord): voi
   report(record.task.id, record.status);
 }
 
-/** Tasks that older versions stored have no image ID, so the store finds it. */
+/** Tasks stored by older versions have no image ID, so their image is looked up by name. */
 function usesImage(record: TaskRecord, { images }: WorkerContext, imageId: string): boolean {
   if (record.container === undefined && isTerminal(record.status.state)) return false;
   const image = imageOf(record);
@@ -268,7 +268,7 @@ export async function createWorker(dependencies: WorkerDependencies): Promise<Wo
   await supervisor.restore();
   await context.volumes.dropOrphans((taskId) => records.has(taskId) || isLocalContainerId(taskId));
   // Ended tasks come first, because the managers still send clients to them.
-  const ended = [...records.values()].filter(hasEndedUnseen);
+  const ended = [...records.values()].filter(hasEndedUnobserved);
   await Promise.all(ended.map((record) => supervisor.drive(record)));
   for (const record of records.values()) drive(context, record);
   supervisor.begin();

@@ -76,7 +76,7 @@ export async function disagreements(cluster: TestCluster, manager: string): Prom
     return [
       ...[...additions, ...removals].map(({ description }) => `${host}: ${description}`),
       ...(await meshDifference(cluster, host, networkState, facts, send)),
-      ...orphans.map((orphan) => `${host}: a connection to ${orphan.answeringAddress}, which no task has`),
+      ...orphans.map((orphan) => `${host}: a connection to ${orphan.replyAddress}, which no task has`),
     ];
   });
   return (await Promise.all(found)).flat();

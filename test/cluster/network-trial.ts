@@ -38,7 +38,7 @@ const DATA_LIMIT_BYTES = 256 * 1024 * 1024;
 /** The minimum time for which a stopping server continues to respond. It is at least two request intervals. */
 const LINGER_MS = 1_500;
 const SETTLE_MS = 3_000;
-const REST_MS = 1_500;
+const IDLE_PHASE_MS = 1_500;
 /** The maximum number of failures to report individually. */
 const MAX_REPORTED = 20;
 const LEFTOVER_ATTEMPTS = 4;
@@ -239,7 +239,7 @@ async function makeChanges(
         options.log(`FAILED ${why}${starved}`);
         await settle(trial).catch((again: unknown) => options.log(`it stays so: ${String(again)}`));
       }
-      await pause(options.restMs ?? REST_MS);
+      await pause(options.restMs ?? IDLE_PHASE_MS);
       if (options.durationMs !== undefined && Date.now() > untilMs) break;
     }
   } while (Date.now() < untilMs);
@@ -316,7 +316,7 @@ async function leftovers(cluster: TestCluster): Promise<readonly string[]> {
   for (let look = 0; look < LEFTOVER_ATTEMPTS; look++) {
     left = await findLeftovers({ name: cluster.name, subnet: cluster.state.subnet });
     if (left.length === 0) break;
-    await pause(REST_MS);
+    await pause(IDLE_PHASE_MS);
   }
   return left;
 }
@@ -361,7 +361,7 @@ export async function runTrial(options: TrialOptions): Promise<TrialReport> {
     log('the load runs');
     companion = await options.companion?.(trial);
     const changes = await makeChanges(trial, options, companion);
-    await pause(REST_MS);
+    await pause(IDLE_PHASE_MS);
     const wrong = await companion?.finish().catch((thrown: unknown) => [String(thrown)]);
     report = await evaluate(cluster, 'h1', logs, sinceMs, changes, companion);
     report = { ...report, problems: [...(wrong ?? []), ...report.problems] };

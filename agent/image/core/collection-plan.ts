@@ -2,10 +2,10 @@ export interface CollectionCandidate {
   readonly id: string;
   readonly lastUsedAtMs: number;
   readonly layers: readonly { readonly digest: string; readonly sizeBytes: number }[];
-  /** True while a task, a container, a build or a transfer uses it. */
+  /** True while a task, a container, a build or a transfer uses the image. */
   readonly isUsed: boolean;
-  /** True when it may be the only copy: it has a name that no registry gave, or a build needs it. */
-  readonly isKept: boolean;
+  /** True when the image may be the only copy: it was named on a node instead of pulled, or a build needs it. */
+  readonly isProtected: boolean;
 }
 
 export interface DiskSpace {
@@ -26,7 +26,7 @@ export interface CollectionPlan {
   readonly usedPercent: number;
   /** Bytes to free; 0 = none. */
   readonly wantedBytes: number;
-  /** Bytes that `remove` frees; less than wanted when too few images may be removed. */
+  /** The bytes that `remove` frees; less than `wantedBytes` when too few images can be removed. */
   readonly freedBytes: number;
   readonly remove: readonly string[];
 }
@@ -55,7 +55,7 @@ function removeFromCounts(counts: LayerCounts, image: CollectionCandidate): numb
   return freedBytes;
 }
 
-/** Selects images for removal, the longest unused first. Skips those whose layers are all shared with others. */
+/** Selects images for removal, least recently used first. Skips images whose removal would free no layer. */
 export function planCollection(
   images: readonly CollectionCandidate[],
   { totalBytes, freeBytes }: DiskSpace,
@@ -68,7 +68,7 @@ export function planCollection(
   const wantedBytes = Math.max(0, Math.ceil(usedBytes - (totalBytes * policy.lowPercent) / 100));
   const counts = countLayers(images);
   const candidates = images
-    .filter(({ isUsed, isKept }) => !isUsed && !isKept)
+    .filter(({ isUsed, isProtected }) => !isUsed && !isProtected)
     .filter(({ lastUsedAtMs }) => lastUsedAtMs <= nowMs - policy.minAgeMs)
     .sort((a, b) => a.lastUsedAtMs - b.lastUsedAtMs || (a.id < b.id ? -1 : 1));
   const chosen: CollectionCandidate[] = [];
@@ -78,7 +78,7 @@ export function planCollection(
     freedBytes += removeFromCounts(counts, image);
     chosen.push(image);
   }
-  // From the newest on, keep images that free nothing because others share all of their layers.
+  // Drop images from the selection, newest first, if the remaining images need all of their layers.
   const remove: string[] = [];
   for (const image of chosen.reverse()) {
     const layers = [...countsOf(counts, image)];

@@ -16,7 +16,7 @@ export interface ImageCatalog extends ReferenceFile {
 }
 
 const MIN_PREFIX_LENGTH = 4;
-/** Maximum per image; a new one replaces the oldest. */
+/** The limit per image; a new digest replaces the oldest. */
 const MAX_DIGESTS = 64;
 /** Maximum per image: a manifest and an index for each of the last pulls. */
 export const MAX_MANIFESTS = 16;
@@ -35,7 +35,7 @@ function parsedOrNull(text: string): ImageReference | null {
   }
 }
 
-/** Finds an image by a digest: one pulled by it, one with that manifest, or one with that ID. */
+/** Finds the image that was pulled by this digest, or whose manifest or ID has this digest. */
 function byDigest(catalog: ImageCatalog, repository: string, digest: string): string | null {
   const reference = `${repository}@${digest}`;
   const found = [...catalog.records].filter(
@@ -43,7 +43,7 @@ function byDigest(catalog: ImageCatalog, repository: string, digest: string): st
       id === digest || record.manifests.includes(digest) || record.digests.includes(reference),
   );
   if (found.length < 2) return found[0]?.[0] ?? null;
-  // An index covers one image for each platform; this node uses the one added last.
+  // An index lists an image for each platform; this node uses the image that was added last.
   const newest = found.reduce((best, next) => (next[1].addedAtMs > best[1].addedAtMs ? next : best));
   return newest[0];
 }
@@ -123,7 +123,7 @@ export interface AddedImage {
   readonly isIntermediate: boolean;
 }
 
-function merged(before: readonly string[], added: readonly string[], limit: number): readonly string[] {
+function appendUnique(before: readonly string[], added: readonly string[], limit: number): readonly string[] {
   return [...before.filter((text) => !added.includes(text)), ...new Set(added)].slice(-limit);
 }
 
@@ -133,8 +133,8 @@ export function addImage(catalog: ImageCatalog, added: AddedImage, nowMs: number
   const record: ImageRecord = {
     addedAtMs: before?.addedAtMs ?? nowMs,
     lastUsedAtMs: Math.max(before?.lastUsedAtMs ?? 0, nowMs),
-    digests: merged(before?.digests ?? [], added.digests, MAX_DIGESTS),
-    manifests: merged(before?.manifests ?? [], added.manifests, MAX_MANIFESTS),
+    digests: appendUnique(before?.digests ?? [], added.digests, MAX_DIGESTS),
+    manifests: appendUnique(before?.manifests ?? [], added.manifests, MAX_MANIFESTS),
     isIntermediate: added.isIntermediate && before?.isIntermediate !== false,
   };
   const names = added.references.map((name) => [name, { imageId: image.id, origin, namedAtMs }] as const);
@@ -161,7 +161,7 @@ export function neededManifests(catalog: ImageCatalog): ReadonlySet<string> {
   return new Set([...catalog.records.values()].flatMap((record) => record.manifests));
 }
 
-/** Returns the name or digest to remove when the image has others; null to remove the image itself. */
+/** Returns the name or digest to untag if the image has further names; null when the image itself must be removed. */
 export function nameToRemove(
   catalog: ImageCatalog,
   text: string,
@@ -174,24 +174,23 @@ export function nameToRemove(
   return digests.includes(found.name) && names.length + digests.length > 1 ? found : null;
 }
 
-function repositoryIn(name: string): string {
+function repositoryOfName(name: string): string {
   return repositoryOf(parseReference(name));
 }
 
-/** Returns the names to remove with a name: the last tag of a repository takes its digests with it, as in Docker. */
+/** Returns the name and, if it is the last tag of its repository, the digests of that repository, as in Docker. */
 export function namesRemovedWith(
   catalog: ImageCatalog,
   { id, name }: { readonly id: string; readonly name: string },
 ): readonly string[] {
   const names = namesOf(catalog, id).map(([other]) => other);
-  const repository = repositoryIn(name);
-  const isLast = !names.some((other) => other !== name && repositoryIn(other) === repository);
+  const repository = repositoryOfName(name);
+  const isLast = !names.some((other) => other !== name && repositoryOfName(other) === repository);
   if (!names.includes(name) || !isLast) return [name];
   const digests = catalog.records.get(id)?.digests ?? [];
-  return [name, ...digests.filter((digest) => repositoryIn(digest) === repository)];
+  return [name, ...digests.filter((digest) => repositoryOfName(digest) === repository)];
 }
 
-/** Returns the catalog without some names and digests of an image that has others. */
 export function withoutNames(catalog: ImageCatalog, id: string, names: readonly string[]): ImageCatalog {
   const records = new Map(catalog.records);
   const record = records.get(id);

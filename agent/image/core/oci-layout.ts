@@ -81,13 +81,13 @@ export function blobMember(digest: string): string {
   return `blobs/sha256/${digest.slice('sha256:'.length)}`;
 }
 
-/** Ranks how well an image fits this node; undefined when it cannot run. One without a platform is accepted. */
+/** Ranks an image for this node, 0 being best; undefined when it cannot run. An image without a platform can run. */
 function rankForNode({ platform }: OciDescriptor, architecture: string): number | undefined {
   if (platform === null || (platform.os === '' && platform.architecture === '')) return 0;
   return platformRank({ os: 'linux', architecture, variant: '' }, platform);
 }
 
-/** Returns the images for this node, the best for each name, without signatures and attestations (`unknown`). */
+/** Returns the best image for this node of each name. Leaves out signatures and attestations (platform `unknown`). */
 export function runnableImages(
   descriptors: readonly OciDescriptor[],
   architecture: string,
@@ -168,13 +168,13 @@ function layerFolder(text: string): string {
   throw new SkepError('INVALID_ARGUMENT', `${JSON.stringify(text.slice(0, 80))} is not the id of a layer`);
 }
 
-/** A layer of such an archive: its document, and the digest of its files. */
+/** A layer of an archive from before Docker 1.10: its document, and the digest of its tar. */
 export interface FolderLayer {
   readonly document: JsonRecord;
   readonly diffId: string;
 }
 
-/** Parses the `json` of a layer's folder. `parent` is the folder of the layer below; null for the lowest one. */
+/** Parses the `json` of a layer's folder. `parent` is the folder of the layer below; null for the lowest layer. */
 export function parseLayerDocument(
   bytes: Uint8Array,
   member: string,
@@ -242,7 +242,7 @@ function writeSize(header: Uint8Array, sizeBytes: number): void {
   new DataView(header.buffer).setBigUint64(SIZE + 4, BigInt(sizeBytes));
 }
 
-/** Returns a header with the owner root and the time 0. The `name` has up to 100 ASCII bytes, with a final slash for a folder. */
+/** Returns a header with owner root and time 0. `name` has up to 100 ASCII bytes; a final slash means a folder. */
 export function archiveHeader(name: string, sizeBytes: number): Uint8Array {
   const header = new Uint8Array(TAR_BLOCK_BYTES);
   const isFolder = name.endsWith('/');

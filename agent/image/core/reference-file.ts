@@ -25,7 +25,7 @@ export interface ImageRecord {
 export interface NamedImage {
   readonly imageId: string;
   readonly origin: ImageOrigin;
-  /** When a user gave the name, here or on the node that this copy came from; 0 = unknown. */
+  /** When a user tagged the image, on this node or on the node that it was copied from; 0 = unknown. */
   readonly namedAtMs: number;
 }
 

@@ -41,8 +41,9 @@ export function removeImages(catalog: ImageCatalog, ids: readonly string[]): Rem
 }
 
 /**
- * Plans the removal of `text`. One of several names or digests is only untagged; the last name, or an ID, deletes the
- * image. Throws FAILED_PRECONDITION when the image is in use, or when an ID has several names without `force`.
+ * Plans the removal of the image that `text` names. If the image has further names, only this name is removed. Throws
+ * FAILED_PRECONDITION when the image is in use, or when `text` is the ID of an image with several names and `force` is
+ * false.
  */
 export function planRemoval(
   catalog: ImageCatalog,

@@ -5,7 +5,7 @@ import { blobMember } from './oci-layout.ts';
 export interface SavedImage extends Platform {
   readonly id: string;
   readonly documentBytes: Uint8Array;
-  /** The requested complete names; empty when it was requested by ID. */
+  /** The requested complete names; empty when the image was requested by ID. */
   readonly references: readonly string[];
   readonly layers: readonly { readonly diffId: string; readonly tarBytes: number }[];
 }

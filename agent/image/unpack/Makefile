@@ -8,7 +8,7 @@ SOURCES = assemble.c build.c content.c copy.c decode.c deliver.c digest.c ids.c 
 	pack.c path.c path_index.c place.c record.c refuse.c remember.c sink.c sparse.c stream.c tar.c tar_write.c \
 	view.c walk.c whiteout.c xattr.c
 # Debian has ISA-L only as a shared library. A copy is next to the program, so that other machines need no package.
-# Symbols are resolved at the start, because the root of the process is later a folder of an image.
+# Symbols are resolved at startup, because the process later changes its root to a folder of an image.
 LIBRARIES = -Wl,-z,now,-z,relro -Wl,-rpath,'$$ORIGIN' -Wl,-Bstatic -lzstd -llzma -lbz2 -lcrypto -Wl,-Bdynamic -lisal
 ISAL = $(OUTPUT)/libisal.so.2
 

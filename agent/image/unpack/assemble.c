@@ -44,7 +44,7 @@ static size_t output_start, output_end;
 /* The last result of ZSTD_decompressStream; 0 = the frame is complete, and its checksum is correct. */
 static size_t frame_rest;
 
-static _Noreturn void damaged(void) { decline(EXIT_DAMAGED, "its record is damaged"); }
+static _Noreturn void exit_damaged(void) { exit_with(EXIT_DAMAGED, "its record is damaged"); }
 
 static void decompress(void) {
   if (input.pos == input.size) {
@@ -53,12 +53,12 @@ static void decompress(void) {
       count = read(record_file, input_bytes, sizeof input_bytes);
     } while (count < 0 && errno == EINTR);
     if (count < 0) fail_to("read the layer's record");
-    if (count == 0) damaged();
+    if (count == 0) exit_damaged();
     input = (ZSTD_inBuffer){.src = input_bytes, .size = (size_t)count, .pos = 0};
   }
   ZSTD_outBuffer output = {.dst = output_bytes, .size = sizeof output_bytes, .pos = 0};
   frame_rest = ZSTD_decompressStream(decompressor, &output, &input);
-  if (ZSTD_isError(frame_rest)) damaged();
+  if (ZSTD_isError(frame_rest)) exit_damaged();
   output_start = 0;
   output_end = output.pos;
 }
@@ -69,7 +69,7 @@ static void fill(void) {
 
 static void check_end(void) {
   while (output_start == output_end && frame_rest != 0) decompress();
-  if (output_start != output_end) damaged();
+  if (output_start != output_end) exit_damaged();
 }
 
 static void read_bytes(void *target, size_t length) {
@@ -92,15 +92,15 @@ static uint64_t read_number(void) {
     number |= (uint64_t)(byte & 0x7f) << shift;
     if ((byte & 0x80) == 0) return number;
   }
-  damaged();
+  exit_damaged();
 }
 
 static void read_path(char path[RECORD_PATH_BYTES + 1]) {
   uint64_t length = read_number();
-  if (length > RECORD_PATH_BYTES) damaged();
+  if (length > RECORD_PATH_BYTES) exit_damaged();
   read_bytes(path, (size_t)length);
   path[length] = '\0';
-  if (strlen(path) != length) damaged();
+  if (strlen(path) != length) exit_damaged();
 }
 
 /* Opens the record in the opened `folder`. Can be called again to start from the beginning. */
@@ -108,7 +108,7 @@ static void record_read_open(int folder) {
   char magic[sizeof RECORD_MAGIC - 1];
   if (record_file >= 0) close(record_file);
   record_file = openat(folder, RECORD_NAME, O_RDONLY | O_NOFOLLOW | O_NONBLOCK | O_CLOEXEC);
-  if (record_file < 0 && (errno == ENOENT || errno == ELOOP)) decline(EXIT_DAMAGED, "its record is missing");
+  if (record_file < 0 && (errno == ENOENT || errno == ELOOP)) exit_with(EXIT_DAMAGED, "its record is missing");
   if (record_file < 0) fail_to("open the layer's record");
   if (decompressor == NULL) decompressor = ZSTD_createDCtx();
   if (decompressor == NULL) fail_to("allocate memory");
@@ -116,7 +116,7 @@ static void record_read_open(int folder) {
   input = (ZSTD_inBuffer){.src = input_bytes};
   output_start = output_end = 0;
   read_bytes(magic, sizeof magic);
-  if (memcmp(magic, RECORD_MAGIC, sizeof magic) != 0) damaged();
+  if (memcmp(magic, RECORD_MAGIC, sizeof magic) != 0) exit_damaged();
 }
 
 /* Returns the next step. Z is the last one. */
@@ -125,7 +125,7 @@ static void record_read(struct record_step *step) {
   switch (step->letter) {
     case 'R':
       step->raw_length = (size_t)read_number();
-      if (step->raw_length > sizeof step->raw) damaged();
+      if (step->raw_length > sizeof step->raw) exit_damaged();
       read_bytes(step->raw, step->raw_length);
       return;
     case 'E':
@@ -136,15 +136,14 @@ static void record_read(struct record_step *step) {
     case 'C':
       step->number = read_number();
       step->length = read_number();
-      if (step->number > MAX_LAYER_BYTES || step->length > MAX_LAYER_BYTES) damaged();
+      if (step->number > MAX_LAYER_BYTES || step->length > MAX_LAYER_BYTES) exit_damaged();
       return;
     case 'Z':
       step->number = read_number();
       read_bytes(step->digest, sizeof step->digest);
       check_end();
       return;
-    default:
-      damaged();
+    default: exit_damaged();
   }
 }
 
@@ -168,12 +167,12 @@ static unsigned char tar_digest[DIGEST_BYTES];
 
 static int open_folder(const char *path) {
   int folder = open(path, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
-  if (folder < 0 && errno == ENOENT) decline(EXIT_DAMAGED, "the layer's folder is missing");
+  if (folder < 0 && errno == ENOENT) exit_with(EXIT_DAMAGED, "the layer's folder is missing");
   if (folder < 0) fail_to("open the layer's folder");
   return folder;
 }
 
-/* Finds the current place of each entry's content, because later entries may have replaced the file. */
+/* Finds where the content of each entry is now, because later entries may have replaced the file. */
 static void index_content(void) {
   path_index_open();
   record_read_open(record_folder);
@@ -210,7 +209,7 @@ static void restart(void) {
   rest_length = 0;
 }
 
-void assemble_cut(uint64_t from, uint64_t to) {
+void assemble_select_range(uint64_t from, uint64_t to) {
   if (from < position) restart();
   range_start = from;
   range_end = to;
@@ -242,12 +241,12 @@ static void open_content(void) {
     file = open_beneath(tree, entry_path);
   }
   if (file < 0 && (errno == EMFILE || errno == ENFILE || errno == ENOMEM || errno == EIO)) fail_to("open the file");
-  if (file < 0) decline(EXIT_DAMAGED, "the file is missing: %s", strerror(errno));
+  if (file < 0) exit_with(EXIT_DAMAGED, "the file is missing: %s", strerror(errno));
   if (fstat(file, &status) != 0) fail_to("read the attributes of the file");
-  if (!S_ISREG(status.st_mode)) decline(EXIT_DAMAGED, "it is no longer a file");
+  if (!S_ISREG(status.st_mode)) exit_with(EXIT_DAMAGED, "it is no longer a file");
   if ((uint64_t)status.st_size != entry_size) {
-    decline(EXIT_DAMAGED, "the file has %llu bytes instead of %llu", (unsigned long long)status.st_size,
-            (unsigned long long)entry_size);
+    exit_with(EXIT_DAMAGED, "the file has %llu bytes instead of %llu", (unsigned long long)status.st_size,
+              (unsigned long long)entry_size);
   }
   set_current_entry(NULL);
 }
@@ -260,7 +259,7 @@ static size_t read_content(unsigned char *buffer, size_t size) {
   if (count > 0) return (size_t)count;
   set_current_entry(entry_path);
   if (count < 0) fail_to("read the file");
-  decline(EXIT_DAMAGED, "the file has become shorter");
+  exit_with(EXIT_DAMAGED, "the file has become shorter");
 }
 
 /* Skips content that is not in the requested range. */
@@ -319,7 +318,7 @@ static int next_bytes(const unsigned char **bytes, size_t *length) {
     }
     is_at_end = step.letter == 'Z';
   }
-  if (position != tar_bytes) decline(EXIT_DAMAGED, "its record has another length than its archive");
+  if (position != tar_bytes) exit_with(EXIT_DAMAGED, "the length of its tar differs from the length in its record");
   return 0;
 }
 

@@ -17,7 +17,7 @@ void assemble_open(const char *tree, const char *record_folder);
  * Selects a range of the uncompressed tar; `to` is exclusive. By default, the whole tar is returned. Can be called
  * again at the end of a range. A later range is fast; an earlier range reads the record again.
  */
-void assemble_cut(uint64_t from, uint64_t to);
+void assemble_select_range(uint64_t from, uint64_t to);
 
 /* Returns the next bytes of the tar, which are valid until the next call; 0 at the end. */
 int assemble_next(const unsigned char **bytes, size_t *length);
@@ -30,7 +30,7 @@ int assemble_entry_is_final(void);
 
 int assemble_has_path(const char *path);
 
-/* The opened tree, and the facts about the whole tar in the record. */
+/* Return the descriptor of the tree, and the length and digest of the whole tar according to the record. */
 int assemble_tree(void);
 uint64_t assemble_tar_bytes(void);
 const unsigned char *assemble_tar_digest(void);

@@ -57,7 +57,7 @@ static void list_opened(int file, int depth) {
 
 static void list_folder(int folder, int depth) {
   if (depth > MAX_DEPTH) refuse("folders are nested more than %d deep", MAX_DEPTH);
-  DIR *list = list_of(folder);
+  DIR *list = open_listing(folder);
   for (const char *name = next_name(list); name != NULL; name = next_name(list)) {
     size_t before = walk_enter(&walk, name);
     int file = openat(folder, name, O_PATH | O_NOFOLLOW | O_CLOEXEC);
@@ -69,9 +69,9 @@ static void list_folder(int folder, int depth) {
   closedir(list);
 }
 
-static void list_path(const char *path, int keeps_link) {
-  int file = view_open(path, keeps_link);
-  if (file < 0) decline(EXIT_NO_PATH, "%s", strerror(errno));
+static void list_path(const char *path, int no_follow) {
+  int file = view_open(path, no_follow);
+  if (file < 0) exit_with(EXIT_NO_PATH, "%s", strerror(errno));
   if (strcmp(path, "/") != 0) walk_enter(&walk, path + (path[0] == '/'));
   list_opened(file, 0);
   if (fflush(stdout) != 0) fail_to("write the list");
@@ -79,12 +79,12 @@ static void list_path(const char *path, int keeps_link) {
 
 static void read_path(const char *path) {
   static char bytes[MAX_READ_BYTES];
-  int place = view_open(path, 0);
-  if (place < 0) return;
+  int path_only = view_open(path, 0);
+  if (path_only < 0) return;
   struct stat status;
-  if (fstat(place, &status) != 0) fail_to("read its attributes");
-  if (!S_ISREG(status.st_mode) || view_is_kernel_file(place)) decline(EXIT_UNFIT, "it is not a file");
-  int file = view_reopen(place, O_RDONLY);
+  if (fstat(path_only, &status) != 0) fail_to("read its attributes");
+  if (!S_ISREG(status.st_mode) || view_is_kernel_file(path_only)) exit_with(EXIT_UNFIT, "it is not a file");
+  int file = view_reopen(path_only, O_RDONLY);
   if (file < 0) fail_to("open it");
   size_t used = 0;
   ssize_t count;
@@ -108,8 +108,8 @@ static int digit_of(char character) {
   return found == NULL ? -1 : (int)(found - digits);
 }
 
-/* Arguments must be text, so other bytes of names are written as `%XX`. */
-static const char *path_of_word(char *word) {
+/* Arguments must be text, so bytes of a name that are not text are written as `%XX`. */
+static const char *decode_path(char *word) {
   char *to = word;
   for (const char *from = word; *from != '\0'; from++) {
     int high = *from == '%' ? digit_of(from[1]) : -1;
@@ -145,13 +145,13 @@ static void make_folders(const char *path, uid_t user, gid_t group) {
     int next = view_open(prefix, 0);
     if (next < 0 && errno == ENOENT) {
       if (mkdirat(folder, name, 0755) != 0) {
-        if (errno == EEXIST) decline(EXIT_UNFIT, "%s is a broken link", prefix);
+        if (errno == EEXIST) exit_with(EXIT_UNFIT, "%s is a broken link", prefix);
         fail_to("make a folder");
       }
       if (fchownat(folder, name, user, group, AT_SYMLINK_NOFOLLOW) != 0) fail_to("set a folder's owner");
       next = view_open(prefix, 0);
     }
-    if (next < 0) decline(EXIT_UNFIT, "%s: %s", prefix, strerror(errno));
+    if (next < 0) exit_with(EXIT_UNFIT, "%s: %s", prefix, strerror(errno));
     close(folder);
     folder = next;
   }
@@ -161,21 +161,21 @@ static void make_folders(const char *path, uid_t user, gid_t group) {
 static void put(char **words) {
   uid_t user = 0, parent_user;
   gid_t group = 0, parent_group;
-  int keeps = strcmp(words[1], "keep") == 0;
-  const char *path = path_of_word(words[0]);
+  int keeps_owner = strcmp(words[1], "keep") == 0;
+  const char *path = decode_path(words[0]);
   if (strlen(path) >= PATH_MAX) refuse("the path is too long");
-  if ((!keeps && !read_owner(words[1], &user, &group)) || !read_owner(words[3], &parent_user, &parent_group)) {
+  if ((!keeps_owner && !read_owner(words[1], &user, &group)) || !read_owner(words[3], &parent_user, &parent_group)) {
     refuse("the owners must be USER:GROUP in numbers");
   }
   make_folders(path, parent_user, parent_group);
-  if (!keeps) deliver_set_owner(user, group);
+  if (!keeps_owner) deliver_set_owner(user, group);
   if (strcmp(words[2], "-") != 0) deliver_set_mode((mode_t)strtoul(words[2], NULL, 8) & 07777);
-  deliver_into(path, keeps);
+  deliver_into(path, keeps_owner);
 }
 
 int run_build_action(int count, char **words) {
   if (count == 3 && strcmp(words[0], "list") == 0) {
-    list_path(path_of_word(words[1]), strcmp(words[2], "keep") == 0);
+    list_path(decode_path(words[1]), strcmp(words[2], "keep") == 0);
   } else if (count == 2 && strcmp(words[0], "gather") == 0) {
     pack_listed(strcmp(words[1], "timeless") == 0);
   } else if (count == 5 && strcmp(words[0], "put") == 0) {

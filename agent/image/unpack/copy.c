@@ -32,7 +32,7 @@ static struct walk walk;
 
 static void copy_content(int from, int to, int depth);
 
-/* Excludes attributes that belong to the kernel or the machine. Attributes of overlayfs must never be copied. */
+/* Excludes attributes that are specific to the kernel or the machine, above all those of overlayfs. */
 static int may_copy(const char *name) {
   if (strncmp(name, "user.overlay.", 13) == 0) return 0;
   return strncmp(name, "user.", 5) == 0 || strcmp(name, "security.capability") == 0 ||
@@ -70,7 +70,7 @@ static void copy_bytes(int from, int to) {
     if (count < 0 && errno == EINTR) continue;
     if (count < 0) fail_to("read the file");
     if (count == 0) return;
-    write_whole(to, buffer, (size_t)count, "write the file");
+    write_all(to, buffer, (size_t)count, "write the file");
   }
 }
 
@@ -88,7 +88,7 @@ static void copy_file(int from, int to, const char *name) {
 
 /* Creates a hard link if the same file was already copied. */
 static int link_known_file(int to, const char *name, const struct stat *status) {
-  const char *known = first_name(status, walk.text);
+  const char *known = first_link_name(status, walk.text);
   if (known == NULL) return 0;
   /* Nobody else can access the copy yet, so its folders cannot have been replaced. */
   if (linkat(destination_root, known, to, name, 0) != 0) fail_to("create the hard link");
@@ -138,7 +138,7 @@ static void copy_entry(int from, int to, const char *name, int depth) {
 /* Copies the content of a folder, and then its own attributes, because each new entry changes its time. */
 static void copy_content(int from, int to, int depth) {
   struct stat status;
-  DIR *list = list_of(from);
+  DIR *list = open_listing(from);
   if (fstat(from, &status) != 0) fail_to("read the attributes of the folder");
   for (const char *name = next_name(list); name != NULL; name = next_name(list)) {
     size_t before = walk_enter(&walk, name);

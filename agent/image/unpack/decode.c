@@ -29,7 +29,7 @@ static size_t fail(struct decoder *decoder, const char *reason) {
 }
 
 static size_t fail_to_read(struct decoder *decoder) {
-  decoder->fault = DECODE_BROKEN;
+  decoder->fault = DECODE_READ_FAILED;
   decoder->number = errno;
   return 0;
 }
@@ -106,7 +106,7 @@ static void find_format(struct decoder *decoder) {
     return;
   }
   while (decoder->last < SIGNATURE_BYTES && read_more(decoder)) continue;
-  if (decoder->fault != DECODE_FINE) return;
+  if (decoder->fault != DECODE_OK) return;
   decoder->format = FORMAT_PLAIN;
   /* zstd data begins with a frame, or with a skippable frame, whose first byte is 0x50 to 0x5f. */
   if (begins_with(decoder, "\x1f\x8b", 2)) {
@@ -140,7 +140,7 @@ static int only_zeros_follow(struct decoder *decoder) {
       if (decoder->buffer[decoder->first] != 0) return 0;
     }
   } while (read_more(decoder));
-  return decoder->fault == DECODE_FINE;
+  return decoder->fault == DECODE_OK;
 }
 
 /* Called at the end of a member. Returns 1 when another member follows. */
@@ -148,12 +148,13 @@ static int next_member(struct decoder *decoder) {
   struct inflate_state *state = decoder->state;
   if (decoder->first == decoder->last && !read_more(decoder)) return 0;
   if (decoder->buffer[decoder->first] != 0x1f) {
-    if (!only_zeros_follow(decoder) && decoder->fault == DECODE_FINE) fail(decoder, "the gzip data is followed by other data");
+    if (!only_zeros_follow(decoder) && decoder->fault == DECODE_OK)
+      fail(decoder, "the gzip data is followed by other data");
     return 0;
   }
   isal_inflate_reset(state);
   state->crc_flag = ISAL_GZIP;
-  decoder->is_between = 0;
+  decoder->at_member_end = 0;
   return 1;
 }
 
@@ -162,17 +163,18 @@ static size_t decode_gzip(struct decoder *decoder, unsigned char *target, size_t
   state->next_out = target;
   state->avail_out = (uint32_t)size;
   while (state->avail_out == size) {
-    if (decoder->is_between && !next_member(decoder)) return 0;
+    if (decoder->at_member_end && !next_member(decoder)) return 0;
     if (decoder->first == decoder->last) read_more(decoder);
-    if (decoder->fault != DECODE_FINE) return 0;
+    if (decoder->fault != DECODE_OK) return 0;
     size_t before = decoder->last - decoder->first;
     state->next_in = decoder->buffer + decoder->first;
     state->avail_in = (uint32_t)before;
     int result = isal_inflate(state);
     decoder->first = decoder->last - state->avail_in;
     if (result != ISAL_DECOMP_OK && result != ISAL_END_INPUT) return fail(decoder, "the gzip data is damaged");
-    decoder->is_between = state->block_state == ISAL_BLOCK_FINISH;
-    if (!decoder->is_between && before == 0 && state->avail_out == size) return fail(decoder, "the gzip data is truncated");
+    decoder->at_member_end = state->block_state == ISAL_BLOCK_FINISH;
+    if (!decoder->at_member_end && before == 0 && state->avail_out == size)
+      return fail(decoder, "the gzip data is truncated");
   }
   return size - state->avail_out;
 }
@@ -181,14 +183,14 @@ static size_t decode_zstd(struct decoder *decoder, unsigned char *target, size_t
   ZSTD_outBuffer output = {.dst = target, .size = size, .pos = 0};
   while (output.pos == 0) {
     if (decoder->first == decoder->last) read_more(decoder);
-    if (decoder->fault != DECODE_FINE) return 0;
+    if (decoder->fault != DECODE_OK) return 0;
     size_t before = decoder->last - decoder->first;
-    if (before == 0 && decoder->is_between) return 0;
+    if (before == 0 && decoder->at_member_end) return 0;
     ZSTD_inBuffer input = {.src = decoder->buffer + decoder->first, .size = before, .pos = 0};
     size_t result = ZSTD_decompressStream(decoder->state, &output, &input);
     decoder->first += input.pos;
     if (ZSTD_isError(result)) return fail(decoder, "the zstd data is damaged, or followed by other data");
-    decoder->is_between = result == 0;
+    decoder->at_member_end = result == 0;
     if (before == 0 && output.pos == 0 && result != 0) return fail(decoder, "the zstd data is truncated");
   }
   return output.pos;
@@ -198,14 +200,15 @@ static size_t decode_zstd(struct decoder *decoder, unsigned char *target, size_t
 static int next_bzip2(struct decoder *decoder) {
   if (decoder->first == decoder->last && !read_more(decoder)) return 0;
   if (decoder->buffer[decoder->first] != 'B') {
-    if (!only_zeros_follow(decoder) && decoder->fault == DECODE_FINE) fail(decoder, "the bzip2 data is followed by other data");
+    if (!only_zeros_follow(decoder) && decoder->fault == DECODE_OK)
+      fail(decoder, "the bzip2 data is followed by other data");
     return 0;
   }
   if (BZ2_bzDecompressEnd(decoder->state) != BZ_OK || BZ2_bzDecompressInit(decoder->state, 0, 0) != BZ_OK) {
     errno = ENOMEM;
     return (int)fail_to_read(decoder);
   }
-  decoder->is_between = 0;
+  decoder->at_member_end = 0;
   return 1;
 }
 
@@ -215,17 +218,18 @@ static size_t decode_bzip2(struct decoder *decoder, unsigned char *target, size_
   state->next_out = (char *)target;
   state->avail_out = capacity;
   while (state->avail_out == capacity) {
-    if (decoder->is_between && !next_bzip2(decoder)) return 0;
+    if (decoder->at_member_end && !next_bzip2(decoder)) return 0;
     if (decoder->first == decoder->last) read_more(decoder);
-    if (decoder->fault != DECODE_FINE) return 0;
+    if (decoder->fault != DECODE_OK) return 0;
     size_t before = decoder->last - decoder->first;
     state->next_in = (char *)decoder->buffer + decoder->first;
     state->avail_in = (unsigned)before;
     int result = BZ2_bzDecompress(state);
     decoder->first = decoder->last - state->avail_in;
     if (result != BZ_OK && result != BZ_STREAM_END) return fail(decoder, "the bzip2 data is damaged");
-    decoder->is_between = result == BZ_STREAM_END;
-    if (!decoder->is_between && before == 0 && state->avail_out == capacity) return fail(decoder, "the bzip2 data is truncated");
+    decoder->at_member_end = result == BZ_STREAM_END;
+    if (!decoder->at_member_end && before == 0 && state->avail_out == capacity)
+      return fail(decoder, "the bzip2 data is truncated");
   }
   return capacity - state->avail_out;
 }
@@ -234,9 +238,9 @@ static size_t decode_xz(struct decoder *decoder, unsigned char *target, size_t s
   lzma_stream *state = decoder->state;
   state->next_out = target;
   state->avail_out = size;
-  while (state->avail_out == size && !decoder->is_between) {
+  while (state->avail_out == size && !decoder->at_member_end) {
     if (decoder->first == decoder->last) read_more(decoder);
-    if (decoder->fault != DECODE_FINE) return 0;
+    if (decoder->fault != DECODE_OK) return 0;
     state->next_in = decoder->buffer + decoder->first;
     state->avail_in = decoder->last - decoder->first;
     lzma_ret result = lzma_code(state, decoder->is_at_end ? LZMA_FINISH : LZMA_RUN);
@@ -244,14 +248,14 @@ static size_t decode_xz(struct decoder *decoder, unsigned char *target, size_t s
     if (result == LZMA_MEMLIMIT_ERROR) return fail(decoder, "the xz data needs more than 260 MiB of memory: compress it with a smaller dictionary");
     if (result == LZMA_BUF_ERROR) return fail(decoder, "the xz data is truncated");
     if (result != LZMA_OK && result != LZMA_STREAM_END) return fail(decoder, "the xz data is damaged");
-    decoder->is_between = result == LZMA_STREAM_END;
+    decoder->at_member_end = result == LZMA_STREAM_END;
   }
   return size - state->avail_out;
 }
 
 size_t decode_some(struct decoder *decoder, unsigned char *target, size_t size) {
-  if (decoder->format == FORMAT_UNKNOWN && decoder->fault == DECODE_FINE) find_format(decoder);
-  if (decoder->fault != DECODE_FINE) return 0;
+  if (decoder->format == FORMAT_UNKNOWN && decoder->fault == DECODE_OK) find_format(decoder);
+  if (decoder->fault != DECODE_OK) return 0;
   size_t count = 0;
   switch (decoder->format) {
     case FORMAT_GZIP: count = decode_gzip(decoder, target, size); break;
@@ -262,7 +266,7 @@ size_t decode_some(struct decoder *decoder, unsigned char *target, size_t size) 
   }
   decoder->output_bytes += count;
   if (decoder->output_bytes > MAX_LAYER_BYTES) return fail(decoder, "the archive is larger than 64 GiB");
-  if (decoder->output_bytes > FREE_RATIO_BYTES && decoder->output_bytes / MAX_RATIO > decoder->input_bytes) {
+  if (decoder->output_bytes > RATIO_EXEMPT_BYTES && decoder->output_bytes / MAX_RATIO > decoder->input_bytes) {
     return fail(decoder, "the archive is more than 1000 times as large as its compressed form");
   }
   return count;

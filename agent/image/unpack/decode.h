@@ -1,7 +1,7 @@
 /*
  * Decompresses a file or pipe with gzip (RFC 1952), zstd (RFC 8878), bzip2 or xz, which are detected by the first
- * bytes. All may consist of several members. Other files are returned as they are. After an error the decoder only sets
- * `fault`, because it can run in a separate thread.
+ * bytes. The data may consist of several members (concatenated streams). Other files are returned as they are. After an
+ * error the decoder only sets `fault`, because it can run in a separate thread.
  */
 #ifndef SKEP_UNPACK_DECODE_H
 #define SKEP_UNPACK_DECODE_H
@@ -12,11 +12,11 @@
 #include "digest.h"
 
 enum decode_fault {
-  DECODE_FINE,
+  DECODE_OK,
   /* The input is invalid; `reason` explains it. */
   DECODE_BAD_INPUT,
   /* Reading failed with the errno `number`. */
-  DECODE_BROKEN,
+  DECODE_READ_FAILED,
 };
 
 struct decoder {
@@ -32,7 +32,7 @@ struct decoder {
   int format;
   int is_at_end;
   /* True between members, where the input may end. */
-  int is_between;
+  int at_member_end;
   unsigned char *buffer;
   size_t first, last;
   void *state;

@@ -34,9 +34,9 @@ static int open_folder_at(const char *path, int flags) {
   return view_open_at(destination, path, O_DIRECTORY | flags);
 }
 
-/* Reports the errno of open_parent. */
+/* Ends the program with the error of open_parent, which is in errno. */
 static _Noreturn void refuse_parent(void) {
-  if (errno == ENOTDIR || errno == ELOOP || errno == ENOENT) decline(EXIT_UNFIT, "its parent is not a folder");
+  if (errno == ENOTDIR || errno == ELOOP || errno == ENOENT) exit_with(EXIT_UNFIT, "its parent is not a folder");
   fail_to("open its folder");
 }
 
@@ -51,11 +51,10 @@ static int open_parent(const char *path) {
     size_t start = (size_t)(at - path);
     memcpy(prefix, path, start + length);
     prefix[start + length] = '\0';
-    int is_made = mkdirat(folder, prefix + start, 0755) == 0;
-    if (!is_made && errno != EEXIST) fail_to("create its folder");
-    if (is_made && !owner_is_kept &&
-        fchownat(folder, prefix + start, user_outside(new_user), group_outside(new_group), AT_SYMLINK_NOFOLLOW) !=
-            0) {
+    int created = mkdirat(folder, prefix + start, 0755) == 0;
+    if (!created && errno != EEXIST) fail_to("create its folder");
+    if (created && !owner_is_kept &&
+        fchownat(folder, prefix + start, user_outside(new_user), group_outside(new_group), AT_SYMLINK_NOFOLLOW) != 0) {
       fail_to("set its folder's owner");
     }
     close(folder);
@@ -69,8 +68,8 @@ static int open_parent(const char *path) {
 /* Removes a file that is in the way. A folder can only be replaced by a folder. */
 static void remove_existing(int parent, const char *leaf) {
   if (unlinkat(parent, leaf, 0) == 0 || errno == ENOENT) return;
-  if (errno == EISDIR) decline(EXIT_UNFIT, "it would replace a folder");
-  if (errno == EBUSY) decline(EXIT_UNFIT, "a mount point with that name exists");
+  if (errno == EISDIR) exit_with(EXIT_UNFIT, "it would replace a folder");
+  if (errno == EBUSY) exit_with(EXIT_UNFIT, "a mount point with that name exists");
   fail_to("replace an existing file");
 }
 
@@ -106,24 +105,21 @@ static void deliver_file(int parent, const char *leaf, const struct entry *entry
   if (close(file) != 0) fail_to("close the file");
 }
 
-static void deliver_folder(const struct path *whole, int parent, const char *leaf, const struct entry *entry) {
+static void deliver_folder(const struct path *path, int parent, const char *leaf, const struct entry *entry) {
   /* The destination folder belongs to the container, and is not changed. */
   if (leaf[0] == '\0') return;
   if (mkdirat(parent, leaf, 0700) != 0 && errno != EEXIST) fail_to("create the folder");
   int folder = openat(parent, leaf, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
   if (folder < 0 && (errno == ENOTDIR || errno == ELOOP)) {
-    decline(EXIT_UNFIT, "it would replace something other than a folder");
+    exit_with(EXIT_UNFIT, "it would replace something other than a folder");
   }
   if (folder < 0) fail_to("open the folder");
   set_attributes(folder, entry);
   close(folder);
-  remember_time(whole->text, entry->modified);
+  remember_time(path->text, entry->modified);
 }
 
-/*
- * Sets the attributes of a file that cannot be opened, by its name. If it was replaced by a link in the meantime, the
- * link is not followed.
- */
+/* Sets the attributes by name, for files that cannot be opened. A link that replaced the file is not followed. */
 static void set_owner_and_time(int parent, const char *leaf, const struct entry *entry) {
   struct timespec times[2] = {entry->modified, entry->modified};
   uid_t uid = user_outside(owner_is_kept ? entry->uid : new_user);
@@ -160,7 +156,7 @@ static void deliver_hard_link(int parent, const char *leaf, const struct entry *
 }
 
 static void deliver_node(int parent, const char *leaf, const struct entry *entry) {
-  struct node node = node_of(entry);
+  struct node node = special_file_of(entry);
   remove_existing(parent, leaf);
   /* The umask of this process is 0, so the new file has the given mode, and only its owner must be set by name. */
   if (mknodat(parent, leaf, node.type | (entry->mode & 01777), node.device) != 0) fail_to("create the device");
@@ -168,17 +164,17 @@ static void deliver_node(int parent, const char *leaf, const struct entry *entry
 }
 
 static void deliver_entry(const struct entry *entry) {
-  struct path whole, above;
+  struct path path, parent_path;
   char leaf[MAX_COMPONENT_BYTES + 1];
-  path_of_entry(entry->name, &whole);
-  above = whole;
-  path_split(&above, leaf);
+  path_of_entry(entry->name, &path);
+  parent_path = path;
+  path_split(&parent_path, leaf);
   if (leaf[0] == '\0' && entry->kind != ENTRY_FOLDER) refuse("the first entry must be a folder");
-  int parent = open_parent(above.text);
+  int parent = open_parent(parent_path.text);
   if (parent < 0) refuse_parent();
-  if (view_is_kernel_file(parent)) decline(EXIT_UNFIT, "it is in a file system of the kernel");
+  if (view_is_kernel_file(parent)) exit_with(EXIT_UNFIT, "it is in a file system of the kernel");
   if (entry->kind == ENTRY_FILE) deliver_file(parent, leaf, entry);
-  else if (entry->kind == ENTRY_FOLDER) deliver_folder(&whole, parent, leaf, entry);
+  else if (entry->kind == ENTRY_FOLDER) deliver_folder(&path, parent, leaf, entry);
   else if (entry->kind == ENTRY_SYMBOLIC_LINK) deliver_symbolic_link(parent, leaf, entry);
   else if (entry->kind == ENTRY_HARD_LINK) deliver_hard_link(parent, leaf, entry);
   else deliver_node(parent, leaf, entry);
@@ -189,13 +185,13 @@ static int open_placed_folder(const char *path) { return open_folder_at(path, O_
 
 static void open_destination(const char *path) {
   int folder = view_open(path, 0);
-  if (folder < 0) decline(EXIT_NO_PATH, "%s", strerror(errno));
+  if (folder < 0) exit_with(EXIT_NO_PATH, "%s", strerror(errno));
   struct stat status;
   struct statvfs system;
   if (fstat(folder, &status) != 0 || fstatvfs(folder, &system) != 0) fail_to("read the attributes of the folder");
-  if (!S_ISDIR(status.st_mode)) decline(EXIT_UNFIT, "it is not a folder");
-  if (view_is_kernel_file(folder)) decline(EXIT_UNFIT, "it is in a file system of the kernel");
-  if (system.f_flag & ST_RDONLY) decline(EXIT_UNFIT, "it is read-only");
+  if (!S_ISDIR(status.st_mode)) exit_with(EXIT_UNFIT, "it is not a folder");
+  if (view_is_kernel_file(folder)) exit_with(EXIT_UNFIT, "it is in a file system of the kernel");
+  if (system.f_flag & ST_RDONLY) exit_with(EXIT_UNFIT, "it is read-only");
   destination = folder;
 }
 

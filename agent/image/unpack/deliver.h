@@ -4,7 +4,7 @@
 
 #include <sys/types.h>
 
-/* Unpacks into the folder `path` of the view. If `keeps_owner` is true, files have the owners in the archive. */
+/* Unpacks into the folder `path` of the container. With `keeps_owner`, files get the owners from the archive. */
 void deliver_into(const char *path, int keeps_owner);
 
 /* Sets the owner of the files if `keeps_owner` is false; the default is root. Must be called before deliver_into. */

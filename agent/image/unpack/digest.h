@@ -4,10 +4,7 @@
 
 #include <stddef.h>
 
-/*
- * Uses OpenSSL's old interface, because the new one reads configuration files, which must not happen inside an image's
- * root.
- */
+/* Uses OpenSSL's old interface, because the new one would read configuration files inside the image's root. */
 #define OPENSSL_SUPPRESS_DEPRECATED
 #include <openssl/sha.h>
 

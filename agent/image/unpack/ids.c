@@ -51,7 +51,7 @@ static unsigned outside(const struct map *map, unsigned id) {
     const struct range *range = &map->ranges[i];
     if (id >= range->inside && id - range->inside < range->count) return range->outside + (id - range->inside);
   }
-  if (map->count > 0) decline(EXIT_UNFIT, "its owner %u does not exist in the container", id);
+  if (map->count > 0) exit_with(EXIT_UNFIT, "its owner %u does not exist in the container", id);
   return id;
 }
 

@@ -1,6 +1,6 @@
 /*
- * The ID map of a container with its own users (user_namespaces(7)). Archives and images contain the container's IDs.
- * If the container has no map, its IDs equal those of the node.
+ * The ID map of a container with its own user namespace (user_namespaces(7)). Archives and images contain the
+ * container's IDs. If the container has no map, its IDs equal those of the node.
  */
 #ifndef SKEP_UNPACK_IDS_H
 #define SKEP_UNPACK_IDS_H

@@ -58,7 +58,7 @@ const unsigned char *input_content(size_t limit, size_t *length) {
 }
 
 /* Returns bytes that are not file content, and passes them to the listener. */
-static const unsigned char *input_other(size_t limit, size_t *length) {
+static const unsigned char *input_metadata(size_t limit, size_t *length) {
   const unsigned char *bytes = input_content(limit, length);
   if (current_listener != NULL) current_listener(bytes, *length);
   return bytes;
@@ -69,7 +69,7 @@ int input_exactly(void *target, size_t length) {
   unsigned char *to = target;
   while (length > 0) {
     size_t count;
-    const unsigned char *bytes = input_other(length, &count);
+    const unsigned char *bytes = input_metadata(length, &count);
     memcpy(to, bytes, count);
     to += count;
     length -= count;
@@ -80,14 +80,14 @@ int input_exactly(void *target, size_t length) {
 void input_skip(uint64_t length) {
   while (length > 0) {
     size_t count;
-    input_other(length > BUFFER_BYTES ? BUFFER_BYTES : (size_t)length, &count);
+    input_metadata(length > BUFFER_BYTES ? BUFFER_BYTES : (size_t)length, &count);
     length -= count;
   }
 }
 
 void input_drain(void) {
   size_t count;
-  while (fill()) input_other(SIZE_MAX, &count);
+  while (fill()) input_metadata(SIZE_MAX, &count);
 }
 
 int input_has_ended(void) { return !fill(); }

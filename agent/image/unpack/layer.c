@@ -64,7 +64,7 @@ static void report_difference(const char *path, const char *format, ...) {
   putchar('"');
 }
 
-static int open_place(const char *path, uint64_t flags) {
+static int open_in_tree(const char *path, uint64_t flags) {
   struct open_how how = {
       .flags = flags | O_NOFOLLOW | O_CLOEXEC,
       .resolve = RESOLVE_BENEATH | RESOLVE_NO_SYMLINKS | RESOLVE_NO_MAGICLINKS | RESOLVE_NO_XDEV,
@@ -83,7 +83,7 @@ static mode_t type_of(enum entry_kind kind) {
 static void compare_xattrs(const char *path, const struct entry *entry) {
   static char value[MAX_XATTR_VALUE_BYTES];
   if (entry->kind != ENTRY_FILE && entry->kind != ENTRY_FOLDER) return;
-  int file = open_place(path, O_RDONLY | O_NONBLOCK | O_NOCTTY);
+  int file = open_in_tree(path, O_RDONLY | O_NONBLOCK | O_NOCTTY);
   if (file < 0) return report_difference(path, "cannot be opened: %s", strerror(errno));
   for (size_t i = 0; i < entry->xattr_count; i++) {
     const struct entry_xattr *xattr = &entry->xattrs[i];
@@ -102,9 +102,9 @@ static void compare_xattrs(const char *path, const struct entry *entry) {
   close(file);
 }
 
-static void compare_link(const char *path, int place, const struct entry *entry) {
+static void compare_link(const char *path, int path_only, const struct entry *entry) {
   char target[MAX_LINK_TEXT_BYTES + 1];
-  ssize_t length = readlinkat(place, "", target, sizeof target);
+  ssize_t length = readlinkat(path_only, "", target, sizeof target);
   if (length < 0) return report_difference(path, "the link cannot be read: %s", strerror(errno));
   if ((size_t)length != strlen(entry->link) || memcmp(target, entry->link, (size_t)length) != 0) {
     report_difference(path, "the symbolic link has another target");
@@ -124,7 +124,7 @@ static void compare_status(const char *path, const struct entry *entry, const st
   }
   int is_device = entry->kind == ENTRY_CHARACTER_DEVICE || entry->kind == ENTRY_BLOCK_DEVICE;
   if (is_device && status->st_rdev != makedev(entry->device_major, entry->device_minor)) {
-    report_difference(path, "it is another device");
+    report_difference(path, "its device number has changed");
   }
 }
 
@@ -136,22 +136,22 @@ static int is_whiteout_name(const char *name) {
 
 static void compare(const char *path, const struct entry *entry) {
   struct stat status;
-  int place = open_place(path, O_PATH);
-  if (place < 0) return report_difference(path, "it is missing: %s", strerror(errno));
-  if (fstat(place, &status) != 0) fail_to("read the attributes of a file in the layer");
+  int path_only = open_in_tree(path, O_PATH);
+  if (path_only < 0) return report_difference(path, "it is missing: %s", strerror(errno));
+  if (fstat(path_only, &status) != 0) fail_to("read the attributes of a file in the layer");
   if (is_whiteout_name(entry->name)) {
     if (!is_whiteout(&status)) report_difference(path, "it is not a whiteout");
   } else if (entry->kind == ENTRY_HARD_LINK) {
     /* A hard link shares these properties with its target, which was already compared. */
     if (S_ISDIR(status.st_mode)) report_difference(path, "it is a folder instead of a hard link");
   } else if ((status.st_mode & S_IFMT) != type_of(entry->kind)) {
-    report_difference(path, "it is of another type");
+    report_difference(path, "its file type has changed");
   } else {
     compare_status(path, entry, &status);
-    if (entry->kind == ENTRY_SYMBOLIC_LINK) compare_link(path, place, entry);
+    if (entry->kind == ENTRY_SYMBOLIC_LINK) compare_link(path, path_only, entry);
     compare_xattrs(path, entry);
   }
-  close(place);
+  close(path_only);
 }
 
 static struct walk walk;
@@ -232,7 +232,7 @@ static uint64_t write_part(uint64_t from, uint64_t to, enum sink_format format) 
   unsigned char unused[DIGEST_BYTES];
   const unsigned char *bytes;
   size_t length;
-  assemble_cut(from, to);
+  assemble_select_range(from, to);
   sink_open(PARTS_FILE, format, 0);
   while (assemble_next(&bytes, &length)) sink_write(bytes, length);
   return sink_close(unused);
@@ -241,8 +241,8 @@ static uint64_t write_part(uint64_t from, uint64_t to, enum sink_format format) 
 /*
  * Writes requested parts of a layer's tar, each compressed separately. Each line `FROM TO` on stdin requests a range of
  * the uncompressed tar (TO is exclusive). The part is appended to the file with descriptor 3, and its length is written
- * to stdout as a line. The program ends with stdin. The layer is opened once, and also read only once if the parts are
- * requested in order.
+ * to stdout as a line. The program ends at the end of stdin. The layer is opened once, and also read only once if the
+ * parts are requested in order.
  */
 static void write_parts(const char *tree, const char *record_folder, enum sink_format format) {
   char line[LINE_BYTES];
@@ -252,7 +252,7 @@ static void write_parts(const char *tree, const char *record_folder, enum sink_f
     char end;
     if (sscanf(line, "%" SCNu64 " %" SCNu64 "%c", &from, &to, &end) != 3 || end != '\n' || from > to ||
         to > assemble_tar_bytes()) {
-      decline(EXIT_USAGE, "skep-unpack: the range is not in the layer");
+      exit_with(EXIT_USAGE, "skep-unpack: the range is not in the layer");
     }
     printf("%" PRIu64 "\n", write_part(from, to, format));
     if (fflush(stdout) != 0) fail_to("report the part");
@@ -262,7 +262,7 @@ static void write_parts(const char *tree, const char *record_folder, enum sink_f
 
 #define PROGRESS_BYTES (1ULL << 20)
 #define DECIMAL 10
-#define FIRST_UNWANTED_FILE 3U
+#define FIRST_INHERITED_FD 3U
 
 struct options {
   const char *input, *record, *output;
@@ -270,24 +270,24 @@ struct options {
   enum sink_format format;
 };
 
-static void prepare(unsigned int first_unwanted_file) {
-  /* Ends this program with the daemon, because nobody would use the result. */
+static void prepare(unsigned int first_fd_to_close) {
+  /* Ends this program when the daemon ends, because nobody would use the result. */
   if (prctl(PR_SET_PDEATHSIG, SIGKILL) != 0 || prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) != 0) {
     fail_to("prepare the process");
   }
-  if (syscall(SYS_close_range, first_unwanted_file, ~0U, 0U) != 0) fail_to("close inherited files");
+  if (syscall(SYS_close_range, first_fd_to_close, ~0U, 0U) != 0) fail_to("close inherited files");
   umask(0);
 }
 
-static _Noreturn void refuse_call(const char *argument) {
-  decline(EXIT_USAGE, "skep-unpack: \"%.100s\" is not a valid argument", argument);
+static _Noreturn void refuse_argument(const char *argument) {
+  exit_with(EXIT_USAGE, "skep-unpack: \"%.100s\" is not a valid argument", argument);
 }
 
 static uint64_t number_of(const char *text) {
   char *end;
   errno = 0;
   unsigned long long number = strtoull(text, &end, DECIMAL);
-  if (errno != 0 || *end != '\0' || text[0] < '0' || text[0] > '9') refuse_call(text);
+  if (errno != 0 || *end != '\0' || text[0] < '0' || text[0] > '9') refuse_argument(text);
   return number;
 }
 
@@ -301,11 +301,11 @@ static struct options read_options(int count, char **arguments) {
     else if (strcmp(name, "--progress") == 0) options.shows_progress = 1;
     else if (strcmp(name, "--gzip") == 0) options.format = SINK_GZIP;
     else if (strcmp(name, "--zstd") == 0) options.format = SINK_ZSTD;
-    else if (value == NULL) refuse_call(name);
+    else if (value == NULL) refuse_argument(name);
     else if (strcmp(name, "--input") == 0) options.input = arguments[++i];
     else if (strcmp(name, "--record") == 0) options.record = arguments[++i];
     else if (strcmp(name, "--output") == 0) options.output = arguments[++i];
-    else refuse_call(name);
+    else refuse_argument(name);
   }
   return options;
 }
@@ -380,7 +380,7 @@ static void assemble(const char *tree, const char *record, const struct options 
   digest_text(result, text);
   digest_close(&digest, result);
   if (memcmp(result, assemble_tar_digest(), sizeof result) != 0) {
-    decline(EXIT_DAMAGED, "the content of its files has changed since it was unpacked");
+    exit_with(EXIT_DAMAGED, "the content of its files has changed since it was unpacked");
   }
   if (close(file) != 0) fail_to("write the file");
   printf("{\"digest\":\"sha256:%s\",\"bytes\":%llu}\n", text, (unsigned long long)written);
@@ -394,22 +394,22 @@ static void sync_folder(const char *path) {
 int run_layer_action(int count, char **arguments) {
   if (count >= 3 && strcmp(arguments[1], "--unpack") == 0) {
     struct options options = read_options(count - 3, arguments + 3);
-    prepare(FIRST_UNWANTED_FILE);
+    prepare(FIRST_INHERITED_FD);
     unpack(arguments[2], &options);
   } else if (count >= 4 && strcmp(arguments[1], "--assemble") == 0) {
     struct options options = read_options(count - 4, arguments + 4);
-    prepare(FIRST_UNWANTED_FILE);
+    prepare(FIRST_INHERITED_FD);
     assemble(arguments[2], arguments[3], &options);
   } else if (count >= 4 && strcmp(arguments[1], "--parts") == 0) {
     struct options options = read_options(count - 4, arguments + 4);
-    if (options.format == SINK_GZIP) refuse_call("--gzip");
+    if (options.format == SINK_GZIP) refuse_argument("--gzip");
     prepare(PARTS_FILE + 1);
     write_parts(arguments[2], arguments[3], options.format);
   } else if (count == 5 && strcmp(arguments[1], "--verify") == 0) {
-    prepare(FIRST_UNWANTED_FILE);
+    prepare(FIRST_INHERITED_FD);
     verify_layer(arguments[2], arguments[3], number_of(arguments[4]));
   } else if (count == 3 && strcmp(arguments[1], "--sync") == 0) {
-    prepare(FIRST_UNWANTED_FILE);
+    prepare(FIRST_INHERITED_FD);
     sync_folder(arguments[2]);
   } else {
     return 0;

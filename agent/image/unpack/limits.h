@@ -7,22 +7,21 @@
 #define MAX_ENTRIES 2000000ULL
 #define MAX_LAYER_BYTES (64ULL << 30)
 /*
- * The maximum ratio of a tar to its compressed form, and the size up to which tars may exceed it. Zeros with gzip have
- * a ratio of 1029:1.
+ * The limit for the compression ratio, which applies to tars above RATIO_EXEMPT_BYTES. gzip compresses zeros by 1029:1.
  */
 #define MAX_RATIO 1000
-#define FREE_RATIO_BYTES (512ULL << 20)
-/* The parts of one sparse file. */
+#define RATIO_EXEMPT_BYTES (512ULL << 20)
+/* The limit for the data regions of one sparse file. */
 #define MAX_SPARSE_PARTS (1U << 18)
-/* Files with content that are replaced later in the same layer. They are kept to reproduce the tar. */
+/* The limit for files that a later entry of the same layer replaces. They are kept to reproduce the tar. */
 #define MAX_KEPT 100000U
 /* Well below PATH_MAX, so that files can also be accessed and removed by their path in the store. */
 #define MAX_PATH_BYTES 3000
 #define MAX_COMPONENT_BYTES 255
 #define MAX_DEPTH 128
-/* The target of a symbolic link is not a path here, but the kernel accepts at most PATH_MAX - 1 bytes. */
+/* The kernel accepts at most PATH_MAX - 1 bytes as the target of a symbolic link. */
 #define MAX_LINK_TEXT_BYTES 4095
-/* One PAX header or long name of GNU. */
+/* The size limit for one PAX header or GNU long name. */
 #define MAX_EXTENSION_BYTES (1U << 20)
 #define MAX_EXTENSIONS_PER_ENTRY 16
 #define MAX_XATTRS_PER_ENTRY 64

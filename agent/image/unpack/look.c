@@ -37,7 +37,7 @@ static void compare_folder(int upper, int lower, int depth);
 static void report(char kind) {
   change_bytes += walk.length + 2;
   if (++changes > MAX_CHANGES || change_bytes > MAX_CHANGES_BYTES) {
-    decline(EXIT_UNFIT, "there are more than %d changes", MAX_CHANGES);
+    exit_with(EXIT_UNFIT, "there are more than %d changes", MAX_CHANGES);
   }
   putchar(kind);
   fputs(walk.text, stdout);
@@ -91,7 +91,7 @@ static void compare_child(int upper, int lower, const char *name, int depth) {
 
 static const char *next_counted(DIR *list) {
   const char *name = next_name(list);
-  if (name != NULL && ++entries > MAX_ENTRIES) decline(EXIT_UNFIT, "there are more than %llu files", MAX_ENTRIES);
+  if (name != NULL && ++entries > MAX_ENTRIES) exit_with(EXIT_UNFIT, "there are more than %llu files", MAX_ENTRIES);
   return name;
 }
 
@@ -99,7 +99,7 @@ static const char *next_counted(DIR *list) {
 static void report_hidden(int upper, int lower) {
   struct stat status;
   if (!is_opaque(upper)) return;
-  DIR *list = list_of(lower);
+  DIR *list = open_listing(lower);
   for (const char *name = next_counted(list); name != NULL; name = next_counted(list)) {
     if (fstatat(upper, name, &status, AT_SYMLINK_NOFOLLOW) == 0) continue;
     size_t before = walk_enter(&walk, name);
@@ -110,9 +110,9 @@ static void report_hidden(int upper, int lower) {
 }
 
 static void compare_folder(int upper, int lower, int depth) {
-  if (depth > MAX_DEPTH) decline(EXIT_UNFIT, "changed folders are nested more than %d deep", MAX_DEPTH);
+  if (depth > MAX_DEPTH) exit_with(EXIT_UNFIT, "changed folders are nested more than %d deep", MAX_DEPTH);
   if (lower >= 0) report_hidden(upper, lower);
-  DIR *list = list_of(upper);
+  DIR *list = open_listing(upper);
   for (const char *name = next_counted(list); name != NULL; name = next_counted(list)) {
     size_t before = walk_enter(&walk, name);
     compare_child(upper, lower, name, depth);
@@ -133,7 +133,7 @@ static void list_changes(int upper, int lower) {
   if (fflush(stdout) != 0) fail_to("write the list");
 }
 
-static _Noreturn void misuse(void) {
+static _Noreturn void exit_usage(void) {
   fputs("skep-unpack: invalid arguments; look.h describes the valid ones\n", stderr);
   exit(EXIT_USAGE);
 }
@@ -150,7 +150,7 @@ static void link_target(const char *path, int link, char target[PATH_MAX]) {
 static void stat_path(const char *path) {
   static char target[PATH_MAX];
   int file = view_open(path, 1);
-  if (file < 0) decline(EXIT_NO_PATH, "%s", strerror(errno));
+  if (file < 0) exit_with(EXIT_NO_PATH, "%s", strerror(errno));
   struct stat status;
   if (fstat(file, &status) != 0) fail_to("read its attributes");
   if (S_ISLNK(status.st_mode)) link_target(path, file, target);
@@ -164,10 +164,10 @@ static void stat_path(const char *path) {
 static void place(const char *path, const char *owner) {
   uid_t user = 0;
   gid_t group = 0;
-  int keeps = strcmp(owner, "keep") == 0;
-  if (!keeps && !read_owner(owner, &user, &group)) misuse();
+  int keeps_owner = strcmp(owner, "keep") == 0;
+  if (!keeps_owner && !read_owner(owner, &user, &group)) exit_usage();
   deliver_set_owner(user, group);
-  deliver_into(path, keeps);
+  deliver_into(path, keeps_owner);
 }
 
 static void run_action(int count, char **arguments) {
@@ -185,14 +185,14 @@ static void run_action(int count, char **arguments) {
   if (count == 3 && strcmp(arguments[0], "place") == 0) {
     return place(arguments[1], arguments[2]);
   }
-  misuse();
+  exit_usage();
 }
 
 static int is_read_only(const char *word) { return strcmp(word, "ro") == 0; }
 
-static void look_stopped(int count, char **arguments) {
+static void run_in_stopped(int count, char **arguments) {
   static struct volume volumes[MAX_VOLUMES];
-  if (count < 5) misuse();
+  if (count < 5) exit_usage();
   struct stopped_view view = {
       .overlay_options = arguments[0],
       .layers_folder = arguments[1],
@@ -201,7 +201,7 @@ static void look_stopped(int count, char **arguments) {
       .volumes = volumes,
       .volume_count = strtoul(arguments[4], NULL, 10),
   };
-  if (view.volume_count > MAX_VOLUMES || (size_t)(count - 5) < 4 * view.volume_count) misuse();
+  if (view.volume_count > MAX_VOLUMES || (size_t)(count - 5) < 4 * view.volume_count) exit_usage();
   for (size_t i = 0; i < view.volume_count; i++) {
     char **words = arguments + 5 + 4 * i;
     volumes[i] = (struct volume){
@@ -212,7 +212,7 @@ static void look_stopped(int count, char **arguments) {
   run_action(count - used, arguments + used);
 }
 
-static void look_changes(char **arguments) {
+static void run_changes(char **arguments) {
   const char *options = arguments[1], *layers_folder = arguments[2], *mount_point = arguments[3];
   int lower;
   /* This folder must be opened before the mount, which may cover it. */
@@ -229,7 +229,7 @@ static void look_changes(char **arguments) {
   list_changes(upper, lower);
 }
 
-int run_look_action(int argument_count, char **arguments) {
+int run_container_action(int argument_count, char **arguments) {
   if (argument_count < 3) return 0;
   const char *mode = arguments[1];
   char **rest = arguments + 2;
@@ -240,28 +240,28 @@ int run_look_action(int argument_count, char **arguments) {
   if (!is_known) return 0;
   view_prepare();
   if (strcmp(mode, "--running") == 0) {
-    if (count < 3) misuse();
+    if (count < 3) exit_usage();
     view_running(rest[0], rest[1]);
     run_action(count - 2, rest + 2);
   } else if (strcmp(mode, "--stopped") == 0) {
-    look_stopped(count, rest);
+    run_in_stopped(count, rest);
   } else if (strcmp(mode, "--folder") == 0) {
     view_folder(rest[0]);
     run_action(count - 1, rest + 1);
   } else if (strcmp(mode, "--layer-until") == 0) {
-    if (count < 2) misuse();
+    if (count < 2) exit_usage();
     pack_limit_times((time_t)strtoll(rest[0], NULL, 10));
     view_folder(rest[1]);
     pack_layer(rest + 2, (size_t)count - 2);
   } else if (strcmp(mode, "--layer") == 0) {
-    if (count < 2) misuse();
+    if (count < 2) exit_usage();
     view_ids(rest[1]);
     view_folder(rest[0]);
     pack_layer(rest + 2, (size_t)count - 2);
   } else {
-    if (count != 5) misuse();
+    if (count != 5) exit_usage();
     view_ids(rest[4]);
-    look_changes(rest);
+    run_changes(rest);
   }
   return 1;
 }

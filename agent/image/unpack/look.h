@@ -12,7 +12,7 @@
  *     place PATH keep|USER:GROUP [open-end]  unpacks an archive from stdin
  *     nothing                                only creates the mount points of volumes, with --stopped and rw
  *
- * Further arguments, where PID is a process with the users of the container, or 0:
+ * Further arguments, where PID is a process in the user namespace of the container, or 0:
  *
  *     --layer UPPER PID LEFT_OUT…                    writes the folder as a layer to stdout; see pack.h
  *     --layer-until SECONDS UPPER LEFT_OUT…          the same, with SECONDS (since 1970) as the latest time
@@ -22,6 +22,6 @@
 #define SKEP_UNPACK_LOOK_H
 
 /* Runs one of these actions. Returns 0 when the arguments are none of them. */
-int run_look_action(int argument_count, char **arguments);
+int run_container_action(int argument_count, char **arguments);
 
 #endif

@@ -39,17 +39,18 @@ static int decode(void) {
   static unsigned char bytes[DECODED_BYTES];
   size_t count;
   decode_open(&decoder, STDIN_FILENO, 0);
-  while ((count = decode_some(&decoder, bytes, sizeof bytes)) > 0) write_whole(STDOUT_FILENO, bytes, count, "write the decompressed data");
+  while ((count = decode_some(&decoder, bytes, sizeof bytes)) > 0)
+    write_all(STDOUT_FILENO, bytes, count, "write the decompressed data");
   if (decoder.fault == DECODE_BAD_INPUT) refuse("%s", decoder.reason);
   errno = decoder.number;
-  if (decoder.fault == DECODE_BROKEN) fail_to("read the archive");
+  if (decoder.fault == DECODE_READ_FAILED) fail_to("read the archive");
   return 0;
 }
 
 int main(int argument_count, char **arguments) {
   if (argument_count == COPY_ARGUMENTS && strcmp(arguments[1], "--copy") == 0) return copy(arguments);
   if (argument_count == 2 && strcmp(arguments[1], "--decode") == 0) return decode();
-  if (run_layer_action(argument_count, arguments) || run_look_action(argument_count, arguments)) return 0;
+  if (run_layer_action(argument_count, arguments) || run_container_action(argument_count, arguments)) return 0;
   fputs("usage: skep-unpack --unpack DIR < layer.tar\n", stderr);
   return EXIT_USAGE;
 }

@@ -7,7 +7,7 @@
 
 #define OUTPUT_BYTES (256U << 10)
 
-void write_whole(int file, const void *bytes, size_t length, const char *attempt) {
+void write_all(int file, const void *bytes, size_t length, const char *attempt) {
   const char *next = bytes;
   while (length > 0) {
     ssize_t count = write(file, next, length);
@@ -18,7 +18,7 @@ void write_whole(int file, const void *bytes, size_t length, const char *attempt
   }
 }
 
-ZSTD_CCtx *zstd_make(int level) {
+ZSTD_CCtx *zstd_create(int level) {
   ZSTD_CCtx *zstd = ZSTD_createCCtx();
   if (zstd == NULL) fail_to("allocate memory");
   ZSTD_CCtx_setParameter(zstd, ZSTD_c_compressionLevel, level);

@@ -41,7 +41,7 @@ static void clear_entry(void) {
   memset(&entry, 0, sizeof entry);
 }
 
-/* Sets the attributes of `entry`. */
+/* Starts a new `entry` with the attributes in `status`. */
 static void begin_entry(enum entry_kind kind, const struct stat *status) {
   if (++entries > MAX_ENTRIES) refuse("there are more than %llu entries", MAX_ENTRIES);
   clear_entry();
@@ -57,7 +57,7 @@ static void begin_entry(enum entry_kind kind, const struct stat *status) {
 /* Refuses layers with attributes of overlayfs that an archive cannot represent. */
 static void check_overlay_attribute(const char *name) {
   if (strcmp(name, "trusted.overlay.redirect") == 0 || strcmp(name, "trusted.overlay.metacopy") == 0) {
-    decline(EXIT_UNFIT, "it has an attribute of overlayfs that archives do not support (%s)", name);
+    exit_with(EXIT_UNFIT, "it has an attribute of overlayfs that archives do not support (%s)", name);
   }
 }
 
@@ -87,7 +87,7 @@ static void read_xattrs(int file) {
 
 /* Writes a hard link and returns 1 if the same file was already written. */
 static int pack_known_file(const struct stat *status) {
-  char *known = first_name(status, walk.text);
+  char *known = first_link_name(status, walk.text);
   if (known == NULL) return 0;
   begin_entry(ENTRY_HARD_LINK, status);
   entry.link = known;
@@ -95,10 +95,7 @@ static int pack_known_file(const struct stat *status) {
   return 1;
 }
 
-/*
- * The header contains the size. If the file has changed, missing data is filled with zeros, and additional data is
- * omitted.
- */
+/* Writes exactly the size in the header. If the file has changed, its data is padded with zeros or cut off. */
 static void pack_content(int file, uint64_t size) {
   uint64_t rest = size;
   while (rest > 0) {
@@ -159,7 +156,7 @@ static void pack_opened(int file, const struct stat *status, int depth) {
 }
 
 static int is_empty(int folder) {
-  DIR *list = list_of(folder);
+  DIR *list = open_listing(folder);
   int found = next_name(list) != NULL;
   closedir(list);
   return !found;
@@ -176,18 +173,18 @@ static int is_left_out(int file, const struct stat *status) {
 }
 
 static void pack_whiteout(const char *name) {
-  struct stat nothing = {.st_uid = user_outside(0), .st_gid = group_outside(0)};
+  struct stat empty_file = {.st_uid = user_outside(0), .st_gid = group_outside(0)};
   size_t before = walk_enter(&walk, name);
-  begin_entry(ENTRY_FILE, &nothing);
+  begin_entry(ENTRY_FILE, &empty_file);
   tar_write_entry(&entry);
   walk_leave(&walk, before);
 }
 
-/* Writes whiteouts, and omits files in the list. Returns 0 for all other entries, which the caller must write. */
+/* Writes whiteouts, and omits empty mount points. Returns 0 for all other entries, which the caller must write. */
 static int pack_layer_entry(int file, const char *name, const struct stat *status) {
   if (is_whiteout(status)) {
     if (strlen(name) + strlen(WHITEOUT_PREFIX) > MAX_COMPONENT_BYTES) {
-      decline(EXIT_UNFIT, "\"%.100s\" was deleted, but its name is too long for a whiteout", name);
+      exit_with(EXIT_UNFIT, "\"%.100s\" was deleted, but its name is too long for a whiteout", name);
     }
     char whiteout[MAX_COMPONENT_BYTES + sizeof WHITEOUT_PREFIX];
     snprintf(whiteout, sizeof whiteout, "%s%s", WHITEOUT_PREFIX, name);
@@ -195,7 +192,7 @@ static int pack_layer_entry(int file, const char *name, const struct stat *statu
     return 1;
   }
   if (strncmp(name, WHITEOUT_PREFIX, strlen(WHITEOUT_PREFIX)) == 0) {
-    decline(EXIT_UNFIT, "a name that begins with %s cannot be in an image's layer", WHITEOUT_PREFIX);
+    exit_with(EXIT_UNFIT, "a name that begins with %s cannot be in an image's layer", WHITEOUT_PREFIX);
   }
   size_t before = walk_enter(&walk, name);
   int left_out = is_left_out(file, status);
@@ -219,19 +216,19 @@ static void pack_child(int folder, const char *name, int depth) {
   close(file);
 }
 
-static int compare_names(const void *one, const void *other) {
-  return strcmp(*(char *const *)one, *(char *const *)other);
+static int compare_names(const void *left, const void *right) {
+  return strcmp(*(char *const *)left, *(char *const *)right);
 }
 
 /* Sorts by name, so that the same folder gives the same archive on every file system. */
 static void pack_children(DIR *list, int folder, int depth) {
   char **names = NULL;
-  size_t count = 0, room = 0;
+  size_t count = 0, capacity = 0;
   for (const char *name = next_name(list); name != NULL; name = next_name(list)) {
     if (count == MAX_ENTRIES) refuse("there are more than %llu entries", MAX_ENTRIES);
-    if (count == room) {
-      room = room == 0 ? 64 : 2 * room;
-      names = realloc(names, room * sizeof *names);
+    if (count == capacity) {
+      capacity = capacity == 0 ? 64 : 2 * capacity;
+      names = realloc(names, capacity * sizeof *names);
       if (names == NULL) fail_to("allocate memory");
     }
     names[count] = strdup(name);
@@ -263,13 +260,13 @@ static void pack_folder(int folder, const struct stat *status, int depth) {
   closedir(list);
 }
 
-void pack_path(const char *path, int keeps_link, const char *name) {
-  int file = view_open(path, keeps_link);
-  if (file < 0) decline(EXIT_NO_PATH, "%s", strerror(errno));
+void pack_path(const char *path, int no_follow, const char *name) {
+  int file = view_open(path, no_follow);
+  if (file < 0) exit_with(EXIT_NO_PATH, "%s", strerror(errno));
   struct stat status;
   if (fstat(file, &status) != 0) fail_to("read its attributes");
-  if (view_is_kernel_file(file)) decline(EXIT_UNFIT, "it is in a file system of the kernel");
-  if (S_ISSOCK(status.st_mode)) decline(EXIT_UNFIT, "it is a socket");
+  if (view_is_kernel_file(file)) exit_with(EXIT_UNFIT, "it is in a file system of the kernel");
+  if (S_ISSOCK(status.st_mode)) exit_with(EXIT_UNFIT, "it is a socket");
   walk_enter(&walk, name);
   set_current_entry(walk.text);
   pack_opened(file, &status, 0);
@@ -290,15 +287,15 @@ void pack_limit_times(time_t last) {
 
 void pack_listed(int timeless) {
   char *path = NULL, *name = NULL;
-  size_t path_room = 0, name_room = 0;
+  size_t path_capacity = 0, name_capacity = 0;
   omits_children = 1;
   if (timeless) pack_limit_times(0);
-  while (getdelim(&path, &path_room, '\0', stdin) > 0 && getdelim(&name, &name_room, '\0', stdin) > 0) {
+  while (getdelim(&path, &path_capacity, '\0', stdin) > 0 && getdelim(&name, &name_capacity, '\0', stdin) > 0) {
     size_t before = walk_enter(&walk, name);
     set_current_entry(walk.text);
-    int keeps_link = path[0] == 'k';
-    int file = view_open(path + 1, keeps_link);
-    if (file < 0) decline(EXIT_NO_PATH, "%s", strerror(errno));
+    int no_follow = path[0] == 'k';
+    int file = view_open(path + 1, no_follow);
+    if (file < 0) exit_with(EXIT_NO_PATH, "%s", strerror(errno));
     struct stat status;
     if (fstat(file, &status) != 0) fail_to("read its attributes");
     pack_opened(file, &status, 0);

@@ -5,8 +5,8 @@
 #include <stddef.h>
 #include <time.h>
 
-/* Writes a path of the view, with the name `name` in the archive. */
-void pack_path(const char *path, int keeps_link, const char *name);
+/* Writes a path of the container (see view.h), with the name `name` in the archive. */
+void pack_path(const char *path, int no_follow, const char *name);
 
 /*
  * Writes the root as a layer. Devices and attributes of overlayfs become whiteouts (OCI image specification, layers).
@@ -14,13 +14,13 @@ void pack_path(const char *path, int keeps_link, const char *name);
  */
 void pack_layer(char *const *left_out, size_t left_out_count);
 
-/* Replaces later times of entries by `last` (in seconds since 1970). Must be called before the archive is written. */
+/* Clamps the times of entries to `last` (in seconds since 1970). Must be called before the archive is written. */
 void pack_limit_times(time_t last);
 
 /*
- * Writes single entries, folders without their content. stdin contains for each one: `k` or `f` (keep or follow a
- * link), the path in the view, a zero byte, the name in the archive, and a zero byte. With `timeless` all times are 0,
- * so that the archive depends only on the content.
+ * Writes the entries that stdin lists; folders are written without their content. For each entry, stdin contains `k` or
+ * `f` (keep or follow a link), the path in the container, a zero byte, the name in the archive, and a zero byte. With
+ * `timeless` all times are 0, so that the archive depends only on the content.
  */
 void pack_listed(int timeless);
 

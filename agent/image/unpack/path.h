@@ -3,9 +3,7 @@
 
 #include "limits.h"
 
-/*
- * A name relative to the root of the layer, without `.`, `..`, and doubled or outer slashes. Empty = the root itself.
- */
+/* A path relative to the layer's root, without `.`, `..` or extra slashes. Empty = the root itself. */
 struct path {
   char text[MAX_PATH_BYTES + 1];
 };

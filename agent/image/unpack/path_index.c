@@ -23,9 +23,9 @@ struct replacement {
 };
 
 static struct known_path *known_paths;
-static size_t path_room, path_count;
+static size_t path_capacity, path_count;
 static struct replacement *replacements;
-static size_t replacement_room, replacement_count;
+static size_t replacement_capacity, replacement_count;
 /* Seeds the hash randomly, so that the author of an archive cannot create collisions. */
 static uint64_t seed[2];
 
@@ -45,41 +45,41 @@ void path_index_open(void) {
   if (getrandom(seed, sizeof seed, 0) != (ssize_t)sizeof seed) fail_to("get random bytes");
 }
 
-static struct known_path *find(struct known_path *table, size_t room, const struct known_path *key) {
-  size_t at = (size_t)key->hash & (room - 1);
+static struct known_path *find(struct known_path *table, size_t capacity, const struct known_path *key) {
+  size_t at = (size_t)key->hash & (capacity - 1);
   while (table[at].last_step != 0 && (table[at].hash != key->hash || table[at].check != key->check)) {
-    at = (at + 1) & (room - 1);
+    at = (at + 1) & (capacity - 1);
   }
   return &table[at];
 }
 
 static void grow(void) {
-  size_t room = path_room == 0 ? FIRST_BUCKETS : path_room * 2;
-  struct known_path *table = calloc(room, sizeof *table);
+  size_t capacity = path_capacity == 0 ? FIRST_BUCKETS : path_capacity * 2;
+  struct known_path *table = calloc(capacity, sizeof *table);
   if (table == NULL) fail_to("allocate memory");
-  for (size_t i = 0; i < path_room; i++) {
-    if (known_paths[i].last_step != 0) *find(table, room, &known_paths[i]) = known_paths[i];
+  for (size_t i = 0; i < path_capacity; i++) {
+    if (known_paths[i].last_step != 0) *find(table, capacity, &known_paths[i]) = known_paths[i];
   }
   free(known_paths);
   known_paths = table;
-  path_room = room;
+  path_capacity = capacity;
 }
 
 void path_index_put(const char *path, uint64_t step) {
   struct known_path key = key_of(path);
-  if (path_count * 2 >= path_room) grow();
-  struct known_path *known = find(known_paths, path_room, &key);
-  if (known->last_step == 0 && ++path_count > MAX_ENTRIES) decline(EXIT_DAMAGED, "its record has too many entries");
+  if (path_count * 2 >= path_capacity) grow();
+  struct known_path *known = find(known_paths, path_capacity, &key);
+  if (known->last_step == 0 && ++path_count > MAX_ENTRIES) exit_with(EXIT_DAMAGED, "its record has too many entries");
   *known = key;
   known->last_step = step;
 }
 
 void path_index_replace(const char *path, uint64_t step, uint64_t kept) {
   if (kept == 0) return;
-  if (replacement_count == MAX_KEPT) decline(EXIT_DAMAGED, "its record replaces too many files");
-  if (replacement_count == replacement_room) {
-    replacement_room = replacement_room == 0 ? 64 : replacement_room * 2;
-    replacements = reallocarray(replacements, replacement_room, sizeof *replacements);
+  if (replacement_count == MAX_KEPT) exit_with(EXIT_DAMAGED, "its record replaces too many files");
+  if (replacement_count == replacement_capacity) {
+    replacement_capacity = replacement_capacity == 0 ? 64 : replacement_capacity * 2;
+    replacements = reallocarray(replacements, replacement_capacity, sizeof *replacements);
     if (replacements == NULL) fail_to("allocate memory");
   }
   replacements[replacement_count++] = (struct replacement){.key = key_of(path), .step = step, .kept = kept};
@@ -93,7 +93,7 @@ static int by_path_and_step(const void *first, const void *second) {
 }
 
 void path_index_close(void) {
-  if (path_room == 0) grow();
+  if (path_capacity == 0) grow();
   if (replacement_count > 0) qsort(replacements, replacement_count, sizeof *replacements, by_path_and_step);
 }
 
@@ -114,10 +114,10 @@ uint64_t path_index_kept(const char *path, uint64_t step) {
 
 int path_index_is_final(const char *path, uint64_t step) {
   struct known_path key = key_of(path);
-  return find(known_paths, path_room, &key)->last_step == step;
+  return find(known_paths, path_capacity, &key)->last_step == step;
 }
 
 int path_index_has(const char *path) {
   struct known_path key = key_of(path);
-  return find(known_paths, path_room, &key)->last_step != 0;
+  return find(known_paths, path_capacity, &key)->last_step != 0;
 }

@@ -8,8 +8,8 @@
 void path_index_open(void);
 
 /*
- * Must be called in the order of the steps: for a new entry, and for the replacement of an earlier entry, whose content
- * is now in the file `kept`; 0 = it had no content.
+ * Call these in the order of the record's steps. `put` adds an entry. `replace` notes that an earlier entry was
+ * replaced, and that its content is now in the kept file with the number `kept`; 0 = it had no content.
  */
 void path_index_put(const char *path, uint64_t step);
 void path_index_replace(const char *path, uint64_t step, uint64_t kept);

@@ -34,7 +34,7 @@ static int opaque_root;
 /* The parent folder of the previous entry, because archives list the files of a folder together. */
 static struct path cached_path;
 static int cached_parent = -1;
-/* The path of this folder with resolved links. Later entries cannot change the path while the folder contains files. */
+/* The path of `cached_parent` with resolved links. Later entries cannot change it while the folder contains files. */
 static char real_parent[MAX_PATH_BYTES + 1];
 
 uint64_t place_content_bytes(void) { return content_bytes; }
@@ -61,7 +61,7 @@ static int open_beneath(const char *path, uint64_t flags) {
   return (int)result;
 }
 
-/* Reports the errno of an attempt to open the folder `path`. */
+/* Ends the program with the error, in errno, of opening the folder `path`. */
 static _Noreturn void refuse_folder(const char *path) {
   if (errno == EXDEV) refuse("its path contains a symbolic link that leads out of the layer");
   if (errno == ENOTDIR || errno == ELOOP) refuse("\"%.200s\" is not a folder of this layer", path);
@@ -179,7 +179,7 @@ static int open_folder(int parent, const char *leaf) {
   return folder;
 }
 
-static void place_folder(const struct path *whole, int parent, const char *leaf, const struct entry *entry) {
+static void place_folder(const struct path *entry_path, int parent, const char *leaf, const struct entry *entry) {
   struct stat status;
   int hides_lower = 0;
   int is_root = leaf[0] == '\0';
@@ -194,7 +194,7 @@ static void place_folder(const struct path *whole, int parent, const char *leaf,
   if (hides_lower) make_opaque(folder);
   set_attributes(folder, entry);
   close(folder);
-  remember_time(whole->text, entry->modified);
+  remember_time(entry_path->text, entry->modified);
 }
 
 static void place_symbolic_link(int parent, const char *leaf, const struct entry *entry) {
@@ -233,7 +233,7 @@ static void place_hard_link(int parent, const char *leaf, const struct entry *en
 }
 
 static void place_node(int parent, const char *leaf, const struct entry *entry) {
-  struct node node = node_of(entry);
+  struct node node = special_file_of(entry);
   remove_earlier(parent, leaf);
   if (mknodat(parent, leaf, node.type | 0600, node.device) != 0) fail_to("create the device");
   if (fchownat(parent, leaf, entry->uid, entry->gid, AT_SYMLINK_NOFOLLOW) != 0) fail_to("set the owner");
@@ -246,12 +246,12 @@ static void place_node(int parent, const char *leaf, const struct entry *entry) 
  * Creates a whiteout, which hides a name in the layers below but not in its own layer (OCI image specification,
  * layers). overlayfs represents it as a character device 0/0, or as an attribute of an opaque folder.
  */
-static void place_whiteout(const struct path *above, int parent, const char *leaf) {
+static void place_whiteout(const struct path *parent_path, int parent, const char *leaf) {
   if (strcmp(leaf, OPAQUE_NAME) == 0) {
     int folder = open_folder(parent, ".");
     make_opaque(folder);
     close(folder);
-    if (above->text[0] == '\0') opaque_root = 1;
+    if (parent_path->text[0] == '\0') opaque_root = 1;
     return;
   }
   const char *hidden = leaf + strlen(WHITEOUT_PREFIX);
@@ -270,7 +270,7 @@ static void place_whiteout(const struct path *above, int parent, const char *lea
   record_entry(real_parent, hidden, 0);
 }
 
-static int is_aufs_note(const char *path) {
+static int is_aufs_metadata(const char *path) {
   for (const char *part = path; part != NULL; part = strchr(part, '/')) {
     if (*part == '/') part++;
     if (strncmp(part, AUFS_PREFIX, strlen(AUFS_PREFIX)) == 0 && strcmp(part, OPAQUE_NAME) != 0) return 1;
@@ -291,27 +291,26 @@ static void skip_entry(const struct entry *entry) {
 }
 
 void place_entry(const struct entry *entry) {
-  struct path whole, above;
+  struct path entry_path, parent_path;
   char leaf[MAX_COMPONENT_BYTES + 1];
-  path_of_entry(entry->name, &whole);
-  if (is_aufs_note(whole.text)) {
-    if (!is_aufs_link(entry, whole.text)) return skip_entry(entry);
+  path_of_entry(entry->name, &entry_path);
+  if (is_aufs_metadata(entry_path.text)) {
+    if (!is_aufs_link(entry, entry_path.text)) return skip_entry(entry);
     has_aufs_links = 1;
   }
-  above = whole;
-  path_split(&above, leaf);
+  parent_path = entry_path;
+  path_split(&parent_path, leaf);
   if (leaf[0] == '\0' && entry->kind != ENTRY_FOLDER) refuse("the layer's root must be a folder");
-  int parent = open_parent(&above);
+  int parent = open_parent(&parent_path);
   if (strncmp(leaf, WHITEOUT_PREFIX, 4) == 0) {
     if (entry->kind == ENTRY_FOLDER) refuse("a folder's name begins with .wh.");
-    place_whiteout(&above, parent, leaf);
+    place_whiteout(&parent_path, parent, leaf);
     return skip_entry(entry);
   }
   switch (entry->kind) {
     case ENTRY_FILE:
       return place_file(parent, leaf, entry);
-    case ENTRY_FOLDER:
-      return place_folder(&whole, parent, leaf, entry);
+    case ENTRY_FOLDER: return place_folder(&entry_path, parent, leaf, entry);
     case ENTRY_SYMBOLIC_LINK:
       return place_symbolic_link(parent, leaf, entry);
     case ENTRY_HARD_LINK:
@@ -326,7 +325,7 @@ void place_finish(void) {
   struct path links;
   path_of_entry(AUFS_LINKS, &links);
   int parent = open_parent(&links);
-  DIR *list = list_of(parent);
+  DIR *list = open_listing(parent);
   for (const char *name = next_name(list); name != NULL; name = next_name(list)) remove_earlier(parent, name);
   closedir(list);
   forget_parent();

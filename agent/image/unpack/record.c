@@ -20,7 +20,7 @@ static unsigned char raw[RECORD_RAW_BYTES];
 static size_t raw_used;
 
 static void write_out(const unsigned char *bytes, size_t length) {
-  write_whole(file, bytes, length, "write the layer's record");
+  write_all(file, bytes, length, "write the layer's record");
 }
 
 static void put(const void *bytes, size_t length) {
@@ -67,15 +67,15 @@ void record_open(const char *path) {
   if (folder < 0) fail_to("open the folder for the layer's record");
   file = openat(folder, RECORD_NAME, O_WRONLY | O_CREAT | O_EXCL | O_NOFOLLOW | O_CLOEXEC, 0600);
   if (file < 0) fail_to("create the layer's record");
-  compressor = zstd_make(ZSTD_LEVEL);
+  compressor = zstd_create(ZSTD_LEVEL);
   put(RECORD_MAGIC, strlen(RECORD_MAGIC));
 }
 
 void record_raw(const unsigned char *bytes, size_t length) {
   if (file < 0) return;
   while (length > 0) {
-    size_t room = sizeof raw - raw_used;
-    size_t count = length < room ? length : room;
+    size_t space = sizeof raw - raw_used;
+    size_t count = length < space ? length : space;
     memcpy(raw + raw_used, bytes, count);
     raw_used += count;
     bytes += count;

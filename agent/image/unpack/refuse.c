@@ -44,7 +44,7 @@ _Noreturn void refuse(const char *format, ...) {
   end(EXIT_BAD_ARCHIVE, format, arguments);
 }
 
-_Noreturn void decline(int exit_code, const char *format, ...) {
+_Noreturn void exit_with(int exit_code, const char *format, ...) {
   va_list arguments;
   va_start(arguments, format);
   end(exit_code, format, arguments);

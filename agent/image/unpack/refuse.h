@@ -1,17 +1,11 @@
 #ifndef SKEP_UNPACK_REFUSE_H
 #define SKEP_UNPACK_REFUSE_H
 
-/*
- * Exit codes: the archive is invalid, the arguments are invalid, or the machine caused an error (disk full, no
- * permission).
- */
+/* Exit codes for an invalid archive, invalid arguments, and errors of the machine (disk full, no permission). */
 #define EXIT_BAD_ARCHIVE 1
 #define EXIT_USAGE 2
 #define EXIT_MACHINE 3
-/*
- * Exit codes for access to containers: the path does not exist, it cannot be used in this way, or the container no
- * longer exists.
- */
+/* Exit codes for access to containers: no such path, a path that is unsuitable for the action, no such container. */
 #define EXIT_NO_PATH 4
 #define EXIT_UNFIT 5
 #define EXIT_GONE 6
@@ -24,8 +18,8 @@ void set_current_entry(const char *name);
 /* Ends the program with a line on stderr: the entry and the reason. */
 _Noreturn void refuse(const char *format, ...) __attribute__((format(printf, 1, 2)));
 
-/* Like refuse, with another exit code. */
-_Noreturn void decline(int exit_code, const char *format, ...) __attribute__((format(printf, 2, 3)));
+/* Like refuse, with a different exit code. */
+_Noreturn void exit_with(int exit_code, const char *format, ...) __attribute__((format(printf, 2, 3)));
 
 /* Ends the program with a line on stderr: the failed action and the text of errno. */
 _Noreturn void fail_to(const char *attempt);

@@ -26,13 +26,13 @@ static struct remembered *remember(const char *name, const char *what) {
   size_t length = strlen(name) + 1;
   remembered_bytes += sizeof(struct remembered) + length;
   if (remembered_bytes > MAX_REMEMBERED_BYTES) refuse("there are too many %s", what);
-  struct remembered *made = calloc(1, sizeof *made + length);
-  if (made == NULL) fail_to("allocate memory");
-  memcpy(made->name, name, length);
-  return made;
+  struct remembered *item = calloc(1, sizeof *item + length);
+  if (item == NULL) fail_to("allocate memory");
+  memcpy(item->name, name, length);
+  return item;
 }
 
-char *first_name(const struct stat *status, const char *name) {
+char *first_link_name(const struct stat *status, const char *name) {
   struct remembered **bucket = &files[(size_t)(status->st_ino ^ status->st_dev) % LINK_BUCKETS];
   for (struct remembered *file = *bucket; file != NULL; file = file->next) {
     if (file->device == status->st_dev && file->inode == status->st_ino) return file->name;
@@ -46,10 +46,10 @@ char *first_name(const struct stat *status, const char *name) {
 }
 
 void remember_time(const char *folder, struct timespec modified) {
-  struct remembered *made = remember(folder, "folders");
-  made->modified = modified;
-  *last_folder = made;
-  last_folder = &made->next;
+  struct remembered *item = remember(folder, "folders");
+  item->modified = modified;
+  *last_folder = item;
+  last_folder = &item->next;
 }
 
 void set_remembered_times(int (*open_folder)(const char *path)) {

@@ -27,7 +27,7 @@ static ZSTD_CCtx *zstd;
 static void put(const unsigned char *bytes, size_t length) {
   if (hashes) digest_add(&digest, bytes, length);
   written += length;
-  write_whole(file, bytes, length, "write the layer");
+  write_all(file, bytes, length, "write the layer");
 }
 
 static void open_gzip(void) {
@@ -68,7 +68,7 @@ void sink_open(int output_file, enum sink_format output_format, int hashes_outpu
   digest_open(&digest);
   if (format == SINK_GZIP) open_gzip();
   /* A compressor that has finished a frame can start the next one. */
-  if (format == SINK_ZSTD && zstd == NULL) zstd = zstd_make(ZSTD_LEVEL);
+  if (format == SINK_ZSTD && zstd == NULL) zstd = zstd_create(ZSTD_LEVEL);
 }
 
 void sink_write(const unsigned char *bytes, size_t length) {

@@ -19,9 +19,9 @@
 
 static void add_part(struct sparse_records *records, uint64_t offset, uint64_t length) {
   if (records->part_count == MAX_SPARSE_PARTS) refuse("a sparse file has more than %u parts", MAX_SPARSE_PARTS);
-  if (records->part_count == records->part_room) {
-    records->part_room = records->part_room == 0 ? 16 : records->part_room * 2;
-    records->parts = reallocarray(records->parts, records->part_room, sizeof *records->parts);
+  if (records->part_count == records->part_capacity) {
+    records->part_capacity = records->part_capacity == 0 ? 16 : records->part_capacity * 2;
+    records->parts = reallocarray(records->parts, records->part_capacity, sizeof *records->parts);
     if (records->parts == NULL) fail_to("allocate memory");
   }
   records->parts[records->part_count++] = (struct sparse_part){.offset = offset, .length = length};

@@ -10,7 +10,7 @@
 /* The PAX records about a sparse file before its header. */
 struct sparse_records {
   struct sparse_part *parts;
-  size_t part_count, part_room;
+  size_t part_count, part_capacity;
   uint64_t real_size, major, minor;
   char *name;
   int has_real_size, has_major, has_offset, is_sparse;
@@ -19,9 +19,7 @@ struct sparse_records {
 /* `key` is without the prefix `GNU.sparse.`. */
 void sparse_record(struct sparse_records *records, const char *key, const char *value, size_t length);
 
-/*
- * Makes the entry sparse if there were records about it. In format 1.0 the data begin with the map. Frees the records.
- */
+/* Makes the entry sparse if it had such records, and frees them. In format 1.0 the data begin with the map. */
 void sparse_finish(struct sparse_records *records, struct entry *entry);
 
 /* Reads the map of an old GNU header, which may continue in the blocks after it. */

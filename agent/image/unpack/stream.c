@@ -106,7 +106,7 @@ int stream_next(const unsigned char **bytes, size_t *length) {
   }
   if (decoder.fault == DECODE_BAD_INPUT) refuse("%s", decoder.reason);
   errno = decoder.number;
-  if (decoder.fault == DECODE_BROKEN) fail_to("read the layer");
+  if (decoder.fault == DECODE_READ_FAILED) fail_to("read the layer");
   return 0;
 }
 

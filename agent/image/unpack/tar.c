@@ -99,10 +99,10 @@ static char *copy_text(const char *bytes, size_t length) {
   return text;
 }
 
-static void keep_text(char **place, const char *bytes, size_t length, const char *what) {
+static void keep_text(char **target, const char *bytes, size_t length, const char *what) {
   if (memchr(bytes, '\0', length) != NULL) refuse("the %s contains a zero byte", what);
-  free(*place);
-  *place = length == 0 ? NULL : copy_text(bytes, length);
+  free(*target);
+  *target = length == 0 ? NULL : copy_text(bytes, length);
 }
 
 static char *read_extension(uint64_t size) {
@@ -211,9 +211,9 @@ static void read_pax(struct extension *extension, struct entry *entry, uint64_t 
   free(text);
 }
 
-static void read_gnu_text(char **place, uint64_t size, const char *what) {
+static void read_gnu_text(char **target, uint64_t size, const char *what) {
   char *text = read_extension(size);
-  keep_text(place, text, strlen(text), what);
+  keep_text(target, text, strlen(text), what);
   free(text);
 }
 
@@ -283,7 +283,7 @@ static void fill_numbers(struct entry *entry, const struct header *header, const
 }
 
 /* Returns the first text that is set, and frees the others. */
-static char *choose(char **first, char **second, char *plain) {
+static char *first_text(char **first, char **second, char *plain) {
   char **chosen = *first != NULL ? first : *second != NULL ? second : &plain;
   char *text = *chosen;
   *chosen = NULL;
@@ -329,9 +329,9 @@ int tar_next(struct entry *entry) {
     /* A global header contains only comments (git archive). */
     if (header.type == 'g') free(read_extension(size));
   }
-  entry->name = choose(&extension.pax_name, &extension.gnu_name, plain_name(&header));
+  entry->name = first_text(&extension.pax_name, &extension.gnu_name, plain_name(&header));
   size_t link_length = strnlen(header.link, sizeof header.link);
-  entry->link = choose(&extension.pax_link, &extension.gnu_link, copy_text(header.link, link_length));
+  entry->link = first_text(&extension.pax_link, &extension.gnu_link, copy_text(header.link, link_length));
   set_current_entry(entry->name);
   entry->kind = kind_of(&header, entry->name);
   fill_numbers(entry, &header, &extension);

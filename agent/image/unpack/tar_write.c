@@ -19,7 +19,7 @@ static char records[MAX_EXTENSION_BYTES];
 static size_t records_used;
 
 static void flush(void) {
-  write_whole(STDOUT_FILENO, buffer, used, "write the archive");
+  write_all(STDOUT_FILENO, buffer, used, "write the archive");
   used = 0;
 }
 

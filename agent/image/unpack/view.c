@@ -27,22 +27,19 @@
 #define MQUEUE_MAGIC 0x19800202
 
 /* The node's /proc/self/fd, because the container's /proc does not contain this process. */
-static int own_files = -1;
+static int own_descriptors = -1;
 
 void view_prepare(void) {
   if (prctl(PR_SET_PDEATHSIG, SIGKILL) != 0 || prctl(PR_SET_NO_NEW_PRIVS, 1, 0, 0, 0) != 0) {
     fail_to("prepare the process");
   }
   if (syscall(SYS_close_range, 3U, ~0U, 0U) != 0) fail_to("close inherited files");
-  own_files = open("/proc/self/fd", O_PATH | O_DIRECTORY | O_CLOEXEC);
-  if (own_files < 0) fail_to("open /proc/self/fd");
+  own_descriptors = open("/proc/self/fd", O_PATH | O_DIRECTORY | O_CLOEXEC);
+  if (own_descriptors < 0) fail_to("open /proc/self/fd");
   umask(0);
 }
 
-/*
- * Keeps only capabilities for access to files. SYS_ADMIN is needed to read trusted attributes, which mark deleted
- * files.
- */
+/* Keeps only the capabilities for file access. SYS_ADMIN reads the trusted attributes that mark deleted files. */
 static void drop_capabilities(void) {
   static const int kept[] = {CAP_CHOWN, CAP_DAC_OVERRIDE, CAP_FOWNER, CAP_FSETID, CAP_MKNOD, CAP_SETFCAP, CAP_SYS_ADMIN};
   struct __user_cap_header_struct header = {.version = _LINUX_CAPABILITY_VERSION_3, .pid = 0};
@@ -97,7 +94,7 @@ void view_ids(const char *pid) {
   if (strspn(pid, "0123456789") != strlen(pid) || strlen(pid) > 10) refuse("invalid process");
   snprintf(path, sizeof path, "/proc/%s", pid);
   int process = open(path, O_PATH | O_DIRECTORY | O_CLOEXEC);
-  if (process < 0) decline(EXIT_GONE, "the container is no longer running");
+  if (process < 0) exit_with(EXIT_GONE, "the container is no longer running");
   ids_of_process(process);
   close(process);
 }
@@ -110,9 +107,9 @@ void view_running(const char *pid, const char *cgroup) {
   snprintf(path, sizeof path, "/proc/%s", pid);
   /* The opened folder belongs to this process, even if its PID is reused later. */
   int process = open(path, O_PATH | O_DIRECTORY | O_CLOEXEC);
-  if (process < 0 || !is_in_cgroup(process, cgroup)) decline(EXIT_GONE, "the container is no longer running");
+  if (process < 0 || !is_in_cgroup(process, cgroup)) exit_with(EXIT_GONE, "the container is no longer running");
   int root = openat(process, "root", O_PATH | O_DIRECTORY | O_CLOEXEC);
-  if (root < 0) decline(EXIT_GONE, "the container is no longer running");
+  if (root < 0) exit_with(EXIT_GONE, "the container is no longer running");
   ids_of_process(process);
   close(process);
   make_root(root);
@@ -163,19 +160,19 @@ static void make_mount_point(int root, const char *target, int is_folder) {
   if (parent >= 0) close(parent);
 }
 
-static void mount_volume(int root, int tree, const char *target, int may_make) {
-  if (may_make) {
+static void mount_volume(int root, int tree, const char *target, int may_create) {
+  if (may_create) {
     struct stat status;
     if (fstat(tree, &status) != 0) fail_to("read the attributes of a volume");
     make_mount_point(root, target, S_ISDIR(status.st_mode));
   }
-  int place = open_from(root, target, O_PATH, RESOLVE_IN_ROOT);
-  if (place < 0 && (errno == ENOENT || errno == ENOTDIR || errno == ELOOP)) return;
-  if (place < 0) fail_to("open the mount point of a volume");
-  if (move_mount(tree, "", place, "", MOVE_MOUNT_F_EMPTY_PATH | MOVE_MOUNT_T_EMPTY_PATH) != 0) {
+  int mount_point = open_from(root, target, O_PATH, RESOLVE_IN_ROOT);
+  if (mount_point < 0 && (errno == ENOENT || errno == ENOTDIR || errno == ELOOP)) return;
+  if (mount_point < 0) fail_to("open the mount point of a volume");
+  if (move_mount(tree, "", mount_point, "", MOVE_MOUNT_F_EMPTY_PATH | MOVE_MOUNT_T_EMPTY_PATH) != 0) {
     fail_to("mount a volume");
   }
-  close(place);
+  close(mount_point);
 }
 
 static int clone_volume(const struct volume *volume) {
@@ -220,13 +217,13 @@ void view_folder(const char *folder) {
   make_root(root);
 }
 
-int view_open(const char *path, int keeps_link) {
+int view_open(const char *path, int no_follow) {
   int root = open("/", O_PATH | O_DIRECTORY | O_CLOEXEC);
   if (root < 0) fail_to("open the root");
   int file = -1;
   /* openat2 returns EAGAIN when another process renamed a file at the same time. */
   for (int attempt = 0; attempt < 100; attempt++) {
-    file = open_from(root, path, O_PATH | (keeps_link ? O_NOFOLLOW : 0), RESOLVE_IN_ROOT);
+    file = open_from(root, path, O_PATH | (no_follow ? O_NOFOLLOW : 0), RESOLVE_IN_ROOT);
     if (file >= 0 || errno != EAGAIN) break;
   }
   int number = errno;
@@ -242,13 +239,13 @@ int view_open_at(int folder, const char *path, int flags) {
 int view_reopen(int file, int flags) {
   char name[16];
   snprintf(name, sizeof name, "%d", file);
-  return openat(own_files, name, flags | O_CLOEXEC);
+  return openat(own_descriptors, name, flags | O_CLOEXEC);
 }
 
 int view_path(int file, char *path, size_t size) {
   char name[16];
   snprintf(name, sizeof name, "%d", file);
-  ssize_t length = readlinkat(own_files, name, path, size - 1);
+  ssize_t length = readlinkat(own_descriptors, name, path, size - 1);
   if (length <= 0 || path[0] != '/') return 0;
   path[length] = '\0';
   return 1;

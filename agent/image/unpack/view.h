@@ -29,22 +29,25 @@ struct stopped_view {
   size_t volume_count;
 };
 
-/* Closes all files except the standard streams, and ends this process with the daemon. Must be the first call. */
+/*
+ * Closes all files except the standard streams, and makes this process end when the daemon ends. Must be the first
+ * call.
+ */
 void view_prepare(void);
 
 /* The process must be in this control group or below it, because its PID may have been reused. */
 void view_running(const char *pid, const char *cgroup);
-/* Uses the users and groups of a process in the container; 0 = the node's. Must be called before view_folder. */
+/* Uses the ID map of a process in the container; 0 = no map. Must be called before view_folder. */
 void view_ids(const char *pid);
 void view_stopped(const struct stopped_view *view);
 /* Uses a folder of the node as the root. */
 void view_folder(const char *folder);
 
-/* Uses a separate mount namespace, and the arguments of mount(2). Returns the root, opened with O_PATH. */
+/* Mounts the overlay, and returns its root, opened with O_PATH. Call only in a separate mount namespace. */
 int view_mount(const char *options, const char *layers_folder, const char *mount_point, int is_read_only);
 
-/* Opens a path with O_PATH. Links are followed only inside the root; `keeps_link` opens a final link itself. */
-int view_open(const char *path, int keeps_link);
+/* Opens a path with O_PATH. Links are followed only inside the root; with `no_follow`, a final link is not. */
+int view_open(const char *path, int no_follow);
 
 /* Like view_open, but relative to a folder, for names from archives. */
 int view_open_at(int folder, const char *path, int flags);

@@ -22,7 +22,7 @@ void walk_leave(struct walk *walk, size_t before) {
   walk->text[before] = '\0';
 }
 
-DIR *list_of(int folder) {
+DIR *open_listing(int folder) {
   int listed = openat(folder, ".", O_RDONLY | O_DIRECTORY | O_CLOEXEC);
   DIR *list = listed < 0 ? NULL : fdopendir(listed);
   if (list == NULL) fail_to("open a folder");

@@ -20,7 +20,7 @@ size_t walk_enter(struct walk *walk, const char *name);
 void walk_leave(struct walk *walk, size_t before);
 
 /* Opens the list of names in a folder. The descriptor `folder` stays open. */
-DIR *list_of(int folder);
+DIR *open_listing(int folder);
 
 /* Returns the next name except `.` and `..`; NULL at the end, or when the folder was removed. */
 const char *next_name(DIR *list);

@@ -21,7 +21,7 @@ void make_opaque(int folder) {
   if (fsetxattr(folder, OPAQUE_ATTRIBUTE, "y", 1, 0) != 0) fail_to("mark a folder as opaque");
 }
 
-struct node node_of(const struct entry *entry) {
+struct node special_file_of(const struct entry *entry) {
   if (entry->kind == ENTRY_FIFO) return (struct node){.type = S_IFIFO};
   if (entry->kind == ENTRY_CHARACTER_DEVICE && entry->device_major == 0 && entry->device_minor == 0) {
     refuse("character device 0/0 is reserved for whiteouts");

@@ -20,7 +20,7 @@ struct node {
   dev_t device;
 };
 
-/* Returns the mode of a pipe or device. Refuses a device that would be a whiteout. */
-struct node node_of(const struct entry *entry);
+/* Returns the type and device number of a pipe or device. Refuses a device that would be a whiteout. */
+struct node special_file_of(const struct entry *entry);
 
 #endif

@@ -45,17 +45,17 @@ static void end_by_signal(int number) { _exit(128 + number); }
  * exec removes them.
  */
 static int exit_on_signals(void) {
-  const int ending[] = {SIGHUP, SIGINT, SIGTERM};
+  const int signals[] = {SIGHUP, SIGINT, SIGTERM};
   struct sigaction action = {.sa_handler = end_by_signal};
-  for (size_t index = 0; index < sizeof ending / sizeof ending[0]; index++)
-    if (sigaction(ending[index], &action, NULL) < 0) return -1;
+  for (size_t index = 0; index < sizeof signals / sizeof signals[0]; index++)
+    if (sigaction(signals[index], &action, NULL) < 0) return -1;
   return 0;
 }
 
 /*
- * Waits for the start of a created container, after the check that its program can run. Nobody reads the status socket
- * after the check, so later errors are written to standard error, and the gate replaces the socket to accept
- * other messages.
+ * Checks that the program can run, and then waits at the gate: a FIFO to which the caller writes to start the
+ * container. Nobody reads the status socket after the check, so later errors go to standard error, and the gate
+ * replaces the socket to absorb further status messages.
  */
 static int await_gate(struct child *child) {
   char path[PATH_MAX];
@@ -99,7 +99,7 @@ static int set_label(int file, const char *label) {
 
 static int label_below(struct child *child, int parent, int depth);
 
-/* The folder gets its label last, so that a labelled folder is complete. */
+/* The folder gets its label last, so that a label on a folder means that its content is labelled too. */
 static int label_file(struct child *child, int file, int depth) {
   struct stat status;
   if (fstat(file, &status) < 0) return -1;
@@ -134,7 +134,7 @@ static int label_below(struct child *child, int parent, int depth) {
 
 /* Replaces the reaper's program by a copy with the label, because the copy that containers share cannot be changed. */
 static int label_reaper(const struct child *child) {
-  SCOPED_FD program = open_unchangeable_program(CHILD_PROGRAM, FIRST_KEEPER_DESCRIPTOR, child->step->text);
+  SCOPED_FD program = open_immutable_program(CHILD_PROGRAM, FIRST_KEEPER_DESCRIPTOR, child->step->text);
   return program < 0 || dup3(program, CHILD_PROGRAM, O_CLOEXEC) < 0 ? -1 : 0;
 }
 
@@ -308,7 +308,7 @@ static int run_step(struct child *child) {
     case DO_JOIN_NAMESPACES: return join_container(child);
     case DO_STDIN_NULL: return replace_null_streams(child);
     case DO_FILTER_SYSCALLS: return remember_filter(child);
-    case DO_KEEP_RIGHTS: return keep_rights();
+    case DO_KEEP_RIGHTS: return keep_capabilities();
     case DO_EXEC: return execute(child);
     case DO_SYSCTL: return set_sysctl(child);
     case DO_TERMINAL: return make_terminal(child);
@@ -343,13 +343,13 @@ static noreturn void report_and_exit(struct child *child) {
 }
 
 /*
- * Moves a descriptor to its fixed place, and returns the place; -1 without a descriptor. The keeper holds a placeholder
- * at every place, so the placeholder of an unused place must be closed.
+ * Moves a descriptor to the fixed number `target`, and returns that number; -1 without a descriptor. The keeper holds a
+ * placeholder at each fixed number, so an unused placeholder must be closed.
  */
-static int place_descriptor(int descriptor, int place, bool *failed) {
-  if (descriptor >= 0 && dup3(descriptor, place, O_CLOEXEC) >= 0) return place;
+static int move_descriptor(int descriptor, int target, bool *failed) {
+  if (descriptor >= 0 && dup3(descriptor, target, O_CLOEXEC) >= 0) return target;
   if (descriptor >= 0) *failed = true;
-  else (void)close(place);
+  else (void)close(target);
   return -1;
 }
 
@@ -360,14 +360,14 @@ static int arrange_descriptors(struct child *child, const struct child_setup *se
   if (dup2(setup->standard_error, STDERR_FILENO) < 0) return -1;
   if (dup3(setup->status, CHILD_STATUS, O_CLOEXEC) < 0) return -1;
   bool failed = false;
-  (void)place_descriptor(setup->program, CHILD_PROGRAM, &failed);
-  (void)place_descriptor(setup->namespaces, CHILD_NAMESPACES, &failed);
+  (void)move_descriptor(setup->program, CHILD_PROGRAM, &failed);
+  (void)move_descriptor(setup->namespaces, CHILD_NAMESPACES, &failed);
   const struct namespace_joins *joins = setup->joins;
   child->joins = (struct namespace_joins){
-    .pid = place_descriptor(joins == NULL ? -1 : joins->pid, CHILD_JOIN_PID, &failed),
-    .ipc = place_descriptor(joins == NULL ? -1 : joins->ipc, CHILD_JOIN_IPC, &failed),
-    .net = place_descriptor(joins == NULL ? -1 : joins->net, CHILD_JOIN_NET, &failed),
-    .users = place_descriptor(joins == NULL ? -1 : joins->users, CHILD_USERS, &failed),
+    .pid = move_descriptor(joins == NULL ? -1 : joins->pid, CHILD_JOIN_PID, &failed),
+    .ipc = move_descriptor(joins == NULL ? -1 : joins->ipc, CHILD_JOIN_IPC, &failed),
+    .net = move_descriptor(joins == NULL ? -1 : joins->net, CHILD_JOIN_NET, &failed),
+    .users = move_descriptor(joins == NULL ? -1 : joins->users, CHILD_USERS, &failed),
     .late = joins != NULL && joins->late,
   };
   if (failed) return -1;

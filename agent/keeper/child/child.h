@@ -1,7 +1,4 @@
-/*
- * The child process of a start or exec: it runs the steps of the list, and then becomes the program. It allocates no
- * memory.
- */
+/* The child process of a start or exec. It runs the steps, and then becomes the program. It allocates no memory. */
 #ifndef SKEP_CHILD_H
 #define SKEP_CHILD_H
 
@@ -13,7 +10,7 @@
 
 #include "protocol/steps.h"
 
-/* The fixed places of the child's descriptors. All descriptors of the keeper are above them. */
+/* The fixed numbers of the child's descriptors. All descriptors of the keeper have higher numbers. */
 #define CHILD_STATUS 3
 #define CHILD_PROGRAM 4
 #define CHILD_NAMESPACES 5
@@ -21,7 +18,7 @@
 #define CHILD_JOIN_IPC 7
 #define CHILD_JOIN_NET 8
 #define CHILD_USERS 9
-/* A one-shot start has no reaper, so its gate replaces the reaper's program. */
+/* A one-shot start has no reaper, so its gate (see await_gate) uses the number of the reaper's program. */
 #define CHILD_GATE CHILD_PROGRAM
 #define FIRST_KEEPER_DESCRIPTOR 10
 
@@ -47,7 +44,7 @@ struct namespace_joins {
   int net;
   /* The user namespace of these containers; -1 = none. */
   int users;
-  /* True when they are joined after the child has entered its user namespace, not at the start. */
+  /* True when the namespaces are joined after the child has entered its user namespace, not at the start. */
   bool late;
 };
 /* Sent to the one-shot keeper: WAITING = the hooks can run now, AT_GATE = the program waits for `start`. */
@@ -63,7 +60,7 @@ struct child {
   /* The mount point of the overlay. */
   const char *root_path;
   int trees[MAX_TREE_SLOTS];
-  /* The descriptors at their places CHILD_JOIN_…. */
+  /* The descriptors after they were moved to CHILD_JOIN_PID and the following numbers. */
   struct namespace_joins joins;
   /* The user namespace of the program, or -1; and the IDs of its root user and group on the node. */
   int users;

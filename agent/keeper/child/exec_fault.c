@@ -19,15 +19,15 @@
  */
 #define HEAD_BYTES 256
 #define MAX_INTERPRETERS 5
-/* The header that names the loader is one of the first. This limits the search in invalid files. */
+/* The program header that names the loader is among the first. This limits the search in invalid files. */
 #define MAX_PROGRAM_HEADERS 64
 
 #if defined(__x86_64__)
-#define OWN_MACHINE EM_X86_64
+#define NODE_MACHINE EM_X86_64
 #elif defined(__aarch64__)
-#define OWN_MACHINE EM_AARCH64
+#define NODE_MACHINE EM_AARCH64
 #else
-#define OWN_MACHINE EM_NONE
+#define NODE_MACHINE EM_NONE
 #endif
 
 struct head {
@@ -82,8 +82,8 @@ static bool read_loader(const struct head *head, char *out, size_t size) {
   bool is_64_bit = head->bytes[EI_CLASS] == ELFCLASS64;
   uint64_t offset = is_64_bit ? read_number(head, head->bytes, offsetof(Elf64_Ehdr, e_phoff), 8)
                          : read_number(head, head->bytes, offsetof(Elf32_Ehdr, e_phoff), 4);
-  size_t place = is_64_bit ? offsetof(Elf64_Ehdr, e_phnum) : offsetof(Elf32_Ehdr, e_phnum);
-  uint64_t count = read_number(head, head->bytes, place, 2);
+  size_t count_offset = is_64_bit ? offsetof(Elf64_Ehdr, e_phnum) : offsetof(Elf32_Ehdr, e_phnum);
+  uint64_t count = read_number(head, head->bytes, count_offset, 2);
   size_t length = is_64_bit ? sizeof(Elf64_Phdr) : sizeof(Elf32_Phdr);
   for (uint64_t index = 0; index < count && index < MAX_PROGRAM_HEADERS; index++) {
     char header[sizeof(Elf64_Phdr)];
@@ -102,12 +102,12 @@ static void examine_binary(const struct head *head, const char *subject, struct 
   char loader[HEAD_BYTES];
   unsigned int machine = (unsigned int)read_number(head, head->bytes, offsetof(Elf64_Ehdr, e_machine), 2);
   /* A kernel for amd64 may also run programs for 386. */
-  bool foreign = machine != OWN_MACHINE && !(OWN_MACHINE == EM_X86_64 && machine == EM_386);
+  bool foreign = machine != NODE_MACHINE && !(NODE_MACHINE == EM_X86_64 && machine == EM_386);
   if (!foreign && read_loader(head, loader, sizeof loader) && is_missing(loader))
     return set_fault(fault, ENOENT, "%s needs the missing loader %s", subject, loader);
-  if (machine != OWN_MACHINE)
+  if (machine != NODE_MACHINE)
     set_fault(fault, ENOEXEC, "%s is a program for %s, but this node is %s", subject, machine_name(machine),
-         machine_name(OWN_MACHINE));
+              machine_name(NODE_MACHINE));
 }
 
 static void examine_text(const struct head *head, const char *subject, struct exec_fault *fault) {
@@ -196,8 +196,8 @@ int check_program(const char *path, struct exec_fault *fault) {
     return -1;
   }
   /*
-   * An old system call filter around the node may refuse faccessat2 with EPERM, which the call itself never returns.
-   * execve will report the reason.
+   * If the node itself runs under an old seccomp filter, faccessat2 may fail with EPERM, which the call itself never
+   * returns. In that case execve reports the real reason.
    */
   if (faccessat(AT_FDCWD, path, X_OK, AT_EACCESS) == 0 || errno == EPERM) return 0;
   int error = errno;

@@ -271,7 +271,7 @@ int drop_bounding(struct child *child) {
  * bounding set does not contain it.
  */
 int set_capabilities(struct child *child) {
-  uint64_t kept = filter_needs_administrator(child) ? 1ull << CAP_SYS_ADMIN : 0;
+  uint64_t kept = filter_needs_sys_admin(child) ? 1ull << CAP_SYS_ADMIN : 0;
   struct __user_cap_header_struct header = {.version = _LINUX_CAPABILITY_VERSION_3, .pid = 0};
   struct __user_cap_data_struct held[2];
   if (syscall(SYS_capget, &header, held) < 0) return -1;

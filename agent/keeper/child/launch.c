@@ -78,7 +78,7 @@ int find_program(struct child *child, const char *program, char *out, size_t siz
   return explain(child, "exec: \"%s\": executable file not found in $PATH", program);
 }
 
-/* There is room for two more variables: HOME, and the message for the reaper. */
+/* `env` has space for two more variables: HOME, and INIT_FAULT for the reaper. */
 static void add_variable(char **env, char *variable) {
   while (*env != NULL) env++;
   *env++ = variable;
@@ -92,8 +92,8 @@ static void add_home(struct child *child) {
 }
 
 /*
- * Runs the keeper's own sealed program as PID 1, with the status socket at its fixed place. It is called by path,
- * because security profiles may not know execveat.
+ * Runs the keeper's own sealed program as PID 1, with the status socket at CHILD_STATUS. Tries the path first, because
+ * seccomp profiles may not allow execveat.
  */
 static void execute_init(struct child *child, const char *path, const struct exec_fault *fault) {
   static char *arguments[MAX_STRINGS + 3];

@@ -38,10 +38,7 @@ int bind_root(struct child *child) {
   return child->root < 0 ? -1 : 0;
 }
 
-/*
- * Changes to the folder of the layers, because relative names keep the options within the limit of one page in
- * mount(2).
- */
+/* Uses paths relative to the folder of the layers, because the options of mount(2) are limited to one page. */
 int mount_overlay(struct child *child) {
   const struct step *step = child->step;
   if (chdir(step->other) < 0) return explain(child, "cannot open the layer folder %s", step->other);
@@ -176,10 +173,7 @@ static int clone_into_slot(struct child *child, int folder, const char *path) {
 /* Opens the source while the node's mounts are still visible. */
 int open_tree_slot(struct child *child) { return clone_into_slot(child, AT_FDCWD, child->step->path); }
 
-/*
- * Opens a part of a volume that others may change at the same time. The path is resolved only once, and the result is
- * mounted.
- */
+/* Opens a subpath of a volume. The path is resolved only once, because others may change the volume meanwhile. */
 int open_tree_below(struct child *child) {
   const struct step *step = child->step;
   SCOPED_FD volume = open(step->path, O_PATH | O_DIRECTORY | O_CLOEXEC);

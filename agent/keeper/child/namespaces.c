@@ -55,11 +55,11 @@ int join_container(struct child *child) {
 
 /*
  * Clones /dev/shm of another container. This is possible only in its mount namespace, so the child joins it for a
- * moment. The path is resolved without links, because root in that container could have replaced a folder with one.
+ * moment. The path is resolved without links, because root in that container could have replaced a folder with a link.
  */
 int open_shm_slot(struct child *child) {
-  SCOPED_FD own = open("/proc/self/ns/mnt", O_RDONLY | O_CLOEXEC);
-  if (own < 0) return explain(child, "cannot return to the container's own mount namespace");
+  SCOPED_FD original = open("/proc/self/ns/mnt", O_RDONLY | O_CLOEXEC);
+  if (original < 0) return explain(child, "cannot return to the container's own mount namespace");
   if (setns(child->joins.ipc, CLONE_NEWNS) < 0)
     return explain(child, "cannot enter the mount namespace of the other container");
   SCOPED_FD root = open("/", O_PATH | O_DIRECTORY | O_CLOEXEC);
@@ -67,7 +67,7 @@ int open_shm_slot(struct child *child) {
   int tree = folder < 0 ? -1 : open_tree(folder, "", OPEN_TREE_CLONE | OPEN_TREE_CLOEXEC | AT_EMPTY_PATH);
   int saved = errno;
   child->trees[child->step->number] = tree;
-  if (setns(own, CLONE_NEWNS) < 0) return explain(child, "cannot return to the container's own mount namespace");
+  if (setns(original, CLONE_NEWNS) < 0) return explain(child, "cannot return to the container's own mount namespace");
   errno = saved;
   return tree < 0 ? explain(child, "cannot open /dev/shm of the other container") : 0;
 }

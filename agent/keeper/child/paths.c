@@ -13,14 +13,12 @@
 
 #include "scope.h"
 
-/*
- * openat2 returns EAGAIN when a rename happened at the same time. More successive errors than this indicate an attack.
- */
+/* openat2 returns EAGAIN during a concurrent rename. More failures in a row than this indicate an attack. */
 #define OPENAT2_ATTEMPTS 64
 /* The number of folder levels that are removed at once. Each needs a descriptor and space on the stack. */
 #define REMOVE_DEPTH 256
 
-static int open_patiently(int folder, const char *path, struct open_how *how) {
+static int open_with_retries(int folder, const char *path, struct open_how *how) {
   how->flags |= O_CLOEXEC;
   if (path[0] == 0) path = ".";
   for (int attempt = 0; attempt < OPENAT2_ATTEMPTS; attempt++) {
@@ -36,12 +34,12 @@ int open_in_root(int root, const char *path, int flags, mode_t mode, bool links)
     .mode = (flags & O_CREAT) != 0 ? mode : 0,
     .resolve = RESOLVE_IN_ROOT | RESOLVE_NO_MAGICLINKS | (links ? 0 : RESOLVE_NO_SYMLINKS),
   };
-  return open_patiently(root, path, &how);
+  return open_with_retries(root, path, &how);
 }
 
 int open_below(int folder, const char *path, int flags) {
   struct open_how how = {.flags = (uint64_t)flags, .resolve = RESOLVE_BENEATH | RESOLVE_NO_MAGICLINKS};
-  return open_patiently(folder, path, &how);
+  return open_with_retries(folder, path, &how);
 }
 
 /* Copies the first `length` bytes of a path. Returns false when it is too long. */

@@ -33,7 +33,7 @@ static int mount_memory(const char *label) {
  * memfd protect the content but not the mode, so `chmod 0 /proc/1/exe` would break the reaper for all other containers.
  * A separate read-only mount protects the mode too.
  */
-int open_unchangeable_program(int original, int lowest, const char *label) {
+int open_immutable_program(int original, int lowest, const char *label) {
   SCOPED_FD mount = mount_memory(label);
   if (mount < 0) return -1;
   SCOPED_FD copy = openat(mount, PROGRAM_NAME, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, PROGRAM_MODE);

@@ -8,6 +8,6 @@ int copy_program(int original, int copy);
  * Creates a copy of a program that any user may run and nobody can change. Returns a descriptor of at least
  * `lowest`, or -1 with errno. `label` is the SELinux label; NULL = the default for files in memory.
  */
-int open_unchangeable_program(int original, int lowest, const char *label);
+int open_immutable_program(int original, int lowest, const char *label);
 
 #endif

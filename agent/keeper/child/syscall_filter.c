@@ -9,13 +9,10 @@
 
 #include "protocol/step_flags.h"
 
-#define ADMINISTRATOR_BIT (1u << CAP_SYS_ADMIN)
+#define SYS_ADMIN_BIT (1u << CAP_SYS_ADMIN)
 
-/*
- * Keeps all capabilities during the change of user until the filter is loaded, which needs CAP_SYS_ADMIN without
- * no_new_privs.
- */
-int keep_rights(void) { return prctl(PR_SET_KEEPCAPS, 1, 0, 0, 0); }
+/* Keeps the capabilities across the change of user: without no_new_privs, loading the filter needs CAP_SYS_ADMIN. */
+int keep_capabilities(void) { return prctl(PR_SET_KEEPCAPS, 1, 0, 0, 0); }
 
 /*
  * Remembers the filter, which is loaded right before the exec. So a profile only has to allow the system calls of the
@@ -27,13 +24,13 @@ int remember_filter(struct child *child) {
   if ((child->step->flags & FILTER_WITH_KEPT_RIGHTS) == 0) return 0;
   if (prctl(PR_SET_KEEPCAPS, 0, 0, 0, 0) < 0) return -1;
   if (geteuid() == 0) return 0;
-  /* Drops the capabilities that the change of user would have dropped, except the one to load the filter. */
+  /* Drops the capabilities that the change of user would have dropped, except CAP_SYS_ADMIN for loading the filter. */
   struct __user_cap_header_struct header = {.version = _LINUX_CAPABILITY_VERSION_3, .pid = 0};
-  struct __user_cap_data_struct rest[2] = {{.permitted = ADMINISTRATOR_BIT, .effective = ADMINISTRATOR_BIT}, {0}};
+  struct __user_cap_data_struct rest[2] = {{.permitted = SYS_ADMIN_BIT, .effective = SYS_ADMIN_BIT}, {0}};
   return (int)syscall(SYS_capset, &header, rest);
 }
 
-bool filter_needs_administrator(const struct child *child) {
+bool filter_needs_sys_admin(const struct child *child) {
   return child->filter != NULL && prctl(PR_GET_NO_NEW_PRIVS, 0, 0, 0, 0) == 0;
 }
 

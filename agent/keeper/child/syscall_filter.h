@@ -6,10 +6,10 @@
 
 #include "child/child.h"
 
-int keep_rights(void);
+int keep_capabilities(void);
 int remember_filter(struct child *child);
 /* Reports whether a filter that needs CAP_SYS_ADMIN is still to be loaded. */
-bool filter_needs_administrator(const struct child *child);
+bool filter_needs_sys_admin(const struct child *child);
 /* Loads the filter, which applies from now on. Must be the last call before the exec. */
 int load_filter(struct child *child);
 

@@ -18,7 +18,7 @@
 #include "child/sysctl.h"
 #include "scope.h"
 
-#define CLONED (OPEN_TREE_CLONE | OPEN_TREE_CLOEXEC)
+#define CLONE_TREE_FLAGS (OPEN_TREE_CLONE | OPEN_TREE_CLOEXEC)
 
 static int write_map(pid_t holder, const char *file, const char *map) {
   char path[64];
@@ -70,7 +70,7 @@ int map_tree(struct child *child, int tree) {
 
 int mount_mapped_layers(struct child *child) {
   const struct step *step = child->step;
-  SCOPED_FD layers = open_tree(AT_FDCWD, step->path, CLONED);
+  SCOPED_FD layers = open_tree(AT_FDCWD, step->path, CLONE_TREE_FLAGS);
   if (layers < 0) return explain(child, "cannot open the layer folder %s", step->path);
   if (map_tree(child, layers) < 0) return -1;
   return move_mount(layers, "", AT_FDCWD, step->other, MOVE_MOUNT_F_EMPTY_PATH);
@@ -97,16 +97,13 @@ int open_device_slot(struct child *child) {
   (void)snprintf(name, sizeof name, "%u", (unsigned int)step->flags);
   if (mknodat(child->device_folder, name, (mode_t)step->mode, (dev_t)step->number) < 0) return -1;
   if (fchownat(child->device_folder, name, child->root_user, child->root_group, AT_SYMLINK_NOFOLLOW) < 0) return -1;
-  int tree = open_tree(child->device_folder, name, CLONED | AT_SYMLINK_NOFOLLOW);
+  int tree = open_tree(child->device_folder, name, CLONE_TREE_FLAGS | AT_SYMLINK_NOFOLLOW);
   child->trees[step->flags] = tree;
   return tree < 0 ? -1 : 0;
 }
 
-/*
- * Gives the standard streams to the container's root, which must be able to open /dev/stdout and to pass it to other
- * users.
- */
-static int give_streams(const struct child *child) {
+/* Makes the container's root the owner of the standard streams, so that it can open /dev/stdout and chown it. */
+static int chown_streams(const struct child *child) {
   for (int stream = STDIN_FILENO; stream <= STDERR_FILENO; stream++) {
     struct stat status;
     if (fstat(stream, &status) < 0) return -1;
@@ -118,7 +115,7 @@ static int give_streams(const struct child *child) {
 }
 
 int become_mapped_root(struct child *child, int users, int flags) {
-  if (give_streams(child) < 0) return explain(child, "cannot change the owner of the standard streams");
+  if (chown_streams(child) < 0) return explain(child, "cannot change the owner of the standard streams");
   if (setns(users, flags) < 0) return -1;
   if (setgroups(0, NULL) < 0 || setresgid(0, 0, 0) < 0 || setresuid(0, 0, 0) < 0)
     return explain(child, "cannot become root of the user namespace");
@@ -152,16 +149,13 @@ static int begin_second_stage(struct child *child, int overlay) {
     return explain(child, "cannot attach the root");
   close_descriptor(&child->root);
   child->root = overlay;
-  /*
-   * Must happen before paths in /proc are masked, because after that the kernel refuses a new procfs in a user
-   * namespace.
-   */
+  /* Must happen before paths in /proc are masked. After that, the kernel refuses a procfs in a user namespace. */
   child->procfs = open_private_procfs();
   return child->procfs < 0 ? explain(child, "cannot create a separate procfs") : 0;
 }
 
 int enter_users(struct child *child) {
-  SCOPED_FD overlay = open_tree(AT_FDCWD, child->root_path, CLONED | AT_RECURSIVE);
+  SCOPED_FD overlay = open_tree(AT_FDCWD, child->root_path, CLONE_TREE_FLAGS | AT_RECURSIVE);
   if (overlay < 0) return explain(child, "cannot clone the overlay root");
   if (become_mapped_root(child, child->users, CLONE_NEWUSER) < 0 || join_late(child) < 0) return -1;
   struct clone_args arguments = {.flags = CLONE_PARENT | CLONE_CLEAR_SIGHAND | child->step->flags};

@@ -2,7 +2,7 @@
  * The steps for user namespaces. A first stage runs the steps that need the rights of the node: control groups, the
  * overlay, mapped mounts and device nodes. It then enters the user namespace, and creates the process that becomes the
  * program as its sibling, so that all namespaces of the container belong to that user namespace. The first stage then
- * ends, and with it the rights on the node.
+ * ends, so that no process keeps the rights of the node.
  */
 #ifndef SKEP_USERS_H
 #define SKEP_USERS_H

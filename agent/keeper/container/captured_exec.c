@@ -33,8 +33,8 @@ static bool read_output(struct captured *program) {
   ssize_t received = read(program->execution.watch.descriptor, chunk, sizeof chunk);
   if (received < 0) return errno == EAGAIN || errno == EINTR;
   if (received == 0) return false;
-  size_t room = MAX_CAPTURED_BYTES - program->length;
-  size_t taken = (size_t)received < room ? (size_t)received : room;
+  size_t space = MAX_CAPTURED_BYTES - program->length;
+  size_t taken = (size_t)received < space ? (size_t)received : space;
   memcpy(program->bytes + program->length, chunk, taken);
   program->length += (uint32_t)taken;
   return true;
@@ -94,10 +94,7 @@ static void on_exit_status(struct execution *execution, int status) {
   struct captured *program = (struct captured *)execution;
   struct step_failure failure;
   bool failed = read_failure(program, &failure);
-  /*
-   * Reads at most one pipe buffer. It does not wait for the end, because a process left behind by the check may keep
-   * the pipe open.
-   */
+  /* Reads at most one pipe buffer, without waiting for the end: a leftover process may keep the pipe open. */
   for (int turn = 0; turn < 8 && execution->watch.descriptor >= 0; turn++)
     if (!read_output(program)) break;
   if (failed && !program->timed_out) execution_answer_failure(execution, &failure);
@@ -105,7 +102,7 @@ static void on_exit_status(struct execution *execution, int status) {
   execution_free(execution);
 }
 
-/* Kills the whole process group, because the program leads a session of its own. */
+/* Kills the program with its children. They share a process group, because the program is a session leader. */
 static void kill_program(struct captured *program) {
   program->timed_out = true;
   if (kill(-program->execution.pid, SIGKILL) < 0 && errno != ESRCH) return;

@@ -29,7 +29,7 @@ void set_state_folder(const char *folder) {
 
 const char *state_folder(void) { return containers_folder; }
 
-/* Version 2 kills a group with its subgroups in one step, so that no process escapes with a fork (kernel 5.14). */
+/* cgroup v2 kills a group with its subgroups in one step, so that no process escapes with a fork (kernel 5.14). */
 static void kill_processes(const char *cgroup) {
   if (write_group_file(cgroup, "cgroup.kill", "1")) return;
   char path[PATH_MAX];
@@ -53,7 +53,7 @@ int kill_all_processes(char *const *cgroups, int count) {
     bool busy = false;
     for (int index = 0; index < count; index++) busy = busy || has_processes(cgroups[index]);
     if (!busy) return 0;
-    /* In version 1, no new process is created while the others are killed, because all are frozen. */
+    /* With cgroup v1, freeze the processes first, so that none can fork while the others are killed. */
     for (int index = 0; index < count; index++) (void)write_group_file(cgroups[index], "freezer.state", "FROZEN");
     for (int index = 0; index < count; index++) kill_processes(cgroups[index]);
     thaw_groups(cgroups, count);
@@ -82,7 +82,7 @@ static int remove_cgroup(const char *path, int depth) {
   for (int attempt = 0; attempt < REMOVE_ATTEMPTS; attempt++) {
     if (rmdir(path) == 0 || errno == ENOENT) return 0;
     if (errno != EBUSY) return errno;
-    /* In version 1 frozen processes cannot be killed, so they are thawed first. */
+    /* With cgroup v1, frozen processes cannot be killed, so they are thawed first. */
     thaw_group(path);
     kill_processes(path);
     if (depth < MAX_GROUP_DEPTH) remove_groups_below(path, depth);
@@ -107,7 +107,7 @@ int clean_up(const char *id, char *const *cgroups, int count) {
   return failure;
 }
 
-bool clean_up_at_once(const char *id, char *const *cgroups, int count) {
+bool try_quick_clean_up(const char *id, char *const *cgroups, int count) {
   for (int index = count - 1; index >= 0; index--)
     if (rmdir(cgroups[index]) < 0 && errno != ENOENT) return false;
   if (containers_folder[0] == 0) return true;

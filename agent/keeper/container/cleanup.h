@@ -15,7 +15,7 @@ int clean_up(const char *id, char *const *cgroups, int count);
  * Removes the groups and the folder without a worker process if this is fast: no process is left, and the folder does
  * not contain the container's changes. Returns false when clean_up must do the rest.
  */
-bool clean_up_at_once(const char *id, char *const *cgroups, int count);
+bool try_quick_clean_up(const char *id, char *const *cgroups, int count);
 
 /* Waits until no process is left, so a worker process calls it. Returns 0 or an errno. */
 int kill_all_processes(char *const *cgroups, int count);

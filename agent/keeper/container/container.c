@@ -91,7 +91,7 @@ static bool begin_cleaning(struct container *container) {
   return false;
 }
 
-/* The exit codes that shells and Docker have for a program that never ran. */
+/* Returns the exit code that shells and Docker use for a program that never ran. */
 static int exit_code_of_failure(const struct container *container) {
   uint32_t index = container->failure.step;
   if (index >= container->list.count || container->list.steps[index].kind != DO_EXEC) return EXIT_NOT_STARTED;
@@ -111,7 +111,7 @@ static void finish_undo(struct container *container) {
 }
 
 /* Undoes a failed start. If there is a process, this only kills it, and the clean-up follows when it has ended. */
-static void undo(struct container *container) {
+static void undo_start(struct container *container) {
   uint32_t index = container->failure.step;
   /* A failure after the child's last report is a failure of the exec, the last step. */
   if (index >= container->list.count && container->list.count > 0 && container->about_to_exec) {
@@ -131,13 +131,13 @@ static void undo(struct container *container) {
 static void fail_start(struct container *container, int error, const char *text) {
   container->failure = (struct step_failure){.step = UINT32_MAX, .error = error};
   (void)snprintf(container->failure.text, sizeof container->failure.text, "%s", text);
-  undo(container);
+  undo_start(container);
 }
 
 /* Connects the network now that the namespaces exist, and tells the child to continue. */
-static void link_and_go(struct container *container) {
+static void connect_and_continue(struct container *container) {
   bool needs_link = has_step(&container->list, DO_NETLINK_HOST);
-  if (needs_link && !link_to_node(container)) return undo(container);
+  if (needs_link && !link_to_node(container)) return undo_start(container);
   if (!has_step(&container->list, DO_AWAIT_KEEPER)) return;
   char go = STATUS_GO;
   /* A child that failed has already closed its end. Its report is read later. */
@@ -148,20 +148,20 @@ static void link_and_go(struct container *container) {
  * Replaces the first stage by the process that becomes the program. The first stage sends its PID before it ends, so
  * this always runs before the end of the first stage is handled.
  */
-static void adopt(struct container *container, pid_t pid) {
+static void adopt_second_stage(struct container *container, pid_t pid) {
   bool expected = container->first_stage == 0 && !container->about_to_exec;
   int pidfd = expected ? pidfd_open(pid, 0) : -1;
-  if (pidfd < 0) return fail_start(container, errno, "cannot follow the second stage of the start");
+  if (pidfd < 0) return fail_start(container, errno, "cannot track the container's process in its user namespace");
   close_descriptor(&container->pidfd);
   container->pidfd = pidfd;
   container->first_stage = container->pid;
   container->pid = pid;
   char go = STATUS_GO;
   (void)!write(container->status.descriptor, &go, 1);
-  link_and_go(container);
+  connect_and_continue(container);
 }
 
-static void program_runs(struct container *container, struct terminal *terminal) {
+static void finish_start(struct container *container, struct terminal *terminal) {
   bool is_terminal = has_step(&container->list, DO_TERMINAL);
   if (is_terminal && !streams_take_terminal(&container->streams, terminal, container->open_input))
     return fail_start(container, errno, "cannot use the terminal");
@@ -184,9 +184,9 @@ static void read_status(struct container *container) {
   switch (read_start_status(container->status.descriptor, &container->failure, &container->about_to_exec, terminal,
                             &next)) {
     case START_PENDING: return;
-    case START_NEXT_STAGE: return adopt(container, next);
-    case START_DONE: program_runs(container, terminal); break;
-    case START_FAILED: undo(container); break;
+    case START_NEXT_STAGE: return adopt_second_stage(container, next);
+    case START_DONE: finish_start(container, terminal); break;
+    case START_FAILED: undo_start(container); break;
     case START_DIED:
       fail_start(container, ECHILD, "the first process of the container ended before the program was started");
       break;
@@ -245,7 +245,7 @@ static void launch(struct container *container, const struct start_request *star
   bool prepared = run_keeper_steps(&container->list, false, -1, &container->failure);
   if (!read_cgroups(container, prepared ? UINT32_MAX : container->failure.step))
     return fail_start(container, ENOMEM, "too many control groups");
-  if (!prepared) return undo(container);
+  if (!prepared) return undo_start(container);
   if (!log_open(&container->log, start->log_path, &start->log))
     return fail_start(container, errno, "cannot open the log file");
   struct spawn_request request = {
@@ -262,7 +262,7 @@ static void launch(struct container *container, const struct start_request *star
     (void)close(spawned.status);
     return fail_start(container, errno, "cannot watch the start");
   }
-  if (!has_step(&container->list, DO_ENTER_USERS)) link_and_go(container);
+  if (!has_step(&container->list, DO_ENTER_USERS)) connect_and_continue(container);
 }
 
 void container_start(struct reader reader, uint8_t *request, struct reply_address reply) {
@@ -291,7 +291,7 @@ void container_start(struct reader reader, uint8_t *request, struct reply_addres
     free(request);
     return;
   }
-  container->own_pids = makes_pid_namespace(start.namespaces, &list);
+  container->has_pid_namespace = makes_pid_namespace(start.namespaces, &list);
   launch(container, &start);
   close_joins(&start.joins);
 }
@@ -303,11 +303,11 @@ static void release_output(struct container *container) {
   if (container->streams.flow != FLOW_HELD) return;
   held_count--;
   streams_release(&container->streams);
-  if (container->ended_unseen) finish_container(container);
+  if (container->exit_pending) finish_container(container);
 }
 
 bool container_is_running(const struct container *container) {
-  return container->phase == CONTAINER_RUNNING && !container->ended_unseen;
+  return container->phase == CONTAINER_RUNNING && !container->exit_pending;
 }
 
 static void kill_container(struct container *container) {
@@ -375,7 +375,7 @@ void container_remove(struct container *container, struct reply_address reply) {
     return answer_error(reply, ERROR_STILL_RUNNING, EBUSY, "the container is still running");
   if (container->phase != CONTAINER_EXITED)
     return answer_error(reply, ERROR_STILL_RUNNING, EBUSY, "the container is already being removed");
-  if (clean_up_at_once(container->id, container->cgroups, container->cgroup_count)) {
+  if (try_quick_clean_up(container->id, container->cgroups, container->cgroup_count)) {
     free_container(container);
     return answer_ok(reply);
   }
@@ -389,7 +389,7 @@ void container_remove(struct container *container, struct reply_address reply) {
 /* Handles the end of a container. All its processes are dead, so the pipes contain the rest of the log. */
 static void finish_container(struct container *container) {
   int status = container->end_status;
-  container->ended_unseen = false;
+  container->exit_pending = false;
   container->exit_signal = WIFSIGNALED(status) ? WTERMSIG(status) : 0;
   container->exit_code = exit_code_of(status);
   container->oom_killed = container->oom_path != NULL && count_oom_kills(container->oom_path) > 0;
@@ -404,7 +404,7 @@ static void finish_container(struct container *container) {
 /* The phase stays RUNNING until the held output is released. */
 static void program_ended(struct container *container) {
   container->phase = CONTAINER_RUNNING;
-  container->ended_unseen = true;
+  container->exit_pending = true;
   if (container->streams.flow == FLOW_HELD && !container->killed) return;
   if (container->streams.flow == FLOW_HELD) held_count--;
   finish_container(container);
@@ -422,7 +422,7 @@ static void first_process_ended(struct container *container, int status) {
   if (container->phase == CONTAINER_STARTING) read_status(container);
   /* While the first stage runs, it keeps the status socket open, so the keeper has not yet noticed the exec. */
   if (container->phase == CONTAINER_STARTING && container->about_to_exec && container->first_stage != 0) {
-    program_runs(container, &container->terminal);
+    finish_start(container, &container->terminal);
     close_terminal(&container->terminal);
   }
   container->finished_ms = realtime_ms();
@@ -436,7 +436,7 @@ static void first_process_ended(struct container *container, int status) {
     return;
   }
   container->end_status = status;
-  if (!container->own_pids && begin_ending(container)) return;
+  if (!container->has_pid_namespace && begin_ending(container)) return;
   program_ended(container);
 }
 
@@ -458,7 +458,7 @@ bool container_process_ended(pid_t pid, int status) {
   for (struct container *container = containers; container != NULL; container = container->next) {
     bool alive = (container->phase == CONTAINER_STARTING || container->phase == CONTAINER_RUNNING ||
                   container->phase == CONTAINER_UNDOING) &&
-                 !container->ended_unseen;
+                 !container->exit_pending;
     if (container->pid == pid && container->phase == CONTAINER_STARTING) read_status(container);
     if (container->first_stage == pid) container->first_stage = 0;
     else if (container->pid == pid && alive) first_process_ended(container, status);

@@ -22,10 +22,7 @@
 enum container_phase {
   CONTAINER_STARTING,
   CONTAINER_RUNNING,
-  /*
-   * The first process has ended, and the keeper kills the others. This only happens if the container has no PID
-   * namespace of its own.
-   */
+  /* Without a PID namespace of its own: the first process has ended, and the keeper kills the others. */
   CONTAINER_ENDING,
   CONTAINER_EXITED,
   /* The start failed. The answer is sent when everything was cleaned up. */
@@ -44,7 +41,7 @@ struct container {
   /* The first stage, which created `pid`; 0 when it has ended or there was none. */
   pid_t first_stage;
   /* True when the container has its own PID namespace, so that the kernel kills all processes with the first one. */
-  bool own_pids;
+  bool has_pid_namespace;
   int64_t started_ms;
   int64_t finished_ms;
   int64_t start_deadline_ms;
@@ -52,11 +49,8 @@ struct container {
   int exit_signal;
   bool oom_killed;
   bool about_to_exec;
-  /*
-   * True when the first process has ended, but the output is held back. The container counts as running until a client
-   * has read the output.
-   */
-  bool ended_unseen;
+  /* True when the first process has ended, but the container counts as running while its output is held back. */
+  bool exit_pending;
   int end_status;
   bool paused;
   bool killed;
@@ -69,7 +63,7 @@ struct container {
   /* The terminal that the child sent, until the program runs. */
   struct terminal terminal;
   struct log_file log;
-  /* The requested settings of its standard streams. */
+  /* The requested settings of the standard streams. */
   bool open_input;
   bool hold_output;
   char *cgroups[MAX_CGROUPS];
@@ -91,7 +85,7 @@ bool container_is_running(const struct container *container);
 /* Appends a container that was taken over from another keeper. */
 void container_adopt(struct container *container);
 
-/* Takes ownership of `request`, which contains the list. The answer follows later, or at once after a failure. */
+/* Takes ownership of `request`, which contains the steps. The answer follows later, or at once after a failure. */
 void container_start(struct reader reader, uint8_t *request, struct reply_address reply);
 void container_signal(struct container *container, int number, struct reply_address reply);
 /* Attaches the connection of a client to the standard streams. */

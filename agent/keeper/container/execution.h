@@ -29,9 +29,9 @@ struct execution {
 };
 
 struct execution_kind {
-  /* The field tag of the additional number in a request. */
+  /* The tag of the request's numeric option: the timeout, or whether the program has input. */
   uint16_t option;
-  /* True when the number is required and must not be 0. */
+  /* True when the option is required and must not be 0. */
   bool needs_option;
   /* Creates an execution with execution_create. Returns NULL after an error answer. */
   struct execution *(*create)(uint64_t option, struct reply_address reply);
@@ -54,10 +54,7 @@ void execution_free(struct execution *execution);
 /* Returns the next execution of this kind, or the first one after NULL; NULL at the end. */
 struct execution *execution_next(const struct execution_kind *kind, const struct execution *execution);
 void execution_set_deadline(struct execution *execution, int64_t deadline_ms);
-/*
- * Returns the number of executions of this kind with a deadline: all captured programs, or the programs with a stream
- * that are starting.
- */
+/* Counts the executions of this kind with a deadline: all captured programs, or streamed programs that are starting. */
 int execution_count_pending(const struct execution_kind *kind);
 void execution_answer_failure(const struct execution *execution, const struct step_failure *failure);
 

@@ -16,22 +16,22 @@
 #include "protocol/steps.h"
 #include "scope.h"
 
-#define FORKED_ENDS 3
+#define PASSED_COUNT 3
 #define FORKER_NAME "skep-forker"
 
 static int keeper_end = -1;
 static int forker = -1;
 
 /* Receives a packet with its descriptors. Returns false at the end or after an invalid packet. */
-static bool receive(int socket, uint8_t *bytes, struct reader *fields, struct forked_ends *descriptors) {
-  int passed[FORKED_ENDS];
+static bool receive(int socket, uint8_t *bytes, struct reader *fields, struct forked_descriptors *descriptors) {
+  int passed[PASSED_COUNT];
   ssize_t received;
-  do received = receive_with_descriptors(socket, bytes, MAX_FORKED_BYTES, 0, passed, FORKED_ENDS);
+  do received = receive_with_descriptors(socket, bytes, MAX_FORKED_BYTES, 0, passed, PASSED_COUNT);
   while (received < 0 && errno == EINTR);
   if (received <= 0) return false;
-  for (int index = 0; index < FORKED_ENDS; index++)
+  for (int index = 0; index < PASSED_COUNT; index++)
     if (passed[index] < 0) return false;
-  *descriptors = (struct forked_ends){.output = passed[0], .status = passed[1], .join = passed[2]};
+  *descriptors = (struct forked_descriptors){.output = passed[0], .status = passed[1], .join = passed[2]};
   *fields = (struct reader){.at = bytes, .end = bytes + received};
   return true;
 }
@@ -48,7 +48,7 @@ static bool read_list(struct reader fields, struct step_list *list) {
 static noreturn void serve(int socket) {
   static uint8_t bytes[MAX_FORKED_BYTES];
   struct reader fields;
-  struct forked_ends descriptors;
+  struct forked_descriptors descriptors;
   while (receive(socket, bytes, &fields, &descriptors)) {
     struct step_list list = {0};
     int32_t pid = read_list(fields, &list) ? (int32_t)spawn_sibling(&list, &descriptors) : -1;
@@ -99,9 +99,9 @@ void forker_begin(char **argv) {
   if (forker < 0) close_descriptor(&keeper_end);
 }
 
-static bool send_request(struct reader fields, const struct forked_ends *descriptors) {
-  const int passed[FORKED_ENDS] = {descriptors->output, descriptors->status, descriptors->join};
-  return send_with_descriptors(keeper_end, fields.at, (size_t)(fields.end - fields.at), passed, FORKED_ENDS) == 0;
+static bool send_request(struct reader fields, const struct forked_descriptors *descriptors) {
+  const int passed[PASSED_COUNT] = {descriptors->output, descriptors->status, descriptors->join};
+  return send_with_descriptors(keeper_end, fields.at, (size_t)(fields.end - fields.at), passed, PASSED_COUNT) == 0;
 }
 
 /* Returns the PID, or -1: with errno 0 after a failed clone, otherwise because the forker does not answer. */
@@ -116,7 +116,7 @@ static pid_t receive_answer(void) {
   return errno == 0 ? pid : -1;
 }
 
-/* Returns the last answer, because a request that was already carried out must not be repeated. */
+/* Kills the forker. Returns its last answer, if any, so that a request that it has served is not repeated. */
 static pid_t stop_forker(void) {
   (void)fprintf(stderr, "skep-keeper: the forker is gone: %s\n", strerror(errno));
   (void)pidfd_send_signal(forker, SIGKILL, NULL, 0);
@@ -126,7 +126,7 @@ static pid_t stop_forker(void) {
   return pid;
 }
 
-pid_t forker_clone(struct reader fields, const struct forked_ends *descriptors) {
+pid_t forker_clone(struct reader fields, const struct forked_descriptors *descriptors) {
   size_t length = (size_t)(fields.end - fields.at);
   if (keeper_end < 0 || length == 0 || length > MAX_FORKED_BYTES) return -1;
   errno = 0;

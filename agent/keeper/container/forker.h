@@ -15,7 +15,7 @@
 #define FORKER_TIMEOUT_MS 2000
 
 /* The descriptors that the forker passes to the child. */
-struct forked_ends {
+struct forked_descriptors {
   int output;
   int status;
   /* A pidfd of the container to join. */
@@ -28,6 +28,6 @@ struct forked_ends {
  */
 void forker_begin(char **argv);
 /* Returns the PID of the child, or -1 when the keeper must create it. `fields` are those of the request. */
-pid_t forker_clone(struct reader fields, const struct forked_ends *ends);
+pid_t forker_clone(struct reader fields, const struct forked_descriptors *ends);
 
 #endif

@@ -38,7 +38,7 @@ static bool has_line(const char *cgroup, const char *name, const char *expected)
   return false;
 }
 
-/* In version 1 each read of the state also freezes processes that were missed (freezer-subsystem.rst). */
+/* With cgroup v1, each read of the state also freezes processes that were missed (freezer-subsystem.rst). */
 static bool is_frozen(const char *cgroup) {
   return has_line(cgroup, "freezer.state", "FROZEN") || has_line(cgroup, "cgroup.events", "frozen 1");
 }

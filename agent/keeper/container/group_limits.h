@@ -9,8 +9,8 @@
 /* Sets a limit. Returns -1 with errno, and a text that names the missing file or the refused value. */
 int set_group_limit(const struct step *step, char *text, size_t size);
 /*
- * In version 1, new cpuset groups have no processors and memory nodes. This copies them from the group `step->other` to
- * each group on the way down to `step->path` that has none.
+ * With cgroup v1, new cpuset groups have no processors and memory nodes. This copies them from the group `step->other`
+ * to each group on the way down to `step->path` that has none.
  */
 int inherit_cpuset(const struct step *step, char *text, size_t size);
 

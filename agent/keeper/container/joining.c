@@ -26,7 +26,7 @@ bool read_join(struct join_request *request, const struct field *field) {
   }
 }
 
-static bool find(const char *id, int *pidfd, pid_t *pid) {
+static bool find_running(const char *id, int *pidfd, pid_t *pid) {
   if (id == NULL) return true;
   struct container *container = container_find(id);
   if (container == NULL || container->phase != CONTAINER_RUNNING) return false;
@@ -41,8 +41,8 @@ bool open_joins(const struct join_request *request, const struct step_list *list
   *out = (struct namespace_joins){.pid = -1, .ipc = -1, .net = -1, .users = -1};
   out->late = has_step(list, DO_ENTER_USERS);
   *text = "the container to join is not running";
-  if (!find(request->pid, &out->pid, &pid) || !find(request->ipc, &out->ipc, &pid) ||
-      !find(request->net, &out->net, &pid))
+  if (!find_running(request->pid, &out->pid, &pid) || !find_running(request->ipc, &out->ipc, &pid) ||
+      !find_running(request->net, &out->net, &pid))
     return false;
   *text = "/dev/shm of another container needs its IPC namespace";
   if (has_step(list, DO_SHM_OPEN) && out->ipc < 0) return false;
@@ -66,10 +66,11 @@ bool link_to_node(struct container *container) {
 int enter_network(const struct container *container) {
   SCOPED_FD node_net = open("/proc/self/ns/net", O_RDONLY | O_CLOEXEC);
   SCOPED_FD network = open_namespace(container->pid, "net");
-  struct stat own = {0};
-  struct stat other = {0};
-  if (node_net < 0 || network < 0 || fstat(node_net, &own) < 0 || fstat(network, &other) < 0) return -1;
-  if (own.st_ino == other.st_ino && own.st_dev == other.st_dev) {
+  struct stat node_status = {0};
+  struct stat container_status = {0};
+  if (node_net < 0 || network < 0 || fstat(node_net, &node_status) < 0 || fstat(network, &container_status) < 0)
+    return -1;
+  if (node_status.st_ino == container_status.st_ino && node_status.st_dev == container_status.st_dev) {
     errno = EINVAL;
     return -1;
   }
@@ -77,10 +78,7 @@ int enter_network(const struct container *container) {
 }
 
 void leave_network(int node_net) {
-  /*
-   * A keeper that stayed in the network of a container would connect the next container to the wrong network, so it
-   * ends instead.
-   */
+  /* Abort on failure: a keeper that stayed in this network would connect later containers to it. */
   if (setns(node_net, CLONE_NEWNET) < 0) abort();
   close_descriptor(&node_net);
 }

@@ -20,8 +20,8 @@ struct join_request {
 /* Reads a FIELD_JOIN_… field. Returns false for other fields and malformed fields. */
 bool read_join(struct join_request *request, const struct field *field);
 /*
- * Finds the containers. Returns false, with a text, if a container is not running. Their pidfds must not be closed,
- * but `users` must be closed with close_joins.
+ * Finds the containers. Returns false, with the reason in `text`, if a container is not running. The pidfds in `out`
+ * belong to the containers; close_joins closes only `users`.
  */
 bool open_joins(const struct join_request *request, const struct step_list *list, struct namespace_joins *out,
                 const char **text);

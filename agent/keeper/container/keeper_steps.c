@@ -18,9 +18,7 @@
 #include "protocol/wire.h"
 #include "scope.h"
 
-/*
- * The format of a rule: four u32 with type (1 block, 2 character), access (1 mknod, 2 read, 4 write), major and minor.
- */
+/* A rule is four u32: type (1 block, 2 character), access (1 mknod, 2 read, 4 write), major and minor. */
 #define DEVICE_RULE_BYTES 16u
 #define MAX_DEVICE_RULES 256u
 /* Matches every major or minor number. */
@@ -38,18 +36,18 @@ struct program {
   int count;
 };
 
-static void add(struct program *program, uint8_t code, uint8_t target, uint8_t source, int16_t offset, int32_t value) {
+static void emit(struct program *program, uint8_t code, uint8_t target, uint8_t source, int16_t offset, int32_t value) {
   program->at[program->count++] =
     (struct bpf_insn){.code = code, .dst_reg = target & 15, .src_reg = source & 15, .off = offset, .imm = value};
 }
 
 static void load_context(struct program *program, uint8_t target, size_t offset) {
-  add(program, BPF_LDX | BPF_MEM | BPF_W, target, BPF_REG_1, (int16_t)offset, 0);
+  emit(program, BPF_LDX | BPF_MEM | BPF_W, target, BPF_REG_1, (int16_t)offset, 0);
 }
 
-static void answer(struct program *program, int32_t verdict) {
-  add(program, BPF_ALU64 | BPF_MOV | BPF_K, BPF_REG_0, 0, 0, verdict);
-  add(program, BPF_JMP | BPF_EXIT, 0, 0, 0, 0);
+static void emit_return(struct program *program, int32_t verdict) {
+  emit(program, BPF_ALU64 | BPF_MOV | BPF_K, BPF_REG_0, 0, 0, verdict);
+  emit(program, BPF_JMP | BPF_EXIT, 0, 0, 0, 0);
 }
 
 /* Registers: 2 access, 3 type, 4 major, 5 minor. If a comparison fails, the program continues with the next rule. */
@@ -58,16 +56,16 @@ static int add_rule(struct program *program, const uint8_t *rule) {
   uint32_t numbers[2] = {read_u32(rule + 8), read_u32(rule + 12)};
   if ((type != BPF_DEVCG_DEV_BLOCK && type != BPF_DEVCG_DEV_CHAR) || access == 0 || access > 7) return -1;
   int first = program->count;
-  add(program, BPF_JMP | BPF_JNE | BPF_K, BPF_REG_3, 0, 0, (int32_t)type);
-  add(program, BPF_ALU64 | BPF_MOV | BPF_X, BPF_REG_1, BPF_REG_2, 0, 0);
-  add(program, BPF_ALU64 | BPF_AND | BPF_K, BPF_REG_1, 0, 0, (int32_t)access);
-  add(program, BPF_JMP | BPF_JNE | BPF_X, BPF_REG_1, BPF_REG_2, 0, 0);
+  emit(program, BPF_JMP | BPF_JNE | BPF_K, BPF_REG_3, 0, 0, (int32_t)type);
+  emit(program, BPF_ALU64 | BPF_MOV | BPF_X, BPF_REG_1, BPF_REG_2, 0, 0);
+  emit(program, BPF_ALU64 | BPF_AND | BPF_K, BPF_REG_1, 0, 0, (int32_t)access);
+  emit(program, BPF_JMP | BPF_JNE | BPF_X, BPF_REG_1, BPF_REG_2, 0, 0);
   for (int index = 0; index < 2; index++) {
     if (numbers[index] == DEVICE_ANY) continue;
     if (numbers[index] > MAX_DEVICE_NUMBER) return -1;
-    add(program, BPF_JMP | BPF_JNE | BPF_K, index == 0 ? BPF_REG_4 : BPF_REG_5, 0, 0, (int32_t)numbers[index]);
+    emit(program, BPF_JMP | BPF_JNE | BPF_K, index == 0 ? BPF_REG_4 : BPF_REG_5, 0, 0, (int32_t)numbers[index]);
   }
-  answer(program, 1);
+  emit_return(program, 1);
   for (int at = first; at < program->count; at++)
     if (BPF_CLASS(program->at[at].code) == BPF_JMP && BPF_OP(program->at[at].code) == BPF_JNE)
       program->at[at].off = (int16_t)(program->count - at - 1);
@@ -85,15 +83,15 @@ static int load_filter(const uint8_t *rules, uint32_t length) {
   load_context(&program, BPF_REG_2, offsetof(struct bpf_cgroup_dev_ctx, access_type));
   load_context(&program, BPF_REG_4, offsetof(struct bpf_cgroup_dev_ctx, major));
   load_context(&program, BPF_REG_5, offsetof(struct bpf_cgroup_dev_ctx, minor));
-  add(&program, BPF_ALU64 | BPF_MOV | BPF_X, BPF_REG_3, BPF_REG_2, 0, 0);
-  add(&program, BPF_ALU64 | BPF_AND | BPF_K, BPF_REG_3, 0, 0, 0xffff);
-  add(&program, BPF_ALU64 | BPF_RSH | BPF_K, BPF_REG_2, 0, 0, 16);
+  emit(&program, BPF_ALU64 | BPF_MOV | BPF_X, BPF_REG_3, BPF_REG_2, 0, 0);
+  emit(&program, BPF_ALU64 | BPF_AND | BPF_K, BPF_REG_3, 0, 0, 0xffff);
+  emit(&program, BPF_ALU64 | BPF_RSH | BPF_K, BPF_REG_2, 0, 0, 16);
   for (uint32_t at = 0; at < length; at += DEVICE_RULE_BYTES) {
     if (add_rule(&program, rules + at) == 0) continue;
     errno = EINVAL;
     return -1;
   }
-  answer(&program, 0);
+  emit_return(&program, 0);
   union bpf_attr attributes;
   memset(&attributes, 0, sizeof attributes);
   attributes.prog_type = BPF_PROG_TYPE_CGROUP_DEVICE;
@@ -106,14 +104,14 @@ static int load_filter(const uint8_t *rules, uint32_t length) {
 
 /* Reuses the last program, because most containers have the same rules. */
 static int filter_of(const uint8_t *rules, uint32_t length) {
-  static uint8_t known[MAX_DEVICE_RULES * DEVICE_RULE_BYTES];
-  static uint32_t known_length;
+  static uint8_t cached_rules[MAX_DEVICE_RULES * DEVICE_RULE_BYTES];
+  static uint32_t cached_length;
   static int filter = -1;
-  if (filter >= 0 && known_length == length && memcmp(known, rules, length) == 0) return filter;
+  if (filter >= 0 && cached_length == length && memcmp(cached_rules, rules, length) == 0) return filter;
   close_descriptor(&filter);
   filter = load_filter(rules, length);
-  memcpy(known, rules, length);
-  known_length = length;
+  memcpy(cached_rules, rules, length);
+  cached_length = length;
   return filter;
 }
 

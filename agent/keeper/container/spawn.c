@@ -34,7 +34,7 @@ bool spawn_prepare(int program) {
       break;
     }
   }
-  own_program = open_unchangeable_program(program, FIRST_KEEPER_DESCRIPTOR, NULL);
+  own_program = open_immutable_program(program, FIRST_KEEPER_DESCRIPTOR, NULL);
   own_pid_namespace = open("/proc/self/ns/pid", O_RDONLY | O_CLOEXEC);
   if (own_program < 0 || own_pid_namespace < 0 || getrlimit(RLIMIT_NOFILE, &open_files) < 0) {
     perror("skep-keeper: own process");
@@ -45,10 +45,10 @@ bool spawn_prepare(int program) {
   return true;
 }
 
-/* The keeper's end does not block, and the other end has the usual settings. */
-static int make_pipe(int ends[2], int ours) {
+/* The keeper's end does not block, but the child's end does. */
+static int make_pipe(int ends[2], int keeper_end) {
   if (pipe2(ends, O_CLOEXEC) < 0) return -1;
-  return fcntl(ends[ours], F_SETFL, O_NONBLOCK);
+  return fcntl(ends[keeper_end], F_SETFL, O_NONBLOCK);
 }
 
 struct pipes {
@@ -83,7 +83,7 @@ static pid_t clone_into(int pid_namespace, struct clone_args *arguments) {
   return pid;
 }
 
-pid_t spawn_sibling(const struct step_list *list, const struct forked_ends *ends) {
+pid_t spawn_sibling(const struct step_list *list, const struct forked_descriptors *ends) {
   struct clone_args arguments = {.flags = CLONE_PARENT | CLONE_CLEAR_SIGHAND};
   pid_t pid = clone_into(ends->join, &arguments);
   if (pid != 0) return pid;
@@ -104,8 +104,8 @@ pid_t spawn_sibling(const struct step_list *list, const struct forked_ends *ends
 /* The forker is fast even when the keeper has many containers. Returns -1 when the keeper must create the child. */
 static pid_t clone_with_forker(const struct spawn_request *request, int output, int status, int *pidfd) {
   if (request->fields == NULL || !request->merged_output) return -1;
-  pid_t pid =
-    forker_clone(*request->fields, &(struct forked_ends){.output = output, .status = status, .join = request->join});
+  pid_t pid = forker_clone(*request->fields,
+                           &(struct forked_descriptors){.output = output, .status = status, .join = request->join});
   if (pid < 0) return -1;
   *pidfd = pidfd_open(pid, 0);
   if (*pidfd >= 0) return pid;
@@ -197,10 +197,7 @@ bool spawn_read_state(const struct field *field) {
   uint64_t value;
   if (!field_number(field, &value)) return false;
   if (field->tag == STATE_OPEN_FILES) open_files.rlim_cur = value;
-  /*
-   * This setting survives an exec. The new program tries again to leave the namespace; if that fails, the flag stays
-   * set.
-   */
+  /* The PID namespace for children survives an exec. Try again to leave it; if that fails, the flag stays set. */
   if (field->tag == STATE_WRONG_PID_NAMESPACE && value != 0)
     wrong_pid_namespace = setns(own_pid_namespace, CLONE_NEWPID) < 0;
   return true;

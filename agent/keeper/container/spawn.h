@@ -16,7 +16,7 @@ struct field;
 struct spawned {
   pid_t pid;
   int pidfd;
-  /* The read ends of its output, which do not block; -1 = not requested. */
+  /* The read ends of the child's output, which do not block; -1 = not requested. */
   int output;
   int errors;
   /* The write end of standard input, which does not block. */
@@ -29,7 +29,7 @@ struct spawn_request {
   const struct step_list *list;
   /* CLONE_NEW… flags. */
   uint64_t namespaces;
-  /* The folder of the version 2 group in which the process is created, or NULL. */
+  /* The folder of the cgroup (v2) in which the process is created, or NULL. */
   const char *cgroup;
   /* A pidfd of the container to join, or -1. */
   int join;
@@ -48,9 +48,7 @@ struct spawn_request {
   bool terminal;
 };
 
-/*
- * Reserves the low descriptors, and stores the settings for children. Returns false after a message on standard error.
- */
+/* Reserves the low descriptors, and stores the settings for children. Prints an error and returns false on failure. */
 bool spawn_prepare(int program);
 /* Creates a child. Returns 0, or -1 with errno, and then nothing is left behind. */
 int spawn(const struct spawn_request *request, struct spawned *out);
@@ -58,7 +56,7 @@ int spawn(const struct spawn_request *request, struct spawned *out);
 void spawn_write_state(struct state_writer *state);
 bool spawn_read_state(const struct field *field);
 /* Called in the forker: creates a child of the keeper. Returns its PID, or -1 with errno. */
-pid_t spawn_sibling(const struct step_list *list, const struct forked_ends *ends);
+pid_t spawn_sibling(const struct step_list *list, const struct forked_descriptors *ends);
 bool has_wrong_pid_namespace(void);
 /* Reports whether a clone needs this descriptor of the keeper. */
 bool spawn_needs(int descriptor);

@@ -10,7 +10,7 @@
 #include "protocol/wire.h"
 #include "server/log_file.h"
 
-/* The data that the container keeps for the agent. */
+/* The size limit of the note: opaque data that the keeper stores with a container for the agent. */
 #define MAX_NOTE_BYTES 262144u
 
 struct start_request {

@@ -34,10 +34,7 @@ enum start_status read_start_status(int socket, struct step_failure *failure, bo
   for (;;) {
     struct step_failure packet;
     ssize_t received = receive_packet(socket, &packet, terminal);
-    /*
-     * ECONNRESET is reported once before the remaining data, when the child has exited without reading the keeper's
-     * byte.
-     */
+    /* If the child exits without reading the keeper's byte, ECONNRESET is reported once before the remaining data. */
     if (received < 0 && (errno == EINTR || errno == ECONNRESET)) continue;
     if (received < 0 && errno == EAGAIN) return START_PENDING;
     if (received == (ssize_t)sizeof packet) {

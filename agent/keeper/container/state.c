@@ -6,39 +6,39 @@
 
 #include "child/child.h"
 
-static uint64_t load(const struct state_place *place, const void *object) {
-  const char *at = (const char *)object + place->offset;
-  if (place->kind == STATE_BOOL) return *(const bool *)at ? 1 : 0;
-  if (place->kind == STATE_LONG) return *(const uint64_t *)at;
+static uint64_t load(const struct state_member *member, const void *object) {
+  const char *at = (const char *)object + member->offset;
+  if (member->kind == STATE_BOOL) return *(const bool *)at ? 1 : 0;
+  if (member->kind == STATE_LONG) return *(const uint64_t *)at;
   return (uint64_t)(int64_t)*(const int *)at;
 }
 
 /* Returns false when the value does not fit into the member. */
-static bool store(const struct state_place *place, uint64_t value, void *object) {
-  char *at = (char *)object + place->offset;
-  if (place->kind == STATE_BOOL) *(bool *)at = value != 0;
-  else if (place->kind == STATE_LONG) *(uint64_t *)at = value;
+static bool store(const struct state_member *member, uint64_t value, void *object) {
+  char *at = (char *)object + member->offset;
+  if (member->kind == STATE_BOOL) *(bool *)at = value != 0;
+  else if (member->kind == STATE_LONG) *(uint64_t *)at = value;
   else *(int *)at = (int)(int64_t)value;
-  return load(place, object) == value;
+  return load(member, object) == value;
 }
 
-void state_write_places(struct state_writer *state, const struct state_place *places, size_t count,
-                        const void *object) {
+void state_write_members(struct state_writer *state, const struct state_member *members, size_t count,
+                         const void *object) {
   for (size_t index = 0; index < count; index++) {
-    uint64_t value = load(&places[index], object);
-    if (places[index].kind == STATE_DESCRIPTOR) state_write_descriptor(state, places[index].tag, (int)value);
-    else write_number(&state->fields, places[index].tag, value);
+    uint64_t value = load(&members[index], object);
+    if (members[index].kind == STATE_DESCRIPTOR) state_write_descriptor(state, members[index].tag, (int)value);
+    else write_number(&state->fields, members[index].tag, value);
   }
 }
 
-bool state_read_place(const struct field *field, const struct state_place *places, size_t count, void *object) {
+bool state_read_member(const struct field *field, const struct state_member *members, size_t count, void *object) {
   for (size_t index = 0; index < count; index++) {
-    const struct state_place *place = &places[index];
-    if (place->tag != field->tag) continue;
+    const struct state_member *member = &members[index];
+    if (member->tag != field->tag) continue;
     uint64_t value;
-    if (place->kind == STATE_DESCRIPTOR)
-      return state_read_descriptor(field, (int *)(void *)((char *)object + place->offset));
-    return field_number(field, &value) && store(place, value, object);
+    if (member->kind == STATE_DESCRIPTOR)
+      return state_read_descriptor(field, (int *)(void *)((char *)object + member->offset));
+    return field_number(field, &value) && store(member, value, object);
   }
   return true;
 }

@@ -86,19 +86,19 @@ struct state_writer {
 enum state_kind { STATE_BOOL, STATE_INT, STATE_LONG, STATE_DESCRIPTOR };
 
 /* A struct member, and the tag under which it is saved. */
-struct state_place {
+struct state_member {
   uint16_t tag;
   enum state_kind kind;
   size_t offset;
 };
 
-#define STATE_PLACES(places) (places), sizeof(places) / sizeof(places)[0]
+#define STATE_MEMBERS(members) (members), sizeof(members) / sizeof(members)[0]
 
 /* Writes all members in the list. Descriptors that are -1 are omitted. */
-void state_write_places(struct state_writer *state, const struct state_place *places, size_t count,
-                        const void *object);
+void state_write_members(struct state_writer *state, const struct state_member *members, size_t count,
+                         const void *object);
 /* Sets the member that belongs to a field, if it is in the list. Returns false for an invalid field. */
-bool state_read_place(const struct field *field, const struct state_place *places, size_t count, void *object);
+bool state_read_member(const struct field *field, const struct state_member *members, size_t count, void *object);
 void state_write_descriptor(struct state_writer *state, uint16_t tag, int descriptor);
 bool state_read_descriptor(const struct field *field, int *out);
 /* Copies the bytes of a field; an empty field leaves `bytes` unchanged. Returns false when memory is exhausted. */

@@ -26,7 +26,7 @@ struct streamed {
   struct terminal terminal;
 };
 
-/* The program continues. */
+/* Disconnects the client. The program continues to run. */
 static void disconnect_client(struct streamed *program) {
   program->streams.client_lost = NULL;
   attached_finish(&program->streams);
@@ -56,7 +56,7 @@ static void fail(struct streamed *program, int error, const char *text) {
   kill_program(program);
 }
 
-static void program_runs(struct streamed *program) {
+static void finish_start(struct streamed *program) {
   struct execution *execution = &program->execution;
   bool is_terminal = has_step(&execution->list, DO_TERMINAL);
   if (is_terminal && !streams_take_terminal(&program->streams, &program->terminal, program->open_input))
@@ -82,7 +82,7 @@ static void read_status(struct streamed *program) {
   switch (read_start_status(program->execution.watch.descriptor, &program->failure, &program->about_to_exec,
                             &program->terminal, &next)) {
     case START_PENDING: return;
-    case START_DONE: return program_runs(program);
+    case START_DONE: return finish_start(program);
     case START_FAILED: return fail(program, 0, NULL);
     case START_NEXT_STAGE:
     case START_DIED: return fail(program, ECHILD, "the process ended before the program was started");
@@ -163,7 +163,7 @@ const struct execution_kind stream_exec = {
   .close = close_program,
 };
 
-static const struct state_place places[] = {
+static const struct state_member members[] = {
   {STATE_PID, STATE_INT, offsetof(struct streamed, execution.pid)},
   {STATE_PIDFD, STATE_DESCRIPTOR, offsetof(struct streamed, execution.pidfd)},
 };
@@ -176,7 +176,7 @@ const struct execution *stream_exec_next(const struct execution *execution) {
 
 void stream_exec_write_state(const struct execution *execution, struct state_writer *state) {
   size_t start = begin_nested(&state->fields, STATE_PROGRAM);
-  state_write_places(state, STATE_PLACES(places), execution);
+  state_write_members(state, STATE_MEMBERS(members), execution);
   streams_write_state(&((const struct streamed *)execution)->streams, state);
   end_nested(&state->fields, start);
 }
@@ -190,7 +190,7 @@ bool stream_exec_read_state(const struct field *field) {
   enum read_result result;
   while ((result = read_field(&reader, &member)) == READ_FIELD) {
     bool good = member.tag == STATE_STREAMS ? streams_read_state(&program->streams, &member)
-                                            : state_read_place(&member, STATE_PLACES(places), program);
+                                            : state_read_member(&member, STATE_MEMBERS(members), program);
     if (!good) return false;
   }
   return result == READ_END && program->execution.pid > 0 && program->execution.pidfd >= 0 &&

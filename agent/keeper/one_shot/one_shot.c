@@ -137,7 +137,7 @@ struct one_shot {
   bool about_to_exec;
 };
 
-static bool read_whole(int descriptor, void *bytes, size_t length) {
+static bool read_all(int descriptor, void *bytes, size_t length) {
   for (size_t done = 0; done < length;) {
     ssize_t received = read(descriptor, (uint8_t *)bytes + done, length - done);
     if (received < 0 && errno == EINTR) continue;
@@ -147,7 +147,7 @@ static bool read_whole(int descriptor, void *bytes, size_t length) {
   return true;
 }
 
-static bool write_whole(int descriptor, const void *bytes, size_t length) {
+static bool write_all(int descriptor, const void *bytes, size_t length) {
   for (size_t done = 0; done < length;) {
     ssize_t written = send(descriptor, (const uint8_t *)bytes + done, length - done, MSG_NOSIGNAL);
     if (written < 0 && errno == EINTR) continue;
@@ -160,7 +160,7 @@ static bool write_whole(int descriptor, const void *bytes, size_t length) {
 static void answer(struct one_shot *shot, struct writer *writer) {
   end_message(writer);
   /* If the caller is gone, the answer is lost, but the container stays. */
-  if (!writer->failed) (void)write_whole(shot->channel, writer->bytes, writer->length);
+  if (!writer->failed) (void)write_all(shot->channel, writer->bytes, writer->length);
   free_writer(writer);
 }
 
@@ -212,11 +212,11 @@ static bool read_request_fields(struct one_shot *shot, struct reader reader) {
 /* The memory of the request is never freed, because the steps point into it. */
 static bool read_request(struct one_shot *shot) {
   uint8_t header[FRAME_HEADER_BYTES];
-  if (!read_whole(shot->channel, header, sizeof header)) return false;
+  if (!read_all(shot->channel, header, sizeof header)) return false;
   uint32_t length = read_u32(header);
   if (length < MESSAGE_HEADER_BYTES || length > MAX_REQUEST_BYTES) return false;
   uint8_t *message = malloc(length);
-  if (message == NULL || !read_whole(shot->channel, message, length)) return false;
+  if (message == NULL || !read_all(shot->channel, message, length)) return false;
   shot->request = read_u32(message + 2);
   uint16_t kind = read_u16(message);
   if (kind != MESSAGE_START && kind != MESSAGE_EXEC) return false;
@@ -224,26 +224,23 @@ static bool read_request(struct one_shot *shot) {
     shot, (struct reader){.at = message + MESSAGE_HEADER_BYTES, .end = message + length});
 }
 
-/* Moves `*from` to a descriptor above the places of the child's descriptors. */
-static int lift(int *from) {
-  int lifted = fcntl(*from, F_DUPFD_CLOEXEC, FIRST_KEEPER_DESCRIPTOR);
+/* Moves `*from` to a descriptor above the fixed numbers of the child's descriptors. */
+static int move_to_high_number(int *from) {
+  int moved = fcntl(*from, F_DUPFD_CLOEXEC, FIRST_KEEPER_DESCRIPTOR);
   close_descriptor(from);
-  return lifted;
+  return moved;
 }
 
 /* Opens the gate for reading and writing, so that it neither blocks nor reports an end while the container waits. */
 static int open_gate(const char *path) {
   if (mkfifo(path, 0600) < 0) return -1;
   SCOPED_FD gate = open(path, O_RDWR | O_CLOEXEC | O_NOFOLLOW);
-  return gate < 0 ? -1 : lift(&gate);
+  return gate < 0 ? -1 : move_to_high_number(&gate);
 }
 
-/*
- * A process can enter a PID namespace only when it is created, so this happens before the clone. The child joins all
- * other namespaces.
- */
-static int join_process_namespaces(const struct one_shot *shot, int member) {
-  if (member >= 0) return setns(member, CLONE_NEWPID);
+/* Joins the PID namespace before the clone, because only new processes enter it. The child joins the others. */
+static int join_process_namespaces(const struct one_shot *shot, int target_pidfd) {
+  if (target_pidfd >= 0) return setns(target_pidfd, CLONE_NEWPID);
   if (has_step(&shot->list, DO_ENTER_USERS)) return 0;
   for (uint32_t index = 0; index < shot->list.count; index++) {
     const struct step *step = &shot->list.steps[index];
@@ -254,11 +251,11 @@ static int join_process_namespaces(const struct one_shot *shot, int member) {
   return 0;
 }
 
-static int clone_one(struct one_shot *shot, int member, int gate) {
+static int clone_child(struct one_shot *shot, int target_pidfd, int gate) {
   int ends[2];
   if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, ends) < 0) return -1;
-  shot->status = lift(&ends[0]);
-  SCOPED_FD child_status = lift(&ends[1]);
+  shot->status = move_to_high_number(&ends[0]);
+  SCOPED_FD child_status = move_to_high_number(&ends[1]);
   SCOPED_FD group = shot->cgroup == NULL ? -1 : open(shot->cgroup, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
   if (shot->status < 0 || child_status < 0 || (shot->cgroup != NULL && group < 0)) return -1;
   struct child_setup setup = {
@@ -268,7 +265,7 @@ static int clone_one(struct one_shot *shot, int member, int gate) {
     .standard_error = STDERR_FILENO,
     .status = child_status,
     .program = gate,
-    .namespaces = member,
+    .namespaces = target_pidfd,
   };
   if (getrlimit(RLIMIT_NOFILE, &setup.open_files) < 0) return -1;
   struct clone_args arguments = {
@@ -285,7 +282,7 @@ static int clone_one(struct one_shot *shot, int member, int gate) {
 static bool wait_for_caller(struct one_shot *shot) {
   uint8_t answered;
   answer_started(shot, true);
-  if (!read_whole(shot->channel, &answered, 1)) return false;
+  if (!read_all(shot->channel, &answered, 1)) return false;
   char go = STATUS_GO;
   return send(shot->status, &go, 1, MSG_NOSIGNAL) == 1;
 }
@@ -350,7 +347,7 @@ static int wait_for_end(struct one_shot *shot) {
   return 0;
 }
 
-static int follow(struct one_shot *shot) {
+static int await_start(struct one_shot *shot) {
   struct step_failure failure;
   enum progress progress;
   do progress = take_packet(shot, &failure);
@@ -368,7 +365,7 @@ static int follow(struct one_shot *shot) {
 int run_one_shot(void) {
   struct one_shot shot = {.status = -1, .terminal = -1};
   int channel = ONE_SHOT_CHANNEL;
-  shot.channel = lift(&channel);
+  shot.channel = move_to_high_number(&channel);
   if (shot.channel < 0 || !read_request(&shot)) {
     (void)fprintf(stderr, "skep-keeper: no request on descriptor %d\n", ONE_SHOT_CHANNEL);
     return 2;
@@ -379,15 +376,15 @@ int run_one_shot(void) {
   (void)prctl(PR_SET_DUMPABLE, 0, 0, 0, 0);
   struct step_failure failure;
   if (!run_keeper_steps(&shot.list, false, -1, &failure)) return answer_failure(&shot, ERROR_STEP_FAILED, &failure);
-  SCOPED_FD member = -1;
+  SCOPED_FD target_pidfd = -1;
   if (shot.join != 0) {
     int opened = pidfd_open((pid_t)shot.join, 0);
-    member = opened < 0 ? -1 : lift(&opened);
-    if (member < 0) return fail(&shot, "cannot open the first process of the container");
+    target_pidfd = opened < 0 ? -1 : move_to_high_number(&opened);
+    if (target_pidfd < 0) return fail(&shot, "cannot open the first process of the container");
   }
   SCOPED_FD gate = shot.gate == NULL ? -1 : open_gate(shot.gate);
   if (shot.gate != NULL && gate < 0) return fail(&shot, "cannot create the start gate");
-  if (join_process_namespaces(&shot, member) < 0) return fail(&shot, "cannot join the PID namespace");
-  if (clone_one(&shot, member, gate) < 0) return fail(&shot, "cannot create the process");
-  return follow(&shot);
+  if (join_process_namespaces(&shot, target_pidfd) < 0) return fail(&shot, "cannot join the PID namespace");
+  if (clone_child(&shot, target_pidfd, gate) < 0) return fail(&shot, "cannot create the process");
+  return await_start(&shot);
 }

@@ -6,10 +6,7 @@
 /* The stream socket for one request and its answers. */
 #define ONE_SHOT_CHANNEL 3
 
-/*
- * Returns the exit code: 0 when the program runs or waits at its gate, 1 after a failure that was answered, 2 without a
- * valid request.
- */
+/* Returns the exit code: 0 = the program runs or waits at its gate, 1 = a failure was reported, 2 = invalid request. */
 int run_one_shot(void);
 
 #endif

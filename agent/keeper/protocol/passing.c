@@ -25,7 +25,7 @@ int send_with_descriptors(int socket, const void *bytes, size_t length, const in
 }
 
 /* Copies the first `count` received descriptors, and closes all others. */
-static void take(const struct cmsghdr *header, int *descriptors, size_t count) {
+static void take_descriptors(const struct cmsghdr *header, int *descriptors, size_t count) {
   if (header == NULL || header->cmsg_level != SOL_SOCKET || header->cmsg_type != SCM_RIGHTS) return;
   size_t received = (header->cmsg_len - CMSG_LEN(0)) / sizeof *descriptors;
   for (size_t index = 0; index < received; index++) {
@@ -43,6 +43,6 @@ ssize_t receive_with_descriptors(int socket, void *bytes, size_t size, int flags
     .msg_iov = &part, .msg_iovlen = 1, .msg_control = control.bytes, .msg_controllen = sizeof control.bytes};
   for (size_t index = 0; index < count; index++) descriptors[index] = -1;
   ssize_t received = recvmsg(socket, &message, flags | MSG_CMSG_CLOEXEC);
-  if (received >= 0) take(CMSG_FIRSTHDR(&message), descriptors, count);
+  if (received >= 0) take_descriptors(CMSG_FIRSTHDR(&message), descriptors, count);
   return received;
 }

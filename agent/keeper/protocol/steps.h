@@ -93,7 +93,7 @@ struct step {
   uint64_t mode;
   uint64_t number;
   char **argv;
-  /* Two slots are reserved at the end, for HOME and for the message to the reaper. */
+  /* Two slots are reserved at the end, for HOME and INIT_FAULT. */
   char **env;
   const uint8_t *tolerated;
   uint32_t tolerated_count;

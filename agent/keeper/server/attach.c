@@ -171,7 +171,7 @@ void stream_client_drained(uint64_t client) {
   if (attachment != NULL) streams_update_flow(attachment->streams);
 }
 
-bool stream_takes_frames(uint64_t client) {
+bool stream_accepts_frames(uint64_t client) {
   const struct attachment *attachment = find_attachment(client);
   return attachment == NULL || streams_accept_input(attachment->streams);
 }

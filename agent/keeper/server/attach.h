@@ -32,7 +32,7 @@ void detach_all_clients(const char *reason);
 
 /* For server.c. stream_message handles a frame from the client of a stream, and returns false for an invalid frame. */
 bool stream_message(uint64_t client, const uint8_t *bytes, size_t length);
-bool stream_takes_frames(uint64_t client);
+bool stream_accepts_frames(uint64_t client);
 void stream_client_gone(uint64_t client);
 void stream_client_drained(uint64_t client);
 /* Called when a client has received nothing for too long while others wait for it. */

@@ -17,7 +17,7 @@
 #define OPEN_FLAGS (O_RDWR | O_CREAT | O_APPEND | O_CLOEXEC | O_NOFOLLOW | O_NONBLOCK)
 /* Space for `.1000` or `.next` after the path. */
 #define SUFFIX_BYTES 8
-/* How far back to search for the end of the last complete record, which is more than its maximum length. */
+/* How far back to search for the end of the last complete record. This exceeds the maximum length of a record. */
 #define MAX_TORN_BYTES (MAX_LOG_PIECE * 6 + 4096)
 
 bool log_read_setting(struct log_settings *settings, const struct field *field) {
@@ -33,12 +33,12 @@ bool log_read_setting(struct log_settings *settings, const struct field *field) 
 }
 
 /* Returns the path of a file in the log: 0 is the current file, 1 the newest old file. */
-static void name_file(const struct log_file *log, unsigned index, char path[PATH_MAX]) {
+static void format_file_path(const struct log_file *log, unsigned index, char path[PATH_MAX]) {
   if (index == 0) (void)snprintf(path, PATH_MAX, "%s", log->path);
   else (void)snprintf(path, PATH_MAX, "%s.%u", log->path, index);
 }
 
-static void name_next(const struct log_file *log, char path[PATH_MAX]) {
+static void format_next_path(const struct log_file *log, char path[PATH_MAX]) {
   (void)snprintf(path, PATH_MAX, "%s.next", log->path);
 }
 
@@ -60,10 +60,10 @@ static int64_t end_of_records(int descriptor, int64_t size) {
 /* Removes files beyond a limit that was reduced, and the new file of a rotation that a crash interrupted. */
 static void remove_surplus(const struct log_file *log) {
   char path[PATH_MAX];
-  name_next(log, path);
+  format_next_path(log, path);
   (void)unlink(path);
   for (unsigned index = log->max_files; index <= MAX_LOG_FILES; index++) {
-    name_file(log, index, path);
+    format_file_path(log, index, path);
     if (unlink(path) < 0) return;
   }
 }
@@ -101,12 +101,12 @@ static bool shift_files(const struct log_file *log) {
   char from[PATH_MAX], to[PATH_MAX];
   unsigned gap = 1;
   for (; gap < log->max_files - 1; gap++) {
-    name_file(log, gap, to);
+    format_file_path(log, gap, to);
     if (access(to, F_OK) < 0) break;
   }
   for (unsigned index = gap; index > 0; index--) {
-    name_file(log, index - 1, from);
-    name_file(log, index, to);
+    format_file_path(log, index - 1, from);
+    format_file_path(log, index, to);
     /* A file may have been removed. The current file stays open and is still written. */
     if (rename(from, to) < 0 && errno != ENOENT) return false;
   }
@@ -118,7 +118,7 @@ static int open_next(const struct log_file *log, const char *next) {
   if (file >= 0 || (errno != ENOSPC && errno != EDQUOT) || log->max_files < 2) return file;
   /* Frees space on the full disk. The rotation would replace the oldest file anyway. */
   char oldest[PATH_MAX];
-  name_file(log, log->max_files - 1, oldest);
+  format_file_path(log, log->max_files - 1, oldest);
   (void)unlink(oldest);
   return open(next, OPEN_FLAGS | O_TRUNC, 0640);
 }
@@ -129,7 +129,7 @@ static int open_next(const struct log_file *log, const char *next) {
  */
 static bool rotate(struct log_file *log) {
   char next[PATH_MAX];
-  name_next(log, next);
+  format_next_path(log, next);
   SCOPED_FD file = open_next(log, next);
   if (file < 0) return false;
   if (log->max_files > 1 && !shift_files(log)) return false;
@@ -141,11 +141,11 @@ static bool rotate(struct log_file *log) {
 }
 
 /* Returns how many bytes fit into the current file. A record that exceeds the size limit gets a separate file. */
-static size_t fitting(const struct log_file *log, const char *records, size_t length) {
+static size_t fitting_length(const struct log_file *log, const char *records, size_t length) {
   if (log->max_bytes == 0) return length;
-  int64_t room = log->max_bytes - log->end;
-  if ((int64_t)length <= room) return length;
-  const char *end = room > 0 ? memrchr(records, '\n', (size_t)room) : NULL;
+  int64_t space = log->max_bytes - log->end;
+  if ((int64_t)length <= space) return length;
+  const char *end = space > 0 ? memrchr(records, '\n', (size_t)space) : NULL;
   if (end == NULL && log->end == 0) end = memchr(records, '\n', length);
   return end == NULL ? 0 : (size_t)(end - records) + 1;
 }
@@ -161,22 +161,22 @@ static size_t write_to_current_file(struct log_file *log, const char *records, s
     if (written <= 0) break;
     done += (size_t)written;
   }
-  size_t whole = done;
+  size_t complete = done;
   if (done < length) {
     log->lost_error = error;
-    while (whole > 0 && records[whole - 1] != '\n') whole--;
+    while (complete > 0 && records[complete - 1] != '\n') complete--;
   }
-  log->end += (int64_t)whole;
-  if (whole < done && ftruncate(log->descriptor, log->end) < 0)
+  log->end += (int64_t)complete;
+  if (complete < done && ftruncate(log->descriptor, log->end) < 0)
     perror("skep-keeper: cannot remove an incomplete log record");
-  return whole;
+  return complete;
 }
 
 /* Returns the number of written bytes: all, or the complete records before a disk error. */
 static size_t write_records(struct log_file *log, const char *records, size_t length) {
   size_t done = 0;
   while (done < length) {
-    size_t part = fitting(log, records + done, length - done);
+    size_t part = fitting_length(log, records + done, length - done);
     if (part == 0 && rotate(log)) continue;
     if (part == 0) part = length - done;
     size_t written = write_to_current_file(log, records + done, part);
@@ -225,7 +225,7 @@ void log_close(struct log_file *log) {
 
 #define AT(member) offsetof(struct log_file, member)
 
-static const struct state_place places[] = {
+static const struct state_member members[] = {
   {STATE_LOG_FILE, STATE_DESCRIPTOR, AT(descriptor)},
   {STATE_LOG_DISCARDS, STATE_BOOL, AT(discards)},
   {STATE_LOG_END, STATE_LONG, AT(end)},
@@ -238,7 +238,7 @@ static const struct state_place places[] = {
 
 void log_write_state(const struct log_file *log, struct state_writer *state) {
   size_t start = begin_nested(&state->fields, STATE_LOG);
-  state_write_places(state, STATE_PLACES(places), log);
+  state_write_members(state, STATE_MEMBERS(members), log);
   if (log->path != NULL) write_string(&state->fields, STATE_LOG_PATH, log->path);
   end_nested(&state->fields, start);
 }
@@ -249,7 +249,7 @@ bool log_read_state(struct log_file *log, const struct field *field) {
   enum read_result result;
   while ((result = read_field(&reader, &member)) == READ_FIELD) {
     bool good = member.tag == STATE_LOG_PATH ? state_copy_string(&member, &log->path)
-                                             : state_read_place(&member, STATE_PLACES(places), log);
+                                             : state_read_member(&member, STATE_MEMBERS(members), log);
     if (!good) return false;
   }
   return result == READ_END && (log->descriptor < 0 || (log->path != NULL && log->max_files > 0));

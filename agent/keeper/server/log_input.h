@@ -1,4 +1,4 @@
-/* Writes the records of another program to a log: lines with a JSON object. Its other messages are left out. */
+/* Writes the records of another program to a log: lines with a JSON object. All other lines are left out. */
 #ifndef SKEP_LOG_INPUT_H
 #define SKEP_LOG_INPUT_H
 

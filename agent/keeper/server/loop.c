@@ -46,10 +46,7 @@ void loop_close(struct watch *watch) {
   watch->descriptor = -1;
 }
 
-/*
- * Handles one event at a time, because a handler may free other watches. The kernel rotates its list, so all of them
- * get a turn.
- */
+/* Handles one event at a time, because a handler may free other watches. epoll serves ready watches in turn. */
 bool loop_turn(int timeout_ms) {
   struct epoll_event event;
   int count = epoll_wait(epoll, &event, 1, timeout_ms);

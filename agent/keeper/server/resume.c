@@ -23,18 +23,18 @@
 
 #define AT(member) offsetof(struct container, member)
 
-static const struct state_place places[] = {
+static const struct state_member members[] = {
   {STATE_PHASE, STATE_INT, AT(phase)},
   {STATE_PID, STATE_INT, AT(pid)},
   {STATE_PIDFD, STATE_DESCRIPTOR, AT(pidfd)},
   {STATE_FIRST_STAGE, STATE_INT, AT(first_stage)},
-  {STATE_OWN_PIDS, STATE_BOOL, AT(own_pids)},
+  {STATE_OWN_PIDS, STATE_BOOL, AT(has_pid_namespace)},
   {STATE_STARTED_MS, STATE_LONG, AT(started_ms)},
   {STATE_FINISHED_MS, STATE_LONG, AT(finished_ms)},
   {STATE_EXIT_CODE, STATE_INT, AT(exit_code)},
   {STATE_EXIT_SIGNAL, STATE_INT, AT(exit_signal)},
   {STATE_OOM_KILLED, STATE_BOOL, AT(oom_killed)},
-  {STATE_ENDED_UNSEEN, STATE_BOOL, AT(ended_unseen)},
+  {STATE_ENDED_UNSEEN, STATE_BOOL, AT(exit_pending)},
   {STATE_END_STATUS, STATE_INT, AT(end_status)},
   {STATE_PAUSED, STATE_BOOL, AT(paused)},
   {STATE_KILLED, STATE_BOOL, AT(killed)},
@@ -47,7 +47,7 @@ static void container_write_state(const struct container *container, struct stat
   struct writer *fields = &state->fields;
   size_t start = begin_nested(fields, STATE_CONTAINER);
   write_string(fields, STATE_ID, container->id);
-  state_write_places(state, STATE_PLACES(places), container);
+  state_write_members(state, STATE_MEMBERS(members), container);
   for (int index = 0; index < container->cgroup_count; index++)
     write_string(fields, STATE_CGROUP, container->cgroups[index]);
   if (container->oom_path != NULL) write_string(fields, STATE_OOM_PATH, container->oom_path);
@@ -84,12 +84,12 @@ static bool read_member(struct container *container, const struct field *field) 
     case STATE_NOTE: return read_note(container, field);
     case STATE_STREAMS: return streams_read_state(&container->streams, field);
     case STATE_LOG: return log_read_state(&container->log, field);
-    default: return state_read_place(field, STATE_PLACES(places), container);
+    default: return state_read_member(field, STATE_MEMBERS(members), container);
   }
 }
 
 /* Checks that required fields were present, because missing fields are read as 0. */
-static bool is_whole(const struct container *container) {
+static bool is_complete(const struct container *container) {
   if (container->id[0] == 0 || container->pid <= 0) return false;
   if (container->phase == CONTAINER_EXITED) return true;
   return container->phase == CONTAINER_RUNNING && container->pidfd >= 0 && container->streams.flow != FLOW_NOT_BEGUN &&
@@ -108,7 +108,7 @@ static bool container_read_state(const struct field *field) {
   enum read_result result;
   while ((result = read_field(&reader, &member)) == READ_FIELD)
     if (!read_member(container, &member)) return false;
-  if (result != READ_END || !is_whole(container) || container_find(container->id) != NULL) return false;
+  if (result != READ_END || !is_complete(container) || container_find(container->id) != NULL) return false;
   container_adopt(container);
   return streams_resume(&container->streams);
 }
@@ -130,7 +130,7 @@ static bool flush_fields(int file, struct state_writer *state) {
   return true;
 }
 
-int write_whole_state(struct state_writer *state) {
+int write_keeper_state(struct state_writer *state) {
   SCOPED_FD file = memfd_create("skep-state", MFD_CLOEXEC | MFD_ALLOW_SEALING);
   if (file < 0) return -1;
   write_number(&state->fields, STATE_FORMAT, STATE_FORMAT_NUMBER);
@@ -152,7 +152,7 @@ int write_whole_state(struct state_writer *state) {
   return take_descriptor(&file);
 }
 
-/* The fields that must be present at the end. */
+/* Tracks which of the required fields were read. */
 struct found {
   bool format;
   bool instance;
@@ -178,7 +178,7 @@ static bool read_part(const struct field *field, const char *socket, struct foun
   }
 }
 
-bool read_whole_state(int descriptor, const char *socket) {
+bool read_keeper_state(int descriptor, const char *socket) {
   struct stat status;
   if (fstat(descriptor, &status) < 0 || status.st_size == 0) {
     (void)fprintf(stderr, "skep-keeper: there is no state of an earlier keeper\n");

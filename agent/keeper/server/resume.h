@@ -7,8 +7,8 @@
 struct state_writer;
 
 /* Returns a descriptor of a sealed file with the state, or -1 with errno. Adds the descriptors to `state`. */
-int write_whole_state(struct state_writer *state);
-/* Returns false after a message on standard error, and then nothing was closed or changed. */
-bool read_whole_state(int descriptor, const char *socket);
+int write_keeper_state(struct state_writer *state);
+/* On failure, prints an error and returns false; nothing has been closed or changed then. */
+bool read_keeper_state(int descriptor, const char *socket);
 
 #endif

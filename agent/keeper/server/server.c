@@ -114,7 +114,7 @@ static void flush_output(struct client *client) {
     if (sent < 0) return disconnect(client);
     client->output_start += (size_t)sent;
     client->output_length -= (size_t)sent;
-    /* The next measurement counts as progress. */
+    /* Makes the next call of note_progress count as progress. */
     client->unread = INT_MAX;
   }
   if (client->output_length == 0) {
@@ -133,7 +133,7 @@ static void flush_output(struct client *client) {
 
 static bool append_output(struct client *client, const uint8_t *bytes, size_t length) {
   if (length > MAX_BACKLOG_BYTES - client->output_length) return false;
-  /* The next measurement counts as progress. */
+  /* Makes the next call of note_progress count as progress. */
   if (client->output_length == 0) client->unread = INT_MAX;
   size_t needed = client->output_length + length;
   if (client->output_start + needed > client->output_capacity) {
@@ -191,7 +191,7 @@ void server_finish(uint64_t number) {
 /* Reports whether the next frame may be handled now. A frame that is being handled is not interrupted. */
 static bool may_handle(struct client *client) {
   if (client->finishing) return false;
-  client->blocked = client->stream && !stream_takes_frames(client->number);
+  client->blocked = client->stream && !stream_accepts_frames(client->number);
   return !client->blocked;
 }
 
@@ -279,7 +279,7 @@ static void client_ready(struct watch *watch, uint32_t events) {
   update_events(client);
 }
 
-/* The mode of the socket already requires root. This check still works if somebody has changed the mode. */
+/* The socket's mode already admits only the keeper's user. This check still works if the mode was changed. */
 static bool may_connect(int connection) {
   struct ucred peer;
   socklen_t length = sizeof peer;
@@ -313,7 +313,7 @@ static void accept_client(struct watch *watch, uint32_t events) {
   client_count++;
 }
 
-/* A socket on which nobody answers belongs to a keeper that has ended. */
+/* Removes the socket of a keeper that has ended. Returns false if a keeper still answers on it. */
 static bool clear_path(const char *path) {
   SCOPED_FD probe = socket(AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0);
   if (probe < 0) return false;
@@ -395,7 +395,7 @@ bool server_adopt(const char *path, int descriptor) {
 
 int server_streams(void) { return stream_count; }
 
-bool server_is_quiet(void) {
+bool server_is_idle(void) {
   for (const struct client *client = clients; client != NULL; client = client->next) {
     int unread = 0;
     if (ioctl(client->watch.descriptor, FIONREAD, &unread) < 0) unread = 0;

@@ -31,7 +31,7 @@ const char *server_path(void);
 bool server_adopt(const char *path, int listener);
 int server_streams(void);
 /* Reports whether all answers were read, and no request is waiting. */
-bool server_is_quiet(void);
+bool server_is_idle(void);
 /* Queues data for one client, which may be gone, or for all subscribers (client 0). */
 void server_send(uint64_t client, const uint8_t *bytes, size_t length);
 void server_subscribe(uint64_t client);
@@ -40,7 +40,7 @@ void server_subscribe(uint64_t client);
 bool server_make_stream(uint64_t client);
 /* Returns the number of queued bytes for this client; 0 when it is gone. */
 size_t server_backlog(uint64_t client);
-/* Handles the frames that stream_takes_frames delayed. */
+/* Handles the frames that stream_accepts_frames delayed. */
 void server_resume(uint64_t client);
 /* Stops reading from the client, and closes the connection when it has received the queued data. */
 void server_finish(uint64_t client);

@@ -214,7 +214,7 @@ void streams_close(struct standard_streams *streams) {
 
 #define AT(member) offsetof(struct standard_streams, member)
 
-static const struct state_place places[] = {
+static const struct state_member members[] = {
   {STATE_OUTPUT, STATE_DESCRIPTOR, AT(outputs[0].watch.descriptor)},
   {STATE_ERRORS, STATE_DESCRIPTOR, AT(outputs[1].watch.descriptor)},
   {STATE_INPUT, STATE_DESCRIPTOR, AT(input.watch.descriptor)},
@@ -230,7 +230,7 @@ static const struct state_place places[] = {
 void streams_write_state(const struct standard_streams *streams, struct state_writer *state) {
   const struct input_sink *sink = &streams->input;
   size_t start = begin_nested(&state->fields, STATE_STREAMS);
-  state_write_places(state, STATE_PLACES(places), streams);
+  state_write_members(state, STATE_MEMBERS(members), streams);
   if (sink->length > 0) write_field(&state->fields, STATE_WAITING_INPUT, sink->bytes + sink->start, sink->length);
   for (int index = 0; index < 2; index++) {
     const struct log_stream *log = &streams->outputs[index].log;
@@ -266,7 +266,7 @@ bool streams_read_state(struct standard_streams *streams, const struct field *fi
       case STATE_PARTIAL_ERRORS:
         good = read_partial(&streams->outputs[member.tag - STATE_PARTIAL_OUTPUT].log, &member);
         break;
-      default: good = state_read_place(&member, STATE_PLACES(places), streams);
+      default: good = state_read_member(&member, STATE_MEMBERS(members), streams);
     }
     if (!good) return false;
   }

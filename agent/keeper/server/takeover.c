@@ -38,12 +38,12 @@ static struct {
 const char *keeper_build(void) {
   static char build[BUILD_BYTES];
   if (build[0] != 0) return build;
-  SCOPED_FD own = open("/proc/self/exe", O_RDONLY | O_CLOEXEC);
-  if (own < 0 || !hash_program(own, build)) build[0] = 0;
+  SCOPED_FD current = open("/proc/self/exe", O_RDONLY | O_CLOEXEC);
+  if (current < 0 || !hash_program(current, build)) build[0] = 0;
   return build;
 }
 
-static void forget(void) {
+static void reset_takeover(void) {
   takeover.checker = 0;
   takeover.ready = false;
   close_descriptor(&takeover.program);
@@ -51,7 +51,7 @@ static void forget(void) {
 
 static void refuse(int error, const char *text) {
   struct reply_address reply = takeover.reply;
-  forget();
+  reset_takeover();
   answer_error(reply, ERROR_SYSTEM, error, text);
 }
 
@@ -141,10 +141,10 @@ void takeover_request(struct reader reader, struct reply_address reply) {
   if (program < 0) return answer_error(reply, ERROR_SYSTEM, errno, "cannot read or run the new program");
   takeover.program = program;
   takeover.reply = reply;
-  if (force == 0 && is_busy(reply)) return forget();
+  if (force == 0 && is_busy(reply)) return reset_takeover();
   takeover.checker = fork();
   if (takeover.checker == 0) run_checker(program);
-  if (takeover.checker < 0) return refuse(errno, "cannot start the check by the new program");
+  if (takeover.checker < 0) return refuse(errno, "cannot run the new program to check its compatibility");
   if (force == 0) return;
   detach_all_clients(REPLACED_REASON);
   captured_exec_cancel_all(REPLACED_REASON);
@@ -180,7 +180,7 @@ static void run_program(int program, const char *socket, const char *folder, int
 static void run_new_program(void) {
   struct state_writer state = {0};
   SCOPED_FD previous = open("/proc/self/exe", O_RDONLY | O_CLOEXEC);
-  SCOPED_FD saved_state = previous < 0 ? -1 : write_whole_state(&state);
+  SCOPED_FD saved_state = previous < 0 ? -1 : write_keeper_state(&state);
   bool ready = saved_state >= 0 && keep_open(saved_state, true) && keep_open(previous, true);
   for (size_t index = 0; index < state.count; index++) ready = ready && keep_open(state.descriptors[index], true);
   if (ready) run_program(takeover.program, server_path(), state_folder(), saved_state, previous);
@@ -192,14 +192,14 @@ static void run_new_program(void) {
 
 void takeover_continue(int64_t now) {
   if (!takeover.ready) return;
-  if (is_busy(takeover.reply)) return forget();
-  if (server_is_quiet() || now >= takeover.quiet_deadline_ms) run_new_program();
+  if (is_busy(takeover.reply)) return reset_takeover();
+  if (server_is_idle() || now >= takeover.quiet_deadline_ms) run_new_program();
 }
 
 int can_resume(const char *format) {
-  char own[16];
-  (void)snprintf(own, sizeof own, "%d", STATE_FORMAT_NUMBER);
-  return strcmp(format, own) == 0 ? CAN_RESUME_EXIT : 1;
+  char current[16];
+  (void)snprintf(current, sizeof current, "%d", STATE_FORMAT_NUMBER);
+  return strcmp(format, current) == 0 ? CAN_RESUME_EXIT : 1;
 }
 
 void takeover_revert(int previous, const char *socket, const char *folder, int saved_state) {

@@ -4,13 +4,13 @@ import type { Log } from '../../../lib/seams.ts';
 import type { KernelSettings } from '../host-settings.ts';
 import { deleteConnections, readConnections, type SendNetlink } from '../kernel-port.ts';
 import {
-  type Endings,
   endedConnections,
-  endingFilters,
-  mergeEndings,
-  NO_ENDINGS,
+  mergeTargets,
+  NO_STALE_TARGETS,
   orphanConnections,
-  remainingEndings,
+  type StaleTargets,
+  staleFilters,
+  stillStale,
   UDP_FLOWS,
 } from './core/stale-connections.ts';
 
@@ -21,15 +21,15 @@ const MAX_SETTING = 'net/netfilter/nf_conntrack_max';
 const NEARLY_FULL = 0.9;
 
 /**
- * Ends tracked connections to tasks that are gone. A scan of the kernel's table takes milliseconds, so it runs after
- * the new rules are in place, and one scan serves all changes until then.
+ * Deletes the kernel's conntrack entries for tasks that are gone. A scan of the table takes milliseconds, so the
+ * cleanup runs after the new rules are in place, and one scan covers all changes since the last run.
  */
 export interface ConnectionCleanup {
-  /** Adds connections that the next `run` has to end. */
-  add(endings: Endings): void;
+  /** Adds targets whose connections the next `run` has to end. */
+  add(targets: StaleTargets): void;
   /** Makes the next `run` also end connections without a task, and check how full the table is. */
   addOrphans(): void;
-  /** Ends the connections that were added. After a failure, the next `addOrphans` finds the rest. */
+  /** Ends the connections to the added targets. After a failure, the run after `addOrphans` finds the rest. */
   run(networkState: NetworkState): Promise<void>;
 }
 
@@ -39,22 +39,22 @@ export function createConnectionCleanup(options: {
   readonly log: Log;
 }): ConnectionCleanup {
   const { log } = options;
-  let pending: Endings = NO_ENDINGS;
+  let pending: StaleTargets = NO_STALE_TARGETS;
   let orphansWanted = false;
   return {
-    add: (endings) => {
-      pending = mergeEndings(pending, endings);
+    add: (targets) => {
+      pending = mergeTargets(pending, targets);
     },
     addOrphans: () => {
       orphansWanted = true;
     },
     run: async (networkState) => {
-      const endings = pending;
+      const targets = pending;
       const withOrphans = orphansWanted;
-      pending = NO_ENDINGS;
+      pending = NO_STALE_TARGETS;
       orphansWanted = false;
       try {
-        await endConnections(options.send, endings, networkState);
+        await endConnections(options.send, targets, networkState);
         if (withOrphans) {
           await endOrphans(options.send, networkState);
           await warnWhenFull(options);
@@ -68,12 +68,16 @@ export function createConnectionCleanup(options: {
   };
 }
 
-async function endConnections(send: SendNetlink, added: Endings, networkState: NetworkState): Promise<void> {
+async function endConnections(
+  send: SendNetlink,
+  added: StaleTargets,
+  networkState: NetworkState,
+): Promise<void> {
   if (added.gone.size + added.unready.size + added.opened.size + added.closed.size === 0) return;
-  const endings = remainingEndings(added, networkState);
-  const filters = endingFilters(endings);
+  const targets = stillStale(added, networkState);
+  const filters = staleFilters(targets);
   if (filters.length === 0) return;
-  await deleteConnections(send, endedConnections(await readConnections(send, filters), endings));
+  await deleteConnections(send, endedConnections(await readConnections(send, filters), targets));
 }
 
 /**

@@ -30,7 +30,7 @@ export function formatMac(bytes: Uint8Array): string {
 
 export type Family = 4 | 6;
 
-/** Numbers of socket(7), which are NFPROTO_IPV4 and NFPROTO_IPV6 too. */
+/** Numbers of socket(7), which equal NFPROTO_IPV4 and NFPROTO_IPV6. */
 export const AF_INET = 2;
 export const AF_INET6 = 10;
 
@@ -57,12 +57,12 @@ export function tryAddressBytes(text: string): Uint8Array | null {
   if (parseAddress(text) !== undefined) return ipv4Bytes(text);
   const address = parseAddress6(text);
   if (address === undefined) return null;
-  return Uint8Array.from({ length: ADDRESS_BYTES6 }, (_, place) =>
-    Number((address >> BigInt(8 * (ADDRESS_BYTES6 - 1 - place))) & 0xffn),
+  return Uint8Array.from({ length: ADDRESS_BYTES6 }, (_, index) =>
+    Number((address >> BigInt(8 * (ADDRESS_BYTES6 - 1 - index))) & 0xffn),
   );
 }
 
-/** Returns the bytes of a valid address. Throws INVALID_ARGUMENT for others. */
+/** Returns the bytes of a valid address. Throws INVALID_ARGUMENT for any other text. */
 export function addressBytes(text: string): Uint8Array {
   const bytes = tryAddressBytes(text);
   if (bytes === null) throw new SkepError('INVALID_ARGUMENT', `"${text}" is not an IP address`);

@@ -13,22 +13,17 @@ export const GATEWAY_ADDRESS = '169.254.1.1';
 /** The IPv6 next hop of every task: the node's end of its link. */
 export const LINK_GATEWAY6 = 'fe80::1';
 /**
- * The pool of the nodes' IPv6 addresses on the overlay; their last 32 bits are the IPv4 address. Unique local addresses
- * (RFC 4193) that users cannot choose.
+ * The pool of the nodes' IPv6 addresses on the overlay. The last 32 bits of an address are the node's IPv4 address. The
+ * pool consists of unique local addresses (RFC 4193), and users cannot choose it as a subnet.
  */
 export const ROUTER_POOL6 = 'fd53:4b45:5000::/96';
 /** The source address of packets from a node to its own tasks: `GATEWAY_ADDRESS` in the pool above. */
 export const GATEWAY_ADDRESS6 = 'fd53:4b45:5000::a9fe:101';
 /** The MAC address of the node's end of every task link. A link has only two ends, so all links can share it. */
 export const GATEWAY_MAC = '02:53:00:00:00:01';
-/**
- * Addresses of tasks without a network. They are only valid on their node, which masquerades them towards all others.
- */
+/** Addresses for tasks without a network. They are valid only on their node, which masquerades outgoing traffic. */
 export const LOCAL_POOL = '169.254.16.0/20';
-/**
- * The device inside a container, and its index, which is high because a new namespace may already contain tunnel
- * devices.
- */
+/** The device inside a container. Its index is high, because a new namespace may already contain tunnel devices. */
 export const CONTAINER_LINK = 'eth0';
 export const CONTAINER_LINK_INDEX = 10_001;
 export const OVERLAY_ID = 0x53_4b;
@@ -43,8 +38,8 @@ export const PROHIBIT_METRIC = 0x7fff_ffff;
 /** The kernel's default metric for IPv6 routes. */
 export const ROUTE_METRIC6 = 1_024;
 /**
- * The first rule skips the rules of the peers for packets without a mark. Marked packets then find the rule of their
- * peer.
+ * Priorities of the policy rules. Packets without a mark jump from SKIP to END. Marked packets find the rule of their
+ * peer at PEER.
  */
 export const RULE_PRIORITY_SKIP = 5_300;
 export const RULE_PRIORITY_PEER = 5_301;
@@ -68,7 +63,7 @@ export function fingerprint(text: string): bigint {
   return hash;
 }
 
-/** The name of the node's end is the same after a restart of the agent, and has at most 15 characters (IFNAMSIZ). */
+/** Names the node's end of a task's link. The name is stable across restarts, and fits IFNAMSIZ (15 characters). */
 export function taskLinkName(taskId: string): string {
   let rest = fingerprint(taskId);
   let digits = '';
@@ -79,7 +74,7 @@ export function taskLinkName(taskId: string): string {
   return TASK_LINK_PREFIX + digits;
 }
 
-/** The address is derived from the link's name, because the task's addresses may change. */
+/** The MAC address is derived from the link's name, because the task's IP addresses may change. */
 export function taskMac(linkName: string): string {
   const digits = (fingerprint(`mac ${linkName}`) & 0xff_ffff_ffffn).toString(16).padStart(10, '0');
   return `02:${digits.match(/../g)?.join(':')}`;

@@ -46,7 +46,7 @@ export interface NodeFacts {
   /** The address to which peers send this node's overlay traffic. */
   readonly dataPathAddress: string;
   readonly dataPathPort: number;
-  /** TCP ports at which other nodes connect to this one; absent = none. */
+  /** The TCP ports on which this node accepts other nodes; absent = none. */
   readonly tcpPorts?: readonly number[];
 }
 
@@ -77,11 +77,11 @@ export const EMPTY_PLAN: NodePlan = {
 };
 
 export function routerAddress(networkState: NetworkState, nodeId: string): string | null {
-  const own = networkState.peers.find((peer) => peer.id === nodeId);
-  return own === undefined || parseAddress(own.routerAddress) === undefined ? null : own.routerAddress;
+  const self = networkState.peers.find((peer) => peer.id === nodeId);
+  return self === undefined || parseAddress(self.routerAddress) === undefined ? null : self.routerAddress;
 }
 
-/** The mark is also the number of the routing table that sends the answers back to the peer. */
+/** The mark is also the number of the routing table that sends replies back to the peer. */
 export function peerMark(peerRouterAddress: string): number {
   return requireAddress(peerRouterAddress);
 }
@@ -100,7 +100,7 @@ export function usablePeers({ peers }: NetworkState, { nodeId }: NodeFacts): Net
   );
 }
 
-/** Returns only the policy rules of the plan, for a quick check: other programs remove these most often. */
+/** Returns only the policy rules of the plan, for a quick check: other programs remove rules most often. */
 export function planRules(
   networkState: NetworkState,
   facts: NodeFacts,
@@ -118,7 +118,7 @@ export function planNode(
   mtu: number = OVERLAY_MTU,
   ipv6 = true,
 ): NodePlan {
-  const has6 = ipv6 && usesIpv6(networkState);
+  const withIpv6 = ipv6 && usesIpv6(networkState);
   const { networks } = usableNetworks(networkState);
   const gateways = [
     ...[GATEWAY_ADDRESS, HOST_GATEWAY].map((address) => ({
@@ -126,37 +126,38 @@ export function planNode(
       address,
       prefixLength: 32,
     })),
-    ...(has6 ? [NODE_GATEWAY6] : []),
+    ...(withIpv6 ? [NODE_GATEWAY6] : []),
   ];
   const taskAddresses = networkState.backends
     .filter((backend) => backend.nodeId === facts.nodeId)
     .flatMap(({ id, attachments, macAddress: mac }) => {
       const linkName = taskLinkName(id);
-      return attachments.flatMap(addressesOf(has6)).map((address) => ({
+      return attachments.flatMap(addressesOf(withIpv6)).map((address) => ({
         ...(mac === undefined ? {} : { mac }),
         linkName,
         address,
       }));
     });
-  const prohibiting = networks
+  const prohibitRoutes = networks
     .flatMap((network) => [
       ...subnetsOf(network),
-      ...(has6 && network.subnet6 !== undefined ? [network.subnet6] : []),
+      ...(withIpv6 && network.subnet6 !== undefined ? [network.subnet6] : []),
     ])
-    .map(prohibitingRoute);
+    .map(prohibitRoute);
   const ownRouter = routerAddress(networkState, facts.nodeId);
-  if (ownRouter === null) return { ...EMPTY_PLAN, addresses: gateways, routes: prohibiting, taskAddresses };
+  if (ownRouter === null)
+    return { ...EMPTY_PLAN, addresses: gateways, routes: prohibitRoutes, taskAddresses };
 
   const peers = usablePeers(networkState, facts);
-  const families: readonly Family[] = has6 ? [4, 6] : [4];
+  const families: readonly Family[] = withIpv6 ? [4, 6] : [4];
   return {
     overlay: overlayLink(ownRouter, facts, mtu),
     addresses: [...gateways, ...families.map((family) => overlayAddress(ownRouter, family))],
     routes: [
-      ...prohibiting,
-      ...(has6 ? [loopbackRoute6(OVERLAY_LINK_INDEX)] : []),
+      ...prohibitRoutes,
+      ...(withIpv6 ? [loopbackRoute6(OVERLAY_LINK_INDEX)] : []),
       ...families.flatMap((family) => peers.flatMap((peer) => peerRoutes(peer, family))),
-      ...backendRoutes(networkState, facts.nodeId, peers, has6),
+      ...backendRoutes(networkState, facts.nodeId, peers, withIpv6),
     ],
     neighbours: families.flatMap((family) =>
       peers.map(({ routerAddress: router }) => ({
@@ -177,9 +178,9 @@ export function planNode(
 }
 
 /** Returns the valid addresses of an attachment, IPv6 in canonical form. */
-function addressesOf(has6: boolean): (attachment: TaskAttachment) => readonly string[] {
+function addressesOf(withIpv6: boolean): (attachment: TaskAttachment) => readonly string[] {
   return ({ address, address6 }) => {
-    const found = has6 ? canonicalAddress6(address6) : null;
+    const found = withIpv6 ? canonicalAddress6(address6) : null;
     return [...(parseAddress(address) === undefined ? [] : [address]), ...(found === null ? [] : [found])];
   };
 }
@@ -209,7 +210,7 @@ function overlayLink(ownRouter: string, facts: NodeFacts, mtu: number): KernelLi
  * Packets to an overlay address without a task must not leave through the node's default route. The route type is
  * `prohibit`, because TCP gives up immediately only for this type (RFC 1122, 4.2.3.9).
  */
-function prohibitingRoute(subnet: string): KernelRoute {
+function prohibitRoute(subnet: string): KernelRoute {
   return { ...PLAIN_ROUTE, destination: subnet, metric: PROHIBIT_METRIC, type: 'prohibit' };
 }
 
@@ -227,15 +228,15 @@ function overlayRoute(table: number, destination: string, router: string): Kerne
   };
 }
 
-/** Routes to a peer's router, and the table for answers to connections that came in through that peer. */
+/** Routes to a peer's router, and the table for replies on connections that came in through that peer. */
 function peerRoutes(
   { routerAddress: router }: { readonly routerAddress: string },
   family: Family,
 ): readonly KernelRoute[] {
-  const answers = overlayRoute(peerMark(router), defaultBlock(family), router);
-  if (family === 6) return [overlayRoute(MAIN_TABLE, hostBlock(routerAddress6(router)), router), answers];
+  const replies = overlayRoute(peerMark(router), defaultBlock(family), router);
+  if (family === 6) return [overlayRoute(MAIN_TABLE, hostBlock(routerAddress6(router)), router), replies];
   const direct = overlayRoute(MAIN_TABLE, hostBlock(router), router);
-  return [{ ...direct, gateway: null, onlink: false, scopeLink: true }, answers];
+  return [{ ...direct, gateway: null, onlink: false, scopeLink: true }, replies];
 }
 
 /** Addresses on a local network belong to this node, even if a backend claims otherwise. */
@@ -243,7 +244,7 @@ function backendRoutes(
   networkState: NetworkState,
   nodeId: string,
   peers: NetworkState['peers'],
-  has6: boolean,
+  withIpv6: boolean,
 ): readonly KernelRoute[] {
   const routers = new Map(peers.map((peer) => [peer.id, peer.routerAddress]));
   const local = new Set(
@@ -254,11 +255,11 @@ function backendRoutes(
   for (const backend of networkState.backends) {
     const router = routers.get(backend.nodeId);
     if (backend.nodeId === nodeId || router === undefined) continue;
-    // The routes of encrypted networks are separate.
+    // encryption-plan.ts adds the routes of encrypted networks.
     const attachments = backend.attachments.filter(
       ({ networkId }) => !local.has(networkId) && !encrypted.has(networkId),
     );
-    for (const address of attachments.flatMap(addressesOf(has6))) {
+    for (const address of attachments.flatMap(addressesOf(withIpv6))) {
       routes.set(address, overlayRoute(MAIN_TABLE, hostBlock(address), router));
     }
   }

@@ -44,8 +44,8 @@ import type { NodePlan, TaskAddress } from './node-plan.ts';
 const LOOPBACK_INDEX = 1;
 
 /**
- * Changes before and after the update of the ruleset: new connections need the additions, and old connections use the
- * removed objects until the end.
+ * Additions are sent before the nftables ruleset is updated, because new connections need them. Removals are sent
+ * afterwards, because old connections use the objects until then.
  */
 export interface Changes {
   readonly additions: readonly NetlinkMessage[];
@@ -59,14 +59,14 @@ export interface Changes {
 export function reconcile(plan: NodePlan, actual: KernelState): Changes {
   const additions: NetlinkMessage[] = [];
   const removals: NetlinkMessage[] = [];
-  const before = reviveTaskLinks(
+  const before = bringUpTaskLinks(
     plan,
     reconcileOverlay(plan.overlay, actual, additions, removals),
     additions,
   );
   additions.push(
     ...before.links
-      .filter((link) => link.lacksAddressing && isOwnLink(link))
+      .filter((link) => link.lacksAddressing && isSkepLink(link))
       .map(({ index, name }) => setLinkAddressing(index, name)),
   );
   const taskLinks = new Set(before.links.filter(isTaskLink).map((link) => link.index));
@@ -127,12 +127,12 @@ export function stateOfPlan(plan: NodePlan, links: readonly KernelLink[]): Kerne
 
 /** Removes only Skep's objects, including the links of all tasks. */
 export function removeEverything(actual: KernelState): readonly NetlinkMessage[] {
-  const ours = actual.links.filter((link) => link.name === OVERLAY_LINK || isTaskLink(link));
+  const skepLinks = actual.links.filter((link) => link.name === OVERLAY_LINK || isTaskLink(link));
   return [
     ...actual.rules.filter((rule) => rule.protocol === ROUTE_PROTOCOL).map(deleteRule),
     ...actual.routes.filter((route) => route.protocol === ROUTE_PROTOCOL).map(deleteRoute),
     ...actual.addresses.filter(isGateway).map(deleteAddress),
-    ...ours.map((link) => deleteLink(link.name)),
+    ...skepLinks.map((link) => deleteLink(link.name)),
   ];
 }
 
@@ -142,7 +142,7 @@ export function isTaskLink(link: KernelLink): boolean {
 }
 
 /** Reports whether Skep created the device. Packets of tasks may arrive through any such device. */
-function isOwnLink(link: KernelLink): boolean {
+function isSkepLink(link: KernelLink): boolean {
   return link.name === OVERLAY_LINK || link.name.startsWith(ENCRYPTED_LINK_PREFIX) || isTaskLink(link);
 }
 
@@ -162,7 +162,7 @@ function reconcileOverlay(
   if (found !== undefined && sameDevice(wanted, found)) {
     if (!found.up || found.mtu !== wanted.mtu) {
       additions.push(setLinkUp(found.index, found.name, { mtu: wanted.mtu }));
-      if (!found.up) return afterDown(actual, found);
+      if (!found.up) return withLinkUp(actual, found);
     }
     return actual;
   }
@@ -176,17 +176,17 @@ function reconcileOverlay(
   return found === undefined ? actual : withoutLink(actual, found.index);
 }
 
-/** The kernel removed the device's routes when it went down, so they are missing in the state and will be added. */
-function afterDown(state: KernelState, link: KernelLink): KernelState {
+/** Marks a link as up. The kernel removed its routes when it went down, so the comparison adds them again. */
+function withLinkUp(state: KernelState, link: KernelLink): KernelState {
   return { ...state, links: state.links.map((other) => (other === link ? { ...link, up: true } : other)) };
 }
 
 /** Sets the links of this node's tasks up, and returns the state after that. */
-function reviveTaskLinks(plan: NodePlan, state: KernelState, additions: NetlinkMessage[]): KernelState {
+function bringUpTaskLinks(plan: NodePlan, state: KernelState, additions: NetlinkMessage[]): KernelState {
   const wanted = new Set(plan.taskAddresses.map(({ linkName }) => linkName));
   const down = state.links.filter((link) => !link.up && wanted.has(link.name));
   additions.push(...down.map((link) => setLinkUp(link.index, link.name)));
-  return down.reduce(afterDown, state);
+  return down.reduce(withLinkUp, state);
 }
 
 function sameDevice(wanted: KernelLink, found: KernelLink): boolean {
@@ -275,7 +275,7 @@ function taskRoutes(plan: NodePlan, state: KernelState): readonly KernelRoute[] 
   ];
 }
 
-/** Such a route belongs to the link, even if the network state does not contain the task yet. */
+/** A route over a task's link stays as long as the link, even if the network state lacks the task so far. */
 function isTaskRoute(route: KernelRoute, links: readonly KernelLink[]): boolean {
   if ((route.table !== MAIN_TABLE && route.type !== 'local') || route.linkIndex === null) return false;
   return links.some((link) => link.index === route.linkIndex && isTaskLink(link));

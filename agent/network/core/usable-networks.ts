@@ -14,7 +14,7 @@ import {
 const LONGEST_PREFIX6 = 96;
 
 /** The subnets that earlier networks use. */
-interface Taken {
+interface UsedSubnets {
   readonly blocks: AddressBlock[];
   readonly blocks6: AddressBlock6[];
   readonly problems: string[];
@@ -22,23 +22,23 @@ interface Taken {
 
 /**
  * Returns the networks with a valid subnet, in order of ID, with subnets in canonical form. The kernel would refuse the
- * whole ruleset for a subnet that overlaps an earlier one, so it is left out and reported. A network whose first subnet
- * overlaps is left out completely.
+ * whole ruleset for a subnet that overlaps an earlier one, so such a subnet is left out and reported. A network whose
+ * first subnet overlaps is left out completely.
  */
 export function usableNetworks(networkState: NetworkState): {
   readonly networks: readonly NetworkItem[];
   readonly problems: readonly string[];
 } {
   const networks: NetworkItem[] = [];
-  const taken: Taken = { blocks: [], blocks6: [], problems: [] };
-  const ordered = [...networkState.networks].sort((one, other) => (one.id < other.id ? -1 : 1));
+  const used: UsedSubnets = { blocks: [], blocks6: [], problems: [] };
+  const ordered = [...networkState.networks].sort((a, b) => (a.id < b.id ? -1 : 1));
   for (const network of ordered) {
     if (network.subnet === '') continue;
-    const subnet = take(network, network.subnet, taken);
+    const subnet = claimSubnet(network, network.subnet, used);
     if (subnet === null) continue;
     const { subnet6, moreSubnets, ...rest } = network;
-    const usable6 = subnet6 === undefined ? null : take6(network, subnet6, taken);
-    const more = (moreSubnets ?? []).flatMap((text) => take(network, text, taken) ?? []);
+    const usable6 = subnet6 === undefined ? null : claimSubnet6(network, subnet6, used);
+    const more = (moreSubnets ?? []).flatMap((text) => claimSubnet(network, text, used) ?? []);
     networks.push({
       ...rest,
       subnet,
@@ -46,7 +46,7 @@ export function usableNetworks(networkState: NetworkState): {
       ...(more.length === 0 ? {} : { moreSubnets: more }),
     });
   }
-  return { networks, problems: taken.problems };
+  return { networks, problems: used.problems };
 }
 
 /** Returns all IPv4 subnets of a network, in order. */
@@ -54,30 +54,30 @@ export function subnetsOf(network: Pick<NetworkItem, 'subnet' | 'moreSubnets'>):
   return [network.subnet, ...(network.moreSubnets ?? [])];
 }
 
-function take(network: NetworkItem, text: string, taken: Taken): string | null {
+function claimSubnet(network: NetworkItem, text: string, used: UsedSubnets): string | null {
   const block = parseBlock(text);
   if (block === undefined) {
-    taken.problems.push(`the subnet ${text} of network ${network.name} is invalid`);
+    used.problems.push(`the subnet ${text} of network ${network.name} is invalid`);
     return null;
   }
-  if (taken.blocks.some((other) => blocksOverlap(block, other))) {
-    taken.problems.push(`the subnet ${text} of network ${network.name} overlaps another network`);
+  if (used.blocks.some((other) => blocksOverlap(block, other))) {
+    used.problems.push(`the subnet ${text} of network ${network.name} overlaps another network`);
     return null;
   }
-  taken.blocks.push(block);
+  used.blocks.push(block);
   return formatBlock(block);
 }
 
-function take6(network: NetworkItem, text: string, taken: Taken): string | null {
+function claimSubnet6(network: NetworkItem, text: string, used: UsedSubnets): string | null {
   const block = parseBlock6(text);
   if (block === undefined || block.prefixLength > LONGEST_PREFIX6) {
-    taken.problems.push(`the IPv6 subnet ${text} of network ${network.name} is invalid`);
+    used.problems.push(`the IPv6 subnet ${text} of network ${network.name} is invalid`);
     return null;
   }
-  if (taken.blocks6.some((other) => blocksOverlap6(block, other))) {
-    taken.problems.push(`the IPv6 subnet ${text} of network ${network.name} overlaps another network`);
+  if (used.blocks6.some((other) => blocksOverlap6(block, other))) {
+    used.problems.push(`the IPv6 subnet ${text} of network ${network.name} overlaps another network`);
     return null;
   }
-  taken.blocks6.push(block);
+  used.blocks6.push(block);
   return formatBlock6(block);
 }

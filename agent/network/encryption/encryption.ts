@@ -13,11 +13,11 @@ import { nftProgram, type RunNft } from '../mesh/nft-command.ts';
 import { deleteLink, dumpMessage, findLink } from '../netlink/core/netlink-codec.ts';
 import type { NetlinkMessage } from '../netlink/netlink-message.ts';
 import {
+  DEVICE_IDS,
   encryptedLink,
   encryptedMtu,
   hasEncryptedPorts,
   keyDelayMs,
-  SLOTS,
 } from './core/encryption-names.ts';
 import {
   type EncryptedDevice,
@@ -39,14 +39,14 @@ import {
   parseLink,
 } from './core/wireguard-codec.ts';
 
-/** The interval of full comparisons with the kernel, which also detect whether it supports WireGuard now. */
+/** The interval of full comparisons with the kernel, which also detect a WireGuard module that was loaded later. */
 const FULL_COMPARE_MS = 60_000;
 /** The interval and number of checks while peers have no handshake after a change. */
 const HANDSHAKE_CHECK_MS = 2_000;
 const MAX_HANDSHAKE_CHECKS = 30;
 /** After this many checks, a node also contacts peers that should have started the handshake. */
 const CHECKS_BEFORE_CONTACT = 10;
-/** The size of frames to the keeper, well below its limit of 1 MiB, which includes overhead for each message. */
+/** The size limit of a frame to the keeper. The keeper accepts 1 MiB, including overhead for each message. */
 const MAX_FRAME_BYTES = 512 * 1024;
 const RETRIES: RetryPauses = { firstMs: 500, longestMs: 60_000 };
 
@@ -91,7 +91,7 @@ interface State {
   table: string | null;
   /** True when the kernel may have routes of encrypted networks, possibly from an earlier daemon. */
   mayHaveRoutes: boolean;
-  /** Successive checks that only wait for handshakes. */
+  /** The number of consecutive comparisons that found peers without a handshake. */
   handshakeChecks: number;
   isRequested: boolean;
   running: Promise<void> | null;
@@ -124,7 +124,7 @@ export function createEncryption(options: EncryptionOptions): Encryption {
   const applied = async () => {
     while (state.running !== null) await state.running;
   };
-  wake(state);
+  startIfRequested(state);
   return {
     keys: () => state.keys,
     onKeys: state.listeners.add,
@@ -162,19 +162,19 @@ function updateView(state: State): void {
 
 function requestComparison(state: State): void {
   state.isRequested = true;
-  wake(state);
+  startIfRequested(state);
 }
 
-function wake(state: State): void {
+function startIfRequested(state: State): void {
   if (state.isClosed || state.running !== null || !state.isRequested) return;
   state.cancel();
-  state.running = work(state).finally(() => {
+  state.running = runComparison(state).finally(() => {
     state.running = null;
-    if (state.retryMs === 0) wake(state);
+    if (state.retryMs === 0) startIfRequested(state);
   });
 }
 
-async function work(state: State): Promise<void> {
+async function runComparison(state: State): Promise<void> {
   const { clock, log } = state.options;
   state.isRequested = false;
   let delayMs: number;
@@ -198,7 +198,7 @@ async function compare(state: State): Promise<number> {
   const { options, facts, view } = state;
   const { send, clock, log } = options;
   if (!hasEncryptedPorts(facts.dataPathPort)) return FULL_COMPARE_MS;
-  const names = SLOTS.map(encryptedLink);
+  const names = DEVICE_IDS.map(encryptedLink);
   const [answer, ...links] = await sendAll(send, [getFamily(), ...names.map(findLink)]);
   const family = parseFamily(answer?.messages ?? []);
   if (family === null) {
@@ -217,13 +217,13 @@ async function compare(state: State): Promise<number> {
     schedule,
     nodeId: facts.nodeId,
     dataPathPort: facts.dataPathPort,
-    contactsAll: state.handshakeChecks >= CHECKS_BEFORE_CONTACT,
+    initiatesAll: state.handshakeChecks >= CHECKS_BEFORE_CONTACT,
     mtu: encryptedMtu(options.mtu),
     family,
     newKeys: [await newKeyPair(), await newKeyPair()],
   });
   await writeTable(state, view);
-  for (const frame of inFrames(plan.messages)) await sendAll(send, frame);
+  for (const frame of splitIntoFrames(plan.messages)) await sendAll(send, frame);
   if (plan.renewed.length > 0) {
     log('info', 'Renewed the key of this node for encrypted networks.', {
       devices: plan.renewed.map(encryptedLink).join(' '),
@@ -237,7 +237,7 @@ async function compare(state: State): Promise<number> {
 }
 
 /** Splits messages into frames for the keeper, because messages about peers are long. */
-function inFrames(messages: readonly NetlinkMessage[]): readonly (readonly NetlinkMessage[])[] {
+function splitIntoFrames(messages: readonly NetlinkMessage[]): readonly (readonly NetlinkMessage[])[] {
   const frames: NetlinkMessage[][] = [];
   let size = MAX_FRAME_BYTES; // So that the first message starts a frame.
   for (const message of messages) {
@@ -250,7 +250,7 @@ function inFrames(messages: readonly NetlinkMessage[]): readonly (readonly Netli
   return frames;
 }
 
-/** `links` are the answers about both devices. */
+/** `links` are the kernel's answers to `findLink` for the two devices. */
 async function readState(
   state: State,
   family: number,
@@ -307,7 +307,7 @@ async function removeAll({ options, runNft }: State): Promise<void> {
   // The routes of a device are removed with it.
   await sendAll(
     options.send,
-    SLOTS.map((slot) => deleteLink(encryptedLink(slot))),
+    DEVICE_IDS.map((deviceId) => deleteLink(encryptedLink(deviceId))),
   );
   await runNft(['-f', '-'], renderEncryptionTable(EMPTY_VIEW));
 }

@@ -21,7 +21,7 @@ import type { NetlinkMessage } from '../netlink/netlink-message.ts';
 
 /** Prevents the rules of iptables, ufw and Docker from dropping Skep's packets. */
 export interface Firewall {
-  /** Allows the traffic that this network state needs. Failures are logged, and never rejected. */
+  /** Allows the traffic that this network state needs. Logs failures, and never rejects. */
   open(networkState: NetworkState, facts: NodeFacts): Promise<void>;
   /** Calls `open` if the node's peers or ports have changed. */
   follow(networkState: NetworkState, facts: NodeFacts): Promise<void>;
@@ -37,8 +37,8 @@ export interface FirewallOptions {
   readonly log: Log;
 }
 
-/** The chains that Skep's packets pass. Docker does not change them for each container. */
-const WATCHED = /^(?:INPUT|FORWARD|SKEP-.*|ufw-user-input)$/;
+/** The chains that Skep's packets pass. Docker's own chains are left out, as they change with each container. */
+const WATCHED_CHAINS = /^(?:INPUT|FORWARD|SKEP-.*|ufw-user-input)$/;
 
 async function readChains(send: SendNetlink): Promise<readonly SharedChain[]> {
   const [answer] = await sendAll(send, [dumpChains()]);
@@ -46,7 +46,7 @@ async function readChains(send: SendNetlink): Promise<readonly SharedChain[]> {
 }
 
 function describeChains(chains: readonly SharedChain[]): string {
-  return JSON.stringify(chains.filter(({ name }) => WATCHED.test(name)));
+  return JSON.stringify(chains.filter(({ name }) => WATCHED_CHAINS.test(name)));
 }
 
 function allowedTraffic(networkState: NetworkState, facts: NodeFacts): AllowedTraffic {
@@ -56,14 +56,14 @@ function allowedTraffic(networkState: NetworkState, facts: NodeFacts): AllowedTr
 
 export function createFirewall({ send, iptables, log }: FirewallOptions): Firewall {
   /** The chains at the last check that found the rules correct; empty after a change. */
-  let known = '';
+  let verifiedChains = '';
 
   async function change(
     family: MeshFamily,
     chains: readonly SharedChain[],
     plan: (listing: string) => string | null,
   ): Promise<boolean> {
-    const isUsed = chains.some((chain) => chain.family === family) || (await iptables.hasOlderTable(family));
+    const isUsed = chains.some((chain) => chain.family === family) || (await iptables.hasLegacyTable(family));
     const listing = isUsed ? await iptables.list(family) : null;
     const script = listing === null ? null : plan(listing);
     if (script === null) return false;
@@ -79,7 +79,7 @@ export function createFirewall({ send, iptables, log }: FirewallOptions): Firewa
       let isChanged = false;
       for (const family of MESH_FAMILIES)
         if (await change(family, chains, (listing) => plan(family, listing))) isChanged = true;
-      known = isChanged ? '' : describeChains(chains);
+      verifiedChains = isChanged ? '' : describeChains(chains);
     } catch (thrown) {
       log(
         'warn',
@@ -87,13 +87,13 @@ export function createFirewall({ send, iptables, log }: FirewallOptions): Firewa
         { error: describeError(thrown) },
       );
       // The next attempt follows a full comparison, or a change by another program.
-      known = describeChains(chains);
+      verifiedChains = describeChains(chains);
     }
   }
 
-  let opened = '';
+  let allowedJson = '';
   function open(traffic: AllowedTraffic): Promise<void> {
-    opened = JSON.stringify(traffic);
+    allowedJson = JSON.stringify(traffic);
     return changeAll((family, listing) => firewallScript(family, listing, traffic));
   }
 
@@ -101,9 +101,9 @@ export function createFirewall({ send, iptables, log }: FirewallOptions): Firewa
     open: (networkState, facts) => open(allowedTraffic(networkState, facts)),
     follow: async (networkState, facts) => {
       const traffic = allowedTraffic(networkState, facts);
-      if (JSON.stringify(traffic) !== opened) await open(traffic);
+      if (JSON.stringify(traffic) !== allowedJson) await open(traffic);
     },
-    isChanged: async () => describeChains(await readChains(send)) !== known,
+    isChanged: async () => describeChains(await readChains(send)) !== verifiedChains,
     remove: () => changeAll(firewallRemoval),
   };
 }
@@ -232,7 +232,7 @@ export function firewallScript(family: MeshFamily, listing: string, traffic: All
 
 /** Returns the input of `iptables-restore --noflush` that removes Skep's chains; null when there are none. */
 export function firewallRemoval(family: MeshFamily, listing: string): string | null {
-  // Without the lines by which `firewallScript` recognizes that other rules drop packets, it removes Skep's chains.
+  // `firewallScript` removes Skep's chains when no other rule drops packets, so hide the lines that drop them.
   const others = listing
     .split('\n')
     .filter((line) => !/^-P \w+ DROP$/.test(line.trim()) && line.trim() !== UFW_CHAIN);
@@ -245,32 +245,32 @@ const TIMEOUT_MS = 20_000;
 const MAX_LISTING_CHARACTERS = 16 * 1024 * 1024;
 const PROGRAMS: Readonly<Record<MeshFamily, string>> = { ip: 'iptables', ip6: 'ip6tables' };
 /** Files in /proc that list the tables of the reader's network namespace. */
-const OLDER_TABLES: Readonly<Record<MeshFamily, string>> = {
+const LEGACY_TABLES: Readonly<Record<MeshFamily, string>> = {
   ip: '/proc/self/net/ip_tables_names',
   ip6: '/proc/self/net/ip6_tables_names',
 };
 
-/** Rules that other programs manage with iptables, in nftables or in the older tables of the kernel. */
+/** Rules that other programs manage with iptables, in nftables or in the legacy tables of the kernel. */
 export interface Iptables {
-  /** Reports whether the older tables of the kernel are in use. */
-  hasOlderTable(family: MeshFamily): Promise<boolean>;
+  /** Reports whether the tables of iptables-legacy are in use. */
+  hasLegacyTable(family: MeshFamily): Promise<boolean>;
   /** Returns the output of `iptables -S`; null when the program or the family is missing. */
   list(family: MeshFamily): Promise<string | null>;
   /** Runs `iptables-restore --noflush`. Rejects with INTERNAL and its error output. */
   restore(family: MeshFamily, script: string): Promise<void>;
 }
 
-/** `before` is the start of the command line, such as `nsenter` with its options. */
-export function iptablesPrograms(before: readonly string[] = []): Iptables {
+/** `commandPrefix` is the start of the command line, such as `nsenter` with its options. */
+export function iptablesPrograms(commandPrefix: readonly string[] = []): Iptables {
   const run = (words: readonly string[], input = '') => {
-    const [program = '', ...rest] = [...before, ...words];
+    const [program = '', ...rest] = [...commandPrefix, ...words];
     return runToEnd(program, rest, { input, timeoutMs: TIMEOUT_MS, maxCharacters: MAX_LISTING_CHARACTERS });
   };
   return {
-    hasOlderTable: async (family) => {
-      const path = OLDER_TABLES[family];
+    hasLegacyTable: async (family) => {
+      const path = LEGACY_TABLES[family];
       const names =
-        before.length === 0 ? readFile(path, 'utf8') : run(['cat', path]).then(({ stdout }) => stdout);
+        commandPrefix.length === 0 ? readFile(path, 'utf8') : run(['cat', path]).then(({ stdout }) => stdout);
       return (await names.catch(() => '')).split('\n').includes('filter');
     },
     list: async (family) => {

@@ -12,7 +12,7 @@ export interface LostLink {
 }
 
 /** Recreates a link from inside a running container. The node's end is created in the node's namespace. */
-export function renewalSteps(link: TaskLink, mtu: number): readonly LinkStep[] {
+export function recreationSteps(link: TaskLink, mtu: number): readonly LinkStep[] {
   const pair = {
     name: CONTAINER_LINK,
     index: CONTAINER_LINK_INDEX,
@@ -40,7 +40,7 @@ export async function sendSteps(
   }
 }
 
-/** Skips stopped containers, and links created during the reading. Never rejects; the next comparison tries again. */
+/** Skips stopped containers, and links that exist by now. Never rejects; the next comparison tries again. */
 export async function recreateLostLinks(
   { send, log }: { readonly send: SendNetlink; readonly log: Log },
   lost: readonly LostLink[],
@@ -50,7 +50,7 @@ export async function recreateLostLinks(
     try {
       const [links] = await send([dumpMessage('links')], containerId);
       if (parseLinks(links?.messages ?? []).some(({ index }) => index === CONTAINER_LINK_INDEX)) continue;
-      await sendSteps(send, containerId, renewalSteps(link, mtu));
+      await sendSteps(send, containerId, recreationSteps(link, mtu));
       log('warn', 'The link of a container was deleted; it has been recreated.', {
         id: containerId,
         link: link.name,

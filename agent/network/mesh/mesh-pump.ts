@@ -1,6 +1,6 @@
 import { type SendNetlink, sendAll } from '../kernel-port.ts';
 import { MESH_FAMILIES, type MeshFamily } from './core/mesh-family.ts';
-import { planInPlaceOf, readListing } from './core/mesh-listing.ts';
+import { readListing, replacementPlan } from './core/mesh-listing.ts';
 import { counterName, type FamilyPlan, type MeshPlan, serviceOfCounter } from './core/mesh-plan.ts';
 import {
   differenceSize,
@@ -55,7 +55,7 @@ export function changeSize(change: MeshChange): number {
 }
 
 /** Applies a change in one transaction. Rejects with INTERNAL, and then nothing was changed. */
-export async function carryOutMesh({ send, runNft }: MeshPort, change: MeshChange): Promise<void> {
+export async function applyMeshChange({ send, runNft }: MeshPort, change: MeshChange): Promise<void> {
   if (change.kind === 'none') return;
   if (change.kind === 'script') {
     await runNft(['-f', '-'], change.script);
@@ -66,7 +66,7 @@ export async function carryOutMesh({ send, runNft }: MeshPort, change: MeshChang
   else await runNft(['-f', '-'], renderDifferences(change.differences));
 }
 
-/** Returns the change that repairs the tables in the kernel. A table with other rules is replaced. */
+/** Returns the change that repairs the tables in the kernel. A table whose rules differ from the plan is replaced. */
 export async function compareMesh(port: MeshPort, plan: MeshPlan): Promise<MeshChange> {
   const families = await meshFamilies(port);
   const differences = { ip: NO_DIFFERENCE, ip6: NO_DIFFERENCE };
@@ -79,9 +79,7 @@ export async function compareMesh(port: MeshPort, plan: MeshPlan): Promise<MeshC
   return changeOf(differences, rebuilt);
 }
 
-/**
- * Returns counts by service ID. A count starts when the node learns about the service, or when the table is created.
- */
+/** Returns the number of connections by service ID, counted since the service or the table appeared on this node. */
 export async function readServiceConnections(
   port: Pick<MeshPort, 'send' | 'hasIpv6'>,
   serviceIds?: readonly string[],
@@ -139,5 +137,5 @@ async function tableDifference(
   if (!new RegExp(`"name":\\s*"${MESH_TABLE}"`).test(tables)) return plan;
   const listing = await runNft(['-j', '--numeric-protocol', 'list', 'table', family, MESH_TABLE], '');
   const listed = readListing(listing, plan);
-  return listed === null ? planInPlaceOf(listing, plan) : elementDifference(listed, plan.elements);
+  return listed === null ? replacementPlan(listing, plan) : elementDifference(listed, plan.elements);
 }

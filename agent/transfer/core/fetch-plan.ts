@@ -1,18 +1,18 @@
 /** The size of a part in the layer's tar. */
 export const PART_BYTES = 8 * 1024 * 1024;
-/** Concurrent layers: the next one arrives while one is unpacked. */
+/** The number of layers fetched at once, so that the next layer arrives while another is unpacked. */
 export const LAYERS_AT_ONCE = 3;
-/** Parts of one layer that are being fetched or wait for earlier parts. */
+/** The limit for parts of one layer that are being fetched or wait for earlier parts. */
 export const PARTS_AHEAD = 2;
 /** Concurrent requests for one image, from all sources. */
-export const FLIGHTS_AT_ONCE = 6;
+export const MAX_REQUESTS = 6;
 /** Concurrent requests to one source, so that it can prepare a part while it sends another. */
-export const FLIGHTS_PER_SOURCE = 2;
-/** A slower part is requested again from an idle source. */
+export const MAX_REQUESTS_PER_SOURCE = 2;
+/** A part that takes longer than this is requested again from an idle source. */
 export const SLOW_PART_MS = 5_000;
 /** Successive failures after which a source is given up. */
 export const MAX_FAILURES = 3;
-const FIRST_REST_MS = 250;
+const BASE_PAUSE_MS = 250;
 
 /** A range of a layer's tar; `toByte` is exclusive. */
 export interface PartRange {
@@ -22,7 +22,7 @@ export interface PartRange {
 
 export interface LayerState {
   readonly parts: readonly PartRange[];
-  /** The number of parts that the store has read, which is also the index of the next one. */
+  /** The number of parts that the store has read, which is also the index of the next part. */
   readonly delivered: number;
   /** Parts that have arrived and wait for earlier ones. */
   readonly waiting: ReadonlyMap<number, unknown>;
@@ -37,14 +37,14 @@ export interface LayerState {
 export interface SourceState {
   readonly nodeId: string;
   /** No requests are sent before this time. */
-  readonly restUntilMs: number;
-  readonly failuresInRow: number;
+  readonly pausedUntilMs: number;
+  readonly consecutiveFailures: number;
   /** The reason why the source was given up; absent while it is used. */
   readonly givenUpBecause?: string;
 }
 
 /** A pending request for a part. */
-export interface Flight {
+export interface PartRequest {
   readonly layer: number;
   readonly part: number;
   readonly nodeId: string;
@@ -54,11 +54,11 @@ export interface Flight {
 export interface FetchState {
   readonly layers: readonly LayerState[];
   readonly sources: readonly SourceState[];
-  readonly flights: readonly Flight[];
+  readonly requests: readonly PartRequest[];
 }
 
 /** An empty layer has one part. */
-export function cutLayer(tarBytes: number): readonly PartRange[] {
+export function splitLayer(tarBytes: number): readonly PartRange[] {
   const count = Math.max(1, Math.ceil(tarBytes / PART_BYTES));
   return Array.from({ length: count }, (_, part) => ({
     fromByte: part * PART_BYTES,
@@ -69,9 +69,9 @@ export function cutLayer(tarBytes: number): readonly PartRange[] {
 /** Returns the indexes of layers that may be fetched now, lowest first. */
 export function activeLayers(layers: readonly LayerState[]): readonly number[] {
   const active: number[] = [];
-  for (const [number, layer] of layers.entries()) {
+  for (const [index, layer] of layers.entries()) {
     if (active.length === LAYERS_AT_ONCE) break;
-    if (!layer.isDone) active.push(number);
+    if (!layer.isDone) active.push(index);
   }
   return active;
 }
@@ -83,8 +83,8 @@ interface MissingPart {
   readonly distance: number;
 }
 
-/** Returns parts that nobody fetches yet and that have room, most urgent first. */
-function missingParts({ layers, flights }: FetchState): readonly MissingPart[] {
+/** Returns the parts within PARTS_AHEAD that have neither arrived nor been requested, most urgent first. */
+function missingParts({ layers, requests }: FetchState): readonly MissingPart[] {
   const missing: MissingPart[] = [];
   for (const layer of activeLayers(layers)) {
     const state = layers[layer];
@@ -92,7 +92,7 @@ function missingParts({ layers, flights }: FetchState): readonly MissingPart[] {
     const end = Math.min(state.parts.length, state.delivered + PARTS_AHEAD);
     for (let part = state.delivered; part < end; part++) {
       if (state.waiting.has(part)) continue;
-      if (flights.some((flight) => flight.layer === layer && flight.part === part)) continue;
+      if (requests.some((request) => request.layer === layer && request.part === part)) continue;
       missing.push({ layer, part, distance: part - state.delivered });
     }
   }
@@ -100,30 +100,30 @@ function missingParts({ layers, flights }: FetchState): readonly MissingPart[] {
 }
 
 function isUsable(source: SourceState, nowMs: number): boolean {
-  return source.givenUpBecause === undefined && source.restUntilMs <= nowMs;
+  return source.givenUpBecause === undefined && source.pausedUntilMs <= nowMs;
 }
 
-/** Returns the node with the fewest requests; undefined when all nodes have FLIGHTS_PER_SOURCE. */
+/** Returns the node with the fewest requests; undefined when all nodes have MAX_REQUESTS_PER_SOURCE. */
 function leastBusy(nodeIds: readonly string[], busy: ReadonlyMap<string, number>): string | undefined {
   let best: string | undefined;
-  let fewest = FLIGHTS_PER_SOURCE;
+  let fewest = MAX_REQUESTS_PER_SOURCE;
   for (const nodeId of nodeIds) {
-    const flights = busy.get(nodeId) ?? 0;
-    if (flights >= fewest) continue;
+    const requests = busy.get(nodeId) ?? 0;
+    if (requests >= fewest) continue;
     best = nodeId;
-    fewest = flights;
+    fewest = requests;
   }
   return best;
 }
 
 /** Returns the next requests: the most urgent part goes to the least busy source. All limits are respected. */
-export function nextFlights(state: FetchState, nowMs: number): readonly Flight[] {
+export function nextRequests(state: FetchState, nowMs: number): readonly PartRequest[] {
   const busy = new Map<string, number>();
-  for (const { nodeId } of state.flights) busy.set(nodeId, (busy.get(nodeId) ?? 0) + 1);
+  for (const { nodeId } of state.requests) busy.set(nodeId, (busy.get(nodeId) ?? 0) + 1);
   const usable = state.sources.filter((source) => isUsable(source, nowMs)).map(({ nodeId }) => nodeId);
-  const started: Flight[] = [];
+  const started: PartRequest[] = [];
   for (const { layer, part } of missingParts(state)) {
-    if (state.flights.length + started.length >= FLIGHTS_AT_ONCE) break;
+    if (state.requests.length + started.length >= MAX_REQUESTS) break;
     const onlyFrom = state.layers[layer]?.onlyFrom ?? '';
     const allowed = onlyFrom === '' ? usable : usable.filter((candidate) => candidate === onlyFrom);
     const nodeId = leastBusy(allowed, busy);
@@ -135,12 +135,12 @@ export function nextFlights(state: FetchState, nowMs: number): readonly Flight[]
 }
 
 /** Returns parts to move from slow sources to idle ones. */
-export function slowFlights(state: FetchState, nowMs: number): readonly Flight[] {
+export function slowRequests(state: FetchState, nowMs: number): readonly PartRequest[] {
   const idle = state.sources.filter(
-    (source) => isUsable(source, nowMs) && !state.flights.some(({ nodeId }) => nodeId === source.nodeId),
+    (source) => isUsable(source, nowMs) && !state.requests.some(({ nodeId }) => nodeId === source.nodeId),
   );
   if (idle.length === 0 || missingParts(state).length > 0) return [];
-  return state.flights
+  return state.requests
     .filter(({ layer, part, startedAtMs }) => {
       const { moved, onlyFrom } = state.layers[layer] ?? {};
       return nowMs - startedAtMs >= SLOW_PART_MS && onlyFrom === '' && moved?.has(part) === false;
@@ -150,17 +150,17 @@ export function slowFlights(state: FetchState, nowMs: number): readonly Flight[]
 
 /** Updates a source after a failure: it pauses longer each time, and is given up in the end. */
 export function afterFailure(source: SourceState, reason: string, nowMs: number): SourceState {
-  const failuresInRow = source.failuresInRow + 1;
-  if (failuresInRow >= MAX_FAILURES) return { ...source, failuresInRow, givenUpBecause: reason };
-  return { ...source, failuresInRow, restUntilMs: nowMs + FIRST_REST_MS * 2 ** failuresInRow };
+  const consecutiveFailures = source.consecutiveFailures + 1;
+  if (consecutiveFailures >= MAX_FAILURES) return { ...source, consecutiveFailures, givenUpBecause: reason };
+  return { ...source, consecutiveFailures, pausedUntilMs: nowMs + BASE_PAUSE_MS * 2 ** consecutiveFailures };
 }
 
 /** Returns the next time at which a decision may change without an event; Infinity for never. */
 export function nextCheckMs(state: FetchState, nowMs: number): number {
   const times = state.sources
     .filter(({ givenUpBecause }) => givenUpBecause === undefined)
-    .map(({ restUntilMs }) => restUntilMs);
+    .map(({ pausedUntilMs }) => pausedUntilMs);
   if (state.sources.length > 1)
-    times.push(...state.flights.map((flight) => flight.startedAtMs + SLOW_PART_MS));
+    times.push(...state.requests.map((request) => request.startedAtMs + SLOW_PART_MS));
   return Math.min(Number.POSITIVE_INFINITY, ...times.filter((timeMs) => timeMs > nowMs));
 }

@@ -14,7 +14,7 @@ export const MAX_ERROR_BYTES = 4 * 1024;
 
 const IMAGES = '/v1/images/';
 const LAYERS = '/v1/layers/';
-/** Requested by a node that has finished, so that others can have its place. */
+/** Requested by a node that has finished fetching, to release its upload slot for other nodes. */
 export const LEAVE_PATH = '/v1/leave';
 const REACH = '/v1/reach';
 const MAX_TRIED_PORTS = 8;
@@ -138,7 +138,7 @@ const SINGLE = new Set(['content-length', 'connection', 'transfer-encoding']);
 
 export interface AnswerHead {
   readonly status: number;
-  /** Headers by lower-case name; the first of those that are repeated. */
+  /** Headers by lower-case name. For a repeated header, the first value. */
   readonly headers: ReadonlyMap<string, string>;
   readonly bodyBytes: number;
   /** True when the connection can be reused after the body. */
@@ -248,13 +248,13 @@ const MAX_MANIFESTS = 16;
 const MAX_DIGESTS = 256;
 const DIGEST = /^sha256:[0-9a-f]{64}$/;
 
-/** A layer as a source describes it. No digest proves its size. */
+/** A layer as a source describes it. Its size cannot be verified in advance. */
 export type OfferedLayer = Omit<StoredLayer, 'blobs'>;
 
 export interface OfferedImage extends Omit<ImageDocuments, 'diffIds'> {
   /** Names on that node that did not come from a registry. */
   readonly localReferences: readonly string[];
-  /** The times at which a user gave these names; empty when the node has an earlier version. */
+  /** When each of `localReferences` was created; empty when the node runs an earlier version of Skep. */
   readonly localNamedAtMs: readonly number[];
   readonly layers: readonly OfferedLayer[];
 }
@@ -339,7 +339,7 @@ function referredDigests(manifest: Uint8Array): readonly unknown[] {
   );
 }
 
-/** Returns the manifests and indexes that refer to the configuration, directly or through others, by digest. */
+/** Returns the manifests and indexes that refer to the configuration, directly or through a manifest, by digest. */
 function manifestsOf(id: string, manifests: readonly Uint8Array[]): ReadonlyMap<string, Uint8Array> {
   const reached = new Set<unknown>([id]);
   const found = new Map<string, Uint8Array>();
@@ -356,8 +356,9 @@ function manifestsOf(id: string, manifests: readonly Uint8Array[]): ReadonlyMap<
 }
 
 /**
- * Reads a description, and accepts only what its digests prove. `wanted` is the requested image ID, or the digest of a
- * manifest or index; any other text is a name, for which the source is trusted. Throws DATA_LOSS with the reason.
+ * Parses the description of an image, and verifies it against its digests. `wanted` is the requested image ID, or the
+ * digest of a manifest or index; any other text is a name, for which the source is trusted. Throws DATA_LOSS with the
+ * reason.
  */
 export function readAnswer(bytes: Uint8Array, wanted: string): OfferedImage {
   const answer = readJson(bytes, 'content');
@@ -378,7 +379,7 @@ export function readAnswer(bytes: Uint8Array, wanted: string): OfferedImage {
     return invalidAnswer('has no valid list of layers');
   const offered = layers.map(readLayer);
   if (offered.length !== diffIds.length || offered.some(({ diffId }, index) => diffId !== diffIds[index]))
-    invalidAnswer('lists other layers than the configuration of the image');
+    invalidAnswer('lists layers that differ from the configuration of the image');
   return {
     id,
     documentBytes,

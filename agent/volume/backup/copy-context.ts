@@ -12,7 +12,7 @@ export interface CopyContext {
   readonly nodeName: string;
   readonly clock: Clock;
   readonly log: Log;
-  /** When the last partial copy of a volume began. */
+  /** When the last partial copy began, by volume name. A partial copy is made while containers still write. */
   readonly partialSinceMs: Map<string, number>;
 }
 
@@ -22,7 +22,7 @@ export interface CopyCall {
   readonly reportProgress: (progress: CopyResult) => void;
 }
 
-/** Calls `work` while the containers of the volume run, are paused or have ended, depending on `during`. */
+/** Calls `work` while the volume's containers are running, paused or stopped, depending on `during`. */
 export function withUsers<Result>(
   { users }: CopyContext,
   { during, volume }: CopyOrder,

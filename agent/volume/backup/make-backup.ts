@@ -15,17 +15,16 @@ import {
 } from './core/stored-backups.ts';
 import { withStorage } from './open-storage.ts';
 import {
-  endOfRestic,
   failureOf,
   type Message,
   openRepository,
   type Repository,
   runRestic,
+  runResticUnchecked,
 } from './restic.ts';
 
 const TOUCH_TIMEOUT_MS = 10 * 60_000;
-/** The exit code of restic when it could not read all files. */
-const INCOMPLETE = 3;
+const EXIT_SOME_FILES_UNREAD = 3;
 
 export async function snapshotsIn(repository: Repository, signal: AbortSignal): Promise<readonly Snapshot[]> {
   let found: readonly Snapshot[] = [];
@@ -36,7 +35,7 @@ export async function snapshotsIn(repository: Repository, signal: AbortSignal): 
   return found;
 }
 
-/** Returns how much a backup restores. */
+/** Returns the size and the number of files of a backup. */
 async function sizeOf(repository: Repository, id: string, signal: AbortSignal): Promise<CopyResult> {
   let size: CopyResult = {};
   const onMessage = (message: Message): void => {
@@ -68,27 +67,27 @@ async function save(
   const tags = tagsOf(id, nodeName, isPartial).flatMap((tag) => ['--tag', tag]);
   const args = ['backup', 'data', '--json', '--one-file-system', '--host', volume, ...tags];
   const cwd = dirname(volumes.inspect(volume).mountpoint);
-  const end = await endOfRestic(repository, args, { signal, onMessage, cwd });
+  const end = await runResticUnchecked(repository, args, { signal, onMessage, cwd });
   if (end.code === 0 && !end.isTimedOut) return result;
-  const isUsable = end.code === INCOMPLETE && (isPartial || during === 'run');
+  const isUsable = end.code === EXIT_SOME_FILES_UNREAD && (isPartial || during === 'run');
   if (!isUsable) throw failureOf(end, repository);
   const warning = 'some files changed or disappeared while they were copied; --pause or --stop prevents that';
   return { ...result, warning };
 }
 
 /**
- * Lets restic read files again that changed since a time: their content may have changed after restic read them, in
- * the same tick of the file system's clock.
+ * Makes restic read the files again that changed since `sinceMs`. Such a file may have changed after restic read it,
+ * within the same tick of the file system's clock.
  */
 async function markChangedSince(folder: string, sinceMs: number): Promise<void> {
   const since = `@${Math.floor(sinceMs / 1_000) - 1}`;
-  // Sets the mode that each file has, which changes only the time of the last status change.
+  // `chmod u+` leaves the mode as it is, and only updates the ctime.
   const args = [folder, '-xdev', '-type', 'f', '-newerct', since, '-exec', 'chmod', 'u+', '--', '{}', '+'];
   await runProgram('find', args, { timeoutMs: TOUCH_TIMEOUT_MS });
 }
 
 function storageOf({ storage }: CopyOrder): Storage {
-  if (storage === undefined) throw new SkepError('INVALID_ARGUMENT', 'the request names no storage');
+  if (storage === undefined) throw new SkepError('INVALID_ARGUMENT', 'no backup storage was specified');
   return storage;
 }
 
@@ -107,7 +106,7 @@ export function prepareBackup(context: CopyContext, order: CopyOrder, call: Copy
   });
 }
 
-/** Makes the backup, or finds the one that an interrupted call has made. */
+/** Makes the backup, or finds the backup that an interrupted call has made. */
 export function makeBackup(context: CopyContext, order: CopyOrder, call: CopyCall): Promise<CopyResult> {
   const { volumes, folders, partialSinceMs } = context;
   const { volume, during, id } = order;
@@ -115,7 +114,7 @@ export function makeBackup(context: CopyContext, order: CopyOrder, call: CopyCal
   const { mountpoint } = volumes.inspect(volume);
   return withStorage(storageOf(order), folders, async (repository) => {
     await openRepository(repository, { signal, create: true });
-    const earlier = backupsAmong(await snapshotsIn(repository, signal)).find((one) => isOfRun(one, id));
+    const earlier = backupsAmong(await snapshotsIn(repository, signal)).find((backup) => isOfRun(backup, id));
     if (earlier !== undefined)
       return { backupId: earlier.id, ...(await sizeOf(repository, earlier.id, signal)) };
     let made: CopyResult = {};
@@ -128,7 +127,7 @@ export function makeBackup(context: CopyContext, order: CopyOrder, call: CopyCal
       return made;
     };
     return withUsers(context, order, signal, copy).catch(async (thrown: unknown) => {
-      // Another container wrote meanwhile.
+      // Discard the backup, because another container may have written to the volume during the copy.
       if (made.backupId !== undefined) await runRestic(repository, ['forget', made.backupId], { signal });
       throw thrown;
     });
@@ -160,6 +159,6 @@ export function findBackups(
   return withStorage(storage, folders, async (repository) => {
     await openRepository(repository, { signal, create: false });
     const found = backupsAmong(await snapshotsIn(repository, signal));
-    return found.map((one) => ({ id: one.id, createdAtMs: one.createdAtMs, nodeName: nodeOf(one) }));
+    return found.map((item) => ({ id: item.id, createdAtMs: item.createdAtMs, nodeName: nodeOf(item) }));
   });
 }

@@ -10,12 +10,12 @@ import type { Repository } from './restic.ts';
 
 export interface StorageFolders {
   /** On disk: restic's cache, and the host keys of SSH servers. */
-  readonly kept: string;
+  readonly cache: string;
   /** In memory on most machines: private SSH keys, while they are used. */
   readonly temporary: string;
 }
 
-/** A folder that is missing may be a disk that is not mounted. */
+/** A missing folder is not created, because it may be on a disk that is not mounted. */
 async function requireFolder(to: string): Promise<void> {
   const destination = parseDestination(to);
   if (destination.kind !== 'folder') return;
@@ -29,11 +29,11 @@ async function requireFolder(to: string): Promise<void> {
 /** Calls `work` with the backups of a volume. Files with credentials are removed afterwards. */
 export async function withStorage<Result>(
   { volume, to, key, environment }: Storage,
-  { kept, temporary }: StorageFolders,
+  { cache, temporary }: StorageFolders,
   work: (repository: Repository) => Promise<Result>,
 ): Promise<Result> {
   await requireFolder(to);
-  await mkdir(kept, { recursive: true, mode: 0o700 });
+  await mkdir(cache, { recursive: true, mode: 0o700 });
   const { [SSH_KEY]: sshKey, ...others } = environment;
   const keyFile = join(temporary, `key-${randomBytes(8).toString('hex')}`);
   if (sshKey !== undefined) {
@@ -42,8 +42,8 @@ export async function withStorage<Result>(
   }
   try {
     const command = resticCommand(to, volume, {
-      cacheFolder: join(kept, 'cache'),
-      knownHosts: join(kept, 'known_hosts'),
+      cacheFolder: join(cache, 'cache'),
+      knownHosts: join(cache, 'known_hosts'),
       ...(sshKey === undefined ? {} : { sshKey: keyFile }),
     });
     return await work({ ...command, to, secrets: { ...others, RESTIC_PASSWORD: key } });

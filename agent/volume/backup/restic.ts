@@ -6,21 +6,20 @@ import { problemOf, type ResticCommand, resticError } from './core/restic-comman
 /** Enough for a slow connection. Restic itself would retry for much longer. */
 const OPEN_TIMEOUT_MS = 40_000;
 /** A run that reads and writes less than this in a period is stuck. */
-const MIN_WORK_BYTES = 64 * 1024;
-const WORK_PERIOD_MS = 3 * 60_000;
+const MIN_IO_BYTES = 64 * 1024;
+const PROGRESS_PERIOD_MS = 3 * 60_000;
 /** The time to remove locks from the storage after an interruption. */
-const END_TIMEOUT_MS = 10_000;
-const MAX_MESSAGES = 16_384;
+const INTERRUPT_TIMEOUT_MS = 10_000;
+const MAX_STDERR_CHARACTERS = 16_384;
 
 /** The backups of one volume in a storage. */
 export interface Repository extends ResticCommand {
   /** The address for messages. */
   readonly to: string;
-  /** The password and the credentials, which only root can read from a process. */
+  /** The password and the credentials. They are passed in the environment, which only root can read. */
   readonly secrets: Readonly<Record<string, string>>;
 }
 
-/** A JSON document. */
 export type Message = Readonly<Record<string, unknown>>;
 
 export interface ResticRun {
@@ -37,29 +36,29 @@ export interface ResticEnd {
   readonly isTimedOut: boolean;
 }
 
-/** Returns how much a process has read and written, also over the network; undefined when it ended. */
-async function workOf({ pid }: ChildProcess): Promise<number | undefined> {
+/** Returns the bytes that a process has read and written, including network traffic; undefined once it has ended. */
+async function ioBytesOf({ pid }: ChildProcess): Promise<number | undefined> {
   const text = await readFile(`/proc/${pid}/io`, 'utf8').catch(() => undefined);
   if (text === undefined) return undefined;
   return [...text.matchAll(/^[rw]char: (\d+)$/gm)].reduce((sum, [, count]) => sum + Number(count), 0);
 }
 
 /** Calls `onStuck` when a process does no work for a while. Returns a function that ends the watch. */
-function watchWork(child: ChildProcess, onStuck: () => void): () => void {
+function watchProgress(child: ChildProcess, onStuck: () => void): () => void {
   let before = 0;
   const timer = setInterval(() => {
-    void workOf(child).then((work) => {
-      if (work !== undefined && work - before < MIN_WORK_BYTES) onStuck();
-      before = work ?? before;
+    void ioBytesOf(child).then((ioBytes) => {
+      if (ioBytes !== undefined && ioBytes - before < MIN_IO_BYTES) onStuck();
+      before = ioBytes ?? before;
     });
-  }, WORK_PERIOD_MS);
+  }, PROGRESS_PERIOD_MS);
   return () => clearInterval(timer);
 }
 
 /** Ends a run so that restic removes its lock first. */
 function interrupt(child: ChildProcess): void {
   child.kill('SIGINT');
-  const timer = setTimeout(() => child.kill('SIGKILL'), END_TIMEOUT_MS);
+  const timer = setTimeout(() => child.kill('SIGKILL'), INTERRUPT_TIMEOUT_MS);
   child.once('close', () => clearTimeout(timer));
 }
 
@@ -84,7 +83,7 @@ function readMessages(child: ChildProcess, onMessage: NonNullable<ResticRun['onM
 }
 
 /** Runs restic to its end. Throws when it is missing or the signal aborts. */
-export async function endOfRestic(
+export async function runResticUnchecked(
   { args, environment, secrets }: Repository,
   subcommand: readonly string[],
   { signal, cwd, timeoutMs, onMessage }: ResticRun,
@@ -112,12 +111,12 @@ export async function endOfRestic(
     stop();
   };
   child.stderr.setEncoding('utf8').on('data', (text: string) => {
-    errors = (errors + text).slice(-MAX_MESSAGES);
+    errors = (errors + text).slice(-MAX_STDERR_CHARACTERS);
   });
   if (onMessage === undefined) child.stdout.resume();
   else readMessages(child, onMessage);
   const timer = timeoutMs === undefined ? undefined : setTimeout(giveUp, timeoutMs);
-  const unwatch = watchWork(child, giveUp);
+  const unwatch = watchProgress(child, giveUp);
   signal.addEventListener('abort', stop, { once: true });
   try {
     const code = await new Promise<number | null>((resolve, reject) => {
@@ -150,14 +149,14 @@ export async function runRestic(
   subcommand: readonly string[],
   run: ResticRun,
 ): Promise<void> {
-  const end = await endOfRestic(repository, subcommand, run);
+  const end = await runResticUnchecked(repository, subcommand, run);
   if (end.code !== 0 || end.isTimedOut) throw failureOf(end, repository);
 }
 
 export function failureOf({ errors, isTimedOut }: ResticEnd, { to }: Repository): SkepError {
   if (!isTimedOut) return resticError(errors, to);
-  return new SkepError('DEADLINE_EXCEEDED', `the storage ${to} does not answer`, {
-    help: 'check the address, from the node that has the volume',
+  return new SkepError('DEADLINE_EXCEEDED', `the backup storage ${to} does not respond`, {
+    help: 'check that the node that has the volume can reach this address',
   });
 }
 
@@ -167,7 +166,7 @@ export async function openRepository(
   { signal, create }: { readonly signal: AbortSignal; readonly create: boolean },
 ): Promise<void> {
   const run = { signal, timeoutMs: OPEN_TIMEOUT_MS };
-  const end = await endOfRestic(repository, ['cat', 'config', '--no-lock'], run);
+  const end = await runResticUnchecked(repository, ['cat', 'config', '--no-lock'], run);
   if (end.code === 0) return;
   const isNew = !end.isTimedOut && problemOf(end.errors) === 'missing';
   if (!isNew || !create) throw failureOf(end, repository);

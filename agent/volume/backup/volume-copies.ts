@@ -34,7 +34,7 @@ export interface VolumeCopiesOptions extends Pick<CopyContext, 'volumes' | 'node
   readonly pausedFolder: string;
 }
 
-/** The part of a node in snapshots, backups and restores of volumes. */
+/** The node's handlers for snapshots, backups and restores of volumes. */
 export type VolumeCopies = Handlers<typeof volumeCopiesMethods>;
 
 const NO_PROGRESS: NodeProgress = {
@@ -46,7 +46,7 @@ const NO_PROGRESS: NodeProgress = {
   former: '',
 };
 
-/** Sends the progress of `work`, and its result at the end. The work is over when the stream is. */
+/** Sends the progress of `work`, and its result at the end. Closing the stream cancels the work. */
 async function* withProgress(
   { clock }: CopyContext,
   { signal }: Call,
@@ -84,7 +84,7 @@ function snapshotsOf({ volumes, nodeName }: CopyContext, volume: string): readon
 
 export async function createVolumeCopies(options: VolumeCopiesOptions): Promise<VolumeCopies> {
   const { volumes, containers, cacheFolder, keyFolder, pausedFolder, nodeName, clock, log } = options;
-  const folders = { kept: cacheFolder, temporary: keyFolder };
+  const folders = { cache: cacheFolder, temporary: keyFolder };
   await rm(folders.temporary, { recursive: true, force: true });
   const users = createVolumeUsers({ volumes, containers, folder: pausedFolder, clock, log });
   const context: CopyContext = {
@@ -97,14 +97,14 @@ export async function createVolumeCopies(options: VolumeCopiesOptions): Promise<
     partialSinceMs: new Map(),
   };
   return {
-    prepareBackup: (order, call) => withProgress(context, call, (one) => prepareBackup(context, order, one)),
-    makeBackup: (order, call) => withProgress(context, call, (one) => makeBackup(context, order, one)),
-    removeBackups: (order, call) => withProgress(context, call, (one) => removeBackups(context, order, one)),
+    prepareBackup: (order, call) => withProgress(context, call, (run) => prepareBackup(context, order, run)),
+    makeBackup: (order, call) => withProgress(context, call, (run) => makeBackup(context, order, run)),
+    removeBackups: (order, call) => withProgress(context, call, (run) => removeBackups(context, order, run)),
     async *findBackups(storage, { signal }) {
       yield { backups: await findBackups(context, storage, signal) };
     },
-    restoreVolume: (order, call) => withProgress(context, call, (one) => restoreVolume(context, order, one)),
-    copyVolume: (order, call) => withProgress(context, call, (one) => copyVolume(context, order, one)),
+    restoreVolume: (order, call) => withProgress(context, call, (run) => restoreVolume(context, order, run)),
+    copyVolume: (order, call) => withProgress(context, call, (run) => copyVolume(context, order, run)),
     findSnapshots: async ({ reference }) => ({ snapshots: snapshotsOf(context, reference) }),
   };
 }
@@ -157,7 +157,9 @@ async function countFiles(folder: string, signal: AbortSignal): Promise<number> 
   return Number.parseInt(output, 10) || 0;
 }
 
-/** Restores a backup or snapshot: into a new volume, in place of the content of one, or only to compare it. */
+/**
+ * Restores a backup or snapshot into a new volume, over an existing volume, or into a temporary folder to verify it.
+ */
 export async function restoreVolume(
   context: CopyContext,
   order: RestoreOrder,

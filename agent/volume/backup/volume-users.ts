@@ -12,7 +12,7 @@ import type { VolumeStore } from '../volume-store.ts';
 /** How long the tasks of a volume may take to release it after they have ended. */
 const MAX_RELEASE_MS = 20_000;
 const CHECK_AGAIN_MS = 20;
-const MAX_OUTPUT = 4_096;
+const MAX_STDERR = 4_096;
 
 export type ContainerCalls = Pick<
   Handlers<typeof containerMethods>,
@@ -50,12 +50,12 @@ export interface VolumeUsersOptions {
 export interface VolumeUsers {
   /** Runs a command with a shell in a container that uses the volume. Throws when it fails. */
   run(volume: string, command: string, signal: AbortSignal): Promise<void>;
-  /** Calls `work` while all containers of the volume are paused. Throws when another one started meanwhile. */
+  /** Calls `work` while all containers of the volume are paused. Throws if another container started meanwhile. */
   whilePaused<Result>(volume: string, work: () => Promise<Result>): Promise<Result>;
   whileUnused<Result>(volume: string, signal: AbortSignal, work: () => Promise<Result>): Promise<Result>;
 }
 
-const IN_BACKUP = 'is being copied';
+const LOCK_REASON = 'is being copied';
 
 /** Resumes the containers that a killed daemon left paused for a copy. */
 export async function resumeLeftovers(
@@ -65,7 +65,10 @@ export async function resumeLeftovers(
 ): Promise<void> {
   for (const id of await readdir(folder).catch(() => [])) {
     await executor.unpause(id).catch((thrown: unknown) => {
-      log('debug', 'A paused container was removed.', { id, error: describeError(thrown) });
+      log('debug', 'Cannot unpause a container of an interrupted copy.', {
+        id,
+        error: describeError(thrown),
+      });
     });
     await rm(join(folder, id), { force: true });
   }
@@ -99,7 +102,7 @@ async function runWithShell(
   let errors = '';
   let exitCode: number | undefined;
   for await (const answer of containers.exec(requests(), callOf(signal))) {
-    if (answer.stream === 'stderr') errors = (errors + Buffer.from(answer.data)).slice(-MAX_OUTPUT);
+    if (answer.stream === 'stderr') errors = (errors + Buffer.from(answer.data)).slice(-MAX_STDERR);
     exitCode = answer.exitCode ?? exitCode;
   }
   return { exitCode, errors };
@@ -124,7 +127,7 @@ export function createVolumeUsers(options: VolumeUsersOptions): VolumeUsers {
     await containers()
       .unpause({ reference }, UNCANCELED)
       .catch((thrown: unknown) => {
-        log('debug', 'A paused container did not continue.', { reference, error: describeError(thrown) });
+        log('debug', 'Cannot unpause a container.', { reference, error: describeError(thrown) });
       });
     await rm(join(folder, id), { force: true });
   };
@@ -140,7 +143,7 @@ export function createVolumeUsers(options: VolumeUsersOptions): VolumeUsers {
       const { reference } = user;
       const { exitCode, errors } = await runWithShell(containers(), reference, command, signal);
       if (exitCode === 0) return;
-      const reason = errors.trim().split('\n').at(-1) || 'it wrote no error';
+      const reason = errors.trim().split('\n').at(-1) || 'no error output';
       throw new SkepError(
         'FAILED_PRECONDITION',
         `the pre-backup command failed with exit code ${exitCode ?? 'unknown'}: ${reason}`,
@@ -148,7 +151,7 @@ export function createVolumeUsers(options: VolumeUsersOptions): VolumeUsers {
       );
     },
     async whilePaused(volume, work) {
-      const unlock = volumes.lock(volume, IN_BACKUP, { usersContinue: true });
+      const unlock = volumes.lock(volume, LOCK_REASON, { usersContinue: true });
       const paused = await runningUsers(volume);
       try {
         await mkdir(folder, { recursive: true, mode: 0o700 });
@@ -159,11 +162,11 @@ export function createVolumeUsers(options: VolumeUsersOptions): VolumeUsers {
         const result = await work();
         // A task that was prepared before the lock may have started meanwhile.
         const pausedIds = new Set(paused.map(({ id }) => id));
-        const another = (await runningUsers(volume)).find(({ id }) => !pausedIds.has(id));
-        if (another === undefined) return result;
+        const newUser = (await runningUsers(volume)).find(({ id }) => !pausedIds.has(id));
+        if (newUser === undefined) return result;
         throw new SkepError(
           'UNAVAILABLE',
-          `${another.reference} started to use volume ${volume} during the copy`,
+          `${newUser.reference} started to use volume ${volume} during the copy`,
           { help: 'try again when the service is running' },
         );
       } finally {
@@ -172,7 +175,7 @@ export function createVolumeUsers(options: VolumeUsersOptions): VolumeUsers {
       }
     },
     async whileUnused(volume, signal, work) {
-      const unlock = await lockWhenReleased(volumes, volume, IN_BACKUP, clock, signal);
+      const unlock = await lockWhenReleased(volumes, volume, LOCK_REASON, clock, signal);
       try {
         return await work();
       } finally {

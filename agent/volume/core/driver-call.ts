@@ -14,7 +14,7 @@ export interface DriverRequest {
   readonly folder: string;
 }
 
-/** Returns the request as environment variables, for drivers without a parser of JSON. */
+/** Returns the request as environment variables, for drivers without a JSON parser. */
 export function driverEnvironment({
   name,
   options,
@@ -40,7 +40,7 @@ export interface DriverAnswer {
   readonly error?: string;
 }
 
-/** coreutils' timeout(1) ends with these after the time limit. */
+/** The exit codes of timeout(1) when the time limit was reached. */
 const TIMEOUT_EXIT_CODES = [124, 137];
 const MAX_ERROR_LENGTH = 500;
 

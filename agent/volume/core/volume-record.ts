@@ -9,20 +9,17 @@ export interface VolumeRecord {
   readonly createdAtMs: number;
   /** The task that owns an anonymous volume; empty for a named one. */
   readonly taskId: string;
-  /** Describe the storage that is mounted while the volume is in use; absent for a folder of the node. */
+  /** The options of the storage that is mounted while the volume is in use; absent for a folder of the node. */
   readonly options?: Labels;
   /** The executable that provides the storage; absent for `local`. */
   readonly driver?: string;
-  /**
-   * The call of the driver that was begun: `create` and `delete` until they have succeeded, `mount` until the storage is
-   * unmounted.
-   */
+  /** The driver operation in progress: `create` or `delete` until it succeeds, `mount` until the unmount. */
   readonly begun?: 'create' | 'mount' | 'delete';
   /** The move that brought the volume here. */
   readonly moveId?: string;
   /** True once that move has copied everything. */
   readonly isComplete?: boolean;
-  /** Set during a restore: the name that the former content gets back if a crash leaves no volume with this name. */
+  /** Set during a restore: the volume's original name, which it gets back after a crash if that name is free. */
   readonly returnsTo?: string;
 }
 
@@ -41,7 +38,7 @@ export function isUnfinished({ begun }: Pick<VolumeRecord, 'begun'>): boolean {
   return begun === 'create' || begun === 'delete';
 }
 
-/** Reports whether a volume has no name of its own, by its task or by the label that Docker's tools use. */
+/** Reports whether a volume is anonymous: it belongs to a task, or has Docker's label for anonymous volumes. */
 export function isAnonymous({ taskId, labels }: Pick<VolumeRecord, 'taskId' | 'labels'>): boolean {
   return taskId !== '' || ANONYMOUS_VOLUME_LABEL in labels;
 }

@@ -21,7 +21,7 @@ export interface WantedVolume {
   readonly mayBelongToAnother?: boolean;
   /** True when the volume may still be copied from another node, because the container starts later. */
   readonly mayArrive?: boolean;
-  /** The driver of a missing volume, and its options. An existing one keeps its own, as in Docker. */
+  /** The driver of a missing volume, and its options. An existing volume keeps its driver, as in Docker. */
   readonly driver?: string;
   readonly options?: Labels;
 }

@@ -1,11 +1,11 @@
 import type { TaskSpec } from '../../../lib/domain/objects.ts';
 
 /**
- * The managers report when no node sends new connections to a leaving task. After this time it stops anyway, because a
- * node may hang that the managers consider alive.
+ * The managers report when no node sends new connections to a leaving task. After this time the task stops anyway,
+ * because a node that the managers consider alive may be hung.
  */
 export const MAX_WITHDRAWAL_WAIT_MS = 15_000;
-/** Connections that were in transit when the last node stopped arrive within this time. */
+/** Connections that were in transit when the last node stopped sending arrive within this time. */
 export const TRANSIT_MS = 200;
 /** The time between a client's DNS query for the task's name and its connection. */
 const CONNECT_AFTER_QUERY_MS = 1_000;
@@ -41,7 +41,7 @@ export interface DrainObservation {
 
 /** The next step before the stop signal; `drained` means that the signal can be sent. */
 export type DrainStep =
-  /** Not confirmed when the wait for the managers timed out. */
+  /** `isConfirmed` is false when the wait for the managers timed out. */
   | { readonly kind: 'noteWithdrawn'; readonly isConfirmed: boolean }
   | { readonly kind: 'checkConnections' }
   | { readonly kind: 'wait'; readonly untilMs: number }
@@ -60,8 +60,8 @@ export function beginStop(isReachable: boolean, nowMs: number): StopProgress {
 
 /**
  * First all nodes stop sending new connections to the task. Then existing connections have the service's drain time,
- * which ends early when no client is connected. A busy program gets the connections that it has not accepted yet,
- * because their clients already consider them open.
+ * which ends early when no client is connected. A busy program gets extra time for connections that it has not accepted
+ * yet, because their clients already consider them open.
  */
 export function nextDrainStep({ spec, stop, withdrawn, nowMs }: DrainObservation): DrainStep {
   if (stop.withdrawnAtMs === null) {

@@ -7,10 +7,10 @@ export const MAX_LISTEN_WAIT_MS = 30_000;
 const REPORT_AFTER_MS = 1_000;
 const FIRST_PAUSE_MS = 5;
 const LONGEST_PAUSE_MS = 500;
-/** The pause grows with the wait, so that a slow program is not delayed by more than this share. */
+/** The pause between checks is this fraction of the time waited so far, which limits the added delay. */
 const PAUSE_SHARE = 0.1;
 
-/** The ports without a listening program at one moment. */
+/** The result of a check: the ports on which no program listens. */
 export interface PortsCheck {
   readonly atMs: number;
   readonly closedPorts: readonly number[];
@@ -27,7 +27,7 @@ export interface ListenObservation {
 
 export type ListenStep =
   | { readonly kind: 'checkPorts' }
-  /** `problem` is set when the task waits for a time that users notice. */
+  /** `problem` is set when the wait is long enough to be reported. */
   | { readonly kind: 'wait'; readonly untilMs: number; readonly problem?: string }
   /** `problem` is set when the program still does not listen. */
   | { readonly kind: 'ready'; readonly problem?: string };

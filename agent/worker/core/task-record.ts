@@ -34,7 +34,7 @@ export interface TaskRecord extends SupervisedRecord {
   startTried: boolean;
   /** The image that the task was prepared with; empty until then. */
   imageId: string;
-  /** Cancels the wait for the image; null without one. */
+  /** Cancels the wait for the image; null when the task is not waiting. */
   cancelImage: (() => void) | null;
   releaseImage: () => void;
   /** Folders of the prepared volumes by target. */
@@ -73,7 +73,7 @@ export interface StoredTask {
   readonly startedBy: string;
   /** The image that the task was prepared with; before that empty, or absent in files of older versions. */
   readonly imageId?: string;
-  /** The versions of the secrets and configs in the container; absent for those of the specification. */
+  /** The versions of the secrets and configs in the container; absent = the versions in the spec. */
   readonly fileVersions?: readonly string[];
 }
 
@@ -162,8 +162,9 @@ export function volumeUser(task: Task): VolumeUser {
 }
 
 /**
- * Returns the desired state of a sidecar. The sidecar starts before the program of its `main` task, and runs until that
- * program has ended. With `startsAfter`, it runs from the time when the program is ready until the stop signal.
+ * Returns the desired state of a sidecar. A sidecar starts before the program of its `main` task, and runs until that
+ * program has ended. With `startsAfter`, the sidecar starts when the program is ready, and stops before the program
+ * gets its stop signal.
  */
 export function desiredStateOfSidecar(main: TaskObservation, startsAfter: boolean): TaskState {
   const { status, container, removed } = main;
@@ -194,13 +195,13 @@ export function progressOfSidecars(sidecars: readonly SidecarState[]): SidecarsP
   return {
     rejection: rejected === undefined ? undefined : `sidecar ${rejected.name}: ${rejected.status.error}`,
     arePrepared: sidecars.every(({ status }) => hasReached(status.state, 'READY')),
-    obstacle: missing === undefined ? undefined : `waiting for sidecar ${missing.name}${reason}`,
+    waitReason: missing === undefined ? undefined : `waiting for sidecar ${missing.name}${reason}`,
     haveEnded: sidecars.every(({ isRunning }) => !isRunning),
-    haveLaterOnesEnded: sidecars.every(({ startsAfter, isRunning }) => !startsAfter || !isRunning),
+    haveLateSidecarsEnded: sidecars.every(({ startsAfter, isRunning }) => !startsAfter || !isRunning),
   };
 }
 
-/** The next step of a sidecar, which starts again after each end while its task needs it. */
+/** The next step of a sidecar. A sidecar that ends is restarted as long as its task needs it. */
 export type SidecarStep = TaskStep | { readonly kind: 'startAgain' };
 
 /** Returns the next step of a sidecar. It starts again at `restartAtMs` at the earliest. */

@@ -17,11 +17,11 @@ export interface SidecarsProgress {
   /** Why a sidecar cannot be prepared, for example because its image does not exist. */
   readonly rejection: string | undefined;
   readonly arePrepared: boolean;
-  /** What the program of the task waits for before it starts. */
-  readonly obstacle: string | undefined;
+  /** Why the task's program cannot start yet, as a status message. */
+  readonly waitReason: string | undefined;
   readonly haveEnded: boolean;
-  /** True when no sidecar with `startsAfter` is running; these stop before the program of the task. */
-  readonly haveLaterOnesEnded: boolean;
+  /** True when no sidecar with `startsAfter` is running; such sidecars stop before the program of the task. */
+  readonly haveLateSidecarsEnded: boolean;
 }
 
 export interface TaskObservation {
@@ -70,7 +70,7 @@ export type TaskStep =
 
 const WAIT: TaskStep = { kind: 'wait', untilMs: null };
 
-/** A program that has just started may not handle signals yet, and would be killed by one. */
+/** A program that has just started may not handle signals yet, so a signal would kill it. */
 export const MIN_RUN_BEFORE_SIGNAL_MS = 5_000;
 
 type ReportStep = Extract<TaskStep, { kind: 'report' }>;
@@ -97,7 +97,7 @@ function report(observation: TaskObservation, state: TaskState, message: string,
   return { kind: 'report', status };
 }
 
-/** Reports a failure that is not the program's, so that the restart policy and updates do not count it. */
+/** Reports a failure that the program did not cause, so that the restart policy and updates do not count it. */
 function reportLoss(observation: TaskObservation, error: string): TaskStep {
   const { status } = report(observation, 'FAILED', 'failed', error);
   return { kind: 'report', status: { ...status, lostWithNode: true } };
@@ -136,7 +136,7 @@ function stepStop(observation: TaskObservation): TaskStep {
   if (stop.signalledAtMs === null && stop.killedAtMs === null) {
     const step = stepDrain(observation, stop);
     if (step.kind !== 'drained') return step;
-    if (!sidecars.haveLaterOnesEnded) return WAIT;
+    if (!sidecars.haveLateSidecarsEnded) return WAIT;
   }
   const graceMs = task.spec.container.stopGracePeriodMs;
   return nextStopStep({ ...stop, signal: observation.stopSignal, graceMs }, nowMs);
@@ -160,9 +160,9 @@ function stepStarting(observation: TaskObservation): TaskStep {
   if (container === undefined) {
     if (observation.startTried)
       return reportLoss(observation, 'task: the node restarted while the container was starting');
-    if (sidecars.obstacle === undefined) return { kind: 'start' };
-    if (status.message === sidecars.obstacle) return WAIT;
-    const { status: newStatus } = report(observation, 'STARTING', sidecars.obstacle);
+    if (sidecars.waitReason === undefined) return { kind: 'start' };
+    if (status.message === sidecars.waitReason) return WAIT;
+    const { status: newStatus } = report(observation, 'STARTING', sidecars.waitReason);
     return { kind: 'report', status: { ...newStatus, waitsFor: 'sidecar' } };
   }
   if (container.exit !== null) return stepExited(observation, container);
@@ -178,7 +178,7 @@ function stepStarting(observation: TaskObservation): TaskStep {
   }
 }
 
-/** Lets a program without a health check get web requests only when it listens. */
+/** A program without a health check gets web requests only once it listens. */
 function stepListening(observation: TaskObservation, { startedAtMs }: ContainerState): TaskStep {
   const step = nextListenStep({ ...observation, startedAtMs });
   if (step.kind === 'checkPorts') return step;
@@ -201,7 +201,7 @@ function stepHealth(observation: TaskObservation): TaskStep {
   const { status, taskHealth } = observation;
   if (status.health === taskHealth) return WAIT;
   const { status: newStatus } = report(observation, status.state, status.message);
-  // The time is that of the last change of the state.
+  // Keep the timestamp, which records the last change of the state.
   return { kind: 'report', status: { ...newStatus, timestampMs: status.timestampMs } };
 }
 

@@ -18,7 +18,7 @@ function image(
     digest,
     sizeBytes: Number(sizeBytes),
   }));
-  return { id, lastUsedAtMs: 0, isUsed: false, isKept: false, layers, ...facts };
+  return { id, lastUsedAtMs: 0, isUsed: false, isProtected: false, layers, ...facts };
 }
 
 function removed(images: readonly CollectionCandidate[], freeBytes: number): readonly string[] {
@@ -41,7 +41,7 @@ describe('a collection of unused images', () => {
   it('never removes images that are in use, kept, or recently used', () => {
     const images = [
       image('used', { isUsed: true }),
-      image('kept', { isKept: true }),
+      image('kept', { isProtected: true }),
       image('young', { lastUsedAtMs: NOW_MS - 999 }),
       image('old', { lastUsedAtMs: NOW_MS - 1_000 }),
     ];
@@ -79,7 +79,7 @@ const candidates = fc
     fc.record({
       lastUsedAtMs: fc.integer({ min: 0, max: NOW_MS }),
       isUsed: fc.boolean(),
-      isKept: fc.boolean(),
+      isProtected: fc.boolean(),
       layers: fc.uniqueArray(fc.integer({ min: 0, max: 12 }), { minLength: 1, maxLength: 4 }),
     }),
     { maxLength: 12 },
@@ -113,7 +113,7 @@ describe('a collection for any images and disk size', () => {
         const plan = planCollection(images, { totalBytes: 300, freeBytes }, POLICY, NOW_MS);
         const byId = new Map(images.map((candidate) => [candidate.id, candidate]));
         const chosen = plan.remove.map((id) => byId.get(id));
-        assert.ok(chosen.every((candidate) => candidate?.isUsed === false && !candidate.isKept));
+        assert.ok(chosen.every((candidate) => candidate?.isUsed === false && !candidate.isProtected));
         assert.ok(
           chosen.every((candidate) => (candidate?.lastUsedAtMs ?? NOW_MS) <= NOW_MS - POLICY.minAgeMs),
         );
@@ -128,8 +128,8 @@ describe('a collection for any images and disk size', () => {
         // It frees too little only if no other image can be removed.
         if (plan.freedBytes < plan.wantedBytes) {
           const free = images.filter(
-            ({ isUsed, isKept, lastUsedAtMs }) =>
-              !isUsed && !isKept && lastUsedAtMs <= NOW_MS - POLICY.minAgeMs,
+            ({ isUsed, isProtected, lastUsedAtMs }) =>
+              !isUsed && !isProtected && lastUsedAtMs <= NOW_MS - POLICY.minAgeMs,
           );
           assert.equal(
             freedBy(

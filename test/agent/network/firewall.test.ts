@@ -52,7 +52,7 @@ describe('iptables rules that cannot be written', () => {
     const firewall = createFirewall({
       send: async (messages) => messages.map(() => ({ errno: 0, messages: [] })),
       iptables: {
-        hasOlderTable: async (family) => family === 'ip',
+        hasLegacyTable: async (family) => family === 'ip',
         list: async () => CLOSED,
         restore: () => Promise.reject(new Error('iptables-restore: no such table')),
       },

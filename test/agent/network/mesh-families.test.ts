@@ -398,7 +398,7 @@ async function tracked(host: TestHost): Promise<string> {
   );
   const messages = found.flatMap(([answer]) => answer?.messages ?? []);
   return parseConnections(messages)
-    .map(({ answeringAddress, askedAddress }) => `${askedAddress} ${answeringAddress}`)
+    .map(({ replyAddress, originalAddress }) => `${originalAddress} ${replyAddress}`)
     .join('\n');
 }
 

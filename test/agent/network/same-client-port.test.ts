@@ -83,7 +83,7 @@ describe('a client that connects to several nodes from the same port', { skip: s
 
   /** Returns the number of tracked connections to the task on each host. */
   function tracked(): Promise<readonly number[]> {
-    const filter = { family: null, answeringAddress: TASK, protocol: null, askedPort: null };
+    const filter = { family: null, replyAddress: TASK, protocol: null, originalPort: null };
     const counts = overlay.hosts.map(async ({ send }) => (await readConnections(send, [filter])).length);
     return Promise.all(counts);
   }

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { usableNetworks } from '../../../agent/network/core/usable-networks.ts';
-import { onGrownNetworks } from '../../../agent/network/link/core/task-link.ts';
+import { backendsWithNewSubnets } from '../../../agent/network/link/core/task-link.ts';
 import type { BackendItem, NetworkItem, NetworkState } from '../../../lib/domain/assignment.ts';
 
 const network = (id: string, rest: Partial<NetworkItem>): NetworkItem => ({
@@ -79,7 +79,7 @@ describe('the networks of a network state', () => {
       backends,
     );
     const ids = (before: NetworkState | null, after: NetworkState) =>
-      onGrownNetworks(before, after, 'n1').map(({ id }) => id);
+      backendsWithNewSubnets(before, after, 'n1').map(({ id }) => id);
     assert.deepEqual(ids(small, grown), ['x']);
     assert.deepEqual(ids(null, grown), ['x']);
     assert.deepEqual(ids(grown, grown), []);

@@ -4,26 +4,26 @@ import fc from 'fast-check';
 import {
   activeLayers,
   afterFailure,
-  cutLayer,
   type FetchState,
-  FLIGHTS_AT_ONCE,
-  FLIGHTS_PER_SOURCE,
-  type Flight,
   LAYERS_AT_ONCE,
   type LayerState,
   MAX_FAILURES,
+  MAX_REQUESTS,
+  MAX_REQUESTS_PER_SOURCE,
   nextCheckMs,
-  nextFlights,
+  nextRequests,
   PART_BYTES,
   PARTS_AHEAD,
+  type PartRequest,
   SLOW_PART_MS,
   type SourceState,
-  slowFlights,
+  slowRequests,
+  splitLayer,
 } from '../../../agent/transfer/core/fetch-plan.ts';
 
 function layer(parts: number, changes: Partial<LayerState> = {}): LayerState {
   return {
-    parts: cutLayer(parts * PART_BYTES),
+    parts: splitLayer(parts * PART_BYTES),
     delivered: 0,
     waiting: new Map(),
     moved: new Set(),
@@ -34,15 +34,15 @@ function layer(parts: number, changes: Partial<LayerState> = {}): LayerState {
 }
 
 function source(nodeId: string, changes: Partial<SourceState> = {}): SourceState {
-  return { nodeId, restUntilMs: 0, failuresInRow: 0, ...changes };
+  return { nodeId, pausedUntilMs: 0, consecutiveFailures: 0, ...changes };
 }
 
 function state(changes: Partial<FetchState>): FetchState {
-  return { layers: [], sources: [], flights: [], ...changes };
+  return { layers: [], sources: [], requests: [], ...changes };
 }
 
-function summaryOf(flights: readonly Flight[]): readonly string[] {
-  return flights.map(({ layer: number, part, nodeId }) => `${number}.${part} ${nodeId}`);
+function summaryOf(requests: readonly PartRequest[]): readonly string[] {
+  return requests.map(({ layer: number, part, nodeId }) => `${number}.${part} ${nodeId}`);
 }
 
 const [A, B] = [source('a'), source('b')];
@@ -51,7 +51,7 @@ describe('the plan of an image transfer', () => {
   it('splits a layer into consecutive parts', () => {
     fc.assert(
       fc.property(fc.integer({ min: 0, max: 20 * PART_BYTES }), (tarBytes) => {
-        const parts = cutLayer(tarBytes);
+        const parts = splitLayer(tarBytes);
         assert.equal(parts[0]?.fromByte, 0);
         assert.equal(parts.at(-1)?.toByte, tarBytes);
         for (const [number, part] of parts.entries()) {
@@ -63,16 +63,16 @@ describe('the plan of an image transfer', () => {
   });
 
   it('selects the source with the fewest requests, and the part that the store needs first', () => {
-    const flights = nextFlights(state({ layers: [layer(9), layer(1)], sources: [A, B] }), 0);
-    assert.deepEqual(summaryOf(flights), ['0.0 a', '1.0 b', '0.1 a']);
+    const requests = nextRequests(state({ layers: [layer(9), layer(1)], sources: [A, B] }), 0);
+    assert.deepEqual(summaryOf(requests), ['0.0 a', '1.0 b', '0.1 a']);
   });
 
   it('limits the number of parts that wait for the store', () => {
     const sources = ['a', 'b', 'c', 'd', 'e'].map((nodeId) => source(nodeId));
     const waiting = new Map([[2, true]]);
-    const flights = nextFlights(state({ layers: [layer(9, { delivered: 2, waiting })], sources }), 0);
+    const requests = nextRequests(state({ layers: [layer(9, { delivered: 2, waiting })], sources }), 0);
     assert.deepEqual(
-      flights.map(({ part }) => part),
+      requests.map(({ part }) => part),
       [3],
     );
   });
@@ -81,19 +81,21 @@ describe('the plan of an image transfer', () => {
     const layers = [layer(1, { isDone: true }), ...Array.from({ length: 5 }, () => layer(1))];
     assert.deepEqual(activeLayers(layers), [1, 2, 3]);
     const sources = ['a', 'b', 'c', 'd', 'e'].map((nodeId) => source(nodeId));
-    assert.equal(nextFlights(state({ layers, sources }), 0).length, LAYERS_AT_ONCE);
+    assert.equal(nextRequests(state({ layers, sources }), 0).length, LAYERS_AT_ONCE);
   });
 
   it('skips sources that are paused or failed, and parts that are being fetched', () => {
-    const sources = [source('a', { restUntilMs: 10 }), source('b', { givenUpBecause: 'x' }), source('c')];
-    const flights = [{ layer: 0, part: 0, nodeId: 'c', startedAtMs: 0 }];
-    assert.deepEqual(summaryOf(nextFlights(state({ layers: [layer(2)], sources, flights }), 9)), ['0.1 c']);
-    assert.deepEqual(summaryOf(nextFlights(state({ layers: [layer(2)], sources, flights }), 10)), ['0.1 a']);
+    const sources = [source('a', { pausedUntilMs: 10 }), source('b', { givenUpBecause: 'x' }), source('c')];
+    const requests = [{ layer: 0, part: 0, nodeId: 'c', startedAtMs: 0 }];
+    assert.deepEqual(summaryOf(nextRequests(state({ layers: [layer(2)], sources, requests }), 9)), ['0.1 c']);
+    assert.deepEqual(summaryOf(nextRequests(state({ layers: [layer(2)], sources, requests }), 10)), [
+      '0.1 a',
+    ]);
   });
 
   it('fetches a layer only from its required source, if it has one', () => {
     const layers = [layer(3, { onlyFrom: 'b' })];
-    assert.deepEqual(summaryOf(nextFlights(state({ layers, sources: [A, B] }), 0)), ['0.0 b', '0.1 b']);
+    assert.deepEqual(summaryOf(nextRequests(state({ layers, sources: [A, B] }), 0)), ['0.0 b', '0.1 b']);
   });
 
   it('respects its limits in any state', () => {
@@ -108,26 +110,26 @@ describe('the plan of an image transfer', () => {
           layers: shapes.map(({ parts, delivered, isDone }) =>
             layer(parts, { delivered: Math.min(delivered, parts), isDone }),
           ),
-          sources: pausesMs.map((restUntilMs, number) => source(`n${number}`, { restUntilMs })),
+          sources: pausesMs.map((pausedUntilMs, number) => source(`n${number}`, { pausedUntilMs })),
         });
         for (let nowMs = 0; nowMs < 3; nowMs++) {
-          const flights = [...current.flights, ...nextFlights(current, nowMs)];
-          current = { ...current, flights };
-          assert.ok(flights.length <= FLIGHTS_AT_ONCE);
+          const requests = [...current.requests, ...nextRequests(current, nowMs)];
+          current = { ...current, requests };
+          assert.ok(requests.length <= MAX_REQUESTS);
           assert.equal(
-            new Set(flights.map((flight) => `${flight.layer} ${flight.part}`)).size,
-            flights.length,
+            new Set(requests.map((request) => `${request.layer} ${request.part}`)).size,
+            requests.length,
           );
           for (const { nodeId } of current.sources) {
-            const own = flights.filter((flight) => flight.nodeId === nodeId);
-            assert.ok(own.length <= FLIGHTS_PER_SOURCE);
+            const own = requests.filter((request) => request.nodeId === nodeId);
+            assert.ok(own.length <= MAX_REQUESTS_PER_SOURCE);
           }
-          for (const flight of flights) {
-            const { delivered = 0, isDone } = current.layers[flight.layer] ?? {};
-            assert.ok(!isDone && flight.part >= delivered && flight.part < delivered + PARTS_AHEAD);
+          for (const request of requests) {
+            const { delivered = 0, isDone } = current.layers[request.layer] ?? {};
+            assert.ok(!isDone && request.part >= delivered && request.part < delivered + PARTS_AHEAD);
           }
           // No further requests can start at the same time.
-          assert.deepEqual(nextFlights(current, nowMs), []);
+          assert.deepEqual(nextRequests(current, nowMs), []);
         }
       }),
     );
@@ -135,18 +137,18 @@ describe('the plan of an image transfer', () => {
 
   it('moves a slow part to an idle source, once', () => {
     const slow = { layer: 0, part: 0, nodeId: 'a', startedAtMs: 0 };
-    const both = state({ layers: [layer(1)], sources: [A, B], flights: [slow] });
-    assert.deepEqual(slowFlights(both, SLOW_PART_MS - 1), []);
-    assert.deepEqual(slowFlights(both, SLOW_PART_MS), [slow]);
-    assert.deepEqual(slowFlights({ ...both, sources: [A] }, SLOW_PART_MS), []);
-    assert.deepEqual(slowFlights({ ...both, layers: [layer(2)] }, SLOW_PART_MS), [], 'another part is left');
+    const both = state({ layers: [layer(1)], sources: [A, B], requests: [slow] });
+    assert.deepEqual(slowRequests(both, SLOW_PART_MS - 1), []);
+    assert.deepEqual(slowRequests(both, SLOW_PART_MS), [slow]);
+    assert.deepEqual(slowRequests({ ...both, sources: [A] }, SLOW_PART_MS), []);
+    assert.deepEqual(slowRequests({ ...both, layers: [layer(2)] }, SLOW_PART_MS), [], 'another part is left');
     const moved = [layer(1, { moved: new Set([0]) })];
-    assert.deepEqual(slowFlights({ ...both, layers: moved }, SLOW_PART_MS), []);
-    const resting = [A, source('b', { restUntilMs: SLOW_PART_MS + 1 })];
-    assert.deepEqual(slowFlights({ ...both, sources: resting }, SLOW_PART_MS), []);
+    assert.deepEqual(slowRequests({ ...both, layers: moved }, SLOW_PART_MS), []);
+    const resting = [A, source('b', { pausedUntilMs: SLOW_PART_MS + 1 })];
+    assert.deepEqual(slowRequests({ ...both, sources: resting }, SLOW_PART_MS), []);
     const other = { layer: 0, part: 1, nodeId: 'b', startedAtMs: 1 };
-    const busy = { ...both, layers: [layer(2)], flights: [slow, other] };
-    assert.deepEqual(slowFlights(busy, 2 * SLOW_PART_MS), []);
+    const busy = { ...both, layers: [layer(2)], requests: [slow, other] };
+    assert.deepEqual(slowRequests(busy, 2 * SLOW_PART_MS), []);
   });
 
   it('pauses a failing source with increasing delays, and then stops using it', () => {
@@ -154,7 +156,7 @@ describe('the plan of an image transfer', () => {
     const pausesMs: number[] = [];
     for (let failure = 1; failure < MAX_FAILURES; failure++) {
       failing = afterFailure(failing, 'broken', 1_000);
-      pausesMs.push(failing.restUntilMs - 1_000);
+      pausesMs.push(failing.pausedUntilMs - 1_000);
       assert.equal(failing.givenUpBecause, undefined);
     }
     assert.deepEqual(pausesMs, [500, 1_000]);
@@ -162,14 +164,14 @@ describe('the plan of an image transfer', () => {
   });
 
   it('runs again when a pause ends or a part is slow', () => {
-    const flights = [{ layer: 0, part: 0, nodeId: 'a', startedAtMs: 7 }];
+    const requests = [{ layer: 0, part: 0, nodeId: 'a', startedAtMs: 7 }];
     const sources = [
       A,
-      source('b', { restUntilMs: 50 }),
-      source('c', { restUntilMs: 20, givenUpBecause: 'x' }),
+      source('b', { pausedUntilMs: 50 }),
+      source('c', { pausedUntilMs: 20, givenUpBecause: 'x' }),
     ];
-    assert.equal(nextCheckMs(state({ sources, flights }), 10), 50);
-    assert.equal(nextCheckMs(state({ sources, flights }), 50), 7 + SLOW_PART_MS);
-    assert.equal(nextCheckMs(state({ sources: [A], flights }), 50), Number.POSITIVE_INFINITY);
+    assert.equal(nextCheckMs(state({ sources, requests }), 10), 50);
+    assert.equal(nextCheckMs(state({ sources, requests }), 50), 7 + SLOW_PART_MS);
+    assert.equal(nextCheckMs(state({ sources: [A], requests }), 50), Number.POSITIVE_INFINITY);
   });
 });

@@ -3,10 +3,10 @@ import { describe, it } from 'node:test';
 import { setImmediate as turn } from 'node:timers/promises';
 import type { LayerParts } from '../../../agent/image/image-exchange.ts';
 import {
+  CACHE_TTL_MS,
   createPartCache,
-  KEPT_MS,
+  MAX_CACHE_BYTES,
   MAX_CACHE_FILE_BYTES,
-  MAX_KEPT_BYTES,
 } from '../../../agent/transfer/part-cache.ts';
 import { createManualClock } from '../../manager/dispatcher/cluster-fixture.ts';
 
@@ -65,14 +65,14 @@ describe('the cached parts of layers', () => {
     const sent = await get('a');
     const idle = await get('b');
     idle.release();
-    await clock.advance(KEPT_MS - 1);
+    await clock.advance(CACHE_TTL_MS - 1);
     await turn();
     assert.equal(count('close'), 0);
-    await clock.advance(KEPT_MS);
+    await clock.advance(CACHE_TTL_MS);
     await turn();
     assert.deepEqual([count('close b'), count('close a')], [1, 0]);
     sent.release();
-    await clock.advance(2 * KEPT_MS);
+    await clock.advance(2 * CACHE_TTL_MS);
     await turn();
     assert.equal(count('close a'), 1);
   });
@@ -83,7 +83,7 @@ describe('the cached parts of layers', () => {
       (await get('a', step)).release();
       const keptFiles = count('open') - count('close');
       assert.ok(
-        keptFiles * MAX_CACHE_FILE_BYTES <= MAX_KEPT_BYTES + MAX_CACHE_FILE_BYTES,
+        keptFiles * MAX_CACHE_FILE_BYTES <= MAX_CACHE_BYTES + MAX_CACHE_FILE_BYTES,
         `${keptFiles} are kept`,
       );
       await turn();

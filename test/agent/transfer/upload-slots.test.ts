@@ -4,15 +4,15 @@ import {
   beginUpload,
   endUpload,
   grant,
-  leavePlace,
   PEERS_AT_ONCE,
-  PLACE_KEPT_MS,
+  releaseSlot,
+  SLOT_RESERVED_MS,
   UPLOADS_PER_PEER,
   type UploadSlots,
 } from '../../../agent/transfer/transfer-server.ts';
 
 function begin(slots: UploadSlots, nodeId: string, nowMs = 0): UploadSlots {
-  return beginUpload(slots, nodeId, nowMs) ?? assert.fail(`no place for ${nodeId}`);
+  return beginUpload(slots, nodeId, nowMs) ?? assert.fail(`no slot for ${nodeId}`);
 }
 
 describe('the upload slots of a node', () => {
@@ -31,14 +31,14 @@ describe('the upload slots of a node', () => {
 
   it('remain reserved for a moment after an upload', () => {
     const ended = endUpload(full, 'n1', 100);
-    assert.equal(beginUpload(ended, 'late', 100 + PLACE_KEPT_MS - 1), null);
-    assert.notEqual(beginUpload(ended, 'n1', 100 + PLACE_KEPT_MS - 1), null);
-    const later = begin(ended, 'late', 100 + PLACE_KEPT_MS);
+    assert.equal(beginUpload(ended, 'late', 100 + SLOT_RESERVED_MS - 1), null);
+    assert.notEqual(beginUpload(ended, 'n1', 100 + SLOT_RESERVED_MS - 1), null);
+    const later = begin(ended, 'late', 100 + SLOT_RESERVED_MS);
     assert.deepEqual([later.has('n1'), later.has('n0')], [false, true]);
   });
 
   it('are released immediately when a node reports that it is finished and has no uploads', () => {
-    const busy = leavePlace(full, 'n1');
+    const busy = releaseSlot(full, 'n1');
     assert.equal(beginUpload(busy, 'late', 100), null);
     const released = endUpload(busy, 'n1', 100);
     assert.notEqual(beginUpload(released, 'late', 100), null);
@@ -55,14 +55,14 @@ describe('the upload slots of a node', () => {
 
 describe('the upload rate', () => {
   it('is unlimited by default', () => {
-    assert.equal(grant({ bytesPerSecond: 0, paidUntilMs: 0 }, 1e12, 5).delayMs, 0);
+    assert.equal(grant({ bytesPerSecond: 0, reservedUntilMs: 0 }, 1e12, 5).delayMs, 0);
   });
 
   it('delays each piece until the earlier ones are sent', () => {
-    const first = grant({ bytesPerSecond: 1_000, paidUntilMs: 0 }, 500, 10_000);
+    const first = grant({ bytesPerSecond: 1_000, reservedUntilMs: 0 }, 500, 10_000);
     // Unused time of up to 100 ms is available later.
-    assert.deepEqual([first.delayMs, first.limit.paidUntilMs], [0, 10_400]);
+    assert.deepEqual([first.delayMs, first.limit.reservedUntilMs], [0, 10_400]);
     const second = grant(first.limit, 100, 10_000);
-    assert.deepEqual([second.delayMs, second.limit.paidUntilMs], [400, 10_500]);
+    assert.deepEqual([second.delayMs, second.limit.reservedUntilMs], [400, 10_500]);
   });
 });

@@ -47,10 +47,10 @@ const HEAD_BYTES = 4;
 /** The fields of a tracked connection that are needed to select and delete it. */
 export interface TrackedConnection {
   /** The source address of the responses: after translation, the task's address. */
-  readonly answeringAddress: string;
+  readonly replyAddress: string;
   /** The address that the client used, before translation. */
-  readonly askedAddress: string;
-  readonly askedPort: number;
+  readonly originalAddress: string;
+  readonly originalPort: number;
   /** 6 = TCP, 17 = UDP. */
   readonly protocol: number;
   /** The kernel's attributes that identify the entry. */
@@ -59,16 +59,16 @@ export interface TrackedConnection {
 
 /** Selects tracked connections that match all fields that are not null. The kernel scans its whole table. */
 export interface ConnectionFilter {
-  /** Null selects both families in one scan, but only without other fields: the kernel filters within one family. */
+  /** Null selects both families in one scan. The other fields must then be null, as filters need a family. */
   readonly family: MeshFamily | null;
-  readonly answeringAddress: string | null;
+  readonly replyAddress: string | null;
   readonly protocol: number | null;
   /** The port that the client used, before translation. */
-  readonly askedPort: number | null;
+  readonly originalPort: number | null;
 }
 
 export function dumpConnections(filter: ConnectionFilter): NetlinkMessage {
-  const { answeringAddress, protocol, askedPort } = filter;
+  const { replyAddress, protocol, originalPort } = filter;
   const requestFields: Attribute[] = [];
   const attributes: Attribute[] = [];
   let requestFlags = 0;
@@ -77,8 +77,8 @@ export function dumpConnections(filter: ConnectionFilter): NetlinkMessage {
     requestFields.push(u8Attribute(PROTOCOL_NUMBER, protocol));
     requestFlags |= FILTER_PROTOCOL;
   }
-  if (askedPort !== null) {
-    requestFields.push(be16Attribute(PROTOCOL_PORT, askedPort));
+  if (originalPort !== null) {
+    requestFields.push(be16Attribute(PROTOCOL_PORT, originalPort));
     requestFlags |= FILTER_DESTINATION_PORT;
   }
   if (requestFields.length > 0) {
@@ -86,10 +86,10 @@ export function dumpConnections(filter: ConnectionFilter): NetlinkMessage {
   }
   let { family } = filter;
   let description = 'list connections';
-  if (answeringAddress !== null) {
-    family = familyWord(answeringAddress);
-    description += ` answered by ${answeringAddress}`;
-    const source = bytesAttribute(SOURCE_TYPES[family], addressBytes(answeringAddress));
+  if (replyAddress !== null) {
+    family = meshFamilyOf(replyAddress);
+    description += ` answered by ${replyAddress}`;
+    const source = bytesAttribute(SOURCE_TYPES[family], addressBytes(replyAddress));
     attributes.push(nestedAttribute(CTA_TUPLE_REPLY, [nestedAttribute(TUPLE_IP, [source])]));
     replyFlags = FILTER_IP_SOURCE;
   }
@@ -111,9 +111,9 @@ export function deleteConnection(connection: TrackedConnection): NetlinkMessage 
         ? { type, value: { kind: 'nested', head: bytes, attributes: [] } }
         : bytesAttribute(type, bytes),
   );
-  const description = `delete connections answered by ${connection.answeringAddress}`;
+  const description = `delete connections answered by ${connection.replyAddress}`;
   return message(
-    familyWord(connection.answeringAddress),
+    meshFamilyOf(connection.replyAddress),
     CTNL_DELETE,
     NLM_F_REQUEST | NLM_F_ACK,
     attributes,
@@ -130,16 +130,16 @@ export function parseConnections(messages: readonly Uint8Array[]): readonly Trac
     const reply = parsed.attributes.get(CTA_TUPLE_REPLY);
     if (reply === undefined) continue;
     const tuple = attributesOf(reply);
-    const source = inner(tuple.get(TUPLE_IP), SOURCE_TYPES[family]);
-    const answeringAddress = source === undefined ? null : formatAddressBytes(source);
-    if (answeringAddress === null) continue;
-    const protocol = inner(tuple.get(TUPLE_PROTOCOL), PROTOCOL_NUMBER);
+    const source = findAttribute(tuple.get(TUPLE_IP), SOURCE_TYPES[family]);
+    const replyAddress = source === undefined ? null : formatAddressBytes(source);
+    if (replyAddress === null) continue;
+    const protocol = findAttribute(tuple.get(TUPLE_PROTOCOL), PROTOCOL_NUMBER);
     const original = attributesOf(parsed.attributes.get(CTA_TUPLE_ORIG));
-    const target = inner(original.get(TUPLE_IP), DESTINATION_TYPES[family]);
+    const target = findAttribute(original.get(TUPLE_IP), DESTINATION_TYPES[family]);
     connections.push({
-      answeringAddress,
-      askedAddress: (target === undefined ? null : formatAddressBytes(target)) ?? '',
-      askedPort: portOf(inner(original.get(TUPLE_PROTOCOL), PROTOCOL_PORT)),
+      replyAddress,
+      originalAddress: (target === undefined ? null : formatAddressBytes(target)) ?? '',
+      originalPort: portOf(findAttribute(original.get(TUPLE_PROTOCOL), PROTOCOL_PORT)),
       protocol: protocol?.[0] ?? 0,
       identity: [CTA_TUPLE_ORIG, CTA_ID, CTA_ZONE].flatMap((type) => {
         const value = parsed.attributes.get(type);
@@ -150,7 +150,7 @@ export function parseConnections(messages: readonly Uint8Array[]): readonly Trac
   return connections;
 }
 
-function familyWord(address: string): MeshFamily {
+function meshFamilyOf(address: string): MeshFamily {
   return familyOf(address) === 4 ? 'ip' : 'ip6';
 }
 
@@ -164,7 +164,7 @@ function portOf(bytes: Uint8Array | undefined): number {
   return bytes === undefined ? 0 : ((bytes[0] ?? 0) << 8) | (bytes[1] ?? 0);
 }
 
-function inner(bytes: Uint8Array | undefined, type: number): Uint8Array | undefined {
+function findAttribute(bytes: Uint8Array | undefined, type: number): Uint8Array | undefined {
   if (bytes === undefined) return undefined;
   return parseAttributes(bytes).find((attribute) => attribute.type === type)?.bytes;
 }

@@ -12,12 +12,11 @@ import { MESH_FAMILIES } from '../../mesh/core/mesh-family.ts';
 import { type FamilyPlan, type MeshPlan, usableSubnets } from '../../mesh/core/mesh-plan.ts';
 import type { ConnectionFilter, TrackedConnection } from './conntrack-codec.ts';
 
-/** The number of the protocol (RFC 768). */
 export const UDP = 17;
 
-/** The whole table is read once, instead of once for each address, when there are more addresses than this. */
+/** With more addresses than this, the whole table is read once instead of once per address. */
 const MAX_ADDRESS_FILTERS = 8;
-/** The same limit for UDP flows, of which there are fewer. */
+/** With more UDP addresses and ports than this, all UDP flows are read at once. */
 const MAX_FLOW_FILTERS = 1;
 
 /** Addresses whose connections must end: all connections (`gone`), or only UDP flows (`unready`). */
@@ -26,7 +25,7 @@ export interface EndedAddresses {
   readonly unready: ReadonlySet<string>;
 }
 
-export interface Endings extends EndedAddresses {
+export interface StaleTargets extends EndedAddresses {
   /**
    * UDP ports that now lead to tasks. A client that sent packets earlier has a connection tracking entry without a
    * destination, which stays as long as the client sends.
@@ -39,27 +38,27 @@ export interface Endings extends EndedAddresses {
   readonly closed: ReadonlySet<string>;
 }
 
-export const NO_ENDINGS: Endings = {
+export const NO_STALE_TARGETS: StaleTargets = {
   gone: new Set(),
   unready: new Set(),
   opened: new Set(),
   closed: new Set(),
 };
 
-export function mergeEndings(one: Endings, other: Endings): Endings {
+export function mergeTargets(left: StaleTargets, right: StaleTargets): StaleTargets {
   return {
-    gone: new Set([...one.gone, ...other.gone]),
-    unready: new Set([...one.unready, ...other.unready]),
-    opened: new Set([...one.opened, ...other.opened]),
-    closed: new Set([...one.closed, ...other.closed]),
+    gone: new Set([...left.gone, ...right.gone]),
+    unready: new Set([...left.unready, ...right.unready]),
+    opened: new Set([...left.opened, ...right.opened]),
+    closed: new Set([...left.closed, ...right.closed]),
   };
 }
 
-/** Leaves out addresses that have a new task, or are ready again. Builds no set of all addresses: there may be many. */
-export function remainingEndings(endings: Endings, networkState: NetworkState): Endings {
-  const gone = new Set(endings.gone);
-  const unready = new Set(endings.unready);
-  if (gone.size + unready.size === 0) return endings;
+/** Leaves out addresses that have a new task or are ready again. Avoids building a large set of all addresses. */
+export function stillStale(targets: StaleTargets, networkState: NetworkState): StaleTargets {
+  const gone = new Set(targets.gone);
+  const unready = new Set(targets.unready);
+  if (gone.size + unready.size === 0) return targets;
   const keep = (address: string, ready: boolean): void => {
     gone.delete(address);
     if (ready) unready.delete(address);
@@ -71,7 +70,7 @@ export function remainingEndings(endings: Endings, networkState: NetworkState): 
       if (canonical !== null) keep(canonical, ready);
     }
   }
-  return { ...endings, gone, unready };
+  return { ...targets, gone, unready };
 }
 
 /** Returns the UDP ports that lead to tasks or containers only after the change of plan. */
@@ -119,30 +118,28 @@ function udpPort(key: string): number | null {
 
 export const UDP_FLOWS: readonly ConnectionFilter[] = MESH_FAMILIES.map((family) => ({
   family,
-  answeringAddress: null,
+  replyAddress: null,
   protocol: UDP,
-  askedPort: null,
+  originalPort: null,
 }));
 
 /** Returns filters for all connections that may have to end. `endedConnections` then selects among them. */
-export function endingFilters({ gone, unready, opened, closed }: Endings): readonly ConnectionFilter[] {
-  const anyConnection = { family: null, answeringAddress: null, protocol: null, askedPort: null };
+export function staleFilters({ gone, unready, opened, closed }: StaleTargets): readonly ConnectionFilter[] {
+  const anyConnection = { family: null, replyAddress: null, protocol: null, originalPort: null };
   if (gone.size > MAX_ADDRESS_FILTERS) return [anyConnection];
-  const filters = [...gone].map(
-    (answeringAddress): ConnectionFilter => ({ ...anyConnection, answeringAddress }),
-  );
+  const filters = [...gone].map((replyAddress): ConnectionFilter => ({ ...anyConnection, replyAddress }));
   if (unready.size + opened.size + closed.size > MAX_FLOW_FILTERS) return [...filters, ...UDP_FLOWS];
   const ports = [...opened, ...[...closed].map((portAndAddress) => Number.parseInt(portAndAddress, 10))];
   return [
     ...filters,
-    ...[...unready].map((answeringAddress) => ({ ...anyConnection, protocol: UDP, answeringAddress })),
-    ...ports.flatMap((askedPort) => UDP_FLOWS.map((flows) => ({ ...flows, askedPort }))),
+    ...[...unready].map((replyAddress) => ({ ...anyConnection, protocol: UDP, replyAddress })),
+    ...ports.flatMap((originalPort) => UDP_FLOWS.map((flows) => ({ ...flows, originalPort }))),
   ];
 }
 
 /**
  * Returns the addresses of tasks that disappeared between two network states, or are no longer ready. TCP connections
- * to a task that is no longer ready may finish, but a UDP flow has no end.
+ * to a task that is no longer ready may finish, but a UDP flow would continue forever.
  */
 export function endedAddresses(before: NetworkState, after: NetworkState): EndedAddresses {
   const current = new Set(after.backends.flatMap(addresses));
@@ -158,7 +155,9 @@ export function endedAddresses(before: NetworkState, after: NetworkState): Ended
   return { gone, unready };
 }
 
-/** Returns addresses that lost their ports. Their connections must end, so that the next holder starts without them. */
+/**
+ * Returns addresses that no longer have ports. Their connections must end before another container gets the address.
+ */
 export function closedAddresses(
   before: readonly LocalPort[],
   after: readonly LocalPort[],
@@ -169,20 +168,20 @@ export function closedAddresses(
 
 export function endedConnections(
   found: readonly TrackedConnection[],
-  { gone, unready, opened, closed }: Endings,
+  { gone, unready, opened, closed }: StaleTargets,
 ): readonly TrackedConnection[] {
-  return found.filter(({ answeringAddress, askedAddress, askedPort, protocol }) => {
-    if (gone.has(answeringAddress)) return true;
+  return found.filter(({ replyAddress, originalAddress, originalPort, protocol }) => {
+    if (gone.has(replyAddress)) return true;
     if (protocol !== UDP) return false;
-    if (unready.has(answeringAddress)) return true;
+    if (unready.has(replyAddress)) return true;
     // Equal addresses mean that the kernel did not translate the packets to the address of a task.
-    return askedAddress === answeringAddress
-      ? opened.has(askedPort)
-      : closed.has(`${askedPort} . ${answeringAddress}`);
+    return originalAddress === replyAddress
+      ? opened.has(originalPort)
+      : closed.has(`${originalPort} . ${replyAddress}`);
   });
 }
 
-/** Finds connections to addresses without a task at the start, when there is no earlier network state. */
+/** Finds connections to overlay addresses without a task. Needs no earlier network state, so it works at startup. */
 export function orphanConnections(
   found: readonly TrackedConnection[],
   networkState: NetworkState,
@@ -190,9 +189,9 @@ export function orphanConnections(
   const current = new Set(networkState.backends.flatMap(addresses));
   const ready = new Set(networkState.backends.filter((backend) => backend.ready).flatMap(addresses));
   const isOverlayAddress = overlayMembership(networkState);
-  return found.filter(({ answeringAddress, protocol }) => {
-    if (!isOverlayAddress(answeringAddress)) return false;
-    return !current.has(answeringAddress) || (protocol === UDP && !ready.has(answeringAddress));
+  return found.filter(({ replyAddress, protocol }) => {
+    if (!isOverlayAddress(replyAddress)) return false;
+    return !current.has(replyAddress) || (protocol === UDP && !ready.has(replyAddress));
   });
 }
 

@@ -4,8 +4,8 @@ import { fingerprint, OVERLAY_LINK_INDEX, OVERLAY_MTU } from '../../core/names.t
 export { encryptedPort };
 
 /** A node has two WireGuard devices, so that one works while the other gets a new key. */
-export type Slot = 0 | 1;
-export const SLOTS: readonly Slot[] = [0, 1];
+export type DeviceId = 0 | 1;
+export const DEVICE_IDS: readonly DeviceId[] = [0, 1];
 
 /** The common prefix of both devices, for the pattern `skep-wg*` in nftables. */
 export const ENCRYPTED_LINK_PREFIX = 'skep-wg';
@@ -13,9 +13,9 @@ export const ENCRYPTED_LINK_PREFIX = 'skep-wg';
 export const ENCRYPTED_ROUTE_PROTOCOL = 84;
 /** Nodes send with a key for this time, and accept it for the same time afterwards. */
 export const KEY_PERIOD_MS = 12 * 60 * 60_000;
-/** The time at the start of each period during which no node sends over the slot whose key changes. */
-export const REST_MS = 15 * 60_000;
-/** Keys change only within this time from the start of a period. The remaining rest allows for clocks that differ. */
+/** The time at the start of each period during which no node sends over the device whose key changes. */
+export const IDLE_PHASE_MS = 15 * 60_000;
+/** Keys change only this early in a period. The rest of the idle phase allows for clock skew. */
 export const RENEWAL_MS = 10 * 60_000;
 /** The nodes change their keys at different moments within this time. */
 const KEY_SPREAD_MS = 5 * 60_000;
@@ -24,16 +24,16 @@ const VXLAN_BYTES = 50;
 const WIREGUARD_BYTES = 80;
 const LARGEST_PORT = 65_535;
 
-export function encryptedLink(slot: Slot): string {
-  return `${ENCRYPTED_LINK_PREFIX}${slot}`;
+export function encryptedLink(deviceId: DeviceId): string {
+  return `${ENCRYPTED_LINK_PREFIX}${deviceId}`;
 }
 
-export function encryptedLinkIndex(slot: Slot): number {
-  return OVERLAY_LINK_INDEX + 1 + slot;
+export function encryptedLinkIndex(deviceId: DeviceId): number {
+  return OVERLAY_LINK_INDEX + 1 + deviceId;
 }
 
-export function slotOfPort(dataPathPort: number, port: number): Slot | null {
-  return SLOTS.find((slot) => encryptedPort(dataPathPort, slot) === port) ?? null;
+export function deviceOfPort(dataPathPort: number, port: number): DeviceId | null {
+  return DEVICE_IDS.find((deviceId) => encryptedPort(dataPathPort, deviceId) === port) ?? null;
 }
 
 /** Reports whether both ports exist. Outside a swarm the data path port is 0. */

@@ -7,14 +7,14 @@ import {
 } from '../../netlink/core/netlink-codec.ts';
 import type { NetlinkMessage } from '../../netlink/netlink-message.ts';
 import {
+  DEVICE_IDS,
+  type DeviceId,
   encryptedLink,
   encryptedLinkIndex,
   encryptedPort,
+  IDLE_PHASE_MS,
   KEY_PERIOD_MS,
   RENEWAL_MS,
-  REST_MS,
-  SLOTS,
-  type Slot,
 } from './encryption-names.ts';
 import { EMPTY_VIEW, type EncryptedPeer, type EncryptionView } from './encryption-view.ts';
 import {
@@ -36,7 +36,7 @@ export interface EncryptedDevice {
 }
 
 export interface EncryptionState {
-  /** The node's two WireGuard devices. The index is their slot. */
+  /** The node's two WireGuard devices. The index is the device ID. */
   readonly devices: readonly [EncryptedDevice | null, EncryptedDevice | null];
   readonly routes: readonly EncryptedRoute[];
 }
@@ -54,12 +54,12 @@ export interface EncryptionInput {
   readonly schedule: KeySchedule;
   readonly nodeId: string;
   readonly dataPathPort: number;
-  /** Contact all peers without a handshake, including those that should contact this node. */
-  readonly contactsAll: boolean;
+  /** True to start the handshake with every peer that has none, even where the peer should start it. */
+  readonly initiatesAll: boolean;
   readonly mtu: number;
   /** The ID of WireGuard's netlink family. */
   readonly family: number;
-  /** New key pairs by slot, in case they are needed. */
+  /** New key pairs by device, in case they are needed. */
   readonly newKeys: readonly [KeyPair, KeyPair];
 }
 
@@ -68,96 +68,108 @@ export interface EncryptionPlan {
   readonly messages: readonly NetlinkMessage[];
   /** The public keys for other nodes after these messages, newest first. */
   readonly keys: readonly EncryptionKey[];
-  /** The slots that get a new key. */
-  readonly renewed: readonly Slot[];
-  /** Nodes without a handshake on the preferred slot. */
+  /** The devices that get a new key. */
+  readonly renewed: readonly DeviceId[];
+  /** The number of peers without a handshake on the preferred device. */
   readonly unanswered: number;
 }
 
-/** `make` creates the device. `renew` changes only its key. */
-type Step = 'keep' | 'renew' | 'make';
+/** `renew` changes only the key of the device. */
+type DeviceAction = 'keep' | 'renew' | 'create';
 
-const ALIAS = 'skep: key of period ';
+const ALIAS_PREFIX = 'skep: key of period ';
 
 /** Existing routes leave a device before its key changes. New routes follow after the device knows their peers. */
 export function planEncryption(input: EncryptionInput): EncryptionPlan {
   const { state, schedule, family } = input;
   const view = input.view ?? EMPTY_VIEW;
-  const steps = SLOTS.map((slot) => stepOf(input, slot));
-  const step = (slot: Slot): Step => steps[slot] ?? 'make';
-  const peersOf = (slot: Slot): readonly WireguardPeer[] =>
-    step(slot) === 'keep' ? (state.devices[slot]?.device?.peers ?? []) : [];
-  const isConnected = (peer: EncryptedPeer, slot: Slot): boolean =>
-    peersOf(slot).some(
-      ({ publicKey, hasHandshake }) => hasHandshake && publicKey === peer.ends[slot]?.publicKey,
+  const actions = DEVICE_IDS.map((deviceId) => actionFor(input, deviceId));
+  const action = (deviceId: DeviceId): DeviceAction => actions[deviceId] ?? 'create';
+  const peersOf = (deviceId: DeviceId): readonly WireguardPeer[] =>
+    action(deviceId) === 'keep' ? (state.devices[deviceId]?.device?.peers ?? []) : [];
+  const isConnected = (peer: EncryptedPeer, deviceId: DeviceId): boolean =>
+    peersOf(deviceId).some(
+      ({ publicKey, hasHandshake }) => hasHandshake && publicKey === peer.ends[deviceId]?.publicKey,
     );
   const lacksHandshake = (peer: EncryptedPeer): boolean =>
     view.hasTasks &&
     peer.addresses.length > 0 &&
     peer.ends[schedule.preferred] !== null &&
     !isConnected(peer, schedule.preferred);
-  // When two nodes start a handshake at the same time, both fail, so one of them starts.
-  const startsHandshake = (peer: EncryptedPeer, slot: Slot): boolean =>
-    slot === schedule.preferred && lacksHandshake(peer) && (input.contactsAll || input.nodeId < peer.nodeId);
+  // When two nodes start a handshake at the same time, both fail, so only the node with the lower ID starts.
+  const startsHandshake = (peer: EncryptedPeer, deviceId: DeviceId): boolean =>
+    deviceId === schedule.preferred &&
+    lacksHandshake(peer) &&
+    (input.initiatesAll || input.nodeId < peer.nodeId);
 
-  const routes = planRoutes(view, state, (peer) => chooseSlot(peer, schedule.preferred, isConnected), step);
-  const devices = SLOTS.flatMap((slot) => deviceMessages(input, slot, step(slot)));
+  const routes = planRoutes(
+    view,
+    state,
+    (peer) => chooseDevice(peer, schedule.preferred, isConnected),
+    action,
+  );
+  const devices = DEVICE_IDS.flatMap((deviceId) => deviceMessages(input, deviceId, action(deviceId)));
   if (input.view === null) {
-    return { messages: devices, keys: keysOf(input, step), renewed: renewedOf(step), unanswered: 0 };
+    return { messages: devices, keys: keysOf(input, action), renewed: renewedOf(action), unanswered: 0 };
   }
-  const peers = SLOTS.flatMap((slot) =>
-    planPeers(peersOf(slot), view.peers, slot, startsHandshake).map((changes) =>
-      setDevice(family, encryptedLink(slot), { peers: changes }),
+  const peers = DEVICE_IDS.flatMap((deviceId) =>
+    planPeers(peersOf(deviceId), view.peers, deviceId, startsHandshake).map((changes) =>
+      setDevice(family, encryptedLink(deviceId), { peers: changes }),
     ),
   );
   return {
     messages: [...routes.moved, ...devices, ...peers, ...routes.added, ...routes.removed],
-    keys: keysOf(input, step),
-    renewed: renewedOf(step),
+    keys: keysOf(input, action),
+    renewed: renewedOf(action),
     unanswered: view.peers.filter(lacksHandshake).length,
   };
 }
 
-/** Chooses the device for a peer: the preferred one when both sides have a handshake there, otherwise the other one. */
-function chooseSlot(
+/** Chooses the device for a peer: the preferred device after a handshake on it, otherwise the other device. */
+function chooseDevice(
   peer: EncryptedPeer,
-  preferred: Slot,
-  isConnected: (peer: EncryptedPeer, slot: Slot) => boolean,
-): Slot | null {
-  const other: Slot = preferred === 0 ? 1 : 0;
+  preferred: DeviceId,
+  isConnected: (peer: EncryptedPeer, deviceId: DeviceId) => boolean,
+): DeviceId | null {
+  const other: DeviceId = preferred === 0 ? 1 : 0;
   const order = [preferred, other] as const;
   // The keys of the other device were announced earlier, so both sides are more likely to know them.
   return (
-    order.find((slot) => isConnected(peer, slot)) ??
-    [other, preferred].find((slot): slot is Slot => peer.ends[slot] !== null) ??
+    order.find((deviceId) => isConnected(peer, deviceId)) ??
+    [other, preferred].find((deviceId): deviceId is DeviceId => peer.ends[deviceId] !== null) ??
     null
   );
 }
 
-function stepOf({ view, state, schedule }: EncryptionInput, slot: Slot): Step {
-  const found = state.devices[slot];
-  if (found === null || found.device === null || found.link.index !== encryptedLinkIndex(slot)) return 'make';
+function actionFor({ view, state, schedule }: EncryptionInput, deviceId: DeviceId): DeviceAction {
+  const found = state.devices[deviceId];
+  if (found === null || found.device === null || found.link.index !== encryptedLinkIndex(deviceId))
+    return 'create';
   if (found.device.publicKey === '') return 'renew';
-  // Routes cannot leave the device before the first network state.
+  // Before the first network state, routes cannot be moved to the other device, so the key must stay.
   if (view === null) return 'keep';
-  return schedule.renewed === slot && periodOf(found.link.alias) < schedule.period ? 'renew' : 'keep';
+  return schedule.renewed === deviceId && periodOf(found.link.alias) < schedule.period ? 'renew' : 'keep';
 }
 
 /** Returns the period of a device's key from its alias; −1 when the alias does not contain a period. */
 function periodOf(alias: string): number {
-  const period = alias.startsWith(ALIAS) ? alias.slice(ALIAS.length) : '';
+  const period = alias.startsWith(ALIAS_PREFIX) ? alias.slice(ALIAS_PREFIX.length) : '';
   return /^\d+$/.test(period) ? Number(period) : -1;
 }
 
-function deviceMessages(input: EncryptionInput, slot: Slot, step: Step): readonly NetlinkMessage[] {
+function deviceMessages(
+  input: EncryptionInput,
+  deviceId: DeviceId,
+  action: DeviceAction,
+): readonly NetlinkMessage[] {
   const { state, schedule, family, mtu, newKeys } = input;
-  const name = encryptedLink(slot);
-  const index = encryptedLinkIndex(slot);
-  const port = encryptedPort(input.dataPathPort, slot);
-  const alias = `${ALIAS}${schedule.period}`;
-  const found = state.devices[slot];
-  const key = setDevice(family, name, { privateKey: newKeys[slot].privateKey, port, replacePeers: true });
-  if (step === 'make') {
+  const name = encryptedLink(deviceId);
+  const index = encryptedLinkIndex(deviceId);
+  const port = encryptedPort(input.dataPathPort, deviceId);
+  const alias = `${ALIAS_PREFIX}${schedule.period}`;
+  const found = state.devices[deviceId];
+  const key = setDevice(family, name, { privateKey: newKeys[deviceId].privateKey, port, replacePeers: true });
+  if (action === 'create') {
     return [
       ...(found === null ? [] : [deleteLink(name)]),
       createLink(name, index, mtu),
@@ -167,7 +179,7 @@ function deviceMessages(input: EncryptionInput, slot: Slot, step: Step): readonl
       setLinkUp(index, name, { mtu, alias }),
     ];
   }
-  if (step === 'renew') return [key, setLinkUp(index, name, { mtu, alias })];
+  if (action === 'renew') return [key, setLinkUp(index, name, { mtu, alias })];
   const link = found?.link;
   return [
     ...(found?.device?.port === port ? [] : [setDevice(family, name, { port })]),
@@ -180,20 +192,20 @@ function deviceMessages(input: EncryptionInput, slot: Slot, step: Step): readonl
 function planRoutes(
   view: EncryptionView,
   state: EncryptionState,
-  choose: (peer: EncryptedPeer) => Slot | null,
-  step: (slot: Slot) => Step,
+  choose: (peer: EncryptedPeer) => DeviceId | null,
+  action: (deviceId: DeviceId) => DeviceAction,
 ): { readonly [part in 'moved' | 'added' | 'removed']: readonly NetlinkMessage[] } {
   const wanted = new Map<string, number>();
   for (const peer of view.peers) {
-    const slot = choose(peer);
-    if (slot === null) continue;
-    for (const destination of peer.addresses) wanted.set(destination, encryptedLinkIndex(slot));
+    const deviceId = choose(peer);
+    if (deviceId === null) continue;
+    for (const destination of peer.addresses) wanted.set(destination, encryptedLinkIndex(deviceId));
   }
   // A device that was created or down has no routes.
   const lost = new Set(
-    SLOTS.filter((slot) => step(slot) === 'make' || state.devices[slot]?.link.up === false).map(
-      encryptedLinkIndex,
-    ),
+    DEVICE_IDS.filter(
+      (deviceId) => action(deviceId) === 'create' || state.devices[deviceId]?.link.up === false,
+    ).map(encryptedLinkIndex),
   );
   const actual = new Map(
     state.routes
@@ -205,7 +217,9 @@ function planRoutes(
   for (const [destination, linkIndex] of wanted) {
     const currentIndex = actual.get(destination);
     if (currentIndex === linkIndex) continue;
-    const isReady = SLOTS.some((slot) => encryptedLinkIndex(slot) === linkIndex && step(slot) === 'keep');
+    const isReady = DEVICE_IDS.some(
+      (deviceId) => encryptedLinkIndex(deviceId) === linkIndex && action(deviceId) === 'keep',
+    );
     const change = replaceEncryptedRoute({ destination, linkIndex });
     if (currentIndex !== undefined && isReady && !lost.has(linkIndex)) moved.push(change);
     else added.push(change);
@@ -216,53 +230,55 @@ function planRoutes(
   return { moved, added, removed };
 }
 
-function renewedOf(step: (slot: Slot) => Step): readonly Slot[] {
-  return SLOTS.filter((slot) => step(slot) !== 'keep');
+function renewedOf(action: (deviceId: DeviceId) => DeviceAction): readonly DeviceId[] {
+  return DEVICE_IDS.filter((deviceId) => action(deviceId) !== 'keep');
 }
 
 function keysOf(
   { state, newKeys, schedule, dataPathPort }: EncryptionInput,
-  step: (slot: Slot) => Step,
+  action: (deviceId: DeviceId) => DeviceAction,
 ): readonly EncryptionKey[] {
-  const keys = SLOTS.map((slot) => ({
+  const keys = DEVICE_IDS.map((deviceId) => ({
     publicKey:
-      step(slot) === 'keep' ? (state.devices[slot]?.device?.publicKey ?? '') : newKeys[slot].publicKey,
-    port: encryptedPort(dataPathPort, slot),
-    period: step(slot) === 'keep' ? periodOf(state.devices[slot]?.link.alias ?? '') : schedule.period,
+      action(deviceId) === 'keep'
+        ? (state.devices[deviceId]?.device?.publicKey ?? '')
+        : newKeys[deviceId].publicKey,
+    port: encryptedPort(dataPathPort, deviceId),
+    period:
+      action(deviceId) === 'keep' ? periodOf(state.devices[deviceId]?.link.alias ?? '') : schedule.period,
   }));
-  return keys
-    .sort((one, other) => other.period - one.period)
-    .map(({ publicKey, port }) => ({ publicKey, port }));
+  return keys.sort((a, b) => b.period - a.period).map(({ publicKey, port }) => ({ publicKey, port }));
 }
 
 interface KeySchedule {
   /** The number of periods since the epoch. */
   readonly period: number;
-  /** The slot to send over when the peer supports it. */
-  readonly preferred: Slot;
-  /** The slot whose key must be renewed if it is from an earlier period; null when there is none. */
-  readonly renewed: Slot | null;
+  /** The device to send over when the peer supports it. */
+  readonly preferred: DeviceId;
+  /** The device whose key must be renewed if it is from an earlier period; null when there is none. */
+  readonly renewed: DeviceId | null;
   /** The time until the schedule changes. */
   readonly nextMs: number;
 }
 
 /**
- * Returns the schedule at a moment. It is the same on every node except for `delayMs` (below `RENEWAL_MS`) and clock
- * differences. Each period renews one slot, in turns. Nobody sends over that slot at the start of the period, so its
- * key can change safely. A node that misses the time keeps its key until the slot's next turn.
+ * Returns the schedule at `nowMs`. All nodes have the same schedule, except for `delayMs` (below `RENEWAL_MS`) and
+ * clock skew. The two devices take turns: each period renews the key of one device. No node sends over that device at
+ * the start of the period, so the key can change safely. A node that misses the time keeps the key until the device's
+ * next turn.
  */
 export function keySchedule(nowMs: number, delayMs: number): KeySchedule {
   const period = Math.floor(nowMs / KEY_PERIOD_MS);
   const elapsedMs = nowMs - period * KEY_PERIOD_MS;
-  const turn: Slot = period % 2 === 0 ? 0 : 1;
-  const other: Slot = turn === 0 ? 1 : 0;
-  const isResting = elapsedMs < REST_MS;
+  const rotating: DeviceId = period % 2 === 0 ? 0 : 1;
+  const other: DeviceId = rotating === 0 ? 1 : 0;
+  const isIdlePhase = elapsedMs < IDLE_PHASE_MS;
   const change =
-    [delayMs, RENEWAL_MS, REST_MS, KEY_PERIOD_MS].find((atMs) => atMs > elapsedMs) ?? KEY_PERIOD_MS;
+    [delayMs, RENEWAL_MS, IDLE_PHASE_MS, KEY_PERIOD_MS].find((atMs) => atMs > elapsedMs) ?? KEY_PERIOD_MS;
   return {
     period,
-    preferred: isResting ? other : turn,
-    renewed: elapsedMs >= delayMs && elapsedMs < RENEWAL_MS ? turn : null,
+    preferred: isIdlePhase ? other : rotating,
+    renewed: elapsedMs >= delayMs && elapsedMs < RENEWAL_MS ? rotating : null,
     nextMs: change - elapsedMs,
   };
 }
@@ -284,20 +300,20 @@ type PeerChanges = readonly PeerChange[];
 function planPeers(
   actual: readonly WireguardPeer[],
   view: readonly EncryptedPeer[],
-  slot: Slot,
-  startsHandshake: (peer: EncryptedPeer, slot: Slot) => boolean,
+  deviceId: DeviceId,
+  startsHandshake: (peer: EncryptedPeer, deviceId: DeviceId) => boolean,
 ): readonly PeerChanges[] {
   const actualByKey = new Map(actual.map((peer) => [peer.publicKey, peer]));
   const changes: PeerChange[] = [];
-  const kept = new Set<string>();
+  const wantedKeys = new Set<string>();
   const allowed = new Set<string>();
   for (const peer of view) {
-    const end = peer.ends[slot];
+    const end = peer.ends[deviceId];
     // When two nodes announce the same key, only the first can be used.
-    if (end === null || kept.has(end.publicKey)) continue;
-    kept.add(end.publicKey);
+    if (end === null || wantedKeys.has(end.publicKey)) continue;
+    wantedKeys.add(end.publicKey);
     for (const address of peer.addresses) allowed.add(address);
-    const keepaliveSeconds = startsHandshake(peer, slot) ? KEEPALIVE_SECONDS : 0;
+    const keepaliveSeconds = startsHandshake(peer, deviceId) ? KEEPALIVE_SECONDS : 0;
     const found = actualByKey.get(end.publicKey);
     const known = new Set(found?.allowed);
     const missing = peer.addresses.filter((address) => !known.has(address));
@@ -309,9 +325,9 @@ function planPeers(
     };
     if (found === undefined || Object.keys(change).length > 1) changes.push(change);
   }
-  const gone = actual.filter(({ publicKey }) => !kept.has(publicKey));
+  const gone = actual.filter(({ publicKey }) => !wantedKeys.has(publicKey));
   const surplus = actual
-    .filter(({ publicKey }) => kept.has(publicKey))
+    .filter(({ publicKey }) => wantedKeys.has(publicKey))
     .flatMap((peer) => peer.allowed.filter((address) => !allowed.has(address)));
   changes.push(...gone.map(({ publicKey }) => ({ publicKey, remove: true })));
   if (surplus.length > 0) {
@@ -323,7 +339,7 @@ function planPeers(
 function messagesOf(changes: readonly PeerChange[]): readonly PeerChanges[] {
   const messages: PeerChange[][] = [];
   let addresses = 0;
-  for (const change of changes.flatMap(inParts)) {
+  for (const change of changes.flatMap(splitChange)) {
     const count = change.allowed?.length ?? 0;
     const last = messages.at(-1);
     if (last === undefined || last.length >= MAX_PEERS || addresses + count > MAX_ADDRESSES) {
@@ -338,7 +354,7 @@ function messagesOf(changes: readonly PeerChange[]): readonly PeerChanges[] {
 }
 
 /** Splits a change with many addresses. Each message adds its addresses to those that the peer already has. */
-function inParts(change: PeerChange): readonly PeerChange[] {
+function splitChange(change: PeerChange): readonly PeerChange[] {
   const { publicKey, allowed = [] } = change;
   if (allowed.length <= MAX_ADDRESSES) return [change];
   const parts: PeerChange[] = [{ ...change, allowed: allowed.slice(0, MAX_ADDRESSES) }];

@@ -7,7 +7,7 @@ const TABLE = 'inet skep_encryption';
 const TASKS = `"${TASK_LINK_PREFIX}*"`;
 const ENCRYPTED = `"${ENCRYPTED_LINK_PREFIX}*"`;
 
-/** Matches packets of all other links. nft before 1.0.3 has no `*` in sets, so each link has its own comparison. */
+/** Matches all links except tasks, WireGuard and loopback, one by one: nft before 1.0.3 has no `*` in sets. */
 const otherLinks = (side: 'iifname' | 'oifname'): string =>
   [TASKS, ENCRYPTED, '"lo"'].map((link) => `${side} != ${link}`).join(' ');
 
@@ -21,8 +21,8 @@ export function renderEncryptionTable(view: Pick<EncryptionView, 'subnets' | 'su
   const removal = `add table ${TABLE}\ndelete table ${TABLE}\n`;
   if (view.subnets.length === 0 && view.subnets6.length === 0) return removal;
   const families = [
-    { word: 'ip', set: 'subnets', type: 'ipv4_addr', blocks: view.subnets },
-    { word: 'ip6', set: 'subnets6', type: 'ipv6_addr', blocks: view.subnets6 },
+    { family: 'ip', set: 'subnets', type: 'ipv4_addr', blocks: view.subnets },
+    { family: 'ip6', set: 'subnets6', type: 'ipv6_addr', blocks: view.subnets6 },
   ];
   const sets = families.map(({ set, type, blocks }) => {
     const elements = blocks.length === 0 ? '' : ` elements = { ${blocks.join(', ')} }`;
@@ -31,10 +31,10 @@ export function renderEncryptionTable(view: Pick<EncryptionView, 'subnets' | 'su
   const chains: Readonly<Record<string, readonly string[]>> = {
     raw_in: [
       'type filter hook prerouting priority raw; policy accept;',
-      ...families.flatMap(({ word, set }) => [
-        // Plain text from another node, or from a host beside the nodes.
-        `${otherLinks('iifname')} ${word} saddr @${set} drop`,
-        `iifname "${OVERLAY_LINK}" ${word} daddr @${set} drop`,
+      ...families.flatMap(({ family, set }) => [
+        // Drops unencrypted packets from other nodes and from hosts outside the cluster.
+        `${otherLinks('iifname')} ${family} saddr @${set} drop`,
+        `iifname "${OVERLAY_LINK}" ${family} daddr @${set} drop`,
       ]),
     ],
     shorten: [
@@ -53,7 +53,7 @@ export function renderEncryptionTable(view: Pick<EncryptionView, 'subnets' | 'su
     // Packets that the node itself sends also pass this chain.
     send: [
       'type filter hook postrouting priority filter; policy accept;',
-      ...families.map(({ word, set }) => `${otherLinks('oifname')} ${word} daddr @${set} drop`),
+      ...families.map(({ family, set }) => `${otherLinks('oifname')} ${family} daddr @${set} drop`),
     ],
   };
   const body = [

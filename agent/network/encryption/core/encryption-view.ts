@@ -1,18 +1,18 @@
 import type { NetworkItem, NetworkState, PeerItem } from '../../../../lib/domain/assignment.ts';
 import { parseBlock, parseBlock6 } from '../../../../lib/network/ip-address.ts';
 import { tryAddressBytes } from '../../core/address.ts';
-import { SLOTS, type Slot, slotOfPort } from './encryption-names.ts';
+import { DEVICE_IDS, type DeviceId, deviceOfPort } from './encryption-names.ts';
 import { keyBytes, socketAddress } from './wireguard-codec.ts';
 
 export interface EncryptedPeer {
   readonly nodeId: string;
   /** Key and address for each of the two WireGuard devices; null when the node has no key for the device. */
-  readonly ends: readonly [PeerEnd | null, PeerEnd | null];
+  readonly ends: readonly [PeerDevice | null, PeerDevice | null];
   /** Addresses of the node's tasks on encrypted networks: `10.0.0.3/32`, `fd00::3/128`. */
   readonly addresses: readonly string[];
 }
 
-export interface PeerEnd {
+export interface PeerDevice {
   readonly publicKey: string;
   readonly endpoint: string;
 }
@@ -27,7 +27,7 @@ export interface EncryptionView {
   readonly peers: readonly EncryptedPeer[];
 }
 
-interface OwnFacts {
+interface LocalFacts {
   readonly nodeId: string;
   readonly dataPathPort: number;
 }
@@ -40,7 +40,7 @@ export function encryptedNetworkIds(networks: readonly NetworkItem[]): ReadonlyS
 }
 
 /** Equal views have equal JSON. */
-export function encryptionView(networkState: NetworkState, facts: OwnFacts): EncryptionView {
+export function encryptionView(networkState: NetworkState, facts: LocalFacts): EncryptionView {
   const ids = encryptedNetworkIds(networkState.networks);
   if (ids.size === 0) return EMPTY_VIEW;
   const networks = networkState.networks.filter(({ id }) => ids.has(id));
@@ -68,17 +68,17 @@ export function encryptionView(networkState: NetworkState, facts: OwnFacts): Enc
       .flatMap(({ subnet6 = '' }) => (parseBlock6(subnet6) === undefined ? [] : [subnet6]))
       .sort(),
     hasTasks: addresses.has(facts.nodeId),
-    peers: peers.sort((one, other) => (one.nodeId < other.nodeId ? -1 : 1)),
+    peers: peers.sort((left, right) => (left.nodeId < right.nodeId ? -1 : 1)),
   };
 }
 
-function peerOf(peer: PeerItem, facts: OwnFacts, addresses: readonly string[]): readonly EncryptedPeer[] {
+function peerOf(peer: PeerItem, facts: LocalFacts, addresses: readonly string[]): readonly EncryptedPeer[] {
   if (tryAddressBytes(peer.dataPathAddress) === null) return [];
-  const end = (wanted: Slot): PeerEnd | null => {
-    const key = peer.encryptionKeys?.find(({ port }) => slotOfPort(facts.dataPathPort, port) === wanted);
+  const end = (wanted: DeviceId): PeerDevice | null => {
+    const key = peer.encryptionKeys?.find(({ port }) => deviceOfPort(facts.dataPathPort, port) === wanted);
     if (key === undefined || keyBytes(key.publicKey) === null) return null;
     return { publicKey: key.publicKey, endpoint: socketAddress(peer.dataPathAddress, key.port) };
   };
   const ends = [end(0), end(1)] as const;
-  return SLOTS.some((slot) => ends[slot] !== null) ? [{ nodeId: peer.id, ends, addresses }] : [];
+  return DEVICE_IDS.some((deviceId) => ends[deviceId] !== null) ? [{ nodeId: peer.id, ends, addresses }] : [];
 }

@@ -7,9 +7,9 @@ import { isLocalAddress, type LinkAddress, localAddress, localLinkAddress } from
 /** Links and addresses in use on this node, so that none is assigned twice. */
 export interface LinksInUse {
   readonly assigned: ReadonlyMap<string, AssignedLink>;
-  /** The number of readings of the kernel's state. */
-  readonly readings: number;
-  /** The state at the last reading; null before the first. */
+  /** How often the kernel's state has been read. */
+  readonly readCount: number;
+  /** The kernel's state when it was last read; null before that. */
   readonly state: KernelState | null;
 }
 
@@ -22,23 +22,23 @@ export interface LinkEnd {
 interface AssignedLink extends LinkEnd {
   /** The address in the node-local pool, or an empty text. */
   readonly local: string;
-  /** The number of readings when the link was assigned. */
-  readonly reading: number;
+  /** The value of `readCount` when the link was assigned. */
+  readonly assignedAtRead: number;
 }
 
-/** A link stays reserved for this many readings, one a minute, before it must exist in the kernel. */
-const READINGS_BEFORE_FORGOTTEN = 3;
+/** A link that the kernel does not have stays reserved for this many reads, which happen once a minute. */
+const RESERVATION_READS = 3;
 
-export const NO_LINKS: LinksInUse = { assigned: new Map(), readings: 0, state: null };
+export const NO_LINKS: LinksInUse = { assigned: new Map(), readCount: 0, state: null };
 
-/** Updates the state after a reading. Links of containers that are gone are released. */
+/** Records the kernel's state after it was read, and releases the links of containers that are gone. */
 export function afterReading(before: LinksInUse, state: KernelState): LinksInUse {
   const existing = new Set(state.links.map((link) => link.name));
-  const readings = before.readings + 1;
+  const readCount = before.readCount + 1;
   const assigned = [...before.assigned].filter(
-    ([, link]) => existing.has(link.name) || readings - link.reading <= READINGS_BEFORE_FORGOTTEN,
+    ([, link]) => existing.has(link.name) || readCount - link.assignedAtRead <= RESERVATION_READS,
   );
-  return { assigned: new Map(assigned), readings, state };
+  return { assigned: new Map(assigned), readCount, state };
 }
 
 /** Records the link of a container, with its address in the node-local pool or an empty text. */
@@ -48,7 +48,7 @@ export function withLink(
   { name, index }: LinkEnd,
   local: string,
 ): LinksInUse {
-  const link: AssignedLink = { name, index, local, reading: before.readings };
+  const link: AssignedLink = { name, index, local, assignedAtRead: before.readCount };
   return { ...before, assigned: new Map(before.assigned).set(containerId, link) };
 }
 
@@ -56,7 +56,7 @@ export function withoutLink(before: LinksInUse, containerId: string): LinksInUse
   return { ...before, assigned: new Map([...before.assigned].filter(([id]) => id !== containerId)) };
 }
 
-/** Returns the link of a container, or a free one. */
+/** Returns the link of a container, or an unused link if it has none. */
 export function linkEndFor(inUse: LinksInUse, containerId: string): LinkEnd {
   const name = taskLinkName(containerId);
   const index = inUse.assigned.get(containerId)?.index;
@@ -78,16 +78,16 @@ function usedIndexes(inUse: LinksInUse, exceptName: string): ReadonlySet<number>
 }
 
 /** Returns the task's address in the node-local pool, also after a restart of the agent, or a free address. */
-export function ownLocalAddress(inUse: LinksInUse, taskId: string): LinkAddress {
-  const held = heldLocalAddress(inUse, taskId);
-  if (held !== null) return held;
+export function chooseLocalAddress(inUse: LinksInUse, taskId: string): LinkAddress {
+  const assigned = assignedLocalAddress(inUse, taskId);
+  if (assigned !== null) return assigned;
   const used = new Set([...inUse.assigned.values()].map(({ local }) => local));
   for (const { address } of routedLocalAddresses(inUse)) used.add(address);
   return localAddress(taskId, used);
 }
 
 /** Returns the node-local address of a link; null when it has none. */
-export function heldLocalAddress(inUse: LinksInUse, taskId: string): LinkAddress | null {
+export function assignedLocalAddress(inUse: LinksInUse, taskId: string): LinkAddress | null {
   const assigned = inUse.assigned.get(taskId);
   const name = taskLinkName(taskId);
   const routed = routedLocalAddresses(inUse).find(({ owner }) => owner === name);

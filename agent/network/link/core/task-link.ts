@@ -146,14 +146,14 @@ export function taskRoute(address: string, linkIndex: number): KernelRoute {
     metric: isIpv4 ? 0 : ROUTE_METRIC6,
     linkIndex,
     scopeLink: isIpv4,
-    // Every task can answer this source address, also on internal networks.
+    // Every task can reply to this source address, even on an internal network.
     source: isIpv4 ? GATEWAY_ADDRESS : GATEWAY_ADDRESS6,
   };
 }
 
-/** Makes the kernel accept answers to packets from ::1. For IPv4, the setting `route_localnet` does this. */
+/** Makes the kernel accept replies to packets from ::1. For IPv4, the setting `route_localnet` does this. */
 export function loopbackRoute6(linkIndex: number): KernelRoute {
-  // Each device has another metric, and all have a lower priority than the kernel's own route.
+  // Each device needs a different metric. All have a lower priority than the kernel's own route.
   const metric = linkIndex;
   return { ...PLAIN_ROUTE, table: LOCAL_TABLE, destination: '::1/128', metric, type: 'local', linkIndex };
 }
@@ -180,20 +180,21 @@ export function hostObjects(link: TaskLink): LinkObjects {
     address6 === null ? [address] : [address, address6],
   );
   const mac = macOfLink(link);
-  const has6 = link.addresses.some(({ address6 }) => address6 !== null);
+  const hasIpv6 = link.addresses.some(({ address6 }) => address6 !== null);
   return {
-    addresses: has6 ? [NODE_GATEWAY6, linkGateway6(link.index)] : [],
+    addresses: hasIpv6 ? [NODE_GATEWAY6, linkGateway6(link.index)] : [],
     neighbours: all.map((address) => ({ linkIndex: link.index, address, mac, permanent: true })),
     routes: [
       ...all.map((address) => taskRoute(address, link.index)),
-      ...(has6 ? [loopbackRoute6(link.index)] : []),
+      ...(hasIpv6 ? [loopbackRoute6(link.index)] : []),
     ],
   };
 }
 
 /**
  * Returns the objects on the task's side: its addresses, a route for each subnet with a matching source, and a default
- * route. UDP servers rarely choose a source address, so the default route selects the address of published ports.
+ * route. UDP servers rarely choose a source address, so the source of the default route is the address that published
+ * ports lead to.
  */
 export function taskObjects(link: Pick<TaskLink, 'addresses'>): LinkObjects {
   const { addresses } = link;
@@ -237,7 +238,7 @@ function subnetRoutes({ address, address6, subnets, subnet6, mtu }: LinkAddress)
   ];
 }
 
-/** The kernel needs the source address before the route. */
+/** Addresses come first, because the kernel refuses a route whose source address does not exist. */
 export function additionMessages({ addresses, neighbours, routes }: LinkObjects): readonly NetlinkMessage[] {
   return [
     ...addresses.map((address) =>
@@ -333,13 +334,13 @@ function removalMessages(before: LinkObjects, after: LinkObjects): readonly Netl
  * Returns the backends of this node whose networks got new subnets, because their links need routes to them. If
  * `before` is null, returns the backends on all networks with several subnets.
  */
-export function onGrownNetworks(
+export function backendsWithNewSubnets(
   before: NetworkState | null,
   after: NetworkState,
   nodeId: string,
 ): readonly BackendItem[] {
   const known = new Map(before?.networks.map((network) => [network.id, subnetText(network)]));
-  const grown = new Set(
+  const extended = new Set(
     after.networks
       .filter((network) => {
         const earlier = before === null ? subnetText({ ...network, moreSubnets: [] }) : known.get(network.id);
@@ -347,10 +348,10 @@ export function onGrownNetworks(
       })
       .map(({ id }) => id),
   );
-  if (grown.size === 0) return [];
+  if (extended.size === 0) return [];
   return after.backends.filter(
     (backend) =>
-      backend.nodeId === nodeId && backend.attachments.some(({ networkId }) => grown.has(networkId)),
+      backend.nodeId === nodeId && backend.attachments.some(({ networkId }) => extended.has(networkId)),
   );
 }
 

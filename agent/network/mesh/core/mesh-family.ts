@@ -10,7 +10,7 @@ export const MESH_FAMILIES: readonly MeshFamily[] = ['ip', 'ip6'];
 export const FAMILY_NUMBERS: Readonly<Record<MeshFamily, number>> = { ip: AF_INET, ip6: AF_INET6 };
 
 /** The nft keywords and addresses that differ between the families. */
-export interface FamilyWords {
+export interface FamilySyntax {
   readonly addressType: string;
   /** The name of ICMP as a protocol and in `reject with`. */
   readonly icmp: string;
@@ -22,7 +22,7 @@ export interface FamilyWords {
   readonly nodeAddresses: string;
 }
 
-export const FAMILY_WORDS: Readonly<Record<MeshFamily, FamilyWords>> = {
+export const FAMILY_SYNTAX: Readonly<Record<MeshFamily, FamilySyntax>> = {
   ip: {
     addressType: 'ipv4_addr',
     icmp: 'icmp',

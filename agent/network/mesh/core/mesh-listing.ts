@@ -16,24 +16,24 @@ const SET_NAMES = ELEMENT_NAMES.filter((name) => name !== 'counters');
  * differ from the plan, so that the whole table must be replaced.
  */
 export function readListing(json: string, plan: FamilyPlan): MeshElements | null {
-  return readTable(json, plan) ?? readTable(json, { ...plan, keepsOneZone: true });
+  return readTable(json, plan) ?? readTable(json, { ...plan, usesSingleZone: true });
 }
 
 /**
- * Returns the plan for a table that replaces the listed one, with the values of its counters. The first version of Skep
- * tracked all connections in one zone. With several zones the kernel would take open connections for new ones and break
- * them, so such a node continues with one zone until it is restarted.
+ * Returns the plan for a table that replaces the listed table and keeps its counter values. The first version of Skep
+ * tracked all connections in one conntrack zone. A switch to several zones would break open connections, so a node with
+ * such a table keeps a single zone until it reboots.
  */
-export function planInPlaceOf(json: string, plan: FamilyPlan): FamilyPlan {
-  const counted = new Map(
+export function replacementPlan(json: string, plan: FamilyPlan): FamilyPlan {
+  const counts = new Map(
     (listedObjects(json) ?? []).flatMap(({ counter }) => {
       const found = record(counter);
       return found === null ? [] : [[String(found.name), String(found.packets)]];
     }),
   );
-  const counters = new Map([...plan.elements.counters.keys()].map((name) => [name, counted.get(name) ?? '']));
+  const counters = new Map([...plan.elements.counters.keys()].map((name) => [name, counts.get(name) ?? '']));
   const continued = { ...plan, elements: { ...plan.elements, counters } };
-  return json.includes('"zone"') ? continued : { ...continued, keepsOneZone: true };
+  return json.includes('"zone"') ? continued : { ...continued, usesSingleZone: true };
 }
 
 function readTable(json: string, plan: FamilyPlan): MeshElements | null {
@@ -86,7 +86,7 @@ function addElement(elements: Map<string, string>, element: unknown): void {
 /** Formats a JSON value as in the plan: `10.0.1.2 . 0`, `10.0.0.0/24`, `goto vip_3`. */
 function formatValue(value: unknown): string {
   const object = record(value);
-  if (object === null) return withPlainPlace(String(value));
+  if (object === null) return decimalBucket(String(value));
   const prefix = record(object.prefix);
   if (prefix !== null) return `${String(prefix.addr)}/${String(prefix.len)}`;
   const verdict = record(object.goto);
@@ -95,8 +95,8 @@ function formatValue(value: unknown): string {
   return array(object.concat).map(formatValue).join(' . ');
 }
 
-/** Returns a place in a table of backends as a decimal number. nft lists it as a traffic class: `none`, `0:1f`. */
-function withPlainPlace(text: string): string {
+/** Converts the number of a bucket to decimal. nft lists the number as a traffic class: `none`, `0:1f`. */
+function decimalBucket(text: string): string {
   const [, digits] = /^(?:none|0:([0-9a-f]+))$/.exec(text) ?? [text, null];
   return digits === null ? text : String(Number.parseInt(digits ?? '0', 16));
 }

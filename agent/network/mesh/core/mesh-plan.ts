@@ -20,8 +20,8 @@ import { canonicalAddress, MESH_FAMILIES, type MeshFamily, routerIn } from './me
 /** Protocol numbers, because nft lists names only if /etc/protocols exists. */
 const PROTOCOL_NUMBERS: Readonly<Record<PortProtocol, number>> = { tcp: 6, udp: 17, sctp: 132 };
 /** The weight of backends that do not specify one. */
-const FULL_WEIGHT = 4;
-/** Allows very different shares for two versions of a service. */
+const DEFAULT_WEIGHT = 4;
+/** Large enough to give two versions of a service very different shares of the traffic. */
 const LARGEST_WEIGHT = 400;
 
 /**
@@ -42,8 +42,8 @@ export const ELEMENT_NAMES = [
   'entry_nodes', // The connection mark for each other node, by its MAC address.
   'vips', // The chain that chooses a task, by VIP.
   'ports', // The chain that chooses a task, by published port.
-  'vip_backends', // The task's address, by VIP and place in its table (see `spreadPlaces`).
-  'port_backends', // The task's address and port, by published port and place.
+  'vip_backends', // The task's address, by VIP and bucket (see `weightedBuckets`).
+  'port_backends', // The task's address and port, by published port and bucket.
   'vip_counters',
   'port_counters',
   'local_ports', // Published ports of this node's containers, on all addresses of the node.
@@ -62,7 +62,7 @@ export interface FamilyPlan {
   readonly dataPathPort: number;
   readonly elements: MeshElements;
   /** True when all connections share one connection tracking zone; absent = false. See mesh-listing.ts. */
-  readonly keepsOneZone?: boolean;
+  readonly usesSingleZone?: boolean;
 }
 
 /** The rulesets of one node. */
@@ -162,29 +162,28 @@ function addressIn(family: MeshFamily, holder: TaskAttachment | VirtualAddress):
 
 /** Adds the pairs of addresses for a task that connects to itself through a VIP or a published port. */
 function addHairpin({ family, elements }: FamilyView, backend: BackendItem): void {
-  const own = backend.attachments.flatMap((attachment) => addressIn(family, attachment) ?? []);
-  for (const one of own) for (const other of own) elements.hairpin.set(`${one} . ${other}`, '');
+  const addresses = backend.attachments.flatMap((attachment) => addressIn(family, attachment) ?? []);
+  for (const from of addresses) for (const to of addresses) elements.hairpin.set(`${from} . ${to}`, '');
 }
 
-/**
- * Allows containers on the default bridge to reach each other in both directions if one has a link to the other, as in
- * Docker.
- */
+/** Lets two containers on the default bridge reach each other if one has a link to the other, as in Docker. */
 function addLinks({ family, nodeId, elements }: FamilyView, { backends, networks }: NetworkState): void {
   const linking = backends.filter((backend) => backend.nodeId === nodeId && backend.links !== undefined);
   if (linking.length === 0) return;
-  const named = new Set(networks.map(({ id }) => id));
-  // The default bridge is the only network that a container can be in and the network state does not have.
+  const networkIds = new Set(networks.map(({ id }) => id));
+  // The default bridge is the only network of containers that is missing from the network state.
   const onBridge = ({ attachments }: BackendItem) =>
-    attachments.flatMap((item) => (named.has(item.networkId) ? [] : (addressIn(family, item) ?? [])));
+    attachments.flatMap((item) => (networkIds.has(item.networkId) ? [] : (addressIn(family, item) ?? [])));
   for (const backend of linking) {
     const targets = new Set(backend.links?.map((link) => link.split(':', 1)[0]));
     const isLinked = ({ id, taskName }: BackendItem) =>
       targets.has(taskName) || targets.has(id) || targets.has(shortId(id));
-    for (const other of backends.filter((one) => one.nodeId === nodeId && isLinked(one)).flatMap(onBridge)) {
-      for (const own of onBridge(backend)) {
-        elements.same_network.set(`${own} . ${other}`, '');
-        elements.same_network.set(`${other} . ${own}`, '');
+    for (const other of backends
+      .filter((item) => item.nodeId === nodeId && isLinked(item))
+      .flatMap(onBridge)) {
+      for (const address of onBridge(backend)) {
+        elements.same_network.set(`${address} . ${other}`, '');
+        elements.same_network.set(`${other} . ${address}`, '');
       }
     }
   }
@@ -198,7 +197,7 @@ function readyByService(networkState: NetworkState): ReadonlyMap<string, readonl
     if (tasks === undefined) services.set(backend.serviceId, [backend]);
     else tasks.push(backend);
   }
-  for (const tasks of services.values()) tasks.sort((one, other) => (one.id < other.id ? -1 : 1));
+  for (const tasks of services.values()) tasks.sort((a, b) => (a.id < b.id ? -1 : 1));
   return services;
 }
 
@@ -206,7 +205,7 @@ function sharesOn(family: MeshFamily, tasks: readonly BackendItem[], networkId: 
   return tasks.flatMap((task) =>
     task.attachments.flatMap((attachment) => {
       const address = attachment.networkId === networkId ? addressIn(family, attachment) : null;
-      return address === null ? [] : [{ id: task.id, address, weight: task.weight ?? FULL_WEIGHT }];
+      return address === null ? [] : [{ id: task.id, address, weight: task.weight ?? DEFAULT_WEIGHT }];
     }),
   );
 }
@@ -219,18 +218,18 @@ function addVips(
   if (balancer.mode !== 'vip') return;
   const counter = counterName(balancer.id);
   for (const vip of balancer.vips) {
-    const own = addressIn(family, vip);
-    if (own === null) continue;
+    const vipAddress = addressIn(family, vip);
+    if (vipAddress === null) continue;
     elements.counters.set(counter, '');
-    const places = spreadPlaces(sharesOn(family, tasks, vip.networkId));
-    if (places.length === 0) {
-      elements.idle_vips.set(own, '');
+    const buckets = weightedBuckets(sharesOn(family, tasks, vip.networkId));
+    if (buckets.length === 0) {
+      elements.idle_vips.set(vipAddress, '');
       continue;
     }
-    elements.vips.set(own, `goto vip_${places.length}`);
-    elements.vip_counters.set(own, counter);
-    for (const [index, address] of places.entries()) {
-      elements.vip_backends.set(`${own} . ${index}`, address);
+    elements.vips.set(vipAddress, `goto vip_${buckets.length}`);
+    elements.vip_counters.set(vipAddress, counter);
+    for (const [index, address] of buckets.entries()) {
+      elements.vip_backends.set(`${vipAddress} . ${index}`, address);
     }
   }
 }
@@ -275,10 +274,10 @@ function addPort(
     return;
   }
   const hashed = port.policy === 'source-hash' && port.publishMode === 'ingress';
-  const places = hashed ? hashPlaces(shares) : spreadPlaces(shares);
-  elements.ports.set(published, `goto ${hashed ? 'port_hash' : 'port'}_${places.length}`);
+  const buckets = hashed ? hashedBuckets(shares) : weightedBuckets(shares);
+  elements.ports.set(published, `goto ${hashed ? 'port_hash' : 'port'}_${buckets.length}`);
   elements.port_counters.set(published, counter);
-  for (const [index, address] of places.entries()) {
+  for (const [index, address] of buckets.entries()) {
     elements.port_backends.set(`${published} . ${index}`, `${address} . ${port.targetPort}`);
   }
 }
@@ -286,28 +285,25 @@ function addPort(
 /** Includes the address pairs for containers that connect to themselves. */
 function addLocalPorts({ family, elements }: FamilyView, ports: readonly LocalPort[]): void {
   for (const port of ports) {
-    const own = canonicalAddress(family, family === 'ip' ? port.address : port.address6);
-    if (own === null) continue;
+    const address = canonicalAddress(family, family === 'ip' ? port.address : port.address6);
+    if (address === null) continue;
     const published = `${PROTOCOL_NUMBERS[port.protocol]} . ${port.hostPort}`;
-    const target = `${own} . ${port.containerPort}`;
+    const target = `${address} . ${port.containerPort}`;
     const at = canonicalAddress(family, port.hostAddress);
     if (port.hostAddress === '') elements.local_ports.set(published, target);
     else if (at !== null) elements.local_ports_at.set(`${at} . ${published}`, target);
     else continue;
-    elements.hairpin.set(`${own} . ${own}`, '');
+    elements.hairpin.set(`${address} . ${address}`, '');
   }
 }
 
 /** Up to this many shares, new connections are distributed exactly by weight. */
-export const EVEN_SIZES = 32;
-/**
- * With more shares, the addresses repeat in a table of one of these sizes, which has at least `UNEVEN_FACTOR` places
- * for each share.
- */
+export const MAX_EXACT_SHARES = 32;
+/** With more shares, the addresses repeat in a table of one of these sizes; see `MIN_BUCKETS_PER_SHARE`. */
 export const TABLE_SIZES = [512, 1_024, 2_048, 4_096, 8_192, 16_384] as const;
 /** Table sizes for the policy `source-hash`. */
 export const HASH_SIZES = [512, 4_096, 16_384] as const;
-const UNEVEN_FACTOR = 8;
+const MIN_BUCKETS_PER_SHARE = 8;
 
 /** A task that receives a share of the connections. */
 export interface Share {
@@ -319,46 +315,49 @@ export interface Share {
 }
 
 export function tableSize(shares: number): number {
-  if (shares <= EVEN_SIZES) return shares;
+  if (shares <= MAX_EXACT_SHARES) return shares;
   return (
-    TABLE_SIZES.find((size) => size >= shares * UNEVEN_FACTOR) ??
+    TABLE_SIZES.find((size) => size >= shares * MIN_BUCKETS_PER_SHARE) ??
     TABLE_SIZES[TABLE_SIZES.length - 1] ??
     shares
   );
 }
 
 /**
- * Returns a table of addresses. Each new connection goes to a random place in it, and each task appears in proportion
- * to its weight.
+ * Returns a task's address for each bucket. Each new connection goes to a random bucket, and each task gets buckets in
+ * proportion to its weight.
  */
-export function spreadPlaces(shares: readonly Share[]): readonly string[] {
+export function weightedBuckets(shares: readonly Share[]): readonly string[] {
   const weights = shares.map(weightOf);
   const divisor = weights.reduce(greatestCommonDivisor, 0);
-  const turns = divisor === 0 ? [] : weights.map((weight) => weight / divisor);
-  // Each round adds one address of each task. Places that remain at the end of the table then go to different tasks.
-  const row: string[] = [];
-  const rounds = turns.reduce((most, count) => Math.max(most, count), 0);
+  const repeats = divisor === 0 ? [] : weights.map((weight) => weight / divisor);
+  // Interleave the tasks, so that the buckets left over at the end of the table go to different tasks.
+  const sequence: string[] = [];
+  const rounds = repeats.reduce((most, count) => Math.max(most, count), 0);
   for (let round = 0; round < rounds; round++) {
     for (const [index, share] of shares.entries()) {
-      if ((turns[index] ?? 0) > round) row.push(share.address);
+      if ((repeats[index] ?? 0) > round) sequence.push(share.address);
     }
   }
-  return Array.from({ length: tableSize(row.length) }, (_, index) => row[index % row.length] ?? '');
+  return Array.from(
+    { length: tableSize(sequence.length) },
+    (_, index) => sequence[index % sequence.length] ?? '',
+  );
 }
 
 /**
- * Returns a table of addresses. The hash of the client's address selects the place in it. Each place gets the task with
- * the highest score (weighted rendezvous hashing), so that a task that leaves affects only its own clients. The result
- * is the same on every node.
+ * Returns a task's address for each bucket. The hash of the client's address selects the bucket. Each bucket gets the
+ * task with the highest score (weighted rendezvous hashing), so that a task that leaves affects only its own clients.
+ * The result is the same on every node.
  */
-export function hashPlaces(shares: readonly Share[]): readonly string[] {
+export function hashedBuckets(shares: readonly Share[]): readonly string[] {
   const size = hashSize(shares.length);
   const seeds = shares.map(({ id }) => hashText(id));
-  return Array.from({ length: size }, (_, place) => {
+  return Array.from({ length: size }, (_, bucket) => {
     let best = { score: -1, address: '' };
     for (const [index, share] of shares.entries()) {
-      const drawn = (mix((seeds[index] ?? 0) ^ Math.imul(place + 1, 0x9e37_79b1)) + 0.5) / 2 ** 32;
-      const score = weightOf(share) / -Math.log(drawn);
+      const uniform = (mix((seeds[index] ?? 0) ^ Math.imul(bucket + 1, 0x9e37_79b1)) + 0.5) / 2 ** 32;
+      const score = weightOf(share) / -Math.log(uniform);
       if (score > best.score) best = { score, address: share.address };
     }
     return best.address;
@@ -366,15 +365,17 @@ export function hashPlaces(shares: readonly Share[]): readonly string[] {
 }
 
 function hashSize(tasks: number): number {
-  return HASH_SIZES.find((size) => size >= tasks * UNEVEN_FACTOR) ?? HASH_SIZES[HASH_SIZES.length - 1] ?? 1;
+  return (
+    HASH_SIZES.find((size) => size >= tasks * MIN_BUCKETS_PER_SHARE) ?? HASH_SIZES[HASH_SIZES.length - 1] ?? 1
+  );
 }
 
 function weightOf({ weight }: Share): number {
   return Math.min(Math.max(Math.trunc(weight), 1), LARGEST_WEIGHT);
 }
 
-function greatestCommonDivisor(one: number, other: number): number {
-  return other === 0 ? one : greatestCommonDivisor(other, one % other);
+function greatestCommonDivisor(a: number, b: number): number {
+  return b === 0 ? a : greatestCommonDivisor(b, a % b);
 }
 
 /** Returns the 32-bit FNV-1a hash. */

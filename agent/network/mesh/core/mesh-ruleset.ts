@@ -1,12 +1,12 @@
 import { fingerprint, LOCAL_POOL, OVERLAY_LINK, TASK_LINK_PREFIX } from '../../core/names.ts';
-import { FAMILY_WORDS, type FamilyWords, type MeshFamily } from './mesh-family.ts';
+import { FAMILY_SYNTAX, type FamilySyntax, type MeshFamily } from './mesh-family.ts';
 import {
   ELEMENT_NAMES,
   type ElementName,
-  EVEN_SIZES,
   emptyElements,
   type FamilyPlan,
   HASH_SIZES,
+  MAX_EXACT_SHARES,
   type MeshElements,
   TABLE_SIZES,
 } from './mesh-plan.ts';
@@ -21,7 +21,7 @@ interface Declaration {
 }
 
 function declarations(family: MeshFamily): Readonly<Record<ElementName, Declaration | null>> {
-  const address = FAMILY_WORDS[family].addressType;
+  const address = FAMILY_SYNTAX[family].addressType;
   const port = 'meta l4proto . th dport';
   const target = `${family} daddr . th dport`;
   return {
@@ -39,9 +39,9 @@ function declarations(family: MeshFamily): Readonly<Record<ElementName, Declarat
     ports: { keyword: 'map', type: 'type inet_proto . inet_service : verdict;' },
     vip_backends: {
       keyword: 'map',
-      type: `typeof ${family} daddr . ${PLACE} : ${family} daddr;`,
+      type: `typeof ${family} daddr . ${BUCKET} : ${family} daddr;`,
     },
-    port_backends: { keyword: 'map', type: `typeof ${port} . ${PLACE} : ${target};` },
+    port_backends: { keyword: 'map', type: `typeof ${port} . ${BUCKET} : ${target};` },
     vip_counters: { keyword: 'map', type: `type ${address} : counter;` },
     port_counters: { keyword: 'map', type: 'type inet_proto . inet_service : counter;' },
     local_ports: { keyword: 'map', type: `typeof ${port} : ${target};` },
@@ -55,8 +55,8 @@ export function meshRevision(plan: FamilyPlan): string {
   return String(fingerprint(text) & 0xffff_ffffn);
 }
 
-export function haveSameRules(one: FamilyPlan, other: FamilyPlan): boolean {
-  return one.router === other.router && one.dataPathPort === other.dataPathPort;
+export function haveSameRules(left: FamilyPlan, right: FamilyPlan): boolean {
+  return left.router === right.router && left.dataPathPort === right.dataPathPort;
 }
 
 /** Returns nft commands that replace the family's table in one transaction, whether or not it exists. */
@@ -93,15 +93,15 @@ export interface ElementDifference {
 
 /** An element with a new value is removed and added, because nft cannot replace elements. */
 export function elementDifference(before: MeshElements, after: MeshElements): ElementDifference {
-  const only = (one: MeshElements, other: MeshElements): readonly ElementChange[] =>
+  const missingFrom = (left: MeshElements, right: MeshElements): readonly ElementChange[] =>
     ELEMENT_NAMES.flatMap((name) => {
       const elements: { readonly key: string; readonly value: string }[] = [];
-      for (const [key, value] of one[name]) {
-        if (other[name].get(key) !== value) elements.push({ key, value });
+      for (const [key, value] of left[name]) {
+        if (right[name].get(key) !== value) elements.push({ key, value });
       }
       return elements.length === 0 ? [] : [{ name, elements }];
     });
-  return { gone: only(before, after).toReversed(), added: only(after, before) };
+  return { gone: missingFrom(before, after).toReversed(), added: missingFrom(after, before) };
 }
 
 export function differenceSize({ gone, added }: ElementDifference): number {
@@ -136,26 +136,23 @@ export function renderRemoval(family: MeshFamily): string {
 }
 
 /**
- * The packet field that contains the selected place in a table of backends until the lookup, because nft before 1.0.3
- * cannot use a random number as a map key. The priority affects only the queueing of the connection's first packet. The
- * packet mark is not available, because users may need it.
+ * The packet field that holds the chosen bucket until the task's address is looked up, because nft before 1.0.3 cannot
+ * use a random number as a map key. The priority affects only the queueing of the connection's first packet. The packet
+ * mark is not an option, because users may need it.
  */
-const PLACE = 'meta priority';
+const BUCKET = 'meta priority';
 
 const TASK_LINKS = `"${TASK_LINK_PREFIX}*"`;
 const OVERLAY = `"${OVERLAY_LINK}"`;
 /** A list of patterns, because nft before 1.0.3 has no `*` in sets. */
-const OWN_LINKS = [TASK_LINKS, OVERLAY];
+const SKEP_LINKS = [TASK_LINKS, OVERLAY];
 /** All nodes use the same seed, so that a client reaches the same task through any of them. */
 const HASH_SEED = '0x534b4550';
 
-/**
- * The last 16 bits of the sender's MAC address, which identify the node that forwarded the packet. A connection
- * tracking zone has 16 bits.
- */
+/** The conntrack zone (16 bits): the end of the sender's MAC address, which identifies the forwarding node. */
 const SENDER_ZONE = '@ll,80,16';
 
-/** A chain with one rule per line. `hook` is empty for chains that only others jump to. */
+/** A chain with one rule per line. `hook` is empty for chains that are reached only by a jump. */
 interface Chain {
   readonly hook: string;
   readonly rules: readonly string[];
@@ -174,14 +171,14 @@ export function meshChains(plan: FamilyPlan): ReadonlyMap<string, Chain> {
     ...rawChains(plan),
     ...markChains(family),
     ...translationChains(plan),
-    ...placeChains(family),
-    ...filterChains(family, FAMILY_WORDS[family]),
+    ...balancingChains(family),
+    ...filterChains(family, FAMILY_SYNTAX[family]),
     ...inputChains(plan),
   ]);
 }
 
-function rawChains({ family, dataPathPort, keepsOneZone }: FamilyPlan): Chains {
-  const { gateway } = FAMILY_WORDS[family];
+function rawChains({ family, dataPathPort, usesSingleZone }: FamilyPlan): Chains {
+  const { gateway } = FAMILY_SYNTAX[family];
   // Outside a swarm the port does not belong to Skep. Nodes send to each other only over IPv4.
   const inOverlay = family === 'ip' && dataPathPort !== 0;
   const untracked = inOverlay ? [`udp dport ${dataPathPort} notrack`] : [];
@@ -203,8 +200,8 @@ function rawChains({ family, dataPathPort, keepsOneZone }: FamilyPlan): Chains {
       ? [`udp dport ${dataPathPort} ip saddr != @data_paths iifname != "lo" drop`, ...untracked]
       : []),
     // A client outside may use the same port for connections to two nodes, which then forward both to the same task. A
-    // zone for each forwarding node tells them apart, and translation gives the later one another port.
-    ...(keepsOneZone === true
+    // zone for each forwarding node tells them apart, and translation gives the later connection another port.
+    ...(usesSingleZone === true
       ? []
       : [`iifname ${OVERLAY} ${family} saddr != @subnets ct original zone set ${SENDER_ZONE}`]),
   ];
@@ -232,7 +229,7 @@ function markChains(family: MeshFamily): Chains {
       'mark_out',
       {
         hook: 'type filter hook postrouting priority mangle;',
-        // The mark has chosen the next hop. It must not affect the VXLAN packet around this one.
+        // The mark has chosen the next hop. It must not affect the enclosing VXLAN packet.
         rules: [`meta mark != 0 oifname ${OVERLAY} meta mark set 0`],
       },
     ],
@@ -241,7 +238,7 @@ function markChains(family: MeshFamily): Chains {
 
 /** Only the first packet of a connection passes these chains. */
 function translationChains({ family, router }: FamilyPlan): Chains {
-  const { gateway, loopback, nodeAddresses, localAddresses } = FAMILY_WORDS[family];
+  const { gateway, loopback, nodeAddresses, localAddresses } = FAMILY_SYNTAX[family];
   const reachable = `${family} daddr != ${nodeAddresses}`;
   const local = `${reachable} fib daddr type local`;
   const translating = `meta l4proto { tcp, udp, sctp } dnat ${family} to`;
@@ -253,12 +250,12 @@ function translationChains({ family, router }: FamilyPlan): Chains {
     `${local} ${translating} ${port} map @local_ports`,
     `${local} ${port} vmap @ports`,
   ];
-  const inwards = [
+  const inbound = [
     `iifname ${OVERLAY} return`,
     `iifname ${TASK_LINKS} ${family} saddr . ${family} daddr @same_network ${family} daddr vmap @vips`,
     ...published,
   ];
-  const outwards = [
+  const outbound = [
     // A task would ignore packets from its own address.
     `${family} saddr . ${family} daddr @hairpin snat to ${gateway}`,
     `oifname ${TASK_LINKS} ${family} saddr ${loopback} snat to ${gateway}`,
@@ -271,43 +268,43 @@ function translationChains({ family, router }: FamilyPlan): Chains {
     ...(router === null || family === 'ip6'
       ? []
       : [`oifname ${OVERLAY} ip saddr . rt ip nexthop @turned_back snat to ${router}`]),
-    ...[...OWN_LINKS, '"lo"'].map((link) => `oifname ${link} return`),
+    ...[...SKEP_LINKS, '"lo"'].map((link) => `oifname ${link} return`),
     `${family} saddr @subnets ${family} daddr != @subnets masquerade`,
     ...(family === 'ip' ? [`ip saddr ${LOCAL_POOL} masquerade`] : []),
   ];
   return [
-    ['translate_in', { hook: 'type nat hook prerouting priority dstnat;', rules: inwards }],
+    ['translate_in', { hook: 'type nat hook prerouting priority dstnat;', rules: inbound }],
     ['translate_local', { hook: 'type nat hook output priority -100;', rules: published }],
-    ['translate_out', { hook: 'type nat hook postrouting priority srcnat;', rules: outwards }],
+    ['translate_out', { hook: 'type nat hook postrouting priority srcnat;', rules: outbound }],
   ];
 }
 
 /**
- * Returns a chain for each table size. It counts the connection, chooses a place, and translates to the address at that
- * place. Only the first packet of a connection to a service passes these chains, so counting is cheap.
+ * Returns a chain for each table size. The chain counts the connection, chooses a bucket, and translates to the
+ * bucket's address. Only the first packet of a connection to a service passes these chains, so counting is cheap.
  */
-function placeChains(family: MeshFamily): Chains {
+function balancingChains(family: MeshFamily): Chains {
   const countVip = `counter name ${family} daddr map @vip_counters`;
   const countPort = 'counter name meta l4proto . th dport map @port_counters';
-  const toVip = `dnat to ${family} daddr . ${PLACE} map @vip_backends`;
-  const toPort = `meta l4proto { tcp, udp, sctp } dnat ${family} to meta l4proto . th dport . ${PLACE} map @port_backends`;
-  const sizes = [...Array.from({ length: EVEN_SIZES }, (_, index) => index + 1), ...TABLE_SIZES];
+  const toVip = `dnat to ${family} daddr . ${BUCKET} map @vip_backends`;
+  const toPort = `meta l4proto { tcp, udp, sctp } dnat ${family} to meta l4proto . th dport . ${BUCKET} map @port_backends`;
+  const sizes = [...Array.from({ length: MAX_EXACT_SHARES }, (_, index) => index + 1), ...TABLE_SIZES];
   const spreading = sizes.flatMap((size): Chains => {
-    const draw = `${PLACE} set numgen random mod ${size}`;
+    const chooseBucket = `${BUCKET} set numgen random mod ${size}`;
     return [
-      [`vip_${size}`, { hook: '', rules: [countVip, `${draw} ${toVip}`] }],
-      [`port_${size}`, { hook: '', rules: [countPort, `${draw} ${toPort}`] }],
+      [`vip_${size}`, { hook: '', rules: [countVip, `${chooseBucket} ${toVip}`] }],
+      [`port_${size}`, { hook: '', rules: [countPort, `${chooseBucket} ${toPort}`] }],
     ];
   });
   const hashing = HASH_SIZES.map((size): Chains[number] => {
-    const draw = `${PLACE} set jhash ${family} saddr mod ${size} seed ${HASH_SEED}`;
-    return [`port_hash_${size}`, { hook: '', rules: [countPort, `${draw} ${toPort}`] }];
+    const chooseBucket = `${BUCKET} set jhash ${family} saddr mod ${size} seed ${HASH_SEED}`;
+    return [`port_hash_${size}`, { hook: '', rules: [countPort, `${chooseBucket} ${toPort}`] }];
   });
   return [...spreading, ...hashing];
 }
 
 /** Returns the chains that decide which addresses may communicate. */
-function filterChains(family: MeshFamily, { icmp }: FamilyWords): Chains {
+function filterChains(family: MeshFamily, { icmp }: FamilySyntax): Chains {
   const prohibit = `reject with ${icmp} type admin-prohibited`;
   const refuse = ['meta l4proto tcp reject with tcp reset', `reject with ${icmp} type port-unreachable`];
   const overlay = [
@@ -317,13 +314,13 @@ function filterChains(family: MeshFamily, { icmp }: FamilyWords): Chains {
     `iifname ${OVERLAY} oifname ${TASK_LINKS} accept`,
     `iifname ${OVERLAY} drop`,
     `${family} saddr . ${family} daddr @same_network accept`,
-    ...OWN_LINKS.map((link) => `oifname ${link} ${prohibit}`),
+    ...SKEP_LINKS.map((link) => `oifname ${link} ${prohibit}`),
     `${family} daddr @subnets ${prohibit}`,
     `${family} saddr @internal_subnets ${prohibit}`,
   ];
   const forward = [
     'ct state established,related accept',
-    ...OWN_LINKS.flatMap((link) => [
+    ...SKEP_LINKS.flatMap((link) => [
       `iifname ${link} goto overlay_forward`,
       `oifname ${link} goto overlay_forward`,
     ]),
@@ -336,7 +333,7 @@ function filterChains(family: MeshFamily, { icmp }: FamilyWords): Chains {
 }
 
 function inputChains({ family, router }: FamilyPlan): Chains {
-  const { icmp, nodeAddresses } = FAMILY_WORDS[family];
+  const { icmp, nodeAddresses } = FAMILY_SYNTAX[family];
   const input = [
     // VXLAN packets are untracked, and were checked in `raw_in`.
     'ct state established,related,untracked accept',

@@ -42,17 +42,14 @@ export const MAX_BATCH_ELEMENTS = 512;
 /** The limit of elements in one message, because their list is one attribute with at most 64 KiB. */
 const MAX_MESSAGE_ELEMENTS = 256;
 
-type Field = 'address' | 'protocol' | 'port' | 'place' | 'mac' | 'mark' | 'verdict' | 'counter';
+type Field = 'address' | 'protocol' | 'port' | 'bucket' | 'mac' | 'mark' | 'verdict' | 'counter';
 
 interface Layout {
   readonly key: readonly Field[];
   readonly value: readonly Field[];
 }
 
-/**
- * The key and value types of sets and maps. Sets of intervals are missing: they change only with networks, and the nft
- * program updates them.
- */
+/** The key and value types of sets and maps. Null for interval sets, which the nft program updates. */
 const LAYOUTS: Readonly<Record<Exclude<ElementName, 'counters'>, Layout | null>> = {
   subnets: null,
   internal_subnets: null,
@@ -65,8 +62,8 @@ const LAYOUTS: Readonly<Record<Exclude<ElementName, 'counters'>, Layout | null>>
   entry_nodes: { key: ['mac'], value: ['mark'] },
   vips: { key: ['address'], value: ['verdict'] },
   ports: { key: ['protocol', 'port'], value: ['verdict'] },
-  vip_backends: { key: ['address', 'place'], value: ['address'] },
-  port_backends: { key: ['protocol', 'port', 'place'], value: ['address', 'port'] },
+  vip_backends: { key: ['address', 'bucket'], value: ['address'] },
+  port_backends: { key: ['protocol', 'port', 'bucket'], value: ['address', 'port'] },
   vip_counters: { key: ['address'], value: ['counter'] },
   port_counters: { key: ['protocol', 'port'], value: ['counter'] },
   local_ports: { key: ['protocol', 'port'], value: ['address', 'port'] },
@@ -97,13 +94,13 @@ export function encodeDifferences(
       }
     }
   }
-  const bytes = joinBytes([batchEdge(BATCH_BEGIN), ...messages, batchEdge(BATCH_END)]);
+  const bytes = joinBytes([batchDelimiter(BATCH_BEGIN), ...messages, batchDelimiter(BATCH_END)]);
   const description = `change ${size} elements of the mesh`;
   return { protocol: NETLINK_NETFILTER, bytes, namespaceOffset: null, tolerated: [], description };
 }
 
 /** Returns the message that starts or ends a transaction: nfgenmsg with the subsystem in network order. */
-function batchEdge(type: number): Uint8Array {
+function batchDelimiter(type: number): Uint8Array {
   const head = new Uint8Array([0, 0, SUBSYSTEM_NFTABLES >> 8, SUBSYSTEM_NFTABLES & 255]);
   return request(type, NLM_F_REQUEST, head, []);
 }
@@ -166,7 +163,7 @@ function elementData(fields: readonly Field[], value: string): Attribute {
   return nestedAttribute(ELEMENT_DATA, [nestedAttribute(DATA_VERDICT, verdict)]);
 }
 
-/** Returns the fields of a key or value for the kernel's registers. Each field starts at a new register of four bytes. */
+/** Encodes the fields of a key or value. Each field starts at a new kernel register of four bytes. */
 function fieldsBytes(fields: readonly Field[], text: string): Uint8Array {
   const parts = text.split(' . ').map((part, index) => fieldBytes(fields[index] ?? 'mark', part));
   if (parts.length === 1) return parts[0] ?? new Uint8Array(0);
@@ -189,7 +186,7 @@ function fieldBytes(field: Field, text: string): Uint8Array {
       return new Uint8Array([Number(text)]);
     case 'port':
       return new Uint8Array([Number(text) >> 8, Number(text) & 255]);
-    case 'place':
+    case 'bucket':
     case 'mark':
     case 'verdict':
     case 'counter':

@@ -15,7 +15,7 @@ const NLA_TYPE_MASK = 0x3fff;
 const HEADER_BYTES = 16;
 const ATTRIBUTE_HEADER_BYTES = 4;
 
-/** Netlink uses the byte order of the machine. */
+/** Netlink uses the byte order of the machine, and so do the `u16` and `u32` functions below. */
 const LITTLE_ENDIAN = new Uint8Array(new Uint16Array([1]).buffer)[0] === 1;
 
 /** The content of an attribute: bytes, further attributes, or the namespace descriptor that the keeper fills in. */
@@ -45,7 +45,6 @@ export function u8Attribute(type: number, value: number): Attribute {
   return bytesAttribute(type, new Uint8Array([value]));
 }
 
-/** Returns an attribute with a 32-bit number in the machine's byte order. */
 export function u32Attribute(type: number, value: number): Attribute {
   return bytesAttribute(type, u32Bytes(value));
 }
@@ -82,26 +81,22 @@ export function namespaceAttribute(type: number): Attribute {
   return { type, value: { kind: 'namespace' } };
 }
 
-/** Returns the bytes of a 32-bit number in the machine's byte order. */
 export function u32Bytes(value: number): Uint8Array {
   const bytes = new Uint8Array(4);
   new DataView(bytes.buffer).setUint32(0, value >>> 0, LITTLE_ENDIAN);
   return bytes;
 }
 
-/** Returns the bytes of a 16-bit number in the machine's byte order. */
 export function u16Bytes(value: number): Uint8Array {
   const bytes = new Uint8Array(2);
   new DataView(bytes.buffer).setUint16(0, value, LITTLE_ENDIAN);
   return bytes;
 }
 
-/** Reads a 32-bit number in the machine's byte order. */
 export function readU32(bytes: Uint8Array, offset: number): number {
   return new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength).getUint32(offset, LITTLE_ENDIAN);
 }
 
-/** Reads a 16-bit number in the machine's byte order. */
 export function readU16(bytes: Uint8Array, offset: number): number {
   // Reads the bytes directly, because this runs for every attribute, and a DataView would take most of the time.
   const first = bytes[offset] ?? 0;

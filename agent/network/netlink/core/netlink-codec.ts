@@ -112,14 +112,15 @@ const RT_TABLE_COMPAT = 252;
 export const RTAX_MTU = 2;
 const IFA_F_NODAD = 0x02;
 const IFA_F_NOPREFIXROUTE = 0x200;
-const NO_END = 0xffffffff;
+const INFINITE_LIFETIME = 0xffffffff;
 export const DEVCONF_RP_FILTER = 8;
 export const DEVCONF_ROUTE_LOCALNET = 26;
 const IN6_ADDR_GEN_MODE_NONE = 1;
 
 /**
- * The loose reverse path filter (RFC 3704), because an answer may leave through another device than the overlay's. On a
- * task's link, which has no address, it works like the strict one, and also prevents spoofed addresses.
+ * The loose reverse path filter (RFC 3704), because the route back to the source of an overlay packet may use a
+ * different device. On a task's link, which has no address, the loose filter works like the strict filter, and so
+ * prevents spoofed addresses.
  */
 export const RP_FILTER_LOOSE = 2;
 
@@ -229,7 +230,7 @@ export function setLinkAddressing(index: number, name: string): NetlinkMessage {
   return build(RTM_NEWLINK, CHANGE, linkHead(index, 0, 0), attributes, [], `set addressing of ${name}`);
 }
 
-/** A link-local address would bypass the IPv4 rules. The request also succeeds without IPv6. */
+/** Disables the link-local IPv6 address, which would bypass the IPv4 rules. Also succeeds without IPv6. */
 export function disableLinkLocal6(index: number, name: string): NetlinkMessage {
   const inet6 = nestedAttribute(AF_INET6, [u8Attribute(INET6_ADDR_GEN_MODE, IN6_ADDR_GEN_MODE_NONE)]);
   const attributes = [nestedAttribute(IFLA.familySettings, [inet6])];
@@ -266,7 +267,6 @@ export function deleteRoute(unwanted: KernelRoute): NetlinkMessage {
   return routeMessage(RTM_DELROUTE, CHANGE, unwanted, [ESRCH, ENODEV], description);
 }
 
-/** Builds the request that adds or replaces a permanent neighbour entry. */
 export function replaceNeighbour(neighbour: KernelNeighbour): NetlinkMessage {
   const attributes = [
     bytesAttribute(NDA.destination, addressBytes(neighbour.address)),
@@ -395,7 +395,7 @@ function addressMessage(
     attributes.push(u32Attribute(IFA.flags, IFA_F_NODAD | IFA_F_NOPREFIXROUTE));
     // A preferred lifetime of zero: the kernel chooses the address as a source only if a route names it.
     if (scope === 'host') {
-      const lifetimes = joinBytes([u32Bytes(0), u32Bytes(NO_END), new Uint8Array(8)]);
+      const lifetimes = joinBytes([u32Bytes(0), u32Bytes(INFINITE_LIFETIME), new Uint8Array(8)]);
       attributes.push(bytesAttribute(IFA.cacheInfo, lifetimes));
     }
   }

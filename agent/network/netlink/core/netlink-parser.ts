@@ -71,7 +71,7 @@ export function parseLinks(messages: readonly Uint8Array[]): readonly KernelLink
   }));
 }
 
-/** The attribute contains all IPv4 settings in order of their numbers, which start at 1. */
+/** The attribute contains all IPv4 settings ordered by their numbers, which start at 1. */
 function lacksAddressing(familySettings: Uint8Array | undefined): boolean {
   const inet = attributeIn(familySettings, AF_INET);
   const settings = attributeIn(inet, INET_CONF);

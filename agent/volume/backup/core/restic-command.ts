@@ -4,9 +4,9 @@ import { SkepError } from '../../../../lib/errors.ts';
 /** Files that the node provides for restic and ssh. */
 export interface ResticFiles {
   readonly cacheFolder: string;
-  /** Learned host keys of SSH servers. */
+  /** The known_hosts file for SSH servers. */
   readonly knownHosts: string;
-  /** The private SSH key of this run; absent to use those of root. */
+  /** The private SSH key of this run; absent = root's keys. */
   readonly sshKey?: string;
 }
 
@@ -22,15 +22,15 @@ const SSH_OPTIONS = [
   'StrictHostKeyChecking=accept-new',
 ];
 
-/** Returns how restic reaches the backups of a volume. The password is not part of it. */
+/** Returns the arguments and variables with which restic finds the backups of a volume, except for the password. */
 export function resticCommand(to: string, volume: string, files: ResticFiles): ResticCommand {
-  const place = destinationOfVolume(parseDestination(to), volume);
+  const destination = destinationOfVolume(parseDestination(to), volume);
   const args = ['--cache-dir', files.cacheFolder, '--cleanup-cache'];
-  if (place.kind === 'folder') return { args, environment: { RESTIC_REPOSITORY: place.path } };
-  if (place.kind === 's3') return { args, environment: { RESTIC_REPOSITORY: `s3:${place.url}` } };
-  const { user, host, port, path } = place;
+  if (destination.kind === 'folder') return { args, environment: { RESTIC_REPOSITORY: destination.path } };
+  if (destination.kind === 's3') return { args, environment: { RESTIC_REPOSITORY: `s3:${destination.url}` } };
+  const { user, host, port, path } = destination;
   const options = [...SSH_OPTIONS, `UserKnownHostsFile=${files.knownHosts} ~/.ssh/known_hosts`];
-  // Restic reads the option like a line of CSV, where double quotes have another meaning.
+  // Use single quotes, because restic parses the option as a line of CSV, where double quotes are special.
   const command = [
     ...['ssh', ...options.map((option) => `-o '${option}'`)],
     ...(port === undefined ? [] : [`-p ${port}`]),
@@ -79,7 +79,7 @@ export function resticError(errors: string, to: string): SkepError {
   switch (problemOf(errors)) {
     case 'missing':
       return new SkepError('NOT_FOUND', `${to} has no backup of this volume`, {
-        help: 'skep volume backup ls shows where backups are; a folder must be on the node with the volume',
+        help: 'skep volume backup ls shows where backups are; a local folder must be on the node that has the volume',
       });
     case 'key':
       return new SkepError(
@@ -90,7 +90,7 @@ export function resticError(errors: string, to: string): SkepError {
         },
       );
     case 'full':
-      return new SkepError('RESOURCE_EXHAUSTED', `there is no space left for ${to}`, {
+      return new SkepError('RESOURCE_EXHAUSTED', `there is no space left in the backup storage ${to}`, {
         help: 'free some space, or keep fewer backups',
       });
     case 'locked':
@@ -98,8 +98,8 @@ export function resticError(errors: string, to: string): SkepError {
         help: 'try again when it has ended',
       });
     case 'other':
-      return new SkepError('FAILED_PRECONDITION', `the storage ${to} failed: ${reasonOf(errors)}`, {
-        help: 'check the address and the credentials, from the node that has the volume',
+      return new SkepError('FAILED_PRECONDITION', `the backup storage ${to} failed: ${reasonOf(errors)}`, {
+        help: 'check that the address and the credentials work on the node that has the volume',
       });
   }
 }

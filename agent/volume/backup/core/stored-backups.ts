@@ -42,11 +42,11 @@ export function nodeOf({ tags }: Snapshot): string {
   return tags.find((tag) => tag.startsWith('node='))?.slice('node='.length) ?? '';
 }
 
-/** Returns the backup with this ID, or the only one whose ID begins with it. Throws NOT_FOUND. */
+/** Returns the backup with this ID, or the only backup with this ID prefix. Throws NOT_FOUND. */
 export function findBackup(backups: readonly Snapshot[], reference: string): Snapshot {
   const [found, ...others] = backups.filter(({ id }) => id.startsWith(reference));
   if (found !== undefined && others.length === 0 && reference !== '') return found;
-  const problem = found === undefined ? 'there is no backup' : 'several backups begin with';
+  const problem = found === undefined ? 'there is no backup' : 'several backup IDs begin with';
   throw new SkepError('NOT_FOUND', `${problem} ${reference}`, {
     help: 'skep volume backup ls VOLUME lists the backups of a volume',
   });

@@ -4,7 +4,7 @@ import type { TrackedConnection } from '../../../../agent/network/connections/co
 import {
   closedPorts,
   endedConnections,
-  NO_ENDINGS,
+  NO_STALE_TARGETS,
   UDP,
 } from '../../../../agent/network/connections/core/stale-connections.ts';
 import { planMesh } from '../../../../agent/network/mesh/core/mesh-plan.ts';
@@ -50,8 +50,8 @@ function stateWith(...ports: readonly Partial<PortConfig>[]): NetworkState {
   };
 }
 
-function flow(askedPort: number, askedAddress = '192.0.2.1', protocol = UDP): TrackedConnection {
-  return { answeringAddress: TASK, askedAddress, askedPort, protocol, identity: [] };
+function flow(originalPort: number, originalAddress = '192.0.2.1', protocol = UDP): TrackedConnection {
+  return { replyAddress: TASK, originalAddress, originalPort, protocol, identity: [] };
 }
 
 describe('UDP connections through a published port', () => {
@@ -60,7 +60,7 @@ describe('UDP connections through a published port', () => {
   const endedWith = (...ports: readonly Partial<PortConfig>[]) => {
     const closed = closedPorts(plan({}), plan(...ports));
     const found = [flow(8053), flow(8054), flow(8053, TASK), flow(8053, '192.0.2.1', 6)];
-    return endedConnections(found, { ...NO_ENDINGS, closed });
+    return endedConnections(found, { ...NO_STALE_TARGETS, closed });
   };
 
   it('end when the port is closed or has another target port', () => {

@@ -4,9 +4,9 @@ import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
 import {
+  IDLE_PHASE_MS,
   KEY_PERIOD_MS,
   keyDelayMs,
-  REST_MS,
 } from '../../../../agent/network/encryption/core/encryption-names.ts';
 import { createEncryption, type Encryption } from '../../../../agent/network/encryption/encryption.ts';
 import { nftProgram } from '../../../../agent/network/mesh/nft-command.ts';
@@ -150,7 +150,7 @@ describe('an encrypted network on a kernel with WireGuard', { skip }, () => {
       assert.equal(await ask(one, '10.77.3.12', `?${MARKER}`), 'two 10.77.3.11');
     });
     assert.ok(!secret.includes(MARKER));
-    // The ports 4790 and 4791 are those of the two slots.
+    // The ports 4790 and 4791 are those of the two devices.
     const ports = [0x12b6, 0x12b7].map((port) => Buffer.from([port >> 8, port & 255, port >> 8, port & 255]));
     assert.ok(ports.some((pair) => secret.includes(pair)));
   });
@@ -201,8 +201,8 @@ describe('an encrypted network on a kernel with WireGuard', { skip }, () => {
       await new Promise((resolve) => setTimeout(resolve, 500));
       await distribute();
     }
-    assert.ok(await usesDevice(from), 'the slot with new keys is not used yet');
-    offsetMs += REST_MS;
+    assert.ok(await usesDevice(from), 'the device with new keys is not used yet');
+    offsetMs += IDLE_PHASE_MS;
     await eventually('the use of the new keys', async () => {
       await Promise.all(hosts().map((host) => of(host).compare()));
       return usesDevice(other);

@@ -1,7 +1,7 @@
 import {
+  DEVICE_IDS,
+  type DeviceId,
   encryptedLink,
-  SLOTS,
-  type Slot,
 } from '../../../../agent/network/encryption/core/encryption-names.ts';
 import type {
   EncryptedDevice,
@@ -38,10 +38,10 @@ export function testKey(number: number): KeyPair {
 const NETLINK_GENERIC = 16;
 const [NEWLINK, DELLINK, NEWROUTE, DELROUTE] = [16, 17, 24, 25];
 
-function slotOfName(name: string): Slot {
-  const slot = SLOTS.find((each) => encryptedLink(each) === name);
-  if (slot === undefined) throw new Error(`a device ${name}`);
-  return slot;
+function deviceOfName(name: string): DeviceId {
+  const deviceId = DEVICE_IDS.find((each) => encryptedLink(each) === name);
+  if (deviceId === undefined) throw new Error(`a device ${name}`);
+  return deviceId;
 }
 
 function text(bytes: Uint8Array | undefined): string {
@@ -53,8 +53,12 @@ export function applyMessages(state: EncryptionState, messages: readonly Netlink
   return messages.reduce(applyMessage, state);
 }
 
-function withDevice(state: EncryptionState, slot: Slot, device: EncryptedDevice | null): EncryptionState {
-  return { ...state, devices: slot === 0 ? [device, state.devices[1]] : [state.devices[0], device] };
+function withDevice(
+  state: EncryptionState,
+  deviceId: DeviceId,
+  device: EncryptedDevice | null,
+): EncryptionState {
+  return { ...state, devices: deviceId === 0 ? [device, state.devices[1]] : [state.devices[0], device] };
 }
 
 function applyMessage(state: EncryptionState, { protocol, bytes }: NetlinkMessage): EncryptionState {
@@ -88,19 +92,19 @@ function changeLink(state: EncryptionState, type: number, bytes: Uint8Array): En
   const found = parseLink([bytes]);
   const index = readU32(parsed?.head ?? new Uint8Array(16), 4);
   const named = text(parsed?.attributes.get(3));
-  const slot = SLOTS.find(
+  const deviceId = DEVICE_IDS.find(
     (each) => named === encryptedLink(each) || (index !== 0 && state.devices[each]?.link.index === index),
   );
-  if (slot === undefined) throw new Error('a device that is not ours');
-  const before = state.devices[slot];
+  if (deviceId === undefined) throw new Error('a device that is not ours');
+  const before = state.devices[deviceId];
   if (type === DELLINK) {
     const routes = state.routes.filter(({ linkIndex }) => linkIndex !== before?.link.index);
-    return { ...withDevice(state, slot, null), routes };
+    return { ...withDevice(state, deviceId, null), routes };
   }
   if (found?.isWireguard === true) {
     if (before !== null) throw new Error('made twice');
     const device = { name: named, publicKey: '', port: 0, peers: [] };
-    return withDevice(state, slot, { link: { ...found, name: named, up: false }, device });
+    return withDevice(state, deviceId, { link: { ...found, name: named, up: false }, device });
   }
   if (before === null) throw new Error('configured before its creation');
   const link = {
@@ -108,7 +112,7 @@ function changeLink(state: EncryptionState, type: number, bytes: Uint8Array): En
     ...(found !== null && found.mtu !== 0 ? { mtu: found.mtu, alias: found.alias } : {}),
     up: before.link.up || found?.up === true,
   };
-  return withDevice(state, slot, { ...before, link });
+  return withDevice(state, deviceId, { ...before, link });
 }
 
 function setDevice(state: EncryptionState, bytes: Uint8Array): EncryptionState {
@@ -116,8 +120,8 @@ function setDevice(state: EncryptionState, bytes: Uint8Array): EncryptionState {
   // A change has the same format as a response, except for flags and keys.
   const change = parseDevice([bytes]);
   if (parsed === null || change === null) throw new Error('no device named');
-  const slot = slotOfName(change.name);
-  const before = state.devices[slot];
+  const deviceId = deviceOfName(change.name);
+  const before = state.devices[deviceId];
   if (before === null || before.device === null) throw new Error('changed before its creation');
   const privateKey = parsed.attributes.get(3);
   let peers: readonly WireguardPeer[] = parsed.attributes.has(5) ? [] : before.device.peers;
@@ -150,7 +154,7 @@ function setDevice(state: EncryptionState, bytes: Uint8Array): EncryptionState {
     ...(privateKey === undefined ? {} : { publicKey: keyText(privateKey) }),
     ...(change.port === 0 ? {} : { port: change.port }),
   };
-  return withDevice(state, slot, { ...before, device });
+  return withDevice(state, deviceId, { ...before, device });
 }
 
 /** Parses one peer of a change. */

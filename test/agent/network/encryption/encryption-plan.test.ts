@@ -3,14 +3,14 @@ import { describe, it } from 'node:test';
 import fc from 'fast-check';
 import { planNode } from '../../../../agent/network/core/node-plan.ts';
 import {
+  DEVICE_IDS,
+  type DeviceId,
   encryptedLinkIndex,
   encryptedPort,
+  IDLE_PHASE_MS,
   KEY_PERIOD_MS,
   keyDelayMs,
   RENEWAL_MS,
-  REST_MS,
-  SLOTS,
-  type Slot,
 } from '../../../../agent/network/encryption/core/encryption-names.ts';
 import {
   type EncryptionPlan,
@@ -28,7 +28,7 @@ import { applyMessages, BARE, testKey } from './encryption-model.ts';
 
 const PORT = 4789;
 const MINUTE_MS = 60_000;
-/** The middle of an even key period, when no keys change, and slot 0 is preferred. */
+/** The middle of an even key period, when no keys change, and device 0 is preferred. */
 const QUIET_MS = 40_000 * KEY_PERIOD_MS + KEY_PERIOD_MS / 2;
 const SECRET = {
   kind: 'network',
@@ -84,9 +84,9 @@ function networkStateOf(
 }
 
 function keysOf(first: number): readonly EncryptionKey[] {
-  return SLOTS.map((slot) => ({
-    publicKey: testKey(first + slot).publicKey,
-    port: encryptedPort(PORT, slot),
+  return DEVICE_IDS.map((deviceId) => ({
+    publicKey: testKey(first + deviceId).publicKey,
+    port: encryptedPort(PORT, deviceId),
   }));
 }
 
@@ -95,7 +95,7 @@ function plan(
   state: EncryptionState,
   nowMs = QUIET_MS,
   place = 1,
-  contactsAll = false,
+  initiatesAll = false,
 ): EncryptionPlan {
   return planEncryption({
     view,
@@ -103,7 +103,7 @@ function plan(
     schedule: keySchedule(nowMs, keyDelayMs(`node${place}`)),
     nodeId: `node${place}`,
     dataPathPort: PORT,
-    contactsAll,
+    initiatesAll,
     mtu: 1420,
     family: 30,
     newKeys: [newKey(), newKey()],
@@ -113,7 +113,7 @@ function plan(
 const settle = (view: EncryptionView | null, state: EncryptionState, nowMs = QUIET_MS, place = 1) =>
   applyMessages(state, plan(view, state, nowMs, place).messages);
 const view1 = (networkState: NetworkState) => encryptionView(networkState, facts(1));
-const peersOf = (state: EncryptionState, slot: Slot) => state.devices[slot]?.device?.peers ?? [];
+const peersOf = (state: EncryptionState, deviceId: DeviceId) => state.devices[deviceId]?.device?.peers ?? [];
 /** Returns the state after all peers have responded. */
 const withHandshakes = (state: EncryptionState): EncryptionState => {
   const [one, two] = state.devices.map((found) =>
@@ -138,7 +138,7 @@ describe('the plan of encrypted networks', () => {
     const state = applyMessages(BARE, made.messages);
     assert.deepEqual(
       state.devices.map((found) => [found?.link.index, found?.device?.port, found?.link.up, found?.link.mtu]),
-      SLOTS.map((slot) => [encryptedLinkIndex(slot), PORT + 1 + slot, true, 1420]),
+      DEVICE_IDS.map((deviceId) => [encryptedLinkIndex(deviceId), PORT + 1 + deviceId, true, 1420]),
     );
     assert.deepEqual(
       made.keys.map(({ publicKey }) => publicKey).sort(),
@@ -159,16 +159,20 @@ describe('the plan of encrypted networks', () => {
       'fd00:1::3/128',
       'fd00:1::4/128',
     ]);
-    for (const slot of SLOTS) {
+    for (const deviceId of DEVICE_IDS) {
       assert.deepEqual(
-        peersOf(state, slot).map(({ publicKey, endpoint, allowed }) => [publicKey, endpoint, allowed]),
+        peersOf(state, deviceId).map(({ publicKey, endpoint, allowed }) => [publicKey, endpoint, allowed]),
         [
           [
-            testKey(902 + slot).publicKey,
-            `192.0.2.2:${PORT + 1 + slot}`,
+            testKey(902 + deviceId).publicKey,
+            `192.0.2.2:${PORT + 1 + deviceId}`,
             ['10.1.0.2/32', '10.1.0.3/32', 'fd00:1::2/128', 'fd00:1::3/128'],
           ],
-          [testKey(904 + slot).publicKey, `192.0.2.3:${PORT + 1 + slot}`, ['10.1.0.4/32', 'fd00:1::4/128']],
+          [
+            testKey(904 + deviceId).publicKey,
+            `192.0.2.3:${PORT + 1 + deviceId}`,
+            ['10.1.0.4/32', 'fd00:1::4/128'],
+          ],
         ],
       );
     }
@@ -184,12 +188,12 @@ describe('the plan of encrypted networks', () => {
     assert.notEqual(linkOf(state, '10.1.0.4/32'), undefined);
   });
 
-  it('uses the other slot until a peer has responded in the preferred one', () => {
+  it('uses the other device until a peer has responded in the preferred one', () => {
     const view = view1(networkStateOf([keysOf(900), keysOf(902)], [[1], [2]]));
     const state = settle(view, BARE);
     assert.equal(linkOf(state, '10.1.0.2/32'), encryptedLinkIndex(1));
     assert.deepEqual(
-      SLOTS.map((slot) => peersOf(state, slot)[0]?.keepaliveSeconds),
+      DEVICE_IDS.map((deviceId) => peersOf(state, deviceId)[0]?.keepaliveSeconds),
       [25, 0],
     );
     assert.equal(plan(view, state).unanswered, 1);
@@ -201,9 +205,9 @@ describe('the plan of encrypted networks', () => {
   });
 
   it('lets only one of two nodes start the handshake, while that works', () => {
-    const keepalives = (place: number, contactsAll: boolean) => {
+    const keepalives = (place: number, initiatesAll: boolean) => {
       const view = encryptionView(networkStateOf([keysOf(900), keysOf(902)], [[1], [2]]), facts(place));
-      const made = plan(view, BARE, QUIET_MS, place, contactsAll);
+      const made = plan(view, BARE, QUIET_MS, place, initiatesAll);
       assert.equal(made.unanswered, 1);
       return peersOf(applyMessages(BARE, made.messages), 0).map(({ keepaliveSeconds }) => keepaliveSeconds);
     };
@@ -240,11 +244,14 @@ describe('the plan of encrypted networks', () => {
         // A peer that responds only after the change is moved by the next comparison.
         const end = settle(after, changed);
         assert.deepEqual(plan(after, end).messages, []);
-        for (const slot of SLOTS) {
-          const actual = peersOf(end, slot).map(({ publicKey, allowed }) => [publicKey, [...allowed].sort()]);
+        for (const deviceId of DEVICE_IDS) {
+          const actual = peersOf(end, deviceId).map(({ publicKey, allowed }) => [
+            publicKey,
+            [...allowed].sort(),
+          ]);
           const unique = new Map<string, readonly string[]>();
           for (const { ends, addresses } of after.peers) {
-            const key = ends[slot]?.publicKey ?? '';
+            const key = ends[deviceId]?.publicKey ?? '';
             if (!unique.has(key)) unique.set(key, [...addresses].sort());
           }
           assert.deepEqual(new Map(actual as [string, string[]][]), unique);
@@ -284,15 +291,15 @@ interface ModelNode {
 /** Returns whether packets from one node reach the other. */
 function reaches(from: ModelNode, to: ModelNode): boolean {
   const link = linkOf(from.state, `10.1.0.${to.place}/32`);
-  const slot = SLOTS.find((each) => encryptedLinkIndex(each) === link);
-  return slot !== undefined && areKnown(from, to, slot);
+  const deviceId = DEVICE_IDS.find((each) => encryptedLinkIndex(each) === link);
+  return deviceId !== undefined && areKnown(from, to, deviceId);
 }
 
-function areKnown(one: ModelNode, other: ModelNode, slot: Slot): boolean {
+function areKnown(one: ModelNode, other: ModelNode, deviceId: DeviceId): boolean {
   const hasPeer = (who: ModelNode, whom: ModelNode) =>
-    peersOf(who.state, slot).some(
+    peersOf(who.state, deviceId).some(
       ({ publicKey, allowed }) =>
-        publicKey === whom.state.devices[slot]?.device?.publicKey &&
+        publicKey === whom.state.devices[deviceId]?.device?.publicKey &&
         allowed.includes(`10.1.0.${whom.place}/32`),
     );
   return hasPeer(one, other) && hasPeer(other, one);
@@ -300,12 +307,16 @@ function areKnown(one: ModelNode, other: ModelNode, slot: Slot): boolean {
 
 function shakeHands(nodes: readonly ModelNode[]): void {
   for (const node of nodes) {
-    const devices = SLOTS.map((slot) => {
-      const found = node.state.devices[slot] ?? null;
+    const devices = DEVICE_IDS.map((deviceId) => {
+      const found = node.state.devices[deviceId] ?? null;
       if (!found?.device) return found;
       const peers = found.device.peers.map((peer) => {
-        const other = nodes.find((each) => each.state.devices[slot]?.device?.publicKey === peer.publicKey);
-        return other !== undefined && areKnown(node, other, slot) ? { ...peer, hasHandshake: true } : peer;
+        const other = nodes.find(
+          (each) => each.state.devices[deviceId]?.device?.publicKey === peer.publicKey,
+        );
+        return other !== undefined && areKnown(node, other, deviceId)
+          ? { ...peer, hasHandshake: true }
+          : peer;
       });
       return { ...found, device: { ...found.device, peers } };
     });
@@ -374,7 +385,7 @@ describe('the key schedule', () => {
     );
   });
 
-  it('renews the slots alternately, early in a period, and prefers the new slot after a delay', () => {
+  it('renews the devices alternately, early in a period, and prefers the new device after a delay', () => {
     const start = 40_000 * KEY_PERIOD_MS;
     const at = (elapsedMs: number) => {
       const { renewed, preferred } = keySchedule(start + elapsedMs, MINUTE_MS);
@@ -384,10 +395,10 @@ describe('the key schedule', () => {
     assert.deepEqual(at(MINUTE_MS), [0, 1]);
     assert.deepEqual(at(RENEWAL_MS - 1), [0, 1]);
     assert.deepEqual(at(RENEWAL_MS), [null, 1]);
-    assert.deepEqual(at(REST_MS), [null, 0]);
+    assert.deepEqual(at(IDLE_PHASE_MS), [null, 0]);
     assert.deepEqual(at(KEY_PERIOD_MS - 1), [null, 0]);
     assert.deepEqual(at(KEY_PERIOD_MS), [null, 0]);
     assert.deepEqual(at(KEY_PERIOD_MS + MINUTE_MS), [1, 0]);
-    assert.deepEqual(at(KEY_PERIOD_MS + REST_MS), [null, 1]);
+    assert.deepEqual(at(KEY_PERIOD_MS + IDLE_PHASE_MS), [null, 1]);
   });
 });

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import fc from 'fast-check';
 import { MESH_FAMILIES } from '../../../../agent/network/mesh/core/mesh-family.ts';
-import { planInPlaceOf } from '../../../../agent/network/mesh/core/mesh-listing.ts';
+import { replacementPlan } from '../../../../agent/network/mesh/core/mesh-listing.ts';
 import {
   ELEMENT_NAMES,
   type ElementName,
@@ -89,14 +89,14 @@ describe('the mesh plan', () => {
     );
   });
 
-  it('has a task in all places of balanced services, and refuses connections to the others', () => {
+  it('has a task in all buckets of balanced services, and refuses connections to the others', () => {
     fc.assert(
       fc.property(networkStateArbitrary, (networkState) => {
         const { elements } = planMesh(networkState, FACTS).ip;
         for (const [vip, verdict] of elements.vips) {
           const size = Number(/^goto vip_(\d+)$/.exec(verdict)?.[1]);
-          for (let place = 0; place < size; place++)
-            assert.ok(elements.vip_backends.has(`${vip} . ${place}`));
+          for (let bucket = 0; bucket < size; bucket++)
+            assert.ok(elements.vip_backends.has(`${vip} . ${bucket}`));
         }
         for (const balancer of networkState.balancers) {
           for (const { address } of balancer.vips) {
@@ -154,7 +154,7 @@ describe('the mesh plan', () => {
         const size = tableSize(tasks);
         const most = Math.ceil(size / tasks);
         const least = Math.floor(size / tasks);
-        assert.ok(least >= 1 && most <= least * (9 / 8), `${size} places for ${tasks} tasks`);
+        assert.ok(least >= 1 && most <= least * (9 / 8), `${size} buckets for ${tasks} tasks`);
         assert.ok(
           meshChains({ family: 'ip', router: null, dataPathPort: 4789, elements: emptyElements() }).has(
             `vip_${size}`,
@@ -233,7 +233,7 @@ describe('the mesh plan', () => {
     const { ip } = planMesh(networkState, FACTS);
     assert.deepEqual([...ip.elements.counters.keys()], ['service_web', 'service_new']);
     const listing = '{"nftables":[{"counter":{"name":"service_web","packets":7,"bytes":420}}]}';
-    const script = renderTable(planInPlaceOf(listing, ip)).split('\n');
+    const script = renderTable(replacementPlan(listing, ip)).split('\n');
     assert.deepEqual(
       script.filter((line) => line.startsWith('add counter')),
       ['add counter ip skep service_web { packets 7 bytes 0 }', 'add counter ip skep service_new'],
@@ -252,7 +252,7 @@ describe('the mesh plan', () => {
   it('keeps one connection tracking zone after an upgrade from the first version, so that connections remain', () => {
     const plan = { family: 'ip', router: null, dataPathPort: 4789, elements: emptyElements() } as const;
     const setsZones = (built: FamilyPlan) => renderTable(built).includes('zone set');
-    assert.ok(setsZones(planInPlaceOf('{"rule":{"expr":[{"ct":{"key":"zone","dir":"original"}}]}}', plan)));
-    assert.ok(!setsZones(planInPlaceOf('{"rule":{"expr":[{"ct":{"key":"mark"}}]}}', plan)));
+    assert.ok(setsZones(replacementPlan('{"rule":{"expr":[{"ct":{"key":"zone","dir":"original"}}]}}', plan)));
+    assert.ok(!setsZones(replacementPlan('{"rule":{"expr":[{"ct":{"key":"mark"}}]}}', plan)));
   });
 });

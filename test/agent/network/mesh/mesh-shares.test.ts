@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import fc from 'fast-check';
-import { hashPlaces, type Share, spreadPlaces } from '../../../../agent/network/mesh/core/mesh-plan.ts';
+import { hashedBuckets, type Share, weightedBuckets } from '../../../../agent/network/mesh/core/mesh-plan.ts';
 
 const sharesArbitrary = (most: number): fc.Arbitrary<readonly Share[]> =>
   fc
@@ -16,9 +16,9 @@ const sharesArbitrary = (most: number): fc.Arbitrary<readonly Share[]> =>
       ),
     );
 
-const counts = (places: readonly string[]): ReadonlyMap<string, number> => {
+const counts = (buckets: readonly string[]): ReadonlyMap<string, number> => {
   const found = new Map<string, number>();
-  for (const address of places) found.set(address, (found.get(address) ?? 0) + 1);
+  for (const address of buckets) found.set(address, (found.get(address) ?? 0) + 1);
   return found;
 };
 
@@ -26,25 +26,25 @@ describe('the shares of tasks in new connections', () => {
   it('are proportional to their weights: exactly for small services, and within 1/8 for others', () => {
     fc.assert(
       fc.property(sharesArbitrary(120), (shares) => {
-        const places = spreadPlaces(shares);
-        const found = counts(places);
+        const buckets = weightedBuckets(shares);
+        const found = counts(buckets);
         const whole = shares.reduce((sum, { weight }) => sum + weight, 0);
         for (const { address, weight } of shares) {
-          const wanted = (places.length * weight) / whole;
+          const wanted = (buckets.length * weight) / whole;
           const given = found.get(address) ?? 0;
-          const tolerance = places.length <= 32 ? 0 : 1 + wanted / 8;
-          assert.ok(Math.abs(given - wanted) <= tolerance + 1e-9, `${given} places of ${wanted}`);
+          const tolerance = buckets.length <= 32 ? 0 : 1 + wanted / 8;
+          assert.ok(Math.abs(given - wanted) <= tolerance + 1e-9, `${given} buckets of ${wanted}`);
         }
       }),
     );
   });
 
-  it('need one place for each task if all weights are equal', () => {
+  it('need one bucket for each task if all weights are equal', () => {
     fc.assert(
       fc.property(fc.integer({ min: 1, max: 32 }), fc.integer({ min: 1, max: 4 }), (tasks, weight) => {
         const shares = Array.from({ length: tasks }, (_, id) => ({ id: `${id}`, address: `a${id}`, weight }));
         assert.deepEqual(
-          spreadPlaces(shares),
+          weightedBuckets(shares),
           shares.map(({ address }) => address),
         );
       }),
@@ -52,17 +52,17 @@ describe('the shares of tasks in new connections', () => {
   });
 });
 
-describe('the hashed places of clients', () => {
+describe('the hashed buckets of clients', () => {
   it('change only for clients of a removed task', () => {
     fc.assert(
       fc.property(sharesArbitrary(12), fc.nat(), (shares, pick) => {
         const leaving = shares[pick % shares.length];
-        const before = hashPlaces(shares);
-        const after = hashPlaces(shares.filter((share) => share !== leaving));
+        const before = hashedBuckets(shares);
+        const after = hashedBuckets(shares.filter((share) => share !== leaving));
         if (shares.length === 1) return;
-        for (const [place, address] of before.entries()) {
-          if (address === leaving?.address) assert.notEqual(after[place], address);
-          else assert.equal(after[place], address);
+        for (const [bucket, address] of before.entries()) {
+          if (address === leaving?.address) assert.notEqual(after[bucket], address);
+          else assert.equal(after[bucket], address);
         }
       }),
     );
@@ -71,19 +71,19 @@ describe('the hashed places of clients', () => {
   it('do not depend on the order of tasks', () => {
     fc.assert(
       fc.property(sharesArbitrary(12), (shares) => {
-        assert.deepEqual(hashPlaces(shares.toReversed()), hashPlaces(shares));
+        assert.deepEqual(hashedBuckets(shares.toReversed()), hashedBuckets(shares));
       }),
     );
   });
 
   it('are roughly proportional to the weights', () => {
     const shares = [4, 4, 4, 4, 2, 2, 1].map((weight, id) => ({ id: `task${id}`, address: `${id}`, weight }));
-    const places = hashPlaces(shares);
-    const found = counts(places);
+    const buckets = hashedBuckets(shares);
+    const found = counts(buckets);
     for (const { address, weight } of shares) {
-      const wanted = (places.length * weight) / 21;
+      const wanted = (buckets.length * weight) / 21;
       const given = found.get(address) ?? 0;
-      assert.ok(given > wanted * 0.6 && given < wanted * 1.4, `${given} places of ${wanted}`);
+      assert.ok(given > wanted * 0.6 && given < wanted * 1.4, `${given} buckets of ${wanted}`);
     }
   });
 });

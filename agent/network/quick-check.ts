@@ -11,10 +11,10 @@ import { parseRules } from './netlink/core/netlink-parser.ts';
 /** The interval of checks. If another program undoes a part of the network, packets are lost until the next check. */
 export const QUICK_CHECK_MS = 2_000;
 /** The values that Skep sets in /proc/sys. */
-const FORWARDS = '1';
-const LOOSE = '2';
+const FORWARDING_ON = '1';
+const RP_FILTER_LOOSE = '2';
 
-export interface QuickLookOptions {
+export interface QuickCheckOptions {
   readonly send: SendNetlink;
   readonly settings: KernelSettings;
   readonly firewall: Firewall;
@@ -29,15 +29,16 @@ export interface AppliedInputs {
 
 /**
  * Reports whether another program has undone a part of the network: policy rules (systemd-networkd), kernel settings
- * (sysctl) or firewall rules (Docker, ufw). This is much cheaper than a full comparison, which must follow.
+ * (sysctl) or firewall rules (Docker, ufw). The check is much cheaper than a full comparison, which the caller must
+ * start if the result is true.
  */
-export async function isUndone(
-  { send, settings, firewall }: QuickLookOptions,
+export async function hasDrifted(
+  { send, settings, firewall }: QuickCheckOptions,
   { networkState, facts, ipv6 }: AppliedInputs,
 ): Promise<boolean> {
   const [rules] = await sendAll(send, [dumpMessage('rules')]);
   if (lacksRules(planRules(networkState, facts, ipv6), parseRules(rules?.messages ?? []))) return true;
-  if ((await settings.read('net/ipv4/ip_forward')) !== FORWARDS) return true;
+  if ((await settings.read('net/ipv4/ip_forward')) !== FORWARDING_ON) return true;
   const filter = await settings.read(`net/ipv4/conf/${OVERLAY_LINK}/rp_filter`);
-  return (filter !== null && filter !== LOOSE) || (await firewall.isChanged());
+  return (filter !== null && filter !== RP_FILTER_LOOSE) || (await firewall.isChanged());
 }
