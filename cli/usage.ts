@@ -1,6 +1,6 @@
 import { Command, Option } from 'commander';
 import { SkepError, UsageError } from '../lib/errors.ts';
-import { parseTruth } from '../lib/text/units.ts';
+import { parseBoolean } from '../lib/text/units.ts';
 
 export const USAGE_EXIT_CODE = 2;
 export const FAILURE_EXIT_CODE = 1;
@@ -37,7 +37,7 @@ function takesValue({ required, optional }: KnownOption): boolean {
 
 /** Parses `--flag=value` of a flag without a value. Throws UsageError. */
 function switchValue(name: string, value: string): boolean {
-  const truth = parseTruth(value);
+  const truth = parseBoolean(value);
   if (truth === undefined)
     throw new UsageError(`invalid value "${value}" for ${name}: expected true or false`);
   return truth;
@@ -45,7 +45,7 @@ function switchValue(name: string, value: string): boolean {
 
 /**
  * Rewrites `--flag=true` to `--flag` and `--flag=false` to `--no-flag` for flags without a value, because Docker
- * accepts these forms and commander does not. Accepts every boolean of {@link parseTruth}. Stops at `--`, and at the
+ * accepts these forms and commander does not. Accepts every boolean of {@link parseBoolean}. Stops at `--`, and at the
  * first operand with `stopsAtOperand`.
  */
 export function normalizeBooleanFlags(
@@ -132,7 +132,7 @@ export class SkepCommand extends Command {
   private addOpposites(argv: readonly string[]): void {
     for (const word of argv) {
       const [, name, value = ''] = /^(-[^=]+)=(.*)$/s.exec(word) ?? [];
-      if (parseTruth(value) !== false) continue;
+      if (parseBoolean(value) !== false) continue;
       const option = this.options.find(
         ({ long, short }) => name !== undefined && [long, short].includes(name),
       );

@@ -285,7 +285,7 @@ async function drain(clock: Clock, { task, container }: TaskContainer): Promise<
     const nowMs = clock.nowMs();
     const step = nextDrainStep({ spec: task.spec, stop, withdrawn: true, nowMs });
     if (step.kind === 'drained') return;
-    if (step.kind === 'noteWithdrawn') stop = { ...stop, withdrawnAtMs: nowMs };
+    if (step.kind === 'recordWithdrawal') stop = { ...stop, withdrawnAtMs: nowMs };
     else if (step.kind === 'wait') await pause(clock, Math.max(1, step.untilMs - nowMs));
     else stop = { ...stop, lastCheck: { atMs: nowMs, ...(await readOpenSockets(container.pid)) } };
   }

@@ -56,7 +56,7 @@ export interface RegistryRules {
 export interface Sessions {
   readonly execs: ExecTable;
   readonly firstStreams: FirstStreams;
-  readonly firstSizes: FirstSizes;
+  readonly firstSizes: InitialTerminalSizes;
   readonly builds: BuildTable;
 }
 
@@ -150,13 +150,13 @@ export function createBuildTable(): BuildTable {
 const MAX_SIZES = 4_096;
 
 /** Holds the terminal size from the request that created a container until the first client attaches. */
-interface FirstSizes {
+interface InitialTerminalSizes {
   add(containerId: string, size: TerminalSize): void;
   /** Removes and returns the size; undefined if none is stored. */
   take(containerId: string): TerminalSize | undefined;
 }
 
-export function createFirstSizes(): FirstSizes {
+export function createInitialTerminalSizes(): InitialTerminalSizes {
   const sizes = new Map<string, TerminalSize>();
   return {
     add: (containerId, size) => {

@@ -1,7 +1,7 @@
 import { arch, cpus, release, totalmem } from 'node:os';
 import { type Machine, normalArchitecture } from '../lib/images/platform.ts';
 
-export function ownMachine(): Machine {
+export function localMachine(): Machine {
   return {
     architecture: normalArchitecture(arch()),
     kernelRelease: release(),

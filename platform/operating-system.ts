@@ -7,7 +7,7 @@ function variableIn(text: string, name: string): string | undefined {
   return new RegExp(`^${name}=(["']?)(.*)\\1$`, 'm').exec(text)?.[2];
 }
 
-export async function ownOperatingSystem(): Promise<OperatingSystem> {
+export async function localOperatingSystem(): Promise<OperatingSystem> {
   const [text, hasVersion2] = await Promise.all([
     readFile('/etc/os-release', 'utf8').catch(() => ''),
     pathExists('/sys/fs/cgroup/cgroup.controllers'),

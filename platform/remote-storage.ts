@@ -1,7 +1,7 @@
 import { readFile } from 'node:fs/promises';
 import { failedPrecondition } from '../lib/errors.ts';
 import { mountOf } from '../lib/host-check/machine-texts.ts';
-import { runToEnd } from './run-program.ts';
+import { runUntilExit } from './run-program.ts';
 
 /** File systems that another machine or another program serves. */
 const REMOTE_TYPE = /^(?:9p|afs|beegfs|ceph|cifs|fuse(?:\.|$)|glusterfs|lustre|nfs|smb)/;
@@ -11,10 +11,10 @@ const ANSWER_TIMEOUT_MS = 10_000;
  * Throws FAILED_PRECONDITION if a path is on remote storage that does not respond. The check runs in a child process,
  * because a hung file operation would block one of Node's few I/O threads until the server is back.
  */
-export async function requireAnswer(path: string): Promise<void> {
+export async function requireResponsiveStorage(path: string): Promise<void> {
   const { fileSystem } = mountOf(await readFile('/proc/self/mountinfo', 'utf8'), path);
   if (!REMOTE_TYPE.test(fileSystem)) return;
-  const { signal } = await runToEnd('stat', ['--', path], { timeoutMs: ANSWER_TIMEOUT_MS });
+  const { signal } = await runUntilExit('stat', ['--', path], { timeoutMs: ANSWER_TIMEOUT_MS });
   if (signal === null) return;
   throw failedPrecondition(`the storage of ${path} did not answer within ${ANSWER_TIMEOUT_MS / 1_000} s`, {
     help: 'check that the file server is running and reachable',

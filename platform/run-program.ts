@@ -19,7 +19,7 @@ export interface ProgramOptions {
   readonly maxCharacters?: number;
 }
 
-export interface ProgramEnd {
+export interface ProgramResult {
   readonly code: number | null;
   /** The signal that ended it; null for a normal exit. */
   readonly signal: string | null;
@@ -33,11 +33,11 @@ const KILL_GRACE_MS = 1_000;
 const LAST_OUTPUT_MS = 200;
 
 /** Runs a program until it exits, with any exit code. Rejects with INTERNAL if it cannot start or is aborted. */
-export function runToEnd(
+export function runUntilExit(
   path: string,
   args: readonly string[],
   options: ProgramOptions = {},
-): Promise<ProgramEnd> {
+): Promise<ProgramResult> {
   const {
     input = '',
     timeoutMs,
@@ -87,7 +87,7 @@ export async function runProgram(
   args: readonly string[],
   options: ProgramOptions,
 ): Promise<string> {
-  const { code, signal, stdout, stderr } = await runToEnd(path, args, options);
+  const { code, signal, stdout, stderr } = await runUntilExit(path, args, options);
   if (code === 0) return stdout;
   const ending = signal === null ? `exit code ${code}` : `signal ${signal}`;
   const reason = stderr.trim().split('\n')[0] ?? '';

@@ -55,7 +55,7 @@ export function createSlots(count: number, maxWaiting = MAX_WAITING): Slots {
 type InTurn = <Result>(work: () => Promise<Result>) => Promise<Result>;
 
 /** Creates a queue for work that must not overlap; a failure does not affect later work. */
-export function createTurns(): InTurn {
+export function createSerialQueue(): InTurn {
   let last: Promise<unknown> = Promise.resolve();
   return (work) => {
     const result = last.then(work);
@@ -65,7 +65,7 @@ export function createTurns(): InTurn {
 }
 
 /** Returns a function whose concurrent callers share one result. */
-export function sharedAnswer<Answer>(find: () => Promise<Answer>): () => Promise<Answer> {
+export function singleFlight<Answer>(find: () => Promise<Answer>): () => Promise<Answer> {
   let pending: Promise<Answer> | undefined;
   return () => {
     pending ??= find().finally(() => {

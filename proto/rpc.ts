@@ -157,7 +157,7 @@ export function serve<Table extends MethodTable>(
           : (grpcCall as ServerUnaryCall<unknown, unknown>).request;
         void Promise.resolve()
           .then(() => handler(request, call))
-          .then((response) => encodeInTurns(method.response, response))
+          .then((response) => encodeIncrementally(method.response, response))
           .then(
             (bytes) => answer(null, bytes),
             (thrown: unknown) => answer(errorToStatus(thrown)),
@@ -350,7 +350,7 @@ export function connect<Table extends MethodTable>(
 }
 
 /** Encodes long lists in pieces and lets other calls run in between. The message must not change meanwhile. */
-export async function encodeInTurns<T>(codec: Codec<T>, message: T): Promise<Uint8Array> {
+export async function encodeIncrementally<T>(codec: Codec<T>, message: T): Promise<Uint8Array> {
   if (codec.encodePieces === undefined) return codec.encode(message);
   const pieces: Uint8Array[] = [];
   for (const piece of codec.encodePieces(message)) {

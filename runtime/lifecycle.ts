@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { describeError, SkepError } from '../lib/errors.ts';
-import { runToEnd } from '../platform/run-program.ts';
+import { runUntilExit } from '../platform/run-program.ts';
 import { isFrozen, processesOf, removeGroups, setFrozen } from './control-groups.ts';
 import type { BundleHook } from './core/bundle-reader.ts';
 import { type ContainerRecord, checkId, describeToHooks } from './core/container-record.ts';
@@ -111,7 +111,7 @@ async function runHook(kind: string, hook: BundleHook, state: object): Promise<v
   };
   const failure = (reason: string, cause?: unknown) =>
     new SkepError('FAILED_PRECONDITION', `${kind} hook ${hook.path}: ${reason}`, { cause });
-  const { code, signal, stdout, stderr } = await runToEnd(hook.path, hook.args.slice(1), options).catch(
+  const { code, signal, stdout, stderr } = await runUntilExit(hook.path, hook.args.slice(1), options).catch(
     (cause: unknown) => {
       throw failure('cannot run', cause);
     },

@@ -3,9 +3,9 @@ import { mkdir, open, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { SkepError } from '../../lib/errors.ts';
 import { type IgnorePatterns, ignorePatterns } from '../../lib/text/path-pattern.ts';
-import { findOwner, type Owner, ownerWord } from '../container/unpack-process.ts';
+import { findOwner, formatOwner, type Owner } from '../container/unpack-process.ts';
 import type { BuildAction } from '../dockerfile/build-plan.ts';
-import { type RemoteSource, shownAddress } from '../dockerfile/remote-source.ts';
+import { type RemoteSource, redactCredentials } from '../dockerfile/remote-source.ts';
 import { isTarStart } from '../image/core/tar-header.ts';
 import { readAll } from './build-context.ts';
 import type { BuildSession } from './build-session.ts';
@@ -80,7 +80,7 @@ async function put(
     pathArgument(path),
     options.owner,
     mode,
-    ownerWord(options.parents),
+    formatOwner(options.parents),
   ];
   await session.fileHelper.write(args, `write ${path}`, tar, session.signal);
 }
@@ -120,7 +120,7 @@ async function unpackArchive(
   owner: Owner,
 ): Promise<void> {
   const options = {
-    owner: action.owner === '' ? 'keep' : ownerWord(owner),
+    owner: action.owner === '' ? 'keep' : formatOwner(owner),
     mode: action.mode,
     parents: owner,
   };
@@ -189,7 +189,7 @@ async function putRemote(
   const { destination, modeChange } = action;
   const folder = await session.remotes.folder(remote);
   const view: FileView = { kind: 'folder', path: folder };
-  const options = { owner: ownerWord(owner), mode: action.mode, parents: owner };
+  const options = { owner: formatOwner(owner), mode: action.mode, parents: owner };
   const selection = { keepsParents: false, exclude: ignorePatterns(action.exclude), modeChange };
   if (remote.kind === 'file') {
     const path = join(folder, FETCHED_FILE);
@@ -199,7 +199,7 @@ async function putRemote(
     const matches = [singleFile(remote.name || FETCHED_FILE, FETCHED_FILE, FETCHED_FILE_MODE)];
     return putMatches(target, view, matches, destination, options, selection);
   }
-  const source = folderSource(session, folder, shownAddress(remote.address));
+  const source = folderSource(session, folder, redactCredentials(remote.address));
   const found = await source.matches([remote.folder], false);
   const selected = remote.keepsGitFolder ? found : found.map((match) => withoutIgnored(match, GIT_FOLDERS));
   await putMatches(target, view, selected, destination, options, selection);
@@ -235,7 +235,7 @@ export async function copyFiles(target: Target, action: CopyAction, source: File
   const files = action.unpacks ? await unpackArchives(target, action, matches, owner) : matches;
   // Files of the context belong to root; those of a stage or an image keep their owner, as in BuildKit.
   const keepsOwner = action.owner === '' && action.from.kind !== 'context';
-  const options = { owner: keepsOwner ? 'keep' : ownerWord(owner), mode: action.mode, parents: owner };
+  const options = { owner: keepsOwner ? 'keep' : formatOwner(owner), mode: action.mode, parents: owner };
   const { destination, keepsParents, modeChange } = action;
   if (files.length > 0) {
     await putMatches(target, await source.view(), files, destination, options, {

@@ -4,7 +4,7 @@ import { hasWildcards, matchingPaths } from '../dockerfile/glob.ts';
 import { planOverlay } from '../executor/core/mount-plan.ts';
 import { readAll } from './build-context.ts';
 import type { BuildSession } from './build-session.ts';
-import { type CopyFilter, gatherList, keptEntries } from './core/copy-plan.ts';
+import { type CopyFilter, gatherList, includedEntries } from './core/copy-plan.ts';
 import { pathArgument } from './core/file-name.ts';
 import { followPath, parseListing, type SourceEntry, type SourceMatch, subtree } from './core/source-tree.ts';
 
@@ -99,7 +99,7 @@ export function contextSource({ context }: Pick<BuildSession, 'context'>): FileS
       const found = await matches(patterns, filter.keepsParents);
       const described = await Promise.all(
         found.map(async (match) => {
-          const included = keptEntries(match, filter);
+          const included = includedEntries(match, filter);
           const contents = await context.digests(included.filter(({ kind }) => kind === 'file'));
           const rows = included.map((entry) => [entry.path, entry.kind, entry.mode, entry.target]);
           return [match.path, rows, contents];
@@ -169,7 +169,7 @@ export function layersSource(
   };
   const computeDigest: FileSource['digest'] = async (patterns, filter) => {
     const found = await matches(patterns, filter.keepsParents);
-    const included = found.flatMap((match) => keptEntries(match, filter));
+    const included = found.flatMap((match) => includedEntries(match, filter));
     const foundPaths = new Set(found.map(({ path }) => path));
     const gathered = included.map((source) => ({
       source,
@@ -218,7 +218,7 @@ function overlayText(layers: readonly string[], writable: string) {
     : { text: '', layersFolder: '/' };
 }
 
-/** Returns the native helper's arguments (look.h) for read-only access. */
+/** Returns the native helper's arguments (container_files.h) for read-only access. */
 export function readArguments(view: FileView, { emptyFolder }: ViewFolders): readonly string[] {
   if (view.kind === 'folder') return ['--folder', view.path];
   const [lowest = emptyFolder, ...more] = view.folders;

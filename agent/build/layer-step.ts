@@ -42,7 +42,7 @@ async function writeLayer(
 }
 
 /** Stores the changes of a step as a layer. Omits `mountPoints` that are still empty, which the builder created. */
-export async function keepLayer(
+export async function storeLayer(
   session: BuildSession,
   before: StageFiles,
   key: string,

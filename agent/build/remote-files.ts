@@ -3,12 +3,12 @@ import { mkdir, open, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { SkepError } from '../../lib/errors.ts';
 import { pathExists } from '../../platform/files.ts';
-import { runToEnd } from '../../platform/run-program.ts';
+import { runUntilExit } from '../../platform/run-program.ts';
 import { trustOf } from '../../registry/core/endpoints.ts';
 import { isRedirect, isSameOrigin, MAX_REDIRECTS, redirectTarget } from '../../registry/core/redirect.ts';
 import type { RegistrySettings } from '../../registry/registry-client.ts';
 import { createTransport, type HttpAnswer, NoAnswer, type Transport } from '../../registry/transport.ts';
-import { type RemoteSource, shownAddress } from '../dockerfile/remote-source.ts';
+import { type RemoteSource, redactCredentials } from '../dockerfile/remote-source.ts';
 import type { BuildCache } from './build-cache.ts';
 
 const STALL_TIMEOUT_MS = 30_000;
@@ -60,7 +60,7 @@ function openFile(
     const note = await downloadFile(source.address, path, cachedNote, { ...dependencies, transport });
     if (note.tag !== '') await cache.addNote(subject, note);
     if (source.checksum === '' || source.checksum === note.digest) return note.digest;
-    const address = shownAddress(source.address);
+    const address = redactCredentials(source.address);
     throw new SkepError(
       'CONFLICT',
       `the file at ${address} has checksum ${note.digest}, expected ${source.checksum}`,
@@ -77,7 +77,7 @@ function openFile(
     fetch: runOnce(async () => {
       const expected = await findDigest();
       if ((await pathExists(path)) || (await download(null)) === expected) return;
-      throw new SkepError('CONFLICT', `${shownAddress(source.address)} changed during the build`, {
+      throw new SkepError('CONFLICT', `${redactCredentials(source.address)} changed during the build`, {
         help: 'build again',
       });
     }),
@@ -170,7 +170,7 @@ async function runGit(
   args: readonly string[],
 ): Promise<string> {
   // The shell resets the umask, because the daemon's umask would change the file modes.
-  const { code, signal, stdout, stderr } = await runToEnd(
+  const { code, signal, stdout, stderr } = await runUntilExit(
     'sh',
     ['-c', 'umask 022 && exec git "$@"', 'git', ...args],
     {
@@ -188,15 +188,15 @@ async function runGit(
   }
   const lines = stderr.slice(-MAX_REASON_CHARACTERS).trim().split('\n');
   const reason = lines.find((line) => /^(?:fatal|error): /.test(line)) ?? lines[0] ?? '';
-  const text = shownAddress(
+  const text = redactCredentials(
     reason === '' ? `git ended with ${code ?? signal}` : reason.replace(/^\w+: /, ''),
   );
-  throw new SkepError('UNAVAILABLE', `cannot fetch ${shownAddress(source.address)}: ${text}`);
+  throw new SkepError('UNAVAILABLE', `cannot fetch ${redactCredentials(source.address)}: ${text}`);
 }
 
 /** Resolves the reference to a commit. `folder` is empty. Throws NOT_FOUND, or CONFLICT for an unexpected commit. */
 async function findCommit(source: GitSource, tools: GitTools, folder: string): Promise<FoundCommit> {
-  const address = shownAddress(source.address);
+  const address = redactCredentials(source.address);
   const patterns = namePatterns(source);
   let found: FoundCommit | null = { commit: source.reference, name: '' };
   if (patterns !== null) {
@@ -305,7 +305,7 @@ interface DownloadTools {
 }
 
 function unavailable(address: string, reason: string, cause?: unknown): SkepError {
-  return new SkepError('UNAVAILABLE', `cannot fetch ${shownAddress(address)}: ${reason}`, { cause });
+  return new SkepError('UNAVAILABLE', `cannot fetch ${redactCredentials(address)}: ${reason}`, { cause });
 }
 
 /** Returns the credentials in a URL, which are sent only to its host. */
@@ -352,7 +352,7 @@ async function save(address: string, answer: HttpAnswer, path: string): Promise<
     for await (const piece of answer.stream) {
       length += piece.length;
       if (length > MAX_REMOTE_FILE_BYTES) {
-        throw new SkepError('RESOURCE_EXHAUSTED', `${shownAddress(address)} is larger than 64 GiB`);
+        throw new SkepError('RESOURCE_EXHAUSTED', `${redactCredentials(address)} is larger than 64 GiB`);
       }
       hash.update(piece);
       await file.writeFile(piece);
@@ -382,7 +382,7 @@ async function downloadFile(
   await answer.discard();
   if (answer.status === 304 && cachedNote !== null) return cachedNote;
   if (answer.status === 404 || answer.status === 410) {
-    throw new SkepError('NOT_FOUND', `${shownAddress(address)} does not exist`);
+    throw new SkepError('NOT_FOUND', `${redactCredentials(address)} does not exist`);
   }
   throw unavailable(address, `the server answered with status ${answer.status}`);
 }

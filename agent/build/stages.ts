@@ -11,14 +11,14 @@ import type {
 import { operationKey } from '../dockerfile/cache-key.ts';
 import { planBuild } from '../dockerfile/plan-build.ts';
 import { planStage, SCRATCH_CONFIG, type StageOptions } from '../dockerfile/plan-stage.ts';
-import { shownAddress } from '../dockerfile/remote-source.ts';
+import { redactCredentials } from '../dockerfile/remote-source.ts';
 import type { Dockerfile } from '../dockerfile/syntax.ts';
 import { type BuildSession, layerFolders } from './build-session.ts';
 import { copyFiles, makeFolder } from './copy-step.ts';
 import type { CacheRecord } from './core/cache-plan.ts';
 import { imageState, type StageState, scratchState } from './core/stage-files.ts';
 import { contextSource, type FileSource, layersSource } from './file-source.ts';
-import { filesAfter, keepLayer, makeStepFolder, type StepFolder } from './layer-step.ts';
+import { filesAfter, makeStepFolder, type StepFolder, storeLayer } from './layer-step.ts';
 import { runCommand } from './run-step.ts';
 import type { ReportedStep } from './step-reporter.ts';
 
@@ -164,7 +164,7 @@ async function inputDigests(
 
 /** Removes credentials from URLs, because anyone with the image can read its history. */
 function historyText({ action, text }: BuildOperation): string {
-  return action.kind === 'copy' && action.remotes.length > 0 ? shownAddress(text) : text;
+  return action.kind === 'copy' && action.remotes.length > 0 ? redactCredentials(text) : text;
 }
 
 interface StepInput {
@@ -200,7 +200,7 @@ async function createLayer(
     const run = { session, action, layers, folder, sources, step };
     mountPoints = await session.runSlots.run(() => runCommand(run), session.signal);
   }
-  return keepLayer(session, state.files, key, folder, mountPoints);
+  return storeLayer(session, state.files, key, folder, mountPoints);
 }
 
 /** Adds the position of the instruction to an error that has none. */

@@ -10,7 +10,7 @@ import { createRecordWriter } from '../supervisor/record-files.ts';
 import type { ContainerOnNode } from './container-on-node.ts';
 import type { StoredContainer } from './core/container-record.ts';
 import { accessArguments, type ContainerPath, containerPath } from './core/unpack-arguments.ts';
-import { type FileHelper, findOwner, ownerWord, prepareWritable } from './unpack-process.ts';
+import { type FileHelper, findOwner, formatOwner, prepareWritable } from './unpack-process.ts';
 
 /**
  * The files of local containers.
@@ -186,7 +186,7 @@ export async function copyToContainer(
   }
   const access = await prepareAccess(container, true);
   const user = header.toUser === true ? container.setting.user : '';
-  const owner = header.keepOwner ? 'keep' : ownerWord(await findOwner(fileHelper, access, user, signal));
+  const owner = header.keepOwner ? 'keep' : formatOwner(await findOwner(fileHelper, access, user, signal));
   const command = ['place', path, owner];
   const operation = `copy to ${container.name}:${path}`;
   await fileHelper.write([...access, ...command], operation, dataOf(requests), signal);

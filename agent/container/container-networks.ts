@@ -1,7 +1,7 @@
 import { describeError, SkepError } from '../../lib/errors.ts';
 import { shortId } from '../../lib/identifiers.ts';
 import type { ContainerNetwork } from '../executor/executor.ts';
-import { chooseAddress, type HeldAddress } from '../local-network/core/address-choice.ts';
+import { chooseAddress, type UsedAddress } from '../local-network/core/address-choice.ts';
 import type { NetworkedContainer } from '../local-network/core/merge-network-state.ts';
 import type { LinkMembership } from '../network/container-links.ts';
 import type { JoinedNetwork, StoredContainer } from './core/container-record.ts';
@@ -82,7 +82,7 @@ export function attachedContainers({ records }: Pick<LocalContext, 'records'>): 
     .map(({ stored }) => stored.id);
 }
 
-function heldAddresses({ records }: LocalContext, networkId: string, except: string): readonly HeldAddress[] {
+function heldAddresses({ records }: LocalContext, networkId: string, except: string): readonly UsedAddress[] {
   return [...records.values()].flatMap(({ stored }) => {
     const joined = stored.joined?.find((network) => network.networkId === networkId);
     if (stored.id === except || joined === undefined || joined.address === '') return [];

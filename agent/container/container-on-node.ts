@@ -1,6 +1,6 @@
 import type { ContainerSpec } from '../../lib/domain/container-spec.ts';
 import type { LocalContainerState } from '../../lib/domain/local-container.ts';
-import type { ProgramSetting } from '../executor/executor.ts';
+import type { ProcessSettings } from '../executor/executor.ts';
 
 /** Describes a standalone or task container of this node, for reading its files and processes. */
 export interface ContainerOnNode {
@@ -23,7 +23,7 @@ export interface ContainerOnNode {
   /** Its control group below the mount point of each hierarchy: `/skep/<id>`. */
   readonly cgroupPath: string;
   readonly logPath: string;
-  readonly setting: ProgramSetting;
+  readonly setting: ProcessSettings;
   readonly volumeFolders: ReadonlyMap<string, string>;
   /** The node's files for `/etc/hosts` etc. of a stopped container, by target; absent = none. */
   readonly networkFiles?: ReadonlyMap<string, string>;

@@ -20,7 +20,7 @@ import { configOf } from '../supervisor/core/image-defaults.ts';
 import type { HealthProbe } from '../supervisor/health-pump.ts';
 import type { TaskContainer } from '../worker/worker.ts';
 import type { ContainerOnNode } from './container-on-node.ts';
-import { type JoinedNetwork, shownState } from './core/container-record.ts';
+import { displayState, type JoinedNetwork } from './core/container-record.ts';
 import { isOnMacvlan } from './core/joined-networks.ts';
 import { type FoundContainer, findOnNode } from './find-container.ts';
 import {
@@ -205,7 +205,7 @@ function localMessage(dependencies: LocalDependencies, record: LocalRecord): Loc
     id,
     name: spec.name,
     spec,
-    state: shownState(stored, { runs: isRunning, isPaused: record.isPaused }),
+    state: displayState(stored, { runs: isRunning, isPaused: record.isPaused }),
     imageId,
     createdAtMs,
     ...(startedAtMs === null ? {} : { startedAtMs }),

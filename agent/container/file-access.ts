@@ -2,7 +2,7 @@ import { mkdir, writeFile } from 'node:fs/promises';
 import { basename, join } from 'node:path';
 import { SkepError } from '../../lib/errors.ts';
 import { pause } from '../../platform/system-clock.ts';
-import { makeSource } from '../executor/bind-sources.ts';
+import { createBindSource } from '../executor/bind-sources.ts';
 import { networkFiles } from '../request/container-request.ts';
 import type { ContainerOnNode } from './container-on-node.ts';
 import { mountPointArguments } from './core/unpack-arguments.ts';
@@ -74,7 +74,7 @@ export async function prepareFileAccess(
   await holdVolumes(context, record, container.layers);
   const withVolumes = containerOnNode(context, found.id);
   for (const mount of withVolumes.spec.mounts) {
-    if (mount.kind === 'bind' && mount.createMountpoint === true) await makeSource(mount.source);
+    if (mount.kind === 'bind' && mount.createMountpoint === true) await createBindSource(mount.source);
   }
   await createMountPoints(context, fileHelper, record, withVolumes);
   record.hasMountPoints = true;

@@ -30,7 +30,7 @@ function openFilesLimit(): number {
   return limit === undefined ? Number.POSITIVE_INFINITY : Number(limit);
 }
 
-export function createHeldFiles(nowMs: () => number): HeldFiles {
+export function createOpenFileCache(nowMs: () => number): HeldFiles {
   const buffer = Buffer.allocUnsafeSlow(BUFFER_BYTES);
   const owners = new Map<string, OwnerFiles>();
   const maxOpen = Math.min(MAX_OPEN_FILES, openFilesLimit() * MAX_SHARE_OF_LIMIT);

@@ -6,7 +6,7 @@ import type {
   ContainerNetwork,
   ContainerState,
   Executor,
-  ProgramSetting,
+  ProcessSettings,
   TerminalSize,
 } from '../executor/executor.ts';
 import type { ImageStore } from '../image/image-store.ts';
@@ -27,7 +27,7 @@ import type { VolumeStore } from '../volume/volume-store.ts';
 import type { TaskContainer } from '../worker/worker.ts';
 import type { ContainerFiles } from './container-files.ts';
 import { type ContainerStep, nextStep, type StoredContainer } from './core/container-record.ts';
-import type { HeldPort } from './core/host-ports.ts';
+import type { UsedPort } from './core/host-ports.ts';
 import type { JoinableNetwork } from './core/joined-networks.ts';
 
 /** The stream options of a user who starts a container and attaches to it. */
@@ -91,7 +91,7 @@ export interface LocalDependencies extends Seams {
   readonly cgroupParent: string;
   readonly tasks: () => readonly TaskContainer[];
   readonly taskLogPath: (taskId: string) => string;
-  readonly swarmPorts: () => readonly HeldPort[];
+  readonly swarmPorts: () => readonly UsedPort[];
 }
 
 /** A user's action on a container, even if it changed nothing. */
@@ -195,7 +195,7 @@ export function logPathOf({ folder }: Pick<LocalDependencies, 'folder'>, id: str
 }
 
 /** Returns the settings for health checks and other programs that are started inside the container. */
-export function settingOf({ images, facts }: LocalDependencies, stored: StoredContainer): ProgramSetting {
+export function settingOf({ images, facts }: LocalDependencies, stored: StoredContainer): ProcessSettings {
   return programSetting(subjectOf(stored), configOf(images, stored.imageId), facts.hostname);
 }
 

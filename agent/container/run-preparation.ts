@@ -4,14 +4,14 @@ import type { ContainerSpec } from '../../lib/domain/container-spec.ts';
 import type { LocalContainerSpec, PortBinding } from '../../lib/domain/local-container.ts';
 import { SkepError } from '../../lib/errors.ts';
 import type { Random } from '../../lib/seams.ts';
-import { outerServers } from '../dns/core/resolvers.ts';
+import { externalServers } from '../dns/core/resolvers.ts';
 import type { ContainerNetwork, ContainerRequest } from '../executor/executor.ts';
 import type { ResolvedImage } from '../image/image-store.ts';
 import type { LocalPort } from '../network/core/address.ts';
 import { containerRequest } from '../request/container-request.ts';
 import { isInNetworkState, joinNetworks, macvlanLinkOf, membershipOf } from './container-networks.ts';
 import { beginRun, type StoredContainer } from './core/container-record.ts';
-import { freePort, type HeldPort, portInUseError, requireFree, wantedBindings } from './core/host-ports.ts';
+import { freePort, portInUseError, requireFree, type UsedPort, wantedBindings } from './core/host-ports.ts';
 import { hasOwnAddress, isOnBridge, isOnMacvlan, mainAddress } from './core/joined-networks.ts';
 import { findOnNode } from './find-container.ts';
 import { holdVolumes, type LocalContext, type LocalRecord, logPathOf, subjectOf } from './local-context.ts';
@@ -68,11 +68,11 @@ async function networkOf(
 /** Adds the node's DNS servers for a container whose traffic bypasses the node. */
 function withDnsServers(context: LocalContext, stored: StoredContainer, spec: ContainerSpec): ContainerSpec {
   if (!isOnMacvlan(stored) || spec.dns.length > 0) return spec;
-  return { ...spec, dns: outerServers(context.facts.hostResolvConf, context.facts.resolverAddress) };
+  return { ...spec, dns: externalServers(context.facts.hostResolvConf, context.facts.resolverAddress) };
 }
 
 /** Returns the node's ports that are in use, ignoring those of the container with the ID `except`. */
-function heldPorts(context: LocalContext, except: string): readonly HeldPort[] {
+function heldPorts(context: LocalContext, except: string): readonly UsedPort[] {
   const containerPorts = [...context.records.values()].flatMap(({ stored }) =>
     stored.id === except
       ? []
@@ -213,7 +213,7 @@ async function isAvailable(binding: PortBinding): Promise<boolean> {
 
 async function choosePort(
   binding: PortBinding,
-  held: readonly HeldPort[],
+  held: readonly UsedPort[],
   random: Random,
 ): Promise<PortBinding> {
   if (binding.hostPort !== 0) {
@@ -235,7 +235,7 @@ async function choosePort(
 /** Returns the bindings with free node ports. Throws ALREADY_EXISTS when a requested port is in use. */
 async function choosePorts(
   wanted: readonly PortBinding[],
-  held: () => readonly HeldPort[],
+  held: () => readonly UsedPort[],
   random: Random,
 ): Promise<readonly PortBinding[]> {
   const chosen: PortBinding[] = [];

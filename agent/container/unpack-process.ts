@@ -220,6 +220,6 @@ export function resolveOwner(text: string, passwd: string, group: string): Owner
   return { uid, gid: numberOf(defaultGroup ?? '') ?? uid };
 }
 
-export function ownerWord({ uid, gid }: Owner): string {
+export function formatOwner({ uid, gid }: Owner): string {
   return `${uid}:${gid}`;
 }

@@ -15,7 +15,7 @@ import {
   type UsageFolders,
   usageFolders,
 } from './core/usage.ts';
-import { createHeldFiles } from './held-files.ts';
+import { createOpenFileCache } from './held-files.ts';
 import type { ContainerToRead, UsageReading, UsageRequest, UsageResponse } from './usage-reader.ts';
 
 const FILES = {
@@ -42,7 +42,7 @@ const NO_BYTES: NetworkBytes = { receivedBytes: 0, sentBytes: 0 };
 assert(parentPort !== null, 'this file runs in a worker thread');
 const port = parentPort;
 const { nowMs } = systemClock;
-const heldFiles = createHeldFiles(nowMs);
+const heldFiles = createOpenFileCache(nowMs);
 
 function textOf(path: string): string {
   try {

@@ -3,7 +3,7 @@ import { resolveFolder } from './config-change.ts';
 import { expandDocument, expandWord, type Scope } from './expand.ts';
 import { parseModeChange } from './mode-change.ts';
 import { remoteProblem } from './parse-instruction.ts';
-import { isRemote, type RemoteSource, readRemoteSource, shownAddress } from './remote-source.ts';
+import { isRemote, type RemoteSource, readRemoteSource, redactCredentials } from './remote-source.ts';
 import {
   type CopyInstruction,
   type HereDocument,
@@ -41,7 +41,7 @@ function remoteSource(scope: Scope, word: Word, body: CopyInstruction, isFolder:
     unpacks: unpacks === true,
   });
   const fail = (reason: string) =>
-    problem(scope.syntax.file, word.position, `${quoted(shownAddress(word.text))}: ${reason}`);
+    problem(scope.syntax.file, word.position, `${quoted(redactCredentials(word.text))}: ${reason}`);
   if (typeof found === 'string') throw fail(found);
   if (found.kind === 'file' && found.name === '' && isFolder && !found.unpacks) {
     throw fail('the address has no file name: expected a destination that contains the file name');

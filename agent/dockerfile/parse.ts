@@ -18,7 +18,7 @@ import {
 import {
   type ArgumentDeclaration,
   type Dockerfile,
-  formatPlace,
+  formatPosition,
   type HereDocument,
   type Instruction,
   MAX_INSTRUCTION_LENGTH,
@@ -125,7 +125,7 @@ function parseFrom(keyword: Keyword, syntax: Syntax): StageHead {
 
 function warn(draft: Draft, position: Position, message: string, syntax: Syntax): void {
   if (draft.warnings.length < MAX_WARNINGS)
-    draft.warnings.push(`${formatPlace(syntax.file, position)}: ${message}`);
+    draft.warnings.push(`${formatPosition(syntax.file, position)}: ${message}`);
 }
 
 function addFrom(draft: Draft, keyword: Keyword, syntax: Syntax): void {

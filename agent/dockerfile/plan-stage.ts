@@ -18,7 +18,7 @@ import type { Syntax } from './source-text.ts';
 import {
   type ArgumentDeclaration,
   type Dockerfile,
-  formatPlace,
+  formatPosition,
   type Instruction,
   MAX_ARGUMENTS,
   MAX_EXPANDED_LENGTH,
@@ -173,7 +173,7 @@ function changeConfig(state: PlanState, body: ConfigBody, position: Position, sy
   state.config = change.config;
   for (const [name, value] of change.variables ?? []) state.variables.set(name, value);
   if (change.warning !== undefined && state.warnings.length < MAX_WARNINGS)
-    state.warnings.push(`${formatPlace(syntax.file, position)}: ${change.warning}`);
+    state.warnings.push(`${formatPosition(syntax.file, position)}: ${change.warning}`);
   if (body.kind === 'cmd') state.hasCmd = true;
   if (body.kind === 'maintainer') state.author = body.author;
 }

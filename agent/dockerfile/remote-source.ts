@@ -39,7 +39,7 @@ export function isRemote(source: string): boolean {
 }
 
 /** Removes user names and passwords from addresses in a text. */
-export function shownAddress(text: string): string {
+export function redactCredentials(text: string): string {
   return text.replace(/:\/\/[^/?#\s]*@/g, '://');
 }
 

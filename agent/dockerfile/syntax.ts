@@ -116,16 +116,16 @@ export interface Dockerfile {
 const MAX_SHOWN = 80;
 
 /** Formats `Dockerfile:12:5`. */
-export function formatPlace(file: string, position: Position): string {
+export function formatPosition(file: string, position: Position): string {
   return `${file}:${position.line}:${position.column}`;
 }
 
 export function problem(file: string, position: Position, message: string): SkepError {
-  return new SkepError('INVALID_ARGUMENT', `${formatPlace(file, position)}: ${message}`);
+  return new SkepError('INVALID_ARGUMENT', `${formatPosition(file, position)}: ${message}`);
 }
 
 export function tooLarge(file: string, position: Position, message: string): SkepError {
-  return new SkepError('RESOURCE_EXHAUSTED', `${formatPlace(file, position)}: ${message}`);
+  return new SkepError('RESOURCE_EXHAUSTED', `${formatPosition(file, position)}: ${message}`);
 }
 
 export function quoted(text: string): string {

@@ -1,10 +1,10 @@
 import { mkdir, stat } from 'node:fs/promises';
 
 import { SkepError, systemCodeOf } from '../../lib/errors.ts';
-import { requireAnswer } from '../../platform/remote-storage.ts';
+import { requireResponsiveStorage } from '../../platform/remote-storage.ts';
 import type { ContainerRequest } from './executor.ts';
 
-export async function makeSource(path: string): Promise<void> {
+export async function createBindSource(path: string): Promise<void> {
   await mkdir(path, { recursive: true }).catch((thrown: unknown) => {
     // The source can also be a file.
     if (systemCodeOf(thrown) !== 'EEXIST') throw thrown;
@@ -14,9 +14,9 @@ export async function makeSource(path: string): Promise<void> {
 /** Throws FAILED_PRECONDITION unless every bind source exists or can be created, and its file system responds. */
 export async function checkBinds(request: Pick<ContainerRequest, 'binds'>): Promise<void> {
   for (const bind of request.binds) {
-    await requireAnswer(bind.source);
+    await requireResponsiveStorage(bind.source);
     try {
-      if (bind.createMountpoint === true) await makeSource(bind.source);
+      if (bind.createMountpoint === true) await createBindSource(bind.source);
       await stat(bind.source);
     } catch (cause) {
       throw new SkepError('FAILED_PRECONDITION', `bind source path does not exist: ${bind.source}`, {

@@ -11,7 +11,7 @@ import { groupPathOf } from './change-plan.ts';
 import { openContainerStream } from './container-stream.ts';
 import { normalizeCgroupParent, readCgroupLayout } from './core/cgroup-plan.ts';
 import {
-  type ContainerNote,
+  type ContainerMetadata,
   capabilitiesOf,
   decodeNote,
   encodeNote,
@@ -43,7 +43,7 @@ import {
   type Field,
   fieldBytes,
   fieldNumber,
-  type KeptContainer,
+  type KeeperContainer,
   numberField,
   type RequestKind,
   stringField,
@@ -136,7 +136,7 @@ async function callKeeper(
   return reply.fields;
 }
 
-async function listKeeperContainers(link: KeeperLink): Promise<KeptContainer[]> {
+async function listKeeperContainers(link: KeeperLink): Promise<KeeperContainer[]> {
   const fields = await callKeeper(link, 'list', 'list containers', []);
   return fields
     .filter((field) => field.tag === FIELDS.container)
@@ -149,7 +149,7 @@ async function listLabels(link: KeeperLink): Promise<ReadonlyMap<string, Securit
   return new Map(containers.map(({ state, note }) => [state.id, labelsOfNote(note)]));
 }
 
-/** Returns the encoded `ContainerNote` of each container in the keeper, and caches those of running containers. */
+/** Returns the encoded `ContainerMetadata` of each container in the keeper, and caches those of running containers. */
 async function listNotes(link: KeeperLink, exits: ExitTracker): Promise<ReadonlyMap<string, Uint8Array>> {
   const notes = new Map<string, Uint8Array>();
   for (const { state, note } of await listKeeperContainers(link)) {
@@ -167,7 +167,7 @@ async function listNotes(link: KeeperLink, exits: ExitTracker): Promise<Readonly
 async function runExec(
   link: KeeperLink,
   id: string,
-  note: ContainerNote,
+  note: ContainerMetadata,
   argv: readonly string[],
   options: Parameters<Executor['exec']>[2],
   filter: Uint8Array | null,
@@ -223,9 +223,9 @@ async function hostFacts(options: ExecutorOptions): Promise<HostFacts> {
 /** Returns the note with the current control groups of the first process, which may have moved to a new group. */
 async function withCurrentGroups(
   id: string,
-  note: ContainerNote,
+  note: ContainerMetadata,
   pid: number | undefined,
-): Promise<ContainerNote> {
+): Promise<ContainerMetadata> {
   if (pid === undefined) return note;
   const groups = await textOrNull(`/proc/${pid}/cgroup`);
   return { ...note, joinPaths: groupOfFirstProcess(id, note.joinPaths, groups ?? '') };
@@ -262,7 +262,7 @@ function containerActions(
     version: parseKernelRelease(release()),
     architecture: process.arch,
   });
-  const filterOf = async (id: string, note: ContainerNote): Promise<Uint8Array | null> => {
+  const filterOf = async (id: string, note: ContainerMetadata): Promise<Uint8Array | null> => {
     if (note.syscallFilter === 'none') return null;
     if (note.syscallFilter === 'default') return filterFor(undefined, note.capabilities);
     return readFile(filterPath(host.stateFolder, id));
@@ -277,7 +277,7 @@ function containerActions(
     });
     return pendingList;
   };
-  const noteOf = async (id: string): Promise<ContainerNote> => {
+  const noteOf = async (id: string): Promise<ContainerMetadata> => {
     const cached = exits.notes.get(id);
     if (cached !== undefined) return cached;
     const mayBeOutdated = pendingList !== null;
@@ -294,7 +294,7 @@ function containerActions(
   };
 
   /** Returns the note for an exec in the container. Reloads the AppArmor profile if it is missing. */
-  const noteForExec = async (id: string): Promise<ContainerNote> => {
+  const noteForExec = async (id: string): Promise<ContainerMetadata> => {
     const note = await noteOf(id);
     await modules.restoreProfile(note);
     return host.cgroups.version === 1 ? note : withCurrentGroups(id, note, exits.running.get(id)?.pid);

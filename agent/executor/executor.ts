@@ -225,9 +225,9 @@ export interface ContainerStream {
 }
 
 /** Settings of every program of a container, including its health checks. */
-export type ProgramSetting = Pick<ContainerRequest, 'env' | 'workdir' | 'user'>;
+export type ProcessSettings = Pick<ContainerRequest, 'env' | 'workdir' | 'user'>;
 
-export interface StreamedExec extends ProgramSetting {
+export interface StreamedExec extends ProcessSettings {
   readonly tty: boolean;
   readonly stdin: boolean;
   /** All capabilities and no system call filter. */
@@ -250,7 +250,7 @@ export interface Executor {
   exec(
     id: string,
     argv: readonly string[],
-    options: ProgramSetting & { readonly timeoutMs: number },
+    options: ProcessSettings & { readonly timeoutMs: number },
   ): Promise<ExecResult>;
   /** Opens the standard streams of a running container. NOT_FOUND when it is not running. */
   attach(

@@ -1,20 +1,20 @@
 import { describeError } from '../../lib/errors.ts';
 import type { Log } from '../../lib/seams.ts';
-import type { ContainerNote } from './core/container-plan.ts';
+import type { ContainerMetadata } from './core/container-plan.ts';
 import type { ContainerState } from './executor.ts';
-import type { KeptContainer } from './protocol.ts';
+import type { KeeperContainer } from './protocol.ts';
 
 /** Reports exits to listeners, and remembers which containers ran at the last contact with the keeper. */
 export interface ExitTracker {
   readonly listeners: Set<(state: ContainerState) => void>;
   readonly running: Map<string, ContainerState>;
-  readonly notes: Map<string, ContainerNote>;
+  readonly notes: Map<string, ContainerMetadata>;
   /** Calls the listeners, once for each container that was running. */
   reportExit(state: ContainerState): void;
   /** Forgets a container whose start was refused; the caller of the start has the error already. */
   forget(id: string): void;
   /** Syncs with the keeper's list. A `known` container that is not listed was lost, and counts as killed at `nowMs`. */
-  reconcile(containers: readonly KeptContainer[], known: readonly string[], nowMs: number): void;
+  reconcile(containers: readonly KeeperContainer[], known: readonly string[], nowMs: number): void;
 }
 
 const SIGKILL = 9;
@@ -22,7 +22,7 @@ const SIGKILL = 9;
 export function trackExits(log: Log): ExitTracker {
   const listeners = new Set<(state: ContainerState) => void>();
   const running = new Map<string, ContainerState>();
-  const notes = new Map<string, ContainerNote>();
+  const notes = new Map<string, ContainerMetadata>();
 
   const reportExit = (state: ContainerState): void => {
     if (!running.delete(state.id)) return;
@@ -39,7 +39,11 @@ export function trackExits(log: Log): ExitTracker {
     }
   };
 
-  const reconcile = (containers: readonly KeptContainer[], known: readonly string[], nowMs: number): void => {
+  const reconcile = (
+    containers: readonly KeeperContainer[],
+    known: readonly string[],
+    nowMs: number,
+  ): void => {
     const listed = new Set(containers.map((container) => container.state.id));
     for (const { state } of containers) {
       if (state.exit === null) running.set(state.id, state);

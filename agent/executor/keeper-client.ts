@@ -6,8 +6,8 @@ import {
   decodeMessage,
   encodeRequest,
   type Field,
+  type KeeperContainer,
   type KeeperFailure,
-  type KeptContainer,
   MAX_ANSWER_BYTES,
   type RequestKind,
   splitFrames,
@@ -28,7 +28,7 @@ export interface KeeperClient {
 }
 
 export interface KeeperClientEvents {
-  onExit(container: KeptContainer): void;
+  onExit(container: KeeperContainer): void;
   /** Called once, when the connection is lost without `close`. */
   onLost(reason: Error): void;
 }

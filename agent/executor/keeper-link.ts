@@ -8,8 +8,8 @@ import type { KeeperClient, KeeperReply } from './keeper-client.ts';
 import { ensureKeeper, type KeeperPaths, type RunningKeeper } from './keeper-process.ts';
 import {
   FIELDS,
+  type KeeperContainer,
   type KeeperFailure,
-  type KeptContainer,
   numberField,
   type RequestKind,
   stringField,
@@ -26,7 +26,7 @@ export interface KeeperLink {
 }
 
 export interface KeeperLinkEvents {
-  onExit(container: KeptContainer): void;
+  onExit(container: KeeperContainer): void;
   /** Called after every connect, including the first, to sync the containers. Exit events are already subscribed. */
   onConnected(link: KeeperLink): Promise<void>;
 }

@@ -138,7 +138,7 @@ export interface KeeperFailure {
 }
 
 /** A container as reported by the keeper; `note` comes from the start request. */
-export interface KeptContainer {
+export interface KeeperContainer {
   readonly state: ContainerState;
   readonly note: Uint8Array;
 }
@@ -146,7 +146,7 @@ export interface KeptContainer {
 export type KeeperMessage =
   | { readonly kind: 'ok'; readonly request: number; readonly fields: readonly Field[] }
   | { readonly kind: 'error'; readonly request: number; readonly failure: KeeperFailure }
-  | { readonly kind: 'exit'; readonly container: KeptContainer };
+  | { readonly kind: 'exit'; readonly container: KeeperContainer };
 
 export interface Field {
   readonly tag: number;
@@ -370,7 +370,7 @@ export function fieldBytes(fields: readonly Field[], tag: number): Uint8Array {
   return fields.find((candidate) => candidate.tag === tag)?.bytes ?? new Uint8Array();
 }
 
-export function decodeContainer(bytes: Uint8Array): KeptContainer {
+export function decodeContainer(bytes: Uint8Array): KeeperContainer {
   const fields = decodeFields(bytes);
   const ended = fieldNumber(fields, FIELDS.ended) === 1;
   const signal = fieldNumber(fields, FIELDS.exitSignal);

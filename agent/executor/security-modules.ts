@@ -5,11 +5,11 @@ import {
   type LabelRequest,
   labelsOf,
   loadedProfiles,
-  OWN_PROFILE,
   ownProfileText,
   parseContext,
   profileOfLabel,
   profileStep,
+  SKEP_PROFILE,
   wantedProfile,
 } from '../../lib/containers/security-modules.ts';
 import { ensureError, SkepError } from '../../lib/errors.ts';
@@ -83,7 +83,7 @@ function openProfiles(log: Log): Profiles {
     } catch (thrown) {
       if (!isReported) {
         log('warn', 'Containers run without an AppArmor profile, because it cannot be loaded.', {
-          profile: OWN_PROFILE,
+          profile: SKEP_PROFILE,
           reason: ensureError(thrown).message,
         });
       }

@@ -5,7 +5,7 @@ import { digestOf } from '../../lib/images/digest.ts';
 import { formatReference, parseReference } from '../../lib/images/image-reference.ts';
 import type { Log } from '../../lib/seams.ts';
 import { asList, asRecord, parseJson, textOrEmpty } from '../../lib/text/json-fields.ts';
-import { createSlots, createTurns } from '../../platform/slots.ts';
+import { createSerialQueue, createSlots } from '../../platform/slots.ts';
 import type { ImageHistoryEntry, VerifyImagesMessage } from '../../proto/messages.ts';
 import { findImage, intermediateIds, listImages } from './core/image-catalog.ts';
 import { ARCHIVE_END, archiveHeader, archivePadding } from './core/oci-layout.ts';
@@ -65,7 +65,7 @@ async function openCore({
   const { suspect, pending } = await findUnsynced(disk, boot);
   const { catalog, facts } = await readState(disk, suspect, log);
   await cleanDownloads(disk.downloads, nowMs());
-  const inTurn = createTurns();
+  const inTurn = createSerialQueue();
   const layerStore = createLayerStore({
     disk,
     unpackBinaryPath,

@@ -1,7 +1,7 @@
 import { open, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { SkepError } from '../../lib/errors.ts';
-import { createTurns } from '../../platform/slots.ts';
+import { createSerialQueue } from '../../platform/slots.ts';
 import { findImage } from './core/image-catalog.ts';
 import type {
   ImageDocuments,
@@ -153,7 +153,7 @@ export async function openLayerParts(
   if (compression !== 'none') args.push(`--${compression}`);
   const program = startLayerProgram(layer.binaryPath, args, { task, signal, stdin: 'pipe', file: file.fd });
   const sendRequest = createRequester(program);
-  const inTurn = createTurns();
+  const inTurn = createSerialQueue();
   let fileBytes = 0;
 
   async function makePart(fromByte: number, toByte: number): Promise<PartLocation> {

@@ -3,10 +3,10 @@ import { type FileHandle, mkdir, open, readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describeError, SkepError } from '../../lib/errors.ts';
 import { readPids } from '../../platform/host-facts/port-holders.ts';
-import { runProgram, runToEnd } from '../../platform/run-program.ts';
+import { runProgram, runUntilExit } from '../../platform/run-program.ts';
 import { askHaproxy } from './runtime-socket.ts';
 
-export interface HaproxyPlace {
+export interface HaproxyPaths {
   /** The configuration, certificates and sockets, which HAProxy reads at each reload. */
   readonly folder: string;
   readonly accessLogPath: string;
@@ -26,11 +26,11 @@ const POLL_MS = 10;
 /** A process of HAProxy that has not ended after this time is killed. */
 const END_TIMEOUT_MS = 1_000;
 
-export function masterSocketPath({ folder }: HaproxyPlace): string {
+export function masterSocketPath({ folder }: HaproxyPaths): string {
   return join(folder, MASTER_SOCKET);
 }
 
-function writerArgs({ accessLogPath }: HaproxyPlace): readonly string[] {
+function writerArgs({ accessLogPath }: HaproxyPaths): readonly string[] {
   return ['--write-log', accessLogPath, String(LOG_FILE_BYTES), String(LOG_FILES)];
 }
 
@@ -57,14 +57,14 @@ async function findProcesses(args: readonly string[]): Promise<readonly number[]
 const REEXEC_DELAY_MS = 50;
 
 /** Returns the processes of this node's HAProxy: its master and workers, which have the same arguments. */
-export async function findHaproxy(place: HaproxyPlace): Promise<readonly number[]> {
+export async function findHaproxy(place: HaproxyPaths): Promise<readonly number[]> {
   const found = await findProcesses(haproxyArgs(place));
   if (found.length > 0) return found;
   await sleep(REEXEC_DELAY_MS);
   return findProcesses(haproxyArgs(place));
 }
 
-function haproxyArgs(place: HaproxyPlace): readonly string[] {
+function haproxyArgs(place: HaproxyPaths): readonly string[] {
   return ['-S', `${masterSocketPath(place)},mode,600`, '-f', CONFIGURATION_FILE];
 }
 
@@ -98,7 +98,7 @@ async function closeAll(handles: readonly FileHandle[]): Promise<void> {
  * Starts HAProxy with the files in its folder. HAProxy holds both ends of the log pipe, so it keeps running if the log
  * writer exits. Rejects with UNAVAILABLE and the reason if HAProxy does not start.
  */
-export async function startHaproxy(place: HaproxyPlace): Promise<void> {
+export async function startHaproxy(place: HaproxyPaths): Promise<void> {
   const pipePath = join(place.folder, LOG_PIPE);
   await rm(pipePath, { force: true });
   await runProgram('mkfifo', ['-m', '600', pipePath], { timeoutMs: PROGRAM_TIMEOUT_MS });
@@ -118,7 +118,7 @@ export async function startHaproxy(place: HaproxyPlace): Promise<void> {
 }
 
 /** Starts the access log writer unless it is already running. The writer exits when HAProxy does. */
-export async function startLogWriter(place: HaproxyPlace): Promise<void> {
+export async function startLogWriter(place: HaproxyPaths): Promise<void> {
   if ((await findProcesses(writerArgs(place))).length > 0) return;
   await mkdir(join(place.accessLogPath, '..'), { recursive: true, mode: 0o750 });
   const input = await open(join(place.folder, LOG_PIPE), 'r');
@@ -130,7 +130,7 @@ export async function startLogWriter(place: HaproxyPlace): Promise<void> {
   }
 }
 
-async function untilReady(place: HaproxyPlace): Promise<void> {
+async function untilReady(place: HaproxyPaths): Promise<void> {
   for (;;) {
     const answer = await askHaproxy(masterSocketPath(place), 'show proc;quit\n').catch(() => undefined);
     if (answer !== undefined) return;
@@ -139,16 +139,16 @@ async function untilReady(place: HaproxyPlace): Promise<void> {
   }
 }
 
-async function startFailure(place: HaproxyPlace): Promise<SkepError> {
+async function startFailure(place: HaproxyPaths): Promise<SkepError> {
   const text = await readFile(join(place.folder, ERROR_FILE), 'utf8').catch(describeError);
   const reason = text.split('\n').find((line) => line.includes('[ALERT]')) ?? text.split('\n')[0] ?? '';
   return new SkepError('UNAVAILABLE', `HAProxy failed to start: ${reason.trim()}`);
 }
 
 /** Checks the configuration, and returns the first error; empty when there is none. */
-export async function checkConfiguration({ folder }: HaproxyPlace): Promise<string> {
+export async function checkConfiguration({ folder }: HaproxyPaths): Promise<string> {
   const options = { cwd: folder, timeoutMs: PROGRAM_TIMEOUT_MS };
-  const end = await runToEnd('haproxy', ['-c', '-q', '-f', CONFIGURATION_FILE], options);
+  const end = await runUntilExit('haproxy', ['-c', '-q', '-f', CONFIGURATION_FILE], options);
   return end.code === 0
     ? ''
     : (end.stderr.split('\n').find((line) => line.includes('[ALERT]')) ?? end.stderr);
@@ -164,7 +164,7 @@ export function signalProcess(pid: number, signal: NodeJS.Signals | 0): boolean 
 }
 
 /** Ends HAProxy with all its connections, and removes its folder. */
-export async function endHaproxy(place: HaproxyPlace): Promise<void> {
+export async function stopHaproxy(place: HaproxyPaths): Promise<void> {
   let pids = await findHaproxy(place);
   for (let signal: NodeJS.Signals = 'SIGTERM'; pids.length > 0; signal = 'SIGKILL') {
     for (const pid of pids) signalProcess(pid, signal);

@@ -6,18 +6,18 @@ import { digestOf } from '../../lib/images/digest.ts';
 import type { Clock, Log } from '../../lib/seams.ts';
 import { nextPauseMs, type RetryPauses, runPeriodically } from '../../lib/time/timing.ts';
 import { pause } from '../../platform/system-clock.ts';
-import { EMPTY_FOLDER, frameOf, WAITING_SOCKET, type WebServerFacts } from './core/configuration.ts';
+import { EMPTY_FOLDER, sharedSections, WAITING_SOCKET, type WebServerFacts } from './core/configuration.ts';
 import { type IngressPlan, planIngress } from './core/ingress-plan.ts';
 import type { WorkerProcesses } from './core/worker-state.ts';
 import {
   checkConfiguration,
-  endHaproxy,
   findHaproxy,
-  type HaproxyPlace,
+  type HaproxyPaths,
   masterSocketPath,
   signalProcess,
   startHaproxy,
   startLogWriter,
+  stopHaproxy,
 } from './haproxy-process.ts';
 import { type MarkedFrame, writeIngressFiles } from './ingress-files.ts';
 import { listenToHaproxy } from './runtime-socket.ts';
@@ -36,7 +36,7 @@ const RELOAD_TIMEOUT_MS = 60_000;
 const POLL_MS = 5;
 
 export interface IngressOptions {
-  readonly place: HaproxyPlace;
+  readonly place: HaproxyPaths;
   readonly facts: WebServerFacts;
   /** Returns a new key and self-signed certificate. */
   readonly createNodeCertificate: () => Promise<string>;
@@ -96,7 +96,7 @@ function isNeeded({ sections, maps }: IngressPlan): boolean {
 
 /** Returns the frame with a mark that changes with every line that needs a reload. */
 function markedFrame(facts: WebServerFacts, plan: IngressPlan): MarkedFrame {
-  const frame = frameOf(facts, plan.hasSplits);
+  const frame = sharedSections(facts, plan.hasSplits);
   return { frame, mark: digestOf(new TextEncoder().encode([frame, ...plan.sections.values()].join('\n'))) };
 }
 
@@ -156,7 +156,7 @@ export function createIngress(options: IngressOptions): Ingress {
       state.master === undefined ? Promise.resolve(new Map()) : state.workers.openRequestsByTask(services),
     async end() {
       await close();
-      await endHaproxy(place);
+      await stopHaproxy(place);
     },
     close,
   };
@@ -229,7 +229,7 @@ async function applyPlan(state: State, plan: IngressPlan): Promise<void> {
   const { workers, options } = state;
   const found = await processesOf(state);
   if (!isNeeded(plan)) {
-    if (found === undefined) return endHaproxy(options.place);
+    if (found === undefined) return stopHaproxy(options.place);
     state.unneededSinceMs ??= options.clock.nowMs();
   } else {
     state.unneededSinceMs = undefined;
@@ -277,7 +277,7 @@ async function writeFiles({ options }: State, plan: IngressPlan): Promise<void> 
 async function start(state: State, plan: IngressPlan): Promise<void> {
   const { options, workers } = state;
   // Workers may have survived their master.
-  await endHaproxy(options.place);
+  await stopHaproxy(options.place);
   await writeFiles(state, plan);
   await listen(state);
   await startHaproxy(options.place);
@@ -347,7 +347,7 @@ function endUnneeded(state: State): void {
   state.master = undefined;
   state.sections = undefined;
   state.unneededSinceMs = undefined;
-  state.running = endHaproxy(state.options.place)
+  state.running = stopHaproxy(state.options.place)
     .catch((thrown: unknown) => {
       state.options.log('warn', 'Cannot stop HAProxy.', { error: describeError(thrown) });
     })

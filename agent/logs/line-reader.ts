@@ -7,7 +7,7 @@ import {
   openLogFiles,
   parseLines,
 } from './log-files.ts';
-import { beginningsBefore, type LogPosition, READ_BYTES, readBytes } from './log-search.ts';
+import { earlierPieces, type LogPosition, READ_BYTES, readBytes } from './log-search.ts';
 
 const LINE_FEED = 0x0a;
 
@@ -118,7 +118,7 @@ export async function createLineReader(
   start: LogPosition,
 ): Promise<LineReader> {
   const joiner = createLineJoiner();
-  joiner.join(await beginningsBefore(allFiles, start));
+  joiner.join(await earlierPieces(allFiles, start));
   const reader = createLogReader(path, allFiles, start);
   return {
     ...reader,

@@ -51,7 +51,7 @@ async function endOfLines(handle: FileHandle): Promise<number> {
 }
 
 /** Returns the earlier pieces of lines that continue at the position, oldest first. */
-export async function beginningsBefore(
+export async function earlierPieces(
   files: readonly LogFile[],
   position: LogPosition,
 ): Promise<readonly LogRecord[]> {
@@ -91,7 +91,7 @@ async function unfinishedLines(files: readonly LogFile[]): Promise<readonly LogR
   const newest = files[index];
   if (newest === undefined) return [];
   const joiner = createLineJoiner();
-  joiner.join(await beginningsBefore(files, { index, offset: await endOfLines(newest.handle) }));
+  joiner.join(await earlierPieces(files, { index, offset: await endOfLines(newest.handle) }));
   return joiner.end();
 }
 

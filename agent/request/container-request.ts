@@ -4,7 +4,7 @@ import { SkepError } from '../../lib/errors.ts';
 import { shortId } from '../../lib/identifiers.ts';
 import { genericEnvironment } from '../../lib/services/generic-resource.ts';
 import { expandTemplate } from '../../lib/services/task-template.ts';
-import { plainPath } from '../../lib/text/plain-path.ts';
+import { normalizePath } from '../../lib/text/plain-path.ts';
 import { applyCapabilities } from '../executor/core/capabilities.ts';
 import type {
   ContainerBind,
@@ -12,7 +12,7 @@ import type {
   ContainerNetwork,
   ContainerRequest,
   ContainerTmpfs,
-  ProgramSetting,
+  ProcessSettings,
 } from '../executor/executor.ts';
 import { DEFAULT_PATH } from '../image/image-config.ts';
 import type { ContainerImage, ImageConfig } from '../image/image-store.ts';
@@ -199,7 +199,7 @@ export function programSetting(
   task: ContainerSubject,
   config: Pick<ContainerImage['image']['config'], 'env' | 'workingDir' | 'user'>,
   nodeHostname: string,
-): ProgramSetting {
+): ProcessSettings {
   const spec = task.spec.container;
   const specEnv = spec.env.map(expanderOf(task, nodeHostname));
   const resources = genericEnvironment(task.assignedGeneric?.items ?? []);
@@ -268,8 +268,8 @@ export type ImageVolumes = Pick<ImageConfig, 'volumes'>;
 
 /** Returns the paths that the image declares as volumes, except those where the container mounts something else. */
 export function imageVolumeTargets(mounts: readonly Mount[], { volumes }: ImageVolumes): readonly string[] {
-  const mounted = new Set(mounts.map(({ target }) => plainPath(target)));
-  return [...new Set(volumes.map(plainPath))].filter((path) => path !== '/' && !mounted.has(path));
+  const mounted = new Set(mounts.map(({ target }) => normalizePath(target)));
+  return [...new Set(volumes.map(normalizePath))].filter((path) => path !== '/' && !mounted.has(path));
 }
 
 /**

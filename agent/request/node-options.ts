@@ -12,7 +12,7 @@ export interface GenericDevices {
   readonly paths: readonly string[];
 }
 
-export interface NodeUser {
+export interface ResourceConsumer {
   readonly spec: Pick<TaskSpec, 'container' | 'limits' | 'reservations'>;
   readonly assignedGeneric?: GenericResources;
 }
@@ -27,7 +27,7 @@ type NodeOptionName =
   | 'nanoCpus'
   | 'pids';
 
-function genericDevicesOf(user: NodeUser, available: readonly GenericDevices[]): DeviceMapping[] {
+function genericDevicesOf(user: ResourceConsumer, available: readonly GenericDevices[]): DeviceMapping[] {
   const assigned = user.assignedGeneric?.items ?? [];
   return available
     .filter((devices) => assigned.some(({ kind, name }) => kind === devices.kind && name === devices.name))
@@ -38,7 +38,7 @@ function genericDevicesOf(user: NodeUser, available: readonly GenericDevices[]):
 
 /** Returns a task's limits, privileges and devices, including the devices of its generic resources. */
 export function nodeOptions(
-  user: NodeUser,
+  user: ResourceConsumer,
   genericDevices: readonly GenericDevices[] = [],
 ): Pick<ContainerRequest, NodeOptionName> {
   const { limits, reservations, container } = user.spec;

@@ -7,7 +7,7 @@ import { filesOfTask, pathInContainer } from '../../lib/services/file-versions.t
 import { expandTemplate } from '../../lib/services/task-template.ts';
 import { lastName } from '../../lib/text/plain-path.ts';
 import { writePrivate } from '../../platform/files.ts';
-import { runProgram, runToEnd } from '../../platform/run-program.ts';
+import { runProgram, runUntilExit } from '../../platform/run-program.ts';
 import type { TaskFileResponse } from '../../proto/messages.ts';
 import type { ContainerBind } from '../executor/executor.ts';
 import type { ImageBrokerLink } from '../transfer/image-broker-link.ts';
@@ -132,7 +132,7 @@ export async function mountMemory(path: string): Promise<void> {
   if (await isMountPoint(path)) return;
   const timeoutMs = MOUNT_TIMEOUT_MS;
   const args = ['-t', 'tmpfs', '-o', `noswap,${OPTIONS}`, 'skep-secrets', path];
-  if ((await runToEnd('mount', args, { timeoutMs })).code === 0) return;
+  if ((await runUntilExit('mount', args, { timeoutMs })).code === 0) return;
   await runProgram('mount', ['-t', 'ramfs', '-o', OPTIONS, 'skep-secrets', path], { timeoutMs });
 }
 

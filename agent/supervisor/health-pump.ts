@@ -2,7 +2,7 @@ import type { HealthCheck } from '../../lib/domain/container-spec.ts';
 import { describeError } from '../../lib/errors.ts';
 import type { Clock } from '../../lib/seams.ts';
 import { createSlots } from '../../platform/slots.ts';
-import type { ContainerState, Executor, ProgramSetting } from '../executor/executor.ts';
+import type { ContainerState, Executor, ProcessSettings } from '../executor/executor.ts';
 import {
   adoptedHealth,
   afterProbe,
@@ -40,7 +40,7 @@ export interface HealthPump<Record extends ProbedRecord> {
 export interface HealthPumpOptions<Record extends ProbedRecord> {
   readonly executor: Pick<Executor, 'exec' | 'list'>;
   readonly clock: Clock;
-  readonly settingOf: (record: Record) => ProgramSetting;
+  readonly settingOf: (record: Record) => ProcessSettings;
   readonly changed: (record: Record) => void;
 }
 
@@ -54,7 +54,7 @@ async function runProbe(
   { executor, clock }: Pick<HealthPumpOptions<never>, 'executor' | 'clock'>,
   id: string,
   check: HealthCheck,
-  setting: ProgramSetting,
+  setting: ProcessSettings,
 ): Promise<HealthProbe> {
   const startedAtMs = clock.nowMs();
   const result = await executor.exec(id, probeArgv(check), { ...setting, timeoutMs: check.timeoutMs }).then(

@@ -358,7 +358,7 @@ export function grant(
 }
 
 /** The number of nodes that are served at once. Others wait, so that these nodes soon become sources themselves. */
-export const PEERS_AT_ONCE = 4;
+export const MAX_UPLOAD_PEERS = 4;
 /** A node keeps its upload slot for this long after its last request, unless it reports that it has finished. */
 export const SLOT_RESERVED_MS = 1_000;
 export const UPLOADS_PER_PEER = 6;
@@ -380,7 +380,7 @@ export function beginUpload(slots: UploadSlots, nodeId: string, nowMs: number): 
     [...slots].filter(([, { uploads, endedAtMs }]) => uploads > 0 || nowMs - endedAtMs < SLOT_RESERVED_MS),
   );
   const slot = active.get(nodeId);
-  if (slot === undefined && active.size >= PEERS_AT_ONCE) return null;
+  if (slot === undefined && active.size >= MAX_UPLOAD_PEERS) return null;
   if (slot !== undefined && slot.uploads >= UPLOADS_PER_PEER) return null;
   return active.set(nodeId, { uploads: (slot?.uploads ?? 0) + 1, endedAtMs: nowMs, isLeaving: false });
 }

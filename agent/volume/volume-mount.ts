@@ -4,7 +4,7 @@ import { basename, dirname, join } from 'node:path';
 import { SkepError } from '../../lib/errors.ts';
 import { volumeMountOf } from '../../lib/validation/volume-driver.ts';
 import { nullIfMissing } from '../../platform/files.ts';
-import { type ProgramEnd, runToEnd } from '../../platform/run-program.ts';
+import { type ProgramResult, runUntilExit } from '../../platform/run-program.ts';
 
 /** A server that does not answer within this time fails the start of the container. */
 const MOUNT_TIMEOUT_MS = 30_000;
@@ -55,7 +55,7 @@ export async function mountVolume(
   await writeFile(table, `${line}\n`, { mode: 0o600 });
   // The kernel gets the options as they are: programs such as mount.nfs may not be installed.
   const command = ['--internal-only', '--no-canonicalize', '--fstab', table, folder];
-  const end = await runToEnd('mount', command, { timeoutMs: MOUNT_TIMEOUT_MS });
+  const end = await runUntilExit('mount', command, { timeoutMs: MOUNT_TIMEOUT_MS });
   if (end.code === 0) return;
   const where = address === undefined ? device : `${address.host} (${device})`;
   if (end.signal !== null) {
@@ -74,21 +74,21 @@ export async function mountVolume(
 
 /** Mounts a folder, with what is mounted below it, on the folder of a volume. */
 export async function bindFolder(volume: string, source: string, folder: string): Promise<void> {
-  const end = await runToEnd('mount', ['--rbind', '--make-rprivate', '--', source, folder], {
+  const end = await runUntilExit('mount', ['--rbind', '--make-rprivate', '--', source, folder], {
     timeoutMs: MOUNT_TIMEOUT_MS,
   });
   if (end.code === 0) return;
   throw new SkepError('FAILED_PRECONDITION', `volume ${volume}: cannot mount ${source}: ${reasonOf(end)}`);
 }
 
-function reasonOf({ stderr }: ProgramEnd): string {
+function reasonOf({ stderr }: ProgramResult): string {
   return (stderr.trim().split('\n')[0] ?? '').replace(/^mount: (?:\S+: )?/, '');
 }
 
 /** Unmounts a volume's storage if it is mounted. Containers that still use it keep their own mount. */
 export async function unmountVolume(folder: string): Promise<void> {
   while (await isMountPoint(folder)) {
-    const end = await runToEnd('umount', ['--lazy', '--no-canonicalize', folder], {
+    const end = await runUntilExit('umount', ['--lazy', '--no-canonicalize', folder], {
       timeoutMs: UNMOUNT_TIMEOUT_MS,
     });
     if (end.code !== 0) throw new SkepError('INTERNAL', `cannot unmount ${folder}: ${end.stderr.trim()}`);

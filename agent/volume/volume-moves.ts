@@ -16,7 +16,7 @@ import type { volumeMovesMethods } from '../../proto/services.ts';
 import { diskSpaceOf } from '../image/upkeep.ts';
 import type { TransferTls } from '../transfer/transfer-server.ts';
 import { lockWhenReleased } from './backup/volume-users.ts';
-import { hasStorage, isArriving } from './core/volume-record.ts';
+import { hasStorage, isBeingReceived } from './core/volume-record.ts';
 import {
   copyChanges,
   copyEverything,
@@ -63,7 +63,7 @@ function createCopyRemoval({ volumes, clock, log }: Pick<VolumeMovesOptions, 'vo
     scheduled.get(name)?.();
     const clear = async (): Promise<void> => {
       const volume = volumes.list().find((candidate) => candidate.name === name);
-      if (volume === undefined || volume.moveId !== moveId || !isArriving(volume)) return;
+      if (volume === undefined || volume.moveId !== moveId || !isBeingReceived(volume)) return;
       if (volume.users.length === 0) await volumes.drop(name, moveId);
       else removeLater({ name, moveId });
     };

@@ -4,8 +4,8 @@ import { dirname, join } from 'node:path';
 import { secretsInOptions, withoutSecrets, withSecrets } from '../../lib/containers/volume-secrets.ts';
 import { describeError, SkepError, systemCodeOf } from '../../lib/errors.ts';
 import type { Log } from '../../lib/seams.ts';
-import { requireAnswer } from '../../platform/remote-storage.ts';
-import { runToEnd } from '../../platform/run-program.ts';
+import { requireResponsiveStorage } from '../../platform/remote-storage.ts';
+import { runUntilExit } from '../../platform/run-program.ts';
 import {
   type DriverAnswer,
   type DriverOperation,
@@ -89,7 +89,7 @@ export function createVolumeStorage({ disk, drivers, save, log }: VolumeStorageO
   };
   const mountDriver = async (record: VolumeRecord, secretOf?: SecretOf): Promise<void> => {
     const folder = disk.dataFolder(record.name);
-    if (record.begun === 'mount' && (await isMountPoint(folder))) return requireAnswer(folder);
+    if (record.begun === 'mount' && (await isMountPoint(folder))) return requireResponsiveStorage(folder);
     const secrets = await readSecrets(record, secretOf);
     await begin(record, 'mount');
     try {
@@ -114,7 +114,7 @@ export function createVolumeStorage({ disk, drivers, save, log }: VolumeStorageO
   const mountLocal = async (record: VolumeRecord, secretOf?: SecretOf): Promise<void> => {
     const { name, options } = record;
     if (options === undefined) return;
-    if (await isMountPoint(disk.dataFolder(name))) return requireAnswer(disk.dataFolder(name));
+    if (await isMountPoint(disk.dataFolder(name))) return requireResponsiveStorage(disk.dataFolder(name));
     await disk.mount(name, withSecrets(options, await readSecrets(record, secretOf)));
   };
 
@@ -182,7 +182,7 @@ export function createVolumeDrivers(folder: string, timeoutMs = DRIVER_TIMEOUT_M
     // timeout(1) also ends the processes that the driver has started, even if this daemon is killed.
     const limit = ['timeout', `--kill-after=${KILL_AFTER_S}`, String(timeoutMs / 1_000)];
     const command = ['--close', dirname(request.folder), ...limit, path, request.operation];
-    const end = await runToEnd('flock', command, {
+    const end = await runUntilExit('flock', command, {
       env: { PATH: process.env.PATH, LC_ALL: 'C', ...driverEnvironment(request) },
       cwd: '/',
       input: `${JSON.stringify(request)}\n`,

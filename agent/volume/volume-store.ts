@@ -8,7 +8,7 @@ import { copyUp } from './copy-up.ts';
 import {
   hasStorage,
   isAnonymous,
-  isArriving,
+  isBeingReceived,
   isUnfinished,
   type VolumeRecord,
 } from './core/volume-record.ts';
@@ -245,7 +245,7 @@ async function holdVolume(
       help: 'use a volume with another name',
     });
   }
-  const arrives = isArriving(record);
+  const arrives = isBeingReceived(record);
   if (arrives && wanted.mayArrive !== true) {
     throw new SkepError('FAILED_PRECONDITION', `volume ${name} is still being copied to this node`, {
       help: 'try again when the copy is complete',
@@ -421,7 +421,7 @@ function movesOf(context: StoreContext): Moves {
     const { name } = existing;
     // Storage that is not mounted looks empty.
     const isEmpty = !hasStorage(existing) && (await context.disk.isEmpty(name));
-    const isLeftover = isArriving(existing) || isEmpty;
+    const isLeftover = isBeingReceived(existing) || isEmpty;
     if (!isLeftover || usersOf(context, name).length > 0) {
       throw new SkepError('ALREADY_EXISTS', `the node already has a volume ${name}`, {
         help: 'first remove or rename the existing volume',

@@ -164,7 +164,7 @@ export function watchHealth(context: WorkerContext, record: TaskRecord, wasHealt
   context.supervisor.watchHealth(record, check, wasHealthy);
 }
 
-function noteWithdrawn({ clock, log }: WorkerContext, record: TaskRecord, isConfirmed: boolean): void {
+function recordWithdrawal({ clock, log }: WorkerContext, record: TaskRecord, isConfirmed: boolean): void {
   if (record.stop !== null) record.stop = { ...record.stop, withdrawnAtMs: clock.nowMs() };
   if (isConfirmed) return;
   log('warn', 'A task is stopped although other nodes may still send it new connections.', {
@@ -208,8 +208,8 @@ export async function perform(
     case 'beginStop':
       record.stop = beginStop(step.isReachable, context.clock.nowMs());
       return;
-    case 'noteWithdrawn':
-      return noteWithdrawn(context, record, step.isConfirmed);
+    case 'recordWithdrawal':
+      return recordWithdrawal(context, record, step.isConfirmed);
     case 'checkConnections':
       return checkConnections(context, record);
     case 'signal':

@@ -5,7 +5,7 @@ import type { Task, TaskStatus } from '../../lib/domain/objects.ts';
 import { describeError } from '../../lib/errors.ts';
 import type { Clock, Log } from '../../lib/seams.ts';
 import { readRecordFolder, recordPath, replaceFile } from '../../platform/files.ts';
-import type { ContainerNetwork, Executor, ProgramSetting } from '../executor/executor.ts';
+import type { ContainerNetwork, Executor, ProcessSettings } from '../executor/executor.ts';
 import type { ImageStore } from '../image/image-store.ts';
 import { type NodeFacts, programSetting } from '../request/container-request.ts';
 import type { TaskSecrets } from '../secret/task-secrets.ts';
@@ -58,7 +58,7 @@ export function healthCheckOf(images: ImageStore, prepared: PreparedTask): Healt
 export function healthSetting(
   { images, facts }: Pick<WorkerDependencies, 'images' | 'facts'>,
   prepared: PreparedTask,
-): ProgramSetting {
+): ProcessSettings {
   return programSetting(prepared.task, configOf(images, imageOf(prepared)), facts.hostname);
 }
 

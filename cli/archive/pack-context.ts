@@ -10,7 +10,7 @@ const TIMESTAMP_RESOLUTION_MS = 2_000;
 export interface ContextFilter {
   readonly isIgnored: (path: string) => boolean;
   /** Reports whether an ignored directory must still be read, because a `!` pattern may include files in it. */
-  readonly mayContainKept: (folder: string) => boolean;
+  readonly mayContainIncluded: (folder: string) => boolean;
 }
 
 interface Entry {
@@ -65,7 +65,7 @@ function* members<Part>(
   for (let next = remaining.pop(); next !== undefined; next = remaining.pop()) {
     const { name, isIgnored } = next;
     const path = `${root}/${name}`;
-    if (isIgnored && !filter.mayContainKept(fromByteString(name))) continue;
+    if (isIgnored && !filter.mayContainIncluded(fromByteString(name))) continue;
     const status = lstatSync(pathBuffer(path));
     if (isIgnored) {
       if (status.isDirectory()) remaining.push(...entriesOf(root, name, filter));

@@ -8,7 +8,7 @@ import {
   parseBlock,
 } from '../../lib/network/ip-address.ts';
 import { matchesLabel } from '../../lib/text/labels.ts';
-import { parseTruth } from '../../lib/text/units.ts';
+import { parseBoolean } from '../../lib/text/units.ts';
 import type { NetworkMember, NetworkUse } from '../../proto/messages.ts';
 import type { ListedNetwork } from '../commands/network/every-network.ts';
 import { type Column, createdAtColumn, type FilterTests, labelsColumn, type RawLines } from './list.ts';
@@ -57,7 +57,7 @@ export const networkFilters: FilterTests<ListedNetwork> = {
   scope: ({ scope }, value) => scope === value,
   type: (listed, value) =>
     value === 'builtin' ? isBuiltIn(listed) : value === 'custom' && !isBuiltIn(listed),
-  dangling: ({ members }, value) => (members.length === 0) === (parseTruth(value) === true),
+  dangling: ({ members }, value) => (members.length === 0) === (parseBoolean(value) === true),
 };
 
 function ipamOf({ network }: ListedNetwork, use: NetworkUse | undefined) {

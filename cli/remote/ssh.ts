@@ -8,7 +8,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { pipeline } from 'node:stream/promises';
 import { SkepError } from '../../lib/errors.ts';
-import { type ProgramEnd, runToEnd } from '../../platform/run-program.ts';
+import { type ProgramResult, runUntilExit } from '../../platform/run-program.ts';
 
 /** The address of a server. Everything else, such as keys and jump hosts, is in the user's ssh configuration. */
 export interface SshTarget {
@@ -51,7 +51,7 @@ export interface SshConnection {
     script: string,
     /** With `sudoPassword`, the script runs under sudo; null means that sudo needs no password. */
     options: { readonly timeoutMs: number; readonly sudoPassword?: string | null },
-  ): Promise<ProgramEnd>;
+  ): Promise<ProgramResult>;
   /** Copies a local file to a new file on the server. Returns its path. */
   upload(path: string): Promise<string>;
   /** Returns the path of a local socket that leads to a socket on the server. */
@@ -130,7 +130,7 @@ export async function connectSsh(target: SshTarget, options: SshOptions): Promis
     ...more,
   ];
   const control = (command: string, ...more: string[]) =>
-    runToEnd('ssh', sshArguments('-O', command, ...more, destination), {
+    runUntilExit('ssh', sshArguments('-O', command, ...more, destination), {
       env,
       ...abort,
       timeoutMs: CONTROL_TIMEOUT_MS,
@@ -141,7 +141,7 @@ export async function connectSsh(target: SshTarget, options: SshOptions): Promis
     const batchMode = ['-o', `BatchMode=${options.mayAsk ? 'no' : 'yes'}`];
     const newKeys = options.acceptsNewKeys ? ['-o', 'StrictHostKeyChecking=accept-new'] : [];
     const loginArguments = sshArguments(...persistent, ...batchMode, ...newKeys, destination);
-    const end = await runToEnd('ssh', loginArguments, {
+    const end = await runUntilExit('ssh', loginArguments, {
       env,
       ...abort,
       timeoutMs: LOGIN_TIMEOUT_MS,
@@ -180,7 +180,7 @@ export async function connectSsh(target: SshTarget, options: SshOptions): Promis
         input = `${sudoPassword}\n${script}`;
       }
       const settings = { env, input, timeoutMs, maxCharacters: MAX_OUTPUT_CHARACTERS };
-      return runToEnd('ssh', sshArguments('-o', 'BatchMode=yes', destination, command), settings);
+      return runUntilExit('ssh', sshArguments('-o', 'BatchMode=yes', destination, command), settings);
     },
     async upload(path) {
       const script = `file=$(mktemp) && cat > "$file" && mv "$file" "$file.deb" && echo "skep:file=$file.deb"`;

@@ -1,6 +1,6 @@
 import type { ContainerSpec } from '../../lib/domain/container-spec.ts';
 import { isSameData } from '../../lib/same-data.ts';
-import type { Field, GrowingField, ListField, Place } from '../../lib/specification/field.ts';
+import type { AppendableField, Field, ListField, Place } from '../../lib/specification/field.ts';
 import { lacksHealthCommand } from '../../lib/specification/health-fields.ts';
 import type { Inputs } from '../../lib/specification/inputs.ts';
 import { joinedReference } from '../../lib/validation/namespaces.ts';
@@ -76,7 +76,7 @@ export function onOffFlag<Spec>(declaration: string, help: string, field: Field<
 
 function addAll<Spec, Item>(
   spec: Spec,
-  { read, add }: GrowingField<Spec, Item>,
+  { read, add }: AppendableField<Spec, Item>,
   key: string,
   flags: Flags,
   inputs: Inputs,
@@ -89,7 +89,7 @@ function addAll<Spec, Item>(
 export function repeatedFlag<Spec, Item>(
   declaration: string,
   help: string,
-  field: GrowingField<Spec, Item>,
+  field: AppendableField<Spec, Item>,
 ): Flag<Spec> {
   const key = keyOf(declaration);
   return flag({ declaration, help, kind: 'repeated' }, (spec, flags, inputs) =>

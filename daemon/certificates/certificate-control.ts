@@ -11,7 +11,7 @@ import {
 } from '../../manager/api/core/certificate-rules.ts';
 import { findCertificate } from '../../manager/api/core/references.ts';
 import { commit } from '../../manager/api/rule.ts';
-import { commonNameOf, readOwnCertificate } from '../../manager/ca/sites/own-certificate.ts';
+import { commonNameOf, readUploadedCertificate } from '../../manager/ca/sites/uploaded-certificate.ts';
 import type { Store } from '../../manager/store/store.ts';
 import type { CertificateSummary } from '../../proto/messages.ts';
 import type { Handlers } from '../../proto/rpc.ts';
@@ -49,7 +49,7 @@ export function certificateControl({
       return { ...summarize(certificate), chainPem: certificate.chainPem };
     },
     async addCertificate({ name, certificates, key }) {
-      const { certificate: uploaded, warnings } = readOwnCertificate(certificates, key, clock.nowMs());
+      const { certificate: uploaded, warnings } = readUploadedCertificate(certificates, key, clock.nowMs());
       const { certificate, created } = await commit(store, (view) =>
         addCertificateRule(view, context(), name, uploaded),
       );

@@ -21,7 +21,7 @@ import { type NodeState, saveNodeState } from './node-state.ts';
 const RESTART_DELAY_MS = 5_000;
 
 /** Reports whether the node is a manager that the other managers have admitted to the Raft group or etcd store. */
-export function takesPart({ role, raftId, storeAddress }: NodeState): boolean {
+export function isAdmittedManager({ role, raftId, storeAddress }: NodeState): boolean {
   return role === 'manager' && (raftId > 0 || storeAddress !== '');
 }
 
@@ -112,7 +112,7 @@ async function requireFreeNodePorts(state: NodeState): Promise<void> {
   const hasOverlay = OVERLAY_LINK in networkInterfaces();
   // The ports for images and encrypted networks are optional.
   const needed = nodePorts({ api, dataPath, transfer: 0 }).filter(({ port, ofManagers }) =>
-    ofManagers ? takesPart(state) : port === dataPath && !hasOverlay,
+    ofManagers ? isAdmittedManager(state) : port === dataPath && !hasOverlay,
   );
   requireFreePorts(needed, host, await readPortHolders(needed), process.pid);
 }
@@ -130,7 +130,7 @@ export async function activate(
   const { options, engine, clock, random, log } = context;
   await requireFreeNodePorts(state);
   const identities = createIdentityHolder(identity);
-  const manager = takesPart(state)
+  const manager = isAdmittedManager(state)
     ? await startManagerOf(context, state, { identities, secrets }, { first, peers: [] })
     : null;
   const managers = () => {

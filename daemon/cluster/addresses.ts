@@ -88,7 +88,7 @@ export interface NodeAddresses {
 }
 
 /** Returns the requested addresses, with defaults for the empty fields. Throws the errors of `advertiseAddress`. */
-export function ownAddresses(
+export function resolveNodeAddresses(
   defaults: Pick<NodeAddresses, 'listenAddress' | 'advertiseAddress'>,
   requested: NodeAddresses,
   interfaces: Interfaces,

@@ -12,7 +12,7 @@ import type { ImageSupply } from '../../agent/supply/image-supply.ts';
 import { createLoginOf } from '../../agent/supply/task-login.ts';
 import { serveTunnels } from '../../agent/tunnel/serve-tunnels.ts';
 import { createVolumeCopies, type VolumeCopies } from '../../agent/volume/backup/volume-copies.ts';
-import { isAnonymous, isArriving } from '../../agent/volume/core/volume-record.ts';
+import { isAnonymous, isBeingReceived } from '../../agent/volume/core/volume-record.ts';
 import { createVolumeMoves, type VolumeMoves } from '../../agent/volume/volume-moves.ts';
 import type { Volume } from '../../agent/volume/volume-store.ts';
 import { createWorker, type Worker } from '../../agent/worker/worker.ts';
@@ -338,7 +338,7 @@ const MAX_REPORTED_VOLUMES = 1_000;
 /** Returns the named volumes on the disk of this node, except volumes that are still being copied here. */
 function localVolumeNames(volumes: readonly Volume[]): readonly string[] {
   return volumes
-    .filter((volume) => !isAnonymous(volume) && volume.options === undefined && !isArriving(volume))
+    .filter((volume) => !isAnonymous(volume) && volume.options === undefined && !isBeingReceived(volume))
     .map(({ name }) => name)
     .sort()
     .slice(0, MAX_REPORTED_VOLUMES);

@@ -6,7 +6,7 @@ import { createKeyRing } from '../../manager/raft/keys/key-ring.ts';
 import { forceSingleVoter } from '../../manager/raft/member/member-rescue.ts';
 import type { SwarmInitRequest, SwarmInitResponse } from '../../proto/messages.ts';
 import { raftAddressOf, startManagerOf } from './activation.ts';
-import { ownAddresses } from './addresses.ts';
+import { resolveNodeAddresses } from './addresses.ts';
 import { dataKeysOf, raftFolder, untilLeading } from './manager-role.ts';
 import type { ActiveMember, MembershipContext } from './membership-context.ts';
 import { type NodeState, saveNodeState } from './node-state.ts';
@@ -74,7 +74,7 @@ function withAddresses(
     listenAddress: listenAddress || state.listenAddress,
     dataPathAddress,
   };
-  return { ...state, ...ownAddresses(context.options, addresses, networkInterfaces()) };
+  return { ...state, ...resolveNodeAddresses(context.options, addresses, networkInterfaces()) };
 }
 
 /** Waits for leadership, then records this node in the store as the only manager. Safe to repeat. */

@@ -31,8 +31,8 @@ import {
   newNodeSecrets,
   openNodeSecrets,
 } from '../identity/node-secrets.ts';
-import { activate, raftAddressOf, takesPart } from './activation.ts';
-import { advertiseAddress, ownAddresses, splitHostPort } from './addresses.ts';
+import { activate, isAdmittedManager, raftAddressOf } from './activation.ts';
+import { advertiseAddress, resolveNodeAddresses, splitHostPort } from './addresses.ts';
 import { workerFolder } from './agent-role.ts';
 import { forceNewCluster } from './force-new-cluster.ts';
 import { dataKeysOf, type ManagerRole, managerFolder, raftFolder, secretsPaths } from './manager-role.ts';
@@ -85,7 +85,7 @@ async function init(context: MembershipContext, request: SwarmInitRequest): Prom
   requireInactive(context);
   validateClusterSpec(request.spec);
   const { options, clock, random } = context;
-  const addresses = ownAddresses(options, request, networkInterfaces());
+  const addresses = resolveNodeAddresses(options, request, networkInterfaces());
   const { advertiseAddress: advertise } = addresses;
   const nowMs = clock.nowMs();
   const authority = await createRootAuthority({ nowMs, random });
@@ -124,7 +124,7 @@ async function join(context: MembershipContext, request: SwarmJoinRequest): Prom
   const { options } = context;
   const remote = splitHostPort(request.remoteAddress, DEFAULT_API_PORT);
   const remoteAddress = `${remote.host}:${remote.port}`;
-  const addresses = ownAddresses(options, request, networkInterfaces());
+  const addresses = resolveNodeAddresses(options, request, networkInterfaces());
   const identity = await joinCluster({
     address: remoteAddress,
     token: request.token,
@@ -179,7 +179,7 @@ async function leave(context: MembershipContext, force: boolean): Promise<void> 
   if (active === null) {
     throw new SkepError('FAILED_PRECONDITION', 'this node is not part of a swarm');
   }
-  if (active.manager === null && takesPart(active.state) && !force) {
+  if (active.manager === null && isAdmittedManager(active.state) && !force) {
     throw new SkepError(
       'FAILED_PRECONDITION',
       'this node may have the only copy of the cluster state, but its manager is not running',
@@ -369,7 +369,7 @@ async function restoreBackup(
   backup: AsyncIterable<Uint8Array>,
 ): Promise<SwarmInitResponse> {
   const { options, clock, random } = context;
-  const addresses = ownAddresses(options, request, networkInterfaces());
+  const addresses = resolveNodeAddresses(options, request, networkInterfaces());
   const decoded = await decodeBackup(backup);
   const objects = await objectsOfBackup(decoded);
   const cluster = objects.find((object) => object.kind === 'cluster');

@@ -5,7 +5,7 @@ import { describeError, SkepError } from '../../lib/errors.ts';
 import type { JoinManagersResponse } from '../../proto/messages.ts';
 import { managersMethods } from '../../proto/services.ts';
 import { withAnyManager } from '../identity/ask-managers.ts';
-import { managersFor, raftAddressOf, startManagerOf, takesPart } from './activation.ts';
+import { isAdmittedManager, managersFor, raftAddressOf, startManagerOf } from './activation.ts';
 import { type ManagerRole, managerFolder } from './manager-role.ts';
 import { type ActiveMember, inTurn, type MembershipContext } from './membership-context.ts';
 import { type NodeState, saveNodeState } from './node-state.ts';
@@ -62,7 +62,7 @@ export async function becomeManager(context: MembershipContext, active: ActiveMe
     );
   }
   let peers: JoinManagersResponse['peers'] = [];
-  if (!takesPart(active.state)) {
+  if (!isAdmittedManager(active.state)) {
     // If the node was a manager before, its old data does not match the new Raft ID.
     await rm(managerFolder(context.options.dataRoot), { recursive: true, force: true });
     const answer = await requestAdmission(active);

@@ -1,6 +1,6 @@
 import { join } from 'node:path';
 import { localLogs } from '../../agent/container/container-logs.ts';
-import type { HeldPort } from '../../agent/container/core/host-ports.ts';
+import type { UsedPort } from '../../agent/container/core/host-ports.ts';
 import { createLocalContainers, type LocalContainers } from '../../agent/container/local-containers.ts';
 import { logSources } from '../../agent/logs/forward/log-sources.ts';
 import { taskLogPath } from '../../agent/worker/worker-context.ts';
@@ -16,7 +16,7 @@ export interface NodeContainersDependencies extends NodeSeams {
 }
 
 /** Returns the ports of this node that services publish, which standalone containers therefore cannot use. */
-export function swarmPorts({ balancers, backends }: NetworkState, nodeId: string): readonly HeldPort[] {
+export function swarmPorts({ balancers, backends }: NetworkState, nodeId: string): readonly UsedPort[] {
   const localServiceIds = new Set(
     backends.filter((backend) => backend.nodeId === nodeId).map(({ serviceId }) => serviceId),
   );

@@ -1,6 +1,6 @@
 import { randomBytes } from 'node:crypto';
 import { isLocalContainerId } from '../../agent/container/core/container-record.ts';
-import { isAnonymous, isArriving } from '../../agent/volume/core/volume-record.ts';
+import { isAnonymous, isBeingReceived } from '../../agent/volume/core/volume-record.ts';
 import type { Volume } from '../../agent/volume/volume-store.ts';
 import { SkepError } from '../../lib/errors.ts';
 import { ANONYMOUS_VOLUME_LABEL, passesLabelTest } from '../../lib/text/labels.ts';
@@ -60,7 +60,7 @@ export function volumeHandlers(engine: Engine, membership: Membership): VolumeHa
     listVolumes: async () => ({
       volumes: volumes
         .list()
-        .filter((volume) => !isArriving(volume))
+        .filter((volume) => !isBeingReceived(volume))
         .map(toMessage),
     }),
     inspectVolume: async ({ reference }) => toMessage(volumes.inspect(reference)),

@@ -1,4 +1,7 @@
-import { requireKnownNodeSettings, requireKnownSettings } from '../../manager/api/core/later-settings.ts';
+import {
+  requireSupportedNodeSettings,
+  requireSupportedSettings,
+} from '../../manager/api/core/supported-settings.ts';
 import type { CallAuthorizer } from '../../manager/ca/authorize-call.ts';
 import type { Replica } from '../../manager/store/replica.ts';
 import type { StoreView } from '../../manager/store/store.ts';
@@ -101,10 +104,10 @@ const EXTRA_TIMEOUT_MS: Readonly<Partial<Record<MethodName, number>>> = {
 function requireKnownRequest(view: StoreView, name: MethodName, request: unknown): void {
   if (name === 'createService' || name === 'updateService') {
     const { spec } = request as UpdateServiceRequest;
-    if (spec !== undefined) requireKnownSettings(view, spec);
+    if (spec !== undefined) requireSupportedSettings(view, spec);
   } else if (name === 'updateNode') {
     const { spec } = request as UpdateNodeRequest;
-    if (spec !== undefined) requireKnownNodeSettings(view, spec);
+    if (spec !== undefined) requireSupportedNodeSettings(view, spec);
   }
 }
 

@@ -1,6 +1,6 @@
 import { chmod, chown, readFile, readlink, rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { createBuildTable, createFirstSizes, type NodeCalls } from '../../docker-api/endpoint.ts';
+import { createBuildTable, createInitialTerminalSizes, type NodeCalls } from '../../docker-api/endpoint.ts';
 import { createDockerServer } from '../../docker-api/server/docker-server.ts';
 import { createExecTable } from '../../docker-api/server/exec-table.ts';
 import { createFirstStreams } from '../../docker-api/server/first-streams.ts';
@@ -24,7 +24,7 @@ export async function openDockerSockets(
   const sessions = {
     execs: createExecTable(),
     firstStreams: createFirstStreams(),
-    firstSizes: createFirstSizes(),
+    firstSizes: createInitialTerminalSizes(),
     builds: createBuildTable(),
   };
   const node: NodeCalls = { ...calls, sessions };

@@ -8,9 +8,9 @@ import { SkepError } from '../../lib/errors.ts';
 import type { PeerFacts } from '../../lib/host-check/peer-check.ts';
 import { OVERLAY_LINK } from '../../lib/network/link-names.ts';
 import type { Clock } from '../../lib/seams.ts';
-import { ownMachine } from '../../platform/machine.ts';
-import { ownOperatingSystem } from '../../platform/operating-system.ts';
-import { runToEnd } from '../../platform/run-program.ts';
+import { localMachine } from '../../platform/machine.ts';
+import { localOperatingSystem } from '../../platform/operating-system.ts';
+import { runUntilExit } from '../../platform/run-program.ts';
 import { createSlots } from '../../platform/slots.ts';
 import { systemClock } from '../../platform/system-clock.ts';
 import { tryPorts } from '../../platform/try-ports.ts';
@@ -92,8 +92,8 @@ async function describeNode({
     dataRoot: options.dataRoot,
     runRoot: options.runRoot,
     pid: process.pid,
-    machine: ownMachine(),
-    system: await ownOperatingSystem(),
+    machine: localMachine(),
+    system: await localOperatingSystem(),
     ...(quorum === undefined ? {} : { quorum }),
     ...(active?.manager && options.dockerTcp !== ''
       ? { dockerAddress: addressForClients(options.dockerTcp, active.state.advertiseAddress) }
@@ -158,7 +158,7 @@ async function ping(address: string, bytes: number): Promise<boolean | undefined
   const size = String(Math.max(0, bytes - ECHO_HEADER_BYTES));
   // Send three packets, because one may be lost. Forbid fragmentation, which would hide an MTU that is too small.
   const args = ['-n', '-q', '-c', '3', '-i', '0.2', '-W', '3', '-M', 'do', '-s', size, address];
-  const end = await runToEnd('ping', args, { timeoutMs: PING_TIMEOUT_MS }).catch(() => null);
+  const end = await runUntilExit('ping', args, { timeoutMs: PING_TIMEOUT_MS }).catch(() => null);
   return end === null ? undefined : end.code === 0;
 }
 

@@ -2,8 +2,8 @@ import { loadavg } from 'node:os';
 import { dirname } from 'node:path';
 import { diskSpaceOf } from '../../agent/image/upkeep.ts';
 import { SkepError } from '../../lib/errors.ts';
-import { runToEnd } from '../../platform/run-program.ts';
-import { sharedAnswer } from '../../platform/slots.ts';
+import { runUntilExit } from '../../platform/run-program.ts';
+import { singleFlight } from '../../platform/slots.ts';
 import type {
   HeldContainer,
   HeldDisk,
@@ -147,11 +147,11 @@ async function measureDisk(sources: HoldingsSources): Promise<HeldDisk> {
 
 /** Returns the handlers that show the dashboard what this node holds: containers, volumes, networks and disk usage. */
 export function holdingsOfNode(sources: HoldingsSources): Handlers<typeof holdingsMethods> {
-  const volumes = sharedAnswer(async () => {
+  const volumes = singleFlight(async () => {
     const all = (await sources.volumes.listVolumes({}, INTERNAL_CALL)).volumes;
     return { volumes: await measureVolumes(all.slice(0, MAX_ENTRIES), sources.nowMs), total: all.length };
   });
-  const disk = sharedAnswer(() => measureDisk(sources));
+  const disk = singleFlight(() => measureDisk(sources));
   return {
     nodeContainers: async (_, call) => {
       const { containers } = await sources.containers.list({ all: true, size: false }, call);
@@ -195,7 +195,7 @@ export async function folderBytes(
   const input = folders.join('\0');
   const maxCharacters = input.length + folders.length * LINE_CHARACTERS;
   // `du` fails if files disappear meanwhile, but still prints a size.
-  const { signal, stdout } = await runToEnd('nice', args, { input, timeoutMs, maxCharacters });
+  const { signal, stdout } = await runUntilExit('nice', args, { input, timeoutMs, maxCharacters });
   if (signal !== null) return undefined;
   return stdout.split('\0').reduce((sum, line) => sum + (Number.parseInt(line, 10) || 0), 0);
 }

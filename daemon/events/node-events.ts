@@ -1,4 +1,4 @@
-import { shownState } from '../../agent/container/core/container-record.ts';
+import { displayState } from '../../agent/container/core/container-record.ts';
 import { isOnBridge } from '../../agent/container/core/joined-networks.ts';
 import {
   type ContainerAction,
@@ -85,7 +85,7 @@ function containerObject(
     id: stored.id,
     attributes: attributesOf(record),
     // A container that is being removed counts as running until its exit status is known.
-    state: isRunning ? (isPaused ? 'paused' : 'running') : shownState(stored, { runs: false, isPaused }),
+    state: isRunning ? (isPaused ? 'paused' : 'running') : displayState(stored, { runs: false, isPaused }),
     health: health === null || health.status === 'none' ? '' : health.status,
     exitCode: stored.exitCode,
     ...(isRunning ? { uses: usesOf(dependencies, record) } : {}),

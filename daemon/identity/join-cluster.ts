@@ -1,7 +1,7 @@
 import { parseJoinToken } from '../../lib/cluster/join-token.ts';
 import type { NodeAvailability } from '../../lib/domain/objects.ts';
 import { SkepError } from '../../lib/errors.ts';
-import { isVouchedFor, rootCertificateHash, rootWasReplaced } from '../../manager/ca/root-authority.ts';
+import { isVouchedFor, outdatedTokenError, rootCertificateHash } from '../../manager/ca/root-authority.ts';
 import type { CallSettings } from '../../proto/rpc.ts';
 import { certificateAuthorityMethods } from '../../proto/services.ts';
 import { withAnyManager, withManager } from './ask-managers.ts';
@@ -70,7 +70,7 @@ async function fetchRoots(address: string, rootHash: string, settings: CallSetti
     return [certificatePem, ...vouched.map((other) => other.certificatePem)].join('');
   }
   // The server is not authenticated yet, but a false `formerRoots` could only change the error message.
-  if (formerRoots.includes(rootHash)) throw rootWasReplaced();
+  if (formerRoots.includes(rootHash)) throw outdatedTokenError();
   throw new SkepError('PERMISSION_DENIED', `the root certificate of ${address} does not match the token`, {
     help: 'check that the address and the token belong to the same cluster: skep swarm join-token worker',
   });

@@ -5,7 +5,7 @@ import {
   type ManagerKeys,
   openManagerKeys,
 } from '../../manager/raft/keys/manager-keys.ts';
-import { createTurns } from '../../platform/slots.ts';
+import { createSerialQueue } from '../../platform/slots.ts';
 import { loadStoredIdentity, saveIdentity } from './identity-file.ts';
 import type { NodeIdentity } from './node-identity.ts';
 
@@ -86,7 +86,7 @@ interface StoredSecrets {
 }
 
 function createNodeSecrets({ dataRoot, keyFile }: SecretsPaths, state: StoredSecrets): NodeSecrets {
-  const inTurn = createTurns();
+  const inTurn = createSerialQueue();
   const write = async (identity: NodeIdentity, sealingKey: Uint8Array | null): Promise<void> => {
     await saveIdentity(dataRoot, identity, sealingKey);
     state.identity = identity;

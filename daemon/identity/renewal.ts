@@ -2,7 +2,7 @@ import { describeError } from '../../lib/errors.ts';
 import type { Seams } from '../../lib/seams.ts';
 import { pauseAfterMs, type RetryPauses } from '../../lib/time/timing.ts';
 import { BACKDATE_MS, certificatesIn } from '../../manager/ca/root-authority.ts';
-import { createTurns } from '../../platform/slots.ts';
+import { createSerialQueue } from '../../platform/slots.ts';
 import type { ClusterRoots } from '../../proto/messages.ts';
 import { describeRoots, type IdentityHolder, issuingRoot, type NodeIdentity } from './node-identity.ts';
 
@@ -36,7 +36,7 @@ export interface Renewal {
 /** Renews the identity before it expires, and retries after failures. */
 export function startRenewal(options: RenewalOptions): Renewal {
   const { identities, clock, random, log } = options;
-  const inTurn = createTurns();
+  const inTurn = createSerialQueue();
   let cancel: () => void = () => undefined;
   let cancelFollowing: () => void = () => undefined;
   let isStopped = false;

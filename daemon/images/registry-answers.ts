@@ -6,8 +6,8 @@ import type { Clock } from '../../lib/seams.ts';
 import { MS_PER_SECOND } from '../../lib/text/units.ts';
 import type { RegistryAnswer } from '../../manager/api/core/image-pinning.ts';
 import { findService } from '../../manager/api/core/references.ts';
-import { imageQuestion } from '../../manager/api/core/service-rules.ts';
-import { imageQuestions, type StackAnswers } from '../../manager/api/core/stack-services.ts';
+import { imageToLookUp } from '../../manager/api/core/service-rules.ts';
+import { imagesToLookUp, type StackAnswers } from '../../manager/api/core/stack-services.ts';
 import type { Store, StoreView } from '../../manager/store/store.ts';
 import { rejectWhenAborted } from '../../platform/system-clock.ts';
 import type { CreateServiceRequest, DeployStackRequest, UpdateServiceRequest } from '../../proto/messages.ts';
@@ -67,7 +67,7 @@ export async function answerForRequest(
   const imageId = changedImageId(spec, before);
   if (imageId !== undefined) await untilTrue(store, () => isOnAnyNode(store.view(), imageId), signal);
   if (noResolveImage === true) return undefined;
-  const referenceToResolve = () => imageQuestion(store.view(), spec, before);
+  const referenceToResolve = () => imageToLookUp(store.view(), spec, before);
   if (referenceToResolve() === null) return undefined;
   await untilTrue(store, () => referenceToResolve() === null, signal);
   const question = referenceToResolve();
@@ -82,11 +82,11 @@ export async function answersForStack(
   signal: AbortSignal,
 ): Promise<StackAnswers> {
   // Nodes may have received images just now, and not have reported them yet.
-  if (imageQuestions(store.view(), request).some(({ isRefresh }) => !isRefresh)) {
+  if (imagesToLookUp(store.view(), request).some(({ isRefresh }) => !isRefresh)) {
     await new Promise((resume) => setTimeout(resume, NODE_REPORT_MS));
   }
   const lookups = new Map<string, Promise<RegistryAnswer>>();
-  const answers = imageQuestions(store.view(), request).map(async ({ service, reference, login }) => {
+  const answers = imagesToLookUp(store.view(), request).map(async ({ service, reference, login }) => {
     const key = `${login?.username ?? ''} ${reference}`;
     const answer = lookups.get(key) ?? resolve(reference, login ?? null, signal);
     lookups.set(key, answer);

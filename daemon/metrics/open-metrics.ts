@@ -34,7 +34,7 @@ import { ingressFamilies } from '../../metrics/ingress.ts';
 import { managerFamilies } from '../../metrics/manager.ts';
 import { type NodeFacts, nodeFamilies } from '../../metrics/node.ts';
 import { CONTENT_TYPES, formatFor, metricsPieces, type TextFormat } from '../../metrics/text-format.ts';
-import { sharedAnswer } from '../../platform/slots.ts';
+import { singleFlight } from '../../platform/slots.ts';
 import { type HostPort, splitHostPort } from '../cluster/addresses.ts';
 import type { ManagerRole } from '../cluster/manager-role.ts';
 import type { Membership } from '../cluster/membership.ts';
@@ -282,7 +282,7 @@ async function encode(families: readonly Family[], format: TextFormat): Promise<
 }
 
 function createListener({ access, gather, log }: MetricsServerOptions): RequestListener {
-  const gatherOnce = sharedAnswer(gather);
+  const gatherOnce = singleFlight(gather);
   const answer = async ({ method, url, headers }: IncomingMessage, response: ServerResponse) => {
     if (!access.admits(headers.authorization)) {
       return sendError(response, 401, 'the request needs the token of --metrics-token-file');

@@ -3,7 +3,7 @@ import { SkepError } from '../../lib/errors.ts';
 import { newId } from '../../lib/identifiers.ts';
 import { createListeners } from '../../lib/listeners.ts';
 import type { Seams } from '../../lib/seams.ts';
-import { attachRule, detachRule, keepAttachmentsRule } from '../../manager/api/core/fixed-addresses.ts';
+import { attachRule, detachRule, pruneAttachmentsRule } from '../../manager/api/core/fixed-addresses.ts';
 import { commit } from '../../manager/api/rule.ts';
 import type { CallAuthorizer } from '../../manager/ca/authorize-call.ts';
 import type { Store } from '../../manager/store/store.ts';
@@ -78,7 +78,7 @@ export function networkBrokerHandlers(
     },
     keep: async ({ sessionId, containerIds }, call) => {
       const { nodeId } = requireSession(toLeader, authorize, sessionId, call, 'Keep');
-      const released = await commit(store, (view) => keepAttachmentsRule(view, nodeId, containerIds));
+      const released = await commit(store, (view) => pruneAttachmentsRule(view, nodeId, containerIds));
       if (released.length > 0)
         log('info', 'Released the addresses of removed containers.', { count: released.length });
       return {};

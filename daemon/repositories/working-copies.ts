@@ -5,9 +5,9 @@ import type { RepositorySpec } from '../../lib/domain/objects.ts';
 import { SkepError } from '../../lib/errors.ts';
 import { parseJson } from '../../lib/text/json-fields.ts';
 import { nullIfMissing, replaceFile } from '../../platform/files.ts';
-import { askGit, gitProblem, runGit } from '../../platform/git.ts';
-import { type ProgramEnd, runToEnd } from '../../platform/run-program.ts';
-import { createTurns } from '../../platform/slots.ts';
+import { gitProblem, runGit, tryGit } from '../../platform/git.ts';
+import { type ProgramResult, runUntilExit } from '../../platform/run-program.ts';
+import { createSerialQueue } from '../../platform/slots.ts';
 import { type GitAccess, gitAccess, isSshKey } from './core/git-access.ts';
 import type { Comparison } from './core/sync-step.ts';
 
@@ -62,7 +62,7 @@ export interface WorkingCopies {
 const MAX_SHOWN_ERRORS = 3;
 
 /** Returns the errors of Skep's command line, with paths as in the repository. */
-function problemOf({ signal, stderr, code }: ProgramEnd, files: string): string {
+function problemOf({ signal, stderr, code }: ProgramResult, files: string): string {
   if (signal !== null) return 'it took too long';
   const lines = stderr.replaceAll(`${files}/`, '').split('\n');
   const errors = lines.flatMap((line) => (line.startsWith('Error: ') ? line.slice('Error: '.length) : []));
@@ -107,7 +107,7 @@ export function createWorkingCopies(options: WorkingCopiesOptions): WorkingCopie
   /** The stack file of that commit. */
   const stackFiles = new Map<string, string>();
   const environment = minimalEnvironment();
-  const inTurn = createTurns();
+  const inTurn = createSerialQueue();
   const pathsOf = (id: string): CopyPaths => ({
     repository: join(folder, id, 'repository'),
     files: join(folder, id, 'files'),
@@ -118,7 +118,7 @@ export function createWorkingCopies(options: WorkingCopiesOptions): WorkingCopie
 
   const runSkep = async (args: readonly string[], files: string, timeoutMs: number, signal: AbortSignal) => {
     const [path, ...first] = program;
-    const result = await runToEnd(path, [...first, ...args], {
+    const result = await runUntilExit(path, [...first, ...args], {
       env: { ...environment, SKEP_HOST: `unix://${socket}` },
       cwd: folder,
       maxCharacters: MAX_OUTPUT_CHARACTERS,
@@ -139,7 +139,7 @@ export function createWorkingCopies(options: WorkingCopiesOptions): WorkingCopie
     const env = { ...environment, ...access.environment };
     const settings = { env, timeoutMs: GIT_TIMEOUT_MS, signal, mayLeaveProcesses: true };
     const ref = branch === '' ? 'HEAD' : `refs/heads/${branch}`;
-    const listed = await askGit([...access.flags, 'ls-remote', '--exit-code', '--', url, ref], settings);
+    const listed = await tryGit([...access.flags, 'ls-remote', '--exit-code', '--', url, ref], settings);
     if (listed.code === NO_REF_CODE) {
       const missing = branch === '' ? 'no commits on its default branch' : `no branch ${branch}`;
       throw new SkepError('NOT_FOUND', `the repository has ${missing}`);

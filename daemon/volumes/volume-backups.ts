@@ -1,7 +1,7 @@
 import type { Backup, BackupResult } from '../../lib/domain/objects.ts';
 import { describeError, SkepError, toSkepError } from '../../lib/errors.ts';
 import { storageOf } from '../../manager/api/core/backup-rules.ts';
-import { endRun } from '../../manager/orchestrator/volume-backups.ts';
+import { endBackupRun } from '../../manager/orchestrator/volume-backups.ts';
 import {
   beginHold,
   endHolds,
@@ -216,7 +216,7 @@ async function runBackup(runner: Runner, backup: Backup, runId: string): Promise
     return failedOutcome(thrown, '');
   });
   const result = { ...outcome, startedAtMs, endedAtMs: clock.nowMs() };
-  await store.update((view) => endRun(view, runId, result));
+  await store.update((view) => endBackupRun(view, runId, result));
   const { volume, to } = backup.spec;
   const { problem } = outcome;
   if (problem === undefined) log('info', 'A volume was backed up.', { volume, to });

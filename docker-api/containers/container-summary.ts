@@ -2,7 +2,7 @@ import type { Mount } from '../../lib/domain/container-spec.ts';
 import type { PortBinding } from '../../lib/domain/local-container.ts';
 import type { Network, Task } from '../../lib/domain/objects.ts';
 import { matchesLabel } from '../../lib/text/labels.ts';
-import { formatAge, formatSince, MS_PER_SECOND, parseTruth } from '../../lib/text/units.ts';
+import { formatAge, formatSince, MS_PER_SECOND, parseBoolean } from '../../lib/text/units.ts';
 import type { ImageMessage, LocalContainerMessage } from '../../proto/messages.ts';
 import { endpointsJson } from './endpoint-json.ts';
 
@@ -176,7 +176,7 @@ export function containerFilters(
       ),
     publish: ({ ports }, value) => hasPort(ports, value, 'hostPort'),
     expose: ({ ports }, value) => hasPort(ports, value, 'containerPort'),
-    'is-task': ({ taskId }, value) => (taskId !== '') === (parseTruth(value) === true),
+    'is-task': ({ taskId }, value) => (taskId !== '') === (parseBoolean(value) === true),
     before: ({ createdAtMs }, value) => createdAtMs < (creationTimeMs(value) ?? Number.NEGATIVE_INFINITY),
     since: ({ createdAtMs }, value) => createdAtMs > (creationTimeMs(value) ?? Number.POSITIVE_INFINITY),
   };

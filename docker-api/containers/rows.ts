@@ -10,7 +10,7 @@ import {
   processFields,
   securityOptions,
 } from '../../lib/specification/container-fields.ts';
-import type { Field, GrowingField, Place, Refuse } from '../../lib/specification/field.ts';
+import type { AppendableField, Field, Place, Refuse } from '../../lib/specification/field.ts';
 import type { Inputs } from '../../lib/specification/inputs.ts';
 import { CONTAINER_OF_RUN, runFields } from '../../lib/specification/run-fields.ts';
 import type { TerminalSize } from '../../proto/messages.ts';
@@ -69,7 +69,7 @@ export function valueRow<Spec, Value>(
 /** Returns a row for a field with many values, formatted by `textsOf` like the equivalent flag. */
 export function listRow<Spec, Item>(
   name: string,
-  field: GrowingField<Spec, Item>,
+  field: AppendableField<Spec, Item>,
   textsOf: (fields: Fields, name: string) => readonly string[] = (fields) => fields.texts(name),
 ): Row<Spec> {
   return (spec, fields) => {

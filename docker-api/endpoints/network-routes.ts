@@ -1,7 +1,7 @@
 import type { Network, NetworkDriver, NetworkSpec } from '../../lib/domain/objects.ts';
 import { SkepError } from '../../lib/errors.ts';
 import { passesLabelTest } from '../../lib/text/labels.ts';
-import { parseTruth } from '../../lib/text/units.ts';
+import { parseBoolean } from '../../lib/text/units.ts';
 import { removeUnused } from '../../platform/unused-networks.ts';
 import type { Call } from '../../proto/method.ts';
 import { endpointOf } from '../containers/container-request.ts';
@@ -259,7 +259,7 @@ function optionsOf(
     return Object.keys(options).length === 0 ? {} : { options };
   }
   for (const name of Object.keys(others)) warn(`Options: "${name}" has no effect with the driver overlay`);
-  const isEncrypted = encrypted !== undefined && (encrypted === '' || parseTruth(encrypted) !== false);
+  const isEncrypted = encrypted !== undefined && (encrypted === '' || parseBoolean(encrypted) !== false);
   return isEncrypted ? { encrypted: true } : {};
 }
 

@@ -5,7 +5,7 @@ import type { LogLine, LogsRequest } from '../../proto/messages.ts';
 import { logLine, outputFrame, outputType } from '../containers/log-frames.ts';
 import type { Answer, DockerRequest, NodeCalls, Route } from '../endpoint.ts';
 import { filtersOf } from '../filters.ts';
-import { rememberJson, withField } from '../json/json-text.ts';
+import { cacheJson, withField } from '../json/json-text.ts';
 import { versionOf } from '../swarm/no-manager.ts';
 import { SERVICE_FILTERS, serviceFilter, TASK_FILTERS, taskFilter } from '../swarm/object-filters.ts';
 import type { NetworksById } from '../swarm/object-json.ts';
@@ -19,7 +19,7 @@ import { managerRoutes, networksById } from './managers.ts';
 
 const serviceInClientForm = (service: Service, networks: NetworksById) =>
   serviceJson(service, networks, false);
-const cachedServiceJson = rememberJson(serviceInClientForm);
+const cachedServiceJson = cacheJson(serviceInClientForm);
 
 /** Converts a service for a list. Tools poll lists, so the result is cached once all its networks are known. */
 function listedService(service: Service, networks: NetworksById): object {

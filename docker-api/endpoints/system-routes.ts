@@ -1,7 +1,7 @@
 import { notFound, toCancellation } from '../../lib/errors.ts';
 import { EVENT_FILTERS, eventFilter } from '../../lib/events/event-filter.ts';
-import { ownMachine } from '../../platform/machine.ts';
-import { ownOperatingSystem } from '../../platform/operating-system.ts';
+import { localMachine } from '../../platform/machine.ts';
+import { localOperatingSystem } from '../../platform/operating-system.ts';
 import type { ImageMessage, LocalContainerMessage, NodeInfo, VolumeMessage } from '../../proto/messages.ts';
 import type { Answer, DockerRequest, NodeCalls, Route } from '../endpoint.ts';
 import { filtersOf } from '../filters.ts';
@@ -34,7 +34,7 @@ async function ping({ call }: DockerRequest, { local }: NodeCalls): Promise<Answ
 }
 
 async function version({ call }: DockerRequest, { local }: NodeCalls): Promise<Answer> {
-  return { kind: 'json', value: versionJson(await local.info({}, call), ownMachine()) };
+  return { kind: 'json', value: versionJson(await local.info({}, call), localMachine()) };
 }
 
 async function checkLogin(request: DockerRequest, { images }: NodeCalls): Promise<Answer> {
@@ -121,12 +121,12 @@ async function info({ call }: DockerRequest, node: NodeCalls): Promise<Answer> {
     node.local.info({}, call),
     node.containers.list({ all: true, size: false }, call),
     swarmInfo(node, call),
-    ownOperatingSystem(),
+    localOperatingSystem(),
   ]);
   return {
     kind: 'json',
     value: infoJson(nodeInfo, containers, swarm, {
-      machine: ownMachine(),
+      machine: localMachine(),
       system,
       registries: node.registries,
       nowMs: Date.now(),

@@ -33,7 +33,7 @@ function writeParts(value: unknown): string {
   return `{${fields.map(([name, field]) => `${JSON.stringify(name)}:${writeParts(field)}`).join(',')}}`;
 }
 
-/** Objects with cached JSON: see {@link rememberJson}. */
+/** Objects with cached JSON: see {@link cacheJson}. */
 const BYTES = Symbol('bytes');
 
 interface CachedJson {
@@ -48,7 +48,7 @@ function isCachedJson(value: unknown): value is CachedJson {
  * Caches the JSON of immutable objects, so that long lists only copy bytes. Use the result only as a whole response or
  * as an item of a top-level list. The cache ignores `context`, so `context` must not change an object's JSON.
  */
-export function rememberJson<Source extends object, Context extends readonly unknown[]>(
+export function cacheJson<Source extends object, Context extends readonly unknown[]>(
   translate: (source: Source, ...context: Context) => object,
 ): (source: Source, ...context: Context) => object {
   const cache = new WeakMap<Source, CachedJson>();

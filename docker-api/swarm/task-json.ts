@@ -1,6 +1,6 @@
 import { compareTaskStates, type Task, type TaskStatus } from '../../lib/domain/objects.ts';
 import { address6WithPrefix, addressWithPrefix } from '../../lib/network/ip-address.ts';
-import { rememberJson, withField } from '../json/json-text.ts';
+import { cacheJson, withField } from '../json/json-text.ts';
 import { timeText } from '../json/time-text.ts';
 import { genericJson, portsJson, taskSpecJson } from '../service-spec.ts';
 import { attachedNetworkJson } from './network-json.ts';
@@ -69,9 +69,9 @@ export function taskJson(task: Task, networks: NetworksById, isJob: boolean): Js
 }
 
 /** Tasks of a service share their specification. */
-const cachedSpecJson = rememberJson(taskSpecJson);
+const cachedSpecJson = cacheJson(taskSpecJson);
 
-const cachedTaskJson = rememberJson((task: Task, networks: NetworksById, isJob: boolean) =>
+const cachedTaskJson = cacheJson((task: Task, networks: NetworksById, isJob: boolean) =>
   withField(taskFields(task, networks, isJob), 'Spec', cachedSpecJson(task.spec)),
 );
 

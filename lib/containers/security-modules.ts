@@ -9,7 +9,7 @@ export function changesSecurityModules({ apparmorProfile, selinux, mounts }: Con
 }
 
 /** Skep's default AppArmor profile for containers. */
-export const OWN_PROFILE = 'skep-default';
+export const SKEP_PROFILE = 'skep-default';
 /** Docker's default AppArmor profile, which Skep treats as the same as its default profile. */
 export const DOCKER_PROFILE = 'docker-default';
 
@@ -21,7 +21,7 @@ interface ProfileRequest {
 
 /** Returns the name of the profile that a container runs under. */
 export function wantedProfile({ privileged, apparmorProfile }: ProfileRequest): string {
-  return apparmorProfile ?? (privileged === true ? UNCONFINED : OWN_PROFILE);
+  return apparmorProfile ?? (privileged === true ? UNCONFINED : SKEP_PROFILE);
 }
 
 /** Returns the names of the loaded profiles from the kernel's `profiles` file, with a name and a mode per line. */
@@ -39,7 +39,7 @@ type ProfileStep = 'enter' | 'load' | 'go-without';
  */
 export function profileStep(wanted: string, loaded: ReadonlySet<string>, canLoad: boolean): ProfileStep {
   if (wanted === UNCONFINED || loaded.has(wanted)) return 'enter';
-  if (wanted === OWN_PROFILE) return canLoad ? 'load' : 'go-without';
+  if (wanted === SKEP_PROFILE) return canLoad ? 'load' : 'go-without';
   throw failedPrecondition(`the AppArmor profile "${wanted}" is not loaded on this node`, {
     help: 'load it with apparmor_parser --replace FILE on every node that may run the container',
   });
@@ -64,7 +64,7 @@ function foreignPeers(daemonProfile: string): readonly string[] {
  */
 export function ownProfileText(daemonProfile: string): string {
   const peers = foreignPeers(daemonProfile);
-  return `profile ${OWN_PROFILE} flags=(attach_disconnected,mediate_deleted) {
+  return `profile ${SKEP_PROFILE} flags=(attach_disconnected,mediate_deleted) {
   capability,
   file,
   network,
@@ -72,8 +72,8 @@ export function ownProfileText(daemonProfile: string): string {
   deny mount,
 
 ${peers.map((peer) => `  signal (receive) peer=${peer},`).join('\n')}
-  signal (send,receive) peer=${OWN_PROFILE},
-  ptrace (trace,read,tracedby,readby) peer=${OWN_PROFILE},
+  signal (send,receive) peer=${SKEP_PROFILE},
+  ptrace (trace,read,tracedby,readby) peer=${SKEP_PROFILE},
 
   # /proc: processes may be written to, and shared memory may be set.
   deny /proc/* w,
@@ -137,7 +137,7 @@ export function parseContext(text: string): SelinuxContext | undefined {
 }
 
 /** The contexts of Skep's policy module: `packaging/host/usr/share/selinux/packages/skep.cil`. */
-export const OWN_CONTEXTS: ContainerContexts = {
+export const SKEP_CONTEXTS: ContainerContexts = {
   program: { user: 'system_u', role: 'system_r', type: 'skep_container_t', level: 's0' },
   file: { user: 'system_u', role: 'object_r', type: 'skep_container_file_t', level: 's0' },
   layer: { user: 'system_u', role: 'object_r', type: 'skep_container_ro_file_t', level: 's0' },

@@ -1,9 +1,9 @@
-import { OWN_CONTEXTS, OWN_PROFILE } from '../containers/security-modules.ts';
+import { SKEP_CONTEXTS, SKEP_PROFILE } from '../containers/security-modules.ts';
 import { DEFAULT_CLUSTER_SPEC } from '../defaults.ts';
 import { blocksOverlap, parseBlock } from '../network/ip-address.ts';
 import { type ChosenPorts, DEFAULT_PORTS } from '../network/ports.ts';
 import { formatByteSize } from '../text/units.ts';
-import { type Finding, fails, fine, worse } from './finding.ts';
+import { errorFinding, type Finding, okFinding, warningFinding } from './finding.ts';
 import { firewallFindings, isOlderThan, otherProgramFindings } from './firewall-check.ts';
 import type { AppArmorFacts, DiskFacts, HostFacts, SelinuxFacts } from './host-facts.ts';
 import { controlGroupFinding, kernelFindings } from './kernel-check.ts';
@@ -30,8 +30,8 @@ export const NO_SWARM: SwarmFacts = {
 
 function rootFinding(isRoot: boolean): Finding {
   return isRoot
-    ? fine('root', 'running as root')
-    : fails('root', 'only root can run all checks', 'sudo skep system check');
+    ? okFinding('root', 'running as root')
+    : errorFinding('root', 'only root can run all checks', 'sudo skep system check');
 }
 
 /** Checks everything about a machine that matters to Skep, in the order in which problems should be fixed. */
@@ -55,10 +55,10 @@ export function checkHost(host: HostFacts, swarm: SwarmFacts = NO_SWARM): readon
 
 function appArmorFinding(appArmor: AppArmorFacts | null): Finding {
   const subject = 'AppArmor';
-  if (appArmor === null) return fine(subject, 'off');
-  if (appArmor.hasLoader) return fine(subject, `containers run under the profile ${OWN_PROFILE}`);
+  if (appArmor === null) return okFinding(subject, 'off');
+  if (appArmor.hasLoader) return okFinding(subject, `containers run under the profile ${SKEP_PROFILE}`);
   const text = 'apparmor_parser is not installed: containers run without a profile';
-  return worse(subject, text, 'apt-get install apparmor && systemctl restart skepd');
+  return warningFinding(subject, text, 'apt-get install apparmor && systemctl restart skepd');
 }
 
 /** Debian's policy needs Skep's module. Other policies already have labels for containers. */
@@ -69,15 +69,19 @@ const LOAD_POLICY =
 /** Checks whether SELinux isolates containers. */
 function selinuxFinding(selinux: SelinuxFacts | null): Finding {
   const subject = 'SELinux';
-  if (selinux === null) return fine(subject, 'off');
+  if (selinux === null) return okFinding(subject, 'off');
   const { contexts, canStart } = selinux;
   if (contexts === null)
-    return worse(subject, 'the policy has no label for containers: they run without one', LOAD_POLICY);
+    return warningFinding(
+      subject,
+      'the policy has no label for containers: they run without one',
+      LOAD_POLICY,
+    );
   const { type } = contexts.program;
-  if (canStart) return fine(subject, `containers run as ${type}, each with its own level`);
-  const isSkepPolicy = type === OWN_CONTEXTS.program.type;
+  if (canStart) return okFinding(subject, `containers run as ${type}, each with its own level`);
+  const isSkepPolicy = type === SKEP_CONTEXTS.program.type;
   const remedy = isSkepPolicy ? 'restorecon -R /usr/lib/skep && systemctl restart skepd' : LOAD_POLICY;
-  return worse(
+  return warningFinding(
     subject,
     `the policy does not allow skepd to start ${type}: containers run without a label`,
     remedy,
@@ -97,11 +101,11 @@ function webServerFinding(version: string | null): Finding {
   const subject = 'domains';
   if (version === null) {
     const text = 'HAProxy is not installed: this node does not serve the domains of services';
-    return worse(subject, text, 'apt-get install haproxy');
+    return warningFinding(subject, text, 'apt-get install haproxy');
   }
-  if (isUsableHaproxy(version)) return fine(subject, `HAProxy ${version}`);
+  if (isUsableHaproxy(version)) return okFinding(subject, `HAProxy ${version}`);
   const text = `HAProxy ${version} is older than ${OLDEST_HAPROXY.join('.')}: this node does not serve the domains of services`;
-  return worse(subject, text, 'install HAProxy 2.6 or newer, for example from Debian 12');
+  return warningFinding(subject, text, 'install HAProxy 2.6 or newer, for example from Debian 12');
 }
 
 /** With less free space, managers soon cannot write their log, and nodes cannot pull images. */
@@ -115,36 +119,40 @@ const UNWRITABLE_BY_OVERLAY = /^(?:nfs4?|cifs|smb3?|vfat|exfat|ntfs3?|fuse.*|9p|
 const OTHER_DISK = 'mount a disk with ext4, xfs or btrfs';
 
 function clockFinding(isSynchronized: boolean | null): Finding {
-  if (isSynchronized === true) return fine('clock', 'synchronized over the network');
-  if (isSynchronized === null) return fine('clock', 'cannot tell whether the clock is synchronized');
+  if (isSynchronized === true) return okFinding('clock', 'synchronized over the network');
+  if (isSynchronized === null) return okFinding('clock', 'cannot tell whether the clock is synchronized');
   const text = "not synchronized: nodes reject each other's certificates when their clocks are minutes apart";
-  return worse('clock', text, 'apt-get install systemd-timesyncd && timedatectl set-ntp true');
+  return warningFinding('clock', text, 'apt-get install systemd-timesyncd && timedatectl set-ntp true');
 }
 
 /** Checks whether the data root can hold images and state. */
 function diskFinding(disk: DiskFacts): Finding {
   const { folder, fileSystem, isReadOnly, sizeBytes, freeBytes, files, freeFiles } = disk;
   const subject = 'disk';
-  if (isReadOnly) return fails(subject, `${folder} is read-only`, `mount -o remount,rw ${folder}`);
+  if (isReadOnly) return errorFinding(subject, `${folder} is read-only`, `mount -o remount,rw ${folder}`);
   if (UNWRITABLE_BY_OVERLAY.test(fileSystem)) {
     const text = `${folder} is on ${fileSystem}, which containers cannot write to`;
-    return fails(subject, text, `${OTHER_DISK} at ${folder}`);
+    return errorFinding(subject, text, `${OTHER_DISK} at ${folder}`);
   }
   const free = `${formatByteSize(freeBytes)} of ${formatByteSize(sizeBytes)} free`;
   const prune = 'skep system df, then skep image prune --all';
-  if (freeBytes < MIN_FREE_BYTES) return fails(subject, `${folder} is full: ${free}`, prune);
-  if (files > 0 && freeFiles === 0) return fails(subject, `${folder} has no free inodes`, prune);
+  if (freeBytes < MIN_FREE_BYTES) return errorFinding(subject, `${folder} is full: ${free}`, prune);
+  if (files > 0 && freeFiles === 0) return errorFinding(subject, `${folder} has no free inodes`, prune);
   if (fileSystem === 'tmpfs') {
-    return worse(
+    return warningFinding(
       subject,
       `${folder} is in memory: all data is lost at the next boot`,
       `${OTHER_DISK} at ${folder}`,
     );
   }
   if (freeBytes < sizeBytes * (1 - NEARLY_FULL_SHARE)) {
-    return worse(subject, `${folder} is nearly full: ${free}; unused images are being removed`, prune);
+    return warningFinding(
+      subject,
+      `${folder} is nearly full: ${free}; unused images are being removed`,
+      prune,
+    );
   }
-  return fine(subject, `${folder} on ${fileSystem || 'an unknown file system'}: ${free}`);
+  return okFinding(subject, `${folder} on ${fileSystem || 'an unknown file system'}: ${free}`);
 }
 
 /** A network of Skep with the subnet of its tasks. */
@@ -182,13 +190,17 @@ function addressFindings(
     if (route === undefined) return [];
     const text = `this machine's route to ${route} overlaps the subnet ${subnet} of the network ${name}: one of them is unreachable`;
     return [
-      worse(subject, text, `skep network create --subnet OTHER, and move the services of ${name} there`),
+      warningFinding(
+        subject,
+        text,
+        `skep network create --subnet OTHER, and move the services of ${name} there`,
+      ),
     ];
   });
   const usablePools = pools.filter((pool) => !routes.some((route) => covers(route, pool)));
   if (usablePools.length === 0 && pools.length > 0) {
     const text = `routes of this machine cover ${pools.join(', ')}, the address pool of overlay networks`;
-    return [...conflicts, fails(subject, text, SET_POOL)];
+    return [...conflicts, errorFinding(subject, text, SET_POOL)];
   }
   if (conflicts.length > 0) return conflicts;
   const avoided = routes.filter((route) => usablePools.some((pool) => overlaps(route, pool)));
@@ -196,5 +208,5 @@ function addressFindings(
     avoided.length === 0
       ? `no route of this machine overlaps ${usablePools.join(', ')}`
       : `overlay networks avoid ${avoided.join(', ')}`;
-  return [fine(subject, text)];
+  return [okFinding(subject, text)];
 }

@@ -12,16 +12,16 @@ export interface Finding {
 }
 
 /** Returns a finding without a problem. */
-export function fine(subject: string, text: string): Finding {
+export function okFinding(subject: string, text: string): Finding {
   return { subject, state: 'fine', text, remedy: '' };
 }
 
 /** Returns a finding for a problem with some features. */
-export function worse(subject: string, text: string, remedy = ''): Finding {
+export function warningFinding(subject: string, text: string, remedy = ''): Finding {
   return { subject, state: 'worse', text, remedy };
 }
 
 /** Returns a finding for a problem that stops Skep or a main part of it. */
-export function fails(subject: string, text: string, remedy: string): Finding {
+export function errorFinding(subject: string, text: string, remedy: string): Finding {
   return { subject, state: 'fails', text, remedy };
 }

@@ -1,5 +1,5 @@
 import { type ChosenPorts, nodePorts } from '../network/ports.ts';
-import { type Finding, fails, fine, worse } from './finding.ts';
+import { errorFinding, type Finding, okFinding, warningFinding } from './finding.ts';
 import type { FilterChain, FirewallFacts, OtherProgramFacts } from './host-facts.ts';
 
 /** The nftables version of Ubuntu 22.04. Earlier versions cannot map a published port to another address and port. */
@@ -10,10 +10,10 @@ const NEWER_SYSTEM = 'upgrade to Debian 12, Ubuntu 22.04, or another system with
 export function nftFinding(version: string | null): Finding {
   const subject = 'firewall';
   if (version === null)
-    return fails(subject, 'nft is not installed: no port is published', 'apt-get install nftables');
-  if (!isOlderThan(version, OLDEST_NFT)) return fine(subject, `nft ${version}`);
+    return errorFinding(subject, 'nft is not installed: no port is published', 'apt-get install nftables');
+  if (!isOlderThan(version, OLDEST_NFT)) return okFinding(subject, `nft ${version}`);
   const text = `nft ${version} is older than ${OLDEST_NFT.join('.')} and rejects the rules for services and published ports`;
-  return fails(subject, text, NEWER_SYSTEM);
+  return errorFinding(subject, text, NEWER_SYSTEM);
 }
 
 const OWN_TABLES = ['skep', 'skep_encryption'];
@@ -54,7 +54,7 @@ export function firewallFindings(
   const subject = 'firewall';
   const nft = nftFinding(nftVersion);
   if (nft.state === 'fails') return [nft];
-  if (chains === null) return [fine(subject, 'only root can read the firewall rules')];
+  if (chains === null) return [okFinding(subject, 'only root can read the firewall rules')];
   const dropping = chains.filter(({ table, policy }) => policy === 'drop' && !OWN_TABLES.includes(table));
   const shared = dropping.filter(isShared);
   const foreign = dropping.filter((chain) => !isShared(chain));
@@ -64,7 +64,7 @@ export function firewallFindings(
     ...foreign.map((chain) => {
       const consequence =
         chain.hook === 'forward' ? 'tasks have no network access' : 'other nodes cannot reach this one';
-      return fails(
+      return errorFinding(
         subject,
         `${chainName(chain)} drops all traffic that no rule accepts: ${consequence}`,
         commandsToOpen(chain, chosen),
@@ -72,7 +72,7 @@ export function firewallFindings(
     }),
     ...(shared.length > 0 && !hasIptables
       ? [
-          fails(
+          errorFinding(
             subject,
             `${chainName(shared[0] as FilterChain)} drops the packets of tasks`,
             'apt-get install iptables',
@@ -85,13 +85,13 @@ export function firewallFindings(
     shared.length === 0
       ? 'no other rule drops the traffic of Skep'
       : `${shared.map(chainName).join(', ')} drop all traffic that no rule accepts; skepd adds its rules there`;
-  return [fine(subject, text)];
+  return [okFinding(subject, text)];
 }
 
 function ufwFinding(chosen: ChosenPorts): Finding {
   const api = nodePorts(chosen).find(({ ofManagers }) => ofManagers)?.port;
   const text = `ufw is active: skepd admits the nodes of its swarm, but no new node can join through this manager`;
-  return worse('firewall', text, `ufw allow ${api}/tcp`);
+  return warningFinding('firewall', text, `ufw allow ${api}/tcp`);
 }
 
 function firewalldFinding(chosen: ChosenPorts): Finding {
@@ -102,7 +102,7 @@ function firewalldFinding(chosen: ChosenPorts): Finding {
     'firewall-cmd --permanent --zone=trusted --add-interface=skep0 --add-interface=skt+',
     'firewall-cmd --reload',
   ];
-  return worse('firewall', text, commands.join(' && '));
+  return warningFinding('firewall', text, commands.join(' && '));
 }
 
 /** Returns the command that creates a configuration file. The Debian package already contains these files. */
@@ -129,11 +129,11 @@ export function otherProgramFindings(programs: OtherProgramFacts): readonly Find
   const networkManager = 'manages the network interfaces of tasks as if they were its own';
   return [
     docker
-      ? fine('docker', 'runs beside Skep, with separate images, containers and networks')
-      : fine('docker', 'Docker is not running on this machine'),
-    ...(networkdRemovesRules ? [worse('systemd-networkd', networkd, CONFIGURE_NETWORKD)] : []),
+      ? okFinding('docker', 'runs beside Skep, with separate images, containers and networks')
+      : okFinding('docker', 'Docker is not running on this machine'),
+    ...(networkdRemovesRules ? [warningFinding('systemd-networkd', networkd, CONFIGURE_NETWORKD)] : []),
     ...(networkManagerTakesInterfaces
-      ? [worse('NetworkManager', networkManager, CONFIGURE_NETWORK_MANAGER)]
+      ? [warningFinding('NetworkManager', networkManager, CONFIGURE_NETWORK_MANAGER)]
       : []),
   ];
 }

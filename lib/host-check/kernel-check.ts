@@ -1,4 +1,4 @@
-import { type Finding, fails, fine, worse } from './finding.ts';
+import { errorFinding, type Finding, okFinding, warningFinding } from './finding.ts';
 import { isOlderThan } from './firewall-check.ts';
 import type { ControlGroupFacts, KernelFacts, KernelFeature } from './host-facts.ts';
 
@@ -14,13 +14,13 @@ const NEWER_SYSTEM = 'upgrade to Debian 12, or boot a kernel 6.1 or newer';
 export function versionFinding(release: string): Finding {
   if (isOlderThan(release, OLDEST_KERNEL)) {
     const text = `${release} is older than ${OLDEST_KERNEL.join('.')} and cannot mount the file systems of containers`;
-    return fails('kernel', text, NEWER_SYSTEM);
+    return errorFinding('kernel', text, NEWER_SYSTEM);
   }
   if (isOlderThan(release, MAPPED_OVERLAY_KERNEL)) {
     const text = `${release}: containers with mapped users start slowly, because their files are copied`;
-    return worse('kernel', text, NEWER_SYSTEM);
+    return warningFinding('kernel', text, NEWER_SYSTEM);
   }
-  return fine('kernel', release);
+  return okFinding('kernel', release);
 }
 
 /** The consequences of a missing feature. Skep needs all features that are not `optional`. */
@@ -44,13 +44,13 @@ const FEATURES: Readonly<
 function featureFinding(feature: KernelFeature, { features, hasModules, release }: KernelFacts): Finding {
   const { consequence, module, optional } = FEATURES[feature];
   const presence = features[feature];
-  if (presence === 'here') return fine(feature, 'available');
-  if (presence === 'unknown') return fine(feature, 'cannot tell whether the kernel supports it');
+  if (presence === 'here') return okFinding(feature, 'available');
+  if (presence === 'unknown') return okFinding(feature, 'cannot tell whether the kernel supports it');
   const text = hasModules
     ? `the kernel has no module ${module}: ${consequence}`
     : `the modules of kernel ${release} are no longer on the disk: ${consequence}`;
   const remedy = hasModules ? NEWER_KERNEL : 'reboot';
-  return optional ? worse(feature, text, remedy) : fails(feature, text, remedy);
+  return optional ? warningFinding(feature, text, remedy) : errorFinding(feature, text, remedy);
 }
 
 export function kernelFindings(kernel: KernelFacts): readonly Finding[] {
@@ -74,17 +74,21 @@ const ENABLE_MEMORY =
 export function controlGroupFinding({ version, controllers }: ControlGroupFacts): Finding {
   const subject = 'control groups';
   if (version === null) {
-    return fails(subject, 'not mounted: containers cannot start', 'mount -t cgroup2 cgroup2 /sys/fs/cgroup');
+    return errorFinding(
+      subject,
+      'not mounted: containers cannot start',
+      'mount -t cgroup2 cgroup2 /sys/fs/cgroup',
+    );
   }
   const missing = CONTROLLERS.filter(([names]) => !names.some((name) => controllers.includes(name)));
   if (missing.length === 0)
-    return fine(subject, `version ${version}, with all the controllers that limits need`);
+    return okFinding(subject, `version ${version}, with all the controllers that limits need`);
   const names = missing.map(([[name]]) => name).join(', ');
   const text = `version ${version} without ${names}: ${missing.map(([, consequence]) => consequence).join(', ')} have no effect`;
   const remedy = names.includes('memory') ? ENABLE_MEMORY : '';
   // Without these controllers, containers start in version 2, but not in version 1.
   const isNeeded = missing.some(([, , needed]) => needed);
   return isNeeded && version === 1
-    ? fails(subject, text, remedy || NEWER_KERNEL)
-    : worse(subject, text, remedy);
+    ? errorFinding(subject, text, remedy || NEWER_KERNEL)
+    : warningFinding(subject, text, remedy);
 }

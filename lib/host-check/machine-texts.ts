@@ -1,6 +1,6 @@
 import { formatAddress } from '../network/ip-address.ts';
 import type { FilterChain, FirewallFacts, PortHolder } from './host-facts.ts';
-import { numberOfTable } from './route-table.ts';
+import { parseProcNetNumber } from './route-table.ts';
 
 /** Returns the file system of a path from /proc/self/mountinfo (proc_pid_mountinfo(5)). */
 export function mountOf(mountinfo: string, path: string): { fileSystem: string; isReadOnly: boolean } {
@@ -27,7 +27,7 @@ export function mountOf(mountinfo: string, path: string): { fileSystem: string; 
 /** Formats a hexadecimal address from /proc/net; empty for the wildcard address. IPv6 addresses stay hexadecimal. */
 function addressText(hex: string): string {
   if (/^0+$/.test(hex)) return '';
-  return hex.length === 8 ? formatAddress(numberOfTable(hex)) : hex;
+  return hex.length === 8 ? formatAddress(parseProcNetNumber(hex)) : hex;
 }
 
 export interface ListeningSocket {

@@ -1,5 +1,5 @@
 import { formatDuration } from '../text/units.ts';
-import { type Finding, fails, fine, worse } from './finding.ts';
+import { errorFinding, type Finding, okFinding, warningFinding } from './finding.ts';
 
 /** A TCP port of one node, tested from another. */
 export interface TestedPort {
@@ -41,8 +41,14 @@ function clockFinding(subject: string, aheadMs: number): readonly Finding[] {
   if (skewMs < NOTABLE_CLOCK_MS) return [];
   const text = `its clock is ${formatDuration(skewMs)} ${aheadMs > 0 ? 'ahead of' : 'behind'} this one`;
   return skewMs < MAX_CLOCK_MS
-    ? [worse(subject, `${text}: timestamps in logs do not match`, SET_CLOCK)]
-    : [fails(subject, `${text}: certificates are refused, and encrypted networks lose packets`, SET_CLOCK)];
+    ? [warningFinding(subject, `${text}: timestamps in logs do not match`, SET_CLOCK)]
+    : [
+        errorFinding(
+          subject,
+          `${text}: certificates are refused, and encrypted networks lose packets`,
+          SET_CLOCK,
+        ),
+      ];
 }
 
 /**
@@ -58,20 +64,20 @@ export function peerFindings(peer: PeerFacts, dataPathPort: number): readonly Fi
   const closedThere = closedPorts(there);
   if (closedThere.length > 0) {
     const text = `${address} does not answer on ${closedThere.map((port) => `${port}/tcp`).join(', ')}`;
-    problems.push(fails(subject, text, openPortRemedy(`${closedThere.join(', ')}/tcp of ${address}`)));
+    problems.push(errorFinding(subject, text, openPortRemedy(`${closedThere.join(', ')}/tcp of ${address}`)));
   }
   const closedHere = closedPorts(back);
   if (closedHere.length > 0) {
     const text = `it cannot reach this node on ${closedHere.map((port) => `${port}/tcp`).join(', ')}`;
-    problems.push(fails(subject, text, openPortRemedy(`${closedHere.join(', ')}/tcp of this node`)));
+    problems.push(errorFinding(subject, text, openPortRemedy(`${closedHere.join(', ')}/tcp of this node`)));
   }
   if (smallPacket === false) {
     const text = `no overlay packet returns from ${address}: tasks on the two nodes cannot reach each other`;
-    problems.push(fails(subject, text, openPortRemedy(`${dataPathPort}/udp, in both directions,`)));
+    problems.push(errorFinding(subject, text, openPortRemedy(`${dataPathPort}/udp, in both directions,`)));
   } else if (largePacket === false) {
     const text = `packets of ${largeBytes} bytes are lost: small responses arrive, large ones hang`;
     const remedy = `allow ICMP between the nodes, or lower the MTU of the interface with this node's address`;
-    problems.push(fails(subject, text, remedy));
+    problems.push(errorFinding(subject, text, remedy));
   }
   problems.push(...clockFinding(subject, peer.clockAheadMs ?? 0));
   if (problems.length > 0) return problems;
@@ -79,5 +85,5 @@ export function peerFindings(peer: PeerFacts, dataPathPort: number): readonly Fi
   const overlay = smallPacket === undefined ? [] : [`${dataPathPort}/udp with ${largeBytes} bytes`];
   const prefix = wasAsked ? 'both nodes reach each other on' : 'answers on';
   const note = smallPacket === undefined ? '; the overlay was not tested (apt-get install iputils-ping)' : '';
-  return [fine(subject, `${prefix} ${[...ports, ...overlay].join(', ')}${note}`)];
+  return [okFinding(subject, `${prefix} ${[...ports, ...overlay].join(', ')}${note}`)];
 }

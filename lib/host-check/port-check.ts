@@ -1,6 +1,6 @@
 import { failedPrecondition } from '../errors.ts';
 import { type ChosenPorts, type NodePort, nodePorts } from '../network/ports.ts';
-import { type Finding, fails, fine, worse } from './finding.ts';
+import { errorFinding, type Finding, okFinding, warningFinding } from './finding.ts';
 import type { PortHolder } from './host-facts.ts';
 
 const ALL_ADDRESSES = '0.0.0.0';
@@ -45,11 +45,13 @@ export function portFindings(
       const isUsed = holders.some(
         ({ protocol, port }) => protocol === nodePort.protocol && port === nodePort.port,
       );
-      return fine(subject, `${isUsed ? 'used by Skep' : 'free'}, for ${nodePort.use}`);
+      return okFinding(subject, `${isUsed ? 'used by Skep' : 'free'}, for ${nodePort.use}`);
     }
     const text = `in use by ${holderName(holder)}; Skep needs it for ${nodePort.use}`;
     const remedy = howToFree(nodePort, holder);
-    return isWorker && nodePort.ofManagers ? worse(subject, text, remedy) : fails(subject, text, remedy);
+    return isWorker && nodePort.ofManagers
+      ? warningFinding(subject, text, remedy)
+      : errorFinding(subject, text, remedy);
   });
 }
 

@@ -32,7 +32,7 @@ function isIgnored(link: string): boolean {
 }
 
 /** Parses a number in /proc/net, which is in the machine's byte order: little-endian. */
-export function numberOfTable(hex: string): number {
+export function parseProcNetNumber(hex: string): number {
   const bytes = hex.match(/../g) ?? [];
   return bytes.reduceRight((sum, byte) => sum * 256 + Number.parseInt(byte, 16), 0);
 }
@@ -42,8 +42,8 @@ function route4(line: string): Route | undefined {
   if (!/^[0-9A-F]{8}$/.test(destination) || !/^[0-9A-F]{8}$/.test(mask) || isIgnored(link)) return undefined;
   const flagBits = Number.parseInt(flags, 16);
   if ((flagBits & UP) === 0 || (flagBits & REJECT) !== 0) return undefined;
-  const prefixLength = numberOfTable(mask).toString(2).replaceAll('0', '').length;
-  const block = blockContaining(numberOfTable(destination), prefixLength);
+  const prefixLength = parseProcNetNumber(mask).toString(2).replaceAll('0', '').length;
+  const block = blockContaining(parseProcNetNumber(destination), prefixLength);
   if (prefixLength === 0 || EXCLUDED.some((other) => blocksOverlap(other, block))) return undefined;
   return { text: formatBlock(block), prefixLength };
 }

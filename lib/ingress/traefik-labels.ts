@@ -1,7 +1,7 @@
 import type { Ingress, IngressRoute, Labels } from '../domain/objects.ts';
 import { invalidArgument, SkepError } from '../errors.ts';
 import { isSameData } from '../same-data.ts';
-import { parseTruth } from '../text/units.ts';
+import { parseBoolean } from '../text/units.ts';
 import { claimOf } from './domain.ts';
 import { type Effects, type Options, readMiddleware } from './traefik-middlewares.ts';
 import { isBelow, isHostOf, type Match, parseRule } from './traefik-rule.ts';
@@ -66,7 +66,7 @@ class LabelReader {
   #add(part: Part, name: string, option: string, item: { label: string; value: string }): void {
     const supportedOptions = part === 'routers' ? ROUTER : part === 'services' ? SERVICE : /./;
     // Skep always passes the Host header on to the tasks.
-    const changesHost = option === 'loadbalancer.passhostheader' && parseTruth(item.value) === false;
+    const changesHost = option === 'loadbalancer.passhostheader' && parseBoolean(item.value) === false;
     if (changesHost || !supportedOptions.test(option)) this.ignore(item.label, 'Skep has no such setting');
     const group = this.#parts[part].get(name) ?? new Map();
     this.#parts[part].set(name, group.set(option, item));
@@ -155,7 +155,7 @@ function portOf(reader: LabelReader, router: Options): number {
 /** Without entry points, a router serves plain HTTP, or HTTPS when it has a setting for TLS. */
 function entryPointsOf(router: Options): readonly EntryPoint[] {
   const isSecure = [...router].some(
-    ([option, { value }]) => option.startsWith('tls') && parseTruth(value) !== false,
+    ([option, { value }]) => option.startsWith('tls') && parseBoolean(value) !== false,
   );
   const names = namesOf(router.get('entrypoints')?.value);
   if (names.length === 0) return [isSecure ? 'secure' : 'plain'];
@@ -368,7 +368,7 @@ function cookieOf({ services }: LabelReader): string | undefined {
   for (const options of services.values()) {
     const name = options.get('loadbalancer.sticky.cookie.name')?.value;
     if (name !== undefined) return name;
-    const isSticky = parseTruth(options.get('loadbalancer.sticky.cookie')?.value ?? '');
+    const isSticky = parseBoolean(options.get('loadbalancer.sticky.cookie')?.value ?? '');
     if (isSticky === true) return DEFAULT_COOKIE;
   }
   return undefined;
@@ -377,7 +377,7 @@ function cookieOf({ services }: LabelReader): string | undefined {
 /** Returns the routes that the Traefik labels of a service define, as far as Skep supports them. */
 export function readLabels(labels: Labels): LabelledRoutes {
   const enabled = Object.entries(labels).find(([label]) => label.toLowerCase() === 'traefik.enable')?.[1];
-  if (enabled !== undefined && parseTruth(enabled.trim()) === false)
+  if (enabled !== undefined && parseBoolean(enabled.trim()) === false)
     return { ingress: undefined, ignored: [] };
   const reader = new LabelReader(labels);
   const { supported, unsupported } = readRouters(reader);

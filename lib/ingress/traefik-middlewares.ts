@@ -1,7 +1,7 @@
 import { RE2JS, RE2JSException } from 're2js';
 import type { IngressHeader, IngressUser } from '../domain/objects.ts';
 import { invalidArgument, type SkepError } from '../errors.ts';
-import { parseDurationMs, parseTruth } from '../text/units.ts';
+import { parseBoolean, parseDurationMs } from '../text/units.ts';
 import { parseClients, parseUser } from './access.ts';
 import { parseHost, parsePath } from './domain.ts';
 
@@ -76,12 +76,12 @@ const SECURITY_HEADERS: Readonly<Record<string, readonly [name: string, value?: 
 function securityHeaders(value: (option: string) => string | undefined): readonly IngressHeader[] {
   const headers = Object.entries(SECURITY_HEADERS).flatMap(([option, [name, fixed]]) => {
     const text = value(option);
-    if (text === undefined || (fixed !== undefined && parseTruth(text) !== true)) return [];
+    if (text === undefined || (fixed !== undefined && parseBoolean(text) !== true)) return [];
     return [{ name, value: fixed ?? text }];
   });
   const seconds = value('stsseconds');
   if (seconds === undefined || seconds === '0') return headers;
-  const isOn = (option: string) => parseTruth(value(option) ?? '') === true;
+  const isOn = (option: string) => parseBoolean(value(option) ?? '') === true;
   const words = [
     `max-age=${seconds}`,
     ...(isOn('stsincludesubdomains') ? ['includeSubDomains'] : []),

@@ -59,7 +59,7 @@ function wildcardOf(pattern: string): string {
   return parseHost(`*.${domain.replaceAll('\\', '')}`);
 }
 
-function plainPath(text: string): string {
+function normalizePath(text: string): string {
   if (text.includes('{')) throw invalidArgument('patterns in paths are not supported');
   return parsePath(text);
 }
@@ -67,8 +67,8 @@ function plainPath(text: string): string {
 const MATCHERS: Readonly<Record<string, (argument: string) => Match>> = {
   host: (name) => ({ ...ANYTHING, host: parseHost(name) }),
   hostregexp: (pattern) => ({ ...ANYTHING, host: wildcardOf(pattern) }),
-  pathprefix: (path) => ({ ...ANYTHING, path: plainPath(path) }),
-  path: (path) => ({ ...ANYTHING, path: plainPath(path), isExact: true }),
+  pathprefix: (path) => ({ ...ANYTHING, path: normalizePath(path) }),
+  path: (path) => ({ ...ANYTHING, path: normalizePath(path), isExact: true }),
 };
 
 const TOKEN = /\s*(?:(&&|\|\||[!(),])|([a-z]+)|(`[^`]*`|"(?:[^"\\]|\\.)*"))\s*/iy;

@@ -10,7 +10,9 @@ export function openRuns({ runs }: Pick<Service, 'runs'>): readonly ServiceRun[]
 }
 
 /** Returns the `specVersion` of the tasks that a job has to complete now. */
-export function versionsAtWork(service: Pick<Service, 'runs' | 'spec' | 'specVersion'>): readonly number[] {
+export function activeJobVersions(
+  service: Pick<Service, 'runs' | 'spec' | 'specVersion'>,
+): readonly number[] {
   if (scheduleOf(service.spec) === undefined) return [service.specVersion];
   return openRuns(service).flatMap(({ specVersion }) => (specVersion === undefined ? [] : [specVersion]));
 }

@@ -1,7 +1,7 @@
 import type { Labels, Schedule, ServiceSpec } from '../domain/objects.ts';
 import { SkepError } from '../errors.ts';
 import { isJob, type Job } from '../services/service-mode.ts';
-import { parseTruth } from '../text/units.ts';
+import { parseBoolean } from '../text/units.ts';
 import { type CronSchedule, requireSchedule } from './cron.ts';
 
 export const DEFAULT_RUN_HISTORY = 10;
@@ -34,14 +34,14 @@ const cache = new WeakMap<Labels, CronLabels | null>();
 
 function readLabels(labels: Labels): CronLabels | null {
   const label = (name: string): string => (labels[`${PREFIX}${name}`] ?? '').trim();
-  if (parseTruth(label('enable')) !== true) return null;
+  if (parseBoolean(label('enable')) !== true) return null;
   const fields = label('schedule').split(/\s+/);
   // An optional first field has the seconds.
   const cron = (fields.length === 6 && !label('schedule').startsWith('@') ? fields.slice(1) : fields).join(
     ' ',
   );
   const replicas = Number(label('replicas') || 1);
-  const isSkipping = parseTruth(label('skip-running')) === true;
+  const isSkipping = parseBoolean(label('skip-running')) === true;
   const parsed: CronLabels = { cron, overlap: isSkipping ? 'skip' : 'replace', replicas };
   if (!Number.isInteger(replicas) || replicas < 1)
     return { ...parsed, problem: `${PREFIX}replicas must be an integer of at least 1` };

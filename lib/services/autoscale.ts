@@ -18,7 +18,7 @@ export function targetsOf(autoscale: Autoscale): Readonly<Partial<Record<Scaling
 }
 
 /** Returns the largest number of tasks that the service may have at a time. */
-export function mostReplicas({ mode, autoscale }: Pick<ServiceSpec, 'mode' | 'autoscale'>): number {
+export function maxReplicasOf({ mode, autoscale }: Pick<ServiceSpec, 'mode' | 'autoscale'>): number {
   const replicas = 'replicas' in mode ? mode.replicas : Number.POSITIVE_INFINITY;
   return Math.max(replicas, autoscale?.maxReplicas ?? 0);
 }
@@ -47,7 +47,7 @@ export function isSameButForReplicas(left: ServiceSpec, right: ServiceSpec): boo
 }
 
 /** Scales a service from zero to one replica for a web request; undefined unless autoscaling had scaled it to zero. */
-export function woken(service: Service, nowMs: number): Service | undefined {
+export function scaleFromZero(service: Service, nowMs: number): Service | undefined {
   const { mode, autoscale } = service.spec;
   const isAsleep = mode.kind === 'replicated' && mode.replicas === 0 && autoscale?.minReplicas === 0;
   return isAsleep ? rescaled(service, 1, { cause: 'request', changedAtMs: nowMs }) : undefined;

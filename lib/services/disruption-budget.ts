@@ -26,7 +26,7 @@ export function parseMinAvailable(
 }
 
 /** Returns the number of tasks that must be ready. Percentages are rounded up, and the result is at most `total`. */
-export function leastAvailable({ minAvailable }: ServiceSpec, total: number): number {
+export function minAvailableOf({ minAvailable }: ServiceSpec, total: number): number {
   const minimum = minAvailable === undefined ? undefined : parseMinAvailable(minAvailable);
   if (minimum === undefined) return 0;
   return Math.min(total, minimum.isShare ? Math.ceil((minimum.amount * total) / 100) : minimum.amount);
@@ -35,7 +35,7 @@ export function leastAvailable({ minAvailable }: ServiceSpec, total: number): nu
 /** Returns the budget of a service. Recalculating it after each stop gives the same result as reusing one budget. */
 export function stopBudget(service: Service, tasks: readonly Task[], nodes: Nodes): StopBudget {
   if (service.spec.minAvailable === undefined) return NO_LIMIT;
-  const least = leastAvailable(service.spec, countSlots(service, tasks, nodes));
+  const least = minAvailableOf(service.spec, countSlots(service, tasks, nodes));
   const isServing = (task: Task): boolean => serves(task, nodes) && getsTraffic(service, task);
   const ready = tasks.filter((task) => isServing(task) && hasReported(task, nodes)).length;
   return budgetOf(ready, least, nodes, isServing);

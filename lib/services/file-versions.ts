@@ -9,7 +9,7 @@ import type {
   TaskSpec,
 } from '../domain/objects.ts';
 import { isSameData } from '../same-data.ts';
-import { plainPath } from '../text/plain-path.ts';
+import { normalizePath } from '../text/plain-path.ts';
 
 /** Separates the ID of a file from its version number. Generated IDs never contain this character. */
 const DELIMITER = '.';
@@ -138,5 +138,5 @@ export const MAX_CONFIG_BYTES = 1_000 * 1024;
 const FOLDERS: Readonly<Record<FileKind, string>> = { secret: '/run/secrets', config: '/' };
 
 export function pathInContainer(kind: FileKind, { target }: Pick<FileReference, 'target'>): string {
-  return plainPath(target.startsWith('/') ? target : `${FOLDERS[kind]}/${target}`);
+  return normalizePath(target.startsWith('/') ? target : `${FOLDERS[kind]}/${target}`);
 }

@@ -15,7 +15,7 @@ export function waitsForPredecessor({ inPlace, desiredState }: Task): boolean {
   return inPlace === true && desiredState === 'READY';
 }
 
-/** The hint for a task for which {@link isHeldUp} is true. */
+/** The hint for a task for which {@link isBlockedByStartFirst} is true. */
 export const HELP_FOR_START_FIRST =
   'the old task keeps its resources and addresses until the new one runs: update the service with --update-order stop-first';
 
@@ -23,7 +23,7 @@ export const HELP_FOR_START_FIRST =
  * Reports whether `sibling` has another version and runs until the task is up (update order start-first). If the task
  * needs the resources or addresses of `sibling`, both wait for each other forever.
  */
-export function isHeldUp(task: Task, sibling: Task): boolean {
+export function isBlockedByStartFirst(task: Task, sibling: Task): boolean {
   const runConcurrently = !waitsForPredecessor(task) && !waitsForPredecessor(sibling);
   return runConcurrently && sibling.desiredState === 'RUNNING' && sibling.specVersion !== task.specVersion;
 }

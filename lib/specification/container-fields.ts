@@ -1,6 +1,6 @@
 import { parseDevice, parseGpus } from '../containers/device.ts';
 import { UNCONFINED } from '../containers/seccomp-profile.ts';
-import { DOCKER_PROFILE, OWN_PROFILE } from '../containers/security-modules.ts';
+import { DOCKER_PROFILE, SKEP_PROFILE } from '../containers/security-modules.ts';
 import { parseUlimit } from '../containers/ulimit.ts';
 import { HOST_GATEWAY } from '../defaults.ts';
 import type {
@@ -20,8 +20,8 @@ import { parseByteCount } from '../text/units.ts';
 import { logDriverNamed } from '../validation/log-driver.ts';
 import { joinedReference } from '../validation/namespaces.ts';
 import {
+  type AppendableField,
   type Field,
-  type GrowingField,
   inside,
   labelsField,
   listField,
@@ -107,7 +107,7 @@ const isolation: Field<ContainerSpec, string> = {
 function capabilities(
   key: 'capabilityAdd' | 'capabilityDrop',
   opposite: 'capabilityAdd' | 'capabilityDrop',
-): GrowingField<ContainerSpec, string> {
+): AppendableField<ContainerSpec, string> {
   const words = wordsField(place(key));
   const oppositeWords = wordsField(place(opposite));
   return {
@@ -237,7 +237,7 @@ type SecurityOption =
 const BUILTIN = 'builtin';
 const SECURITY_HELP =
   'use no-new-privileges, seccomp=FILE, seccomp=unconfined, seccomp=builtin, apparmor=PROFILE, apparmor=unconfined, label=disable or label=type:TYPE';
-const DEFAULT_PROFILES: readonly string[] = [OWN_PROFILE, DOCKER_PROFILE];
+const DEFAULT_PROFILES: readonly string[] = [SKEP_PROFILE, DOCKER_PROFILE];
 
 /** The parts of an SELinux label by Docker's names. */
 const LABEL_PARTS: Readonly<Record<string, Exclude<keyof SelinuxLabel, 'disabled'>>> = {
@@ -312,7 +312,7 @@ function changeOf(option: SecurityOption, files: Inputs['files']): Change {
 }
 
 /** Docker's security options. The last value of each option wins. A seccomp profile is read from the named file. */
-export const securityOptions: GrowingField<ContainerSpec, Change> = {
+export const securityOptions: AppendableField<ContainerSpec, Change> = {
   read: (text, _refuse, { files }) => [changeOf(parseSecurityOption(text), files)],
   add: (spec, changes) => changes.reduce((changed, change) => change(changed), spec),
 };
@@ -382,7 +382,7 @@ const deviceMappings = listField(
   { keyOf: ({ pathInContainer }) => pathInContainer },
 );
 
-const gpus: GrowingField<ContainerSpec, DeviceMapping> = {
+const gpus: AppendableField<ContainerSpec, DeviceMapping> = {
   read: (text, refuse) => {
     const names = parseGpus(text);
     if (names === undefined) throw refuse('', 'use all, a number or device=0');

@@ -3,7 +3,7 @@ import { UsageError } from '../errors.ts';
 import { shortList } from '../lists.ts';
 import { ownEntry } from '../same-data.ts';
 import { linesOf } from '../text/user-text.ts';
-import { type GrowingField, type ListField, listField, placesOf } from './field.ts';
+import { type AppendableField, type ListField, listField, placesOf } from './field.ts';
 import type { Inputs } from './inputs.ts';
 
 const SHELL_WORD = /^(export|declare|set|setenv)\s/;
@@ -103,7 +103,7 @@ export const environment: ListField<ContainerSpec, string> = listField(
 );
 
 /** The field for `--env-file`. Variables set by `--env` win, even if the file comes later on the command line. */
-export const environmentFiles: GrowingField<ContainerSpec, string> = {
+export const environmentFiles: AppendableField<ContainerSpec, string> = {
   read: (name, _refuse, inputs) => readVariableFile(name, inputs),
   add: (spec, lines) => place.put(spec, merge([...lines, ...spec.env])),
 };

@@ -1,6 +1,6 @@
 import type { Labels } from '../domain/objects.ts';
 import { type SkepError, UsageError } from '../errors.ts';
-import { parseByteCount, parseDurationMs, parseNanoCpus, parseTruth } from '../text/units.ts';
+import { parseBoolean, parseByteCount, parseDurationMs, parseNanoCpus } from '../text/units.ts';
 import { listOr } from '../validation/rule.ts';
 import type { Inputs } from './inputs.ts';
 
@@ -11,13 +11,13 @@ export interface Field<Spec, Value> {
 }
 
 /** A list that values can be added to. One input text may yield several values, or none. */
-export interface GrowingField<Spec, Item> {
+export interface AppendableField<Spec, Item> {
   readonly read: ReadValue<readonly Item[]>;
   readonly add: (spec: Spec, items: readonly Item[], inputs: Inputs) => Spec;
 }
 
 /** A list whose values can be removed one by one. */
-export interface ListField<Spec, Item> extends GrowingField<Spec, Item> {
+export interface ListField<Spec, Item> extends AppendableField<Spec, Item> {
   readonly remove: (spec: Spec, names: readonly string[], inputs: Inputs) => Spec;
 }
 
@@ -168,7 +168,7 @@ export function parseFields(
 
 /** Parses a boolean field; without a value it is true. Throws UsageError. */
 export function readBooleanField(flag: string, name: string, value: string | undefined): boolean {
-  const parsed = value === undefined ? true : parseTruth(value);
+  const parsed = value === undefined ? true : parseBoolean(value);
   if (parsed === undefined) throw refuse(flag, value ?? '', `${name} must be true or false`);
   return parsed;
 }
@@ -214,7 +214,7 @@ export const readRatio = reader('expected a number from 0 to 1', (text) => {
   return /^\d*\.?\d+$/.test(text) && value <= 1 ? value : undefined;
 });
 
-export const readBoolean = reader('expected true or false', parseTruth);
+export const readBoolean = reader('expected true or false', parseBoolean);
 
 export function readWord<const Word extends string>(words: readonly Word[]): ReadPlain<Word> {
   return reader(`expected ${listOr(words)}`, (text) => words.find((word) => word === text));

@@ -3,7 +3,7 @@ import { looksHashed, parseClients, parseUser, splitUser } from '../ingress/acce
 import { addressOf, parseDomain, parseHost } from '../ingress/domain.ts';
 import { isBlankIngress } from '../ingress/ingress.ts';
 import { DEFAULT_COOKIE } from '../ingress/traefik-labels.ts';
-import { parseTruth } from '../text/units.ts';
+import { parseBoolean } from '../text/units.ts';
 import { invalid, quote } from '../validation/rule.ts';
 import {
   inside,
@@ -62,7 +62,7 @@ export function formatRate(rate: number): string {
 
 /** Parses the name of a cookie; `true` is the default name, and `false` means no cookie. */
 const readCookie: ReadValue<string | undefined> = (text) => {
-  const isWanted = parseTruth(text);
+  const isWanted = parseBoolean(text);
   if (isWanted === undefined) return text.trim() === '' ? undefined : text.trim();
   return isWanted ? DEFAULT_COOKIE : undefined;
 };

@@ -5,8 +5,8 @@ import { UsageError } from '../errors.ts';
 import { containerFields, hostAddress } from './container-fields.ts';
 import { valueLines } from './environment.ts';
 import {
+  type AppendableField,
   type Field,
-  type GrowingField,
   inside,
   labelsField,
   placesOf,
@@ -55,7 +55,7 @@ const readHost: ReadValue<readonly string[]> = (text) => {
 
 /** Returns a field that appends mounts. Validation rejects duplicate targets later, when all mounts are known. */
 function mounts(read: (text: string, resolvePath: (path: string) => string) => Mount) {
-  const field: GrowingField<ContainerSpec, Mount> = {
+  const field: AppendableField<ContainerSpec, Mount> = {
     read: (text, _refuse, { resolvePath = (path) => path }) => [read(text, resolvePath)],
     add: (spec, added) => ofContainer('mounts').put(spec, [...spec.mounts, ...added]),
   };
@@ -63,7 +63,7 @@ function mounts(read: (text: string, resolvePath: (path: string) => string) => M
 }
 
 /** The field for `--label-file`. Labels set by `--label` take precedence. */
-const labelFiles: GrowingField<ContainerSpec, readonly [name: string, value: string]> = {
+const labelFiles: AppendableField<ContainerSpec, readonly [name: string, value: string]> = {
   read: (name, refuse, { files }) =>
     valueLines(files[name] ?? '').map(({ text }) =>
       readLabel(text, (why) => refuse(`${why}, not "${text}"`)),

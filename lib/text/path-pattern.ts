@@ -269,6 +269,6 @@ export function isIgnored(patterns: IgnorePatterns, path: string): boolean {
 }
 
 /** Reports whether something below an ignored directory may be kept, so that it must be read. */
-export function mayContainKept(patterns: IgnorePatterns, folder: string): boolean {
+export function mayContainIncluded(patterns: IgnorePatterns, folder: string): boolean {
   return patterns.rules.some((rule) => rule.keeps && mayMatchBelow(rule.pattern, folder));
 }

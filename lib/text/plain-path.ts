@@ -1,5 +1,5 @@
 /** Normalizes an absolute path: removes empty and `.` parts and resolves `..`, without following links. */
-export function plainPath(path: string): string {
+export function normalizePath(path: string): string {
   const parts: string[] = [];
   for (const part of path.split('/')) {
     if (part === '..') parts.pop();

@@ -146,7 +146,7 @@ const TRUE = ['1', 't', 'T', 'true', 'TRUE', 'True'];
 const FALSE = ['0', 'f', 'F', 'false', 'FALSE', 'False'];
 
 /** Parses the boolean words of Go's strconv.ParseBool, as Docker does; undefined for any other text. */
-export function parseTruth(text: string): boolean | undefined {
+export function parseBoolean(text: string): boolean | undefined {
   if (TRUE.includes(text)) return true;
   return FALSE.includes(text) ? false : undefined;
 }

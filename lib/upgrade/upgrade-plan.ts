@@ -1,7 +1,7 @@
 import { nodeName, quorumOf } from '../cluster/nodes.ts';
 import { HEARTBEATS_BEFORE_DOWN } from '../defaults.ts';
 import { isWanted, type Node, type Service, type Task } from '../domain/objects.ts';
-import { type Finding, fails, fine, worse } from '../host-check/finding.ts';
+import { errorFinding, type Finding, okFinding, warningFinding } from '../host-check/finding.ts';
 import { shortList } from '../lists.ts';
 import { formatDuration } from '../text/units.ts';
 
@@ -75,20 +75,20 @@ function managersFinding(
   const unreachable = managers.filter(({ manager }) => manager?.reachability !== 'reachable');
   const needed = quorumOf(managers.length);
   if (managers.length - unreachable.length - 1 >= needed) {
-    return fine(
+    return okFinding(
       'managers',
       `${managers.length - unreachable.length - 1} stay available while one restarts, and a quorum needs ${needed}`,
     );
   }
   if (unreachable.length > 0 && managers.length > 2) {
     const names = unreachable.map(nodeName);
-    return fails(
+    return errorFinding(
       'managers',
       `${shortList(names)} cannot be reached: the quorum is lost while another manager restarts`,
       `first bring it back or demote it: skep node demote ${names[0]}`,
     );
   }
-  return worse(
+  return warningFinding(
     'managers',
     'while a manager restarts, services cannot be changed and failed tasks are not replaced; running tasks continue',
     'three managers avoid this: skep node promote NODE',
@@ -112,11 +112,11 @@ function atRisk({ services, tasks }: UpgradeFacts, toUpgrade: readonly Node[]): 
 function restartFinding(facts: UpgradeFacts, toUpgrade: readonly Node[]): Finding {
   const allowedMs = facts.heartbeatPeriodMs * HEARTBEATS_BEFORE_DOWN;
   const effect = `a node counts as down when its daemon is away for ${formatDuration(allowedMs)}, and its tasks are replaced`;
-  if (allowedMs >= LONG_RESTART_MS) return fine('restarts', effect);
+  if (allowedMs >= LONG_RESTART_MS) return okFinding('restarts', effect);
   const risks = atRisk(facts, toUpgrade);
   const interrupted = risks.length === 0 ? '' : `; this would interrupt ${shortList(risks)}`;
   const period = (periodMs: number) => `skep swarm update --dispatcher-heartbeat ${formatDuration(periodMs)}`;
-  return worse(
+  return warningFinding(
     'restarts',
     `${effect}${interrupted}`,
     `${period(LONG_HEARTBEAT_MS)}, and after the upgrade ${period(facts.heartbeatPeriodMs)}`,
@@ -132,7 +132,7 @@ function leaderVersionFinding({ nodes, target }: UpgradeFacts): Finding | undefi
   if (leader === undefined || target.logFormat === 0) return undefined;
   const { name, logFormat } = versionOf(leader);
   if (name !== target.name || logFormat > 0) return undefined;
-  return worse(
+  return warningFinding(
     'version',
     `the leader ${nodeName(leader)} has an earlier version, which does not report the nodes already upgraded`,
     'skip the nodes that you have upgraded',
@@ -152,7 +152,7 @@ export function planUpgrade(facts: UpgradeFacts): UpgradePlan {
   const findings: Finding[] = [];
   if (newer.length > 0) {
     findings.push(
-      fails(
+      errorFinding(
         'version',
         `${shortList(newer.map(nodeName))} ${newer.length === 1 ? 'has' : 'have'} a newer version than this client, ${target.name}`,
         'run skep system upgrade --plan on a node with the newer version',
@@ -160,7 +160,7 @@ export function planUpgrade(facts: UpgradeFacts): UpgradePlan {
     );
   }
   findings.push(
-    fine(
+    okFinding(
       'containers',
       'keep running, with their connections and published ports; DNS is unavailable while the daemon of their node restarts',
     ),
@@ -173,7 +173,7 @@ export function planUpgrade(facts: UpgradeFacts): UpgradePlan {
   const down = toUpgrade.filter(({ status }) => status.state === 'down').map(nodeName);
   if (down.length > 0) {
     findings.push(
-      worse(
+      warningFinding(
         'nodes',
         `${shortList(down)} ${down.length === 1 ? 'is' : 'are'} down`,
         'upgrade it when it is back, before the managers',

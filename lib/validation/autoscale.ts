@@ -3,7 +3,7 @@ import { ingressOf } from '../ingress/ingress.ts';
 import { SCALING_TARGETS } from '../services/autoscale.ts';
 import { invalid, requireInteger } from './rule.ts';
 
-export function validateAutoscale(subject: string, spec: ServiceSpec, mostReplicas: number): void {
+export function validateAutoscale(subject: string, spec: ServiceSpec, maxReplicasOf: number): void {
   const { autoscale, mode, task } = spec;
   if (autoscale === undefined) return;
   if (mode.kind !== 'replicated') throw invalid(subject, 'only replicated services can scale themselves');
@@ -11,8 +11,8 @@ export function validateAutoscale(subject: string, spec: ServiceSpec, mostReplic
   if (maxReplicas === 0) {
     throw invalid(subject, 'max-replicas is missing', 'a service that scales itself needs --max-replicas');
   }
-  requireInteger(subject, 'max-replicas', maxReplicas, { min: 1, max: mostReplicas });
-  requireInteger(subject, 'min-replicas', minReplicas, { min: 0, max: mostReplicas });
+  requireInteger(subject, 'max-replicas', maxReplicas, { min: 1, max: maxReplicasOf });
+  requireInteger(subject, 'min-replicas', minReplicas, { min: 0, max: maxReplicasOf });
   if (minReplicas > maxReplicas) {
     throw invalid(subject, `min-replicas ${minReplicas} is more than max-replicas ${maxReplicas}`);
   }

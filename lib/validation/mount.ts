@@ -1,5 +1,5 @@
 import type { BindRecursion, Mount, MountPropagation } from '../domain/container-spec.ts';
-import { plainPath } from '../text/plain-path.ts';
+import { normalizePath } from '../text/plain-path.ts';
 import { requireVolumeName } from './name.ts';
 import { invalid, quote, requireInteger, requireOneOf, requireShortList, requireText } from './rule.ts';
 import { validateVolumeDriver } from './volume-driver.ts';
@@ -115,7 +115,7 @@ function validateMount(subject: string, mount: Mount): void {
   if (!mount.target.startsWith('/')) {
     throw invalid(subject, `mount target ${quote(mount.target)} is not an absolute path`);
   }
-  if (plainPath(mount.target) === '/')
+  if (normalizePath(mount.target) === '/')
     throw invalid(subject, 'invalid mount target: the root directory of the container cannot be replaced');
   if (mount.kind === 'bind') validateBind(subject, mount);
   else if (mount.kind === 'volume') validateVolume(subject, mount);
@@ -128,7 +128,7 @@ export function validateMounts(subject: string, mounts: readonly Mount[]): void 
   const targets = new Set<string>();
   for (const mount of mounts) {
     validateMount(subject, mount);
-    const target = plainPath(mount.target);
+    const target = normalizePath(mount.target);
     if (targets.has(target)) throw invalid(subject, `two mounts have the target ${quote(target)}`);
     targets.add(target);
   }

@@ -11,7 +11,7 @@ import type {
   UpdatePolicy,
 } from '../domain/objects.ts';
 import { affinitiesOf, parseConstraint, parseSpread } from '../placement/placement.ts';
-import { mostReplicas } from '../services/autoscale.ts';
+import { maxReplicasOf } from '../services/autoscale.ts';
 import { parseMinAvailable } from '../services/disruption-budget.ts';
 import { isGenericWord, MAX_GENERIC_RESOURCES } from '../services/generic-resource.ts';
 import { isJob, isPerNode } from '../services/service-mode.ts';
@@ -282,9 +282,9 @@ function validateFixedAddresses(subject: string, spec: ServiceSpec): void {
   if (fixed !== undefined) {
     const problem = `the fixed address ${fixed} needs a service with a single task`;
     const { mode } = spec;
-    if (mostReplicas(spec) > 1) {
+    if (maxReplicasOf(spec) > 1) {
       const actual =
-        'replicas' in mode ? `this service has ${mostReplicas(spec)} replicas` : 'this service is global';
+        'replicas' in mode ? `this service has ${maxReplicasOf(spec)} replicas` : 'this service is global';
       throw invalid(subject, `${problem}, and ${actual}`, 'a fixed vip works with any number of tasks');
     }
     const policy = (['update', 'rollback'] as const).find((name) => spec[name].order === 'start-first');

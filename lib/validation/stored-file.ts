@@ -2,7 +2,7 @@ import type { ContainerSpec } from '../domain/container-spec.ts';
 import type { FileKind, FileReference, FileSpec } from '../domain/objects.ts';
 import { MAX_CONFIG_BYTES, MAX_SECRET_BYTES, pathInContainer } from '../services/file-versions.ts';
 import { templateFault } from '../services/task-template.ts';
-import { plainPath } from '../text/plain-path.ts';
+import { normalizePath } from '../text/plain-path.ts';
 import { requireLabels } from './name.ts';
 import { invalid, quote, requireInteger, requireOneOf, requireText } from './rule.ts';
 
@@ -86,7 +86,7 @@ export function validateFileReferences(
   if (all.length > MAX_FILES) {
     throw invalid(subject, `${all.length} secrets and configs, more than the ${MAX_FILES} allowed`);
   }
-  const taken = new Map(mounts.map(({ target }) => [plainPath(target), 'a mount']));
+  const taken = new Map(mounts.map(({ target }) => [normalizePath(target), 'a mount']));
   for (const { kind, reference } of all) {
     validateReference(subject, kind, reference);
     const path = pathInContainer(kind, reference);

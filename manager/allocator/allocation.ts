@@ -25,7 +25,7 @@ import {
 import {
   createSiblingsOf,
   HELP_FOR_START_FIRST,
-  isHeldUp,
+  isBlockedByStartFirst,
   nonOverlappingSiblings,
 } from '../../lib/services/sibling-tasks.ts';
 import type { Decide, StoreView } from '../store/store.ts';
@@ -257,7 +257,7 @@ function allocateTask(
   const attachments = attach(pass, requests.value, nonOverlappingSiblings(task, siblings));
   if ('problem' in attachments) {
     const isBlockedByUpdateOrder = siblings.some(
-      (sibling) => isHeldUp(task, sibling) && inheritsAll(requests.value, sibling),
+      (sibling) => isBlockedByStartFirst(task, sibling) && inheritsAll(requests.value, sibling),
     );
     return isBlockedByUpdateOrder
       ? { problem: `${attachments.problem}; ${HELP_FOR_START_FIRST}` }

@@ -1,7 +1,7 @@
 import type { Node, Service, ServiceSpec } from '../../lib/domain/objects.ts';
 import { nodeValue } from '../../lib/placement/node-value.ts';
 import { type Affinity, affinitiesOf, nodeMatches, parseConstraints } from '../../lib/placement/placement.ts';
-import { leastAvailable } from '../../lib/services/disruption-budget.ts';
+import { minAvailableOf } from '../../lib/services/disruption-budget.ts';
 import { isPerNode, replicasOf } from '../../lib/services/service-mode.ts';
 import type { StoreView } from '../store/store.ts';
 
@@ -83,7 +83,7 @@ function antiAffinityWarning(
 export function budgetWarnings(view: StoreView, spec: ServiceSpec): readonly string[] {
   const { mode, minAvailable, update, rollback } = spec;
   const taskCount = 'replicas' in mode ? mode.replicas : view.nodes.size;
-  if (minAvailable === undefined || taskCount === 0 || leastAvailable(spec, taskCount) < taskCount) return [];
+  if (minAvailable === undefined || taskCount === 0 || minAvailableOf(spec, taskCount) < taskCount) return [];
   const flags = [
     ...(update.order === 'stop-first' ? ['--update-order start-first'] : []),
     ...(rollback.order === 'stop-first' ? ['--rollback-order start-first'] : []),

@@ -16,9 +16,9 @@ import { type FailureTable, isBlocked, recordFailure } from './core/failure-limi
 import { otherRoots, otherSigners, signingRoot, trustedRootsPem } from './core/root-rotation.ts';
 import {
   type AuthorityDependencies,
+  outdatedTokenError,
   roleOfToken,
   rootCertificateHash,
-  rootWasReplaced,
   vouchFor,
 } from './root-authority.ts';
 import { signNodeCertificate } from './sign-certificate.ts';
@@ -106,7 +106,7 @@ function authorizeToken(cluster: Cluster, token: string): NodeRole {
   const role = roleOfToken(token, cluster.joinTokens);
   if (role !== undefined) return role;
   const { rootHash } = parseJoinToken(token);
-  if (cluster.formerRoots?.includes(rootHash) === true) throw rootWasReplaced();
+  if (cluster.formerRoots?.includes(rootHash) === true) throw outdatedTokenError();
   throw new SkepError('PERMISSION_DENIED', 'the join token is not valid for this cluster', {
     help: 'it may have been rotated; show the current token on a manager: skep swarm join-token worker',
   });

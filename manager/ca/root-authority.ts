@@ -71,7 +71,7 @@ export function rootCertificateHash(certificatePem: string): string {
   return formatRootHash(createHash('sha256').update(der).digest());
 }
 
-export function rootWasReplaced(): SkepError {
+export function outdatedTokenError(): SkepError {
   return new SkepError('PERMISSION_DENIED', 'the join token is outdated: its root certificate was replaced', {
     help: 'show the current token on a manager: skep swarm join-token worker',
   });

@@ -5,7 +5,7 @@ import { describeError, SkepError } from '../../lib/errors.ts';
 import { hostOfPeer } from '../../lib/network/ip-address.ts';
 import { isSameData } from '../../lib/same-data.ts';
 import type { Clock } from '../../lib/seams.ts';
-import { woken } from '../../lib/services/autoscale.ts';
+import { scaleFromZero } from '../../lib/services/autoscale.ts';
 import type { LoadWindows } from '../../lib/services/load-windows.ts';
 import { createWakeup, type Wakeup } from '../../lib/time/timing.ts';
 import { pause } from '../../platform/system-clock.ts';
@@ -186,7 +186,7 @@ function wakeServices(store: Store, serviceIds: readonly string[], nowMs: number
   const wake = ({ services }: StoreView): readonly Change[] =>
     serviceIds.flatMap((id) => {
       const service = services.get(id);
-      const object = service && woken(service, nowMs);
+      const object = service && scaleFromZero(service, nowMs);
       return object === undefined ? [] : [{ kind: 'put', object }];
     });
   store.update(wake).catch(() => undefined);

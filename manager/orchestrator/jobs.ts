@@ -1,5 +1,5 @@
 import { isWanted, type Task } from '../../lib/domain/objects.ts';
-import { versionsAtWork } from '../../lib/schedules/runs.ts';
+import { activeJobVersions } from '../../lib/schedules/runs.ts';
 import { jobOf } from '../../lib/schedules/schedule.ts';
 import { createPlacementCheck, type PlacementCheck } from '../store/core/placement-check.ts';
 import type { Decide } from '../store/store.ts';
@@ -43,7 +43,7 @@ export const decideJobs: Decide = (view, context, focus) => {
     const job = jobOf(service.spec);
     if (job === undefined) continue;
     const tasks = view.tasksOfService(service.id);
-    const versions = versionsAtWork(service);
+    const versions = activeJobVersions(service);
     for (const task of tasks) {
       if (isWanted(task) && !versions.includes(task.specVersion)) put(pass, shutDown(task));
     }

@@ -8,7 +8,7 @@ import {
   type Service,
   type Task,
 } from '../../lib/domain/objects.ts';
-import { versionsAtWork } from '../../lib/schedules/runs.ts';
+import { activeJobVersions } from '../../lib/schedules/runs.ts';
 import { jobOf } from '../../lib/schedules/schedule.ts';
 import { isPerNode } from '../../lib/services/service-mode.ts';
 import type { Decide, DecisionContext, StoreView } from '../store/store.ts';
@@ -93,7 +93,7 @@ function tasksOverLimit(view: StoreView, service: Service, slot: Slot, limit: nu
 /** Reports whether the task completed a current run of a job; without this record, the work would be repeated. */
 function isCompletedJobTask(service: Service, { status, specVersion }: Task): boolean {
   if (status.state !== 'COMPLETE' || jobOf(service.spec) === undefined) return false;
-  return versionsAtWork(service).includes(specVersion);
+  return activeJobVersions(service).includes(specVersion);
 }
 
 /** After this time, a node that is down is not expected back (swarmkit dispatcher: `defaultNodeDownPeriod`). */

@@ -28,7 +28,7 @@ function withNextTime({ nextAtMs: _, ...backup }: Backup, nowMs: number): Backup
   return nextAtMs === undefined ? backup : { ...backup, nextAtMs };
 }
 
-export function endRun(
+export function endBackupRun(
   { backups }: Pick<StoreView, 'backups'>,
   runId: string,
   result: BackupResult,

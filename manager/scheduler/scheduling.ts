@@ -6,7 +6,7 @@ import { affinitiesOf } from '../../lib/placement/placement.ts';
 import {
   createSiblingsOf,
   HELP_FOR_START_FIRST,
-  isHeldUp,
+  isBlockedByStartFirst,
   type SiblingsOf,
 } from '../../lib/services/sibling-tasks.ts';
 import { hostPortKeys } from '../store/core/node-use.ts';
@@ -127,7 +127,7 @@ function keepWaiting(pass: SchedulingPass, task: Task, problem: string): void {
 function isBlockedBySibling(pass: SchedulingPass, task: Task): boolean {
   return pass.siblingsOf(task).some((sibling) => {
     const row = pass.rows.byId.get(sibling.nodeId);
-    if (row === undefined || !isOn(row, sibling) || !isHeldUp(task, sibling)) return false;
+    if (row === undefined || !isOn(row, sibling) || !isBlockedByStartFirst(task, sibling)) return false;
     return groupOf(pass, task).refusalOf(withoutTasks(row, [sibling])) === undefined;
   });
 }

@@ -18,7 +18,7 @@ import {
 } from '../../lib/host-check/machine-texts.ts';
 import { hostRoutesOf } from '../../lib/host-check/route-table.ts';
 import { type ChosenPorts, nodePorts } from '../../lib/network/ports.ts';
-import { type ProgramEnd, runToEnd } from '../run-program.ts';
+import { type ProgramResult, runUntilExit } from '../run-program.ts';
 import { readDiskFacts } from './disk-facts.ts';
 import { readNftVersion } from './nft-version.ts';
 import { readPids, readPortHolders } from './port-holders.ts';
@@ -31,9 +31,9 @@ const PROGRAM_TIMEOUT_MS = 10_000;
 const MAX_LISTING_CHARACTERS = 16 * 1024 * 1024;
 
 /** Runs a program and returns its result; null if it is not installed. */
-async function tryRun(program: string, ...args: string[]): Promise<ProgramEnd | null> {
+async function tryRun(program: string, ...args: string[]): Promise<ProgramResult | null> {
   const options = { timeoutMs: PROGRAM_TIMEOUT_MS, maxCharacters: MAX_LISTING_CHARACTERS };
-  return runToEnd(program, args, options).catch(() => null);
+  return runUntilExit(program, args, options).catch(() => null);
 }
 
 export async function readFirewall({ api }: ChosenPorts): Promise<FirewallFacts> {
@@ -134,6 +134,6 @@ async function readControlGroups(): Promise<ControlGroupFacts> {
 
 /** Returns the version of HAProxy, such as `2.6.12`; empty when unknown, null when it cannot run. */
 export async function readHaproxyVersion(): Promise<string | null> {
-  const end = await runToEnd('haproxy', ['-v'], { timeoutMs: PROGRAM_TIMEOUT_MS }).catch(() => null);
+  const end = await runUntilExit('haproxy', ['-v'], { timeoutMs: PROGRAM_TIMEOUT_MS }).catch(() => null);
   return end === null ? null : (/\bversion (\d[\d.]*)/.exec(end.stdout)?.[1] ?? '');
 }

@@ -3,13 +3,13 @@ import {
   type ContainerContexts,
   contextsOf,
   contextText,
-  OWN_CONTEXTS,
   parseContext,
   type SelinuxContext,
+  SKEP_CONTEXTS,
 } from '../../lib/containers/security-modules.ts';
 import type { AppArmorFacts, SelinuxFacts } from '../../lib/host-check/host-facts.ts';
 import { pathExists } from '../files.ts';
-import { runToEnd } from '../run-program.ts';
+import { runUntilExit } from '../run-program.ts';
 import { textOrNull } from './text-or-null.ts';
 
 const POLICY_FOLDER = '/sys/kernel/security/apparmor';
@@ -24,7 +24,7 @@ export async function readLoadedProfiles(): Promise<string | null> {
 
 async function hasLoader(): Promise<boolean> {
   const options = { timeoutMs: LOADER_TIMEOUT_MS };
-  const end = await runToEnd(PROFILE_LOADER, ['--version'], options).catch(() => null);
+  const end = await runUntilExit(PROFILE_LOADER, ['--version'], options).catch(() => null);
   return end?.code === 0;
 }
 
@@ -116,7 +116,7 @@ export async function readSelinux(): Promise<SelinuxFacts | null> {
   if (!(await hasSelinux())) return null;
   let known: ContainerContexts | null = null;
   // Debian 13 defines contexts for other container engines, which this process may not be allowed to use.
-  for (const contexts of [await readContexts(), OWN_CONTEXTS]) {
+  for (const contexts of [await readContexts(), SKEP_CONTEXTS]) {
     if (contexts === undefined || !(await isKnown(contexts))) continue;
     if (await canStart(contexts.program)) return { contexts, canStart: true };
     known ??= contexts;

@@ -1,17 +1,17 @@
-import { plainPath } from '../../lib/text/plain-path.ts';
+import { normalizePath } from '../../lib/text/plain-path.ts';
 
 export function folderOf(path: string): string {
-  return plainPath(`${path}/..`);
+  return normalizePath(`${path}/..`);
 }
 
 /** Makes a path absolute: relative to `folder`, or to the home directory if it starts with `~`. */
 export function resolveFrom(folder: string, home: string | undefined, path: string): string {
   if (path.startsWith('/')) return path;
   if (home !== undefined && (path === '~' || path.startsWith('~/')))
-    return plainPath(`${home}/${path.slice(1)}`);
+    return normalizePath(`${home}/${path.slice(1)}`);
   // An absolute Windows path.
   if (/^[A-Za-z]:[\\/]/.test(path) || path.startsWith('\\\\')) return path;
-  return plainPath(`${folder}/${path}`);
+  return normalizePath(`${folder}/${path}`);
 }
 
 /** Returns a path for messages, relative to `folder` if it is inside. */

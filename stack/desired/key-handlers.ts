@@ -1,7 +1,7 @@
 import type { ContainerSpec } from '../../lib/domain/container-spec.ts';
 import type { ServiceSpec } from '../../lib/domain/objects.ts';
 import { SkepError } from '../../lib/errors.ts';
-import type { Field, GrowingField, Refuse } from '../../lib/specification/field.ts';
+import type { AppendableField, Field, Refuse } from '../../lib/specification/field.ts';
 import type { Inputs } from '../../lib/specification/inputs.ts';
 import { CONTAINER_OF_SERVICE } from '../../lib/specification/service-fields.ts';
 import { invalid, MAX_LIST_LENGTH, quote } from '../../lib/validation/rule.ts';
@@ -56,7 +56,7 @@ export function inContainer<Value>({ read, set }: Field<ContainerSpec, Value>): 
 export function listInContainer<Item>({
   read,
   add,
-}: GrowingField<ContainerSpec, Item>): GrowingField<ServiceSpec, Item> {
+}: AppendableField<ContainerSpec, Item>): AppendableField<ServiceSpec, Item> {
   return {
     read,
     add: (spec, items, inputs) => {
@@ -114,7 +114,7 @@ function textsOf(value: Value): readonly (readonly [text: string, place: Place])
 
 /** Returns a handler for a list field. A mapping is treated as a list of `KEY=value`. */
 export function listHandler<Parsed>(
-  field: GrowingField<ServiceSpec, Parsed>,
+  field: AppendableField<ServiceSpec, Parsed>,
   normalize: (text: string) => string = (text) => text,
 ): KeyHandler {
   return (value, { scope, path, inputs }) => {

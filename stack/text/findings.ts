@@ -1,4 +1,4 @@
-import { formatPlace, type Place } from './place.ts';
+import { formatPosition, type Place } from './place.ts';
 
 /** A warning or error about a stack file. */
 export interface Finding {
@@ -13,7 +13,7 @@ export interface Finding {
 
 /** Formats `stack.yml:12:7: services.web: … (…)`. */
 export function formatFinding({ place, message, help }: Finding): string {
-  return `${formatPlace(place)}: ${message}${help === '' ? '' : ` (${help})`}`;
+  return `${formatPosition(place)}: ${message}${help === '' ? '' : ` (${help})`}`;
 }
 
 /** The maximum number of findings. A file with more errors is probably not a stack file. */

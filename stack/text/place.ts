@@ -9,6 +9,6 @@ export interface Place {
 }
 
 /** Formats `stack.yml:12:7`, as editors and compilers do. */
-export function formatPlace({ file, line, column }: Place): string {
+export function formatPosition({ file, line, column }: Place): string {
   return `${file}:${line}:${column}`;
 }

@@ -6,11 +6,11 @@ import { filtersOf } from '../../docker-api/filters.ts';
 import { createRouter } from '../../docker-api/find-route.ts';
 import { fieldsOf } from '../../docker-api/json/fields.ts';
 import {
+  cacheJson,
   jsonBytes,
   jsonText,
   nanoseconds,
   parseJson,
-  rememberJson,
   withField,
 } from '../../docker-api/json/json-text.ts';
 import { queryOf } from '../../docker-api/query.ts';
@@ -52,7 +52,7 @@ describe("the JSON of Docker's API", () => {
   it('is formatted only once for an immutable object', () => {
     let calls = 0;
     const format = (value: unknown) => Buffer.from(jsonBytes(value)).toString();
-    const translate = rememberJson(({ id }: { readonly id: string }) => ({ ID: id, N: ++calls }));
+    const translate = cacheJson(({ id }: { readonly id: string }) => ({ ID: id, N: ++calls }));
     const one = { id: 'a' };
     assert.equal(format([translate(one), translate(one)]), '[{"ID":"a","N":1},{"ID":"a","N":1}]');
     const more = withField(translate(one), 'S', { R: [2n ** 60n] });

@@ -57,7 +57,7 @@ export function isExcluded(match: SourceMatch, path: string, { keepsParents, exc
 }
 
 /** Returns the entries of a match that are not excluded. The folder itself stays when only its content is copied. */
-export function keptEntries(match: SourceMatch, filter: CopyFilter): readonly SourceEntry[] {
+export function includedEntries(match: SourceMatch, filter: CopyFilter): readonly SourceEntry[] {
   const isRoot = isFolderMatch(match) && !filter.keepsParents;
   return match.entries.filter(
     ({ path }) => (isRoot && path === match.path) || !isExcluded(match, path, filter),
@@ -65,7 +65,7 @@ export function keptEntries(match: SourceMatch, filter: CopyFilter): readonly So
 }
 
 function folderBatch(match: SourceMatch, settings: CopySettings): readonly CopyBatch[] {
-  const entries = keptEntries(match, settings)
+  const entries = includedEntries(match, settings)
     .filter(({ path }) => path !== match.path)
     .map((source) => ({ source, name: relativeTo(match.path, source.path), follows: false }));
   return [{ folder: joinPath(settings.destination, ''), entries }];
@@ -74,7 +74,7 @@ function folderBatch(match: SourceMatch, settings: CopySettings): readonly CopyB
 /** Plans a copy with `--parents`. All entries share one batch, because a monorepo can have many package folders. */
 function batchWithParents(match: SourceMatch, settings: CopySettings): readonly CopyBatch[] {
   const follows = !isFolderMatch(match);
-  const entries = keptEntries(match, settings)
+  const entries = includedEntries(match, settings)
     .map((source) => ({ source, name: relativeTo(match.pivot ?? '', source.path), follows }))
     .filter(({ name }) => name !== '');
   return entries.length === 0 ? [] : [{ folder: joinPath(settings.destination, ''), entries }];

@@ -1,7 +1,7 @@
 import { folderOf } from '../../../lib/text/plain-path.ts';
 import type { FileChange } from '../../../proto/messages.ts';
 
-/** A change reported by the native helper; `list_changes` in unpack/look.c describes the letters. */
+/** A change reported by the native helper; `list_changes` in unpack/container_files.c describes the letters. */
 interface ReportedChange {
   readonly letter: string;
   readonly path: string;

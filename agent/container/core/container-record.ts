@@ -194,7 +194,7 @@ export function afterLoad(stored: StoredContainer, keeper: string): StoredContai
   return isRestarted && stored.goal === 'stopped' ? { ...seen, goal: 'running', restartDelayMs: 0 } : seen;
 }
 
-export function shownState(
+export function displayState(
   stored: StoredContainer,
   now: { readonly runs: boolean; readonly isPaused: boolean },
 ): LocalContainerState {

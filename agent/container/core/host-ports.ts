@@ -6,7 +6,7 @@ import { SkepError } from '../../../lib/errors.ts';
 const FIRST_FREE_PORT = 49_153;
 const LAST_FREE_PORT = 65_535;
 
-export interface HeldPort {
+export interface UsedPort {
   readonly protocol: PortProtocol;
   /** Empty = every address. */
   readonly hostAddress: string;
@@ -15,7 +15,7 @@ export interface HeldPort {
   readonly holder: string;
 }
 
-type HostPort = Pick<HeldPort, 'protocol' | 'hostAddress' | 'hostPort'>;
+type HostPort = Pick<UsedPort, 'protocol' | 'hostAddress' | 'hostPort'>;
 
 /** Reports whether the same packet could match both. */
 function collide(left: HostPort, right: HostPort): boolean {
@@ -53,7 +53,7 @@ export function wantedBindings(
 }
 
 /** Throws ALREADY_EXISTS if the port is in use; the error names the container or service that uses it. */
-export function requireFree(wanted: HostPort, held: readonly HeldPort[]): void {
+export function requireFree(wanted: HostPort, held: readonly UsedPort[]): void {
   const taken = held.find((port) => collide(port, wanted));
   if (taken !== undefined) throw portInUseError(wanted, taken.holder);
 }
@@ -68,7 +68,7 @@ export function portInUseError({ hostAddress, hostPort, protocol }: HostPort, ho
 /** Returns the first free port, or null if there is none. `start` (0 to 1) is where in the range to begin. */
 export function freePort(
   wanted: Pick<HostPort, 'protocol' | 'hostAddress'>,
-  held: readonly HeldPort[],
+  held: readonly UsedPort[],
   start: number,
 ): number | null {
   const count = LAST_FREE_PORT - FIRST_FREE_PORT + 1;

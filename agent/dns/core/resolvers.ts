@@ -23,7 +23,7 @@ function namedServers(resolvConf: string): readonly string[] {
 }
 
 /** Returns the name servers that a container can reach directly, so no loopback or link-local addresses. */
-export function outerServers(resolvConf: string, exclude: string): readonly string[] {
+export function externalServers(resolvConf: string, exclude: string): readonly string[] {
   const isOuter = (address: string) => !/^127\.|^::1$|%/.test(address);
   return resolversAt(namedServers(resolvConf).filter(isOuter), exclude).map(({ address }) => address);
 }

@@ -1,6 +1,6 @@
 import { SkepError } from '../../../lib/errors.ts';
 import type { NetlinkMessage } from '../../network/netlink/netlink-message.ts';
-import type { ContainerBind, ContainerRequest, ProgramSetting, StreamedExec } from '../executor.ts';
+import type { ContainerBind, ContainerRequest, ProcessSettings, StreamedExec } from '../executor.ts';
 import {
   labelMounts,
   NO_LABELS,
@@ -52,7 +52,7 @@ export interface HostFacts {
 }
 
 /** Settings that the keeper stores with a container, so that an exec can use them even after the agent restarts. */
-export interface ContainerNote extends ProcessOptions, NamespaceNote, SecurityLabels {
+export interface ContainerMetadata extends ProcessOptions, NamespaceNote, SecurityLabels {
   readonly capabilities: readonly string[];
   /** Files to which a process writes `0` to join the container's control groups. */
   readonly joinPaths: readonly string[];
@@ -65,7 +65,7 @@ export interface StartPlan {
   readonly namespaces: number;
   readonly joins: Joins;
   readonly steps: readonly Step[];
-  readonly note: ContainerNote;
+  readonly note: ContainerMetadata;
   readonly oomPath: string | null;
   /** The v2 control group in which the process is created. */
   readonly birthFolder: string | null;
@@ -278,7 +278,7 @@ function noteOf(
   request: ContainerRequest,
   joinPaths: readonly string[],
   filter: Uint8Array | null,
-): Omit<ContainerNote, keyof ProcessOptions | keyof NamespaceNote | keyof SecurityLabels> {
+): Omit<ContainerMetadata, keyof ProcessOptions | keyof NamespaceNote | keyof SecurityLabels> {
   const filterKind = request.seccompProfile === undefined ? 'default' : 'profile';
   return {
     capabilities: capabilitiesOf(request),
@@ -380,7 +380,7 @@ export function planContainer(
 
 /** Plans the replacement of bind mounts in a running container. */
 export function planReplacement(
-  note: ContainerNote,
+  note: ContainerMetadata,
   id: string,
   binds: readonly ContainerBind[],
 ): readonly Step[] {
@@ -391,9 +391,9 @@ export function planReplacement(
 
 /** Plans an exec in a running container. Without streams, the program's standard input is the null device. */
 export function planExec(
-  note: ContainerNote,
+  note: ContainerMetadata,
   argv: readonly string[],
-  options: ProgramSetting & Partial<StreamedExec>,
+  options: ProcessSettings & Partial<StreamedExec>,
   filter: Uint8Array | null,
 ): readonly Step[] {
   if (argv.length === 0) throw new SkepError('INVALID_ARGUMENT', 'exec needs a command');
@@ -410,7 +410,7 @@ export function planExec(
   return note.idMap === undefined ? steps : mapEnteringUsers(steps, note.idMap);
 }
 
-export function encodeNote(note: ContainerNote): Uint8Array {
+export function encodeNote(note: ContainerMetadata): Uint8Array {
   return encode(JSON.stringify(note));
 }
 
@@ -424,8 +424,8 @@ export function labelsOfNote(bytes: Uint8Array): SecurityLabels {
 }
 
 /** Decodes a note, adding the default umask to notes of the first release. Throws DATA_LOSS for an invalid note. */
-export function decodeNote(bytes: Uint8Array): ContainerNote {
-  let note: Partial<ContainerNote> | null;
+export function decodeNote(bytes: Uint8Array): ContainerMetadata {
+  let note: Partial<ContainerMetadata> | null;
   try {
     note = JSON.parse(new TextDecoder().decode(bytes));
   } catch (cause) {
@@ -434,6 +434,6 @@ export function decodeNote(bytes: Uint8Array): ContainerNote {
     });
   }
   if (Array.isArray(note?.capabilities) && Array.isArray(note.joinPaths))
-    return { umask: DEFAULT_UMASK, ...note } as ContainerNote;
+    return { umask: DEFAULT_UMASK, ...note } as ContainerMetadata;
   throw new SkepError('DATA_LOSS', 'the data that the keeper stored for the container is incomplete');
 }

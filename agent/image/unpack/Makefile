@@ -4,8 +4,8 @@ CC ?= gcc
 CFLAGS ?= -O2
 FLAGS = -std=c11 -Wall -Wextra -Werror -pthread
 OUTPUT = ../../../build
-SOURCES = assemble.c build.c content.c copy.c decode.c deliver.c digest.c ids.c input.c layer.c look.c main.c output.c \
-	pack.c path.c path_index.c place.c record.c refuse.c remember.c sink.c sparse.c stream.c tar.c tar_write.c \
+SOURCES = assemble.c build.c container_files.c content.c copy.c decode.c deliver.c digest.c ids.c input.c layer.c \
+	main.c output.c pack.c path.c path_index.c place.c record.c refuse.c remember.c sink.c sparse.c stream.c tar.c tar_write.c \
 	view.c walk.c whiteout.c xattr.c
 # Debian has ISA-L only as a shared library. A copy is next to the program, so that other machines need no package.
 # Symbols are resolved at startup, because the process later changes its root to a folder of an image.

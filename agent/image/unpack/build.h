@@ -1,6 +1,6 @@
 /*
  * Access to the root of a build stage, or to the folder that a build copies from. These are further values for WORK in
- * look.h:
+ * container_files.h:
  *
  *     list PATH keep|follow        lists PATH and everything below it, without following links below it: for each file
  *                                  `<type> <mode> <user> <group> <size>`, the path from the root, and the target of a

@@ -1,5 +1,6 @@
 /*
- * skep-unpack unpacks layers and reproduces their tars (layer.h), and accesses files of containers (look.h). It also has
+ * skep-unpack unpacks layers and reproduces their tars (layer.h), and accesses files of containers
+ * (container_files.h). It also has
  *
  *     --copy OPTIONS LAYERS MOUNTPOINT SOURCE DIR   copies the folder SOURCE of an image to DIR (copy.h), and writes
  *                                                   {"entries":N} to stdout
@@ -12,10 +13,10 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "container_files.h"
 #include "copy.h"
 #include "decode.h"
 #include "layer.h"
-#include "look.h"
 #include "output.h"
 #include "refuse.h"
 

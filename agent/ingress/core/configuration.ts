@@ -262,21 +262,23 @@ const UNKNOWN_HOST = section('backend :unknown-host', [
 ]);
 
 /** Returns the sections that all services share. */
-export function frameOf(facts: WebServerFacts, hasSplits: boolean): string {
+export function sharedSections(facts: WebServerFacts, hasSplits: boolean): string {
   const frontends = [httpFrontend(facts, hasSplits), httpsFrontend(facts, hasSplits)];
   const tables = hasSplits ? [VERSIONS] : [];
   return [globalSection(facts), DEFAULTS, ...frontends, UNKNOWN_HOST, ...tables].join('\n');
 }
 
 /** Returns the parameters of a server, for a configuration and for `add server`. */
-export function serverWords(backend: string, { address, port, weight }: PlannedServer): string {
+export function serverOptions(backend: string, { address, port, weight }: PlannedServer): string {
   const protocol = backend.endsWith(':grpc') ? ' proto h2' : '';
   // Many web servers close idle connections after 5 s, and a request might arrive at that moment.
   return `${address}:${port} weight ${weight} pool-purge-delay 1s${protocol}`;
 }
 
 function serverLines(backend: string, servers: PlannedServers): string {
-  return [...servers].map(([name, server]) => `  server ${name} ${serverWords(backend, server)}\n`).join('');
+  return [...servers]
+    .map(([name, server]) => `  server ${name} ${serverOptions(backend, server)}\n`)
+    .join('');
 }
 
 /** Returns the whole configuration. HAProxy reports `mark` back, which shows which configuration it has loaded. */

@@ -1,4 +1,4 @@
-import { CERTIFICATE_LIST_FILE, mapFileName, serverWords } from './configuration.ts';
+import { CERTIFICATE_LIST_FILE, mapFileName, serverOptions } from './configuration.ts';
 import {
   type IngressPlan,
   MAP_FILES,
@@ -54,7 +54,7 @@ function openCommands(
 ): readonly string[] {
   const name = `${backend}/${serverName}`;
   if (actual === undefined) {
-    return [`add server ${name} ${serverWords(backend, server)}`, `set server ${name} state ready`];
+    return [`add server ${name} ${serverOptions(backend, server)}`, `set server ${name} state ready`];
   }
   return [
     ...(actual.weight === server.weight ? [] : [`set server ${name} weight ${server.weight}`]),

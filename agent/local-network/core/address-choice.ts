@@ -14,7 +14,7 @@ import {
 import { contains6 } from './network-rules.ts';
 
 /** An address of a network that is in use or reserved. */
-export interface HeldAddress {
+export interface UsedAddress {
   readonly address: string;
   readonly address6?: string;
   /** The container's name, for messages. */
@@ -93,7 +93,7 @@ function freeAddress(network: Network, used: ReadonlyMap<string, string>, lastAs
   );
 }
 
-function fixedAddress6(network: Network, wanted: string, held: readonly HeldAddress[]): string {
+function fixedAddress6(network: Network, wanted: string, held: readonly UsedAddress[]): string {
   const address = parseAddress6(wanted);
   const { name } = network.spec;
   if (network.subnet6 === undefined) {
@@ -122,7 +122,7 @@ function fixedAddress6(network: Network, wanted: string, held: readonly HeldAddr
  */
 export function chooseAddress(
   network: Network,
-  held: readonly HeldAddress[],
+  held: readonly UsedAddress[],
   wanted: WantedAddress,
   lastAssigned: string,
 ): ChosenAddress {

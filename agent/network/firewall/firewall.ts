@@ -3,7 +3,7 @@ import type { NetworkState } from '../../../lib/domain/assignment.ts';
 import { describeError, SkepError } from '../../../lib/errors.ts';
 import { encryptedPort } from '../../../lib/network/ports.ts';
 import type { Log } from '../../../lib/seams.ts';
-import { runToEnd } from '../../../platform/run-program.ts';
+import { runUntilExit } from '../../../platform/run-program.ts';
 import { GATEWAY_ADDRESS, OVERLAY_LINK, TASK_LINK_PREFIX } from '../core/names.ts';
 import { type NodeFacts, usablePeers } from '../core/node-plan.ts';
 import { ENCRYPTED_LINK_PREFIX } from '../encryption/core/encryption-names.ts';
@@ -264,7 +264,11 @@ export interface Iptables {
 export function iptablesPrograms(commandPrefix: readonly string[] = []): Iptables {
   const run = (words: readonly string[], input = '') => {
     const [program = '', ...rest] = [...commandPrefix, ...words];
-    return runToEnd(program, rest, { input, timeoutMs: TIMEOUT_MS, maxCharacters: MAX_LISTING_CHARACTERS });
+    return runUntilExit(program, rest, {
+      input,
+      timeoutMs: TIMEOUT_MS,
+      maxCharacters: MAX_LISTING_CHARACTERS,
+    });
   };
   return {
     hasLegacyTable: async (family) => {

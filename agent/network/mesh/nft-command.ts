@@ -1,5 +1,5 @@
 import { SkepError } from '../../../lib/errors.ts';
-import { runToEnd } from '../../../platform/run-program.ts';
+import { runUntilExit } from '../../../platform/run-program.ts';
 
 /** The time limit for nft, because another program may hold a lock. */
 const NFT_TIMEOUT_MS = 60_000;
@@ -14,7 +14,7 @@ export function nftProgram(command: readonly string[] = ['nft']): RunNft {
   const [program = 'nft', ...before] = command;
   return async (args, input) => {
     const limits = { timeoutMs: NFT_TIMEOUT_MS, maxCharacters: MAX_OUTPUT_CHARACTERS };
-    const end = await runToEnd(program, [...before, ...args], { input, ...limits });
+    const end = await runUntilExit(program, [...before, ...args], { input, ...limits });
     if (end.code === 0) return end.stdout;
     const firstLines = end.stderr.split('\n').slice(0, 4).join(' ').trim();
     throw new SkepError('INTERNAL', `nft failed: ${firstLines}`);

@@ -24,7 +24,10 @@ export interface VolumeRecord {
 }
 
 /** Reports whether a volume is still being copied to this node. */
-export function isArriving({ moveId, isComplete }: Pick<VolumeRecord, 'moveId' | 'isComplete'>): boolean {
+export function isBeingReceived({
+  moveId,
+  isComplete,
+}: Pick<VolumeRecord, 'moveId' | 'isComplete'>): boolean {
   return moveId !== undefined && isComplete !== true;
 }
 

@@ -42,7 +42,7 @@ export interface DrainObservation {
 /** The next step before the stop signal; `drained` means that the signal can be sent. */
 export type DrainStep =
   /** `isConfirmed` is false when the wait for the managers timed out. */
-  | { readonly kind: 'noteWithdrawn'; readonly isConfirmed: boolean }
+  | { readonly kind: 'recordWithdrawal'; readonly isConfirmed: boolean }
   | { readonly kind: 'checkConnections' }
   | { readonly kind: 'wait'; readonly untilMs: number }
   | { readonly kind: 'drained' };
@@ -67,7 +67,7 @@ export function nextDrainStep({ spec, stop, withdrawn, nowMs }: DrainObservation
   if (stop.withdrawnAtMs === null) {
     const giveUpAtMs = stop.begunAtMs + MAX_WITHDRAWAL_WAIT_MS;
     return withdrawn || nowMs >= giveUpAtMs
-      ? { kind: 'noteWithdrawn', isConfirmed: withdrawn }
+      ? { kind: 'recordWithdrawal', isConfirmed: withdrawn }
       : { kind: 'wait', untilMs: giveUpAtMs };
   }
   const drainMs = Math.max(spec.drainMs, TRANSIT_MS);

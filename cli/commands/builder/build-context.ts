@@ -6,7 +6,7 @@ import { basename, dirname, join, resolve } from 'node:path';
 import { pipeline } from 'node:stream';
 import { createGunzip } from 'node:zlib';
 import { SkepError } from '../../../lib/errors.ts';
-import { isIgnored, mayContainKept, parseIgnoreFile } from '../../../lib/text/path-pattern.ts';
+import { isIgnored, mayContainIncluded, parseIgnoreFile } from '../../../lib/text/path-pattern.ts';
 import { withLineFeeds } from '../../../lib/text/user-text.ts';
 import { toByteString } from '../../../platform/archive/core/tar-codec.ts';
 import { type ContextFilter, contextKey, packContext } from '../../archive/pack-context.ts';
@@ -30,7 +30,7 @@ export interface BuildSource {
   readonly discard: () => Promise<void>;
 }
 
-const NO_IGNORED_FILES: ContextFilter = { isIgnored: () => false, mayContainKept: () => true };
+const NO_IGNORED_FILES: ContextFilter = { isIgnored: () => false, mayContainIncluded: () => true };
 const NO_DISCARD = async () => undefined;
 
 function refuseRemote(text: string): void {
@@ -59,7 +59,7 @@ async function filterOf(folder: string, dockerfilePath: string | undefined): Pro
   const patterns = parseIgnoreFile(withLineFeeds(text));
   return {
     isIgnored: (path) => isIgnored(patterns, path),
-    mayContainKept: (path) => mayContainKept(patterns, path),
+    mayContainIncluded: (path) => mayContainIncluded(patterns, path),
   };
 }
 

@@ -7,7 +7,7 @@ import { ownEntry } from '../../../lib/same-data.ts';
 import type { BuildHeader } from '../../../proto/messages.ts';
 import type { Context } from '../../context.ts';
 import { type Flags, textFlag } from '../../flag-values.ts';
-import { ownPlatform } from '../../own-platform.ts';
+import { localPlatform } from '../../local-platform.ts';
 import { type SkepCommand, UsageError } from '../../usage.ts';
 import { readUserBytes } from '../../user-file.ts';
 import { addListOption, addUnsupportedOptions } from '../options.ts';
@@ -53,7 +53,7 @@ async function readSecret(
 
 async function build(context: Context, contextPath: string, flags: Flags): Promise<void> {
   const { terminal } = context;
-  const choices = parseBuildFlags(flags, terminal.environment, ownPlatform());
+  const choices = parseBuildFlags(flags, terminal.environment, localPlatform());
   const kind = outputKindOf(context, choices);
   const idFile = textFlag(flags, 'iidfile');
 

@@ -3,7 +3,7 @@ import { mkdir } from 'node:fs/promises';
 import { homedir } from 'node:os';
 import { join } from 'node:path';
 import { SkepError } from '../../../lib/errors.ts';
-import { runToEnd } from '../../../platform/run-program.ts';
+import { runUntilExit } from '../../../platform/run-program.ts';
 import type { Terminal } from '../../context.ts';
 import { clientVersion, projectRoot } from '../../project.ts';
 
@@ -54,12 +54,12 @@ export async function findPackage(
     help: `download it, and specify its path with --package ${name}`,
   });
   if (files.length > 0 || projectRoot() !== INSTALLED_ROOT) throw notFoundError;
-  const dpkg = await runToEnd('dpkg', ['--print-architecture']).catch(() => undefined);
+  const dpkg = await runUntilExit('dpkg', ['--print-architecture']).catch(() => undefined);
   if (dpkg?.stdout.trim() !== architecture) throw notFoundError;
   writeOut('Packing the installed version of Skep for the servers\n');
   await mkdir(cache, { recursive: true });
   const args = ['-c', REPACK_SCRIPT, 'sh', join(cache, name), join(cache, `${name}.${process.pid}`)];
-  const { code, stderr } = await runToEnd('sh', args, { timeoutMs: PACK_TIMEOUT_MS });
+  const { code, stderr } = await runUntilExit('sh', args, { timeoutMs: PACK_TIMEOUT_MS });
   if (code === 0) return join(cache, name);
   const reason = stderr.trim().split('\n').at(-1) ?? '';
   throw new SkepError('INTERNAL', `cannot pack the installed version: ${reason}`, {

@@ -1,5 +1,5 @@
 import { describeError, SkepError } from '../../../lib/errors.ts';
-import { createTurns } from '../../../platform/slots.ts';
+import { createSerialQueue } from '../../../platform/slots.ts';
 import { type Context, createContext } from '../../context.ts';
 import {
   connectSsh,
@@ -42,7 +42,7 @@ export interface Passwords {
   /** Asks the user; undefined without a terminal. */
   readonly ask: ((server: string) => Promise<string>) | undefined;
   /** Serializes password prompts, because all servers are set up concurrently. */
-  readonly inTurn: ReturnType<typeof createTurns>;
+  readonly inTurn: ReturnType<typeof createSerialQueue>;
 }
 
 async function findPassword(connection: SshConnection, { known, ask }: Passwords): Promise<string> {
@@ -128,9 +128,9 @@ export function reportServerError(context: Context, name: string, thrown: unknow
 export async function readPasswords({ terminal }: Context, fromInput: boolean): Promise<Passwords> {
   if (!fromInput) {
     const ask = (name: string) => terminal.readSecret(`Password for sudo on ${name}: `);
-    return { known: [], ask: terminal.inputIsTerminal ? ask : undefined, inTurn: createTurns() };
+    return { known: [], ask: terminal.inputIsTerminal ? ask : undefined, inTurn: createSerialQueue() };
   }
-  return { known: [await readPasswordInput(terminal)], ask: undefined, inTurn: createTurns() };
+  return { known: [await readPasswordInput(terminal)], ask: undefined, inTurn: createSerialQueue() };
 }
 
 /** Logs in to a server. ssh asks for a password only if keys are not accepted. */

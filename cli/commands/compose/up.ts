@@ -6,7 +6,7 @@ import { isSameData } from '../../../lib/same-data.ts';
 import { encodeHeader, paddingFor, TAR_END, toByteString } from '../../../platform/archive/core/tar-codec.ts';
 import { pause, systemClock } from '../../../platform/system-clock.ts';
 import type { DesiredProject, PlacedFile, ProjectService } from '../../../stack/desired/project-objects.ts';
-import { formatPlace } from '../../../stack/text/place.ts';
+import { formatPosition } from '../../../stack/text/place.ts';
 import type { Context } from '../../context.ts';
 import { NO_TIMEOUT } from '../../context.ts';
 import { booleanFlag, countFlag, type Flags, listFlag, textFlag } from '../../flag-values.ts';
@@ -224,7 +224,7 @@ async function createNetworks(context: Context, project: DesiredProject): Promis
   );
   for (const { name, place } of project.externalNetworks) {
     if (existing.has(name) || (await isSwarmNetwork(context, name))) continue;
-    throw new SkepError('NOT_FOUND', `${formatPlace(place)}: external network ${name} not found`, {
+    throw new SkepError('NOT_FOUND', `${formatPosition(place)}: external network ${name} not found`, {
       help: `create it with skep network create --driver bridge ${name}`,
     });
   }
@@ -260,7 +260,7 @@ async function createVolumes(context: Context, { volumes }: DesiredProject): Pro
   for (const { name, labels, driver, options, isExternal, place } of volumes) {
     if (existing.has(name)) continue;
     if (isExternal) {
-      throw new SkepError('NOT_FOUND', `${formatPlace(place)}: external volume ${name} not found`, {
+      throw new SkepError('NOT_FOUND', `${formatPosition(place)}: external volume ${name} not found`, {
         help: `create it with skep volume create ${name}`,
       });
     }

@@ -2,7 +2,7 @@ import { constants } from 'node:fs';
 import { lstat, readlink, realpath, stat } from 'node:fs/promises';
 import { dirname, resolve } from 'node:path';
 import { SkepError } from '../../../lib/errors.ts';
-import { lastName, plainPath } from '../../../lib/text/plain-path.ts';
+import { lastName, normalizePath } from '../../../lib/text/plain-path.ts';
 import { formatByteSize } from '../../../lib/text/units.ts';
 import { toByteString } from '../../../platform/archive/core/tar-codec.ts';
 import { exportArchive } from '../../../platform/archive/export-filter.ts';
@@ -49,7 +49,7 @@ async function statInContainer(
   { reference, path }: ContainerSide,
   follow: boolean,
 ): Promise<{ readonly path: string; readonly status?: PathStat }> {
-  let current = plainPath(path);
+  let current = normalizePath(path);
   for (let links = 0; links < MAX_LINKS; links++) {
     let status: PathStat;
     try {
@@ -62,7 +62,7 @@ async function statInContainer(
     }
     if (!follow || !isLink(status)) return { path: current, status };
     const target = status.linkTarget;
-    current = plainPath(target.startsWith('/') ? target : `${dirname(current)}/${target}`);
+    current = normalizePath(target.startsWith('/') ? target : `${dirname(current)}/${target}`);
   }
   throw new SkepError('FAILED_PRECONDITION', `too many symbolic links in ${reference}:${path}`);
 }
@@ -137,7 +137,7 @@ async function copyOut(
   const plan = planCopy(
     {
       written: source.path,
-      name: lastName(plainPath(source.path)),
+      name: lastName(normalizePath(source.path)),
       isFolder: isFolder(found.status),
     },
     await statLocal(target.path),

@@ -6,7 +6,7 @@ import { SkepError, systemCodeOf } from '../../../lib/errors.ts';
 import type { Context } from '../../context.ts';
 import { isRemote, NO_TIMEOUT } from '../../context.ts';
 import { type Flags, listFlag, textFlag } from '../../flag-values.ts';
-import { ownPlatform } from '../../own-platform.ts';
+import { localPlatform } from '../../local-platform.ts';
 import { type SkepCommand, UsageError } from '../../usage.ts';
 import { readInputs } from '../read-inputs.ts';
 import { specOfContainer } from './core/container-spec.ts';
@@ -19,7 +19,7 @@ async function nodePlatform(context: Context): Promise<Platform> {
     .local()
     .info({})
     .catch(() => undefined);
-  return { ...ownPlatform(), ...(info?.machine && { architecture: info.machine.architecture }) };
+  return { ...localPlatform(), ...(info?.machine && { architecture: info.machine.architecture }) };
 }
 
 /** Returns the specification for a command line of `run` or `create`, and reads the files that it refers to. */
@@ -32,7 +32,7 @@ export async function readContainerSpec(
   const spec = specOfContainer(image, args, flags, {
     ...(await readInputs(context, flags)),
     resolvePath: (path) => resolve(path),
-    platform: textFlag(flags, 'platform') === undefined ? ownPlatform() : await nodePlatform(context),
+    platform: textFlag(flags, 'platform') === undefined ? localPlatform() : await nodePlatform(context),
   });
   // As in Docker, stdin closes when the attached client disconnects. A detached container keeps stdin open.
   return spec.container.openStdin === true && flags.detach !== true ? { ...spec, stdinOnce: true } : spec;

@@ -3,7 +3,7 @@ import { formatReference, parseReference } from '../../../lib/images/image-refer
 import { formatPlatform, platformRank } from '../../../lib/images/platform.ts';
 import type { Context } from '../../context.ts';
 import { type Flags, textFlag } from '../../flag-values.ts';
-import { ownPlatform } from '../../own-platform.ts';
+import { localPlatform } from '../../local-platform.ts';
 import { untilInterrupted } from '../../terminal.ts';
 import { platformFlag } from '../image/core/platform.ts';
 
@@ -36,7 +36,7 @@ async function pullMissing(context: Context, image: string, flags: Flags): Promi
   const choices = {
     allTags: false,
     quiet: flags.quiet === true,
-    platform: platformFlag(flags, ownPlatform()),
+    platform: platformFlag(flags, localPlatform()),
   };
   const output = progressOnError(context.terminal);
   await untilInterrupted(context.terminal, async (signal) => {
@@ -54,7 +54,7 @@ async function mismatchedPlatform(
   image: string,
   flags: Flags,
 ): Promise<string | undefined> {
-  const requested = platformFlag(flags, ownPlatform());
+  const requested = platformFlag(flags, localPlatform());
   if (requested === undefined) return undefined;
   try {
     const { os, architecture, variant } = await context.local().inspectImage({ reference: image });

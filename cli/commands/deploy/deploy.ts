@@ -7,7 +7,7 @@ import { ingressOf, urlOf } from '../../../lib/ingress/ingress.ts';
 import { stackOf } from '../../../lib/text/labels.ts';
 import type { Context } from '../../context.ts';
 import { booleanFlag, type Flags, listFlag, textFlag } from '../../flag-values.ts';
-import { ownPlatform } from '../../own-platform.ts';
+import { localPlatform } from '../../local-platform.ts';
 import { type SkepCommand, UsageError } from '../../usage.ts';
 import { openBuildSource } from '../builder/build-context.ts';
 import { parseBuildFlags } from '../builder/core/build-flags.ts';
@@ -78,7 +78,7 @@ export async function writeDockerfile(
 
 async function buildFolder(context: Context, folder: string, name: string, isQuiet: boolean): Promise<void> {
   const { terminal } = context;
-  const choices = parseBuildFlags({ tag: [name], quiet: isQuiet }, terminal.environment, ownPlatform());
+  const choices = parseBuildFlags({ tag: [name], quiet: isQuiet }, terminal.environment, localPlatform());
 
   const source = await openBuildSource(terminal, folder, undefined);
   try {

@@ -4,7 +4,7 @@ import { homedir, userInfo } from 'node:os';
 import { join } from 'node:path';
 import { SkepError } from '../../../lib/errors.ts';
 import { requireName } from '../../../lib/validation/name.ts';
-import { askGit, runGit } from '../../../platform/git.ts';
+import { runGit, tryGit } from '../../../platform/git.ts';
 import type { Context } from '../../context.ts';
 import { type Flags, listFlag, textFlag } from '../../flag-values.ts';
 import type { SkepCommand } from '../../usage.ts';
@@ -39,7 +39,7 @@ Examples:
 /** Stores the service flags in the git configuration. They are used when the first push creates the service. */
 async function writeSettings(folder: string, flags: Flags): Promise<void> {
   const git = ['--git-dir', folder, 'config'];
-  await askGit([...git, '--remove-section', 'skep']);
+  await tryGit([...git, '--remove-section', 'skep']);
   for (const flag of SERVICE_FLAGS) {
     for (const value of [textFlag(flags, flag) ?? listFlag(flags, flag)].flat()) {
       await runGit([...git, '--add', `skep.${flag}`, value]);

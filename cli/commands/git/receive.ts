@@ -2,7 +2,7 @@ import { mkdir, readdir, rm } from 'node:fs/promises';
 import { basename, resolve } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { SkepError } from '../../../lib/errors.ts';
-import { askGit, runGit } from '../../../platform/git.ts';
+import { runGit, tryGit } from '../../../platform/git.ts';
 import type { Context } from '../../context.ts';
 import type { Flags } from '../../flag-values.ts';
 import { type SkepCommand, UsageError } from '../../usage.ts';
@@ -14,7 +14,7 @@ const INDEX = 'skep-index';
 
 /** Throws if another push has updated the branch while this push waited for the lock. */
 async function requireUnchanged({ ref, before, after }: PushedRef, env: NodeJS.ProcessEnv): Promise<void> {
-  const { stdout } = await askGit(['rev-parse', '--verify', '--quiet', ref], { env });
+  const { stdout } = await tryGit(['rev-parse', '--verify', '--quiet', ref], { env });
   const current = stdout.trim();
   if (isAbsent(before) ? current === '' : current === before) return;
   if (current === after) {
@@ -29,7 +29,7 @@ async function requireUnchanged({ ref, before, after }: PushedRef, env: NodeJS.P
 async function readSettings(env: NodeJS.ProcessEnv): Promise<Flags> {
   const flags: Record<string, string | readonly string[]> = {};
   for (const flag of SERVICE_FLAGS) {
-    const { stdout } = await askGit(['config', '--null', '--get-all', `skep.${flag}`], { env });
+    const { stdout } = await tryGit(['config', '--null', '--get-all', `skep.${flag}`], { env });
     const values = stdout.split('\0').slice(0, -1);
     if (values.length > 0) flags[flag] = flag === 'replicas' ? (values.at(-1) ?? '') : values;
   }

@@ -1,4 +1,4 @@
-import { parseTruth } from '../../../lib/text/units.ts';
+import { parseBoolean } from '../../../lib/text/units.ts';
 import type { PruneImagesRequest, PruneImagesResponse } from '../../../proto/messages.ts';
 import type { Context } from '../../context.ts';
 import { type Flags, listFlag } from '../../flag-values.ts';
@@ -52,8 +52,8 @@ export function pruneRequest(
     if (key === 'until') untilMs = parseSince(value, nowMs);
     else if (key === 'label') labels.push(value);
     else if (key === 'label!') labels.push(`!${value}`);
-    else if (key === 'dangling' && parseTruth(value) !== undefined)
-      removesAll ||= parseTruth(value) === false;
+    else if (key === 'dangling' && parseBoolean(value) !== undefined)
+      removesAll ||= parseBoolean(value) === false;
     else throw new UsageError(`invalid filter "${filter}"`, 'use until=, label= or label!=');
   }
   return { all: removesAll, untilMs, labels, ...what };

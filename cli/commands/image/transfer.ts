@@ -16,7 +16,7 @@ import {
   progressMessages,
   transferLines,
 } from '../../format/image-progress.ts';
-import { ownPlatform } from '../../own-platform.ts';
+import { localPlatform } from '../../local-platform.ts';
 import { loginFor } from '../../registry/credentials.ts';
 import { createLiveDisplay, untilInterrupted } from '../../terminal.ts';
 import { type SkepCommand, UsageError } from '../../usage.ts';
@@ -140,7 +140,7 @@ function allTagsFlag(text: string, flags: Flags): boolean {
 
 async function pull(context: Context, text: string, flags: Flags): Promise<void> {
   const allTags = allTagsFlag(text, flags);
-  const settings = { allTags, quiet: flags.quiet === true, platform: platformFlag(flags, ownPlatform()) };
+  const settings = { allTags, quiet: flags.quiet === true, platform: platformFlag(flags, localPlatform()) };
   await untilInterrupted(context.terminal, async (signal) => {
     await pullImage(context, text, settings, progressOnOutput(context.terminal), signal);
     const reference = parseReference(text);

@@ -1,6 +1,6 @@
 import { Option } from 'commander';
 import type { Labels, NetworkDriver, NetworkSpec } from '../../../lib/domain/objects.ts';
-import { parseTruth } from '../../../lib/text/units.ts';
+import { parseBoolean } from '../../../lib/text/units.ts';
 import type { Context } from '../../context.ts';
 import { booleanFlag, type Flags, listFlag, parseLabels, switchFlag, textFlag } from '../../flag-values.ts';
 import { type SkepCommand, UsageError } from '../../usage.ts';
@@ -53,7 +53,7 @@ function driverOptions(driver: NetworkDriver, flags: Flags): Pick<NetworkSpec, '
     throw new UsageError(`unknown option ${unknown} for networks with the driver overlay`, 'use encrypted');
   }
   const { encrypted } = options;
-  const isEncrypted = encrypted === '' ? true : parseTruth(encrypted ?? 'false');
+  const isEncrypted = encrypted === '' ? true : parseBoolean(encrypted ?? 'false');
   if (isEncrypted === undefined) {
     throw new UsageError(`invalid value "${encrypted}" for --opt encrypted`, 'use true or false');
   }

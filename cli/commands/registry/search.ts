@@ -1,5 +1,5 @@
 import { SkepError } from '../../../lib/errors.ts';
-import { parseTruth } from '../../../lib/text/units.ts';
+import { parseBoolean } from '../../../lib/text/units.ts';
 import type { FoundRepository } from '../../../proto/messages.ts';
 import type { Context } from '../../context.ts';
 import { countFlag, type Flags, listFlag, textFlag } from '../../flag-values.ts';
@@ -34,9 +34,9 @@ function columnsOf(noTrunc: boolean): readonly Column<FoundRepository>[] {
 
 const FILTERS: FilterTests<FoundRepository> = {
   stars: ({ stars }, value) => stars >= Number(value),
-  'is-official': ({ isOfficial }, value) => isOfficial === parseTruth(value),
+  'is-official': ({ isOfficial }, value) => isOfficial === parseBoolean(value),
   // No image matches `is-automated=true`, because Docker Hub no longer reports automated builds.
-  'is-automated': (_, value) => parseTruth(value) === false,
+  'is-automated': (_, value) => parseBoolean(value) === false,
 };
 
 /** Splits `registry.example:5000/web` into the registry and the term. */

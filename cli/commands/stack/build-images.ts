@@ -2,10 +2,10 @@ import { stat } from 'node:fs/promises';
 import { SkepError } from '../../../lib/errors.ts';
 import { pause, systemClock } from '../../../platform/system-clock.ts';
 import type { DesiredBuild, DesiredStack, NamedContext } from '../../../stack/desired/objects.ts';
-import { formatPlace } from '../../../stack/text/place.ts';
+import { formatPosition } from '../../../stack/text/place.ts';
 import type { Context } from '../../context.ts';
 import { booleanFlag, type Flags } from '../../flag-values.ts';
-import { ownPlatform } from '../../own-platform.ts';
+import { localPlatform } from '../../local-platform.ts';
 import { type BuildSource, openBuildSource } from '../builder/build-context.ts';
 import { parseBuildFlags } from '../builder/core/build-flags.ts';
 import { runBuild } from '../builder/run-build.ts';
@@ -54,7 +54,7 @@ function flagsOf(build: DesiredBuild, options: BuildOptions): Flags {
 async function imageOfFolder(context: Context, folder: string, options: BuildOptions): Promise<string> {
   const source = await sourceOf(context, { context: folder, dockerfileText: FOLDER_AS_IMAGE });
   const flags = { quiet: options.isQuiet === true };
-  const choices = parseBuildFlags(flags, context.terminal.environment, ownPlatform());
+  const choices = parseBuildFlags(flags, context.terminal.environment, localPlatform());
   return (await runBuild(context, choices, source, [])).imageId;
 }
 
@@ -85,7 +85,7 @@ async function buildOne(
   built: ReadonlyMap<string, string>,
   options: BuildOptions,
 ): Promise<string> {
-  const choices = parseBuildFlags(flagsOf(build, options), context.terminal.environment, ownPlatform());
+  const choices = parseBuildFlags(flagsOf(build, options), context.terminal.environment, localPlatform());
   const { images, temporary } = await contextImages(context, build.contexts, built, options);
   const source = await sourceOf(context, build);
   try {
@@ -124,7 +124,7 @@ export async function buildImages(
     const { service, references, place } = build;
     if (options.usesExisting === true && build.isNamed && !(await isFolder(build.context))) {
       const what = `using the existing image ${references[0]}: the build context ${build.context} does not exist`;
-      context.terminal.writeError(`Warning: ${formatPlace(place)}: ${what}\n`);
+      context.terminal.writeError(`Warning: ${formatPosition(place)}: ${what}\n`);
       continue;
     }
     if (options.isQuiet !== true) context.terminal.writeError(`Building ${service}\n`);
@@ -132,7 +132,7 @@ export async function buildImages(
       built.set(service, await buildOne(context, build, built, options));
     } catch (thrown) {
       if (!(thrown instanceof SkepError) || thrown.code === 'CANCELLED') throw thrown;
-      const message = `${formatPlace(place)}: cannot build service ${service}: ${thrown.message}`;
+      const message = `${formatPosition(place)}: cannot build service ${service}: ${thrown.message}`;
       throw new SkepError(thrown.code === 'INVALID_ARGUMENT' ? 'FAILED_PRECONDITION' : thrown.code, message, {
         help: thrown.help,
         cause: thrown,

@@ -12,7 +12,7 @@ import type {
   FileReference as StackFileReference,
 } from '../../../stack/desired/objects.ts';
 import { readComposed, readStack } from '../../../stack/read-stack.ts';
-import { formatPlace } from '../../../stack/text/place.ts';
+import { formatPosition } from '../../../stack/text/place.ts';
 import type { Context, Terminal } from '../../context.ts';
 import { booleanFlag, type Flags, textFlag, wordFlag } from '../../flag-values.ts';
 import { formatInspection } from '../../format/list.ts';
@@ -217,7 +217,7 @@ function withPlace(thrown: unknown, stack: DesiredStack): unknown {
   );
   const place = places.get(thrown.subject ?? '');
   if (place === undefined) return thrown;
-  return new SkepError(thrown.code, `${formatPlace(place)}: ${thrown.message}`, { help: thrown.help });
+  return new SkepError(thrown.code, `${formatPosition(place)}: ${thrown.message}`, { help: thrown.help });
 }
 
 async function printStack(context: Context, flags: Flags): Promise<void> {

@@ -1,5 +1,11 @@
 import { checkHost, NO_SWARM, type SwarmFacts } from '../../../lib/host-check/check-host.ts';
-import { type Finding, type FindingState, fails, fine, worse } from '../../../lib/host-check/finding.ts';
+import {
+  errorFinding,
+  type Finding,
+  type FindingState,
+  okFinding,
+  warningFinding,
+} from '../../../lib/host-check/finding.ts';
 import { renewalMs } from '../../../lib/ingress/site-certificates.ts';
 import { readHostFacts } from '../../../platform/host-facts/read-host-facts.ts';
 import { UnreachableDaemon } from '../../../proto/local-call.ts';
@@ -71,7 +77,7 @@ async function readSwarm(context: Context, info: NodeInfo | null): Promise<Swarm
 function daemonFinding(info: NodeInfo | null): Finding {
   const subject = 'skepd';
   if (info === null) {
-    return worse(
+    return warningFinding(
       subject,
       'the daemon does not answer, so only the machine was checked',
       'systemctl enable --now skepd',
@@ -80,15 +86,15 @@ function daemonFinding(info: NodeInfo | null): Finding {
   const { swarmState, role, error, version } = info;
   switch (swarmState) {
     case 'inactive':
-      return fine(subject, `${version} is running, without a swarm`);
+      return okFinding(subject, `${version} is running, without a swarm`);
     case 'active':
-      return fine(subject, `${version} runs, as a ${role} of a swarm`);
+      return okFinding(subject, `${version} runs, as a ${role} of a swarm`);
     case 'locked':
-      return fails(subject, 'this manager is locked after a restart', 'skep swarm unlock');
+      return errorFinding(subject, 'this manager is locked after a restart', 'skep swarm unlock');
     case 'pending':
-      return fails(subject, 'no manager of the swarm answers', 'list the managers with skep info');
+      return errorFinding(subject, 'no manager of the swarm answers', 'list the managers with skep info');
     case 'error':
-      return fails(subject, error, 'skep swarm leave --force, then skep swarm join');
+      return errorFinding(subject, error, 'skep swarm leave --force, then skep swarm join');
   }
 }
 
@@ -172,11 +178,12 @@ export function certificateFindings(sites: readonly SiteFacts[], nowMs: number):
       source === 'own'
         ? `skep certificate add ${name} --cert FILE --key FILE`
         : `skep certificate renew ${name}`;
-    if (state === 'expired') return [worse(subject, 'it has expired: browsers refuse the site', remedy)];
-    if (state === 'failed') return [worse(subject, message, remedy)];
+    if (state === 'expired')
+      return [warningFinding(subject, 'it has expired: browsers refuse the site', remedy)];
+    if (state === 'failed') return [warningFinding(subject, message, remedy)];
     const isRenewalOverdue = nowMs > Math.max(renewalMs({ notBeforeMs, notAfterMs }), notAfterMs - WEEK_MS);
     if (state !== 'issued' || !isRenewalOverdue) return [];
-    return [worse(subject, `it expires at ${new Date(notAfterMs).toISOString()}`, remedy)];
+    return [warningFinding(subject, `it expires at ${new Date(notAfterMs).toISOString()}`, remedy)];
   });
-  return findings.length > 0 ? findings : [fine('certificates', 'all web sites have a valid one')];
+  return findings.length > 0 ? findings : [okFinding('certificates', 'all web sites have a valid one')];
 }

@@ -14,8 +14,8 @@ import { DEFAULT_PORTS } from '../../../lib/network/ports.ts';
 import { formatDuration } from '../../../lib/text/units.ts';
 import { planUpgrade, type UpgradePlan } from '../../../lib/upgrade/upgrade-plan.ts';
 import { readFirewall, readOtherPrograms } from '../../../platform/host-facts/read-host-facts.ts';
-import { ownMachine } from '../../../platform/machine.ts';
-import { ownOperatingSystem } from '../../../platform/operating-system.ts';
+import { localMachine } from '../../../platform/machine.ts';
+import { localOperatingSystem } from '../../../platform/operating-system.ts';
 import { LOG_FORMAT } from '../../../proto/log-format.ts';
 import type { NodeInfo } from '../../../proto/messages.ts';
 import type { Context } from '../../context.ts';
@@ -206,12 +206,12 @@ async function infoView(context: Context, info: NodeInfo, timeoutMs: number): Pr
   const [{ containers }, swarm, system] = await Promise.all([
     context.containers().list({ all: true, size: false }),
     swarmOf(context, info, timeoutMs),
-    info.system ?? ownOperatingSystem(),
+    info.system ?? localOperatingSystem(),
   ]);
   return inspected(
     'info',
     info,
-    infoJson(info, containers, swarm, { machine: info.machine ?? ownMachine(), system, nowMs: Date.now() }),
+    infoJson(info, containers, swarm, { machine: info.machine ?? localMachine(), system, nowMs: Date.now() }),
   );
 }
 
@@ -224,7 +224,7 @@ interface ClientVersion {
 
 /** Returns the data for `version --format`. `.Server` is missing when the daemon does not answer. */
 function versionView(client: ClientVersion, info: NodeInfo | undefined): TemplateObject {
-  const machine = ownMachine();
+  const machine = localMachine();
   const api = formatApiVersion(MAX_API_VERSION);
   const dockerClient = {
     Version: client.version,

@@ -2,7 +2,7 @@ import { volumeJson } from '../../../docker-api/endpoints/volume-routes.ts';
 import { SkepError } from '../../../lib/errors.ts';
 import { withoutTaskId } from '../../../lib/identifiers.ts';
 import { matchesLabel, negatedLabelTest } from '../../../lib/text/labels.ts';
-import { parseTruth } from '../../../lib/text/units.ts';
+import { parseBoolean } from '../../../lib/text/units.ts';
 import { LOCAL_DRIVER } from '../../../lib/validation/volume-driver.ts';
 import type { VolumeSnapshot } from '../../../proto/backup-messages.ts';
 import type { ClusterVolume, PruneVolumesResponse, VolumeMessage } from '../../../proto/messages.ts';
@@ -280,7 +280,7 @@ const volumeFields: readonly Column<VolumeMessage>[] = [
 const RAW_VOLUME: RawLines = { name: 'Name', driver: 'Driver' };
 
 const volumeFilters: FilterTests<VolumeMessage> = {
-  dangling: ({ users }, value) => (users.length === 0) === (parseTruth(value) === true),
+  dangling: ({ users }, value) => (users.length === 0) === (parseBoolean(value) === true),
   driver: ({ driver }, value) => driver === value,
   label: ({ labels }, value) => matchesLabel(labels, value),
   name: ({ name }, value) => name.includes(value),

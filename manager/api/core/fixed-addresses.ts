@@ -265,7 +265,7 @@ export function detachRule(
 }
 
 /** Detaches all containers of the node that are not in `containerIds`. */
-export function keepAttachmentsRule(
+export function pruneAttachmentsRule(
   view: StoreView,
   nodeId: string,
   containerIds: readonly string[],

@@ -6,8 +6,8 @@ import { invalid, requireDuration, requireOneOf } from '../../../lib/validation/
 import type { UpdateNodeRequest } from '../../../proto/messages.ts';
 import type { StoreView } from '../../store/store.ts';
 import type { Outcome } from '../rule.ts';
-import { requireKnownNodeSettings } from './later-settings.ts';
 import { findNode, requireVersion } from './references.ts';
+import { requireSupportedNodeSettings } from './supported-settings.ts';
 import { holdersOf } from './volume-rules.ts';
 
 /** Throws when the role cannot be changed; a worker can always become a manager. */
@@ -43,7 +43,7 @@ export function updateNodeRule(view: StoreView, request: UpdateNodeRequest, nowM
   if (!request.spec) throw invalidArgument(`${subject}: the new specification is missing`);
   validateNodeSpec(request.spec, subject);
   checkRoleChange(view, node, request.spec.role);
-  requireKnownNodeSettings(view, request.spec);
+  requireSupportedNodeSettings(view, request.spec);
   const next = withSpec(node, request.spec, nowMs);
   return { changes: [{ kind: 'put', object: next }], result: next };
 }

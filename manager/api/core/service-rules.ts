@@ -29,7 +29,6 @@ import { dependencyWarnings, requireAcyclicDependencies } from './dependency-rul
 import { resolveFiles } from './file-rules.ts';
 import { pinContainer, type RegistryAnswer, referenceToResolve } from './image-pinning.ts';
 import { completeIngress, ingressWarnings, requirePossibleDomains } from './ingress-rules.ts';
-import { requireKnownSettings } from './later-settings.ts';
 import { encryptionWarnings } from './network-rules.ts';
 import { findService, requireServiceVersion } from './references.ts';
 import { withLogin } from './registry-logins.ts';
@@ -44,6 +43,7 @@ import {
   resolveNetworks,
 } from './service-checks.ts';
 import { completeServiceSpec, withOrderOf } from './service-completion.ts';
+import { requireSupportedSettings } from './supported-settings.ts';
 import { volumesOfNewMounts, volumeWarnings } from './volume-rules.ts';
 
 /** The number of ID digits used as a random fraction. */
@@ -86,7 +86,7 @@ export interface ServiceExtras {
 }
 
 /** Returns the reference to look up before storing; null for none. Throws INVALID_ARGUMENT when invalid. */
-export function imageQuestion(view: StoreView, requested: ServiceSpec, before?: Service): string | null {
+export function imageToLookUp(view: StoreView, requested: ServiceSpec, before?: Service): string | null {
   const { task } = completeServiceSpec(requested);
   // The validation reports missing parts later.
   if (!task?.container || task.container.image === '') return null;
@@ -123,7 +123,7 @@ function resolveSpec(
   const spec = before === undefined ? resolved : withOrderOf(before.spec, resolved);
   requirePossibleReservation(view, spec);
   requirePossibleDomains(view, spec, before);
-  requireKnownSettings(view, spec);
+  requireSupportedSettings(view, spec);
   return {
     spec,
     warnings: [
@@ -221,7 +221,7 @@ export function rollBackTo(
   requireFreePorts(view, spec, service.id);
   requirePossibleReservation(view, spec);
   requirePossibleDomains(view, spec, service);
-  requireKnownSettings(view, spec);
+  requireSupportedSettings(view, spec);
   // Referenced objects may have been removed and created again.
   const container = resolveFiles(view, `service "${spec.name}"`, spec.task.container);
   const restored = { ...withoutCommands(next), spec: { ...spec, task: { ...spec.task, container } } };

@@ -23,7 +23,7 @@ import type { RegistryAnswer } from './image-pinning.ts';
 import { requireFreeDomains, requireOpenWebPorts } from './ingress-rules.ts';
 import { requireFreePorts } from './service-checks.ts';
 import { completeServiceSpec } from './service-completion.ts';
-import { createServiceRule, imageQuestion, updateServiceRule } from './service-rules.ts';
+import { createServiceRule, imageToLookUp, updateServiceRule } from './service-rules.ts';
 
 /** The registries' responses for images, by service name. */
 export type StackAnswers = ReadonlyMap<string, RegistryAnswer>;
@@ -85,7 +85,7 @@ export interface ImageQuestion {
 }
 
 /** Returns the tags to look up for a stack. Throws INVALID_ARGUMENT for an invalid image reference. */
-export function imageQuestions(
+export function imagesToLookUp(
   view: StoreView,
   { name, services, resolveImage }: DeployStackRequest,
 ): readonly ImageQuestion[] {
@@ -94,7 +94,7 @@ export function imageQuestions(
   return services.flatMap(({ spec, registryLogin }) => {
     const before = existing.get(spec.name.toLowerCase());
     const next = before === undefined ? spec : keepUnspecified(before, spec, resolveImage);
-    const reference = imageQuestion(view, next, before);
+    const reference = imageToLookUp(view, next, before);
     const login = registryLogin ?? before?.registryLogin;
     if (reference === null) return [];
     const isRefresh = before !== undefined && hasSameImageName(before, spec);

@@ -13,7 +13,7 @@ import {
 import { failedPrecondition, invalidArgument, notFound, SkepError } from '../../../lib/errors.ts';
 import { taskName } from '../../../lib/identifiers.ts';
 import { nodeMatches, parseConstraints } from '../../../lib/placement/placement.ts';
-import { mostReplicas } from '../../../lib/services/autoscale.ts';
+import { maxReplicasOf } from '../../../lib/services/autoscale.ts';
 import { isPerNode } from '../../../lib/services/service-mode.ts';
 import { requireLabels, requireVolumeName } from '../../../lib/validation/name.ts';
 import { THIRD_FORMAT } from '../../../proto/log-format.ts';
@@ -61,7 +61,7 @@ export function volumesOfNewMounts(
   before?: ServiceSpec,
 ): readonly Volume[] {
   const { task } = spec;
-  if (mostReplicas(spec) > 1) return [];
+  if (maxReplicasOf(spec) > 1) return [];
   if (commonFormat(view) < THIRD_FORMAT) return [];
   const stored = new Set(before === undefined ? [] : volumeMounts(before.task).map(({ source }) => source));
   const names = new Map(volumeMounts(task).map((mount) => [mount.source, mount.driver]));

@@ -1,6 +1,6 @@
 import { join } from 'node:path';
 import { SkepError } from '../../../lib/errors.ts';
-import { runToEnd } from '../../../platform/run-program.ts';
+import { runUntilExit } from '../../../platform/run-program.ts';
 
 /** The folder on each manager that contains the executables that change DNS records. */
 export const PROVIDER_FOLDER = '/etc/skep/dns-providers';
@@ -30,7 +30,7 @@ export function createDnsProviders(folder = PROVIDER_FOLDER): ChangeRecord {
     const limit = [`--kill-after=${KILL_AFTER_S}`, String(TIMEOUT_MS / 1_000)];
     const { operation, record, value } = change;
     // timeout(1) also ends the processes that the program has started.
-    const { code, stderr } = await runToEnd('timeout', [...limit, path, operation], {
+    const { code, stderr } = await runUntilExit('timeout', [...limit, path, operation], {
       env: { PATH: process.env.PATH, LC_ALL: 'C', SKEP_RECORD: record, SKEP_VALUE: value },
       cwd: '/',
       input: `${JSON.stringify(change)}\n`,

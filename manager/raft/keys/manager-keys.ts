@@ -1,7 +1,7 @@
 import { mkdir, open, rm } from 'node:fs/promises';
 import path from 'node:path';
 import { SkepError } from '../../../lib/errors.ts';
-import { createTurns } from '../../../platform/slots.ts';
+import { createSerialQueue } from '../../../platform/slots.ts';
 import { putFile, temporaryName } from '../unfinished-file.ts';
 import {
   decodeEnvelope,
@@ -76,7 +76,7 @@ function runningKeys(
 ): ManagerKeys {
   let envelope = initialEnvelope;
   let unlockKey = initialUnlockKey;
-  const inTurn = createTurns();
+  const inTurn = createSerialQueue();
   const write = async (next: Envelope, nextUnlockKey: Uint8Array | null): Promise<void> => {
     await writeKeyFile(file, next, nextUnlockKey);
     envelope = next;

@@ -1,6 +1,6 @@
 import type { Mount } from '../../../lib/domain/container-spec.ts';
 import type { Service, ServiceMode, Task, TaskSpec, Volume } from '../../../lib/domain/objects.ts';
-import { mostReplicas } from '../../../lib/services/autoscale.ts';
+import { maxReplicasOf } from '../../../lib/services/autoscale.ts';
 import { isPerNode } from '../../../lib/services/service-mode.ts';
 import type { StoreView } from '../store.ts';
 
@@ -60,7 +60,7 @@ export function arrivingVolume(view: Volumes, spec: TaskSpec): Volume | undefine
  */
 export function exclusiveVolume(view: Volumes, spec: Service['spec']): Volume | undefined {
   const { mode, task } = spec;
-  if (mode.kind !== 'replicated' || mostReplicas(spec) > 1) return undefined;
+  if (mode.kind !== 'replicated' || maxReplicasOf(spec) > 1) return undefined;
   const written = volumeMounts(task).filter(({ readOnly }) => !readOnly);
   return oneNodeVolumes(view, task).find(({ spec }) => written.some(({ source }) => source === spec.name));
 }

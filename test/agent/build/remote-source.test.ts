@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { authorizationOf, type GitSource, pickCommit } from '../../../agent/build/remote-files.ts';
-import { isRemote, readRemoteSource, shownAddress } from '../../../agent/dockerfile/remote-source.ts';
+import { isRemote, readRemoteSource, redactCredentials } from '../../../agent/dockerfile/remote-source.ts';
 
 const PLAIN = { checksum: '', keepsGitFolder: false, unpacks: false };
 const SHA256 = `sha256:${'a'.repeat(64)}`;
@@ -46,9 +46,12 @@ describe('a remote source of ADD', () => {
   }
 
   it('is shown without its password', () => {
-    assert.equal(shownAddress('https://me:secret@a.example/x@y'), 'https://a.example/x@y');
+    assert.equal(redactCredentials('https://me:secret@a.example/x@y'), 'https://a.example/x@y');
     const error = "fatal: no access to 'https://me:p@ss@a.example/x.git' or git://b.example/y";
-    assert.equal(shownAddress(error), "fatal: no access to 'https://a.example/x.git' or git://b.example/y");
+    assert.equal(
+      redactCredentials(error),
+      "fatal: no access to 'https://a.example/x.git' or git://b.example/y",
+    );
   });
 });
 

@@ -4,9 +4,9 @@ import fc from 'fast-check';
 import {
   afterExit,
   afterFailedStart,
+  displayState,
   nextStep,
   type StoredContainer,
-  shownState,
 } from '../../../agent/container/core/container-record.ts';
 import type { RestartRule } from '../../../lib/domain/local-container.ts';
 import { ContainerWorld, madeContainer } from './model.ts';
@@ -238,11 +238,11 @@ describe('a standalone container', () => {
   it('has the same names of states as in Docker', () => {
     const made = madeContainer(ALWAYS);
     const notRunning = { runs: false, isPaused: false };
-    assert.equal(shownState(made, notRunning), 'created');
-    assert.equal(shownState({ ...made, goal: 'running' }, { runs: true, isPaused: false }), 'running');
-    assert.equal(shownState({ ...made, goal: 'running' }, { runs: true, isPaused: true }), 'paused');
-    assert.equal(shownState({ ...made, goal: 'running', restartCount: 1 }, notRunning), 'restarting');
-    assert.equal(shownState({ ...made, goal: 'stopped', startedAtMs: 1 }, notRunning), 'exited');
-    assert.equal(shownState({ ...made, goal: 'removed' }, notRunning), 'removing');
+    assert.equal(displayState(made, notRunning), 'created');
+    assert.equal(displayState({ ...made, goal: 'running' }, { runs: true, isPaused: false }), 'running');
+    assert.equal(displayState({ ...made, goal: 'running' }, { runs: true, isPaused: true }), 'paused');
+    assert.equal(displayState({ ...made, goal: 'running', restartCount: 1 }, notRunning), 'restarting');
+    assert.equal(displayState({ ...made, goal: 'stopped', startedAtMs: 1 }, notRunning), 'exited');
+    assert.equal(displayState({ ...made, goal: 'removed' }, notRunning), 'removing');
   });
 });

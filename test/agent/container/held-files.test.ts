@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { readdirSync, readlinkSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, it } from 'node:test';
-import { createHeldFiles } from '../../../agent/container/held-files.ts';
+import { createOpenFileCache } from '../../../agent/container/held-files.ts';
 import { makeFolder } from '../../harness/folder.ts';
 
 /** Returns how many files below the folder this process has open. */
@@ -20,7 +20,7 @@ function openBelow(folder: string): number {
 describe('files that are read repeatedly', () => {
   it('stay open, and return their current content', (test) => {
     const folder = makeFolder(test);
-    const files = createHeldFiles(() => 0);
+    const files = createOpenFileCache(() => 0);
     writeFileSync(join(folder, 'usage'), '1\n');
     assert.equal(files.read('a', folder, 'usage'), '1\n');
     writeFileSync(join(folder, 'usage'), '22\n');
@@ -31,7 +31,7 @@ describe('files that are read repeatedly', () => {
 
   it('are opened again for another owner', (test) => {
     const folder = makeFolder(test);
-    const files = createHeldFiles(() => 0);
+    const files = createOpenFileCache(() => 0);
     const file = join(folder, 'usage');
     writeFileSync(file, 'first');
     assert.equal(files.read('a 1', folder, 'usage'), 'first');
@@ -44,7 +44,7 @@ describe('files that are read repeatedly', () => {
   it('are empty if they do not exist, and are closed when they have not been read for a while', (test) => {
     const folder = makeFolder(test);
     let nowMs = 0;
-    const files = createHeldFiles(() => nowMs);
+    const files = createOpenFileCache(() => nowMs);
     writeFileSync(join(folder, 'usage'), '1');
     files.read('gone', folder, 'usage');
     assert.equal(files.read('gone', folder, 'missing'), '');

@@ -4,8 +4,8 @@ import fc from 'fast-check';
 import { isLocalContainerId } from '../../../agent/container/core/container-record.ts';
 import {
   freePort,
-  type HeldPort,
   requireFree,
+  type UsedPort,
   wantedBindings,
 } from '../../../agent/container/core/host-ports.ts';
 import { findReference } from '../../../agent/container/find-container.ts';
@@ -52,10 +52,10 @@ describe('the ID of a standalone container', () => {
 });
 
 describe('a published port', () => {
-  const used: HeldPort = { protocol: 'tcp', hostAddress: '', hostPort: 80, holder: 'service web' };
+  const used: UsedPort = { protocol: 'tcp', hostAddress: '', hostPort: 80, holder: 'service web' };
 
   it('is refused if it is in use on the same address or on all addresses, with the name of its user', () => {
-    const want = (hostAddress: string, one: HeldPort) =>
+    const want = (hostAddress: string, one: UsedPort) =>
       requireFree({ protocol: 'tcp', hostAddress, hostPort: 80 }, [one]);
     assert.throws(() => want('', used), { code: 'ALREADY_EXISTS', message: /in use by service web/ });
     assert.throws(() => want('10.0.0.1', used), /10\.0\.0\.1:80\/tcp/);

@@ -4,7 +4,7 @@ import fc from 'fast-check';
 import { answerQuestion } from '../../../agent/dns/core/answers.ts';
 import { TYPE_A, TYPE_AAAA, TYPE_ANY, TYPE_PTR } from '../../../agent/dns/core/message.ts';
 import { createNetworkStateIndexer, type NetworkStateIndex } from '../../../agent/dns/core/name-index.ts';
-import { outerServers, parseResolvers } from '../../../agent/dns/core/resolvers.ts';
+import { externalServers, parseResolvers } from '../../../agent/dns/core/resolvers.ts';
 import type { BackendItem, BalancerItem, NetworkItem, NetworkState } from '../../../lib/domain/assignment.ts';
 import { parseAddress6 } from '../../../lib/network/ip-address.ts';
 import { ip6Of, networkState } from './network-state.ts';
@@ -250,7 +250,7 @@ describe('the list of resolvers', () => {
       '192.0.2.4',
     ];
     const text = servers.map((server) => `nameserver ${server} # x\r\n`).join('');
-    assert.deepEqual(outerServers(text, '169.254.1.1'), ['192.0.2.1', '2001:db8::1', '192.0.2.3']);
+    assert.deepEqual(externalServers(text, '169.254.1.1'), ['192.0.2.1', '2001:db8::1', '192.0.2.3']);
   });
 });
 

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import fc from 'fast-check';
 import {
-  type ContainerNote,
+  type ContainerMetadata,
   decodeNote,
   encodeNote,
   planExec,
@@ -11,7 +11,7 @@ import { planSysctls, planUlimits } from '../../../agent/executor/core/process-p
 import { ULIMIT_RESOURCES } from '../../../lib/containers/ulimit.ts';
 import { SkepError } from '../../../lib/errors.ts';
 
-const note: ContainerNote = {
+const note: ContainerMetadata = {
   capabilities: ['CAP_KILL'],
   joinPaths: ['/cg/tasks'],
   groups: ['wax', '5'],

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import fc from 'fast-check';
 import { DEFAULT_CAPABILITIES } from '../../../agent/executor/core/capabilities.ts';
-import { type ContainerNote, planExec } from '../../../agent/executor/core/container-plan.ts';
+import { type ContainerMetadata, planExec } from '../../../agent/executor/core/container-plan.ts';
 import { encodeEndOfInput, encodeInput, encodeResize } from '../../../agent/executor/core/stream-frames.ts';
 import {
   encodeRequest,
@@ -14,7 +14,7 @@ import { connectRaw } from './raw-keeper.ts';
 import { plainExec } from './stream-reader.ts';
 import type { TestNode } from './test-node.ts';
 
-const NOTE: ContainerNote = {
+const NOTE: ContainerMetadata = {
   capabilities: DEFAULT_CAPABILITIES,
   joinPaths: [],
   syscallFilter: 'none',

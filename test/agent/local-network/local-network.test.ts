@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import fc from 'fast-check';
-import { chooseAddress, type HeldAddress } from '../../../agent/local-network/core/address-choice.ts';
+import { chooseAddress, type UsedAddress } from '../../../agent/local-network/core/address-choice.ts';
 import { mergeNetworkState } from '../../../agent/local-network/core/merge-network-state.ts';
 import { type NetworkInputs, planLocalNetwork } from '../../../agent/local-network/core/network-rules.ts';
 import type { BackendItem, NetworkItem, NetworkState } from '../../../lib/domain/assignment.ts';
@@ -100,7 +100,7 @@ describe('an address in a local network', () => {
     const actions = fc.array(fc.record({ give: fc.boolean(), place: fc.nat(7) }), { maxLength: 40 });
     fc.assert(
       fc.property(actions, (steps) => {
-        let used: readonly HeldAddress[] = [];
+        let used: readonly UsedAddress[] = [];
         let last = '';
         for (const { give, place } of steps) {
           if (!give) {
@@ -126,7 +126,7 @@ describe('an address in a local network', () => {
   });
 
   it('is found while one is free, and not immediately reused', () => {
-    let used: readonly HeldAddress[] = [];
+    let used: readonly UsedAddress[] = [];
     const given: string[] = [];
     for (let round = 0; round < 4; round++) {
       const { address } = chooseAddress(small, used, {}, given.at(-1) ?? '');
@@ -144,7 +144,7 @@ describe('an address in a local network', () => {
   it('is in the configured range', () => {
     const ranged = plan({ subnet: '10.1.0.0/24', ipRange: '10.1.0.128/30' });
     const range = parseBlock('10.1.0.128/30');
-    let used: readonly HeldAddress[] = [];
+    let used: readonly UsedAddress[] = [];
     for (let count = 0; count < 4; count++) {
       const { address } = chooseAddress(ranged, used, {}, '');
       assert.ok(range !== undefined && blockContains(range, parseAddress(address) ?? 0));

@@ -4,7 +4,7 @@ import {
   beginUpload,
   endUpload,
   grant,
-  PEERS_AT_ONCE,
+  MAX_UPLOAD_PEERS,
   releaseSlot,
   SLOT_RESERVED_MS,
   UPLOADS_PER_PEER,
@@ -16,7 +16,7 @@ function begin(slots: UploadSlots, nodeId: string, nowMs = 0): UploadSlots {
 }
 
 describe('the upload slots of a node', () => {
-  const full = Array.from({ length: PEERS_AT_ONCE }, (_, count) => `n${count}`).reduce(
+  const full = Array.from({ length: MAX_UPLOAD_PEERS }, (_, count) => `n${count}`).reduce(
     (slots, nodeId) => begin(slots, nodeId),
     new Map() as UploadSlots,
   );

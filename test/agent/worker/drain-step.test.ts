@@ -39,12 +39,12 @@ describe('the drain of a task', () => {
     const untilMs = BEGUN_MS + MAX_WITHDRAWAL_WAIT_MS;
     assert.deepEqual(step({}), { kind: 'wait', untilMs });
     assert.deepEqual(step({ spec: { drainMs: 0 }, nowMs: untilMs - 1 }), { kind: 'wait', untilMs });
-    assert.deepEqual(step({ withdrawn: true }), { kind: 'noteWithdrawn', isConfirmed: true });
+    assert.deepEqual(step({ withdrawn: true }), { kind: 'recordWithdrawal', isConfirmed: true });
   });
 
   it('waits a limited time for a node that does not respond', () => {
     const nowMs = BEGUN_MS + MAX_WITHDRAWAL_WAIT_MS;
-    assert.deepEqual(step({ nowMs }), { kind: 'noteWithdrawn', isConfirmed: false });
+    assert.deepEqual(step({ nowMs }), { kind: 'recordWithdrawal', isConfirmed: false });
   });
 
   it('waits for packets in transit, even if the drain time is zero', () => {

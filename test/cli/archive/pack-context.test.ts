@@ -10,7 +10,7 @@ import { type ContextFilter, contextKey, packContext } from '../../../cli/archiv
 import { readTar } from '../../../platform/archive/tar-reader.ts';
 import { makeFolder } from '../../harness/folder.ts';
 
-const EVERYTHING: ContextFilter = { isIgnored: () => false, mayContainKept: () => true };
+const EVERYTHING: ContextFilter = { isIgnored: () => false, mayContainIncluded: () => true };
 
 let folder = '';
 const skipped: string[] = [];
@@ -94,8 +94,8 @@ describe('packContext', () => {
 
   it('reads an ignored folder only if it may contain files to keep', async () => {
     const leftOut = (path: string) => path === 'src' || (path.startsWith('src/') && path !== 'src/deep/a.c');
-    assert.deepEqual(await namesOf({ isIgnored: leftOut, mayContainKept: () => false }), ['Dockerfile']);
-    const kept = await namesOf({ isIgnored: leftOut, mayContainKept: () => true });
+    assert.deepEqual(await namesOf({ isIgnored: leftOut, mayContainIncluded: () => false }), ['Dockerfile']);
+    const kept = await namesOf({ isIgnored: leftOut, mayContainIncluded: () => true });
     assert.deepEqual(kept, ['Dockerfile', 'src/', 'src/deep/', 'src/deep/a.c']);
   });
 });
@@ -130,7 +130,10 @@ describe('contextKey', () => {
   });
 
   it('does not depend on ignored files', async () => {
-    const filter: ContextFilter = { isIgnored: (path) => path === 'Dockerfile', mayContainKept: () => false };
+    const filter: ContextFilter = {
+      isIgnored: (path) => path === 'Dockerfile',
+      mayContainIncluded: () => false,
+    };
     const key = keyOf(soon(), filter);
     await writeFile(join(folder, 'Dockerfile'), 'FROM other');
     assert.equal(keyOf(soon(), filter), key);

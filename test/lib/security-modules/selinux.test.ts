@@ -11,8 +11,8 @@ import {
   freeLevel,
   labelOfRoot,
   labelsOf,
-  OWN_CONTEXTS,
   parseContext,
+  SKEP_CONTEXTS,
   sharedLabel,
 } from '../../../lib/containers/security-modules.ts';
 import { refusal } from '../../harness/refusal.ts';
@@ -41,7 +41,7 @@ describe('the SELinux label of a container', () => {
   it('has by default the types of the module in the package', () => {
     const module = join(projectRoot(), 'packaging/host/usr/share/selinux/packages/skep.cil');
     const brought = readFileSync(module, 'utf8').matchAll(/^\(type (\w+)\)$/gm);
-    const types = Object.values(OWN_CONTEXTS).map(({ type }) => type);
+    const types = Object.values(SKEP_CONTEXTS).map(({ type }) => type);
     assert.deepEqual([...brought].map(([, type]) => type).sort(), types.sort());
   });
 

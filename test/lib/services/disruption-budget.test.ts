@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import fc from 'fast-check';
 import type { Node, Service, Task, TaskHealth } from '../../../lib/domain/objects.ts';
-import { leastAvailable, parseMinAvailable, stopBudget } from '../../../lib/services/disruption-budget.ts';
+import { minAvailableOf, parseMinAvailable, stopBudget } from '../../../lib/services/disruption-budget.ts';
 import { node, service, task } from '../../manager/orchestrator/objects.ts';
 
 const mayStop = (one: Task, owner: Service, tasks: readonly Task[], nodes: ReadonlyMap<string, Node>) =>
@@ -37,7 +37,7 @@ describe('--min-available', () => {
   ];
   for (const [text, total, least] of cases) {
     it(`${text ?? 'nothing'} means ${least} of ${total} tasks`, () => {
-      assert.equal(leastAvailable(replicated(total, text).spec, total), least);
+      assert.equal(minAvailableOf(replicated(total, text).spec, total), least);
     });
   }
 });

@@ -4,7 +4,7 @@ import fc from 'fast-check';
 import {
   ignorePatterns,
   isIgnored,
-  mayContainKept,
+  mayContainIncluded,
   parseIgnoreFile,
 } from '../../../lib/text/path-pattern.ts';
 
@@ -93,12 +93,12 @@ describe('a .dockerignore file', () => {
   it('lets the search skip an excluded folder only if it cannot contain included files', () => {
     const patterns = parseIgnoreFile('*\n!a/b/*.c\n!**/deep\n');
     assert.deepEqual(
-      ['a', 'a/b', 'x'].map((folder) => mayContainKept(patterns, folder)),
+      ['a', 'a/b', 'x'].map((folder) => mayContainIncluded(patterns, folder)),
       [true, true, true],
     );
     const plain = parseIgnoreFile('*\n!a/b/*.c\n!d');
     assert.deepEqual(
-      ['a', 'a/b', 'a/b/c', 'a/c', 'x', 'ab', 'd'].map((folder) => mayContainKept(plain, folder)),
+      ['a', 'a/b', 'a/b/c', 'a/c', 'x', 'ab', 'd'].map((folder) => mayContainIncluded(plain, folder)),
       [true, true, false, false, false, false, false],
     );
   });
@@ -118,7 +118,9 @@ describe('a .dockerignore file', () => {
             .split('/')
             .map((_, index, names) => names.slice(0, index).join('/'))
             .slice(1);
-          return folders.some((folder) => isIgnored(patterns, folder) && !mayContainKept(patterns, folder));
+          return folders.some(
+            (folder) => isIgnored(patterns, folder) && !mayContainIncluded(patterns, folder),
+          );
         };
         const included = tree.filter((path) => !isIgnored(patterns, path));
         assert.deepEqual(

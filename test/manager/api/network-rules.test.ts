@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { NetworkSpec, StoreObject, Task } from '../../../lib/domain/objects.ts';
 import { SkepError } from '../../../lib/errors.ts';
-import { attachRule, detachRule, keepAttachmentsRule } from '../../../manager/api/core/fixed-addresses.ts';
+import { attachRule, detachRule, pruneAttachmentsRule } from '../../../manager/api/core/fixed-addresses.ts';
 import { isSoonUnused } from '../../../manager/store/network-users.ts';
 import type { StoreView } from '../../../manager/store/store.ts';
 import { attachment, CLUSTER_6, network6, on } from '../allocator/network-samples.ts';
@@ -218,6 +218,6 @@ describe('the attachment rules for containers', () => {
       'second',
     ]);
     assert.deepEqual(ids(detachRule(present, 'w1', { containerId: 'far', networkId: '' })), []);
-    assert.deepEqual(ids(keepAttachmentsRule(present, 'w1', ['bag'])), ['a-box', 'second']);
+    assert.deepEqual(ids(pruneAttachmentsRule(present, 'w1', ['bag'])), ['a-box', 'second']);
   });
 });

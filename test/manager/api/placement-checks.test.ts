@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { Placement, ServiceSpec } from '../../../lib/domain/objects.ts';
 import { validateServiceSpec } from '../../../lib/validation/service-spec.ts';
-import { requireKnownSettings } from '../../../manager/api/core/later-settings.ts';
+import { requireSupportedSettings } from '../../../manager/api/core/supported-settings.ts';
 import { affinityWarnings } from '../../../manager/api/placement-checks.ts';
 import { stateFromObjects, viewOfState } from '../../../manager/store/core/memory-state.ts';
 import { LOG_FORMAT, SECOND_FORMAT } from '../../../proto/log-format.ts';
@@ -69,14 +69,14 @@ describe('settings that an earlier version does not support', () => {
     const spec = specWith({ strategy: 'binpack' });
     const mixed = managers(manager('m1', LOG_FORMAT), manager('m2'));
     assert.throws(
-      () => requireKnownSettings(mixed, spec),
+      () => requireSupportedSettings(mixed, spec),
       refusal(
         'FAILED_PRECONDITION',
         /manager "m2" runs an earlier version of Skep without support for placement-strategy/,
       ),
     );
-    requireKnownSettings(managers(manager('m1', LOG_FORMAT)), spec);
-    requireKnownSettings(mixed, specWith({ preferences: { spread: ['node.labels.zone'] } }));
+    requireSupportedSettings(managers(manager('m1', LOG_FORMAT)), spec);
+    requireSupportedSettings(mixed, specWith({ preferences: { spread: ['node.labels.zone'] } }));
   });
 
   it('include options of security modules', () => {
@@ -93,13 +93,13 @@ describe('settings that an earlier version does not support', () => {
       const { task } = spec;
       const asking = { ...spec, task: { ...task, container: { ...task.container, ...part } } };
       assert.throws(
-        () => requireKnownSettings(mixed, asking),
+        () => requireSupportedSettings(mixed, asking),
         refusal(
           'FAILED_PRECONDITION',
           /"m2" runs an earlier version .* AppArmor profiles and SELinux labels/,
         ),
       );
-      requireKnownSettings(managers(manager('m1', SECOND_FORMAT)), asking);
+      requireSupportedSettings(managers(manager('m1', SECOND_FORMAT)), asking);
     }
   });
 });

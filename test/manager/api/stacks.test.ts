@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { NetworkSpec, ServiceSpec, StoreObject } from '../../../lib/domain/objects.ts';
-import { imageQuestions, type StackAnswers } from '../../../manager/api/core/stack-services.ts';
+import { imagesToLookUp, type StackAnswers } from '../../../manager/api/core/stack-services.ts';
 import { decideStacks } from '../../../manager/orchestrator/stacks.ts';
 import type { ReplicatedStore } from '../../../manager/store/memory-store.ts';
 import type { DeployStackRequest } from '../../../proto/messages.ts';
@@ -263,7 +263,7 @@ describe('deployStack', () => {
     await deploy(shop([image('far:1')]), answersWith('a'));
     assert.equal(stored(), `far:1@${digest('a')}`);
     // Only a new image needs time until the nodes report it.
-    const asked = (reference: string) => imageQuestions(store.view(), shop([image(reference)]));
+    const asked = (reference: string) => imagesToLookUp(store.view(), shop([image(reference)]));
     assert.deepEqual(
       [...asked('far:1'), ...asked('far:2')].map(({ reference, isRefresh }) => [reference, isRefresh]),
       [

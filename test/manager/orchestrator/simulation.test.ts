@@ -12,7 +12,7 @@ import {
   type TaskState,
   type UpdatePolicy,
 } from '../../../lib/domain/objects.ts';
-import { leastAvailable } from '../../../lib/services/disruption-budget.ts';
+import { minAvailableOf } from '../../../lib/services/disruption-budget.ts';
 import { getsTraffic, isReleasing } from '../../../lib/services/release.ts';
 import { needsGlobalTask } from '../../../manager/orchestrator/global.ts';
 import { groupSlots, isRunning } from '../../../manager/orchestrator/slots.ts';
@@ -215,7 +215,7 @@ function checkBudget(view: StoreView, changes: readonly Change[]): void {
   const stopped = ready.filter(isStopped);
   const { mode } = owner.spec;
   if (stopped.length === 0 || mode.kind !== 'replicated') return;
-  const least = leastAvailable(owner.spec, mode.replicas);
+  const least = minAvailableOf(owner.spec, mode.replicas);
   assert(ready.length - stopped.length >= least, `${stopped.length} of ${ready.length} stop, ${least} stay`);
 }
 

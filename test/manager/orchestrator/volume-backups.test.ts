@@ -8,7 +8,7 @@ import {
   setBackupKeyRule,
   stackBackupsRule,
 } from '../../../manager/api/core/backup-rules.ts';
-import { decideBackups, endRun } from '../../../manager/orchestrator/volume-backups.ts';
+import { decideBackups, endBackupRun } from '../../../manager/orchestrator/volume-backups.ts';
 import { decideHolds } from '../../../manager/orchestrator/volumes.ts';
 import { beginHold, endHolds, serviceUsingVolume } from '../../../manager/store/core/volume-holds.ts';
 import { refusal } from '../../harness/refusal.ts';
@@ -78,7 +78,7 @@ describe('scheduled backups', () => {
     // Another leader finds the run, and waits for its end.
     store.nowMs = NOW + 100 * HOUR_MS;
     assert.deepEqual(step(store, decideBackups), []);
-    apply(store, endRun(store.view, run?.id ?? '', result(store.nowMs)));
+    apply(store, endBackupRun(store.view, run?.id ?? '', result(store.nowMs)));
     step(store, decideBackups);
     assert.equal(backupIn(store).run?.startedAtMs, store.nowMs);
     assert.equal(backupIn(store).nextAtMs, NOW + 121 * HOUR_MS);
@@ -100,7 +100,7 @@ describe('scheduled backups', () => {
     for (const problem of [undefined, 'full', 'still full', undefined]) {
       const { run } = stored(store, true);
       store.nowMs += 1;
-      apply(store, endRun(store.view, run?.id ?? '', result(store.nowMs, problem)));
+      apply(store, endBackupRun(store.view, run?.id ?? '', result(store.nowMs, problem)));
       const { last, lastGood } = backupIn(store);
       assert.equal(last?.problem, problem);
       assert.equal(lastGood?.endedAtMs, problem === undefined ? undefined : NOW + 1);
@@ -120,7 +120,7 @@ describe('the encryption key of backups', () => {
       () => setBackupKeyRule(store.view, 'another-key'),
       refusal('FAILED_PRECONDITION', /current key/),
     );
-    apply(store, endRun(store.view, first.backup.run?.id ?? '', result(NOW)));
+    apply(store, endBackupRun(store.view, first.backup.run?.id ?? '', result(NOW)));
     assert.equal(backUpVolumeRule(store.view, context, request).result.newKey, undefined);
   });
 });

@@ -1,5 +1,5 @@
 import { isWanted, type Service, type Task } from '../../../lib/domain/objects.ts';
-import { versionsAtWork } from '../../../lib/schedules/runs.ts';
+import { activeJobVersions } from '../../../lib/schedules/runs.ts';
 import { isReleasing } from '../../../lib/services/release.ts';
 import { isJob } from '../../../lib/services/service-mode.ts';
 import { needsGlobalTask } from '../../../manager/orchestrator/global.ts';
@@ -87,7 +87,7 @@ function unfinishedService(view: StoreView, service: Service): string | undefine
 
 /** Each run of a service with a schedule has tasks, and each task belongs to a run. */
 function unfinishedSchedule(view: StoreView, service: Service): string | undefined {
-  const versions = versionsAtWork(service);
+  const versions = activeJobVersions(service);
   const wanted = view.tasksOfService(service.id).filter(isWanted);
   if (wanted.some(({ specVersion }) => !versions.includes(specVersion)))
     return `${service.spec.name} has a task without a run`;

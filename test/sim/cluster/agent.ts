@@ -259,7 +259,7 @@ function carryOut(agent: Agent, record: TaskRecord, step: TaskStep): boolean {
     case 'beginStop':
       record.stop = beginStop(step.isReachable, nowMs);
       return true;
-    case 'noteWithdrawn':
+    case 'recordWithdrawal':
       if (record.stop !== null) record.stop = { ...record.stop, withdrawnAtMs: nowMs };
       agent.inputs.clusterCheck.noteDeparture(step.isConfirmed);
       return true;

@@ -4,7 +4,7 @@ import { existsSync, mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, it } from 'node:test';
 import fc from 'fast-check';
-import { configurationText, frameOf } from '../../../../agent/ingress/core/configuration.ts';
+import { configurationText, sharedSections } from '../../../../agent/ingress/core/configuration.ts';
 import { MAP_FILES, planIngress } from '../../../../agent/ingress/core/ingress-plan.ts';
 import { FIXED_FILES } from '../../../../agent/ingress/ingress-files.ts';
 import { createRootAuthority } from '../../../../manager/ca/root-authority.ts';
@@ -82,7 +82,7 @@ describe('the configuration of HAProxy', { skip }, () => {
         }
         writeFileSync(
           join(folder, 'haproxy.cfg'),
-          configurationText(frameOf(facts, plan.hasSplits), plan, 'mark'),
+          configurationText(sharedSections(facts, plan.hasSplits), plan, 'mark'),
         );
         const { status, stderr } = spawnSync('haproxy', ['-c', '-f', 'haproxy.cfg'], {
           cwd: folder,

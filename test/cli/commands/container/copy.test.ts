@@ -7,7 +7,7 @@ import { basename, dirname, join, resolve } from 'node:path';
 import { describe, it } from 'node:test';
 import { parseCopySide, planCopy, renameRoot } from '../../../../cli/commands/container/core/copy-plan.ts';
 import { SkepError } from '../../../../lib/errors.ts';
-import { plainPath } from '../../../../lib/text/plain-path.ts';
+import { normalizePath } from '../../../../lib/text/plain-path.ts';
 import type { CopyToHeader, CopyToRequest } from '../../../../proto/messages.ts';
 import { type CommandOutcome, type RunOptions, withDaemon } from '../../daemon-double.ts';
 
@@ -23,7 +23,7 @@ describe('an argument of skep cp', () => {
 
   it('is normalized if it is a path in a container', () => {
     const rows = { '/': '/', a: '/a', '/a/./b/../c/': '/a/c', '../../x': '/x', '/etc/.': '/etc' };
-    for (const [path, clean] of Object.entries(rows)) assert.equal(plainPath(path), clean);
+    for (const [path, clean] of Object.entries(rows)) assert.equal(normalizePath(path), clean);
   });
 });
 

@@ -5,7 +5,7 @@ import { requireFormat } from '../../store/core/manager-formats.ts';
 import type { StoreView } from '../../store/store.ts';
 
 /** Throws FAILED_PRECONDITION if the service uses a setting that a manager with an earlier version would drop. */
-export function requireKnownSettings(view: Pick<StoreView, 'nodes'>, spec: ServiceSpec): void {
+export function requireSupportedSettings(view: Pick<StoreView, 'nodes'>, spec: ServiceSpec): void {
   const { task, priority, minAvailable, rebalance, onPartition, dependsOn } = spec;
   const { secrets, configs } = task.container;
   const { affinity, antiAffinity, strategy, preferences } = task.placement;
@@ -36,8 +36,8 @@ export function requireKnownSettings(view: Pick<StoreView, 'nodes'>, spec: Servi
   if (task.sidecars !== undefined) requireFormat(view, 'sidecars', THIRD_FORMAT);
 }
 
-/** Like {@link requireKnownSettings}, for the settings of a node. */
-export function requireKnownNodeSettings(
+/** Like {@link requireSupportedSettings}, for the settings of a node. */
+export function requireSupportedNodeSettings(
   view: Pick<StoreView, 'nodes'>,
   { name, drainDeadlineMs }: NodeSpec,
 ): void {

@@ -18,8 +18,8 @@
  *     --layer-until SECONDS UPPER LEFT_OUT…          the same, with SECONDS (since 1970) as the latest time
  *     --changes UPPER OPTIONS LAYERS MOUNTPOINT PID  see list_changes; with empty OPTIONS, LAYERS is the only layer
  */
-#ifndef SKEP_UNPACK_LOOK_H
-#define SKEP_UNPACK_LOOK_H
+#ifndef SKEP_UNPACK_CONTAINER_FILES_H
+#define SKEP_UNPACK_CONTAINER_FILES_H
 
 /* Runs one of these actions. Returns 0 when the arguments are none of them. */
 int run_container_action(int argument_count, char **arguments);

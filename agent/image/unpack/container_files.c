@@ -1,5 +1,5 @@
 #define _GNU_SOURCE
-#include "look.h"
+#include "container_files.h"
 
 #include <dirent.h>
 #include <errno.h>
@@ -134,7 +134,7 @@ static void list_changes(int upper, int lower) {
 }
 
 static _Noreturn void exit_usage(void) {
-  fputs("skep-unpack: invalid arguments; look.h describes the valid ones\n", stderr);
+  fputs("skep-unpack: invalid arguments; container_files.h describes the valid ones\n", stderr);
   exit(EXIT_USAGE);
 }
 

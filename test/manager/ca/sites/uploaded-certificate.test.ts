@@ -3,7 +3,7 @@ import { generateKeyPairSync, type KeyObject, type webcrypto } from 'node:crypto
 import { before, describe, it } from 'node:test';
 import { decodeUserText } from '../../../../lib/text/user-text.ts';
 import { certificatesIn } from '../../../../manager/ca/root-authority.ts';
-import { readOwnCertificate } from '../../../../manager/ca/sites/own-certificate.ts';
+import { readUploadedCertificate } from '../../../../manager/ca/sites/uploaded-certificate.ts';
 import {
   BasicConstraintsExtension,
   exportPrivateKey,
@@ -61,7 +61,7 @@ async function make(
   };
 }
 
-const read = (certificates: string, key = '') => readOwnCertificate(certificates, key, NOW);
+const read = (certificates: string, key = '') => readUploadedCertificate(certificates, key, NOW);
 const pemOf = (key: KeyObject): string => key.export({ type: 'pkcs8', format: 'pem' }).toString();
 
 describe('a certificate of a user', () => {

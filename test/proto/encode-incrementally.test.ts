@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { messageCodec } from '../../proto/codec.ts';
 import { skep } from '../../proto/generated/skep.js';
-import { encodeInTurns } from '../../proto/rpc.ts';
+import { encodeIncrementally } from '../../proto/rpc.ts';
 
 const codec = messageCodec(skep.v1.ErrorDetail);
 const errorWith = (causeCount: number) => ({
@@ -12,11 +12,11 @@ const errorWith = (causeCount: number) => ({
   causes: Array.from({ length: causeCount }, (_, place) => `cause ${place}`),
 });
 
-describe('encodeInTurns', () => {
+describe('encodeIncrementally', () => {
   it('has the same result as a normal encoder, with lists of any length', async () => {
     for (const count of [0, 1, 200, 201, 1_234]) {
       const message = errorWith(count);
-      assert.deepEqual(codec.decode(await encodeInTurns(codec, message)), message);
+      assert.deepEqual(codec.decode(await encodeIncrementally(codec, message)), message);
     }
   });
 
@@ -33,7 +33,7 @@ describe('encodeInTurns', () => {
         setImmediate(countTurn);
       };
       setImmediate(countTurn);
-      await encodeInTurns(codec, errorWith(count));
+      await encodeIncrementally(codec, errorWith(count));
       isOver = true;
       assert.equal(turns, turnsBetween);
     }
@@ -46,6 +46,6 @@ describe('encodeInTurns', () => {
       },
       decode: () => ({}),
     };
-    await assert.rejects(encodeInTurns(failing, {}), TypeError);
+    await assert.rejects(encodeIncrementally(failing, {}), TypeError);
   });
 });

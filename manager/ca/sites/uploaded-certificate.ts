@@ -134,7 +134,11 @@ function chainWarnings(
  * Reads the certificate that a user uploads, with its key and intermediate certificates, in any order. Throws
  * INVALID_ARGUMENT with the reason if browsers would not accept it.
  */
-export function readOwnCertificate(certificates: string, keyText: string, nowMs: number): CheckedCertificate {
+export function readUploadedCertificate(
+  certificates: string,
+  keyText: string,
+  nowMs: number,
+): CheckedCertificate {
   const key = readKey(keyText === '' ? certificates : keyText);
   requireUsableKey(key);
   const all = readCertificates(certificates);
