@@ -152,8 +152,9 @@ export function createVolumeUsers(options: VolumeUsersOptions): VolumeUsers {
     },
     async whilePaused(volume, work) {
       const unlock = volumes.lock(volume, LOCK_REASON, { usersContinue: true });
-      const paused = await runningUsers(volume);
+      let paused: readonly RunningUser[] = [];
       try {
+        paused = await runningUsers(volume);
         await mkdir(folder, { recursive: true, mode: 0o700 });
         for (const { reference, id } of paused) {
           await writeFile(join(folder, id), '');
@@ -170,8 +171,7 @@ export function createVolumeUsers(options: VolumeUsersOptions): VolumeUsers {
           { help: 'try again when the service is running' },
         );
       } finally {
-        for (const user of paused) await resume(user);
-        unlock();
+        await Promise.all(paused.map(resume)).finally(unlock);
       }
     },
     async whileUnused(volume, signal, work) {
