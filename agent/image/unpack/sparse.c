@@ -76,7 +76,8 @@ void sparse_record(struct sparse_records *records, const char *key, const char *
   } else if (strcmp(key, "minor") == 0) {
     records->minor = number_of(value, length);
   } else if (strcmp(key, "name") == 0) {
-    if (length == 0 || memchr(value, '\0', length) != NULL) refuse("the name of a sparse file contains a zero byte");
+    if (length == 0 || memchr(value, '\0', length) != NULL)
+      refuse("the name of a sparse file is empty or contains a zero byte");
     free(records->name);
     records->name = strndup(value, length);
     if (records->name == NULL) fail_to("allocate memory");

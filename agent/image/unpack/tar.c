@@ -150,7 +150,8 @@ static struct timespec pax_time(const char *value, size_t length) {
 
 static void keep_xattr(struct entry *entry, const char *name, const char *value, size_t length) {
   size_t name_length = strlen(name);
-  if (name_length == 0 || name_length > MAX_XATTR_NAME_BYTES) refuse("an extended attribute's name is too long");
+  if (name_length == 0 || name_length > MAX_XATTR_NAME_BYTES)
+    refuse("the name of an extended attribute is empty or too long");
   if (length > MAX_XATTR_VALUE_BYTES) refuse("the extended attribute %s is too large", name);
   if (entry->xattr_count == MAX_XATTRS_PER_ENTRY) refuse("more than %d extended attributes", MAX_XATTRS_PER_ENTRY);
   struct entry_xattr *xattr = &entry->xattrs[entry->xattr_count];

@@ -95,7 +95,7 @@ const REFUSED: readonly (readonly [string, readonly TarEntry[], RegExp])[] = [
   [
     'an extended attribute whose name is too long',
     [{ name: 'a', pax: { [`SCHILY.xattr.user.${'n'.repeat(300)}`]: '' } }],
-    /name is too long/,
+    /name of an extended attribute is empty or too long/,
   ],
   [
     'a path with more than 128 folders',
