@@ -45,11 +45,11 @@ export function dispatcherHandlers(
     async *session(request, call) {
       yield* dispatcher().session(request, caller(call, 'Session'));
     },
-    heartbeat: async (request, call) => dispatcher().heartbeat(request, caller(call, 'Heartbeat')),
-    describe: async (request, call) => dispatcher().describe(request, caller(call, 'Describe')),
-    confirm: async (request, call) => dispatcher().confirm(request, caller(call, 'Confirm')),
+    heartbeat: async (request, call) => dispatcher().heartbeat(request, authorize.node(call, 'Heartbeat')),
+    describe: async (request, call) => dispatcher().describe(request, authorize.node(call, 'Describe')),
+    confirm: async (request, call) => dispatcher().confirm(request, authorize.node(call, 'Confirm')),
     updateTaskStatus: async (request, call) =>
-      dispatcher().updateTaskStatus(request, caller(call, 'UpdateTaskStatus')),
+      dispatcher().updateTaskStatus(request, authorize.node(call, 'UpdateTaskStatus')),
     async *assignments(request, call) {
       yield* dispatcher().assignments(request, caller(call, 'Assignments'));
     },

@@ -4,8 +4,8 @@ import { taskName } from '../identifiers.ts';
 import { isSameData } from '../same-data.ts';
 import { failureText, isReleasing } from '../services/release.ts';
 
-/** The types of objects whose changes are events. The others are internal to managers. */
-const KINDS_WITH_EVENTS = ['service', 'task', 'node', 'network', 'secret', 'config', 'repository'] as const;
+/** The types of objects, besides tasks, whose changes are events. The others are internal to managers. */
+const KINDS_WITH_EVENTS = ['service', 'node', 'network', 'secret', 'config', 'repository'] as const;
 
 type EventObject = Extract<StoreObject, { readonly kind: (typeof KINDS_WITH_EVENTS)[number] }>;
 
@@ -14,7 +14,6 @@ function hasEvents(object: StoreObject): object is EventObject {
 }
 
 function nameOf(object: EventObject): string {
-  if (object.kind === 'task') return taskName(object);
   return object.kind === 'node' ? nodeName(object) : object.spec.name;
 }
 
@@ -25,8 +24,6 @@ function propertiesOf(object: EventObject): Labels {
       return serviceProperties(object);
     case 'node':
       return nodeProperties(object);
-    case 'task':
-      return taskProperties(object);
     case 'repository':
       return repositoryProperties(object);
     default:
@@ -56,25 +53,33 @@ function nodeProperties({ spec, status, manager }: Node): Labels {
   };
 }
 
-function taskProperties({ status, desiredState }: Task): Labels {
-  return { state: status.state.toLowerCase(), desiredstate: desiredState.toLowerCase() };
-}
-
 function repositoryProperties({ status }: Repository): Labels {
   const { state, commit, message } = status;
   return { state, ...(commit === '' ? {} : { commit }), ...(message === '' ? {} : { message }) };
 }
 
-function taskAttributes(object: EventObject): Labels {
-  if (object.kind !== 'task') return {};
-  const { serviceId, serviceName, nodeId, status } = object;
-  const exitCode = status.container?.exitCode;
-  return {
+/** Creates no objects besides the event, because most changes of a cluster are changes of tasks. */
+function taskEvent(task: Task, action: Event['action'], before: Task, timeMs: number): Event | undefined {
+  const { id, serviceId, serviceName, nodeId, status, desiredState } = task;
+  const hasNewState = before.status.state !== status.state;
+  const hasNewDesiredState = before.desiredState !== desiredState;
+  if (action === 'update' && !hasNewState && !hasNewDesiredState) return undefined;
+  const attributes: Record<string, string> = {
+    name: taskName(task),
     'service.id': serviceId,
     'service.name': serviceName,
-    ...(nodeId === '' ? {} : { 'node.id': nodeId }),
-    ...(exitCode === undefined ? {} : { exitCode: String(exitCode) }),
   };
+  if (nodeId !== '') attributes['node.id'] = nodeId;
+  if (status.container?.exitCode !== undefined) attributes.exitCode = String(status.container.exitCode);
+  if (hasNewState) {
+    attributes['state.old'] = before.status.state.toLowerCase();
+    attributes['state.new'] = status.state.toLowerCase();
+  }
+  if (hasNewDesiredState) {
+    attributes['desiredstate.old'] = before.desiredState.toLowerCase();
+    attributes['desiredstate.new'] = desiredState.toLowerCase();
+  }
+  return { type: 'task', id, scope: 'swarm', timeMs, action, attributes };
 }
 
 function differences(before: Labels, after: Labels): Labels {
@@ -94,10 +99,10 @@ function scalingOf(before: EventObject, after: EventObject): Labels {
   return before.scaling?.changedAtMs === after.scaling.changedAtMs ? {} : { scaling: after.scaling.cause };
 }
 
-/** Reports whether a change is an event. Many changes of tasks and nodes do not matter to users. */
+/** Reports whether a change is an event. Many changes of nodes do not matter to users. */
 function mattersToUsers(before: EventObject, after: EventObject, changed: Labels): boolean {
   if (Object.keys(changed).length > 0) return true;
-  return 'spec' in after && 'spec' in before && after.kind !== 'task' && !isSameData(before.spec, after.spec);
+  return !isSameData(before.spec, after.spec);
 }
 
 /**
@@ -110,9 +115,13 @@ export function objectEvent(
   nowMs: number,
 ): Event | undefined {
   const object = after ?? before;
+  if (object?.kind === 'task') {
+    const action = before === undefined ? 'create' : after === undefined ? 'remove' : 'update';
+    return taskEvent(object, action, before?.kind === 'task' ? before : object, nowMs);
+  }
   if (object === undefined || !hasEvents(object)) return undefined;
   const common = { type: object.kind, id: object.id, scope: 'swarm', timeMs: nowMs } as const;
-  const named = { name: nameOf(object), ...taskAttributes(object) };
+  const named = { name: nameOf(object) };
   if (before === undefined) return { ...common, action: 'create', attributes: named };
   if (after === undefined) return { ...common, action: 'remove', attributes: named };
   if (!hasEvents(before)) return undefined;

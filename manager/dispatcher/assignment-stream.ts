@@ -1,25 +1,73 @@
-import type { AssignmentMessage } from '../../lib/domain/assignment.ts';
+import type { AssignmentItem, AssignmentMessage } from '../../lib/domain/assignment.ts';
+import type { Task } from '../../lib/domain/objects.ts';
 import { SkepError } from '../../lib/errors.ts';
 import { createWakeup } from '../../lib/time/timing.ts';
-import type { Store } from '../store/store.ts';
-import { completeMessage, incrementalMessage, itemsForNode } from './core/assignment-set.ts';
+import type { Store, StoreView } from '../store/store.ts';
+import {
+  type AssignmentDelta,
+  type AssignmentSet,
+  completeMessage,
+  diffAssignments,
+  incrementalMessage,
+  itemKey,
+  itemsForNode,
+  NO_DELTA,
+  taskItems,
+} from './core/assignment-set.ts';
 import type { NetworkStates } from './core/network-state.ts';
 import type { DrainTracker } from './drain-tracker.ts';
-import type { NodeTaskTracker } from './node-tasks.ts';
 import type { Caller, OpenSession } from './open-sessions.ts';
 
 export interface AssignmentSources {
   readonly networkStates: NetworkStates;
   readonly drains: DrainTracker;
-  readonly taskTracker: NodeTaskTracker;
   /** Called for each message of a stream except the first. */
   readonly noteMessage: () => void;
+}
+
+/** The tasks of a node as its stream last sent them. */
+interface NodeTasks {
+  readonly items: AssignmentSet;
+  /** Returns the changes since the last call. */
+  next(view: StoreView): AssignmentDelta;
+}
+
+export function trackNodeTasks(
+  firstView: StoreView,
+  nodeId: string,
+  drains: Pick<DrainTracker, 'version' | 'isWithdrawn'>,
+): NodeTasks {
+  let previous = firstView.tasksOfNode(nodeId);
+  let drainsVersion = drains.version();
+  const items = new Map(taskItems(previous, drains.isWithdrawn));
+  return {
+    items,
+    next(view) {
+      const current = view.tasksOfNode(nodeId);
+      const mayBeWithdrawn = drains.version() !== drainsVersion;
+      if (current === previous && !mayBeWithdrawn) return NO_DELTA;
+      // The store replaces a task that changes, so the same object at the same position needs no comparison.
+      const differs = (_task: Task, index: number) => mayBeWithdrawn || previous[index] !== current[index];
+      const before = new Map<string, AssignmentItem>();
+      for (const task of previous.filter(differs)) {
+        const key = itemKey(task);
+        const item = items.get(key);
+        if (item !== undefined) before.set(key, item);
+        items.delete(key);
+      }
+      const after = taskItems(current.filter(differs), drains.isWithdrawn);
+      for (const [key, item] of after) items.set(key, item);
+      previous = current;
+      drainsVersion = drains.version();
+      return diffAssignments(before, after);
+    },
+  };
 }
 
 /** Sends an agent all its assignments, then the changes to them. A slow agent gets fewer and larger messages. */
 export async function* streamAssignments(
   store: Store,
-  { networkStates, drains, taskTracker, noteMessage }: AssignmentSources,
+  { networkStates, drains, noteMessage }: AssignmentSources,
   session: OpenSession,
   caller: Caller,
 ): AsyncGenerator<AssignmentMessage> {
@@ -29,7 +77,7 @@ export async function* streamAssignments(
   session.assignments = stream;
   session.streams.add(stream);
   drains.update(store.view());
-  const nodeTasks = taskTracker.open(store.view(), nodeId);
+  const nodeTasks = trackNodeTasks(store.view(), nodeId, drains);
   try {
     let sequence = 1;
     const networkState = networkStates.update(store.view());
@@ -74,7 +122,6 @@ export async function* streamAssignments(
       yield incrementalMessage(deltas, sequence, requestConfirmation());
     }
   } finally {
-    nodeTasks.close();
     session.streams.delete(stream);
     if (session.assignments === stream) session.assignments = undefined;
   }

@@ -39,7 +39,6 @@ import {
 } from './core/session-table.ts';
 import { applyReports } from './core/task-status.ts';
 import { createDrainTracker, type DrainTracker } from './drain-tracker.ts';
-import { createNodeTaskTracker } from './node-tasks.ts';
 import {
   admitNode,
   type Caller,
@@ -71,14 +70,14 @@ export interface Dispatcher {
   /** The reported load of the services that need it, always up to date. */
   readonly loads: LoadWindows;
   /** Throws NOT_FOUND for an unknown session: the node must open a new one. */
-  heartbeat(request: SessionReference, caller: Caller): Promise<HeartbeatResponse>;
-  describe(request: DescribeRequest, caller: Caller): Promise<Empty>;
+  heartbeat(request: SessionReference, caller: Pick<Caller, 'nodeId'>): Promise<HeartbeatResponse>;
+  describe(request: DescribeRequest, caller: Pick<Caller, 'nodeId'>): Promise<Empty>;
   /** Sends an agent all its assignments, then the changes to them. */
   assignments(request: SessionReference, caller: Caller): AsyncIterable<AssignmentMessage>;
   /** Confirms that the agent's kernel has applied all messages up to a sequence number. */
-  confirm(request: ConfirmRequest, caller: Caller): Promise<Empty>;
+  confirm(request: ConfirmRequest, caller: Pick<Caller, 'nodeId'>): Promise<Empty>;
   /** Resolves once the statuses are stored. Unknown tasks are ignored. */
-  updateTaskStatus(request: UpdateTaskStatusRequest, caller: Caller): Promise<Empty>;
+  updateTaskStatus(request: UpdateTaskStatusRequest, caller: Pick<Caller, 'nodeId'>): Promise<Empty>;
   /** Reports whether all nodes can answer the ACME challenge with this token. */
   isAnswered(token: string): boolean;
   /** Throws NOT_FOUND unless this is the node's current session. */
@@ -94,7 +93,6 @@ export function createDispatcher(options: DispatcherOptions): Dispatcher {
   const drains = createDrainTracker(networkStates, () => rounds.request());
   const streamsToWake = createStreamSelector(sessions, networkStates, drains);
   const rounds = createStreamRounds(clock, () => streamsToWake(store.view()));
-  const taskTracker = createNodeTaskTracker(drains);
   const connections = createConnectionWatch();
   const loads = createLoadRecorder();
   const cleanUp: (() => void)[] = [];
@@ -127,7 +125,7 @@ export function createDispatcher(options: DispatcherOptions): Dispatcher {
     session: (request, caller) => streamSession(sessions, options, request, caller),
     async *assignments(request, caller) {
       const session = requireOpenSession(sessions, caller.nodeId, request.sessionId);
-      const sources = { networkStates, drains, taskTracker, noteMessage: rounds.noteMessage };
+      const sources = { networkStates, drains, noteMessage: rounds.noteMessage };
       yield* streamAssignments(store, sources, session, caller);
     },
     async heartbeat(request, caller) {

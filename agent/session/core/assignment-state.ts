@@ -4,15 +4,20 @@ import type {
   AssignmentMessage,
   IngressState,
   NetworkState,
+  TaskItem,
 } from '../../../lib/domain/assignment.ts';
 import type { Task } from '../../../lib/domain/objects.ts';
 
 /** The node's assignments, as the managers last sent them. */
 export interface AssignmentState {
   readonly sequence: string;
-  /** Items by `kind/id`. */
-  readonly items: ReadonlyMap<string, AssignmentItem>;
+  /** By ID. Separate from the network state, which is larger and changes independently. */
+  readonly tasks: ReadonlyMap<string, TaskItem>;
+  /** All other items, by `kind/id`. */
+  readonly network: ReadonlyMap<string, AssignmentItem>;
 }
+
+const EMPTY: AssignmentState = { sequence: '', tasks: new Map(), network: new Map() };
 
 function keyOf({ kind, id }: AssignmentKey): string {
   return `${kind}/${id}`;
@@ -20,42 +25,43 @@ function keyOf({ kind, id }: AssignmentKey): string {
 
 /** Applies a message. Returns null if one was missed; the caller then reopens the stream to get a complete set. */
 export function applyAssignments(
-  state: AssignmentState | null,
+  previous: AssignmentState | null,
   message: AssignmentMessage,
 ): AssignmentState | null {
-  if (message.kind === 'complete') {
-    return {
-      sequence: message.resultsIn,
-      items: new Map(message.updates.map((item) => [keyOf(item), item])),
-    };
+  const isComplete = message.kind === 'complete';
+  const state = isComplete ? EMPTY : previous;
+  if (state === null || (!isComplete && state.sequence !== message.appliesTo)) return null;
+  const tasks = new Map(state.tasks);
+  const network = touchesNetwork(message) ? new Map(state.network) : undefined;
+  for (const key of message.removals) {
+    if (key.kind === 'task') tasks.delete(key.id);
+    else network?.delete(keyOf(key));
   }
-  if (state === null || state.sequence !== message.appliesTo) return null;
-  const items = new Map(state.items);
-  for (const key of message.removals) items.delete(keyOf(key));
-  for (const item of message.updates) items.set(keyOf(item), item);
-  return { sequence: message.resultsIn, items };
+  for (const item of message.updates) {
+    if (item.kind === 'task') tasks.set(item.id, item);
+    else network?.set(keyOf(item), item);
+  }
+  return { sequence: message.resultsIn, tasks, network: network ?? state.network };
 }
 
 export function tasksOf(state: AssignmentState): ReadonlyMap<string, Task> {
   const tasks = new Map<string, Task>();
-  for (const item of state.items.values()) if (item.kind === 'task') tasks.set(item.id, item.task);
+  for (const { id, task } of state.tasks.values()) tasks.set(id, task);
   return tasks;
 }
 
 /** Returns the IDs of tasks that no node sends new connections to. */
 export function withdrawnOf(state: AssignmentState): ReadonlySet<string> {
   const withdrawn = new Set<string>();
-  for (const item of state.items.values()) {
-    if (item.kind === 'task' && item.withdrawn === true) withdrawn.add(item.id);
-  }
+  for (const item of state.tasks.values()) if (item.withdrawn === true) withdrawn.add(item.id);
   return withdrawn;
 }
 
 /** Returns the ports that web requests arrive at, by the ID of the task. */
 export function webPortsOf(state: AssignmentState): ReadonlyMap<string, readonly number[]> {
   const ports = new Map<string, readonly number[]>();
-  for (const { id, serviceId } of tasksOf(state).values()) {
-    const balancer = state.items.get(keyOf({ kind: 'balancer', id: serviceId }));
+  for (const { id, task } of state.tasks.values()) {
+    const balancer = state.network.get(keyOf({ kind: 'balancer', id: task.serviceId }));
     if (balancer?.kind !== 'balancer' || balancer.routing === undefined) continue;
     ports.set(id, [...new Set(balancer.routing.routes.map(({ port }) => port))]);
   }
@@ -71,7 +77,7 @@ export function touchesNetwork(message: AssignmentMessage): boolean {
 }
 
 export function ingressStateOf(state: AssignmentState): IngressState {
-  const items = [...state.items.values()];
+  const items = [...state.network.values()];
   const { networks, balancers, backends } = networkStateOf(state);
   const routed = balancers.filter(({ routing }) => routing !== undefined);
   const services = new Set(routed.map(({ id }) => id));
@@ -85,7 +91,7 @@ export function ingressStateOf(state: AssignmentState): IngressState {
 }
 
 export function networkStateOf(state: AssignmentState): NetworkState {
-  const items = [...state.items.values()];
+  const items = [...state.network.values()];
   return {
     peers: items.filter((item) => item.kind === 'peer'),
     networks: items.filter((item) => item.kind === 'network'),

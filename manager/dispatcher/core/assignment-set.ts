@@ -141,23 +141,14 @@ function* tasksOnDisconnectedNodes(view: StoreView): Iterable<Task> {
  * Returns the tasks of a node from ASSIGNED until they are removed from the store. Ended tasks stay assigned, because
  * the agent then keeps their logs. `isWithdrawn` reports whether no node sends new connections to the task.
  */
-export function taskItems(
-  view: StoreView,
-  nodeId: string,
-  isWithdrawn: (taskId: string) => boolean,
-): AssignmentSet {
+export function taskItems(tasks: readonly Task[], isWithdrawn: (taskId: string) => boolean): AssignmentSet {
   const items = new Map<string, AssignmentItem>();
-  for (const task of view.tasksOfNode(nodeId)) {
-    const item = taskItem(task, isWithdrawn);
-    if (item !== undefined) items.set(itemKey(item), item);
+  for (const task of tasks) {
+    if (!hasReached(task.status.state, 'ASSIGNED')) continue;
+    const item: TaskItem = { kind: 'task', id: task.id, task };
+    items.set(itemKey(item), isWithdrawn(task.id) ? { ...item, withdrawn: true } : item);
   }
   return items;
-}
-
-/** Returns the assignment of a task; undefined before ASSIGNED. */
-export function taskItem(task: Task, isWithdrawn: (taskId: string) => boolean): TaskItem | undefined {
-  if (!hasReached(task.status.state, 'ASSIGNED')) return undefined;
-  return { kind: 'task', id: task.id, task, ...(isWithdrawn(task.id) ? { withdrawn: true } : {}) };
 }
 
 /** Returns the node as a peer in the overlay; undefined until the node has its addresses. */

@@ -3,6 +3,7 @@ import { describe, it } from 'node:test';
 import fc from 'fast-check';
 import type { AssignmentItem, AssignmentMessage } from '../../../lib/domain/assignment.ts';
 import type { Change, Network, Node, Service, Task, TaskState } from '../../../lib/domain/objects.ts';
+import { trackNodeTasks } from '../../../manager/dispatcher/assignment-stream.ts';
 import {
   type AssignmentSet,
   completeMessage,
@@ -14,7 +15,6 @@ import {
 } from '../../../manager/dispatcher/core/assignment-set.ts';
 import { createNetworkStates } from '../../../manager/dispatcher/core/network-state.ts';
 import { createDrainTracker } from '../../../manager/dispatcher/drain-tracker.ts';
-import { createNodeTaskTracker } from '../../../manager/dispatcher/node-tasks.ts';
 import { applyTransaction, createState, viewOfState } from '../../../manager/store/core/memory-state.ts';
 import { networkSpec } from '../../samples/network.ts';
 import { sampleService, sampleTask } from '../store/store-samples.ts';
@@ -62,7 +62,7 @@ describe('the assignments of a node', () => {
       ...STATES.map((state) => put(task(`mine-${state}`, 'n1', inState(state)))),
       put(task('other', 'n2', inState('RUNNING'))),
     );
-    assert.deepEqual(kindsAndIds(taskItems(view, 'n1', noneWithdrawn)), [
+    assert.deepEqual(kindsAndIds(taskItems(view.tasksOfNode('n1'), noneWithdrawn)), [
       'task/mine-ASSIGNED',
       'task/mine-FAILED',
       'task/mine-READY',
@@ -273,7 +273,7 @@ describe('the stream of assignments', () => {
           const networkState = networkStates.update(view);
           let version = networkStates.version();
           const drains = createDrainTracker(networkStates, () => undefined);
-          const tasks = createNodeTaskTracker({ ...drains, isWithdrawn: noneWithdrawn }).open(view, 'n1');
+          const tasks = trackNodeTasks(view, 'n1', { ...drains, isWithdrawn: noneWithdrawn });
           receiver.take(completeMessage([...tasks.items.values(), ...networkState.values()], sequence));
           for (const changes of transactions) {
             apply(...changes);
@@ -284,7 +284,10 @@ describe('the stream of assignments', () => {
             const deltas = [tasks.next(view), network];
             receiver.take(incrementalMessage(deltas, sequence));
             version = networkStates.version();
-            const expected = new Map([...taskItems(view, 'n1', noneWithdrawn), ...networkItems(view)]);
+            const expected = new Map([
+              ...taskItems(view.tasksOfNode('n1'), noneWithdrawn),
+              ...networkItems(view),
+            ]);
             assert.deepEqual(kindsAndIds(receiver.items()), kindsAndIds(expected));
             for (const [key, item] of expected) {
               const held = receiver.items().get(key);
