@@ -21,7 +21,7 @@ import {
 } from './core/assignment-state.ts';
 import { findLeader, isNodeRefusal, managersToAsk } from './find-leader.ts';
 import { createLoadReports, type LoadReports, type ReadLoad } from './load-reports.ts';
-import type { StatusReporter } from './status-reporter.ts';
+import { retryWhileBusy, type StatusReporter } from './status-reporter.ts';
 
 const PAUSES: RetryPauses = { firstMs: 100, longestMs: 2_000 };
 /** Pauses during an election, which takes about a second. */
@@ -198,8 +198,9 @@ export function openSession(dependencies: SessionDependencies): Session {
         followSessionMessages(messages, handle),
         beats,
         followAssignments(client, sessionId, dependencies, abort.signal),
-        reporter.run(async (updates) => {
-          await client.updateTaskStatus({ sessionId, updates }, { signal: abort.signal });
+        reporter.run((updates) => {
+          const send = () => client.updateTaskStatus({ sessionId, updates }, { signal: abort.signal });
+          return retryWhileBusy(send, clock, abort.signal);
         }, abort.signal),
         dependencies.whileOpen(address, sessionId, abort.signal),
       ]);

@@ -1,4 +1,8 @@
 import type { TaskStatus } from '../../lib/domain/objects.ts';
+import { SkepError } from '../../lib/errors.ts';
+import type { Clock } from '../../lib/seams.ts';
+import { pauseAfterMs, type RetryPauses } from '../../lib/time/timing.ts';
+import { pause } from '../../platform/system-clock.ts';
 import type { TaskStatusUpdate } from '../../proto/messages.ts';
 
 /** The maximum number of statuses per call; the rest go into the next call. */
@@ -55,4 +59,28 @@ export function createStatusReporter(): StatusReporter {
       }
     },
   };
+}
+
+const BUSY_PAUSES: RetryPauses = { firstMs: 250, longestMs: 2_000 };
+const MAX_BUSY_RETRIES = 10;
+
+/**
+ * Repeats a call that the leader refuses because too many statuses are waiting. Without the retries, the error would
+ * end the session, and the new sessions of many nodes would overload the leader even more.
+ */
+export async function retryWhileBusy(
+  send: () => Promise<unknown>,
+  clock: Clock,
+  signal: AbortSignal,
+): Promise<void> {
+  for (let failures = 1; ; failures++) {
+    try {
+      await send();
+      return;
+    } catch (thrown) {
+      const isBusy = thrown instanceof SkepError && thrown.code === 'RESOURCE_EXHAUSTED';
+      if (!isBusy || failures > MAX_BUSY_RETRIES || signal.aborted) throw thrown;
+    }
+    await pause(clock, pauseAfterMs(BUSY_PAUSES, failures), signal);
+  }
 }

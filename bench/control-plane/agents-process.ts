@@ -35,9 +35,12 @@ export interface AgentsFigures {
   readonly messages: number;
   /** The number of requests with task states. */
   readonly reports: number;
+  /** The number of these requests that the leader refused. */
+  readonly refusals: number;
+  readonly sessions: number;
 }
 
-const counted = { messages: 0, reports: 0 };
+const counted = { messages: 0, reports: 0, refusals: 0, sessions: 0 };
 
 function figures(): AgentsFigures {
   const { user, system } = process.cpuUsage();
@@ -49,7 +52,10 @@ type DispatcherConnection = Connection<typeof dispatcherMethods>;
 function countReports({ call, close }: DispatcherConnection): DispatcherConnection {
   const updateTaskStatus: typeof call.updateTaskStatus = (request, settings) => {
     counted.reports += 1;
-    return call.updateTaskStatus(request, settings);
+    return call.updateTaskStatus(request, settings).catch((thrown: unknown) => {
+      counted.refusals += 1;
+      throw thrown;
+    });
   };
   return { call: { ...call, updateTaskStatus }, close };
 }
@@ -110,8 +116,10 @@ function startAgent(
     },
     readLoad: async () => [],
     onSession: () => undefined,
-    whileOpen: (_address, _sessionId, signal) =>
-      new Promise((resolve) => signal.addEventListener('abort', () => resolve())),
+    whileOpen: (_address, _sessionId, signal) => {
+      counted.sessions += 1;
+      return new Promise((resolve) => signal.addEventListener('abort', () => resolve()));
+    },
     onRejected: (error) => console.error(error.message),
   });
 }

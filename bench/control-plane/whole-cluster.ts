@@ -128,6 +128,8 @@ class WholeCluster {
       processorMs: sum.processorMs + one.processorMs,
       messages: sum.messages + one.messages,
       reports: sum.reports + one.reports,
+      refusals: sum.refusals + one.refusals,
+      sessions: sum.sessions + one.sessions,
     }));
   }
 
@@ -162,6 +164,8 @@ class WholeCluster {
         processorMs: agents.processorMs - agentsBefore.processorMs,
         messages: agents.messages - agentsBefore.messages,
         reports: agents.reports - agentsBefore.reports,
+        refusals: agents.refusals - agentsBefore.refusals,
+        sessions: agents.sessions - agentsBefore.sessions,
       },
       figures: after.map((figure, place) => ({
         ...figure,
@@ -191,7 +195,8 @@ function show(taskCount: number, { wallMs, figures, agents }: Result): void {
   }
   console.log(
     `    agents  : ${(agents.processorMs / 1_000).toFixed(1)} s of processor time, ` +
-      `${agents.messages} messages with assignments, ${agents.reports} requests with reports`,
+      `${agents.messages} messages with assignments, ${agents.reports} requests with reports ` +
+      `(${agents.refusals} refused), ${agents.sessions} new sessions`,
   );
 }
 

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { openSession, type Session, type SessionDependencies } from '../../../agent/session/session.ts';
+import { createStatusReporter } from '../../../agent/session/status-reporter.ts';
 import { SkepError } from '../../../lib/errors.ts';
 import { untilAborted } from '../../../platform/system-clock.ts';
 import { fastClock } from './fast-clock.ts';
@@ -53,6 +54,48 @@ describe('the session with a manager', () => {
     await session?.close();
     assert.equal(reason, removed);
   });
+
+  for (const [code, refusals, expectedSessions] of [
+    ['RESOURCE_EXHAUSTED', 3, 1],
+    ['RESOURCE_EXHAUSTED', 11, 2],
+    ['NOT_FOUND', 1, 2],
+  ] as const) {
+    it(`is opened ${expectedSessions} times if statuses are refused ${refusals} times with ${code}`, async () => {
+      const never = () => new Promise<never>(() => undefined);
+      const reporter = createStatusReporter();
+      reporter.add('task', { state: 'RUNNING', timestampMs: 0, message: 'started' });
+      let [sessions, calls] = [0, 0];
+      let session: Session | undefined;
+      await new Promise<void>((resolve) => {
+        const call = {
+          leader: async () => ({ isSelf: true, address: '' }),
+          async *session() {
+            yield { sessionId: `s${++sessions}`, heartbeatPeriodMs: 1_000 };
+            await never();
+          },
+          assignments: () => ({ [Symbol.asyncIterator]: () => ({ next: never }) }),
+          heartbeat: async () => ({ periodMs: 1_000 }),
+          async updateTaskStatus() {
+            if (++calls <= refusals) throw new SkepError(code, 'refused');
+            resolve();
+          },
+        };
+        session = openSession({
+          managers: () => [{ nodeId: 'a', address: 'a' }],
+          connectTo: () => ({ call, close: () => undefined }),
+          clock: fastClock(),
+          log: () => undefined,
+          describeNode: () => undefined,
+          onSession: () => undefined,
+          reporter,
+          ingress: { onNeeded: () => () => undefined },
+          whileOpen: (_address: string, _sessionId: string, signal: AbortSignal) => untilAborted(signal),
+        } as unknown as SessionDependencies);
+      });
+      await session?.close();
+      assert.equal(sessions, expectedSessions);
+    });
+  }
 
   it('allows many abort listeners without a warning about leaks', async () => {
     const warnings: string[] = [];
