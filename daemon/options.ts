@@ -49,7 +49,7 @@ export interface DaemonOptions extends ImageOptions {
   readonly noNewPrivileges: boolean;
   /** File of the default seccomp profile, or `unconfined`; empty = the built-in profile. */
   readonly seccompProfile: string;
-  /** `default` or `USER[:GROUP]`, whose subordinate IDs containers use; empty = the node's users. */
+  /** Users of containers are mapped to the subordinate IDs of this `USER[:GROUP]` or `default`; empty = no mapping. */
   readonly usernsRemap: string;
   /** Credentials for an etcd that keeps the state. */
   readonly etcd: EtcdFiles;
@@ -152,7 +152,7 @@ export function daemonCommand(): Command {
       'json-file',
     )
     .option('--log-opt <name=value>', 'option of the default log driver', addLogOption, {})
-    .option('--no-new-privileges', 'by default, programs in containers cannot gain rights by set-id bits')
+    .option('--no-new-privileges', 'make no-new-privileges the default for containers')
     .option('--seccomp-profile <file>', 'default system call filter of containers, or "unconfined"', '')
     .option(
       '--userns-remap <user[:group]>',

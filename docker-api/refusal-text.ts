@@ -1,6 +1,6 @@
 import { describeError, type ErrorCode } from '../lib/errors.ts';
 
-/** Clients match these messages exactly, including Docker's capital N. */
+/** Docker clients look for the exact text "No such container" or "No such image", so these messages are capitalized. */
 const DOCKER_WORDS = /^no such (container|image)\b/;
 /** Commands that exist in both Skep and Docker. */
 const SHARED_COMMANDS =

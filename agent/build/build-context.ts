@@ -115,8 +115,9 @@ async function identify(
 
 /**
  * Receives a context: a tar archive, which may be compressed or empty. `work` is an empty folder. The archive is
- * unpacked only when a step needs its files, or a file list or digest that is not cached. If the cache knows `key`
- * (empty = none), even reading the archive waits until then, and throws CONFLICT if the content has changed.
+ * unpacked only when a step needs its files, or a file list or digest that is not cached. If `key` is cached, the
+ * archive is not even read before that; the late read throws CONFLICT if its content has changed. An empty `key` is
+ * never cached.
  */
 export async function receiveContext(
   source: AsyncIterable<Uint8Array>,

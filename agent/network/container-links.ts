@@ -17,7 +17,7 @@ import { allLinkAddresses, attachedIn, mtusOf, type RunningNetwork } from './run
 export interface LinkMembership {
   /** The order matters: the first network that is not internal provides the default route. */
   readonly attachments: readonly TaskAttachment[];
-  /** True when the container also has an address of the node-local pool, which then provides the default route. */
+  /** True when the container also has an address from the node-local pool, which then provides the default route. */
   readonly local: boolean;
   /** The MAC address of the device; generated when absent. */
   readonly mac?: string | undefined;
@@ -30,13 +30,13 @@ export function reserveLink(
   mac?: string,
 ): ContainerNetwork {
   const end = linkEndFor(network.inUse, containerId);
-  // Only an address of the node-local pool has no subnets.
+  // Only an address from the node-local pool has no subnets.
   const local = addresses.find(({ subnets }) => subnets.length === 0)?.address ?? '';
   network.inUse = withLink(network.inUse, containerId, end, local);
   return linkMessages({ ...end, addresses, mac }, mtusOf(network).link);
 }
 
-/** Returns the addresses of the container's link. An address of the node-local pool comes first. */
+/** Returns the addresses of the container's link. An address from the node-local pool comes first. */
 export function membershipAddresses(
   network: RunningNetwork,
   containerId: string,
@@ -47,7 +47,7 @@ export function membershipAddresses(
   return local ? [chooseLocalAddress(network.inUse, containerId), ...attached] : attached;
 }
 
-/** Changes both ends of a running container's link. Returns its address of the node-local pool, or an empty text. */
+/** Changes both ends of a running container's link. Returns its address from the node-local pool, or ''. */
 export async function changeMembership(
   network: RunningNetwork,
   containerId: string,

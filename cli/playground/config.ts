@@ -54,7 +54,7 @@ export async function requireConfig(name: string): Promise<PlaygroundConfig> {
   const config = await loadConfig(name);
   if (config === undefined) {
     throw new SkepError('NOT_FOUND', `no such playground: ${name}`, {
-      help: 'start a playground: skep playground up',
+      help: `start it with skep playground up --name ${name}`,
     });
   }
   return config;

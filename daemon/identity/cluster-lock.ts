@@ -13,7 +13,7 @@ import type { NodeSecrets } from './node-secrets.ts';
 
 const RETRY_MS = 5_000;
 
-/** Stands in for the Raft member when etcd stores the state, so that there is no local data to encrypt again. */
+/** Stands in for the Raft member when etcd stores the state: there is then no local data to encrypt again. */
 const NO_DATA: KeyedMember = { rotateDataKey: () => Promise.resolve() };
 
 export interface ClusterLockOptions {

@@ -202,7 +202,7 @@ export function refuseNamesOfNode(
       throw new SkepError(
         'ALREADY_EXISTS',
         `this node already has a local network named ${taken.spec.name} (${shortId(taken.id)})`,
-        { help: 'choose another name; skep network ls shows both kinds' },
+        { help: 'choose another name; skep network ls lists both local and swarm networks' },
       );
     },
   };

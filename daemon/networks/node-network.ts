@@ -46,7 +46,7 @@ export interface NodeNetwork {
   leave(): Promise<void>;
   /** Returns a link for a standalone container. Throws UNAVAILABLE when the kernel refuses. */
   link(containerId: string): Promise<{ readonly address: string; readonly network: ContainerNetwork }>;
-  /** Returns a link that joins networks, after waiting briefly for them. Its address is in the local pool, or empty. */
+  /** Returns a link to the given networks once this node knows them. `address` is from the node-local pool, or ''. */
   memberLink: LocalNetwork['memberLink'];
   /** Updates the link of a running container. */
   change: LocalNetwork['change'];
@@ -59,7 +59,7 @@ export interface NodeNetwork {
   release(containerId: string): void;
   /** Resolves when the ports work. */
   publish(ports: readonly LocalPort[]): Promise<void>;
-  /** Returns the encrypted networks of the node; null outside a swarm. */
+  /** Returns the component that encrypts the overlay traffic of this node; null outside a swarm. */
   encryption(): Encryption | null;
   networkState(): NetworkState;
   /** See `Network`; empty while the node has no network. */
@@ -68,7 +68,7 @@ export interface NodeNetwork {
   nodeId(): string;
   /** Returns the last known resolv.conf, which may change with the host network. */
   hostResolvConf(): string;
-  /** The name servers by client. */
+  /** Looks up the upstream name servers of each container. */
   readonly resolvers: ContainerResolvers;
   /** Stops applying changes. The configuration stays in the kernel. */
   close(): Promise<void>;

@@ -152,7 +152,7 @@ export function successRateOf({ requests, errors }: ReleaseNumbers): number {
 export function failureText({ cause, value, limit, requests }: ReleaseFailure): string | undefined {
   if (value === undefined || limit === undefined) return undefined;
   return cause === 'latency'
-    ? `95 % of ${requests} answers of the new version began within ${formatDuration(value)}, more than the limit of ${formatDuration(limit)}`
+    ? `the 95th percentile of ${requests} response times of the new version is ${formatDuration(value)}, above the limit of ${formatDuration(limit)}`
     : `${value} % of ${requests} requests to the new version succeeded, less than the limit of ${limit} %`;
 }
 
@@ -163,8 +163,8 @@ export function releaseText({ spec, release }: Pick<Service, 'spec' | 'release'>
   const isDivided = share > 0 && share < 100;
   const name = isDivided ? `canary with ${share} % of the traffic` : policy.kind;
   if (state === 'starting') return `${name}: tasks of the new version are starting`;
-  if (state === 'finishing') return `${name}: the old tasks stop`;
-  if (state === 'withdrawing') return `${name}: the new tasks stop`;
+  if (state === 'finishing') return `${name}: the old tasks are stopping`;
+  if (state === 'withdrawing') return `${name}: the new tasks are stopping`;
   const parts = [
     ...(share === 0 ? ['the new tasks are ready'] : []),
     ...(state === 'keeping' ? ['the new version has all the traffic, and the old tasks still run'] : []),
@@ -180,7 +180,7 @@ function numbersText(policy: ReleasePolicy, numbers: ReleaseNumbers): string {
   const { requests } = numbers;
   const judgement = judgeNumbers(policy, numbers);
   if (requests === 0 && judgement.verdict === 'good') return 'no requests yet';
-  if (judgement.verdict === 'few') return `${requests} of the ${MIN_REQUESTS} requests for a judgement`;
-  if (judgement.verdict === 'close') return `${failureText(judgement.failure)}, but this can be chance`;
+  if (judgement.verdict === 'few') return `${requests} of the ${MIN_REQUESTS} requests needed to evaluate the new version`;
+  if (judgement.verdict === 'close') return `${failureText(judgement.failure)}, but this may be due to chance`;
   return `${successRateOf(numbers)} % of ${requests} requests succeeded`;
 }

@@ -40,7 +40,7 @@ const test: Field<ContainerSpec, readonly string[]> = {
   set: setting(ofHealth('test')).put,
 };
 
-/** The fields of a health check. As in an image's configuration, zero means the default. */
+/** The fields of a health check. Setting zero keeps the current value, except for `startPeriod`. */
 export const healthFields = {
   /** False disables the image's check, true restores it. */
   enabled,

@@ -6,7 +6,7 @@ import { countPorts, parsePortRange, splitProtocol } from './service-port.ts';
 function refuseBinding(text: string, why: string): UsageError {
   return new UsageError(
     `invalid port "${text}": ${why}`,
-    'for example 8080:80, 127.0.0.1:8080:80/udp, [::1]:8080:80 or 8000-8010:8000-8010',
+    'for example 8080:80, 127.0.0.1:8080:80/udp or 8000-8010:8000-8010',
   );
 }
 

@@ -163,7 +163,7 @@ function validateLocalOptions(subject: string, spec: LocalContainerSpec): void {
     if (spec.container.utsMode === 'host')
       throw invalid(
         subject,
-        'domainname and uts host conflict: the container uses the host names of the node',
+        'cannot set a domain name with --uts host: the container shares the host name and domain name of the node',
       );
   }
   if (macAddress !== undefined && !MAC_PATTERN.test(macAddress))
@@ -181,7 +181,7 @@ function validateLocalOptions(subject: string, spec: LocalContainerSpec): void {
   if (invalidText !== undefined)
     throw invalid(
       subject,
-      `invalid volumes-from ${quote(invalidText)}: the container is missing`,
-      'use NAME or NAME:ro',
+      `invalid volumes-from ${quote(invalidText)}`,
+      'use CONTAINER, CONTAINER:ro or CONTAINER:rw',
     );
 }

@@ -104,7 +104,7 @@ function readKey(pem: string): KeyObject {
 function requireAuthority(root: X509Certificate): void {
   if (!root.ca) {
     throw refuse(
-      '--ca-cert: the certificate does not belong to an authority (CA:TRUE) and cannot sign others',
+      '--ca-cert: this is not a CA certificate (it lacks CA:TRUE), so it cannot sign others',
     );
   }
   if (!isSignedBy(root, root)) {

@@ -62,11 +62,11 @@ async function audit(options: AuditOptions): Promise<void> {
     differences: differences.length,
     first: describe(differences[0]),
     snapshot: repair.writesSnapshot,
-    takeOver: repair.takesOverAgain,
+    takeOver: repair.stepsDown,
     reload: repair.reloads,
   });
   if (repair.writesSnapshot && leaderTerm !== undefined) await snapshots.write(leaderTerm);
-  if (repair.takesOverAgain) leaderTerm?.lose('someone else wrote to the log');
+  if (repair.stepsDown) leaderTerm?.lose('someone else wrote to the log');
   if (repair.reloads) follower.reload();
 }
 

@@ -208,7 +208,7 @@ async function transact(
     options,
   );
   return {
-    isDone: answer.succeeded,
+    succeeded: answer.succeeded,
     revision: Number(answer.header.revision),
     found: answer.responses.map(({ response_range: found }) => {
       const first = found?.kvs[0];

@@ -309,7 +309,7 @@ async function tryTakeOver(
   if (!outline.isHeadValid) {
     options.log('error', 'The head of the log in etcd is invalid; writing it again.', { index });
   }
-  const { isDone, revision } = await client.transact({
+  const { succeeded, revision } = await client.transact({
     conditions: [
       { what: 'created', key: keys.leader, revision: leaderTerm.term },
       { what: 'modified', key: keys.head, revision: outline.headRevision },
@@ -320,7 +320,7 @@ async function tryTakeOver(
       { kind: 'delete', key: keys.entry(index + 1), end: keys.log.end },
     ],
   });
-  return isDone ? { index, revision } : undefined;
+  return succeeded ? { index, revision } : undefined;
 }
 
 /** Writes the state in memory to etcd as a snapshot, because etcd has lost entries. Resolves with its index. */

@@ -205,7 +205,7 @@ export function startCampaign(options: CampaignOptions): Campaign {
         steps: [{ kind: 'put', key: keys.leader, value: Buffer.from(nodeId), lease: lease.id }],
         otherwise: [{ kind: 'get', key: keys.leader }],
       });
-      if (!answer.isDone) {
+      if (!answer.succeeded) {
         noteLeader(answer.found[0], answer.revision);
         return false;
       }

@@ -134,7 +134,7 @@ async function writeBatch(
     try {
       const request = isWriting ? batchRequest(keys, batch) : evidenceRequest(keys, batch);
       const answer = await client.transact(request);
-      if (isWriting && answer.isDone) return { kind: 'written', revision: answer.revision };
+      if (isWriting && answer.succeeded) return { kind: 'written', revision: answer.revision };
       const outcome = batchOutcome(answer.found, batch);
       if (outcome.kind === 'written' || outcome.kind === 'not-written') return outcome;
       if (outcome.kind === 'unknowable') break;

@@ -140,8 +140,8 @@ async function writeAsLeader(
     if (!leaderTerm.isLeading()) throw leaderReplaced();
     try {
       const conditions = [{ what: 'created', key: keys.leader, revision: leaderTerm.term }] as const;
-      const { isDone } = await client.transact({ conditions, steps });
-      if (!isDone) throw leaderReplaced();
+      const { succeeded } = await client.transact({ conditions, steps });
+      if (!succeeded) throw leaderReplaced();
       return;
     } catch (thrown) {
       const isTemporary = thrown instanceof SkepError && thrown.code === 'UNAVAILABLE';

@@ -39,11 +39,11 @@ export function createCandidates(
   const rank = (row: NodeRow): NodeRow => rankNode(row, failingNodes, nodesWithImage);
   // When all nodes have the image, it does not distinguish them.
   const preferred = nodesWithImage.size < rows.byId.size ? nodesWithImage : NONE;
-  const isInHeap = ({ node: { id } }: NodeRow): boolean => failingNodes.has(id) || preferred.has(id);
-  const preferredRows = [...new Set([...failingNodes, ...preferred])].flatMap(
+  const isFailingOrPreferred = ({ node: { id } }: NodeRow): boolean => failingNodes.has(id) || preferred.has(id);
+  const failingOrPreferredRows = [...new Set([...failingNodes, ...preferred])].flatMap(
     (id) => rows.byId.get(id) ?? [],
   );
-  const listed = [...rows.counted, ...preferredRows.filter((row) => row.taskCountOfService === 0)];
+  const listed = [...rows.counted, ...failingOrPreferredRows.filter((row) => row.taskCountOfService === 0)];
   const fitting = listed.filter((row) => refusalOf(row) === undefined);
   for (const row of fitting) rank(row);
   const heap = heapOf(fitting, compareNodes);
@@ -53,7 +53,7 @@ export function createCandidates(
     for (;;) {
       const row = others.next().value;
       if (row === undefined) return undefined;
-      if (row.taskCountOfService === 0 && !isInHeap(row) && refusalOf(row) === undefined) return rank(row);
+      if (row.taskCountOfService === 0 && !isFailingOrPreferred(row) && refusalOf(row) === undefined) return rank(row);
     }
   };
   let next = nextOther();

@@ -78,7 +78,10 @@ export function normalizeCapability(name: string): string {
   return full;
 }
 
-/** Applies `add` and `drop` to the defaults as Docker does. If one list has `ALL`, the other lists the exceptions. */
+/**
+ * Applies `add` and `drop` to the defaults. If one list contains `ALL`, the other one names the exceptions. Unlike in
+ * Docker, a capability that is in both lists is dropped.
+ */
 export function applyCapabilities(add: readonly string[], drop: readonly string[]): string[] {
   const added = add.map(normalizeCapability);
   const dropped = drop.map(normalizeCapability);

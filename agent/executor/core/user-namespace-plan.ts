@@ -116,7 +116,7 @@ export function mapDevices(steps: readonly Step[], folder: string): DevicePlan {
   if (firstFreeSlot + devices.length > MAX_TREE_SLOTS) {
     throw new SkepError(
       'INVALID_ARGUMENT',
-      `too many devices (${devices.length}) and binds (${firstFreeSlot}) for mapped users: the limit is ${MAX_TREE_SLOTS}`,
+      `a container with mapped users can have at most ${MAX_TREE_SLOTS} devices and bind mounts in total, but this one has ${devices.length} devices and ${firstFreeSlot} bind mounts`,
     );
   }
   const open: Step[] = [];

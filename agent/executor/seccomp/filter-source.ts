@@ -135,7 +135,7 @@ function draftCondition({ index, operator, value, valueTwo }: ArgumentCondition)
   }
 }
 
-/** Compiles a rule whose action is skipped unless all conditions hold. With at most six, short jumps are enough. */
+/** Compiles a rule whose action is skipped unless all its conditions hold. Short jumps suffice for six conditions. */
 function compileRule(rule: CallRule): readonly Instruction[] {
   const conditions = rule.conditions.map(draftCondition);
   const ruleLength = conditions.reduce((sum, drafts) => sum + drafts.length, 0) + 1;
@@ -262,7 +262,7 @@ export interface NodeKernel {
 }
 
 /**
- * Returns the filter for the text of a profile, or the default one without a text; null for `unconfined`. Throws
+ * Returns the filter of a profile, the default filter if `profileText` is undefined, or null for `unconfined`. Throws
  * INVALID_ARGUMENT for an invalid profile, FAILED_PRECONDITION when this node does not support filters.
  */
 export type FilterSource = (
@@ -372,7 +372,7 @@ const FROM_KERNEL_4_8 = 'process_vm_readv process_vm_writev ptrace';
 /** All CLONE_NEW… bits except CLONE_NEWTIME, because clone cannot create time namespaces. */
 const CLONE_NAMESPACE_BITS = 0x7e02_0000n;
 
-/** PER_LINUX, PER_LINUX32, both with UNAME26, and the query for the current one. */
+/** PER_LINUX and PER_LINUX32, each with and without UNAME26, and the value that queries the current personality. */
 const PERSONALITIES = [0x0n, 0x8n, 0x2_0000n, 0x2_0008n, 0xffff_ffffn];
 
 /**

@@ -169,7 +169,7 @@ static void deliver_entry(const struct entry *entry) {
   path_of_entry(entry->name, &path);
   parent_path = path;
   path_split(&parent_path, leaf);
-  if (leaf[0] == '\0' && entry->kind != ENTRY_FOLDER) refuse("the first entry must be a folder");
+  if (leaf[0] == '\0' && entry->kind != ENTRY_FOLDER) refuse("the entry for the destination must be a folder");
   int parent = open_parent(parent_path.text);
   if (parent < 0) refuse_parent();
   if (view_is_kernel_file(parent)) exit_with(EXIT_UNFIT, "it is in a file system of the kernel");

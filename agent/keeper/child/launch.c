@@ -112,8 +112,8 @@ static void execute_init(struct child *child, const char *path, const struct exe
 
 /*
  * During an exec the process already belongs to its user namespace, but the old descriptors are still open. Root in a
- * joined container could access them through /proc. So only the descriptor of the reaper's program is left open, which
- * contains no secrets.
+ * joined container could access them through /proc. So they are closed first, except the status socket and, with
+ * --init, the reaper's program, which contains no secrets.
  */
 static void close_descriptors(struct child *child, bool is_init) {
   int *const owned[] = {&child->root, &child->users, &child->device_folder, &child->procfs, &child->mounts,
@@ -132,7 +132,7 @@ int execute(struct child *child) {
   if (find_program(child, step->argv[0], path, sizeof path) < 0) return -1;
   predict_exec_fault(path, &fault);
   add_home(child);
-  /* Kills the container when the keeper dies, because the next keeper could not find out how it ended. */
+  /* Unless it may outlive the keeper, the container dies with it: the next keeper could not learn its exit status. */
   bool outlives = (step->flags & EXEC_OUTLIVES_KEEPER) != 0;
   if (!outlives && prctl(PR_SET_PDEATHSIG, SIGKILL, 0, 0, 0) < 0) return -1;
   bool is_init = (step->flags & EXEC_INIT) != 0;

@@ -59,7 +59,7 @@ int join_container(struct child *child) {
  */
 int open_shm_slot(struct child *child) {
   SCOPED_FD original = open("/proc/self/ns/mnt", O_RDONLY | O_CLOEXEC);
-  if (original < 0) return explain(child, "cannot return to the container's own mount namespace");
+  if (original < 0) return explain(child, "cannot open the container's own mount namespace");
   if (setns(child->joins.ipc, CLONE_NEWNS) < 0)
     return explain(child, "cannot enter the mount namespace of the other container");
   SCOPED_FD root = open("/", O_PATH | O_DIRECTORY | O_CLOEXEC);
@@ -72,7 +72,7 @@ int open_shm_slot(struct child *child) {
   return tree < 0 ? explain(child, "cannot open /dev/shm of the other container") : 0;
 }
 
-/* The PID namespace was already joined before the clone, except when a second clone follows. */
+/* Skips a PID namespace, which was joined before the clone, unless DO_ENTER_USERS will clone again. */
 int join_path(struct child *child) {
   const struct step *step = child->step;
   if ((step->flags & CLONE_NEWPID) != 0 && !has_step(child->list, DO_ENTER_USERS)) return 0;
@@ -91,7 +91,7 @@ static int leave_mounts(struct child *child) {
 }
 
 /*
- * Returns to the mount namespace of the program, which the container shares with others. The container's root stays as
+ * Enters the shared mount namespace that leave_mounts saved, where the container runs. The container's root stays as
  * a detached tree that only the container sees. The kernel removes it with the last process.
  */
 static int return_to_mounts(struct child *child) {

@@ -10,7 +10,7 @@
 
 #include "server/log_file.h"
 
-/* The size of the buffer and the pipe, enough for the lines of a busy program during a pause. */
+/* The size of the buffer and the pipe, enough for what a busy program writes during PAUSE_MS. */
 #define INPUT_BYTES (1024u * 1024u)
 /* The pause between reads, because waking up for each line would cost more than writing it. */
 #define PAUSE_MS 50
@@ -22,7 +22,7 @@ static bool read_number(const char *text, uint64_t maximum, uint64_t *number) {
   return errno == 0 && end != text && *end == 0 && *number > 0 && *number <= maximum;
 }
 
-/* Writes the complete records together, and returns the length of the rest, which moves to the start. */
+/* Writes all complete lines at once. Moves the incomplete last line to the start of `input`, and returns its length. */
 static size_t write_records(struct log_file *log, char *input, size_t length) {
   size_t kept = 0, start = 0;
   const char *newline;

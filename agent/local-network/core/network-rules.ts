@@ -91,7 +91,7 @@ function requireFreeName(name: string, { own, cluster }: NetworkInputs): void {
   const shared = cluster.find((network) => isSameName(network.name, name));
   if (shared !== undefined) {
     throw new SkepError('ALREADY_EXISTS', `the swarm already has a network named ${shared.name}`, {
-      help: 'choose another name; skep network ls shows both kinds',
+      help: 'choose another name; skep network ls lists both local and swarm networks',
     });
   }
 }

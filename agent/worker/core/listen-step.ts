@@ -1,6 +1,6 @@
 /**
- * A task without a health check gets web requests as soon as its program listens, and after this time in any case,
- * because the program may never listen on the port of its domain.
+ * The longest wait for a task without a health check to listen on its web ports. After that time the task gets requests
+ * anyway, because it may never listen.
  */
 export const MAX_LISTEN_WAIT_MS = 30_000;
 /** Shorter waits are not reported to the managers. */

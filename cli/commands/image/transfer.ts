@@ -200,7 +200,7 @@ export function addPush(parent: SkepCommand, context: Context): void {
 }
 
 export function addTag(parent: SkepCommand, context: Context): void {
-  const command = parent.command('tag').description('Create a tag TARGET_IMAGE that refers to SOURCE_IMAGE');
+  const command = parent.command('tag').description('Give an image another name');
   command.argument('<image>').argument('<name[:tag]>');
   command.action(async (source: string, target: string) => {
     await context.images().tag({ source, target });

@@ -18,7 +18,7 @@ function isIpv6(text: string): boolean {
 function ipv4Flag(flags: Flags, key: string, name: string, why: string): string | undefined {
   const values = listFlag(flags, key);
   const ipv6Value = values.find(isIpv6);
-  if (ipv6Value !== undefined) throw new UsageError(`--${name} ${ipv6Value} is not supported: ${why}`);
+  if (ipv6Value !== undefined) throw new UsageError(`--${name} accepts only IPv4, not ${ipv6Value}: ${why}`);
   if (values.length > 1)
     throw new UsageError(`a network can have only one --${name}`, `use --${name} only once`);
   return values[0];
@@ -91,7 +91,7 @@ export function driverOf(flags: Flags, isInSwarm: boolean): NetworkDriver {
 /** Throws UsageError. */
 export function networkSpecOf(name: string, driver: NetworkDriver, flags: Flags): NetworkSpec {
   const gateway = ipv4Flag(flags, 'gateway', 'gateway', 'the IPv6 gateway is always fe80::1');
-  const noRange = 'an IPv6 address always ends with the IPv4 address of its container';
+  const noRange = 'the IPv6 address of a container is derived from its IPv4 address';
   const ipRange = ipv4Flag(flags, 'ipRange', 'ip-range', noRange);
   const auxAddresses = parseLabels('aux-address', listFlag(flags, 'auxAddress'));
   const ipv6Value = Object.entries(auxAddresses).find(([, address]) => isIpv6(address));

@@ -25,7 +25,7 @@ function backupSpecOf(volume: string, flags: Flags, known: readonly BackupState[
     const reason =
       existing.length === 0
         ? 'no storage is specified for the backup'
-        : `volume ${volume} is backed up to several storages: ${places}`;
+        : `volume ${volume} is backed up to several destinations: ${places}`;
     throw new UsageError(
       reason,
       'specify the storage with --to /folder, sftp:user@host:/folder or s3:https://host/bucket',

@@ -82,12 +82,12 @@ export function linkNames(name: string): LinkNames {
 }
 
 export interface HostPaths {
-  /** /var/lib/skep on the host. */
+  /** The folder that the test host sees as /var/lib/skep. */
   readonly data: string;
-  /** /run/skep on the host. */
+  /** The folder that the test host sees as /run/skep. */
   readonly run: string;
   readonly socket: string;
-  /** /run/playground on the host: files that control the host's init. */
+  /** The folder that the test host sees as /run/playground, with the files that control its init. */
   readonly control: string;
   readonly log: string;
   /** The path in every cgroup hierarchy, without a leading slash. */

@@ -92,7 +92,7 @@ function requireUsableAddress6(
   if (!mayBeAssigned(network, view, embedded)) return formatAddress6(address);
   throw invalid(
     subject,
-    `the address ${text} is paired with ${formatAddress(embedded)}, which is in use in network "${name}"`,
+    `the address ${text} is reserved for the holder of ${formatAddress(embedded)} in network "${name}"`,
     'request both addresses, or an IPv6 address that does not end in an IPv4 address of the network',
   );
 }
@@ -120,7 +120,7 @@ export function requireFixedAddresses(
   const { address, address6, vip, vip6 } = attachment;
   for (const text of [address, vip]) if (text !== undefined) requireUsableAddress(subject, network, text);
   if (address !== undefined && address === vip) {
-    throw invalid(subject, `its task and its virtual address cannot both be ${address}`);
+    throw invalid(subject, `the task address and the virtual IP cannot both be ${address}`);
   }
   const canonical = {
     ...(address6 === undefined
@@ -129,7 +129,7 @@ export function requireFixedAddresses(
     ...(vip6 === undefined ? {} : { vip6: requireUsableAddress6(subject, network, view, vip6, vip) }),
   };
   if (canonical.address6 !== undefined && canonical.address6 === canonical.vip6) {
-    throw invalid(subject, `its task and its virtual address cannot both be ${canonical.address6}`);
+    throw invalid(subject, `the task address and the virtual IP cannot both be ${canonical.address6}`);
   }
   return { ...attachment, ...canonical };
 }

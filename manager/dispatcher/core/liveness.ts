@@ -93,7 +93,10 @@ function suspectAtMs({ seenAtMs, periodMs }: Heartbeat): number {
   return seenAtMs + PERIODS_BEFORE_SUSPICION * periodMs;
 }
 
-/** Returns when to probe a node's machine: never before its first answer, because a firewall may block all probes. */
+/**
+ * Returns when to probe a node's machine again. A machine that did not answer the probe at the start of its session is
+ * not probed again, because a firewall may block all probes.
+ */
 function nextProbeMs(heartbeat: Heartbeat, probe: ProbeResult | undefined): number {
   if (probe === undefined) return Number.POSITIVE_INFINITY;
   const retryAtMs = probe.triedAtMs + PERIODS_BETWEEN_PROBES * heartbeat.periodMs;

@@ -185,14 +185,14 @@ function addRequests(
   { atMs, ...added }: RequestTotals,
 ): void {
   const known = tasks.get(taskId);
-  const window = known ?? { specVersion: task?.specVersion, total: NO_REQUESTS, history: [] };
-  tasks.set(taskId, window);
-  window.total = addCounts(window.total, added);
-  // Keep one total every `HISTORY_MS`, and one total from before the window as the baseline for counts in the window.
-  const { history } = window;
+  const record = known ?? { specVersion: task?.specVersion, total: NO_REQUESTS, history: [] };
+  tasks.set(taskId, record);
+  record.total = addCounts(record.total, added);
+  // Keep one total per `HISTORY_MS`, plus the last one that is older than `LOAD_WINDOW_MS` as the baseline.
+  const { history } = record;
   const [before, last] = history.slice(-2);
   if (before !== undefined && last !== undefined && atMs - before.atMs <= HISTORY_MS) history.pop();
-  history.push({ ...window.total, atMs });
+  history.push({ ...record.total, atMs });
   while ((history[1]?.atMs ?? atMs) < atMs - LOAD_WINDOW_MS) history.shift();
 }
 
@@ -271,6 +271,7 @@ function removeOldRecords(
 ): void {
   for (const [id, { history }] of tasks) {
     const isOld = (history.at(-1)?.atMs ?? 0) < nowMs - LOAD_WINDOW_MS;
+    // The empty ID collects the requests that found no task.
     if (isOld && id !== '' && !view.tasks.has(id)) tasks.delete(id);
   }
   for (const id of nodes.keys()) if (!view.nodes.has(id)) nodes.delete(id);

@@ -32,7 +32,7 @@ export interface TransactionRequest {
 
 export interface TransactionAnswer {
   /** True if all conditions were true. */
-  readonly isDone: boolean;
+  readonly succeeded: boolean;
   readonly revision: number;
   /** The results of each operation: at most one key for `get`, none for the others. */
   readonly found: readonly (KeyValue | undefined)[];
@@ -185,7 +185,7 @@ interface Repair {
    * The leader gives up its leadership. The next one writes `head` again, and removes entries beyond the end of the
    * log.
    */
-  readonly takesOverAgain: boolean;
+  readonly stepsDown: boolean;
   /** This manager loads the state again, because it has applied entries that etcd no longer has. */
   readonly reloads: boolean;
 }
@@ -202,7 +202,7 @@ export function repairFor(differences: readonly Difference[], listing: Listing, 
   return {
     writesSnapshot:
       isLeader && (kinds.has('entry-missing') || kinds.has('entry-changed') || kinds.has('snapshot-damaged')),
-    takesOverAgain:
+    stepsDown:
       isLeader && (kinds.has('head-damaged') || kinds.has('foreign-key') || kinds.has('etcd-behind-memory')),
     reloads: !isLeader && isDiverged && listing.isLeaderSettled,
   };

@@ -160,7 +160,7 @@ export function encodeBatch(
 ): Uint8Array {
   const records: Uint8Array[] = [];
   if (hardState !== undefined) {
-    // If the write is interrupted, only the hard state may be on disk. It must not name a commit index beyond the log.
+    // An interrupted write can leave the hard state on disk without the entries, so its commit must not cover them.
     const commit = Math.min(hardState.commit, (entries[0]?.index ?? Number.POSITIVE_INFINITY) - 1);
     records.push(hardStateRecord(sealer, { ...hardState, commit }));
   }

@@ -112,7 +112,7 @@ export function createStateExchange(options: StateExchangeOptions): StateExchang
 }
 
 /**
- * Returns the bytes in a buffer without other data, which can be transferred to another thread. Copies if necessary.
+ * Returns the bytes in a buffer of their own, so that it can be transferred to another thread. Copies if necessary.
  */
 export function ownedBytes(bytes: Uint8Array): Uint8Array<ArrayBuffer> {
   const { buffer } = bytes;
@@ -137,7 +137,7 @@ export interface ApplicationChannel {
   onPartProcessed(): void;
   /** Resolves once all snapshots are sent. */
   idle(): Promise<void>;
-  /** Sends nothing more. Resolves once the files of all snapshots are closed, which the end of a thread does not do. */
+  /** Sends nothing more. Resolves once all snapshot files are closed; ending the thread would leave them open. */
   stop(): Promise<void>;
 }
 

@@ -30,7 +30,7 @@ export function requireNodeOfVolume(view: Pick<StoreView, 'nodes' | 'volumes'>, 
   }
   const isOnSeveralNodes = volume?.spec.scope === 'each-node' || (volume === undefined && owners.length > 1);
   if (isOnSeveralNodes) {
-    throw new SkepError('FAILED_PRECONDITION', `each node has its own volume ${name}`, {
+    throw new SkepError('FAILED_PRECONDITION', `volume "${name}" exists separately on each node`, {
       help: 'only a volume on a single node can be backed up: create one with skep volume create NAME --node NODE',
     });
   }

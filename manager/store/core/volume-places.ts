@@ -55,8 +55,8 @@ export function arrivingVolume(view: Volumes, spec: TaskSpec): Volume | undefine
 }
 
 /**
- * Returns a volume to which the service writes with a single replica. During an update, the old and the new task must
- * not run at the same time.
+ * For a service with at most one replica, returns a single-node volume that the service writes to. If there is one, the
+ * old and the new task must not run at the same time during an update.
  */
 export function exclusiveVolume(view: Volumes, spec: Service['spec']): Volume | undefined {
   const { mode, task } = spec;

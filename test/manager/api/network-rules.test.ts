@@ -143,7 +143,7 @@ describe('the fixed addresses of a new service', () => {
       'for IPv6 must not belong to an IPv4 address in use',
       'six',
       { vip6: 'fd12:3456:789a::a08:7' },
-      /is paired with 10\.8\.0\.7, which is in use/,
+      /is reserved for the holder of 10\.8\.0\.7/,
     ],
     ['differ from the VIP', 'open', { address: '10.7.0.9', vip: '10.7.0.9' }, /cannot both be 10\.7\.0\.9/],
   ];

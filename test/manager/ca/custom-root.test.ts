@@ -70,7 +70,7 @@ describe('a custom root certificate', () => {
       [{ ...root, keyPem: 'hello' }, /--ca-key: the file contains no private key/],
       [{ ...root, keyPem: '-----BEGIN ENCRYPTED PRIVATE KEY-----' }, /--ca-key: encrypted keys/],
       [{ ...root, keyPem: other.keyPem }, /--ca-key: the key does not match the certificate/],
-      [await makeRoot({ isAuthority: false }), /does not belong to an authority/],
+      [await makeRoot({ isAuthority: false }), /is not a CA certificate/],
       [await makeRoot({ curve: 'P-384' }), /secp384r1 key; only ECDSA P-256 is supported/],
       [await makeRoot({ beginsAtMs: NOW_MS + DAY_MS }), /not valid before 2026-11-22/],
       [
@@ -83,7 +83,7 @@ describe('a custom root certificate', () => {
     const ofNode = await certifyNode(authority, NODE);
     assert.throws(
       () => read({ ...root, certificatePem: ofNode.certificatePem }),
-      refusal('INVALID_ARGUMENT', /does not belong to an authority/),
+      refusal('INVALID_ARGUMENT', /is not a CA certificate/),
     );
   });
 });

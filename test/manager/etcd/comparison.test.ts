@@ -9,7 +9,7 @@ import {
 } from '../../../manager/etcd/core/etcd-request.ts';
 
 const SOUND = { isHeadValid: true, isLatestValid: true, isLeaderSettled: true };
-const NOTHING = { writesSnapshot: false, takesOverAgain: false, reloads: false };
+const NOTHING = { writesSnapshot: false, stepsDown: false, reloads: false };
 
 /** Entries 4 to 8 after a snapshot of two chunks. The revision of each entry is ten times its index. */
 const LISTING: Listing = {
@@ -83,13 +83,13 @@ describe('the comparison of etcd with the state in memory', () => {
     for (const number of [9, undefined]) {
       const listing = { ...LISTING, entries: [...LISTING.entries, { number, modRevision: 90, version: 1 }] };
       assert.deepEqual(kinds(listing), [number === undefined ? 'foreign-key' : 'foreign-key 9']);
-      assert.deepEqual(repairs(listing), { leader: { ...NOTHING, takesOverAgain: true }, follower: NOTHING });
+      assert.deepEqual(repairs(listing), { leader: { ...NOTHING, stepsDown: true }, follower: NOTHING });
     }
   });
 
   it('finds an invalid head', () => {
     assert.deepEqual(kinds({ ...LISTING, isHeadValid: false }), ['head-damaged']);
-    assert.equal(repairs({ ...LISTING, isHeadValid: false }).leader.takesOverAgain, true);
+    assert.equal(repairs({ ...LISTING, isHeadValid: false }).leader.stepsDown, true);
   });
 
   it('finds a snapshot with missing, additional or modified chunks, or without a valid reference', () => {
@@ -112,7 +112,7 @@ describe('the comparison of etcd with the state in memory', () => {
     const ahead = { ...MEMORY, index: 12 };
     assert.deepEqual(kinds(LISTING, ahead), ['etcd-behind-memory 8']);
     assert.deepEqual(repairs(LISTING, ahead), {
-      leader: { ...NOTHING, takesOverAgain: true },
+      leader: { ...NOTHING, stepsDown: true },
       follower: { ...NOTHING, reloads: true },
     });
     assert.deepEqual(repairs({ ...LISTING, isLeaderSettled: false }, ahead).follower, NOTHING);

@@ -60,7 +60,7 @@ export async function withReplicas(
         ...client,
         transact: async (request) => {
           const answer = await client.transact(request);
-          const isChange = answer.isDone && request.steps.some(({ kind }) => kind === 'put');
+          const isChange = answer.succeeded && request.steps.some(({ kind }) => kind === 'put');
           if (!isChange || !losesResponse) return answer;
           losesResponse = false;
           throw new SkepError('UNAVAILABLE', 'the connection broke');

@@ -35,7 +35,8 @@ export function planPush(name: string, refs: readonly PushedRef[]): PushPlan {
     .filter((pushed) => pushed !== deployed)
     .map(({ ref, after }) => {
       const short = ref.replace(/^refs\/(?:heads|tags)\//, '');
-      if (!isAbsent(after)) return `Stored ${short} without a deploy: only main and master are deployed`;
+      const reason = DEPLOYED.includes(ref) ? 'main takes precedence' : 'only main and master are deployed';
+      if (!isAbsent(after)) return `Stored ${short} without a deploy: ${reason}`;
       return DEPLOYED.includes(ref) ? `Deleted ${short}; ${name} keeps running` : `Deleted ${short}`;
     });
   return deployed === undefined ? { notes } : { deployed, notes };

@@ -14,7 +14,7 @@ function promotionFlags(kind: 'canary' | 'blue-green'): ServiceFlags {
     ),
     valueFlag(
       `--${kind}-success-rate <percentage>`,
-      'Minimum percentage of successful responses from the new version (default 99%)',
+      'Minimum percentage of successful responses from the new version (default 99%; none with manual promotion)',
       fields.successRate,
     ),
     valueFlag(
