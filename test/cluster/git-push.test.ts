@@ -142,6 +142,16 @@ describe('git push to a node', { skip }, () => {
     assert.match(stderr, /^remote: Creating service blog_web/m);
   });
 
+  it('keeps the port of the image when a domain is deployed again', async () => {
+    for (const domain of ['again.example', 'again.example', 'later.example'])
+      await requireSkep(cluster, 'h1', 'deploy', '--detach', '--name', 'again', '--domain', domain, folder);
+    const { routes = [] } = (await serviceOf(cluster, 'again')).spec.ingress ?? {};
+    assert.deepEqual(
+      routes.map(({ host, port }) => `${host}:${port}`),
+      ['again.example:8080', 'later.example:8080'],
+    );
+  });
+
   it('is also reached by skep, which creates the directories of bind mounts on the node only', async () => {
     const bin = join(cluster.folder, 'bin');
     await mkdir(bin);

@@ -137,7 +137,9 @@ async function rollOut(
     await createService(context, name, [], { ...serviceFlags, name, ...updatePolicy, detach: true });
   } else {
     const { domain, env, publish, ...others } = flags;
-    const added = { domainAdd: domain, envAdd: env, publishAdd: publish };
+    const hasDomains = listFlag(flags, 'domain').length > 0;
+    const domainAdd = hasDomains ? (await withImagePorts(context, name, flags)).domain : domain;
+    const added = { domainAdd, envAdd: env, publishAdd: publish };
     await updateService(context, name, { ...others, image: name, ...added, detach: true });
   }
   const service = await findService(context, name);
