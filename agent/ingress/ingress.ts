@@ -38,6 +38,8 @@ const POLL_MS = 5;
 export interface IngressOptions {
   readonly place: HaproxyPaths;
   readonly facts: WebServerFacts;
+  /** Returns the installed version of HAProxy. */
+  readonly version: () => string;
   /** Returns a new key and self-signed certificate. */
   readonly createNodeCertificate: () => Promise<string>;
   /** Called repeatedly with the ID of a service while web requests wait for its first task. */
@@ -94,10 +96,13 @@ function isNeeded({ sections, maps }: IngressPlan): boolean {
   return sections.size > 0 || maps.challenges.size > 0;
 }
 
-/** Returns the frame with a mark that changes with every line that needs a reload. */
-function markedFrame(facts: WebServerFacts, plan: IngressPlan): MarkedFrame {
+/** Returns the frame with a mark that changes with every line that needs a reload, and with the version of HAProxy. */
+function markedFrame({ facts, version }: IngressOptions, plan: IngressPlan): MarkedFrame {
   const frame = sharedSections(facts, plan.hasSplits);
-  return { frame, mark: digestOf(new TextEncoder().encode([frame, ...plan.sections.values()].join('\n'))) };
+  return {
+    frame,
+    mark: digestOf(new TextEncoder().encode([version(), frame, ...plan.sections.values()].join('\n'))),
+  };
 }
 
 function hasAllSections(loaded: IngressPlan['sections'] | undefined, { sections }: IngressPlan): boolean {
@@ -238,7 +243,7 @@ async function applyPlan(state: State, plan: IngressPlan): Promise<void> {
   if (state.master !== found.master) await Promise.all([startLogWriter(options.place), listen(state)]);
   state.master = found.master;
   if (state.sections === undefined && found.current !== undefined) {
-    const isSame = (await workers.mark(found.current)) === markedFrame(options.facts, plan).mark;
+    const isSame = (await workers.mark(found.current)) === markedFrame(options, plan).mark;
     if (isSame) state.sections = plan.sections;
   }
   await updateAll(state, plan, found);
@@ -270,8 +275,8 @@ async function updateAll(state: State, plan: IngressPlan, { current, old }: Work
 }
 
 async function writeFiles({ options }: State, plan: IngressPlan): Promise<void> {
-  const { place, facts, createNodeCertificate } = options;
-  await writeIngressFiles(place.folder, plan, markedFrame(facts, plan), createNodeCertificate);
+  const { place, createNodeCertificate } = options;
+  await writeIngressFiles(place.folder, plan, markedFrame(options, plan), createNodeCertificate);
 }
 
 async function start(state: State, plan: IngressPlan): Promise<void> {

@@ -99,9 +99,18 @@ export async function createNodeIngress({
   };
   const neededServices = createListeners<[serviceId: string]>();
   const onNeeded = neededServices.call;
-  const open = () => createIngress({ place, facts, createNodeCertificate, onNeeded, clock, log });
-  let ingress = open();
   let version = firstVersion;
+  const open = () =>
+    createIngress({
+      place,
+      facts,
+      version: () => version ?? '',
+      createNodeCertificate,
+      onNeeded,
+      clock,
+      log,
+    });
+  let ingress = open();
   let latest: IngressState | undefined;
   const listeners = createListeners<[]>();
   const stopChecking = runPeriodically(clock, VERSION_PERIOD_MS, async () => {

@@ -132,8 +132,8 @@ async function readControlGroups(): Promise<ControlGroupFacts> {
   return controlGroupsOf(mountinfo, await textOrNull('/sys/fs/cgroup/cgroup.controllers'));
 }
 
-/** Returns the version of HAProxy, such as `2.6.12`; empty when unknown, null when it cannot run. */
+/** Returns the version of HAProxy, such as `2.6.12-1+deb12u3`; empty when unknown, null when it cannot run. */
 export async function readHaproxyVersion(): Promise<string | null> {
   const end = await runUntilExit('haproxy', ['-v'], { timeoutMs: PROGRAM_TIMEOUT_MS }).catch(() => null);
-  return end === null ? null : (/\bversion (\d[\d.]*)/.exec(end.stdout)?.[1] ?? '');
+  return end === null ? null : (/\bversion (\d\S*)/.exec(end.stdout)?.[1] ?? '');
 }

@@ -20,6 +20,8 @@ export interface PlannedServer {
   readonly port: number;
   /** Out of 100. */
   readonly weight: number;
+  /** True when a cookie keeps each client with one server. */
+  readonly isSticky?: true;
 }
 
 /** The servers of a backend, by the name of their task. */
@@ -124,12 +126,17 @@ function readyTask(
   return { name: taskName, address: attachment.address, weight, isNew };
 }
 
-function serversFor(tasks: readonly ReadyTask[], port: number): PlannedServers {
+function serversFor(tasks: readonly ReadyTask[], port: number, isSticky: boolean): PlannedServers {
   const largest = tasks.reduce((max, { weight }) => Math.max(max, weight), FULL_WEIGHT);
   return new Map(
     tasks.map(({ name, address, weight }) => [
       name,
-      { address, port, weight: Math.max(1, Math.round((weight / largest) * 100)) },
+      {
+        address,
+        port,
+        weight: Math.max(1, Math.round((weight / largest) * 100)),
+        ...(isSticky && { isSticky }),
+      },
     ]),
   );
 }
@@ -175,7 +182,7 @@ function planService(
   for (const { name: backend, port } of backends.values()) {
     // Without a split, both backends get all tasks, so no request fails while servers and routes are being updated.
     const oneVersion = backend.endsWith(NEW_SUFFIX) ? newTasks : oldTasks;
-    const servers = serversFor(isSplit ? oneVersion : tasks, port);
+    const servers = serversFor(isSplit ? oneVersion : tasks, port, routing.stickyCookie !== undefined);
     plan.servers.set(backend, servers);
     plan.servers.set(grpcName(backend), servers);
   }

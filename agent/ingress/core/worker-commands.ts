@@ -10,6 +10,7 @@ import {
 import type { ActualServer, WorkerState } from './worker-state.ts';
 
 const NO_SERVERS: PlannedServers = new Map();
+const ENABLE_COOKIES = 'enable dynamic-cookie backend';
 
 /** Routes are only updated on the current worker, and only if its configuration has all backends. */
 export interface WorkerRole {
@@ -54,7 +55,12 @@ function openCommands(
 ): readonly string[] {
   const name = `${backend}/${serverName}`;
   if (actual === undefined) {
-    return [`add server ${name} ${serverOptions(backend, server)}`, `set server ${name} state ready`];
+    return [
+      `add server ${name} ${serverOptions(backend, server)}`,
+      // HAProxy 2.6 only computes the cookie of an added server with this command.
+      ...(server.isSticky === true ? [`${ENABLE_COOKIES} ${backend}`] : []),
+      `set server ${name} state ready`,
+    ];
   }
   return [
     ...(actual.weight === server.weight ? [] : [`set server ${name} weight ${server.weight}`]),
@@ -66,6 +72,7 @@ function openCommands(
 export function changedBackends(commands: readonly string[]): ReadonlySet<string> | undefined {
   const backends = new Set<string>();
   for (const command of commands) {
+    if (command.startsWith(ENABLE_COOKIES)) continue;
     const backend = /^(?:add|set) server ([^/ ]+)\//.exec(command)?.[1];
     if (backend === undefined) return undefined;
     backends.add(backend);

@@ -19,7 +19,10 @@ const messages: string[] = [];
 const needed: string[] = [];
 let onMessage = (): void => undefined;
 
+let version = '2.6.12-1';
+
 const ingress = createIngress({
+  version: () => version,
   place: {
     folder: join(folder, 'web'),
     accessLogPath: join(folder, 'access.log'),
@@ -181,6 +184,11 @@ async function execute(request: HostRequest): Promise<HostAnswer> {
       ingress.apply(request.state);
       await ingress.applied();
       return { messages: messages.splice(0) };
+    case 'upgrade':
+      version = request.version;
+      ingress.restart();
+      await ingress.applied();
+      return {};
     case 'send':
       return { received: await send(request.text) };
     case 'wake': {

@@ -30,6 +30,7 @@ export type HostRequest =
       readonly messages: readonly string[];
     }
   | { readonly kind: 'apply'; readonly state: IngressState }
+  | { readonly kind: 'upgrade'; readonly version: string }
   | { readonly kind: 'ask'; readonly request: WebRequest }
   | { readonly kind: 'wake'; readonly request: WebRequest; readonly state: IngressState }
   | { readonly kind: 'open'; readonly service: string; readonly host: string }
@@ -52,6 +53,8 @@ export interface IngressHost {
   callGrpc(host: string, certificatePem: string, messages: readonly string[]): Promise<readonly string[]>;
   /** Resolves with the logged errors after HAProxy has applied the state. */
   apply(state: IngressState): Promise<readonly string[]>;
+  /** Reports that this version of HAProxy is installed now. */
+  upgrade(version: string): Promise<void>;
   ask(request: WebRequest): Promise<WebAnswer>;
   /** Sends text to port 80, and resolves with the response when the connection is closed. */
   send(text: string): Promise<string>;
@@ -89,6 +92,7 @@ export function startIngressHost(folder: string, ...options: readonly 'proxy-pro
     callGrpc: async (name, certificatePem, messages) =>
       (await sendRequest({ kind: 'grpc', host: name, certificatePem, messages })).messages ?? [],
     apply: async (state) => (await sendRequest({ kind: 'apply', state })).messages ?? [],
+    upgrade: async (version) => void (await sendRequest({ kind: 'upgrade', version })),
     ask: async (request) => {
       const { answer } = await sendRequest({ kind: 'ask', request });
       if (answer === undefined) throw new Error('the host did not answer');

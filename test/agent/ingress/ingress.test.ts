@@ -202,6 +202,18 @@ describe('the ingress of a node', { skip }, () => {
     assert.match(none.body, /No task of this service is ready/);
   });
 
+  it('keeps sessions sticky for tasks that were added without a reload', async () => {
+    await apply(stateOf({ cart: { stickyCookie: 'task', tasks: [] } }));
+    await apply(stateOf({ cart: { stickyCookie: 'task', tasks: ['127.0.0.2', '127.0.0.3'] } }));
+    const first = await http('cart.example');
+    const cookie = first.headers['set-cookie']?.[0]?.split(';')[0] ?? '';
+    assert.match(cookie, /^task=\w+$/);
+    for (let count = 0; count < 4; count++) {
+      const { body } = await http('cart.example', { headers: { cookie } });
+      assert.equal(requestIn(body).address, requestIn(first.body).address);
+    }
+  });
+
   it('answers ACME challenges before redirects and restrictions', async () => {
     const challenges = [{ kind: 'challenge', id: 'tok-en_1', answer: 'tok-en_1.print' }] as const;
     const closed = { maintenance: true, allowed: ['10.0.0.1/32'] };
@@ -221,6 +233,16 @@ describe('the ingress of a node', { skip }, () => {
       assert.equal(requestIn((await http('shop.example')).body).address, '127.0.0.3');
     }
     assert.equal(workers(), before);
+  });
+
+  it('starts a new worker after another version of HAProxy was installed', async () => {
+    const processes = () =>
+      execFileSync('pgrep', ['-f', join(folder, 'web/master.sock')], { encoding: 'utf8' }).split('\n');
+    await apply(stateOf({ shop: {} }));
+    const before = processes();
+    await host.upgrade('2.6.12-2');
+    assert.ok(processes().some((pid) => !before.includes(pid)));
+    assert.equal(await statusOf('shop.example'), 200);
   });
 
   it('forwards gRPC streams with their messages and status', async () => {
