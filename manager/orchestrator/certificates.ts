@@ -27,7 +27,10 @@ export const decideCertificates: Decide = (view, { nowMs, newId }) => {
   if (commonFormat(view) < THIRD_FORMAT) return toDecision(pass);
   const certificates = [...view.certificates.values()];
   const uploadedNames = certificates.filter(({ source }) => source === 'own').flatMap(({ names }) => names);
-  const wanted = wantedHosts(view, uploadedNames);
+  const issuedNames = new Set(
+    certificates.filter((each) => isFromAuthority(each, nowMs)).flatMap(({ names }) => names),
+  );
+  const wanted = wantedHosts(view, uploadedNames, issuedNames);
   const unused: SiteCertificate[] = [];
   for (const certificate of certificates) {
     if (certificate.source === 'own') continue;
@@ -62,6 +65,7 @@ export const decideCertificates: Decide = (view, { nowMs, newId }) => {
 function wantedHosts(
   { services, cluster }: Pick<StoreView, 'services' | 'cluster'>,
   uploadedNames: readonly string[],
+  issuedNames: ReadonlySet<string>,
 ): Map<string, ManagedSource> {
   const acme = cluster?.spec.acme;
   const hosts = new Map<string, ManagedSource>();
@@ -73,8 +77,11 @@ function wantedHosts(
   }
   const wildcards = [...hosts].filter(([host]) => host.startsWith('*.'));
   for (const [host, source] of hosts) {
+    // A host keeps its certificate from an authority until the wildcard has one too.
+    const canReplace = (name: string) => issuedNames.has(name) || !issuedNames.has(host);
     const isCovered = wildcards.some(
-      ([name, wildcardSource]) => name !== host && wildcardSource === source && isNameFor(name, host),
+      ([name, wildcardSource]) =>
+        name !== host && wildcardSource === source && isNameFor(name, host) && canReplace(name),
     );
     if (isCovered) hosts.delete(host);
   }

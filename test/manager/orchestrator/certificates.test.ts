@@ -88,6 +88,16 @@ describe('certificates for the domains of services', () => {
     });
   });
 
+  it('stay in use until an authority has issued the wildcard that replaces them', () => {
+    const all = site('all', '*.example.com', 'shop.example.com');
+    const shop = certificate('shop.example.com', { server: ACME.server });
+    const isUsedWith = (wildcard: SiteCertificate) =>
+      plane({ ...ACME, dnsProvider: 'dns' }, [all, shop, wildcard]).view.certificates.get(shop.id)
+        ?.unusedSinceMs === undefined;
+    assert.equal(isUsedWith(certificate('*.example.com')), true);
+    assert.equal(isUsedWith(certificate('*.example.com', { server: ACME.server })), false);
+  });
+
   it('are kept for two weeks after their service is removed if an authority issued them', () => {
     const shop = site('shop', 'shop.example.com');
     const known = certificate('shop.example.com', { server: ACME.server });
