@@ -44,10 +44,17 @@ export function requireCluster(
   });
 }
 
-export async function saveCluster({ terminal }: Context, name: string, cluster: SavedCluster): Promise<void> {
+/** Saves the servers of a cluster. The current cluster only changes with `makeCurrent`. */
+export async function saveCluster(
+  { terminal }: Context,
+  name: string,
+  cluster: SavedCluster,
+  makeCurrent = false,
+): Promise<void> {
   const saved = readSavedClusters(terminal.environment);
   await writeSavedClusters(terminal.environment, {
-    current: name,
+    ...saved,
+    ...(makeCurrent ? { current: name } : {}),
     clusters: { ...saved.clusters, [name]: cluster },
   });
 }
@@ -75,25 +82,23 @@ export async function upAndSave(
   name: string,
   targets: readonly string[],
   flags: Flags,
+  makeCurrent = false,
 ): Promise<ClusterUp> {
   const { terminal } = context;
   const saved = readSavedClusters(terminal.environment).clusters[name];
   const managers = countFlag(flags, 'managers') ?? saved?.managers;
   const servers = [...new Set(targets.map((text) => parseSshTarget(text).text))];
-  const result = await setUpServers(context, servers, {
-    ...flags,
-    ...(managers === undefined ? {} : { managers: String(managers) }),
-  });
+  const allFlags = { ...flags, ...(managers === undefined ? {} : { managers: String(managers) }) };
+  const result = await setUpServers(context, servers, allFlags, Object.keys(saved?.nodeIds ?? {}));
   const nodeIds = { ...saved?.nodeIds, ...result.nodeIds };
-  await saveCluster(context, name, {
-    servers,
-    nodeIds,
-    ...(managers === undefined ? {} : { managers }),
-  });
+  // Commands go to the first server that answers, and most of them need a manager.
+  const ordered = [...new Set([...result.managers, ...servers])];
+  const cluster = { servers: ordered, nodeIds, ...(managers === undefined ? {} : { managers }) };
+  await saveCluster(context, name, cluster, makeCurrent);
   const count = `${result.servers.length} of ${servers.length} servers`;
   if (result.isChanged) await warnOfOpenPorts(context, result);
   terminal.writeOut(`Cluster ${name} has ${count}\n`);
-  if (!result.isNew) return result;
+  if (!result.isNew || !makeCurrent) return result;
   terminal.writeOut(
     'skep on this machine controls it now. To run the application in the current folder:\n\n' +
       '    skep deploy --domain shop.example.com\n\n',
@@ -115,7 +120,7 @@ async function up(context: Context, servers: readonly string[], flags: Flags): P
       },
     );
   }
-  await upAndSave(context, name, [...saved, ...requested], flags);
+  await upAndSave(context, name, [...saved, ...requested], flags, true);
 }
 
 function list({ terminal }: Context, options: ListOptions): void {
@@ -140,7 +145,7 @@ async function use(context: Context, name: string): Promise<void> {
   const { terminal } = context;
   const { clusters } = readSavedClusters(terminal.environment);
   if (name === LOCAL_NAME) await writeSavedClusters(terminal.environment, { clusters });
-  else await saveCluster(context, name, requireCluster(context, name).cluster);
+  else await saveCluster(context, name, requireCluster(context, name).cluster, true);
   terminal.writeOut(`${name}\n`);
 }
 

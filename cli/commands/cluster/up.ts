@@ -255,16 +255,19 @@ export interface ClusterUp {
   readonly servers: readonly Server[];
   /** The IDs of their nodes, by the name of the server. */
   readonly nodeIds: Readonly<Record<string, string>>;
+  /** The names of the servers that are managers, or are becoming managers. */
+  readonly managers: readonly string[];
   readonly isChanged: boolean;
   /** Whether the swarm is new. */
   readonly isNew: boolean;
 }
 
-/** Makes servers the nodes of one swarm. Servers that are already nodes stay unchanged. */
+/** Makes servers the nodes of one swarm. Existing nodes stay unchanged. `formerNodes` joined in earlier runs. */
 export async function setUpServers(
   context: Context,
   targets: readonly string[],
   flags: Flags,
+  formerNodes: readonly string[],
 ): Promise<ClusterUp> {
   const supported = await openSupportedServers(context, targets, flags);
   const running = await forEachServer(
@@ -283,7 +286,7 @@ export async function setUpServers(
     .filter(({ server }) => reachable.includes(server))
     .map(({ server, result }) => ({ name: server.name, info: result, server }))
     .toSorted((left, right) => targets.indexOf(left.name) - targets.indexOf(right.name));
-  const plan = planSetUp(members, countFlag(flags, 'managers'));
+  const plan = planSetUp(members, countFlag(flags, 'managers'), formerNodes);
   for (const { server, refusal } of plan.refused) reportRefusal(context, server.name, refusal);
   const manager = (plan.manager ?? plan.first)?.server;
   if (manager === undefined) throw new SkepError('UNAVAILABLE', 'none of the servers can become a manager');
@@ -301,6 +304,7 @@ export async function setUpServers(
   return {
     servers,
     nodeIds: Object.fromEntries(ids),
+    managers: plan.managers.filter(({ server }) => servers.includes(server)).map(({ name }) => name),
     isNew: plan.first !== undefined,
     isChanged: plan.first !== undefined || plan.joining.length + plan.promoted.length + toInstall.length > 0,
   };

@@ -1,3 +1,4 @@
+import { SkepError } from '../../../../lib/errors.ts';
 import type { NodeInfo } from '../../../../proto/messages.ts';
 import type { Refusal } from './server-facts.ts';
 
@@ -22,6 +23,8 @@ export interface SetUpPlan<Server extends Member> {
   readonly joining: readonly { readonly server: Server; readonly role: 'manager' | 'worker' }[];
   /** Workers that become managers. */
   readonly promoted: readonly Server[];
+  /** All servers that are managers in the end. */
+  readonly managers: readonly Server[];
   readonly refused: readonly { readonly server: Server; readonly refusal: Refusal }[];
 }
 
@@ -43,10 +46,14 @@ function refusalOf({ info, name }: Member, clusterId: string): Refusal | undefin
   }
 }
 
-/** Decides how servers become one swarm. Existing nodes of the swarm stay, and may be promoted. */
+/**
+ * Decides how servers become one swarm. Existing nodes of the swarm stay, and may be promoted. Throws UNAVAILABLE
+ * instead of starting a second swarm while one of `formerNodes` does not answer.
+ */
 export function planSetUp<Server extends Member>(
   servers: readonly Server[],
   requestedManagers?: number,
+  formerNodes: readonly string[] = [],
 ): SetUpPlan<Server> {
   const isManager = ({ info }: Server) => info.swarmState === 'active' && info.role === 'manager';
   const manager = servers.find(isManager);
@@ -58,6 +65,16 @@ export function planSetUp<Server extends Member>(
   const usable = servers.filter((server) => refused.every((each) => each.server !== server));
   const newServers = usable.filter(({ info }) => info.swarmState === 'inactive');
   const first = manager === undefined ? newServers[0] : undefined;
+  const unreachable = formerNodes.filter((name) => servers.every((server) => server.name !== name));
+  if (first !== undefined && unreachable.length > 0) {
+    throw new SkepError(
+      'UNAVAILABLE',
+      `no manager of the cluster answers: cannot reach ${unreachable.join(', ')}`,
+      {
+        help: 'try again when a manager is back; to start a new swarm instead, first run skep cluster rm NAME',
+      },
+    );
+  }
   const missingManagers =
     managerCount(usable.length, requestedManagers) -
     usable.filter(isManager).length -
@@ -71,6 +88,12 @@ export function planSetUp<Server extends Member>(
     first,
     joining: others.map((server, index) => ({ server, role: index < newManagers ? 'manager' : 'worker' })),
     promoted,
+    managers: [
+      ...usable.filter(isManager),
+      ...(first === undefined ? [] : [first]),
+      ...others.slice(0, newManagers),
+      ...promoted,
+    ],
     refused,
   };
 }

@@ -129,6 +129,24 @@ describe('the roles of servers', () => {
     assert.deepEqual(outcome(four, 1).joining, ['b worker', 'c worker', 'd worker']);
   });
 
+  it('start no second swarm while a node of the first one does not answer', () => {
+    assert.throws(
+      () => planSetUp([server('b')], undefined, ['a']),
+      /no manager of the cluster answers: cannot reach a$/,
+    );
+    assert.equal(
+      planSetUp([server('a'), server('b')], undefined, ['a']).first?.name,
+      'a',
+      'a has left its swarm',
+    );
+  });
+
+  it('are listed as managers only if they have that role in the end', () => {
+    assert.deepEqual(names(planSetUp([server('a'), server('b', 'active', 'manager')]).managers), ['b']);
+    const three = [server('a', 'active', 'worker'), server('b', 'active', 'manager'), server('c')];
+    assert.deepEqual(names(planSetUp(three).managers), ['b', 'c', 'a']);
+  });
+
   it('stay the same in a complete cluster', () => {
     const complete = [server('a', 'active', 'manager'), server('b', 'active', 'worker')];
     assert.deepEqual(outcome(complete), NOTHING);
