@@ -180,7 +180,9 @@ function numbersText(policy: ReleasePolicy, numbers: ReleaseNumbers): string {
   const { requests } = numbers;
   const judgement = judgeNumbers(policy, numbers);
   if (requests === 0 && judgement.verdict === 'good') return 'no requests yet';
-  if (judgement.verdict === 'few') return `${requests} of the ${MIN_REQUESTS} requests needed to evaluate the new version`;
-  if (judgement.verdict === 'close') return `${failureText(judgement.failure)}, but this may be due to chance`;
+  if (judgement.verdict === 'few')
+    return `${requests} of the ${MIN_REQUESTS} requests needed to evaluate the new version`;
+  if (judgement.verdict === 'close')
+    return `${failureText(judgement.failure)}, but this may be due to chance`;
   return `${successRateOf(numbers)} % of ${requests} requests succeeded`;
 }

@@ -103,9 +103,7 @@ function readKey(pem: string): KeyObject {
 
 function requireAuthority(root: X509Certificate): void {
   if (!root.ca) {
-    throw refuse(
-      '--ca-cert: this is not a CA certificate (it lacks CA:TRUE), so it cannot sign others',
-    );
+    throw refuse('--ca-cert: this is not a CA certificate (it lacks CA:TRUE), so it cannot sign others');
   }
   if (!isSignedBy(root, root)) {
     throw refuse('--ca-cert: the root of a swarm must be self-signed');

@@ -214,7 +214,8 @@ async function leave(dependencies: ManagersDependencies, nodeId: string): Promis
   const untilMs = clock.nowMs() + LEAVE_TIMEOUT_MS;
   while (store.view().nodes.get(nodeId)?.manager !== undefined) {
     await requireStillLeading(store, nodeId);
-    if (clock.nowMs() >= untilMs) throw stillMemberError(nodeId, 'the removal is taking longer than expected');
+    if (clock.nowMs() >= untilMs)
+      throw stillMemberError(nodeId, 'the removal is taking longer than expected');
     await pause(clock, LEAVE_CHECK_MS);
   }
 }

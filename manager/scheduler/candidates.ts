@@ -39,7 +39,8 @@ export function createCandidates(
   const rank = (row: NodeRow): NodeRow => rankNode(row, failingNodes, nodesWithImage);
   // When all nodes have the image, it does not distinguish them.
   const preferred = nodesWithImage.size < rows.byId.size ? nodesWithImage : NONE;
-  const isFailingOrPreferred = ({ node: { id } }: NodeRow): boolean => failingNodes.has(id) || preferred.has(id);
+  const isFailingOrPreferred = ({ node: { id } }: NodeRow): boolean =>
+    failingNodes.has(id) || preferred.has(id);
   const failingOrPreferredRows = [...new Set([...failingNodes, ...preferred])].flatMap(
     (id) => rows.byId.get(id) ?? [],
   );
@@ -53,7 +54,8 @@ export function createCandidates(
     for (;;) {
       const row = others.next().value;
       if (row === undefined) return undefined;
-      if (row.taskCountOfService === 0 && !isFailingOrPreferred(row) && refusalOf(row) === undefined) return rank(row);
+      if (row.taskCountOfService === 0 && !isFailingOrPreferred(row) && refusalOf(row) === undefined)
+        return rank(row);
     }
   };
   let next = nextOther();

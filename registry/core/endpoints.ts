@@ -151,9 +151,13 @@ export function checkRegistrySettings(settings: RegistrySettings): void {
   for (const mirror of settings.mirrors) {
     const url = URL.canParse(mirror) ? new URL(mirror) : null;
     if (url !== null && (url.username !== '' || url.password !== '')) {
-      throw new SkepError('INVALID_ARGUMENT', `the address of the mirror ${url.host} must not contain a login`, {
-        help: 'use https://HOST or https://HOST:PORT',
-      });
+      throw new SkepError(
+        'INVALID_ARGUMENT',
+        `the address of the mirror ${url.host} must not contain a login`,
+        {
+          help: 'use https://HOST or https://HOST:PORT',
+        },
+      );
     }
     if (url === null || !/^https?:$/.test(url.protocol) || url.search !== '') {
       throw new SkepError('INVALID_ARGUMENT', `${JSON.stringify(mirror)} is not the address of a mirror`, {

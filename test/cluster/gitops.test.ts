@@ -163,7 +163,6 @@ describe('a stack that follows a Git repository', { skip }, () => {
     assert.equal(await modeOf(), 'MODE=four');
     await awaitUp(cluster, 'shop_old', 1);
     assert.equal((await add('--prune')).exitCode, 0);
-    await requireSkep(cluster, 'h1', 'gitops', 'sync', 'shop');
     assert.doesNotMatch(await requireSkep(cluster, 'h1', 'stack', 'services', 'shop'), /shop_old/);
   });
 

@@ -46,7 +46,7 @@ async function awaitSync(context: Context, { id, spec, syncRequests }: Repositor
   const check = async () => {
     current = await find(context, id);
     const { status } = current;
-    const isDone = syncRequests > 0 ? status.syncAnswers >= syncRequests : status.state !== 'new';
+    const isDone = status.state !== 'new' && status.syncAnswers >= syncRequests;
     const line = isDone
       ? `${spec.name}: ${stateOfRepository(current)}`
       : `${spec.name}: reading the repository`;

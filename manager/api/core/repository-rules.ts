@@ -99,9 +99,12 @@ export function followRepositoryRule(
   const isSameFolder = before?.spec.path === spec.path && before.spec.branch === spec.branch;
   const commit = isSameFolder ? status.commit : '';
   const { state, message, differences } = initialStatus;
+  // Only a deploy removes services, and the commit may be deployed already.
+  const startsPruning = spec.prune && before?.spec.prune === false && !suspended;
   const repository: Repository = {
     ...stored,
     spec: { ...spec, suspended },
+    syncRequests: stored.syncRequests + (startsPruning ? 1 : 0),
     status: { ...status, commit, state, message, differences, sinceMs: nowMs },
   };
   return { changes: [{ kind: 'put', object: repository }], result: repository };
