@@ -1,5 +1,6 @@
 import { SkepError } from '../../lib/errors.ts';
 import type { Clock } from '../../lib/seams.ts';
+import type { SessionMessage } from '../../proto/messages.ts';
 import type { Connection } from '../../proto/rpc.ts';
 import type { dispatcherMethods } from '../../proto/services.ts';
 
@@ -7,6 +8,22 @@ import type { dispatcherMethods } from '../../proto/services.ts';
 const MAX_MANAGERS_ASKED = 7;
 /** When a manager knows no leader, how long to keep waiting for the answers of the other managers. */
 const OTHER_ANSWERS_TIMEOUT_MS = 300;
+
+/** The timeouts and pauses of a search for the leader suit clusters up to this size, with the default heartbeat. */
+const USUAL_NODES = 100;
+const USUAL_HEARTBEAT_MS = 1_000;
+
+/**
+ * Returns the factor for the timeouts and pauses of a search for the leader. Each question is a new TLS connection. If
+ * a thousand nodes ask as often as a hundred, the managers answer too late, and all nodes keep asking. The factor grows
+ * no faster than the heartbeat period, so that a node still finds the leader before it counts as down.
+ */
+export function searchSlowdown({
+  nodeCount = 0,
+  heartbeatPeriodMs,
+}: Pick<SessionMessage, 'nodeCount' | 'heartbeatPeriodMs'>): number {
+  return Math.max(1, Math.min(nodeCount / USUAL_NODES, heartbeatPeriodMs / USUAL_HEARTBEAT_MS));
+}
 
 export interface LeaderSearch {
   /** Addresses of the managers to ask. */

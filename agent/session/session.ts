@@ -19,7 +19,7 @@ import {
   webPortsOf,
   withdrawnOf,
 } from './core/assignment-state.ts';
-import { findLeader, isNodeRefusal, managersToAsk } from './find-leader.ts';
+import { findLeader, isNodeRefusal, managersToAsk, searchSlowdown } from './find-leader.ts';
 import { createLoadReports, type LoadReports, type ReadLoad } from './load-reports.ts';
 import { retryWhileBusy, type StatusReporter } from './status-reporter.ts';
 
@@ -127,8 +127,8 @@ interface OpenSession {
 }
 
 /** Asks a manager for the leader's address; null if that manager is the leader. Throws NOT_LEADER if it knows none. */
-async function askForLeader(client: Client, signal: AbortSignal): Promise<string | null> {
-  const { isSelf, address } = await client.leader({}, { timeoutMs: LEADER_TIMEOUT_MS, signal });
+async function askForLeader(client: Client, timeoutMs: number, signal: AbortSignal): Promise<string | null> {
+  const { isSelf, address } = await client.leader({}, { timeoutMs, signal });
   if (isSelf) return null;
   if (address !== '') return address;
   throw new SkepError('NOT_LEADER', 'the managers have no leader');
@@ -144,11 +144,13 @@ export function openSession(dependencies: SessionDependencies): Session {
   let open: OpenSession | null = null;
   let openedAtMs = Number.POSITIVE_INFINITY;
   let node: Node | null = null;
+  let slowdown = 1;
   const lastErrors = new Map<string, string>();
   let endCurrent: () => void = () => undefined;
 
   function handle(message: SessionMessage): void {
     node = message.node;
+    slowdown = searchSlowdown(message);
     dependencies.onSession(message);
   }
 
@@ -163,11 +165,11 @@ export function openSession(dependencies: SessionDependencies): Session {
     const client = connection.call;
     let stopListening = (): void => undefined;
     try {
-      const leader = await askForLeader(client, abort.signal);
+      const leader = await askForLeader(client, LEADER_TIMEOUT_MS * slowdown, abort.signal);
       if (leader !== null) return leader;
       const request = { description: dependencies.describeNode(), updates: reporter.waiting() };
       const messages = client.session(request, { signal: abort.signal })[Symbol.asyncIterator]();
-      const cancelTimeout = clock.schedule(REGISTER_TIMEOUT_MS, end);
+      const cancelTimeout = clock.schedule(REGISTER_TIMEOUT_MS * slowdown, end);
       const first = await messages.next();
       cancelTimeout();
       if (first.done === true) throw new SkepError('UNAVAILABLE', `${address} did not open a session`);
@@ -186,6 +188,7 @@ export function openSession(dependencies: SessionDependencies): Session {
           address,
           clock,
           periodMs: first.value.heartbeatPeriodMs,
+          slowdown,
           managers: () => dependencies.managers().map((manager) => manager.address),
           connectTo: dependencies.connectTo,
           connections: createConnectionRates((ids) => dependencies.network.serviceConnections(ids), clock),
@@ -221,7 +224,10 @@ export function openSession(dependencies: SessionDependencies): Session {
     const managers = managersToAsk(known, lost);
     if (managers.length === 0) throw new SkepError('UNAVAILABLE', 'this node has no manager address');
     const { connectTo } = dependencies;
-    return findLeader({ managers, lost, connectTo, timeoutMs: LEADER_TIMEOUT_MS, clock }, stop.signal);
+    return findLeader(
+      { managers, lost, connectTo, timeoutMs: LEADER_TIMEOUT_MS * slowdown, clock },
+      stop.signal,
+    );
   }
 
   async function runForever(): Promise<void> {
@@ -254,7 +260,7 @@ export function openSession(dependencies: SessionDependencies): Session {
       if (clock.nowMs() - openedAtMs > PAUSES.longestMs) pauseMs = 0;
       openedAtMs = Number.POSITIVE_INFINITY;
       pauseMs = nextPauseMs(pauses, pauseMs);
-      await pause(clock, pauseMs, stop.signal);
+      await pause(clock, pauseMs * slowdown, stop.signal);
     }
   }
 
@@ -367,6 +373,8 @@ export interface HeartbeatOptions {
   readonly client: DispatcherConnection['call'];
   readonly sessionId: string;
   readonly periodMs: number;
+  /** The result of `searchSlowdown`. */
+  readonly slowdown: number;
   /** The manager of this session. */
   readonly address: string;
   readonly managers: () => readonly string[];
@@ -443,21 +451,21 @@ export async function heartbeats(options: HeartbeatOptions, signal: AbortSignal)
 
 /** Resolves with the address of another leader if one is found while the heartbeat is pending; otherwise never. */
 async function watchForNewLeader(options: HeartbeatOptions, answered: AbortSignal): Promise<string> {
-  await pause(options.clock, LATE_MS, answered);
+  await pause(options.clock, LATE_MS * options.slowdown, answered);
   while (!answered.aborted) {
     const found = await otherLeader(options, answered);
     if (found !== null && !answered.aborted) return found;
-    await pause(options.clock, ASK_PERIOD_MS, answered);
+    await pause(options.clock, ASK_PERIOD_MS * options.slowdown, answered);
   }
   return new Promise(() => undefined);
 }
 
 /** Returns the leader that the other managers name; null when it is the current one, or unknown. */
 function otherLeader(
-  { address, managers, connectTo, clock }: HeartbeatOptions,
+  { address, managers, connectTo, clock, slowdown }: HeartbeatOptions,
   signal: AbortSignal,
 ): Promise<string | null> {
   const others = managers().filter((other) => other !== address);
-  const search = { managers: others, lost: address, connectTo, timeoutMs: ASK_TIMEOUT_MS, clock };
+  const search = { managers: others, lost: address, connectTo, timeoutMs: ASK_TIMEOUT_MS * slowdown, clock };
   return findLeader(search, signal).catch(() => null);
 }

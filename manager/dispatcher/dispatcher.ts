@@ -478,6 +478,7 @@ function sessionMessage(options: DispatcherOptions, session: OpenSession): Sessi
     heartbeatPeriodMs: heartbeatPeriodMs(view),
     managers: options.managers(),
     node: requireKnownNode(view, session.nodeId),
+    nodeCount: view.nodes.size,
     ...(roots === undefined ? {} : { roots }),
   };
 }

@@ -1,6 +1,11 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { findLeader, type LeaderSearch, managersToAsk } from '../../../agent/session/find-leader.ts';
+import {
+  findLeader,
+  type LeaderSearch,
+  managersToAsk,
+  searchSlowdown,
+} from '../../../agent/session/find-leader.ts';
 import { SkepError } from '../../../lib/errors.ts';
 import { fastClock } from './fast-clock.ts';
 
@@ -70,4 +75,17 @@ describe('the search for the leader', () => {
     assert.equal((await search({ a: 'silent', b: removed })).outcome, 'PERMISSION_DENIED');
     assert.equal((await search({ a: 'silent' })).outcome, 'DEADLINE_EXCEEDED');
   });
+});
+
+describe('the search for the leader in a large cluster', () => {
+  for (const [nodeCount, heartbeatPeriodMs, expected] of [
+    [3, 20_000, 1],
+    [100, 20_000, 1],
+    [1_000, 20_000, 10],
+    [1_000, 5_000, 5],
+    [1_000, 500, 1],
+  ] as const) {
+    it(`is ${expected} times slower with ${nodeCount} nodes and a heartbeat of ${heartbeatPeriodMs} ms`, () =>
+      assert.equal(searchSlowdown({ nodeCount, heartbeatPeriodMs }), expected));
+  }
 });

@@ -44,6 +44,7 @@ function startHeartbeats(
       client: call as unknown as Connection['call'],
       sessionId: 's',
       periodMs: 1_000,
+      slowdown: 1,
       address: 'a',
       managers: () => ['a', 'b', 'c'],
       connectTo: connectTo as unknown as HeartbeatOptions['connectTo'],
