@@ -284,11 +284,11 @@ function withRegistryAnswer(service: Service, answer: RegistryAnswer, nowMs: num
   if (parseReference(container.image).digest === answer.digest) return tracked;
   const image = formatReference({ ...parseReference(answer.reference), digest: answer.digest });
   const { imageId: _before, ...unpinned } = container;
+  const next = replaceSpec(tracked, { ...spec, task: { ...spec.task, container: { ...unpinned, image } } });
+  // decideUpdate begins a canary or blue-green update only if no update is in progress.
+  if (spec.release !== undefined) return next;
   const message = `${answer.reference} refers to a new image in its registry`;
-  return {
-    ...replaceSpec(tracked, { ...spec, task: { ...spec.task, container: { ...unpinned, image } } }),
-    updateStatus: { state: 'updating', startedAtMs: nowMs, message, reason: message },
-  };
+  return { ...next, updateStatus: { state: 'updating', startedAtMs: nowMs, message, reason: message } };
 }
 
 /**

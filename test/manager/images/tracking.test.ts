@@ -4,6 +4,7 @@ import type { Service } from '../../../lib/domain/objects.ts';
 import { type RegistryAnswer, trackImageRule } from '../../../manager/api/core/image-pinning.ts';
 import { loginOfTask } from '../../../manager/images/task-login.ts';
 import { dueLookups, TRACKING_PERIOD_MS } from '../../../manager/images/tracking.ts';
+import { decideUpdate } from '../../../manager/orchestrator/update.ts';
 import { CLUSTER, openApi } from '../api/api-store.ts';
 import { NOW_MS, service, task, taskSpec } from '../api/cluster-samples.ts';
 
@@ -77,6 +78,15 @@ describe('a service that tracks its tag', () => {
     assert.equal(next.updateStatus?.state, 'updating');
     assert.match(next.updateStatus?.message ?? '', /^web:1 refers to a new image in its registry$/);
     assert.deepEqual(next.imageTracking, { lookedAtMs: NOW_MS + 7, digest: B, error: '' });
+  });
+
+  it('gets a new digest with a canary update, if it has that policy', async () => {
+    const release = { kind: 'canary', steps: [10], promote: 'manual' } as const;
+    const web = service('web', { ...spec(`web:1@${A}`), release });
+    const running = task('t1', 'web', 'RUNNING', { spec: web.spec.task, desiredState: 'RUNNING' });
+    const { store } = await openApi(...CLUSTER, await trackedWith(web, answer(B)), running);
+    await store.update((view) => decideUpdate(view, { nowMs: NOW_MS, newId: () => 'new' }).changes);
+    assert.equal(store.view().services.get('web')?.release?.state, 'starting');
   });
 
   it('is not updated while the digest is the same', async () => {
