@@ -1,4 +1,4 @@
-import type { Service, ServiceRun, ServiceRuns } from '../domain/objects.ts';
+import type { Service, ServiceRun, ServiceRuns, Task } from '../domain/objects.ts';
 import { latestTimeMs, nextTimeMs } from './cron.ts';
 import { type ServiceSchedule, scheduleOf } from './schedule.ts';
 
@@ -25,9 +25,8 @@ export function runVersion({ runs, specVersion }: Pick<Service, 'runs' | 'specVe
 /**
  * For a job that got its schedule while its tasks were running: records these tasks as a run, so that they can finish.
  */
-export function withAdoptedRun(service: Service, startedAtMs: number): Service {
-  const { specVersion, runs } = service;
-  if (runs !== undefined) return service;
+export function withAdoptedRun(service: Service, { createdAtMs: startedAtMs, specVersion }: Task): Service {
+  if (service.runs !== undefined) return service;
   const run: ServiceRun = {
     plannedAtMs: startedAtMs,
     startedAtMs,

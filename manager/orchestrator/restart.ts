@@ -5,7 +5,7 @@ import {
   type Service,
   type Task,
 } from '../../lib/domain/objects.ts';
-import { jobOf } from '../../lib/schedules/schedule.ts';
+import { jobOf, scheduleOf } from '../../lib/schedules/schedule.ts';
 import { mayRestart } from '../../lib/services/restart-rule.ts';
 import { isPerNode } from '../../lib/services/service-mode.ts';
 import { waitsForPredecessor } from '../../lib/services/sibling-tasks.ts';
@@ -36,6 +36,7 @@ import {
   type Slot,
   shutDown,
   slotKeyOf,
+  type TaskVersion,
 } from './slots.ts';
 import { isPrepared, startsBeside, wasPrepared } from './succession.ts';
 import { isUpdating } from './update-progress.ts';
@@ -201,10 +202,19 @@ function replacement(
       inPlace,
       startNotBeforeMs,
       restarts: isSameVersion ? restarts : undefined,
-      taskVersion: keepsVersion ? replaced : undefined,
+      taskVersion: keepsVersion ? earlierVersion(service, replaced) : undefined,
     },
     context,
   );
+}
+
+/**
+ * Returns the version for the replacement of a task with an earlier version. A scheduled run gets the current restart
+ * policy: updates do not stop it, so nothing else could end its retries.
+ */
+function earlierVersion({ spec }: Service, replaced: Task): TaskVersion {
+  if (scheduleOf(spec) === undefined) return replaced;
+  return { ...replaced, spec: { ...replaced.spec, restart: spec.task.restart } };
 }
 
 interface RestartDelay {

@@ -48,7 +48,7 @@ export const decideSchedules: Decide = (view, context, focus) => {
       (run) => skippedIfLate(scope, run, schedule) ?? finishedRun(scope, run, schedule.job, placement) ?? [],
     );
     const running = isJob(service.spec.mode) ? activeTask(view, service) : undefined;
-    const adopted = running === undefined ? service : withAdoptedRun(service, running.createdAtMs);
+    const adopted = running === undefined ? service : withAdoptedRun(service, running);
     const next = withDueRun(withChangedRuns(adopted, ended, schedule.history), schedule, nowMs);
     if (next !== service) put(pass, next);
     if (next.runs?.nextAtMs !== undefined) wakeAt(pass, next.runs.nextAtMs);
@@ -56,12 +56,14 @@ export const decideSchedules: Decide = (view, context, focus) => {
   return toDecision(pass);
 };
 
-/** Returns an active task from before the service got its schedule, which belongs to no run yet. */
-function activeTask(view: StoreView, { id, specVersion, runs }: Service): Task | undefined {
+/**
+ * Returns an active task from before the service got its schedule, which belongs to no run yet. It may have an earlier
+ * version, because a schedule also changes the default restart policy.
+ */
+function activeTask(view: StoreView, { id, runs }: Service): Task | undefined {
   if (runs !== undefined) return undefined;
-  const isActive = (task: Task) =>
-    task.specVersion === specVersion && isWanted(task) && !isTerminal(task.status.state);
-  return view.tasksOfService(id).find(isActive);
+  const active = view.tasksOfService(id).filter((task) => isWanted(task) && !isTerminal(task.status.state));
+  return active.find(({ specVersion }) => specVersion === active.at(-1)?.specVersion);
 }
 
 /** Returns the run as skipped when none of its tasks found a node before the deadline. */

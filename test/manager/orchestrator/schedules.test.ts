@@ -12,6 +12,7 @@ import { decideReaper } from '../../../manager/orchestrator/reaper.ts';
 import { decideReplicated } from '../../../manager/orchestrator/replicated.ts';
 import { decideRestart } from '../../../manager/orchestrator/restart.ts';
 import { decideSchedules } from '../../../manager/orchestrator/schedules.ts';
+import { replaceSpec } from '../../../manager/store/core/service-revisions.ts';
 import { LOG_FORMAT } from '../../../proto/log-format.ts';
 import {
   type ModelStore,
@@ -195,6 +196,29 @@ describe('a service with a schedule', () => {
     assert.deepEqual(runsOf(store).map(summaryOf), ['01-01T12:00 succeeded']);
     assert.equal(wanted(store).length, 0);
   });
+
+  for (const [exitCodes, result] of [
+    [[0], 'succeeded'],
+    [[3, 3], 'failed'],
+  ] as const) {
+    it(`continues a running job that gets a schedule and another restart policy, until it has ${result}`, () => {
+      const restart = { condition: 'on-failure', delayMs: 0 } as const;
+      const job = service({ mode: { kind: 'replicated-job', replicas: 1 }, restart });
+      const store = modelStore([manager(), job], at('01-01T12:00'));
+      rest(store);
+      const working = wanted(store);
+      setObject(store, replaceSpec(job, scheduled({ cron: '0 3 * * *' }, { image: 'web:2' }).spec));
+      rest(store);
+      assert.deepEqual(wanted(store), working);
+      for (const exitCode of exitCodes) {
+        const task = wanted(store)[0] ?? assert.fail();
+        assert.equal(task.spec.container.image, 'web:1');
+        end(store, task, exitCode);
+      }
+      assert.deepEqual(runsOf(store).map(summaryOf), [`01-01T12:00 ${result}`]);
+      assert.equal(wanted(store).length, 0);
+    });
+  }
 
   it('starts no run when its schedule is created or changed', () => {
     const store = started({ cron: '0 3 * * *' });
