@@ -43,6 +43,20 @@ describe('the flags for schedules', () => {
     assert.equal(create({ schedule: 'none' }).mode.kind, 'replicated');
   });
 
+  for (const [created, flags, condition] of [
+    [{}, { schedule: cron }, 'none'],
+    [{}, { schedule: cron, restartCondition: 'on-failure' }, 'on-failure'],
+    [{}, { schedule: cron, restartMaxAttempts: '3' }, 'on-failure'],
+    [{}, { schedule: 'none' }, 'on-failure'],
+    [{ restartMaxAttempts: '3' }, { schedule: cron }, 'on-failure'],
+    [{ schedule: '@daily' }, { schedule: cron }, 'on-failure'],
+  ] as const) {
+    it(`leave the restart condition ${condition} after ${JSON.stringify([created, flags])}`, () => {
+      const job = create({ mode: 'replicated-job', restartCondition: 'on-failure', ...created });
+      assert.equal(applyUpdateFlags(job, flags, INPUTS).task.restart.condition, condition);
+    });
+  }
+
   for (const [flags, reason] of [
     [{ timeZone: 'Europe/Berlin' }, /the schedule is missing/],
     [{ schedule: cron, mode: 'global' }, /only a job/],

@@ -37,7 +37,7 @@ import {
 import { type SkepCommand, UsageError } from '../../../usage.ts';
 import { addFlags, addGpusOption, addRefusedOptions } from '../../options.ts';
 import { RELEASES } from './release-flags.ts';
-import { DEPLOY_COMMANDS, SCHEDULE } from './schedule-flags.ts';
+import { DEPLOY_COMMANDS, SCHEDULE, withScheduledRestart } from './schedule-flags.ts';
 
 type ServiceFlags = readonly Flag<ServiceSpec>[];
 
@@ -457,5 +457,6 @@ export function specOfCreate(
 export function applyUpdateFlags(existing: ServiceSpec, flags: Flags, inputs: Inputs): ServiceSpec {
   checkContainerFlags(existing.task.container, flags);
   checkJoinedNamespaces(flags);
-  return applyFlags(existing, UPDATE_FLAGS, flags, inputs);
+  const spec = applyFlags(existing, UPDATE_FLAGS, flags, inputs);
+  return flags.restartCondition === undefined ? withScheduledRestart(existing, spec) : spec;
 }
