@@ -17,6 +17,16 @@ export function isHeldBack({ deployment }: DeployedService): boolean {
   return deployment?.phase === 'before' || deployment?.phase === 'failed';
 }
 
+/**
+ * Returns the specification with which a service that scales to zero wakes while its current version is held back;
+ * undefined if there is none. A service that a user has stopped stays without tasks until the command has succeeded.
+ */
+export function specForWaking(service: Service): ServiceSpec | undefined {
+  const { spec, previousSpec, deployment } = service;
+  const mayWake = isHeldBack(service) && spec.autoscale?.minReplicas === 0;
+  return mayWake && deployment?.previousHeldBack !== true ? previousSpec : undefined;
+}
+
 export function newDeployment(
   { before, after }: { readonly [Side in keyof DeployCommands]?: DeployCommands[Side] | undefined } = {},
   previous?: Deployment,
@@ -37,15 +47,19 @@ export function withDeployment(service: Service, before: Service, isNewVersion: 
   const previous = before.deployment;
   const isNewCommand =
     isHeldBack(before) && !isSameData(before.spec.deployCommands?.before, deployCommands?.before);
+  const wasHeldBack =
+    service.previousSpec === before.spec ? isHeldBack(before) : previous?.previousHeldBack === true;
+  const marked = ({ previousHeldBack: _earlier, ...deployment }: Deployment): Deployment =>
+    wasHeldBack ? { ...deployment, previousHeldBack: true } : deployment;
   if (isNewVersion || isNewCommand) {
     const deployment = newDeployment(deployCommands, previous);
-    return deployment === undefined ? others : { ...others, deployment };
+    return deployment === undefined ? others : { ...others, deployment: marked(deployment) };
   }
   if (previous === undefined) return others;
   // A paused update stays paused if only the number of tasks or the labels change.
   const { updateStatus } = before;
   const status = isHeldBack(before) && updateStatus !== undefined ? { updateStatus } : {};
-  return { ...others, ...status, deployment: previous };
+  return { ...others, ...status, deployment: marked(previous) };
 }
 
 /** A command that a change of a service will run. */

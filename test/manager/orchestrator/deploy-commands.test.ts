@@ -7,6 +7,7 @@ import {
   type Task,
   type TaskState,
 } from '../../../lib/domain/objects.ts';
+import { scaleFromZero } from '../../../lib/services/autoscale.ts';
 import { newDeployment } from '../../../lib/services/deploy-commands.ts';
 import { decideDeployCommands } from '../../../manager/orchestrator/deploy-commands.ts';
 import { decideJobs } from '../../../manager/orchestrator/jobs.ts';
@@ -196,5 +197,53 @@ describe('the commands of a deployment', () => {
     setObject(store, replaceSpec(webOf(store), spec));
     rest(store);
     assert.deepEqual([images(store).length, webOf(store).deployment], [2, undefined]);
+  });
+});
+
+describe('a service without tasks whose new version waits for its command', () => {
+  /** Returns a store with a service that has scaled itself to zero, while its first command is running. */
+  function asleep(minReplicas = 0): ModelStore {
+    const store = deployed({ before: { command: ['migrate'] } });
+    const web = webOf(store);
+    const mode = { kind: 'replicated', replicas: 0 } as const;
+    setObject(store, { ...web, spec: { ...web.spec, mode, autoscale: { minReplicas, maxReplicas: 3 } } });
+    return store;
+  }
+
+  function wake(store: ModelStore): void {
+    setObject(store, scaleFromZero(webOf(store), store.nowMs) ?? assert.fail());
+    rest(store);
+  }
+
+  it('wakes with the previous version, which is replaced after the command', () => {
+    for (const hasFailed of [false, true]) {
+      const store = asleep();
+      end(store, 'migrate');
+      change(store, { image: 'web:2' });
+      if (hasFailed) end(store, 'migrate', 3);
+      wake(store);
+      assert.deepEqual(images(store), ['web:1']);
+      runAll(store);
+      if (hasFailed) change(store, { image: 'web:3' });
+      end(store, 'migrate');
+      runAll(store);
+      assert.deepEqual(images(store), [hasFailed ? 'web:3' : 'web:2']);
+    }
+  });
+
+  it('does not wake with a version whose own command has not succeeded', () => {
+    const store = asleep();
+    end(store, 'migrate', 3);
+    change(store, { image: 'web:2' });
+    change(store, { image: 'web:3' });
+    wake(store);
+    assert.deepEqual(images(store), []);
+  });
+
+  it('does not start the previous version if a user had stopped it', () => {
+    const store = asleep(1);
+    end(store, 'migrate');
+    change(store, { image: 'web:2', replicas: 2 });
+    assert.deepEqual(images(store), []);
   });
 });
