@@ -1,20 +1,28 @@
-import { hasReached, isTerminal, type Network } from '../../lib/domain/objects.ts';
+import { hasReached, isTerminal, type Network, type Service } from '../../lib/domain/objects.ts';
 import { ingressOf } from '../../lib/ingress/ingress.ts';
 import { shortList } from '../../lib/lists.ts';
+import { specForWaking } from '../../lib/services/deploy-commands.ts';
+import { isReleasing } from '../../lib/services/release.ts';
 import type { StoreView } from './store.ts';
+
+/** Reports whether new tasks of the service may need the network, including those that get its previous version. */
+function isConnected(service: Service, { id }: Network): boolean {
+  const previous = isReleasing(service) ? service.previousSpec : specForWaking(service);
+  return [service.spec, previous].some((spec) => spec?.task.networks.some(({ target }) => target === id));
+}
 
 /**
  * Describes what uses the network: services that are connected to it or still have tasks with an address in it, and
  * standalone containers.
  */
 export function* networkUsers(view: StoreView, network: Network): Generator<string, void> {
-  for (const { spec } of view.services.values()) {
-    const isAttached = spec.task.networks.some(({ target }) => target === network.id);
+  for (const service of view.services.values()) {
+    const { spec } = service;
     const isPublished =
       network.spec.ingress &&
       (spec.endpoint.ports.some(({ publishMode }) => publishMode === 'ingress') ||
         ingressOf(spec) !== undefined);
-    if (isAttached || isPublished) yield `service "${spec.name}"`;
+    if (isConnected(service, network) || isPublished) yield `service "${spec.name}"`;
   }
   for (const task of view.tasksOfNetwork(network.id)) {
     if (!isTerminal(task.status.state)) yield `service "${task.serviceName}"`;
@@ -28,9 +36,7 @@ export function* networkUsers(view: StoreView, network: Network): Generator<stri
 
 /** Reports whether the network will soon be unused: only tasks that are stopping still have an address in it. */
 export function isSoonUnused(view: StoreView, network: Network): boolean {
-  const hasServices = [...view.services.values()].some(({ spec }) =>
-    spec.task.networks.some(({ target }) => target === network.id),
-  );
+  const hasServices = [...view.services.values()].some((service) => isConnected(service, network));
   if (hasServices || network.spec.ingress) return false;
   if ([...view.attachments.values()].some(({ networkId }) => networkId === network.id)) return false;
   const tasks = [...view.tasksOfNetwork(network.id)].filter(({ status }) => !isTerminal(status.state));

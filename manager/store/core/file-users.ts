@@ -10,6 +10,7 @@ import {
   type Task,
 } from '../../../lib/domain/objects.ts';
 import { fileIdOf, filesOfSpec, filesOfTask, versionOf } from '../../../lib/services/file-versions.ts';
+import { isReleasing } from '../../../lib/services/release.ts';
 import { unpackSpec } from '../../../proto/packed-spec.ts';
 import type { StoreView } from '../store.ts';
 
@@ -28,9 +29,12 @@ export function isNamedBy(container: ContainerSpec, { kind, id }: Secret | Confi
  * Reports whether the service uses any version of the file. During an update, the previous specification also counts:
  * some tasks still start with it, and a rollback may return to it.
  */
-export function isUsedBy({ spec, previousSpec, updateStatus }: Service, file: Secret | Config): boolean {
+export function isUsedBy(service: Service, file: Secret | Config): boolean {
+  const { spec, previousSpec, updateStatus } = service;
   if (isNamedBy(spec.task.container, file)) return true;
-  const isUpdating = updateStatus !== undefined && !updateStatus.state.endsWith('completed');
+  // A blue-green update already counts as completed while it keeps the old tasks.
+  const isUpdating =
+    isReleasing(service) || (updateStatus !== undefined && !updateStatus.state.endsWith('completed'));
   return isUpdating && previousSpec !== undefined && isNamedBy(previousSpec.task.container, file);
 }
 

@@ -1,6 +1,9 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { Release, Service, ServiceSpec } from '../../../lib/domain/objects.ts';
+import { removeFileRule } from '../../../manager/api/core/file-rules.ts';
+import { removeNetworkRule } from '../../../manager/api/core/network-rules.ts';
+import { findNetwork } from '../../../manager/api/core/references.ts';
 import { assertRefused, openApi, PRESENT_CLUSTER } from './api-store.ts';
 import { service, serviceSpec } from './cluster-samples.ts';
 
@@ -60,6 +63,36 @@ describe('a canary release', () => {
       assert.equal(updateStatus?.state, 'rollback_started');
       assert.equal(current.task.container.image, 'web:1');
       assert.equal(previousSpec?.task.container.image, 'web:2');
+    }
+  });
+
+  it('keeps the secrets and networks of the old version in use until it has ended', async () => {
+    for (const state of ['keeping', 'promoted'] as const) {
+      const { api, store, read } = await openReleasing({ state, share: 100 });
+      const { id } = await api.createFile({
+        kind: 'secret',
+        spec: { name: 'old', labels: {} },
+        data: Buffer.from('x'),
+      });
+      const old = spec('web:1');
+      const secrets = { items: [{ id, name: 'old', target: 'old', uid: '0', gid: '0', mode: 0o444 }] };
+      const networks = [{ target: findNetwork(store.view(), 'net').id, aliases: [] }];
+      const object: Service = {
+        ...read(),
+        previousSpec: {
+          ...old,
+          task: { ...old.task, networks, container: { ...old.task.container, secrets } },
+        },
+        updateStatus: { state: 'completed', startedAtMs: 0, message: 'update completed' },
+      };
+      await store.update(() => [{ kind: 'put', object }]);
+      for (const remove of [
+        () => removeFileRule(store.view(), { kind: 'secret', reference: 'old' }),
+        () => removeNetworkRule(store.view(), 'net'),
+      ]) {
+        if (state === 'keeping') assert.throws(remove, /in use by service "?web/);
+        else assert.doesNotThrow(remove);
+      }
     }
   });
 
