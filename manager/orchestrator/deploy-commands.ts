@@ -9,6 +9,7 @@ import {
   type Task,
   type UpdateStatus,
 } from '../../lib/domain/objects.ts';
+import { isSameData } from '../../lib/same-data.ts';
 import {
   commandProblem,
   commandSpec,
@@ -129,13 +130,24 @@ function startCommand(
   });
 }
 
-/** Ends the job unless its command has succeeded. A task that was lost with its node would otherwise be replaced. */
+/**
+ * Ends the job unless its command has succeeded. A task that was lost with its node would otherwise be replaced. The job
+ * stays for its logs, but without secrets, configs and networks, so that users can remove them.
+ */
 function stopJob({ pass, view }: ServicePass, job: Service): void {
   const hasSucceeded = view
     .tasksOfService(job.id)
     .some(({ specVersion, status }) => specVersion === job.specVersion && status.state === 'COMPLETE');
-  if (hasSucceeded || job.spec.mode.kind !== 'replicated-job' || job.spec.mode.replicas === 0) return;
-  put(pass, { ...job, spec: { ...job.spec, mode: { ...job.spec.mode, replicas: 0 } } });
+  // The job has a previous specification if a secret or config got a new version while the command ran.
+  const { previousSpec: _, ...others } = job;
+  const { mode, task } = job.spec;
+  const { secrets: _secrets, configs: _configs, ...container } = task.container;
+  const spec = {
+    ...job.spec,
+    mode: hasSucceeded || mode.kind !== 'replicated-job' ? mode : { ...mode, replicas: 0 },
+    task: { ...task, container, networks: [] },
+  };
+  if (!isSameData(spec, job.spec)) put(pass, { ...others, spec });
 }
 
 /**

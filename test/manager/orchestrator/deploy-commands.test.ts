@@ -8,7 +8,7 @@ import {
   type TaskState,
 } from '../../../lib/domain/objects.ts';
 import { scaleFromZero } from '../../../lib/services/autoscale.ts';
-import { newDeployment } from '../../../lib/services/deploy-commands.ts';
+import { newDeployment, withoutCommands } from '../../../lib/services/deploy-commands.ts';
 import { decideDeployCommands } from '../../../manager/orchestrator/deploy-commands.ts';
 import { decideJobs } from '../../../manager/orchestrator/jobs.ts';
 import { replaceSpec } from '../../../manager/store/core/service-revisions.ts';
@@ -184,6 +184,30 @@ describe('the commands of a deployment', () => {
     report(store, store.view.tasks.get(first.id) as Task, 'SHUTDOWN');
     assert.equal(commandTasks(store)[0]?.desiredState, 'RUNNING');
     assert.equal(tasksOf(store).length, 0);
+  });
+
+  it('use the secrets, configs and networks of their version only until they end', () => {
+    const files = { items: [{ id: 'new', name: 'new', target: 'new', uid: '0', gid: '0', mode: 0o444 }] };
+    const networks = [{ target: 'net', aliases: [] }];
+    for (const ending of ['success', 'failure', 'rollback'] as const) {
+      const store = deployed({ before: { command: ['migrate'] } });
+      const used = () => {
+        const { task } = jobOf(store)?.spec ?? assert.fail();
+        return [task.container.secrets, task.container.configs, task.networks];
+      };
+      const { spec } = webOf(store);
+      const container = { ...spec.task.container, secrets: files, configs: files };
+      setObject(store, replaceSpec(webOf(store), { ...spec, task: { ...spec.task, container, networks } }));
+      rest(store);
+      assert.deepEqual(used(), [files, files, networks]);
+      if (ending === 'rollback') setObject(store, withoutCommands(replaceSpec(webOf(store), spec)));
+      else end(store, 'migrate', ending === 'success' ? 0 : 3);
+      rest(store);
+      assert.deepEqual([used(), commandTasks(store)], [[undefined, undefined, []], []]);
+      if (ending === 'rollback') continue;
+      change(store, { image: 'web:2' });
+      assert.deepEqual(used(), [files, files, networks]);
+    }
   });
 
   it('are removed with the service, or when it has no commands any more', () => {
