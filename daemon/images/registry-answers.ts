@@ -86,11 +86,11 @@ export async function answersForStack(
     await new Promise((resume) => setTimeout(resume, NODE_REPORT_MS));
   }
   const lookups = new Map<string, Promise<RegistryAnswer>>();
-  const answers = imagesToLookUp(store.view(), request).map(async ({ service, reference, login }) => {
-    const key = `${login?.username ?? ''} ${reference}`;
-    const answer = lookups.get(key) ?? resolve(reference, login ?? null, signal);
-    lookups.set(key, answer);
-    return [service, await answer] as const;
+  const answers = imagesToLookUp(store.view(), request).map(async ({ key, reference, login }) => {
+    const lookup = `${login?.server ?? ''} ${login?.username ?? ''} ${reference}`;
+    const answer = lookups.get(lookup) ?? resolve(reference, login ?? null, signal);
+    lookups.set(lookup, answer);
+    return [key, await answer] as const;
   });
   return new Map(await Promise.all(answers));
 }

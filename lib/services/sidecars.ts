@@ -1,4 +1,5 @@
-import type { Sidecar, Task } from '../domain/objects.ts';
+import type { ContainerSpec } from '../domain/container-spec.ts';
+import type { Sidecar, Task, TaskSpec } from '../domain/objects.ts';
 import { encodeBase36, shortId } from '../identifiers.ts';
 import { digestOf } from '../images/digest.ts';
 
@@ -11,6 +12,22 @@ export interface SidecarTask extends Task {
 
 export function sidecarsOf({ spec }: Pick<Task, 'spec'>): readonly Sidecar[] {
   return spec.sidecars?.items ?? NONE;
+}
+
+/** Returns the task with the container that `containerOf` returns for each sidecar. */
+export function withSidecarContainers(
+  task: TaskSpec,
+  containerOf: (sidecar: Sidecar) => ContainerSpec,
+): TaskSpec {
+  if (task.sidecars === undefined) return task;
+  const items = task.sidecars.items.map((sidecar) => ({ ...sidecar, container: containerOf(sidecar) }));
+  return { ...task, sidecars: { items } };
+}
+
+/** Returns the container of a sidecar, or the main container without a name; undefined if there is none. */
+export function containerNamed(task: TaskSpec | undefined, sidecar?: string): ContainerSpec | undefined {
+  if (sidecar === undefined) return task?.container;
+  return task?.sidecars?.items.find(({ name }) => name === sidecar)?.container;
 }
 
 export function isSidecar(task: Task): task is SidecarTask {

@@ -110,6 +110,12 @@ export function withSidecars(
 ): DesiredService {
   const section = valueAt(value, 'x-sidecars');
   const listed = section?.kind === 'mapping' ? [...section.entries] : [];
+  for (const [name, entry] of listed) {
+    const build = valueAt(entry.value, 'build');
+    if (build === undefined) continue;
+    const help = `make ${name} a service with build and network_mode: service:${key}, or use an image`;
+    scope.findings.refuse(build.place, `services.${key}.x-sidecars.${name}.build is not supported`, help);
+  }
   const services = valueAt(scope.content, 'services');
   const joined =
     services?.kind !== 'mapping'

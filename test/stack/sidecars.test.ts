@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
+import { withImages } from '../../cli/commands/stack/build-images.ts';
 import { formatServicePretty } from '../../cli/format/service-pretty.ts';
 import { formatFinding } from '../../stack/text/findings.ts';
 import { sampleService } from '../cli/sample-objects.ts';
@@ -70,6 +71,28 @@ secrets: {cert: {external: true}, key: {external: true}}
       );
     });
   }
+
+  it('get the images that were built for them, and no others', () => {
+    const { result } = read(`
+services:
+  web: {image: web:1, x-sidecars: {proxy: {image: envoy:1}}}
+  logs: {build: ./logs, network_mode: 'service:web'}
+  proxy: {build: ./proxy}
+`);
+    assert.ok(result);
+    const built = new Map(result.builds.map(({ service }) => [`shop_${service}`, `id of ${service}`]));
+    const sidecars = withImages(result, built).services[0]?.spec.task.sidecars?.items;
+    assert.deepEqual(
+      sidecars?.map(({ container }) => container.imageId),
+      [undefined, 'id of logs'],
+    );
+  });
+
+  it('cannot be built in x-sidecars', () => {
+    const { result, messages } = read('services: {web: {image: a, x-sidecars: {proxy: {build: .}}}}');
+    assert.equal(result, undefined);
+    assert.match(messages, /x-sidecars\.proxy\.build is not supported.*network_mode: service:web/s);
+  });
 
   it('cannot publish ports', () => {
     const { messages } = read(

@@ -1,5 +1,7 @@
 import { stat } from 'node:fs/promises';
+import type { ContainerSpec } from '../../../lib/domain/container-spec.ts';
 import { SkepError } from '../../../lib/errors.ts';
+import { withSidecarContainers } from '../../../lib/services/sidecars.ts';
 import { pause, systemClock } from '../../../platform/system-clock.ts';
 import type { DesiredBuild, DesiredStack, NamedContext } from '../../../stack/desired/objects.ts';
 import { formatPosition } from '../../../stack/text/place.ts';
@@ -146,15 +148,23 @@ export async function buildImages(
 const REPORT_TIMEOUT_MS = 30_000;
 const POLL_MS = 200;
 
-/** Pins services to the images that were built for them, even if another image gets the same name. */
+function withImage(container: ContainerSpec, imageId: string | undefined): ContainerSpec {
+  if (imageId === undefined) return container;
+  // Drops the image policy, because other nodes cannot resolve the name of an image that was built here.
+  const { imagePolicy: _, ...rest } = container;
+  return { ...rest, imageId };
+}
+
+/** Pins services and sidecars to the images that were built for them, even if another image gets the same name. */
 export function withImages(stack: DesiredStack, images: ReadonlyMap<string, string>): DesiredStack {
   const services = stack.services.map((service) => {
     const { spec } = service;
-    const imageId = images.get(spec.name);
-    if (imageId === undefined) return service;
-    // Drops the image policy, because other nodes cannot resolve the name of an image that was built here.
-    const { imagePolicy: _, ...container } = spec.task.container;
-    return { ...service, spec: { ...spec, task: { ...spec.task, container: { ...container, imageId } } } };
+    // Only the sidecars that start afterwards are services of the file. The others may have the name of any service.
+    const task = withSidecarContainers(spec.task, ({ name, container, startsAfter }) =>
+      withImage(container, startsAfter === true ? images.get(`${stack.name}_${name}`) : undefined),
+    );
+    const container = withImage(task.container, images.get(spec.name));
+    return { ...service, spec: { ...spec, task: { ...task, container } } };
   });
   return { ...stack, services };
 }

@@ -1,3 +1,4 @@
+import type { ContainerSpec } from '../../../lib/domain/container-spec.ts';
 import type { RegistryLogin } from '../../../lib/domain/image.ts';
 import { newObject } from '../../../lib/domain/new-object.ts';
 import {
@@ -6,6 +7,7 @@ import {
   type Scaling,
   type Service,
   type ServiceSpec,
+  type TaskSpec,
   type UpdateStatus,
 } from '../../../lib/domain/objects.ts';
 import { failedPrecondition, invalidArgument } from '../../../lib/errors.ts';
@@ -16,6 +18,7 @@ import { withReplicasOf, withStateOf } from '../../../lib/services/autoscale.ts'
 import { newDeployment, withDeployment, withoutCommands } from '../../../lib/services/deploy-commands.ts';
 import { withCurrentContents } from '../../../lib/services/file-versions.ts';
 import { isJob, replicasOf } from '../../../lib/services/service-mode.ts';
+import { containerNamed, withSidecarContainers } from '../../../lib/services/sidecars.ts';
 import { formatChoice } from '../../../lib/specification/autoscale-fields.ts';
 import { stackOf } from '../../../lib/text/labels.ts';
 import { validateServiceSpec } from '../../../lib/validation/service-spec.ts';
@@ -79,31 +82,66 @@ export interface ServiceExtras {
   readonly registryLogin?: RegistryLogin | undefined;
   /** The registry's response for the image; absent without a request to the registry. */
   readonly answer?: RegistryAnswer | undefined;
+  /** The responses for the images of sidecars, by the name of the sidecar. */
+  readonly sidecarAnswers?: ReadonlyMap<string, RegistryAnswer | undefined> | undefined;
   /** See RuleContext. */
   readonly author?: string;
   /** The form in which a client of Docker's API wrote the specification, so that responses can use the same form. */
   readonly writtenForm?: string | undefined;
 }
 
-/** Returns the reference to look up before storing; null for none. Throws INVALID_ARGUMENT when invalid. */
-export function imageToLookUp(view: StoreView, requested: ServiceSpec, before?: Service): string | null {
-  const { task } = completeServiceSpec(requested);
+type ImageAnswers = Pick<ServiceExtras, 'answer' | 'sidecarAnswers'>;
+
+/**
+ * Returns the reference to look up before storing, for the main container or a sidecar; null for none. Throws
+ * INVALID_ARGUMENT when invalid.
+ */
+export function imageToLookUp(
+  view: StoreView,
+  requested: ServiceSpec,
+  before?: Service,
+  sidecar?: string,
+): string | null {
+  const container = containerNamed(completeServiceSpec(requested).task, sidecar);
   // The validation reports missing parts later.
-  if (!task?.container || task.container.image === '') return null;
-  return referenceToResolve(view, task.container, pinningFacts(requested, before));
+  if (!container || container.image === '') return null;
+  return referenceToResolve(view, container, pinningFacts(requested, before, sidecar));
 }
 
-function pinningFacts(requested: ServiceSpec, before: Service | undefined) {
-  if (before === undefined) return {};
-  const { container, forceUpdate } = before.spec.task;
-  return { before: container, isForced: forceUpdate !== requested.task.forceUpdate };
+function pinningFacts(requested: ServiceSpec, before: Service | undefined, sidecar: string | undefined) {
+  const container = containerNamed(before?.spec.task, sidecar);
+  if (container === undefined) return {};
+  return { before: container, isForced: before?.spec.task.forceUpdate !== requested.task.forceUpdate };
+}
+
+/** Pins the images of the main container and of the sidecars. */
+function pinImages(
+  view: StoreView,
+  spec: ServiceSpec,
+  { answer: mainAnswer, sidecarAnswers }: ImageAnswers,
+  before: Service | undefined,
+): { readonly task: TaskSpec; readonly warnings: readonly string[] } {
+  const warnings = new Set<string>();
+  const pin = (container: ContainerSpec, answer: RegistryAnswer | undefined, sidecar?: string) => {
+    const pinned = pinContainer(view, container, {
+      ...pinningFacts(spec, before, sidecar),
+      ...(answer === undefined ? {} : { answer }),
+    });
+    for (const warning of pinned.warnings) warnings.add(warning);
+    return pinned.container;
+  };
+  const task = withSidecarContainers(
+    { ...spec.task, container: pin(spec.task.container, mainAnswer) },
+    ({ name, container }) => pin(container, sidecarAnswers?.get(name), name),
+  );
+  return { task, warnings: [...warnings] };
 }
 
 /** Validates a specification against the cluster and returns the version to store. */
 function resolveSpec(
   view: StoreView,
   requested: ServiceSpec,
-  answer: RegistryAnswer | undefined,
+  answers: ImageAnswers,
   before?: Service,
 ): { readonly spec: ServiceSpec; readonly warnings: readonly string[] } {
   const completed = completeIngress(completeServiceSpec(requested), before?.spec);
@@ -114,12 +152,9 @@ function resolveSpec(
   const networks = resolveNetworks(view, completed);
   requireFreePorts(view, completed, before?.id);
   requireAcyclicDependencies(view, completed);
-  const pinned = pinContainer(view, completed.task.container, {
-    ...pinningFacts(completed, before),
-    ...(answer === undefined ? {} : { answer }),
-  });
-  const container = resolveFiles(view, `service "${completed.name}"`, pinned.container);
-  const resolved = { ...completed, task: { ...completed.task, container, networks } };
+  const pinned = pinImages(view, completed, answers, before);
+  const container = resolveFiles(view, `service "${completed.name}"`, pinned.task.container);
+  const resolved = { ...completed, task: { ...pinned.task, container, networks } };
   const spec = before === undefined ? resolved : withOrderOf(before.spec, resolved);
   requirePossibleReservation(view, spec);
   requirePossibleDomains(view, spec, before);
@@ -167,11 +202,11 @@ export function createServiceRule(
   view: StoreView,
   context: RuleContext,
   requested: ServiceSpec,
-  { registryLogin, answer, writtenForm }: ServiceExtras = {},
+  { registryLogin, answer, sidecarAnswers, writtenForm }: ServiceExtras = {},
 ): Outcome<ServiceResponse> {
   const named =
     requested.name === '' ? { ...requested, name: freeServiceName(view, context.newId) } : requested;
-  const { spec, warnings } = resolveSpec(view, named, answer);
+  const { spec, warnings } = resolveSpec(view, named, { answer, sidecarAnswers });
   const deployment = newDeployment(spec.deployCommands);
   const service: Service = {
     kind: 'service',
@@ -235,15 +270,16 @@ export function updateServiceRule(
   context: RuleContext,
   request: UpdateServiceRequest,
   answer?: RegistryAnswer,
+  sidecarAnswers?: ImageAnswers['sidecarAnswers'],
 ): Outcome<ServiceResponse> {
-  return withLogin(changeService(view, context, request, answer), request.registryLogin);
+  return withLogin(changeService(view, context, request, { answer, sidecarAnswers }), request.registryLogin);
 }
 
 function changeService(
   view: StoreView,
   context: RuleContext,
   request: UpdateServiceRequest,
-  answer: RegistryAnswer | undefined,
+  answers: ImageAnswers,
 ): Outcome<ServiceResponse> {
   const found = findService(view, request.reference);
   const { name } = found.spec;
@@ -261,7 +297,7 @@ function changeService(
     throw invalidArgument(`service "${name}": the new specification is missing`);
   }
   const requested = withCurrentContents(request.spec, readSpec, service.spec);
-  const resolved = resolveSpec(view, requested, answer, service);
+  const resolved = resolveSpec(view, requested, answers, service);
   const chosen = chosenReplicas(service, resolved.spec, request);
   const { spec } = chosen;
   const warnings = [...resolved.warnings, ...chosen.warnings];

@@ -6,6 +6,7 @@ import { withMaintenanceOf } from '../../../lib/ingress/ingress.ts';
 import { isSameData } from '../../../lib/same-data.ts';
 import { withReplicasOf } from '../../../lib/services/autoscale.ts';
 import { fileIdOf } from '../../../lib/services/file-versions.ts';
+import { containerNamed, withSidecarContainers } from '../../../lib/services/sidecars.ts';
 import { STACK_LABEL, stackOf } from '../../../lib/text/labels.ts';
 import { isSameName } from '../../../lib/text/same-name.ts';
 import type {
@@ -25,8 +26,17 @@ import { requireFreePorts } from './service-checks.ts';
 import { completeServiceSpec } from './service-completion.ts';
 import { createServiceRule, imageToLookUp, updateServiceRule } from './service-rules.ts';
 
-/** The registries' responses for images, by service name. */
+/** The registries' responses for images, by {@link answerKey}. */
 export type StackAnswers = ReadonlyMap<string, RegistryAnswer>;
+
+/** Identifies the main container of a service, or one of its sidecars. */
+function answerKey(service: string, sidecar: string | undefined): string {
+  return sidecar === undefined ? service : `${service}/${sidecar}`;
+}
+
+function sidecarNames({ task }: ServiceSpec): readonly string[] {
+  return task?.sidecars?.items.map(({ name }) => name) ?? [];
+}
 
 type ResolveImage = DeployStackRequest['resolveImage'];
 
@@ -40,9 +50,10 @@ function withoutDigest(image: string): string {
 }
 
 /** Reports whether the file has the same image name as the stored service, whatever its tag refers to now. */
-function hasSameImageName({ spec }: Service, requested: ServiceSpec): boolean {
-  const { container } = completeServiceSpec(requested).task;
-  const before = spec.task.container;
+function hasSameImageName({ spec }: Service, requested: ServiceSpec, sidecar: string | undefined): boolean {
+  const container = containerNamed(completeServiceSpec(requested).task, sidecar);
+  const before = containerNamed(spec.task, sidecar);
+  if (container === undefined || before === undefined) return false;
   return (
     before.imagePolicy === container.imagePolicy &&
     (before.image === container.image || withoutDigest(before.image) === container.image)
@@ -50,34 +61,38 @@ function hasSameImageName({ spec }: Service, requested: ServiceSpec): boolean {
 }
 
 /**
- * Keeps what a file does not specify: the pinned image, the number of forced restarts, the maintenance page, and the
+ * Keeps what a file does not specify: the pinned images, the number of forced restarts, the maintenance page, and the
  * replicas of a service that scales itself.
  */
 export function keepUnspecified(
   before: Service,
   requested: ServiceSpec,
   resolveImage: ResolveImage,
-  answer?: RegistryAnswer,
+  answers?: StackAnswers,
 ): ServiceSpec {
-  const { forceUpdate, container } = before.spec.task;
-  // A specification with an image ID refers to an image that was built for this deploy, so the old image is not kept.
-  const keepsImage =
-    requested.task.container.imageId === undefined &&
-    (resolveImage !== 'always' || answer?.kind === 'failed') &&
-    hasSameImageName(before, requested);
-  const { image, imageId } = container;
-  const pinned = { ...requested.task.container, image, ...(imageId === undefined ? {} : { imageId }) };
+  const withKeptImage = (container: ContainerSpec, sidecar?: string): ContainerSpec => {
+    const stored = containerNamed(before.spec.task, sidecar);
+    const answer = answers?.get(answerKey(requested.name, sidecar));
+    // A container with an image ID refers to an image that was built for this deploy, so the old image is not kept.
+    const keepsImage =
+      (resolveImage !== 'always' || answer?.kind === 'failed') &&
+      hasSameImageName(before, requested, sidecar) &&
+      container.imageId === undefined;
+    if (stored === undefined || !keepsImage) return container;
+    const { image, imageId } = stored;
+    return { ...container, image, ...(imageId === undefined ? {} : { imageId }) };
+  };
+  const { forceUpdate } = before.spec.task;
+  const task = withSidecarContainers(requested.task, ({ name, container }) => withKeptImage(container, name));
   const scaled = withReplicasOf(before.spec, requested);
   const next = requested.ingress?.maintenance === undefined ? withMaintenanceOf(before.spec, scaled) : scaled;
-  return {
-    ...next,
-    task: { ...requested.task, forceUpdate, container: keepsImage ? pinned : requested.task.container },
-  };
+  return { ...next, task: { ...task, forceUpdate, container: withKeptImage(task.container) } };
 }
 
 /** A tag to look up in a registry before a stack is deployed. */
 export interface ImageQuestion {
-  readonly service: string;
+  /** The key of the response in {@link StackAnswers}. */
+  readonly key: string;
   readonly reference: string;
   readonly login: RegistryLogin | undefined;
   /** True when the service already has the image, and its tag is only refreshed. */
@@ -94,11 +109,13 @@ export function imagesToLookUp(
   return services.flatMap(({ spec, registryLogin }) => {
     const before = existing.get(spec.name.toLowerCase());
     const next = before === undefined ? spec : keepUnspecified(before, spec, resolveImage);
-    const reference = imageToLookUp(view, next, before);
     const login = registryLogin ?? before?.registryLogin;
-    if (reference === null) return [];
-    const isRefresh = before !== undefined && hasSameImageName(before, spec);
-    return [{ service: spec.name, reference, login, isRefresh }];
+    return [undefined, ...sidecarNames(spec)].flatMap((sidecar) => {
+      const reference = imageToLookUp(view, next, before, sidecar);
+      if (reference === null) return [];
+      const isRefresh = before !== undefined && hasSameImageName(before, spec, sidecar);
+      return [{ key: answerKey(spec.name, sidecar), reference, login, isRefresh }];
+    });
   });
 }
 
@@ -156,7 +173,7 @@ function nameToIds({ networks, secrets, configs }: StoreView): NameToIds {
 
 interface ServiceDeployment {
   readonly before: Service | undefined;
-  readonly answer: RegistryAnswer | undefined;
+  readonly answers: StackAnswers;
   readonly resolveImage: ResolveImage;
 }
 
@@ -165,16 +182,27 @@ function deployService(
   { view }: Draft,
   context: RuleContext,
   { spec, registryLogin }: CreateServiceRequest,
-  { before, answer, resolveImage }: ServiceDeployment,
+  { before, answers, resolveImage }: ServiceDeployment,
 ): Outcome<ServiceResponse> & { readonly outcome: StackPart['outcome'] } {
+  const answer = answers.get(spec.name);
+  const sidecarAnswers = new Map(
+    sidecarNames(spec).map((name) => [name, answers.get(answerKey(spec.name, name))]),
+  );
   if (before === undefined) {
-    return { ...createServiceRule(view, context, spec, { registryLogin, answer }), outcome: 'created' };
+    const extras = { registryLogin, answer, sidecarAnswers };
+    return { ...createServiceRule(view, context, spec, extras), outcome: 'created' };
   }
-  const next = keepUnspecified(before, spec, resolveImage, answer);
+  const next = keepUnspecified(before, spec, resolveImage, answers);
   const request = { reference: before.id, version: 0, spec: next, rollback: false };
   const login = registryLogin === undefined ? {} : { registryLogin };
-  const { changes, result } = updateServiceRule(view, context, { ...request, ...login }, answer);
-  const warnings = [...result.warnings, ...keptImageWarnings(before, spec, answer)];
+  const { changes, result } = updateServiceRule(
+    view,
+    context,
+    { ...request, ...login },
+    answer,
+    sidecarAnswers,
+  );
+  const warnings = [...result.warnings, ...keptImageWarnings(before, spec, answers)];
   const { updateStatus } = before;
   const isPaused = updateStatus?.state === 'paused' || updateStatus?.state === 'rollback_paused';
   // A difference in `updateStatus` alone does not count as a change of the service.
@@ -187,15 +215,18 @@ function deployService(
   };
 }
 
-/** Returns the warning for an existing image whose registry is not available. */
+/** Returns a warning for each existing image whose registry is not available. */
 function keptImageWarnings(
   before: Service,
   requested: ServiceSpec,
-  answer: RegistryAnswer | undefined,
+  answers: StackAnswers,
 ): readonly string[] {
-  if (answer?.kind !== 'failed' || !hasSameImageName(before, requested)) return [];
-  const { reference, reason } = answer;
-  return [`cannot look up ${reference} in its registry (${reason}); keeping the current image`];
+  return [undefined, ...sidecarNames(requested)].flatMap((sidecar) => {
+    const answer = answers.get(answerKey(requested.name, sidecar));
+    if (answer?.kind !== 'failed' || !hasSameImageName(before, requested, sidecar)) return [];
+    const { reference, reason } = answer;
+    return [`cannot look up ${reference} in its registry (${reason}); keeping the current image`];
+  });
 }
 
 /** Deploys the services of a stack, one per step. Throws the first error. */
@@ -224,7 +255,7 @@ export function* deployServices(
     const labels = { ...service.spec.labels, [STACK_LABEL]: name };
     const spec = withIds({ ...service.spec, labels });
     const before = existing.get(spec.name.toLowerCase());
-    const deployment = { before, answer: answers.get(spec.name), resolveImage };
+    const deployment = { before, answers, resolveImage };
     const { changes, result, outcome } = decideAbout(spec.name, () => {
       requireFreePorts(draft.view, spec, before?.id, hintFor);
       requireFreeDomains(draft.view, spec, before, hintFor);

@@ -8,7 +8,7 @@ import type { DeployStackRequest } from '../../../proto/messages.ts';
 import { controlMethods } from '../../../proto/services.ts';
 import { networkSpec } from '../../samples/network.ts';
 import { assertRefused, CLUSTER, contentOf, openApi, PRESENT_CLUSTER } from './api-store.ts';
-import { counter, NOW_MS, port, service, serviceSpec, task } from './cluster-samples.ts';
+import { counter, NOW_MS, node, nodeImage, port, service, serviceSpec, task } from './cluster-samples.ts';
 
 const NONE: StackAnswers = new Map();
 
@@ -298,6 +298,55 @@ describe('deployStack', () => {
     const { api, store } = await openApi(...CLUSTER);
     const reason = /manager "m1" runs an earlier version of Skep without support for stacks/;
     await assertRefused(store, () => api.deployStack(shop([]), NONE, ''), 'FAILED_PRECONDITION', reason);
+  });
+});
+
+describe('the image of a sidecar', () => {
+  const digest = (digit: string) => `sha256:${digit.repeat(64)}`;
+  const web = ofShop('web');
+  const proxy = { name: 'proxy', container: { ...web.task.container, image: 'proxy' }, limits: {} };
+  const spec = { ...web, task: { ...web.task, sidecars: { items: [proxy] } } };
+  const storedIn = ({ view }: ReplicatedStore) =>
+    [...view().services.values()][0]?.spec.task.sidecars?.items[0]?.container;
+
+  it('is pinned to the digest in its registry, until a deploy finds another one', async () => {
+    const { api, store, deploy } = await openShop();
+    const questions = imagesToLookUp(store.view(), shop([spec]));
+    const question = questions.find(({ reference }) => reference === 'proxy:latest');
+    assert.ok(question);
+    const { key, reference } = question;
+    const found = (digit: string): StackAnswers =>
+      new Map([[key, { kind: 'digest', reference, digest: digest(digit) }]]);
+    const failed: StackAnswers = new Map([[key, { kind: 'failed', reference, reason: 'no route' }]]);
+    const kept =
+      'shop_web: cannot look up proxy:latest in its registry (no route); keeping the current image';
+    for (const [resolveImage, answers, outcome, digit, warnings] of [
+      ['always', found('a'), 'created', 'a', []],
+      ['always', found('a'), 'unchanged', 'a', []],
+      ['always', failed, 'unchanged', 'a', [kept]],
+      ['changed', NONE, 'unchanged', 'a', []],
+      ['never', NONE, 'unchanged', 'a', []],
+      ['always', found('b'), 'updated', 'b', []],
+    ] as const) {
+      const result = await deploy(shop([spec], { resolveImage }), answers);
+      assert.deepEqual(
+        [result.outcomes[1], storedIn(store)?.image, result.warnings],
+        [`shop_web ${outcome}`, `proxy:latest@${digest(digit)}`, warnings],
+      );
+    }
+    await api.updateService({ reference: 'shop_web', version: 0, rollback: true });
+    assert.equal(storedIn(store)?.image, `proxy:latest@${digest('a')}`);
+  });
+
+  it('is pinned to the image that has its name on a node', async () => {
+    const { store, deploy } = await openShop();
+    for (const digit of ['a', 'b']) {
+      const images = [nodeImage(digest(digit), 'proxy:latest')];
+      await store.update(() => [{ kind: 'put', object: node('builder', { description: { images } }) }]);
+      await deploy(shop([spec]));
+      assert.equal(storedIn(store)?.imageId, digest(digit));
+    }
+    assert.equal((await deploy(shop([spec]))).outcomes[1], 'shop_web unchanged');
   });
 });
 
