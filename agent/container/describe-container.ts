@@ -3,6 +3,7 @@ import { labelOfRoot, profileOfLabel } from '../../lib/containers/security-modul
 import type { LocalContainerSpec } from '../../lib/domain/local-container.ts';
 import { SkepError } from '../../lib/errors.ts';
 import { taskName } from '../../lib/identifiers.ts';
+import { mainReservations } from '../../lib/services/sidecars.ts';
 import { hasSelinux } from '../../platform/host-facts/security-facts.ts';
 import { textOrNull } from '../../platform/host-facts/text-or-null.ts';
 import { runProgram } from '../../platform/run-program.ts';
@@ -230,12 +231,12 @@ function localMessage(dependencies: LocalDependencies, record: LocalRecord): Loc
 }
 
 function specOfTask({ task }: TaskContainer): LocalContainerSpec {
-  const { container, limits, reservations } = task.spec;
+  const { container, limits } = task.spec;
   return {
     name: taskName(task),
     container,
     limits,
-    reservations,
+    reservations: mainReservations(task.spec),
     restart: { name: 'no', maxRetries: 0 },
     network: '',
     ports: [],

@@ -2,6 +2,7 @@ import { ALL_PERMISSIONS } from '../../lib/containers/device.ts';
 import type { ContainerSpec, DeviceMapping } from '../../lib/domain/container-spec.ts';
 import type { GenericResources, TaskSpec } from '../../lib/domain/objects.ts';
 import { SkepError } from '../../lib/errors.ts';
+import { mainReservations } from '../../lib/services/sidecars.ts';
 import { joinedReference } from '../../lib/validation/namespaces.ts';
 import type { ContainerRequest, IdMap, NamespaceChoice } from '../executor/executor.ts';
 
@@ -13,7 +14,7 @@ export interface GenericDevices {
 }
 
 export interface ResourceConsumer {
-  readonly spec: Pick<TaskSpec, 'container' | 'limits' | 'reservations'>;
+  readonly spec: Pick<TaskSpec, 'container' | 'limits' | 'reservations' | 'sidecars'>;
   readonly assignedGeneric?: GenericResources;
 }
 
@@ -41,13 +42,13 @@ export function nodeOptions(
   user: ResourceConsumer,
   genericDevices: readonly GenericDevices[] = [],
 ): Pick<ContainerRequest, NodeOptionName> {
-  const { limits, reservations, container } = user.spec;
+  const { limits, container } = user.spec;
   const devices = [...genericDevicesOf(user, genericDevices), ...(container.devices?.mappings ?? [])];
   return {
     nanoCpus: limits.nanoCpus ?? null,
     memoryBytes: limits.memoryBytes ?? null,
     pids: limits.pids ?? null,
-    memoryReservationBytes: reservations.memoryBytes ?? null,
+    memoryReservationBytes: mainReservations(user.spec).memoryBytes ?? null,
     ...(container.controlGroup === undefined ? {} : { controlGroup: container.controlGroup }),
     ...(container.privileged === true ? { privileged: true } : {}),
     ...(devices.length === 0 ? {} : { devices }),

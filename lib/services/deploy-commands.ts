@@ -102,6 +102,7 @@ const MEANT_FOR_SERVICE = /^(?:traefik\.|swarm\.cronjob\.|com\.docker\.stack\.)/
 export function commandSpec(spec: ServiceSpec, command: readonly string[]): ServiceSpec {
   const { name, labels, task, update, rollback, dependsOn } = spec;
   const { imagePolicy: _, hostname: _own, ...container } = task.container;
+  const sidecars = task.sidecars?.items.map(({ reservations: _reserved, ...sidecar }) => sidecar);
   return {
     // This name cannot conflict with a user's service, because service names cannot contain dots.
     name: `${name}.deploy`,
@@ -112,6 +113,7 @@ export function commandSpec(spec: ServiceSpec, command: readonly string[]): Serv
       container: { ...container, args: command, health: NO_HEALTH_CHECK },
       // Reserve nothing: the job runs next to the service's tasks, which may have reserved all resources.
       reservations: {},
+      ...(sidecars === undefined ? {} : { sidecars: { items: sidecars } }),
       restart: { ...task.restart, condition: 'none' },
       placement: { constraints: task.placement.constraints, maxReplicasPerNode: 0 },
       networks: task.networks.map(({ target }) => ({ target, aliases: [] })),

@@ -1,5 +1,5 @@
 import type { ContainerSpec } from '../domain/container-spec.ts';
-import type { Sidecar, Task, TaskSpec } from '../domain/objects.ts';
+import type { Resources, Sidecar, Task, TaskSpec } from '../domain/objects.ts';
 import { encodeBase36, shortId } from '../identifiers.ts';
 import { digestOf } from '../images/digest.ts';
 
@@ -30,6 +30,23 @@ export function containerNamed(task: TaskSpec | undefined, sidecar?: string): Co
   return task?.sidecars?.items.find(({ name }) => name === sidecar)?.container;
 }
 
+/** Returns the reservations of the main container: those of the task, without the parts of its sidecars. */
+export function mainReservations({
+  reservations,
+  sidecars,
+}: Pick<TaskSpec, 'reservations' | 'sidecars'>): Resources {
+  if (sidecars === undefined) return reservations;
+  const remaining = (kind: 'nanoCpus' | 'memoryBytes'): Resources => {
+    const amount = sidecars.items.reduce(
+      (rest, sidecar) => rest - (sidecar.reservations?.[kind] ?? 0),
+      reservations[kind] ?? 0,
+    );
+    return amount > 0 ? { [kind]: amount } : {};
+  };
+  const { nanoCpus: _cpus, memoryBytes: _memory, ...others } = reservations;
+  return { ...others, ...remaining('nanoCpus'), ...remaining('memoryBytes') };
+}
+
 export function isSidecar(task: Task): task is SidecarTask {
   return 'sidecar' in task;
 }
@@ -41,7 +58,10 @@ export function sidecarId(taskId: string, name: string): string {
 }
 
 /** Returns the container of a sidecar, which shares the addresses, secrets and configs of its task. */
-export function sidecarTask(task: Task, { name, container, limits }: Sidecar): SidecarTask {
+export function sidecarTask(
+  task: Task,
+  { name, container, limits, reservations = {} }: Sidecar,
+): SidecarTask {
   const { secrets, configs, hostname = shortId(task.id) } = task.spec.container;
   const { sidecars: _, ...spec } = task.spec;
   return {
@@ -58,7 +78,7 @@ export function sidecarTask(task: Task, { name, container, limits }: Sidecar): S
         ...(configs === undefined ? {} : { configs }),
       },
       limits,
-      reservations: {},
+      reservations,
       drainMs: 0,
     },
   };

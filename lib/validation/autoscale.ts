@@ -1,6 +1,7 @@
 import type { ServiceSpec } from '../domain/objects.ts';
 import { ingressOf } from '../ingress/ingress.ts';
 import { SCALING_TARGETS } from '../services/autoscale.ts';
+import { mainReservations } from '../services/sidecars.ts';
 import { invalid, requireInteger } from './rule.ts';
 
 export function validateAutoscale(subject: string, spec: ServiceSpec, maxReplicasOf: number): void {
@@ -21,7 +22,7 @@ export function validateAutoscale(subject: string, spec: ServiceSpec, maxReplica
     if (target === undefined || (target > 0 && Number.isFinite(target))) continue;
     throw invalid(subject, `target-${name} must be more than 0`);
   }
-  if (memory !== undefined && (task.reservations.memoryBytes ?? task.limits.memoryBytes) === undefined) {
+  if (memory !== undefined && (mainReservations(task).memoryBytes ?? task.limits.memoryBytes) === undefined) {
     const help = 'add --reserve-memory or --limit-memory';
     throw invalid(subject, 'target-memory needs a memory reservation or limit', help);
   }

@@ -15,6 +15,7 @@ import { maxReplicasOf } from '../services/autoscale.ts';
 import { parseMinAvailable } from '../services/disruption-budget.ts';
 import { isGenericWord, MAX_GENERIC_RESOURCES } from '../services/generic-resource.ts';
 import { isJob, isPerNode } from '../services/service-mode.ts';
+import { mainReservations } from '../services/sidecars.ts';
 import { validateAutoscale } from './autoscale.ts';
 import { validateContainerSpec } from './container-spec.ts';
 import { validateControlGroup } from './control-group.ts';
@@ -98,7 +99,7 @@ function validateTask(subject: string, task: TaskSpec, mode: ServiceMode): void 
   validateContainerSpec(subject, task.container);
   validateResources(subject, 'limit', task.limits);
   validateResources(subject, 'reserve', task.reservations);
-  validateLimitsHoldReservations(subject, task.limits, task.reservations);
+  validateLimitsHoldReservations(subject, task.limits, mainReservations(task));
   if (task.container.controlGroup !== undefined) {
     if (task.container.controlGroup.deviceWeights !== undefined)
       throw invalid(subject, 'blkio-weight-device works only with single containers', 'use skep run');
@@ -122,7 +123,7 @@ function validateSidecars(subject: string, { sidecars }: TaskSpec): void {
   const items = sidecars?.items ?? [];
   if (items.length > MAX_SIDECARS)
     throw invalid(subject, `${items.length} sidecars, more than the ${MAX_SIDECARS} allowed`);
-  for (const [index, { name, container, limits }] of items.entries()) {
+  for (const [index, { name, container, limits, reservations = {} }] of items.entries()) {
     const sidecarSubject = `${subject}, sidecar ${quote(name)}`;
     if (!SIDECAR_NAME.test(name))
       throw invalid(sidecarSubject, 'the name must consist of letters, digits, _, . and -');
@@ -132,6 +133,8 @@ function validateSidecars(subject: string, { sidecars }: TaskSpec): void {
     requirePresent(sidecarSubject, 'the part "limits"', limits);
     validateContainerSpec(sidecarSubject, container);
     validateResources(sidecarSubject, 'limit', limits);
+    validateResources(sidecarSubject, 'reserve', reservations);
+    validateLimitsHoldReservations(sidecarSubject, limits, reservations);
     if (container.controlGroup !== undefined)
       validateControlGroup(sidecarSubject, container.controlGroup, limits);
     if ((container.secrets ?? container.configs) !== undefined)

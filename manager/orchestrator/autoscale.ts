@@ -3,6 +3,7 @@ import { isSameData } from '../../lib/same-data.ts';
 import { rescaled, SCALING_TARGETS, type ScalingTarget, targetsOf } from '../../lib/services/autoscale.ts';
 import type { LoadSample, LoadWindow } from '../../lib/services/load-windows.ts';
 import { replicasOf } from '../../lib/services/service-mode.ts';
+import { mainReservations } from '../../lib/services/sidecars.ts';
 import { NANO_PER_CPU } from '../../lib/text/units.ts';
 import type { Decide } from '../store/store.ts';
 import { createPass, existingServices, put, toDecision, wakeAt } from './pass.ts';
@@ -86,8 +87,10 @@ function samplesBetween(
 
 function targets({ autoscale, task }: ServiceSpec): readonly Target[] {
   const wanted = autoscale === undefined ? {} : targetsOf(autoscale);
-  const cpus = (task.reservations.nanoCpus ?? task.limits.nanoCpus ?? NANO_PER_CPU) / NANO_PER_CPU;
-  const memoryBytes = task.reservations.memoryBytes ?? task.limits.memoryBytes ?? Number.POSITIVE_INFINITY;
+  // The load is that of the main containers alone.
+  const reservations = mainReservations(task);
+  const cpus = (reservations.nanoCpus ?? task.limits.nanoCpus ?? NANO_PER_CPU) / NANO_PER_CPU;
+  const memoryBytes = reservations.memoryBytes ?? task.limits.memoryBytes ?? Number.POSITIVE_INFINITY;
   const units = { cpu: cpus, memory: memoryBytes, requests: 1, connections: 1 };
   return SCALING_TARGETS.flatMap((name) => {
     const target = wanted[name];

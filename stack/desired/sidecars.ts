@@ -79,8 +79,15 @@ function buildSidecar(
   const value: Mapping = { ...entry.value, entries: new Map(containerEntries) };
   const built = buildService(scope, name, { ...entry, value });
   if (built === undefined) return [];
-  const { container, limits, reservations } = built.spec.task;
-  const sidecar = { name, container, limits, ...(startsAfterService ? { startsAfter: true } : {}) };
+  const { container, limits } = built.spec.task;
+  const { generic: _, ...reservations } = built.spec.task.reservations;
+  const sidecar = {
+    name,
+    container,
+    limits,
+    ...(startsAfterService ? { startsAfter: true } : {}),
+    ...(Object.keys(reservations).length === 0 ? {} : { reservations }),
+  };
   return [{ sidecar, reservations, secrets: built.secrets, configs: built.configs }];
 }
 

@@ -1,7 +1,10 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
+import { nodeOptions } from '../../agent/request/node-options.ts';
 import { withImages } from '../../cli/commands/stack/build-images.ts';
 import { formatServicePretty } from '../../cli/format/service-pretty.ts';
+import { sidecarsOf } from '../../lib/services/sidecars.ts';
+import { validateServiceSpec } from '../../lib/validation/service-spec.ts';
 import { formatFinding } from '../../stack/text/findings.ts';
 import { sampleService } from '../cli/sample-objects.ts';
 import { desired } from './reading.ts';
@@ -92,6 +95,24 @@ services:
     const { result, messages } = read('services: {web: {image: a, x-sidecars: {proxy: {build: .}}}}');
     assert.equal(result, undefined);
     assert.match(messages, /x-sidecars\.proxy\.build is not supported.*network_mode: service:web/s);
+  });
+
+  it('reserve memory that does not count for the main container', () => {
+    const { result } = read(`
+services:
+  web:
+    image: web:1
+    deploy: {resources: {limits: {memory: 512M}, reservations: {memory: 512M}}}
+    x-sidecars: {proxy: {image: envoy:1, deploy: {resources: {reservations: {memory: 64M}}}}}
+`);
+    const spec = result?.services[0]?.spec;
+    assert.ok(spec);
+    validateServiceSpec(spec);
+    assert.equal(spec.task.reservations.memoryBytes, 576 * 2 ** 20);
+    assert.equal(nodeOptions({ spec: spec.task }).memoryReservationBytes, 512 * 2 ** 20);
+    assert.deepEqual(sidecarsOf({ spec: spec.task })[0]?.reservations, { memoryBytes: 64 * 2 ** 20 });
+    const task = { ...spec.task, reservations: { memoryBytes: 577 * 2 ** 20 } };
+    assert.throws(() => validateServiceSpec({ ...spec, task }), /limit-memory is less than reserve-memory/);
   });
 
   it('cannot publish ports', () => {

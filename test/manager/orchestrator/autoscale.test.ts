@@ -67,6 +67,16 @@ describe('autoscaling', () => {
     }
   });
 
+  it('does not count the reservations of sidecars', () => {
+    const { container } = sampleService('web', 'web').spec.task;
+    const reservations = { nanoCpus: 5e7, memoryBytes: 100 };
+    const sidecars = { items: [{ name: 'proxy', container, limits: {}, reservations }] };
+    const task = { limits: { nanoCpus: 1e9, memoryBytes: 1_000 }, reservations, sidecars };
+    const service = serviceWith(2, { cpu: 0.7, memory: 0.8 }, task);
+    assert.equal(replicasAfter(service, constant({ cpus: 1, memoryBytes: 1_000 }, 100)), '2');
+    assert.equal(replicasAfter(service, constant({ cpus: 2 }, 100)), '3 cpu');
+  });
+
   it('at most doubles the replicas, or adds four, in 15 seconds', () => {
     let service = serviceWith(1, { requests: 10 });
     const numbers = [];
