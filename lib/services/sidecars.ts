@@ -14,6 +14,11 @@ export function sidecarsOf({ spec }: Pick<Task, 'spec'>): readonly Sidecar[] {
   return spec.sidecars?.items ?? NONE;
 }
 
+/** Returns the main container, followed by those of the sidecars. */
+export function containersOf(spec: TaskSpec): readonly ContainerSpec[] {
+  return [spec.container, ...sidecarsOf({ spec }).map(({ container }) => container)];
+}
+
 /** Returns the task with the container that `containerOf` returns for each sidecar. */
 export function withSidecarContainers(
   task: TaskSpec,

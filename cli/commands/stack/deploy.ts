@@ -1,9 +1,11 @@
 import { relative } from 'node:path';
+import type { ContainerSpec } from '../../../lib/domain/container-spec.ts';
 import type { RegistryLogin } from '../../../lib/domain/image.ts';
 import type { FileReferences, ServiceSpec } from '../../../lib/domain/objects.ts';
 import { SkepError } from '../../../lib/errors.ts';
 import { isDigest, parseReference } from '../../../lib/images/image-reference.ts';
 import { type DataDifference, dataDifferences } from '../../../lib/same-data.ts';
+import { containersOf } from '../../../lib/services/sidecars.ts';
 import type { CreateFileRequest, DeployStackRequest, StackPart } from '../../../proto/messages.ts';
 import { formatStack } from '../../../stack/compose/compose-stack.ts';
 import type {
@@ -82,7 +84,7 @@ export function addDeployOptions(command: SkepCommand): void {
 export function requireNoFolders(root: string, { services }: DesiredStack): void {
   const isInside = (source: string) => source === root || source.startsWith(`${root}/`);
   for (const { spec } of services) {
-    for (const mount of spec.task.container.mounts) {
+    for (const mount of containersOf(spec.task).flatMap(({ mounts }) => mounts)) {
       if (mount.kind !== 'bind' || !isInside(mount.source)) continue;
       const path = relative(root, mount.source) || 'the top folder';
       throw new SkepError('INVALID_ARGUMENT', `service ${spec.name} mounts ${path} of the repository`, {
@@ -177,12 +179,36 @@ async function loginsFor(
   return logins;
 }
 
+/**
+ * Returns the login for the first image of a service that has one, and warns about the others, because a service stores
+ * only one login. Images that were built here come last: nodes do not get them from a registry.
+ */
+function loginOfService(
+  { terminal }: LoginContext,
+  { name, task }: ServiceSpec,
+  logins: ReadonlyMap<string, RegistryLogin>,
+): RegistryLogin | undefined {
+  const loginsOf = (containers: readonly ContainerSpec[]) =>
+    containers.flatMap(({ image }) =>
+      isDigest(image) ? [] : (logins.get(parseReference(image).domain) ?? []),
+    );
+  const containers = containersOf(task);
+  const [login, ...others] = new Set(loginsOf(containers.filter(({ imageId }) => imageId === undefined)));
+  if (login === undefined) return loginsOf(containers)[0];
+  for (const { server } of others) {
+    terminal.writeError(
+      `Warning: the nodes get no credentials for ${server} with ${name}, because a service has only one login, and uses that for ${login.server}\n`,
+    );
+  }
+  return login;
+}
+
 export async function stackRequest(
   context: LoginContext,
   flags: Flags,
   stack: DesiredStack,
 ): Promise<DeployStackRequest> {
-  const images = stack.services.map(({ spec }) => spec.task.container.image);
+  const images = stack.services.flatMap(({ spec }) => containersOf(spec.task).map(({ image }) => image));
   const logins =
     booleanFlag(flags, 'withRegistryAuth') === true
       ? await loginsFor(context, images)
@@ -191,8 +217,7 @@ export async function stackRequest(
     name: stack.name,
     services: stack.services.map((service) => {
       const spec = withFiles(service);
-      const { image } = spec.task.container;
-      const registryLogin = isDigest(image) ? undefined : logins.get(parseReference(image).domain);
+      const registryLogin = loginOfService(context, spec, logins);
       return registryLogin === undefined ? { spec } : { spec, registryLogin };
     }),
     networks: stack.networks.map(({ spec }) => spec),

@@ -1,4 +1,5 @@
 import { SkepError } from '../../../lib/errors.ts';
+import { containersOf } from '../../../lib/services/sidecars.ts';
 import { formatByteSize } from '../../../lib/text/units.ts';
 import type { ClusterVolume } from '../../../proto/messages.ts';
 import type { Context, ControlClient } from '../../context.ts';
@@ -48,13 +49,18 @@ async function moveVolume(context: Context, name: string, toNode: string, flags:
   });
 }
 
-async function moveService(context: Context, reference: string, toNode: string, flags: Flags): Promise<void> {
+export async function moveService(
+  context: Context,
+  reference: string,
+  toNode: string,
+  flags: Flags,
+): Promise<void> {
   const control = context.control();
   const { spec } = await control.getService({ reference });
   const { volumes } = await control.listClusterVolumes({});
-  const names = spec.task.container.mounts.flatMap((mount) =>
-    mount.kind === 'volume' ? [mount.source] : [],
-  );
+  const names = containersOf(spec.task)
+    .flatMap(({ mounts }) => mounts)
+    .flatMap((mount) => (mount.kind === 'volume' ? [mount.source] : []));
   const movable = volumes.find(
     ({ name, volume }) => names.includes(name) && volume?.spec.scope !== 'each-node',
   );
