@@ -4,7 +4,7 @@ import { SCALING_TARGETS } from '../services/autoscale.ts';
 import { mainReservations } from '../services/sidecars.ts';
 import { invalid, requireInteger } from './rule.ts';
 
-export function validateAutoscale(subject: string, spec: ServiceSpec, maxReplicasOf: number): void {
+export function validateAutoscale(subject: string, spec: ServiceSpec, replicaLimit: number): void {
   const { autoscale, mode, task } = spec;
   if (autoscale === undefined) return;
   if (mode.kind !== 'replicated') throw invalid(subject, 'only replicated services can scale themselves');
@@ -12,8 +12,8 @@ export function validateAutoscale(subject: string, spec: ServiceSpec, maxReplica
   if (maxReplicas === 0) {
     throw invalid(subject, 'max-replicas is missing', 'a service that scales itself needs --max-replicas');
   }
-  requireInteger(subject, 'max-replicas', maxReplicas, { min: 1, max: maxReplicasOf });
-  requireInteger(subject, 'min-replicas', minReplicas, { min: 0, max: maxReplicasOf });
+  requireInteger(subject, 'max-replicas', maxReplicas, { min: 1, max: replicaLimit });
+  requireInteger(subject, 'min-replicas', minReplicas, { min: 0, max: replicaLimit });
   if (minReplicas > maxReplicas) {
     throw invalid(subject, `min-replicas ${minReplicas} is more than max-replicas ${maxReplicas}`);
   }

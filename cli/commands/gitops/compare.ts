@@ -2,6 +2,7 @@ import { createHash } from 'node:crypto';
 import { readdir, stat } from 'node:fs/promises';
 import { join, resolve } from 'node:path';
 import { SkepError, systemCodeOf } from '../../../lib/errors.ts';
+import { sidecarsOf } from '../../../lib/services/sidecars.ts';
 import type { DeployStackRequest } from '../../../proto/messages.ts';
 import type { Context } from '../../context.ts';
 import { type Flags, textFlag } from '../../flag-values.ts';
@@ -52,10 +53,16 @@ async function compare(context: Context, name: string, flags: Flags): Promise<vo
     serviceCount = stack.services.length;
     // A comparison builds no images, so services with a build section are compared with their current image.
     const built = stack.builds.map(({ service }) => `${stack.name}_${service}`);
-    const current = services.flatMap(({ spec }): [string, string][] => {
-      const { imageId } = spec.task.container;
-      return imageId === undefined || !built.includes(spec.name) ? [] : [[spec.name, imageId]];
-    });
+    const containers = services.flatMap(({ spec }) => [
+      { name: spec.name, container: spec.task.container },
+      ...sidecarsOf({ spec: spec.task }).map(({ name, container }) => ({
+        name: `${stack.name}_${name}`,
+        container,
+      })),
+    ]);
+    const current = containers.flatMap(({ name, container: { imageId } }): [string, string][] =>
+      imageId === undefined || !built.includes(name) ? [] : [[name, imageId]],
+    );
     return withImages(stack, new Map(current));
   });
   const orphans = changes.filter(({ outcome }) => outcome === 'left');
