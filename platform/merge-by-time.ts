@@ -91,8 +91,8 @@ export async function* mergeByTime<Line extends Timed>(
       const reads = readers.flatMap(({ next }) => next ?? []);
       if (reads.length === 0 && readers.every(({ isDone }) => isDone)) return;
       if (lines.length > 0 || reads.length === 0) continue;
-      const isBlockedByStartFirst = follow && readers.some((reader) => reader.lines.length > 0);
-      if (await waitForOne(reads, clock, isBlockedByStartFirst ? QUIET_MS : undefined)) continue;
+      const isWaitingForOthers = follow && readers.some((reader) => reader.lines.length > 0);
+      if (await waitForOne(reads, clock, isWaitingForOthers ? QUIET_MS : undefined)) continue;
       for (const reader of readers) if (reader.next !== undefined) reader.isQuiet = true;
     }
   } finally {
