@@ -228,7 +228,7 @@ async function ruleOf(
   }
   if (updateService !== undefined) {
     const answer = await answerForRequest(store, resolve, updateService, signal);
-    return (view) => updateServiceRule(view, context, { ...updateService, version: 0 }, answer);
+    return (view) => updateServiceRule(view, context, { ...updateService, version: 0 }, { answer });
   }
   if (updateNode !== undefined) {
     return (view) => ({

@@ -205,7 +205,8 @@ export function createControlApi(dependencies: ControlApiDependencies) {
     },
     /** `answer` is the result of the image lookup, if there was one. For `author`, see RuleContext. */
     updateService: async (request: UpdateServiceRequest, answer?: RegistryAnswer, author?: string) => {
-      const rule: Rule<ServiceResponse> = (view) => updateServiceRule(view, context(author), request, answer);
+      const rule: Rule<ServiceResponse> = (view) =>
+        updateServiceRule(view, context(author), request, { answer });
       const message = request.rollback ? 'Rolled back a service.' : 'Updated a service.';
       const response = respond(message, await commit(store, rule));
       await refreshLogins(request.registryLogin);

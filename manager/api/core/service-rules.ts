@@ -77,20 +77,22 @@ function storeService(
   };
 }
 
-/** Additional data of a request with a service specification. */
-export interface ServiceExtras {
-  readonly registryLogin?: RegistryLogin | undefined;
+/** What the registries answered about the images of a service. */
+interface ImageAnswers {
   /** The registry's response for the image; absent without a request to the registry. */
   readonly answer?: RegistryAnswer | undefined;
   /** The responses for the images of sidecars, by the name of the sidecar. */
   readonly sidecarAnswers?: ReadonlyMap<string, RegistryAnswer | undefined> | undefined;
+}
+
+/** Additional data of a request with a service specification. */
+export interface ServiceExtras extends ImageAnswers {
+  readonly registryLogin?: RegistryLogin | undefined;
   /** See RuleContext. */
   readonly author?: string;
   /** The form in which a client of Docker's API wrote the specification, so that responses can use the same form. */
   readonly writtenForm?: string | undefined;
 }
-
-type ImageAnswers = Pick<ServiceExtras, 'answer' | 'sidecarAnswers'>;
 
 /**
  * Returns the reference to look up before storing, for the main container or a sidecar; null for none. Throws
@@ -202,11 +204,11 @@ export function createServiceRule(
   view: StoreView,
   context: RuleContext,
   requested: ServiceSpec,
-  { registryLogin, answer, sidecarAnswers, writtenForm }: ServiceExtras = {},
+  { registryLogin, writtenForm, ...answers }: ServiceExtras = {},
 ): Outcome<ServiceResponse> {
   const named =
     requested.name === '' ? { ...requested, name: freeServiceName(view, context.newId) } : requested;
-  const { spec, warnings } = resolveSpec(view, named, { answer, sidecarAnswers });
+  const { spec, warnings } = resolveSpec(view, named, answers);
   const deployment = newDeployment(spec.deployCommands);
   const service: Service = {
     kind: 'service',
@@ -269,10 +271,9 @@ export function updateServiceRule(
   view: StoreView,
   context: RuleContext,
   request: UpdateServiceRequest,
-  answer?: RegistryAnswer,
-  sidecarAnswers?: ImageAnswers['sidecarAnswers'],
+  answers: ImageAnswers = {},
 ): Outcome<ServiceResponse> {
-  return withLogin(changeService(view, context, request, { answer, sidecarAnswers }), request.registryLogin);
+  return withLogin(changeService(view, context, request, answers), request.registryLogin);
 }
 
 function changeService(

@@ -184,24 +184,18 @@ function deployService(
   { spec, registryLogin }: CreateServiceRequest,
   { before, answers, resolveImage }: ServiceDeployment,
 ): Outcome<ServiceResponse> & { readonly outcome: StackPart['outcome'] } {
-  const answer = answers.get(spec.name);
   const sidecarAnswers = new Map(
     sidecarNames(spec).map((name) => [name, answers.get(answerKey(spec.name, name))]),
   );
+  const imageAnswers = { answer: answers.get(spec.name), sidecarAnswers };
   if (before === undefined) {
-    const extras = { registryLogin, answer, sidecarAnswers };
+    const extras = { registryLogin, ...imageAnswers };
     return { ...createServiceRule(view, context, spec, extras), outcome: 'created' };
   }
   const next = keepUnspecified(before, spec, resolveImage, answers);
   const request = { reference: before.id, version: 0, spec: next, rollback: false };
   const login = registryLogin === undefined ? {} : { registryLogin };
-  const { changes, result } = updateServiceRule(
-    view,
-    context,
-    { ...request, ...login },
-    answer,
-    sidecarAnswers,
-  );
+  const { changes, result } = updateServiceRule(view, context, { ...request, ...login }, imageAnswers);
   const warnings = [...result.warnings, ...keptImageWarnings(before, spec, answers)];
   const { updateStatus } = before;
   const isPaused = updateStatus?.state === 'paused' || updateStatus?.state === 'rollback_paused';
