@@ -1,7 +1,7 @@
 import { HEARTBEATS_BEFORE_DOWN } from '../../lib/defaults.ts';
 import type { AssignmentMessage } from '../../lib/domain/assignment.ts';
 import type { Change } from '../../lib/domain/objects.ts';
-import { describeError, SkepError } from '../../lib/errors.ts';
+import { SkepError } from '../../lib/errors.ts';
 import { hostOfPeer } from '../../lib/network/ip-address.ts';
 import { isSameData } from '../../lib/same-data.ts';
 import type { Clock } from '../../lib/seams.ts';
@@ -26,14 +26,13 @@ import { type Bookmark, bookmark, changedSince } from '../store/core/journal.ts'
 import { commonFormat } from '../store/core/manager-formats.ts';
 import type { Store, StoreView } from '../store/store.ts';
 import { streamAssignments } from './assignment-stream.ts';
-import { checkNodes, heartbeatPeriodMs, jitteredPeriodMs, unknownNodes } from './core/liveness.ts';
+import { heartbeatPeriodMs, jitteredPeriodMs, unknownNodes } from './core/liveness.ts';
 import { createLoadRecorder, LOAD_PERIOD_MS } from './core/load-recorder.ts';
 import { createNetworkStates, type NetworkStates } from './core/network-state.ts';
 import {
   describeNode,
   forgetNode,
   recordHeartbeat,
-  recordProbe,
   registerNode,
   requireKnownNode,
 } from './core/session-table.ts';
@@ -48,8 +47,10 @@ import {
   endSession,
   type OpenSession,
   type OpenSessions,
+  probeMachine,
   requireOpenSession,
   requireRunning,
+  startLivenessCheck,
   takeConfirmedVersion,
 } from './open-sessions.ts';
 import { createPacer, createReportQueue } from './report-queue.ts';
@@ -295,80 +296,6 @@ function describeCompletely(
 ): readonly Change[] {
   if (commonFormat(view) < LOG_FORMAT || !view.nodes.has(nodeId)) return [];
   return describeNode(view, nodeId, description);
-}
-
-/** Tries to connect to a node's machine; records and returns whether it answers. */
-async function probeMachine(
-  sessions: OpenSessions,
-  options: DispatcherOptions,
-  nodeId: string,
-): Promise<boolean> {
-  const node = options.store.view().nodes.get(nodeId);
-  if (node === undefined || options.isMachineAnswering === undefined) return true;
-  const triedAtMs = options.clock.nowMs();
-  const isAnswering = await options.isMachineAnswering(node);
-  recordProbe(sessions.table, nodeId, { isAnswering, triedAtMs });
-  return isAnswering;
-}
-
-/** Checks at least once per heartbeat period which nodes have gone down or come back. */
-function startLivenessCheck(
-  sessions: OpenSessions,
-  options: DispatcherOptions,
-  startedAtMs: number,
-): () => void {
-  const { store, clock, log } = options;
-  let cancel: () => void = () => undefined;
-  const probing = new Set<string>();
-
-  const probeSuspect = async (nodeId: string): Promise<void> => {
-    if (probing.has(nodeId)) return;
-    probing.add(nodeId);
-    const isAnswering = await probeMachine(sessions, options, nodeId);
-    probing.delete(nodeId);
-    if (isAnswering || sessions.stopped !== undefined) return;
-    cancel();
-    check();
-  };
-
-  const check = (): void => {
-    const nowMs = clock.nowMs();
-    const decision = checkNodes(store.view(), sessions.table, startedAtMs, nowMs);
-    for (const nodeId of decision.expired) {
-      log('warn', 'A node missed its heartbeats.', { nodeId });
-      const session = sessions.byNode.get(nodeId);
-      if (session === undefined) continue;
-      endSession(
-        sessions,
-        session,
-        new SkepError('DEADLINE_EXCEEDED', `node ${nodeId} missed its heartbeats`),
-      );
-    }
-    if (decision.changes.length > 0) {
-      store
-        .update((view) => checkNodes(view, sessions.table, startedAtMs, nowMs).changes)
-        .catch((thrown: unknown) => {
-          log('warn', 'Cannot store the state of nodes.', { reason: describeError(thrown) });
-        });
-    }
-    for (const nodeId of decision.suspects) void probeSuspect(nodeId);
-    schedule(decision.nextAtMs);
-  };
-
-  const schedule = (nextAtMs: number | undefined): void => {
-    const periodMs = heartbeatPeriodMs(store.view());
-    const nowMs = clock.nowMs();
-    const delayMs = Math.max(1, Math.min(periodMs, (nextAtMs ?? Number.POSITIVE_INFINITY) - nowMs));
-    cancel = clock.schedule(delayMs, () => {
-      const lateByMs = clock.nowMs() - (nowMs + delayMs);
-      // If this process was delayed, handle the received heartbeats first.
-      if (lateByMs > periodMs) schedule(undefined);
-      else check();
-    });
-  };
-
-  schedule(undefined);
-  return () => cancel();
 }
 
 /** The number of streams woken in one turn, each of which encodes and sends a message. */

@@ -1,13 +1,19 @@
 import type { Node, NodeDescription } from '../../lib/domain/objects.ts';
-import { notFound, SkepError } from '../../lib/errors.ts';
+import { describeError, notFound, SkepError } from '../../lib/errors.ts';
 import { newId } from '../../lib/identifiers.ts';
 import { hostOfPeer } from '../../lib/network/ip-address.ts';
 import type { Clock, Log, Random } from '../../lib/seams.ts';
 import type { Wakeup } from '../../lib/time/timing.ts';
 import type { ClusterRoots, ManagerAddress } from '../../proto/messages.ts';
 import type { Store } from '../store/store.ts';
-import { heartbeatPeriodMs } from './core/liveness.ts';
-import { closeSession, createSessionTable, openSession, type SessionTable } from './core/session-table.ts';
+import { checkNodes, heartbeatPeriodMs } from './core/liveness.ts';
+import {
+  closeSession,
+  createSessionTable,
+  openSession,
+  recordProbe,
+  type SessionTable,
+} from './core/session-table.ts';
 
 export interface Caller {
   readonly nodeId: string;
@@ -125,4 +131,78 @@ export function takeConfirmedVersion(session: OpenSession, sequence: number): nu
     session.unconfirmed.delete(messageSequence);
   }
   return version;
+}
+
+/** Tries to connect to a node's machine; records and returns whether it answers. */
+export async function probeMachine(
+  sessions: OpenSessions,
+  options: DispatcherOptions,
+  nodeId: string,
+): Promise<boolean> {
+  const node = options.store.view().nodes.get(nodeId);
+  if (node === undefined || options.isMachineAnswering === undefined) return true;
+  const triedAtMs = options.clock.nowMs();
+  const isAnswering = await options.isMachineAnswering(node);
+  recordProbe(sessions.table, nodeId, { isAnswering, triedAtMs });
+  return isAnswering;
+}
+
+/** Checks at least once per heartbeat period which nodes have gone down or come back. */
+export function startLivenessCheck(
+  sessions: OpenSessions,
+  options: DispatcherOptions,
+  startedAtMs: number,
+): () => void {
+  const { store, clock, log } = options;
+  let cancel: () => void = () => undefined;
+  const probing = new Set<string>();
+
+  const probeSuspect = async (nodeId: string): Promise<void> => {
+    if (probing.has(nodeId)) return;
+    probing.add(nodeId);
+    const isAnswering = await probeMachine(sessions, options, nodeId);
+    probing.delete(nodeId);
+    if (isAnswering || sessions.stopped !== undefined) return;
+    cancel();
+    check();
+  };
+
+  const check = (): void => {
+    const nowMs = clock.nowMs();
+    const decision = checkNodes(store.view(), sessions.table, startedAtMs, nowMs);
+    for (const nodeId of decision.expired) {
+      log('warn', 'A node missed its heartbeats.', { nodeId });
+      const session = sessions.byNode.get(nodeId);
+      if (session === undefined) continue;
+      endSession(
+        sessions,
+        session,
+        new SkepError('DEADLINE_EXCEEDED', `node ${nodeId} missed its heartbeats`),
+      );
+    }
+    if (decision.changes.length > 0) {
+      store
+        .update((view) => checkNodes(view, sessions.table, startedAtMs, nowMs).changes)
+        .catch((thrown: unknown) => {
+          log('warn', 'Cannot store the state of nodes.', { reason: describeError(thrown) });
+        });
+    }
+    for (const nodeId of decision.suspects) void probeSuspect(nodeId);
+    schedule(decision.nextAtMs);
+  };
+
+  const schedule = (nextAtMs: number | undefined): void => {
+    const periodMs = heartbeatPeriodMs(store.view());
+    const nowMs = clock.nowMs();
+    const delayMs = Math.max(1, Math.min(periodMs, (nextAtMs ?? Number.POSITIVE_INFINITY) - nowMs));
+    cancel = clock.schedule(delayMs, () => {
+      const lateByMs = clock.nowMs() - (nowMs + delayMs);
+      // If this process was delayed, handle the received heartbeats first.
+      if (lateByMs > periodMs) schedule(undefined);
+      else check();
+    });
+  };
+
+  schedule(undefined);
+  return () => cancel();
 }
