@@ -1,18 +1,10 @@
-import { type AuthenticatedPeer, forwardHeaders } from '../../manager/ca/authenticate.ts';
+import { forwardHeaders } from '../../manager/ca/authenticate.ts';
 import type { CallAuthorizer } from '../../manager/ca/authorize-call.ts';
+import { callerOf } from '../../manager/dispatcher/open-sessions.ts';
 import type { Call, Handlers } from '../../proto/rpc.ts';
-import type {
-  certificateAuthorityMethods,
-  dispatcherMethods,
-  logBrokerMethods,
-  managersMethods,
-} from '../../proto/services.ts';
+import type { certificateAuthorityMethods, logBrokerMethods, managersMethods } from '../../proto/services.ts';
 import type { tunnelAgentMethods, tunnelMethods } from '../../proto/tunnel-services.ts';
 import type { ToLeader } from '../control/to-leader.ts';
-
-function callerOf(peer: AuthenticatedPeer, call: Call) {
-  return { nodeId: peer.nodeId, address: call.peerAddress, signal: call.signal };
-}
 
 /** Returns the calling node, which must have a session with this leader. `method` names the call in error messages. */
 export function requireSession(
@@ -25,35 +17,6 @@ export function requireSession(
   const peer = authorize.node(call, method);
   toLeader.requireLeading().dispatcher.requireSession(peer.nodeId, sessionId);
   return callerOf(peer, call);
-}
-
-/**
- * Returns the dispatcher's handlers. Any node may call them for itself. Only the leader serves them, except `leader`.
- */
-export function dispatcherHandlers(
-  toLeader: ToLeader,
-  authorize: CallAuthorizer,
-): Handlers<typeof dispatcherMethods> {
-  const caller = (call: Call, method: string) => callerOf(authorize.node(call, method), call);
-  const dispatcher = () => toLeader.requireLeading().dispatcher;
-  return {
-    leader: async (_request, call) => {
-      authorize.node(call, 'Leader');
-      const isSelf = toLeader.isLeading();
-      return { isSelf, address: isSelf ? '' : toLeader.leaderAddress() };
-    },
-    async *session(request, call) {
-      yield* dispatcher().session(request, caller(call, 'Session'));
-    },
-    heartbeat: async (request, call) => dispatcher().heartbeat(request, authorize.node(call, 'Heartbeat')),
-    describe: async (request, call) => dispatcher().describe(request, authorize.node(call, 'Describe')),
-    confirm: async (request, call) => dispatcher().confirm(request, authorize.node(call, 'Confirm')),
-    updateTaskStatus: async (request, call) =>
-      dispatcher().updateTaskStatus(request, authorize.node(call, 'UpdateTaskStatus')),
-    async *assignments(request, call) {
-      yield* dispatcher().assignments(request, caller(call, 'Assignments'));
-    },
-  };
 }
 
 export function logBrokerHandlers(

@@ -16,6 +16,7 @@ import { createJoinToken } from '../../manager/ca/root-authority.ts';
 import { createRootControl } from '../../manager/ca/rotate-root.ts';
 import { UNIT_OF_ROLE } from '../../manager/ca/sign-certificate.ts';
 import type { AskAuthority } from '../../manager/ca/sites/acme-client.ts';
+import { dispatcherHandlers } from '../../manager/dispatcher/dispatcher.ts';
 import { parseStoreAddress } from '../../manager/etcd/core/records.ts';
 import { createEtcdReplica } from '../../manager/etcd/etcd-replica.ts';
 import type { Member } from '../../manager/raft/member/member.ts';
@@ -62,7 +63,6 @@ import { volumeControl } from '../volumes/volume-control.ts';
 import type { HostPort } from './addresses.ts';
 import {
   certificateAuthorityCalls,
-  dispatcherHandlers,
   logBrokerHandlers,
   managersCalls,
   tunnelAgentHandlers,
@@ -253,7 +253,7 @@ function createClusterServer(options: ClusterServerOptions): Server {
     'grpc.enable_channelz': 0,
   });
   serve(server, certificateAuthorityMethods, certificateAuthorityCalls(authority, toLeader));
-  serve(server, dispatcherMethods, dispatcherHandlers(toLeader, authorize));
+  serve(server, dispatcherMethods, dispatcherHandlers(toLeader, authorize.node));
   serve(server, logBrokerMethods, logBrokerHandlers(toLeader, authorize));
   serve(server, imageBrokerMethods, imageBrokerHandlers(toLeader, authorize, { store, random }));
   serve(

@@ -22,6 +22,8 @@ import type {
   SessionRequest,
   UpdateTaskStatusRequest,
 } from '../../proto/messages.ts';
+import type { Call, Handlers } from '../../proto/method.ts';
+import type { dispatcherMethods } from '../../proto/services.ts';
 import { type Bookmark, bookmark, changedSince } from '../store/core/journal.ts';
 import { commonFormat } from '../store/core/manager-formats.ts';
 import type { Store, StoreView } from '../store/store.ts';
@@ -41,6 +43,7 @@ import { createDrainTracker, type DrainTracker } from './drain-tracker.ts';
 import {
   admitNode,
   type Caller,
+  callerOf,
   createOpenSessions,
   type DispatcherOptions,
   endAllSessions,
@@ -83,6 +86,43 @@ export interface Dispatcher {
   isAnswered(token: string): boolean;
   /** Throws NOT_FOUND unless this is the node's current session. */
   requireSession(nodeId: string, sessionId: string): void;
+}
+
+interface Leader {
+  isLeading(): boolean;
+  /** Throws NOT_LEADER. */
+  requireLeading(): { readonly dispatcher: Dispatcher };
+  /** Empty without a known leader. */
+  leaderAddress(): string;
+}
+
+/**
+ * Returns the RPC handlers, which any node may call for itself. Only the leader serves them, except `leader`.
+ * `authorize` throws unless the caller is a node of the cluster.
+ */
+export function dispatcherHandlers(
+  leader: Leader,
+  authorize: (call: Call, method: string) => Pick<Caller, 'nodeId'>,
+): Handlers<typeof dispatcherMethods> {
+  const dispatcher = () => leader.requireLeading().dispatcher;
+  return {
+    leader: async (_request, call) => {
+      authorize(call, 'Leader');
+      const isSelf = leader.isLeading();
+      return { isSelf, address: isSelf ? '' : leader.leaderAddress() };
+    },
+    async *session(request, call) {
+      yield* dispatcher().session(request, callerOf(authorize(call, 'Session'), call));
+    },
+    heartbeat: async (request, call) => dispatcher().heartbeat(request, authorize(call, 'Heartbeat')),
+    describe: async (request, call) => dispatcher().describe(request, authorize(call, 'Describe')),
+    confirm: async (request, call) => dispatcher().confirm(request, authorize(call, 'Confirm')),
+    updateTaskStatus: async (request, call) =>
+      dispatcher().updateTaskStatus(request, authorize(call, 'UpdateTaskStatus')),
+    async *assignments(request, call) {
+      yield* dispatcher().assignments(request, callerOf(authorize(call, 'Assignments'), call));
+    },
+  };
 }
 
 /** Creates the dispatcher, whose methods expect callers that are already authenticated. */

@@ -5,6 +5,7 @@ import { hostOfPeer } from '../../lib/network/ip-address.ts';
 import type { Clock, Log, Random } from '../../lib/seams.ts';
 import type { Wakeup } from '../../lib/time/timing.ts';
 import type { ClusterRoots, ManagerAddress } from '../../proto/messages.ts';
+import type { Call } from '../../proto/method.ts';
 import type { Store } from '../store/store.ts';
 import { checkNodes, heartbeatPeriodMs } from './core/liveness.ts';
 import {
@@ -21,6 +22,10 @@ export interface Caller {
   readonly address: string;
   /** Aborted when the node cancels the call or its connection breaks. */
   readonly signal: AbortSignal;
+}
+
+export function callerOf({ nodeId }: Pick<Caller, 'nodeId'>, call: Call): Caller {
+  return { nodeId, address: call.peerAddress, signal: call.signal };
 }
 
 export interface DispatcherOptions {
