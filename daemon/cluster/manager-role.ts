@@ -42,8 +42,12 @@ import {
 import { tunnelAgentMethods, tunnelMethods } from '../../proto/tunnel-services.ts';
 import type { RegistryClient } from '../../registry/registry-client.ts';
 import { certificateControl } from '../certificates/certificate-control.ts';
-import { answerAtManager, type ControlAnswer, controlOnClusterPort } from '../control/control-calls.ts';
-import { controlHandlers } from '../control/control-handlers.ts';
+import {
+  answerAtManager,
+  type ControlAnswer,
+  controlHandlers,
+  controlOnClusterPort,
+} from '../control/control-calls.ts';
 import { followLeadership } from '../control/leading.ts';
 import { createToLeader, type ToLeader } from '../control/to-leader.ts';
 import { PROJECT_ROOT } from '../engine.ts';

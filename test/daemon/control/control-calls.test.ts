@@ -2,10 +2,10 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import {
   answerAtManager,
+  controlHandlers,
   controlOnClusterPort,
   controlOnSocket,
 } from '../../../daemon/control/control-calls.ts';
-import { controlHandlers } from '../../../daemon/control/control-handlers.ts';
 import type { Leading } from '../../../daemon/control/leading.ts';
 import type { LeaderCalls, ToLeader } from '../../../daemon/control/to-leader.ts';
 import type { StoreObject } from '../../../lib/domain/objects.ts';

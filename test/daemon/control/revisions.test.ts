@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { controlHandlers } from '../../../daemon/control/control-handlers.ts';
+import { controlHandlers } from '../../../daemon/control/control-calls.ts';
 import { createRootControl } from '../../../manager/ca/rotate-root.ts';
 import { systemRandom } from '../../../platform/system-clock.ts';
 import { LOG_FORMAT } from '../../../proto/log-format.ts';

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { controlHandlers } from '../../../daemon/control/control-handlers.ts';
+import { controlHandlers } from '../../../daemon/control/control-calls.ts';
 import type { Change, StoreObject } from '../../../lib/domain/objects.ts';
 import { createRootControl } from '../../../manager/ca/rotate-root.ts';
 import { decideStacks } from '../../../manager/orchestrator/stacks.ts';

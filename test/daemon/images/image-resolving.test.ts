@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { setImmediate as turn } from 'node:timers/promises';
-import { controlHandlers } from '../../../daemon/control/control-handlers.ts';
+import { controlHandlers } from '../../../daemon/control/control-calls.ts';
 import { startImageTracking } from '../../../daemon/images/image-tracking.ts';
 import {
   createImageResolver,
