@@ -2,6 +2,7 @@ import { X509Certificate } from 'node:crypto';
 import type { SiteCertificate } from '../../lib/domain/objects.ts';
 import { newId } from '../../lib/identifiers.ts';
 import type { Seams } from '../../lib/seams.ts';
+import { commit } from '../../manager/api/control-api.ts';
 import {
   addCertificateRule,
   nameOfCertificate,
@@ -10,7 +11,6 @@ import {
   showCertificate,
 } from '../../manager/api/core/certificate-rules.ts';
 import { findCertificate } from '../../manager/api/core/references.ts';
-import { commit } from '../../manager/api/rule.ts';
 import { commonNameOf, readUploadedCertificate } from '../../manager/ca/sites/uploaded-certificate.ts';
 import type { Store } from '../../manager/store/store.ts';
 import type { CertificateSummary } from '../../proto/messages.ts';

@@ -1,13 +1,13 @@
 import { SkepError } from '../../lib/errors.ts';
 import { newId } from '../../lib/identifiers.ts';
 import type { Seams } from '../../lib/seams.ts';
+import { commit } from '../../manager/api/control-api.ts';
 import {
   followRepositoryRule,
   removeRepositoryRule,
   suspendRepositoryRule,
   syncRepositoryRule,
 } from '../../manager/api/core/repository-rules.ts';
-import { commit } from '../../manager/api/rule.ts';
 import type { Store } from '../../manager/store/store.ts';
 import type { Handlers } from '../../proto/rpc.ts';
 import type { controlMethods } from '../../proto/services.ts';

@@ -4,6 +4,7 @@ import { SkepError } from '../../lib/errors.ts';
 import { newId } from '../../lib/identifiers.ts';
 import { timeStamp } from '../../lib/time/stamp.ts';
 import { requireVolumeName } from '../../lib/validation/name.ts';
+import { commit } from '../../manager/api/control-api.ts';
 import {
   backUpVolumeRule,
   findBackup,
@@ -12,7 +13,6 @@ import {
   storageOf,
 } from '../../manager/api/core/backup-rules.ts';
 import { findNode } from '../../manager/api/core/references.ts';
-import { commit } from '../../manager/api/rule.ts';
 import { requireNodeOfVolume, serviceUsingVolume } from '../../manager/store/core/volume-holds.ts';
 import { requireCluster, type StoreView } from '../../manager/store/store.ts';
 import type { BackupState, NodeProgress, RestoreOrder, VolumeProgress } from '../../proto/backup-messages.ts';

@@ -2,13 +2,13 @@ import { nodeName } from '../../lib/cluster/nodes.ts';
 import { SkepError } from '../../lib/errors.ts';
 import { newId } from '../../lib/identifiers.ts';
 import type { Seams } from '../../lib/seams.ts';
+import { commit } from '../../manager/api/control-api.ts';
 import {
   createVolumeRule,
   listClusterVolumes,
   moveVolumeRule,
   removeVolumeRule,
 } from '../../manager/api/core/volume-rules.ts';
-import { commit } from '../../manager/api/rule.ts';
 import type { Store } from '../../manager/store/store.ts';
 import type { Handlers } from '../../proto/rpc.ts';
 import { type controlMethods, holdingsMethods } from '../../proto/services.ts';

@@ -6,7 +6,7 @@ import {
   type Stack,
   type Task,
 } from '../../lib/domain/objects.ts';
-import { failedPrecondition } from '../../lib/errors.ts';
+import { failedPrecondition, SkepError } from '../../lib/errors.ts';
 import type { Log } from '../../lib/seams.ts';
 import { stackOf } from '../../lib/text/labels.ts';
 import type {
@@ -54,7 +54,7 @@ import {
 import { listServices } from './core/service-status.ts';
 import { deployStackSteps, removeStackRule } from './core/stack-rules.ts';
 import { filesOfStack, type StackAnswers } from './core/stack-services.ts';
-import { commit, commitInSteps, type Outcome, type Rule, type RuleContext, takeInTurns } from './rule.ts';
+import type { Outcome, Rule, RuleContext, SteppedOutcome, Steps } from './rule.ts';
 
 export interface ControlApiDependencies {
   readonly store: Store;
@@ -67,6 +67,17 @@ export interface ControlApiDependencies {
   readonly log: Log;
   /** Runs the callback after the current turn of the event loop; default: `setImmediate`. */
   readonly defer?: (callback: () => void) => void;
+}
+
+/** Runs the rule on the newest state and waits until its changes are stored. */
+export async function commit<T>(store: Store, rule: Rule<T>): Promise<T> {
+  let outcome: Outcome<T> | undefined;
+  await store.update((view) => {
+    outcome = rule(view);
+    return outcome.changes;
+  });
+  if (outcome === undefined) throw new SkepError('INTERNAL', 'the store did not execute the request');
+  return outcome.result;
 }
 
 /** Creates the handlers of calls that start or move tasks of a service, without changing its specification. */
@@ -377,4 +388,50 @@ function listStacks(view: StoreView): readonly StackSummary[] {
       const obstacle = stack === undefined ? '' : removalObstacle(view, stack);
       return { name, ...counts, removing, waitsFor: obstacle };
     });
+}
+
+/** The number of steps per event loop turn. A step, such as one service of a stack, takes up to a millisecond. */
+const STEPS_IN_TURN = 20;
+/** After this many tries on a state that keeps changing, all steps run in a single turn. */
+const MAX_TRIES = 3;
+
+/** Like {@link commit}, but allows other work between the steps. Starts again if the state has changed. */
+async function commitInSteps<T>(
+  store: Store,
+  rule: (view: StoreView) => Steps<SteppedOutcome<T>>,
+  defer: (callback: () => void) => void,
+): Promise<T> {
+  for (let tries = 1; ; tries++) {
+    const stepCount = tries < MAX_TRIES ? STEPS_IN_TURN : Number.POSITIVE_INFINITY;
+    const started = await commit(store, (view) => {
+      const steps = rule(view);
+      const outcome = takeSteps(steps, stepCount);
+      return { changes: outcome?.changes ?? [], result: { steps, outcome } };
+    });
+    if (started.outcome !== undefined) return started.outcome.result;
+    const outcome = await takeInTurns(started.steps, defer);
+    const isStored = await commit(store, (view) => {
+      const isCurrent = outcome.isCurrent(view);
+      return { changes: isCurrent ? outcome.changes : [], result: isCurrent };
+    });
+    if (isStored) return outcome.result;
+  }
+}
+
+/** Runs all steps, a few in each turn of the event loop. */
+async function takeInTurns<T>(steps: Steps<T>, defer: (callback: () => void) => void): Promise<T> {
+  for (;;) {
+    await new Promise<void>((resolve) => defer(resolve));
+    const outcome = takeSteps(steps, STEPS_IN_TURN);
+    if (outcome !== undefined) return outcome;
+  }
+}
+
+/** Runs up to `stepCount` steps. Returns the result, or undefined if more steps remain. */
+function takeSteps<T>(steps: Steps<T>, stepCount: number): T | undefined {
+  for (let taken = 0; taken < stepCount; taken++) {
+    const { done, value } = steps.next();
+    if (done === true) return value;
+  }
+  return undefined;
 }

@@ -14,6 +14,7 @@ export const PURE_PATHS: readonly string[] = [
   'lib/',
   'manager/agenda.ts',
   'manager/allocator/',
+  'manager/api/rule.ts',
   'manager/images/',
   'manager/orchestrator/',
   'manager/plan/',
