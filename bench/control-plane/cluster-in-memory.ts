@@ -1,8 +1,7 @@
 import type { Change, Cluster, Node, Service, StoreObject, Task } from '../../lib/domain/objects.ts';
 import { blankServiceSpec } from '../../lib/services/blank-service.ts';
 import { initialNetworks } from '../../manager/allocator/initial-networks.ts';
-import { startControlLoop } from '../../manager/control-loop.ts';
-import { CONTROLLERS } from '../../manager/controllers.ts';
+import { CONTROLLERS, startControlLoop } from '../../manager/control-loop.ts';
 import type { Store } from '../../manager/store/store.ts';
 import { systemClock } from '../../platform/system-clock.ts';
 import { LOG_FORMAT } from '../../proto/log-format.ts';

@@ -2,8 +2,7 @@
 // objects.
 import { monitorEventLoopDelay } from 'node:perf_hooks';
 import { newId } from '../../lib/identifiers.ts';
-import { type ControlLoop, startControlLoop } from '../../manager/control-loop.ts';
-import { CONTROLLERS } from '../../manager/controllers.ts';
+import { CONTROLLERS, type ControlLoop, startControlLoop } from '../../manager/control-loop.ts';
 import { startMember } from '../../manager/raft/member/member.ts';
 import { createStore } from '../../manager/store/memory-store.ts';
 import { systemClock, systemRandom } from '../../platform/system-clock.ts';

@@ -16,7 +16,7 @@ import type { Rule } from '../../manager/api/rule.ts';
 import { backupOf } from '../../manager/backup/backup-decoder.ts';
 import type { CallAuthorizer } from '../../manager/ca/authorize-call.ts';
 import type { RootControl } from '../../manager/ca/rotate-root.ts';
-import { CONTROLLERS } from '../../manager/controllers.ts';
+import { CONTROLLERS } from '../../manager/control-loop.ts';
 import type { Dispatcher } from '../../manager/dispatcher/dispatcher.ts';
 import type { LogBroker } from '../../manager/logbroker/log-broker.ts';
 import { explainTask, findTaskOfSlot } from '../../manager/plan/explain-task.ts';

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import type { Change, StoreObject, Task } from '../../lib/domain/objects.ts';
 import { type Agenda, createAgenda } from '../../manager/agenda.ts';
 import type { Controller } from '../../manager/control-loop.ts';
-import { CONTROLLERS } from '../../manager/controllers.ts';
+import { CONTROLLERS } from '../../manager/control-loop.ts';
 import { applyTransaction, stateFromObjects, viewOfState } from '../../manager/store/core/memory-state.ts';
 import type { Focus, StoreView } from '../../manager/store/store.ts';
 import { counter, NOW_MS } from './api/cluster-samples.ts';

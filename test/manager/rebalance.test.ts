@@ -4,7 +4,7 @@ import fc from 'fast-check';
 import type { Change, Node, Service, StoreObject, Task } from '../../lib/domain/objects.ts';
 import { createAgenda } from '../../manager/agenda.ts';
 import { rebalanceServiceRule } from '../../manager/api/control-api.ts';
-import { CONTROLLERS } from '../../manager/controllers.ts';
+import { CONTROLLERS } from '../../manager/control-loop.ts';
 import { isRunning } from '../../manager/orchestrator/slots.ts';
 import { createInstantAgents } from '../../manager/plan/forecast.ts';
 import { applyTransaction, stateFromObjects, viewOfState } from '../../manager/store/core/memory-state.ts';

@@ -6,7 +6,7 @@ import { initialNetworks } from '../../../manager/allocator/initial-networks.ts'
 import { updateNodeRule } from '../../../manager/api/core/node-rules.ts';
 import { createServiceRule, updateServiceRule } from '../../../manager/api/core/service-rules.ts';
 import type { Rule } from '../../../manager/api/rule.ts';
-import { CONTROLLERS } from '../../../manager/controllers.ts';
+import { CONTROLLERS } from '../../../manager/control-loop.ts';
 import {
   type Forecast,
   forecastChange,

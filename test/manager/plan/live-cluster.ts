@@ -5,8 +5,7 @@ import {
   type Task,
   type TaskState,
 } from '../../../lib/domain/objects.ts';
-import { startControlLoop } from '../../../manager/control-loop.ts';
-import { CONTROLLERS } from '../../../manager/controllers.ts';
+import { CONTROLLERS, startControlLoop } from '../../../manager/control-loop.ts';
 import { applyReports } from '../../../manager/dispatcher/core/task-status.ts';
 import type { ReplicatedStore } from '../../../manager/store/memory-store.ts';
 import { steppedClock } from '../../harness/stepped-clock.ts';

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import fc from 'fast-check';
 import type { Change, Service, StoreObject, Task } from '../../../lib/domain/objects.ts';
-import { CONTROLLERS } from '../../../manager/controllers.ts';
+import { CONTROLLERS } from '../../../manager/control-loop.ts';
 import { createInstantAgents, forecastChange } from '../../../manager/plan/forecast.ts';
 import { decideScheduling } from '../../../manager/scheduler/scheduling.ts';
 import {

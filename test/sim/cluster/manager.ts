@@ -2,12 +2,12 @@ import { SkepError } from '../../../lib/errors.ts';
 import { newId } from '../../../lib/identifiers.ts';
 import { type ControlApi, createControlApi } from '../../../manager/api/control-api.ts';
 import {
+  CONTROLLERS,
   type ControlLoop,
   type Controller,
   MISSED_DECISION_MESSAGE,
   startControlLoop,
 } from '../../../manager/control-loop.ts';
-import { CONTROLLERS } from '../../../manager/controllers.ts';
 import { createDispatcher, type Dispatcher } from '../../../manager/dispatcher/dispatcher.ts';
 import { type Leadership, type Member, startMember } from '../../../manager/raft/member/member.ts';
 import type { MemberAddress } from '../../../manager/raft/snapshot-envelope.ts';
