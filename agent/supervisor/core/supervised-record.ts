@@ -1,6 +1,15 @@
 import type { ContainerState } from '../../executor/executor.ts';
-import type { DrivenRecord } from '../drive.ts';
 import type { ProbedRecord } from '../health-pump.ts';
+
+/** The state of a record that the step loop uses. */
+export interface DrivenRecord {
+  /** True while a step is running. */
+  busy: boolean;
+  /** True when something changed while a step was running. */
+  hasChanged: boolean;
+  retryDelayMs: number;
+  cancelTimer: () => void;
+}
 
 /** The supervisor's state of one container. Owners add the fields that their decisions need. */
 export interface SupervisedRecord extends DrivenRecord, ProbedRecord {

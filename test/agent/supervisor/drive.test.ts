@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { supervisionOf } from '../../../agent/supervisor/core/supervised-record.ts';
-import { drive } from '../../../agent/supervisor/drive.ts';
+import { drive } from '../../../agent/supervisor/supervisor.ts';
 import { createManualClock, settle } from '../../manager/dispatcher/cluster-fixture.ts';
 
 describe('the steps of a record', () => {
