@@ -1,14 +1,13 @@
 import { createServer, type Socket, type Server as SocketServer } from 'node:net';
 import { Server, ServerCredentials } from '@grpc/grpc-js';
 
-import { SkepError } from '../lib/errors.ts';
-import { type AnyHandler, answerCall } from './answer-call.ts';
+import { invalidArgument, SkepError } from '../lib/errors.ts';
 import type { Codec } from './codec.ts';
 import { errorToDetail } from './error-detail.ts';
 import { GREETING, type Line, linesOf, type ReceivedLine, readLine, writeLine } from './json-lines.ts';
 import { type Call, type Handlers, MAX_MESSAGE_BYTES, type Method, type MethodTable } from './method.ts';
 import { serve } from './rpc.ts';
-import { drained } from './send-requests.ts';
+import { drained, untilCancelled } from './send-requests.ts';
 import { createSlot } from './slot.ts';
 
 /** Serves two protocols on one socket: JSON lines for `skep`, and gRPC for all other clients. */
@@ -19,6 +18,8 @@ export interface LocalServer {
   readonly listener: SocketServer;
   close(): void;
 }
+
+type AnyHandler = (request: unknown, call: Call) => unknown;
 
 /** The handlers, keyed by method path. */
 type Served = Map<string, { readonly method: Method; readonly handler: AnyHandler }>;
@@ -100,6 +101,30 @@ async function answerCaller(socket: Socket, served: Served): Promise<void> {
   } finally {
     received.discard();
   }
+}
+
+/** Runs a handler of any method kind and yields its responses. Errors from the handler propagate. */
+export async function* answerCall(
+  { kind }: Pick<Method, 'kind'>,
+  handler: AnyHandler,
+  requests: AsyncGenerator<unknown>,
+  call: Call,
+): AsyncGenerator<unknown> {
+  const streamsRequests = kind === 'clientStream' || kind === 'bidi';
+  const request = streamsRequests ? requests : await singleRequest(requests);
+  if (kind === 'unary' || kind === 'clientStream') {
+    yield await handler(request, call);
+    return;
+  }
+  yield* untilCancelled(() => handler(request, call) as AsyncIterable<unknown>, call.signal);
+}
+
+/** Returns the single request of a call without waiting for more. */
+async function singleRequest(requests: AsyncGenerator<unknown>): Promise<unknown> {
+  const first = await requests.next();
+  await requests.return(undefined);
+  if (first.done === true) throw invalidArgument('the call has no request');
+  return first.value;
 }
 
 /** Yields the requests until the `end` line. Throws CANCELLED if the caller disconnects first. */

@@ -19,7 +19,6 @@ import {
   type UntypedServiceImplementation,
 } from '@grpc/grpc-js';
 import { ensureError, SkepError, toSkepError } from '../lib/errors.ts';
-import { untilCancelled } from './answer-call.ts';
 import type { Codec } from './codec.ts';
 import {
   type Call,
@@ -31,7 +30,7 @@ import {
   type MethodTable,
   type RpcClient,
 } from './method.ts';
-import { drained, type RequestSink, sendRequests } from './send-requests.ts';
+import { drained, type RequestSink, sendRequests, untilCancelled } from './send-requests.ts';
 import { ERROR_HEADER, encodeError, STATUS_OF_CODE, statusToError } from './wire-error.ts';
 
 export type { Call, CallSettings, Handlers, MethodTable, RpcClient } from './method.ts';

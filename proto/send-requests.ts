@@ -5,6 +5,27 @@ export function endSource(source: AsyncIterator<unknown> | undefined): void {
   (async () => source?.return?.())().catch(() => undefined);
 }
 
+/** Yields the responses of `produce`, and closes the producer at the end or when the signal aborts. */
+export async function* untilCancelled(
+  produce: () => AsyncIterable<unknown>,
+  signal: AbortSignal,
+): AsyncGenerator<unknown> {
+  const answers = produce()[Symbol.asyncIterator]();
+  // After the caller has disconnected, the producer must not wait for its next value.
+  const release = () => endSource(answers);
+  signal.addEventListener('abort', release, { once: true });
+  try {
+    for (;;) {
+      const next = await answers.next();
+      if (next.done === true || signal.aborted) return;
+      yield next.value;
+    }
+  } finally {
+    signal.removeEventListener('abort', release);
+    release();
+  }
+}
+
 /** Resolves when the stream accepts more data, is destroyed, or the signal aborts. */
 export function drained(stream: Writable, signal: AbortSignal): Promise<void> {
   return new Promise((resolve) => {
