@@ -7,7 +7,7 @@ import {
   localCalls,
   nodeNetworksCalls,
 } from '../proto/generated/calls.ts';
-import { type CallTable, connectLocally } from '../proto/local-call.ts';
+import { type CallTable, connectLocally } from '../proto/local/local-call.ts';
 import type { TerminalSize } from '../proto/messages.ts';
 import type { MethodTable, RpcClient } from '../proto/method.ts';
 import type { NodeServices } from '../proto/node-services.ts';

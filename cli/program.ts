@@ -1,6 +1,6 @@
 import { type Command, CommanderError } from 'commander';
 import { describeError } from '../lib/errors.ts';
-import { UnreachableDaemon } from '../proto/local-call.ts';
+import { UnreachableDaemon } from '../proto/local/local-call.ts';
 import { addCalledCommands, type CommandPart } from './command-parts.ts';
 import { BUILDER_PARTS } from './commands/builder/builder.ts';
 import { CONTAINER_PARTS } from './commands/container/container.ts';

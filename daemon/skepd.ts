@@ -13,7 +13,7 @@ import type { Clock, Log } from '../lib/seams.ts';
 import { readDiskFacts } from '../platform/host-facts/disk-facts.ts';
 import { readNftVersion } from '../platform/host-facts/nft-version.ts';
 import { pause, systemClock, systemRandom } from '../platform/system-clock.ts';
-import { createLocalServer } from '../proto/local-server.ts';
+import { createLocalServer } from '../proto/local/local-server.ts';
 import type { Handlers } from '../proto/rpc.ts';
 import {
   containerMethods,

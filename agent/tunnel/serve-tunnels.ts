@@ -1,6 +1,6 @@
 import { SkepError } from '../../lib/errors.ts';
 import type { Codec } from '../../proto/codec.ts';
-import { answerCall } from '../../proto/local-server.ts';
+import { answerCall } from '../../proto/local/local-server.ts';
 import type { TunnelFrame, TunnelOpening } from '../../proto/messages.ts';
 import type { Call, Handlers, MethodTable, RpcClient } from '../../proto/rpc.ts';
 import { createSlot } from '../../proto/slot.ts';

@@ -3,7 +3,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import { DEFAULT_API_PORT, DEFAULT_CLUSTER_SPEC } from '../../lib/defaults.ts';
 import { describeError, SkepError } from '../../lib/errors.ts';
 import { controlCalls, localCalls } from '../../proto/generated/calls.ts';
-import { connectLocally } from '../../proto/local-call.ts';
+import { connectLocally } from '../../proto/local/local-call.ts';
 import type { NodeInfo } from '../../proto/messages.ts';
 import type { RpcClient } from '../../proto/method.ts';
 import type { controlMethods, localMethods } from '../../proto/services.ts';

@@ -2,7 +2,7 @@ import { setMaxListeners } from 'node:events';
 import { connect } from 'node:net';
 import { setTimeout as pause } from 'node:timers/promises';
 import { SkepError } from '../../lib/errors.ts';
-import { GREETING } from '../../proto/json-lines.ts';
+import { GREETING } from '../../proto/local/json-lines.ts';
 import { connectSsh, LoginRefused, parseSshTarget, type SshConnection, type SshTarget } from './ssh.ts';
 
 const PREFIX = 'ssh://';

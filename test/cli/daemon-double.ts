@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import type { Terminal } from '../../cli/context.ts';
 import { runCommandLine } from '../../cli/program.ts';
 import { SkepError } from '../../lib/errors.ts';
-import { createLocalServer } from '../../proto/local-server.ts';
+import { createLocalServer } from '../../proto/local/local-server.ts';
 import type { TerminalSize } from '../../proto/messages.ts';
 import type { Handlers, MethodTable } from '../../proto/rpc.ts';
 import {

@@ -4,8 +4,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { ChannelCredentials } from '@grpc/grpc-js';
 import type { Codec } from '../../proto/codec.ts';
-import { connectLocally } from '../../proto/local-call.ts';
-import { createLocalServer } from '../../proto/local-server.ts';
+import { connectLocally } from '../../proto/local/local-call.ts';
+import { createLocalServer } from '../../proto/local/local-server.ts';
 import { bidi, clientStream, connect, type Handlers } from '../../proto/rpc.ts';
 
 /** A codec whose messages are strings. */

@@ -8,7 +8,7 @@ import {
 } from '../../../lib/host-check/finding.ts';
 import { renewalMs } from '../../../lib/ingress/site-certificates.ts';
 import { readHostFacts } from '../../../platform/host-facts/read-host-facts.ts';
-import { UnreachableDaemon } from '../../../proto/local-call.ts';
+import { UnreachableDaemon } from '../../../proto/local/local-call.ts';
 import type { NodeInfo } from '../../../proto/messages.ts';
 import { type Context, requireLocalDaemon } from '../../context.ts';
 import { type Column, formatList } from '../../format/list.ts';

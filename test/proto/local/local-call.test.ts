@@ -5,14 +5,14 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, it } from 'node:test';
 import { Server, ServerCredentials } from '@grpc/grpc-js';
-import { SkepError } from '../../lib/errors.ts';
-import { holdingsCalls } from '../../proto/generated/calls.ts';
-import { GREETING } from '../../proto/json-lines.ts';
-import { connectLocally } from '../../proto/local-call.ts';
-import { createLocalServer } from '../../proto/local-server.ts';
-import { clientStream, type Handlers, serve, serverStream, unary } from '../../proto/rpc.ts';
-import { holdingsMethods } from '../../proto/services.ts';
-import { ANYTHING, type Text, textCodec } from './text-messages.ts';
+import { SkepError } from '../../../lib/errors.ts';
+import { holdingsCalls } from '../../../proto/generated/calls.ts';
+import { GREETING } from '../../../proto/local/json-lines.ts';
+import { connectLocally } from '../../../proto/local/local-call.ts';
+import { createLocalServer } from '../../../proto/local/local-server.ts';
+import { clientStream, type Handlers, serve, serverStream, unary } from '../../../proto/rpc.ts';
+import { holdingsMethods } from '../../../proto/services.ts';
+import { ANYTHING, type Text, textCodec } from '../text-messages.ts';
 
 const methods = {
   say: unary('/skep.test.Text/Say', textCodec, textCodec),

@@ -1,16 +1,16 @@
 import { connect as connectSocket, type Socket } from 'node:net';
 
-import { ensureError, SkepError } from '../lib/errors.ts';
-import { detailToError } from './error-detail.ts';
-import { GREETING, linesOf, type ReceivedLine, readLine, writeLine } from './json-lines.ts';
+import { ensureError, SkepError } from '../../lib/errors.ts';
+import { detailToError } from '../error-detail.ts';
 import {
   type CallSettings,
   DEFAULT_CALL_TIMEOUT_MS,
   type Method,
   type MethodTable,
   type RpcClient,
-} from './method.ts';
-import { drained, sendRequests } from './send-requests.ts';
+} from '../method.ts';
+import { drained, sendRequests } from '../send-requests.ts';
+import { GREETING, linesOf, type ReceivedLine, readLine, writeLine } from './json-lines.ts';
 
 /** A method without codecs. */
 type CallShape = Pick<Method, 'kind' | 'path'>;
@@ -114,7 +114,7 @@ async function* exchange(
       yield* answersOf(lines);
     } else {
       // The daemon has another version, as during an upgrade. Load gRPC only for this case.
-      const { callThroughGrpc } = await import('./grpc-call.ts');
+      const { callThroughGrpc } = await import('../grpc-call.ts');
       yield* callThroughGrpc({ ...callee, address: `unix:${path}` }, input, settings);
     }
   } catch (thrown) {

@@ -1,14 +1,14 @@
 import { createServer, type Socket, type Server as SocketServer } from 'node:net';
 import { Server, ServerCredentials } from '@grpc/grpc-js';
 
-import { invalidArgument, SkepError } from '../lib/errors.ts';
-import type { Codec } from './codec.ts';
-import { errorToDetail } from './error-detail.ts';
+import { invalidArgument, SkepError } from '../../lib/errors.ts';
+import type { Codec } from '../codec.ts';
+import { errorToDetail } from '../error-detail.ts';
+import { type Call, type Handlers, MAX_MESSAGE_BYTES, type Method, type MethodTable } from '../method.ts';
+import { serve } from '../rpc.ts';
+import { drained, untilCancelled } from '../send-requests.ts';
+import { createSlot } from '../slot.ts';
 import { GREETING, type Line, linesOf, type ReceivedLine, readLine, writeLine } from './json-lines.ts';
-import { type Call, type Handlers, MAX_MESSAGE_BYTES, type Method, type MethodTable } from './method.ts';
-import { serve } from './rpc.ts';
-import { drained, untilCancelled } from './send-requests.ts';
-import { createSlot } from './slot.ts';
 
 /** Serves two protocols on one socket: JSON lines for `skep`, and gRPC for all other clients. */
 export interface LocalServer {

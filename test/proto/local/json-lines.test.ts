@@ -1,9 +1,9 @@
 import assert from 'node:assert/strict';
 import { it } from 'node:test';
 import fc from 'fast-check';
-import { linesOf, readLine, writeLine } from '../../proto/json-lines.ts';
-import { MAX_MESSAGE_BYTES } from '../../proto/method.ts';
-import { refusal } from '../harness/refusal.ts';
+import { linesOf, readLine, writeLine } from '../../../proto/local/json-lines.ts';
+import { MAX_MESSAGE_BYTES } from '../../../proto/method.ts';
+import { refusal } from '../../harness/refusal.ts';
 
 async function* inPieces(data: Buffer, sizes: readonly number[]): AsyncGenerator<Buffer> {
   for (let [from, turn] = [0, 0]; from < data.length; turn++) {

@@ -1,7 +1,7 @@
-import { SkepError } from '../lib/errors.ts';
-import { CONTRACT } from './generated/calls.ts';
-import type { ErrorDetail } from './messages.ts';
-import { MAX_MESSAGE_BYTES } from './method.ts';
+import { SkepError } from '../../lib/errors.ts';
+import { CONTRACT } from '../generated/calls.ts';
+import type { ErrorDetail } from '../messages.ts';
+import { MAX_MESSAGE_BYTES } from '../method.ts';
 
 /**
  * The protocol between `skep` and its daemon: one line of JSON per message. Both sides first send {@link GREETING}. The
