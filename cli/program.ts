@@ -11,6 +11,7 @@ import { addStack } from './commands/stack/stack.ts';
 import { type Context, createContext, DEFAULT_HOST, type Terminal } from './context.ts';
 import { clientVersion } from './project.ts';
 import { addressOfCluster, readSavedClusters } from './remote/saved-clusters.ts';
+import { processTerminal } from './terminal.ts';
 import {
   commandPath,
   FAILURE_EXIT_CODE,
@@ -131,6 +132,12 @@ export async function runCommandLine(argv: readonly string[], terminal: Terminal
   } catch (thrown) {
     return reportError(thrown, context, called);
   }
+}
+
+/** Runs the command line of this process. Called by start.ts. */
+export async function main(): Promise<void> {
+  // Setting exitCode lets pipes drain before the process ends.
+  process.exitCode = await runCommandLine(process.argv.slice(2), processTerminal());
 }
 
 export const COMMAND_GROUPS: readonly CommandPart[] = [

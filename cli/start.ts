@@ -97,4 +97,5 @@ process.on('exit', (exitCode) => {
 // Exits immediately, as Node would otherwise free its memory piece by piece.
 process.on('beforeExit', () => process.exit());
 
-run('main.cjs');
+const { main } = run('main.cjs') as { main(): Promise<void> };
+void main();

@@ -56,7 +56,7 @@ const sharedModules = (files: readonly string[]): Plugin => ({
 });
 
 await rm(outdir, { recursive: true, force: true });
-const entry = 'cli/main.ts';
+const entry = 'cli/program.ts';
 const { metafile } = await build({
   ...settings,
   entryPoints: [entry],
@@ -64,11 +64,12 @@ const { metafile } = await build({
   metafile: true,
   write: false,
 });
-const common = Object.keys(metafile.inputs).filter((file) => file !== entry);
+const common = Object.keys(metafile.inputs);
 const namespaces = common.map((file, index) => `export * as module${index} from './${file}';`);
+const contents = `export { main } from './${entry}';${namespaces.join('')}`;
 await build({
   ...settings,
-  stdin: { contents: `import './${entry}';${namespaces.join('')}`, resolveDir: root, sourcefile: 'main.ts' },
+  stdin: { contents, resolveDir: root, sourcefile: 'main.ts' },
   entryNames: 'main',
   plugins: [separateParts],
 });
