@@ -1,7 +1,7 @@
 import { SkepError } from '../../lib/errors.ts';
 import { openLogin } from '../../proto/sealed-login.ts';
 import type { ImageBrokerLink } from '../transfer/image-broker-link.ts';
-import type { LoginOf } from './create-image-supply.ts';
+import type { LoginOf } from './image-supply.ts';
 
 const LOGIN_TIMEOUT_MS = 10_000;
 

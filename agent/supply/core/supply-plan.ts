@@ -1,6 +1,17 @@
+import type { ImagePolicy } from '../../../lib/domain/image.ts';
 import { formatReference, isDigest, parseReference } from '../../../lib/images/image-reference.ts';
 import type { Image } from '../../image/image-store.ts';
-import type { SupplyRequest } from '../image-supply.ts';
+
+/** The image for a task or container. */
+export interface SupplyRequest {
+  /** The reference in the specification: `web:1`, `nginx:1.25@sha256:…`. */
+  readonly reference: string;
+  /** The pinned image ID; absent when the reference must be resolved. */
+  readonly imageId?: string;
+  readonly policy: ImagePolicy;
+  /** The task whose service has the login; empty for none. */
+  readonly taskId: string;
+}
 
 /** One way to get an image. */
 export type SupplyStep =

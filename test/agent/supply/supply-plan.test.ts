@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
+import type { SupplyRequest } from '../../../agent/supply/core/supply-plan.ts';
 import { nameToResolve, planSupply } from '../../../agent/supply/core/supply-plan.ts';
-import type { SupplyRequest } from '../../../agent/supply/image-supply.ts';
 import { DIGEST, ID, image, OTHER_ID } from '../../samples/image.ts';
 
 const request = (reference: string, changes: Partial<SupplyRequest> = {}): SupplyRequest => ({
