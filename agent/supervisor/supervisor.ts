@@ -4,8 +4,8 @@ import type { Clock, Log, LogFields } from '../../lib/seams.ts';
 import { nextPauseMs, type RetryPauses, runPeriodically } from '../../lib/time/timing.ts';
 import type { ContainerState, Executor } from '../executor/executor.ts';
 import { ignoreGone } from '../executor/executor-calls.ts';
-import type { DrivenRecord, SupervisedRecord } from './core/supervised-record.ts';
-import { createHealthPump, type HealthPump, type HealthPumpOptions } from './health-pump.ts';
+import type { SupervisedRecord } from './core/supervised-record.ts';
+import { createHealthPump, type HealthPumpOptions } from './health-pump.ts';
 
 const COMPARE_PERIOD_MS = 10_000;
 const RETRIES: RetryPauses = { firstMs: 100, longestMs: 5_000 };
@@ -16,16 +16,16 @@ export interface Wait {
   readonly untilMs: number | null;
 }
 
-export interface Driver<Driven extends DrivenRecord, Step extends { readonly kind: string }> {
+export interface Driver<Supervised extends SupervisedRecord, Step extends { readonly kind: string }> {
   readonly clock: Clock;
   readonly log: Log;
   /** Returns the next step; null to leave the record alone from now on. */
-  readonly next: (record: Driven) => Step | Wait | null;
+  readonly next: (record: Supervised) => Step | Wait | null;
   /** Performs a step. Errors are retried. */
-  readonly perform: (record: Driven, step: Step) => Promise<void>;
-  readonly describe: (record: Driven) => { readonly message: string; readonly fields: LogFields };
+  readonly perform: (record: Supervised, step: Step) => Promise<void>;
+  readonly describe: (record: Supervised) => { readonly message: string; readonly fields: LogFields };
   /** Called whenever the record starts to wait or a step has failed. */
-  readonly onWait?: (record: Driven) => void;
+  readonly onWait?: (record: Supervised) => void;
   readonly isClosed: () => boolean;
 }
 
@@ -83,9 +83,9 @@ function isWait(step: { readonly kind: string }): step is Wait {
 }
 
 /** Performs steps until the record has to wait. Returns the delay until the next step; null = until the next event. */
-async function stepUntilWait<Driven extends DrivenRecord, Step extends { readonly kind: string }>(
-  driver: Driver<Driven, Step>,
-  record: Driven,
+async function stepUntilWait<Supervised extends SupervisedRecord, Step extends { readonly kind: string }>(
+  driver: Driver<Supervised, Step>,
+  record: Supervised,
 ): Promise<number | null> {
   for (;;) {
     record.hasChanged = false;
@@ -98,9 +98,9 @@ async function stepUntilWait<Driven extends DrivenRecord, Step extends { readonl
 }
 
 /** Performs steps until the record waits, one step at a time. Failed steps are retried with growing pauses. */
-export async function drive<Driven extends DrivenRecord, Step extends { readonly kind: string }>(
-  driver: Driver<Driven, Step>,
-  record: Driven,
+export async function drive<Supervised extends SupervisedRecord, Step extends { readonly kind: string }>(
+  driver: Driver<Supervised, Step>,
+  record: Supervised,
 ): Promise<void> {
   if (record.busy) {
     record.hasChanged = true;
@@ -246,7 +246,7 @@ export function createSupervisor<Supervised extends SupervisedRecord, Step exten
     stopComparing: () => undefined,
     unsubscribe: () => undefined,
   };
-  const healthPump: HealthPump<Supervised> = createHealthPump({
+  const healthPump = createHealthPump<Supervised>({
     ...owner,
     executor,
     clock,

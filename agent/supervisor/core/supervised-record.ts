@@ -1,20 +1,16 @@
 import type { ContainerState } from '../../executor/executor.ts';
 import type { ProbedRecord } from '../health-pump.ts';
 
-/** The state of a record that the step loop uses. */
-export interface DrivenRecord {
+/** The supervisor's state of one container. Owners add the fields that their decisions need. */
+export interface SupervisedRecord extends ProbedRecord {
+  /** The container's state in the keeper; undefined when the keeper has none or was not asked yet. */
+  container: ContainerState | undefined;
   /** True while a step is running. */
   busy: boolean;
   /** True when something changed while a step was running. */
   hasChanged: boolean;
   retryDelayMs: number;
   cancelTimer: () => void;
-}
-
-/** The supervisor's state of one container. Owners add the fields that their decisions need. */
-export interface SupervisedRecord extends DrivenRecord, ProbedRecord {
-  /** The container's state in the keeper; undefined when the keeper has none or was not asked yet. */
-  container: ContainerState | undefined;
 }
 
 const noop = () => undefined;
