@@ -12,7 +12,7 @@ import {
   requireSupportedNodeSettings,
   requireSupportedSettings,
 } from '../../manager/api/core/supported-settings.ts';
-import type { Rule } from '../../manager/api/rule.ts';
+import type { Outcome } from '../../manager/api/rule.ts';
 import { backupOf } from '../../manager/backup/backup-decoder.ts';
 import type { CallAuthorizer } from '../../manager/ca/authorize-call.ts';
 import type { RootControl } from '../../manager/ca/rotate-root.ts';
@@ -28,7 +28,6 @@ import { pause, systemClock, systemRandom } from '../../platform/system-clock.ts
 import type {
   PlanRequest,
   PlanResponse,
-  RollBackServiceRequest,
   ServiceResponse,
   UpdateNodeRequest,
   UpdateServiceRequest,
@@ -238,8 +237,14 @@ export function controlHandlers({
     },
     abortService: ({ reference }, call) => api.abortService(reference, authorOf(call)),
     rollBackService: (request, call) => api.rollBackService(request, authorOf(call)),
-    planRollBack: (request, { signal }) => planRollBack(store, request, signal),
-    planChange: (request, { signal }) => planChange({ store, resolve }, request, signal),
+    planRollBack: (request, { signal }) =>
+      planRule(
+        store,
+        (view, context) => rollBackServiceRule(view, context, { ...request, version: 0 }),
+        signal,
+      ),
+    planChange: async (request, { signal }) =>
+      planRule(store, await ruleOf(store, resolve, request, signal), signal),
     explainTask: async ({ reference }) => {
       const view = store.view();
       return explainTask(view, findTaskOfSlot(view, reference), Date.now());
@@ -308,43 +313,12 @@ async function* watch(
   }
 }
 
-interface PlanDependencies {
-  readonly store: Store;
-  readonly resolve: ImageResolver;
-}
-
-function currentContext(): DecisionContext {
-  return { nowMs: Date.now(), newId: () => newId(systemRandom) };
-}
-
-async function planChange(
-  dependencies: PlanDependencies,
-  request: PlanRequest,
-  signal: AbortSignal,
-): Promise<PlanResponse> {
-  const context = currentContext();
-  return planRule(dependencies.store, await ruleOf(dependencies, request, context, signal), context, signal);
-}
-
-function planRollBack(
-  store: Store,
-  request: RollBackServiceRequest,
-  signal: AbortSignal,
-): Promise<PlanResponse> {
-  const context = currentContext();
-  const rule: Rule<ServiceResponse> = (view) =>
-    rollBackServiceRule(view, context, { ...request, version: 0 });
-  return planRule(store, rule, context, signal);
-}
+type PlannedRule = (view: StoreView, context: DecisionContext) => Outcome<ServiceResponse | undefined>;
 
 /** Simulates the change in steps, so that the manager can do other work in between. */
-async function planRule(
-  store: Store,
-  rule: Rule<ServiceResponse | undefined>,
-  context: DecisionContext,
-  signal: AbortSignal,
-): Promise<PlanResponse> {
-  const steps = forecastChange(store.view(), rule, CONTROLLERS, context);
+async function planRule(store: Store, rule: PlannedRule, signal: AbortSignal): Promise<PlanResponse> {
+  const context = { nowMs: Date.now(), newId: () => newId(systemRandom) };
+  const steps = forecastChange(store.view(), (view) => rule(view, context), CONTROLLERS, context);
   for (;;) {
     const step = steps.next();
     if (step.done === true) {
@@ -360,22 +334,22 @@ async function planRule(
 
 /** Returns the rule that the real change would use. Skips the version check, so a plan never fails with a conflict. */
 async function ruleOf(
-  { store, resolve }: PlanDependencies,
+  store: Store,
+  resolve: ImageResolver,
   { createService, updateService, updateNode }: PlanRequest,
-  context: DecisionContext,
   signal: AbortSignal,
-): Promise<Rule<ServiceResponse | undefined>> {
+): Promise<PlannedRule> {
   if (createService?.spec !== undefined) {
     const { spec } = createService;
     const answer = await answerForRequest(store, resolve, createService, signal);
-    return (view) => createServiceRule(view, context, spec, { answer });
+    return (view, context) => createServiceRule(view, context, spec, { answer });
   }
   if (updateService !== undefined) {
     const answer = await answerForRequest(store, resolve, updateService, signal);
-    return (view) => updateServiceRule(view, context, { ...updateService, version: 0 }, { answer });
+    return (view, context) => updateServiceRule(view, context, { ...updateService, version: 0 }, { answer });
   }
   if (updateNode !== undefined) {
-    return (view) => ({
+    return (view, context) => ({
       changes: updateNodeRule(view, { ...updateNode, version: 0 }, context.nowMs).changes,
       result: undefined,
     });

@@ -118,10 +118,13 @@ export function createControlApi(dependencies: ControlApiDependencies) {
     while ((await commit(store, (view) => refreshLoginsRule(view, login))) > 0);
   };
   const asStored = (service: Service) => withoutLogin(store.view().services.get(service.id) ?? service);
-  const respond = (message: string, { service, warnings }: ServiceResponse): ServiceResponse => {
+  const changeService = async (message: string, rule: Rule<ServiceResponse>, login?: RegistryLogin) => {
+    const { service, warnings } = await commit(store, rule);
     const { id: serviceId, spec, specVersion } = service;
     log('info', message, { serviceId, name: spec.name, specVersion });
-    return { service: asStored(service), warnings };
+    const response: ServiceResponse = { service: asStored(service), warnings };
+    await refreshLogins(login);
+    return response;
   };
 
   const calls = {
@@ -210,27 +213,19 @@ export function createControlApi(dependencies: ControlApiDependencies) {
     createService: async (spec: ServiceSpec, extras?: ServiceExtras) => {
       const rule: Rule<ServiceResponse> = (view) =>
         createServiceRule(view, context(extras?.author), spec, extras);
-      const response = respond('Created a service.', await commit(store, rule));
-      await refreshLogins(extras?.registryLogin);
-      return response;
+      return changeService('Created a service.', rule, extras?.registryLogin);
     },
     /** `answer` is the result of the image lookup, if there was one. For `author`, see RuleContext. */
     updateService: async (request: UpdateServiceRequest, answer?: RegistryAnswer, author?: string) => {
       const rule: Rule<ServiceResponse> = (view) =>
         updateServiceRule(view, context(author), request, { answer });
       const message = request.rollback ? 'Rolled back a service.' : 'Updated a service.';
-      const response = respond(message, await commit(store, rule));
-      await refreshLogins(request.registryLogin);
-      return response;
+      return changeService(message, rule, request.registryLogin);
     },
-    abortService: async (reference: string, author: string) => {
-      const rule: Rule<ServiceResponse> = (view) => abortServiceRule(view, context(author), reference);
-      return respond('Aborted an update.', await commit(store, rule));
-    },
-    rollBackService: async (request: RollBackServiceRequest, author: string) => {
-      const rule: Rule<ServiceResponse> = (view) => rollBackServiceRule(view, context(author), request);
-      return respond('Rolled back a service.', await commit(store, rule));
-    },
+    abortService: (reference: string, author: string) =>
+      changeService('Aborted an update.', (view) => abortServiceRule(view, context(author), reference)),
+    rollBackService: (request: RollBackServiceRequest, author: string) =>
+      changeService('Rolled back a service.', (view) => rollBackServiceRule(view, context(author), request)),
     /** `answers` are the results of looking up the stack's images in their registries. */
     deployStack: async (request: DeployStackRequest, answers: StackAnswers, author: string) => {
       const rule = (view: StoreView) => deployStackSteps(view, context(author), request, answers);
