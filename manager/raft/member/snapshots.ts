@@ -197,6 +197,10 @@ export function createApplicationChannel(
       else jobs.push({ kind: 'message', message, ...(transfer === undefined ? {} : { transfer }) });
     },
     restore: (snapshot) => {
+      if (isStopped) {
+        void snapshot.close().catch(() => undefined);
+        return;
+      }
       jobs.push({ kind: 'snapshot', snapshot });
       running ??= run();
     },

@@ -37,4 +37,19 @@ describe('the restoration of a state', () => {
     closing[1]?.();
     await stopping;
   });
+
+  it('closes a snapshot that arrives after the stop', async () => {
+    let closings = 0;
+    const snapshot = { close: async () => void closings++ } as Partial<SnapshotReader> as SnapshotReader;
+    const channel = createApplicationChannel(
+      () => assert.fail('nothing is sent after the stop'),
+      (thrown) => assert.fail(String(thrown)),
+    );
+    await channel.stop();
+    channel.restore(snapshot);
+    channel.restore(snapshot);
+    await turn();
+    assert.equal(closings, 2);
+    await channel.idle();
+  });
 });
