@@ -24,13 +24,18 @@ export interface Findings {
   refuse(place: Place, message: string, help?: string): void;
   warn(place: Place, message: string, help?: string): void;
   errorCount(): number;
-  /** Returns the findings sorted by position. */
+  /** Returns the findings sorted by position, with the files in the order of their first findings. */
   list(): readonly Finding[];
 }
 
-function inOrder(left: Finding, right: Finding): number {
-  if (left.place.file !== right.place.file) return 0;
-  return left.place.line - right.place.line || left.place.column - right.place.column;
+function inOrder(findings: readonly Finding[]): readonly Finding[] {
+  const files = findings.map(({ place }) => place.file);
+  return findings.toSorted(
+    ({ place: left }, { place: right }) =>
+      files.indexOf(left.file) - files.indexOf(right.file) ||
+      left.line - right.line ||
+      left.column - right.column,
+  );
 }
 
 /** Identical findings are dropped, because a YAML alias makes the same text be checked several times. */
@@ -48,6 +53,6 @@ export function createFindings(): Findings {
     refuse: (place, message, help = '') => add('error', place, message, help),
     warn: (place, message, help = '') => add('warning', place, message, help),
     errorCount: () => errors,
-    list: () => [...found.values()].sort(inOrder),
+    list: () => inOrder([...found.values()]),
   };
 }

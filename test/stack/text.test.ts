@@ -1,5 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
+import { createFindings, formatFinding } from '../../stack/text/findings.ts';
 import { composed, composedWeb, desired, findingsOf, printed } from './reading.ts';
 
 describe('YAML values', () => {
@@ -112,5 +113,19 @@ describe('the printed file', () => {
         labels: { on: 'yes', mode: '0440' },
       },
     });
+  });
+});
+
+describe('the findings of several files', () => {
+  it('are sorted by position within each file, with the files in the order of their first findings', () => {
+    const findings = createFindings();
+    findings.warn({ file: 'stack.yml', line: 9, column: 1 }, 'late');
+    findings.warn({ file: 'base.yml', line: 5, column: 1 }, 'other');
+    findings.warn({ file: 'stack.yml', line: 2, column: 1 }, 'early');
+    assert.deepEqual(findings.list().map(formatFinding), [
+      'stack.yml:2:1: early',
+      'stack.yml:9:1: late',
+      'base.yml:5:1: other',
+    ]);
   });
 });
