@@ -169,8 +169,8 @@ function tmpfs(fields: Fields, name: string): readonly string[] {
 }
 
 const PRIVILEGES: readonly Row<ContainerSpec>[] = [
-  listRow('CapAdd', containerFields.capabilityAdd),
   listRow('CapDrop', containerFields.capabilityDrop),
+  listRow('CapAdd', containerFields.capabilityAdd),
   listRow('SecurityOpt', securityOptions),
   valueRow('Privileged', controlGroupFields.privileged),
   valueRow('PidMode', namespaces.pid),

@@ -103,7 +103,10 @@ const isolation: Field<ContainerSpec, string> = {
   set: (spec) => spec,
 };
 
-/** The last flag wins: adding a capability removes it from the dropped ones, and vice versa. */
+/**
+ * Adding a capability removes it from the dropped ones, and vice versa. Apply the dropped ones first, so that a
+ * capability in both lists is kept, as in Docker.
+ */
 function capabilities(
   key: 'capabilityAdd' | 'capabilityDrop',
   opposite: 'capabilityAdd' | 'capabilityDrop',
@@ -112,7 +115,11 @@ function capabilities(
   const oppositeWords = wordsField(place(opposite));
   return {
     read: (text) => [normalizeCapability(text)],
-    add: (spec, names, inputs) => oppositeWords.remove(words.add(spec, names, inputs), names, inputs),
+    add: (spec, names, inputs) => {
+      // When all capabilities are added, the dropped ones are the exceptions.
+      const overridden = key === 'capabilityAdd' && names.includes('ALL') ? ['ALL'] : names;
+      return oppositeWords.remove(words.add(spec, names, inputs), overridden, inputs);
+    },
   };
 }
 

@@ -79,17 +79,16 @@ export function normalizeCapability(name: string): string {
 }
 
 /**
- * Applies `add` and `drop` to the defaults. If one list contains `ALL`, the other one names the exceptions. Unlike in
- * Docker, a capability that is in both lists is dropped.
+ * Applies `add` and `drop` to the defaults. If one list contains `ALL`, the other one names the exceptions. Otherwise
+ * a capability that is in both lists is kept, as in Docker.
  */
 export function applyCapabilities(add: readonly string[], drop: readonly string[]): string[] {
   const added = add.map(normalizeCapability);
   const dropped = drop.map(normalizeCapability);
   const wanted = (name: string): boolean => {
-    if (added.includes(ALL))
-      return !dropped.includes(name) && !(dropped.includes(ALL) && !added.includes(name));
+    if (added.includes(ALL)) return !dropped.includes(name);
     if (dropped.includes(ALL)) return added.includes(name);
-    return (DEFAULT_CAPABILITIES.includes(name) || added.includes(name)) && !dropped.includes(name);
+    return added.includes(name) || (DEFAULT_CAPABILITIES.includes(name) && !dropped.includes(name));
   };
   return CAPABILITY_NAMES.filter(wanted);
 }

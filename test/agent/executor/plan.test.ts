@@ -61,6 +61,12 @@ describe('the capabilities of a container', () => {
     assert.deepEqual(applyCapabilities([], ['ALL']), []);
   });
 
+  it('are kept if they are in both options, unless they are exceptions from ALL', () => {
+    assert.ok(applyCapabilities(['NET_ADMIN'], ['NET_ADMIN']).includes('CAP_NET_ADMIN'));
+    assert.deepEqual(applyCapabilities(['ALL'], ['ALL']), CAPABILITY_NAMES);
+    assert.equal(applyCapabilities(['ALL', 'KILL'], ['KILL']).includes('CAP_KILL'), false);
+  });
+
   it('are refused if the kernel does not know them', () => {
     assert.throws(() => applyCapabilities(['CAP_FLY'], []), /unknown capability: CAP_FLY/);
   });

@@ -111,6 +111,16 @@ describe('the specification of service create', () => {
         ({ task }) => [task.container.capabilityAdd, task.container.capabilityDrop],
         [['CAP_NET_ADMIN'], ['ALL']],
       ],
+      [
+        { capAdd: ['kill'], capDrop: ['KILL', 'CHOWN'] },
+        ({ task }) => [task.container.capabilityAdd, task.container.capabilityDrop],
+        [['CAP_KILL'], ['CAP_CHOWN']],
+      ],
+      [
+        { capAdd: ['ALL', 'KILL'], capDrop: ['KILL'] },
+        ({ task }) => task.container.capabilityDrop,
+        ['CAP_KILL'],
+      ],
       [{ entrypoint: 'sh -c "a b"' }, ({ task }) => task.container.command, ['sh', '-c', 'a b']],
       [
         { healthCmd: 'true', healthInterval: '1s', healthRetries: '0' },

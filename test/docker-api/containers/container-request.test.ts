@@ -88,6 +88,12 @@ const CASES: readonly (readonly [
     ['CAP_NET_ADMIN'],
   ],
   [
+    'a capability that is added and dropped',
+    { HostConfig: { CapAdd: ['net_admin'], CapDrop: ['NET_ADMIN'] } },
+    ({ container }) => container.capabilityAdd,
+    ['CAP_NET_ADMIN'],
+  ],
+  [
     'a seccomp profile as text',
     { HostConfig: { SecurityOpt: ['seccomp={"defaultAction": "SCMP_ACT_ALLOW"}', 'label=disable'] } },
     ({ container }) => container.seccompProfile,

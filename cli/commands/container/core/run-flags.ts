@@ -123,8 +123,8 @@ const LIFECYCLE: RunFlags = [
 ];
 
 const PRIVILEGES: RunFlags = ofContainer(
-  containerFlags.capAdd,
   containerFlags.capDrop,
+  containerFlags.capAdd,
   containerFlags.securityOpt,
   repeatedFlag('--ulimit <name=soft[:hard]>', 'Ulimit options (-1 = unlimited)', processFields.ulimits),
   repeatedFlag('--sysctl <name=value>', 'Sysctl options', processFields.sysctls),

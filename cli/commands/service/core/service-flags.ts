@@ -167,8 +167,8 @@ const CONTAINER: ServiceFlags = [
     serviceFields.drain,
   ),
   ...ofContainer(
-    containerFlags.capAdd,
     containerFlags.capDrop,
+    containerFlags.capAdd,
     containerFlags.oomScoreAdj,
     containerFlags.shmSize,
     containerFlags.securityOpt,

@@ -238,3 +238,10 @@ describe('the specification of skep run', () => {
     });
   }
 });
+
+describe('a capability in --cap-add and --cap-drop', () => {
+  it('is added', () => {
+    const { container } = specOf({ capAdd: ['KILL'], capDrop: ['KILL'] });
+    assert.deepEqual([container.capabilityAdd, container.capabilityDrop], [['CAP_KILL'], []]);
+  });
+});
