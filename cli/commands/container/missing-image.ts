@@ -7,10 +7,13 @@ import { localPlatform } from '../../local-platform.ts';
 import { untilInterrupted } from '../../terminal.ts';
 import { platformFlag } from '../image/core/platform.ts';
 
-function isMissingImage(thrown: unknown): boolean {
-  return (
-    thrown instanceof SkepError && thrown.code === 'NOT_FOUND' && /^no such image\b/i.test(thrown.message)
-  );
+function isNotFound(thrown: unknown): boolean {
+  return thrown instanceof SkepError && thrown.code === 'NOT_FOUND';
+}
+
+function isMissingImage(context: Context, image: string): Promise<boolean> {
+  const inspection = context.local().inspectImage({ reference: image });
+  return inspection.then(() => false, isNotFound);
 }
 
 /** Returns the full name of an image; undefined for references that only the node can resolve, such as IDs. */
@@ -63,7 +66,7 @@ async function mismatchedPlatform(
       ? undefined
       : formatPlatform(imagePlatform);
   } catch (thrown) {
-    if (isMissingImage(thrown)) return undefined;
+    if (isNotFound(thrown)) return undefined;
     throw thrown;
   }
 }
@@ -90,7 +93,9 @@ export async function withImage<Result>(
   try {
     return await create();
   } catch (thrown) {
-    if (!isMissingImage(thrown)) throw thrown;
+    if (!isNotFound(thrown)) throw thrown;
+    // Either something else is missing and the call fails again, or another command has just pulled the image.
+    if (!(await isMissingImage(context, image))) return create();
     const name = nameToPull(image);
     if (policy === 'never' || name === undefined) throw withHelp(thrown, image);
     if (flags.quiet !== true) context.terminal.writeError(`Unable to find image '${name}' locally\n`);

@@ -148,11 +148,16 @@ describe('skep create', () => {
   function daemon(policyCalls: string[]) {
     let isPresent = false;
     const pulls: PullImageRequest[] = [];
+    const local = {
+      inspectImage: async () => {
+        if (isPresent) return sampleImage();
+        throw new SkepError('NOT_FOUND', 'this node lacks web:1', { help: 'skep image ls shows them' });
+      },
+    };
     const containers = {
       create: async () => {
         policyCalls.push('create');
-        if (!isPresent)
-          throw new SkepError('NOT_FOUND', 'No such image: web:1', { help: 'skep image ls shows them' });
+        await local.inspectImage();
         return { id: 'c'.repeat(64), warnings: [] };
       },
     };
@@ -163,7 +168,7 @@ describe('skep create', () => {
         yield* pulling(pulls)(request);
       },
     };
-    return { containers, images };
+    return { containers, images, local };
   }
   const rows = [
     [
@@ -185,6 +190,16 @@ describe('skep create', () => {
       });
     });
   }
+
+  it('does not pull if something else is missing', async () => {
+    const create = async () => {
+      throw new SkepError('NOT_FOUND', 'no such network: back');
+    };
+    const local = { inspectImage: async () => sampleImage() };
+    await withDaemon({ containers: { create }, local }, async ({ run }) => {
+      assert.equal((await run(['create', 'web:1'])).stderr, 'Error: no such network: back\n');
+    });
+  });
 
   it('pulls an image again if another platform is requested', async () => {
     const calls: string[] = [];
@@ -222,7 +237,7 @@ describe('skep create', () => {
       for (const line of ['create --pull never web:1', `create ${'a'.repeat(64)}`]) {
         const { exitCode, stderr } = await run(line.split(' '));
         assert.equal(exitCode, 1);
-        assert.match(stderr, /^Error: No such image: web:1 \(skep image ls/);
+        assert.match(stderr, /^Error: this node lacks web:1 \(skep image ls/);
       }
       assert.deepEqual(calls, ['create', 'create']);
     });

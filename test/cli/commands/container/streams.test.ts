@@ -162,14 +162,14 @@ describe('skep run in the foreground', () => {
   });
 
   it('explains how to get a missing image', async () => {
-    const { containers } = runDouble(echo(), {
-      create: async () => {
-        throw new SkepError('NOT_FOUND', 'no such image: web:1');
-      },
+    const refuse = async () => {
+      throw new SkepError('NOT_FOUND', 'no such image: web:1');
+    };
+    await withDaemon({ containers: { create: refuse }, local: { inspectImage: refuse } }, async ({ run }) => {
+      const outcome = await run(['run', '--pull', 'never', 'web:1'], { input: '' });
+      assert.equal(outcome.exitCode, 125);
+      assert.match(outcome.stderr, /web:1 \(without a registry, use skep image load -i FILE, or skep image/);
     });
-    const outcome = await outcomeOf('run --pull never web:1', containers);
-    assert.equal(outcome.exitCode, 125);
-    assert.match(outcome.stderr, /web:1 \(without a registry, use skep image load -i FILE, or skep image/);
   });
 
   it('refuses -it before it creates a container if standard input is not a terminal', async () => {
