@@ -1,5 +1,5 @@
 import { type Command, CommanderError } from 'commander';
-import { describeError } from '../lib/errors.ts';
+import { describeError, systemCodeOf } from '../lib/errors.ts';
 import { UnreachableDaemon } from '../proto/local/local-call.ts';
 import { addCalledCommands, type CommandPart } from './command-parts.ts';
 import { BUILDER_PARTS } from './commands/builder/builder.ts';
@@ -100,7 +100,7 @@ function printError(thrown: unknown, context: Context, called: SkepCommand): num
   }
   if (thrown instanceof UnreachableDaemon) {
     const why =
-      thrown instanceof Error && thrown.message.includes('EACCES')
+      systemCodeOf(thrown.cause) === 'EACCES'
         ? 'Only root and members of the group skep have access.'
         : 'Is skepd running?';
     terminal.writeError(`Error: Cannot connect to the Skep daemon at ${context.host()}. ${why}\n`);
