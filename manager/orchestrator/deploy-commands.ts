@@ -7,6 +7,7 @@ import {
   isWanted,
   type Service,
   type Task,
+  type TaskSpec,
   type UpdateStatus,
 } from '../../lib/domain/objects.ts';
 import { isSameData } from '../../lib/same-data.ts';
@@ -18,9 +19,11 @@ import {
   isHeldBack,
   newDeployment,
 } from '../../lib/services/deploy-commands.ts';
+import { withSidecarContainers } from '../../lib/services/sidecars.ts';
 import { formatDuration } from '../../lib/text/units.ts';
 import { createOutdatedCheck } from '../store/core/outdated.ts';
 import { createPlacementCheck } from '../store/core/placement-check.ts';
+import { oneNodeVolumes } from '../store/core/volume-places.ts';
 import type { Decide, StoreView } from '../store/store.ts';
 import { withDependents } from './dependents.ts';
 import { needsGlobalTask } from './global.ts';
@@ -130,6 +133,14 @@ function startCommand(
   });
 }
 
+/** Returns the task of an ended job. It keeps its mounts while they are in use, or tell on which node a new volume is. */
+function withoutUnusedMounts(view: StoreView, { id, spec: { task } }: Service): TaskSpec {
+  if (view.tasksOfService(id).some(({ status }) => !isTerminal(status.state))) return task;
+  if (oneNodeVolumes(view, task).some(({ nodeId }) => nodeId === '')) return task;
+  const unmounted = withSidecarContainers(task, ({ container }) => ({ ...container, mounts: [] }));
+  return { ...unmounted, container: { ...task.container, mounts: [] } };
+}
+
 /**
  * Ends the job unless its command has succeeded. A task that was lost with its node would otherwise be replaced. The job
  * stays for its logs, but without secrets, configs and networks, so that users can remove them.
@@ -140,7 +151,8 @@ function stopJob({ pass, view }: ServicePass, job: Service): void {
     .some(({ specVersion, status }) => specVersion === job.specVersion && status.state === 'COMPLETE');
   // The job has a previous specification if a secret or config got a new version while the command ran.
   const { previousSpec: _, ...others } = job;
-  const { mode, task } = job.spec;
+  const { mode } = job.spec;
+  const task = withoutUnusedMounts(view, job);
   const { secrets: _secrets, configs: _configs, ...container } = task.container;
   const spec = {
     ...job.spec,

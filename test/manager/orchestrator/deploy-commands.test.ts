@@ -12,6 +12,7 @@ import { newDeployment, withoutCommands } from '../../../lib/services/deploy-com
 import { decideDeployCommands } from '../../../manager/orchestrator/deploy-commands.ts';
 import { decideJobs } from '../../../manager/orchestrator/jobs.ts';
 import { replaceSpec } from '../../../manager/store/core/service-revisions.ts';
+import { volumeMounts } from '../../../manager/store/core/volume-places.ts';
 import {
   CONTROLLERS,
   type ModelStore,
@@ -184,6 +185,27 @@ describe('the commands of a deployment', () => {
     report(store, store.view.tasks.get(first.id) as Task, 'SHUTDOWN');
     assert.equal(commandTasks(store)[0]?.desiredState, 'RUNNING');
     assert.equal(tasksOf(store).length, 0);
+  });
+
+  it('mount the volumes of their version only until their task has ended', () => {
+    const mounts = [
+      { kind: 'volume', source: 'data', target: '/data', readOnly: false, noCopy: false },
+    ] as const;
+    const store = deployed({ before: { command: ['migrate'] } });
+    const mounted = () => volumeMounts((jobOf(store) ?? assert.fail()).spec.task).length;
+    const { spec } = webOf(store);
+    const container = { ...spec.task.container, mounts };
+    const sidecars = { items: [{ name: 'proxy', container, limits: {} }] };
+    end(store, 'migrate');
+    setObject(store, replaceSpec(webOf(store), { ...spec, task: { ...spec.task, container, sidecars } }));
+    rest(store);
+    const [task] = commandTasks(store) as [Task];
+    report(store, task, 'RUNNING');
+    setObject(store, withoutCommands(replaceSpec(webOf(store), spec)));
+    rest(store);
+    assert.equal(mounted(), 2, 'the task is still stopping');
+    report(store, store.view.tasks.get(task.id) as Task, 'SHUTDOWN');
+    assert.equal(mounted(), 0);
   });
 
   it('use the secrets, configs and networks of their version only until they end', () => {
