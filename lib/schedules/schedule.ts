@@ -105,3 +105,14 @@ export function scheduleWarnings(spec: Scheduled): readonly string[] {
   const need = spec.mode.kind === 'replicated' ? 'replicas: 0' : 'the restart condition none';
   return [`no effect of the labels ${PREFIX}*: a service that runs at certain times needs ${need}`];
 }
+
+/**
+ * Gives a job that gets a schedule the default restart condition of scheduled jobs. Other jobs are stored with unlimited
+ * retries by default, with which a failing run would never end, and all later runs would be skipped.
+ */
+export function withScheduledRestart(before: ServiceSpec, spec: ServiceSpec): ServiceSpec {
+  const { restart } = spec.task;
+  const getsSchedule = isJob(spec.mode) && scheduleOf(before) === undefined && scheduleOf(spec) !== undefined;
+  if (!getsSchedule || restart.condition !== 'on-failure' || restart.maxAttempts > 0) return spec;
+  return { ...spec, task: { ...spec.task, restart: { ...restart, condition: 'none' } } };
+}

@@ -1,6 +1,4 @@
 import type { ServiceSpec } from '../../../../lib/domain/objects.ts';
-import { scheduleOf } from '../../../../lib/schedules/schedule.ts';
-import { isJob } from '../../../../lib/services/service-mode.ts';
 import { serviceFields } from '../../../../lib/specification/service-fields.ts';
 import { type Flag, valueFlag } from '../../../specification/flag.ts';
 
@@ -54,14 +52,3 @@ export const DEPLOY_COMMANDS: ServiceFlags = [
     serviceFields.afterDeploy.timeout,
   ),
 ];
-
-/**
- * Gives a job that gets a schedule the default restart condition of scheduled jobs. Other jobs are stored with unlimited
- * retries by default, with which a failing run would never end, and all later runs would be skipped.
- */
-export function withScheduledRestart(before: ServiceSpec, spec: ServiceSpec): ServiceSpec {
-  const { restart } = spec.task;
-  const getsSchedule = isJob(spec.mode) && scheduleOf(before) === undefined && scheduleOf(spec) !== undefined;
-  if (!getsSchedule || restart.condition !== 'on-failure' || restart.maxAttempts > 0) return spec;
-  return { ...spec, task: { ...spec.task, restart: { ...restart, condition: 'none' } } };
-}

@@ -1,5 +1,6 @@
 import type { ContainerSpec } from '../../../../lib/domain/container-spec.ts';
 import type { ServiceMode, ServiceSpec } from '../../../../lib/domain/objects.ts';
+import { withScheduledRestart } from '../../../../lib/schedules/schedule.ts';
 import { blankServiceSpec } from '../../../../lib/services/blank-service.ts';
 import {
   containerFields,
@@ -37,7 +38,7 @@ import {
 import { type SkepCommand, UsageError } from '../../../usage.ts';
 import { addFlags, addGpusOption, addRefusedOptions } from '../../options.ts';
 import { RELEASES } from './release-flags.ts';
-import { DEPLOY_COMMANDS, SCHEDULE, withScheduledRestart } from './schedule-flags.ts';
+import { DEPLOY_COMMANDS, SCHEDULE } from './schedule-flags.ts';
 
 type ServiceFlags = readonly Flag<ServiceSpec>[];
 
