@@ -19,6 +19,7 @@ import type {
 import { SkepError } from '../../lib/errors.ts';
 import { parseSpread } from '../../lib/placement/placement.ts';
 import { isSameData } from '../../lib/same-data.ts';
+import { withScheduledRestart } from '../../lib/schedules/schedule.ts';
 import { blankServiceSpec } from '../../lib/services/blank-service.ts';
 import { NO_HEALTH_CHECK } from '../../lib/services/health-check.ts';
 import { normalizeCapability } from '../../lib/specification/container-fields.ts';
@@ -223,7 +224,9 @@ export function parseServiceUpdate(
 ): ParsedService {
   const { spec: wanted, warnings } = parseService(body);
   const shown = parseService(fieldsOf(asWritten(serviceSpecJson(current), form, true)));
-  const spec = withoutStalePin(withChanges(current, shown.spec, wanted), current);
+  const changed = withoutStalePin(withChanges(current, shown.spec, wanted), current);
+  const hasNewCondition = changed.task.restart.condition !== current.task.restart.condition;
+  const spec = hasNewCondition ? changed : withScheduledRestart(current, changed);
   return {
     spec,
     writtenForm: withPreviousForm(formOf(body, spec), isSameData(spec, current) ? previousForm(form) : form),

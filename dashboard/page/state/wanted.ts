@@ -1,6 +1,7 @@
 import type { ServiceSpec } from '../../../lib/domain/objects.ts';
 import { SkepError } from '../../../lib/errors.ts';
 import { isSameData } from '../../../lib/same-data.ts';
+import { withScheduledRestart } from '../../../lib/schedules/schedule.ts';
 import { blankServiceSpec } from '../../../lib/services/blank-service.ts';
 import { formatCommand } from '../../../lib/specification/field.ts';
 import { isRecord } from '../../../lib/text/json-fields.ts';
@@ -79,7 +80,8 @@ export function editService(
       faults[field.flag] = [thrown.message, thrown.help].filter(Boolean).join('; ');
     }
   }
-  return { spec, flags, faults };
+  const hasCondition = flags.some(([flag]) => flag === 'restart-condition');
+  return { spec: hasCondition ? spec : withScheduledRestart(before, spec), flags, faults };
 }
 
 /** Flags with an optional value, which therefore needs the form `--flag=value`. */

@@ -205,3 +205,21 @@ describe('an update of a service by a Docker client', () => {
     assert.deepEqual([container.image, container.imageId, container.privileged], ['web:2', undefined, true]);
   });
 });
+
+describe('a job that gets the labels of a schedule', () => {
+  const Labels = { 'swarm.cronjob.enable': 'true', 'swarm.cronjob.schedule': '0 3 * * *' };
+  const blank = blankServiceSpec('web', { kind: 'replicated-job', replicas: 1 }, 'nginx');
+  const restart = { ...blank.task.restart, condition: 'on-failure' } as const;
+  const spec = { ...blank, task: { ...blank.task, restart } };
+
+  it('loses its unlimited retries', () => {
+    const updated = parseServiceUpdate(sent({ ...spec, labels: Labels }), { spec });
+    assert.equal(updated.spec.task.restart.condition, 'none');
+  });
+
+  it('gets a restart condition that the same update sets', () => {
+    const before = { ...spec, task: { ...spec.task, restart: { ...restart, condition: 'none' } } } as const;
+    const updated = parseServiceUpdate(sent({ ...spec, labels: Labels }), { spec: before });
+    assert.equal(updated.spec.task.restart.condition, 'on-failure');
+  });
+});

@@ -290,3 +290,19 @@ describe('settings without a field', () => {
     ]);
   });
 });
+
+describe('a job that gets a schedule', () => {
+  const blank = blankServiceSpec('job', { kind: 'replicated-job', replicas: 1 }, 'job:1');
+  const cases = [
+    ['on-failure', {}, 'none'],
+    ['on-failure', { 'restart-max-attempts': '3' }, 'on-failure'],
+    ['none', { 'restart-condition': 'on-failure' }, 'on-failure'],
+  ] as const;
+  for (const [condition, typed, expected] of cases) {
+    it(`has the restart condition ${expected} after ${condition} and ${JSON.stringify(typed)}`, () => {
+      const job = { ...blank, task: { ...blank.task, restart: { ...blank.task.restart, condition } } };
+      const { spec } = editService(job, FIELDS, { schedule: '@daily', ...typed }, NETWORKS);
+      assert.equal(spec.task.restart.condition, expected);
+    });
+  }
+});
