@@ -68,3 +68,15 @@ export async function writeSavedClusters(environment: Environment, saved: SavedC
 export function addressOfCluster({ servers }: SavedCluster): string {
   return `ssh://${servers.join(',')}`;
 }
+
+/** Moves these nodes to the front of the saved cluster that has them, because most commands need a manager. */
+export async function saveManagers(environment: Environment, managerIds: readonly string[]): Promise<void> {
+  const saved = readSavedClusters(environment);
+  for (const [name, cluster] of Object.entries(saved.clusters)) {
+    const managers = cluster.servers.filter((server) => managerIds.includes(cluster.nodeIds?.[server] ?? ''));
+    if (managers.length === 0) continue;
+    const servers = [...new Set([...managers, ...cluster.servers])];
+    const clusters = { ...saved.clusters, [name]: { ...cluster, servers } };
+    await writeSavedClusters(environment, { ...saved, clusters });
+  }
+}

@@ -14,11 +14,12 @@ import {
 import { SkepError } from '../../../lib/errors.ts';
 import { formatGenericResource } from '../../../lib/services/generic-resource.ts';
 import { formatMemory } from '../../../lib/text/units.ts';
-import type { Context } from '../../context.ts';
+import { type Context, isRemote } from '../../context.ts';
 import { durationFlag, type Flags, listFlag, parseLabels, wordFlag } from '../../flag-values.ts';
 import { inspected } from '../../format/inspection/inspected.ts';
 import { filterRows, formatInspection, formatList, isTable } from '../../format/list.ts';
 import { capitalize, nodeColumns, nodeFields, nodeFilters, RAW_NODE } from '../../format/node-list.ts';
+import { saveManagers } from '../../remote/saved-clusters.ts';
 import { type SkepCommand, UsageError } from '../../usage.ts';
 import { awaitDone, type OperationState } from '../await-done.ts';
 import { actOnEach, forEachReference, idsOfKnown } from '../each.ts';
@@ -120,6 +121,15 @@ async function inspect(
 /** The maximum number of attempts when the node is changed concurrently. */
 const MAX_ATTEMPTS = 5;
 
+/** Lets later commands over SSH go to the other managers. Must run first, because a worker cannot list the nodes. */
+async function preferOtherManagers(context: Context, demoted: Node): Promise<void> {
+  const { nodes } = await context.control().listNodes({});
+  const managerIds = nodes
+    .filter(({ id, spec }) => spec.role === 'manager' && id !== demoted.id)
+    .map(({ id }) => id);
+  await saveManagers(context.terminal.environment, managerIds);
+}
+
 /** Updates a node; returns false when `edit` changes nothing. */
 export async function changeNode(
   context: Context,
@@ -130,6 +140,8 @@ export async function changeNode(
     const node = await getNode(context, reference);
     const spec = edit(node.spec);
     if (spec === node.spec) return false;
+    const isDemoted = node.spec.role === 'manager' && spec.role === 'worker';
+    if (isDemoted && isRemote(context.host())) await preferOtherManagers(context, node);
     try {
       await context.control().updateNode({ reference: node.id, version: node.version, spec });
       return true;
