@@ -36,8 +36,8 @@ describe('a kernel that is too old', { skip }, () => {
     const before = run('sh', '-c', LIST_SYSTEM_STATE);
     const { status, stdout } = run(skepProgram('skep'), 'system', 'check');
     assert.equal(status, 1);
-    assert.match(stdout, /^fails +kernel +5\.\S+ is older than 5\.12 and cannot mount .*\n +→ upgrade to /m);
-    assert.match(stdout, /^fine +overlay +the kernel has it$/m);
+    assert.match(stdout, /^error +kernel +5\.\S+ is older than 5\.12 and cannot mount .*\n +→ upgrade to /m);
+    assert.match(stdout, /^ok +overlay +available$/m);
     assert.deepEqual(run('sh', '-c', LIST_SYSTEM_STATE), before);
   });
 });

@@ -58,7 +58,8 @@ describe('limits of a container with control groups of version 2', { skip }, () 
     });
     assert.match(file('io.max'), /^\d+:\d+ rbps=1048576 wbps=2097152 riops=100 wiops=200$/);
     const weight = await startWith('weight', { blockWeight: 500 }).catch((error: unknown) => String(error));
-    if (typeof weight === 'string') assert.match(weight, /cannot hold this limit: its kernel has no io\./);
+    if (typeof weight === 'string')
+      assert.match(weight, /does not support the limit: its kernel has no io\./);
   });
 
   it('are refused if version 2 or the machine does not support them', async () => {

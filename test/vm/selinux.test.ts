@@ -61,7 +61,7 @@ describe('a container on a node with SELinux in enforcing mode', { skip }, () =>
     const whole = { binds: [{ ...own.binds[0], source: '/etc', relabel: 'shared' } as ContainerBind] };
     await assert.rejects(
       node.run('system', 'true', whole),
-      refusal('FAILED_PRECONDITION', /\/etc cannot be/),
+      refusal('FAILED_PRECONDITION', /cannot relabel \/etc/),
     );
   });
 

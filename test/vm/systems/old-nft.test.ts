@@ -77,6 +77,6 @@ describe('the nft of Debian 11', { skip }, () => {
     const missingDaemon = ['--host', `unix://${join(folder, 'skep.sock')}`];
     const { status, stdout } = run(join(projectRoot(), 'bin', 'skep'), ...missingDaemon, 'system', 'check');
     assert.equal(status, 1);
-    assert.match(stdout, /^fails +firewall +nft 0\.9\.8 .*published ports\n +→ upgrade to /m);
+    assert.match(stdout, /^error +firewall +nft 0\.9\.8 .*published ports\n +→ upgrade to /m);
   });
 });

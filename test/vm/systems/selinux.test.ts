@@ -47,7 +47,7 @@ describe("a server that enforces Debian's SELinux policy", { skip }, () => {
     await startService(machine);
     assert.match(
       await runOn(machine, 'skep system check || true'),
-      /SELinux +.*containers are skep_container_t/,
+      /SELinux +.*containers run as skep_container_t/,
     );
 
     const label = await runOn(machine, `tr -d '\\0' </proc/$(pgrep --exact httpd)/attr/current`);
