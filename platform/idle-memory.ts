@@ -1,6 +1,6 @@
 import { getHeapSpaceStatistics } from 'node:v8';
 
-const PERIOD_MS = 10_000;
+const PERIOD_MS = 5_000;
 /** A smaller young generation is not worth a collection. */
 const LARGE_BYTES = 4_000_000;
 

@@ -29,6 +29,8 @@ const LEADERLESS_PAUSES: RetryPauses = { ...PAUSES, longestMs: 300 };
 /** The timeout of a session's first message. */
 const REGISTER_TIMEOUT_MS = 5_000;
 const LEADER_TIMEOUT_MS = 2_000;
+/** The timeout of the search for the leader doubles up to this limit while no manager answers in time. */
+const MAX_SEARCH_TIMEOUT_MS = 8_000;
 /** Each call and stream listens to the session's abort signal, and Node warns of a leak above ten listeners. */
 const MAX_LISTENERS = 40;
 
@@ -145,12 +147,14 @@ export function openSession(dependencies: SessionDependencies): Session {
   let openedAtMs = Number.POSITIVE_INFINITY;
   let node: Node | null = null;
   let slowdown = 1;
+  let searchTimeoutMs = LEADER_TIMEOUT_MS;
   const lastErrors = new Map<string, string>();
   let endCurrent: () => void = () => undefined;
 
   function handle(message: SessionMessage): void {
     node = message.node;
     slowdown = searchSlowdown(message);
+    searchTimeoutMs = LEADER_TIMEOUT_MS * slowdown;
     dependencies.onSession(message);
   }
 
@@ -165,7 +169,7 @@ export function openSession(dependencies: SessionDependencies): Session {
     const client = connection.call;
     let stopListening = (): void => undefined;
     try {
-      const leader = await askForLeader(client, LEADER_TIMEOUT_MS * slowdown, abort.signal);
+      const leader = await askForLeader(client, searchTimeoutMs, abort.signal);
       if (leader !== null) return leader;
       const request = { description: dependencies.describeNode(), updates: reporter.waiting() };
       const messages = client.session(request, { signal: abort.signal })[Symbol.asyncIterator]();
@@ -219,15 +223,19 @@ export function openSession(dependencies: SessionDependencies): Session {
     }
   }
 
-  function search(lost: string): Promise<string> {
+  async function search(lost: string): Promise<string> {
     const known = dependencies.managers().map((manager) => manager.address);
     const managers = managersToAsk(known, lost);
     if (managers.length === 0) throw new SkepError('UNAVAILABLE', 'this node has no manager address');
     const { connectTo } = dependencies;
-    return findLeader(
-      { managers, lost, connectTo, timeoutMs: LEADER_TIMEOUT_MS * slowdown, clock },
-      stop.signal,
-    );
+    try {
+      return await findLeader({ managers, lost, connectTo, timeoutMs: searchTimeoutMs, clock }, stop.signal);
+    } catch (thrown) {
+      // Overloaded managers would otherwise only do handshakes for nodes that have already given up.
+      const isLate = thrown instanceof SkepError && thrown.code === 'DEADLINE_EXCEEDED';
+      if (isLate && searchTimeoutMs < MAX_SEARCH_TIMEOUT_MS) searchTimeoutMs *= 2;
+      throw thrown;
+    }
   }
 
   async function runForever(): Promise<void> {

@@ -1,5 +1,6 @@
 // Many agents in one process, with real sessions and reports. They report assigned tasks as running immediately.
 
+import { setTimeout as pause } from 'node:timers/promises';
 import { type AssignedTasks, openSession } from '../../agent/session/session.ts';
 import { createStatusReporter } from '../../agent/session/status-reporter.ts';
 import { channelCredentials } from '../../daemon/identity/channel-credentials.ts';
@@ -19,6 +20,8 @@ import { dispatcherMethods } from '../../proto/services.ts';
 import { serveQuestions } from '../raft/child.ts';
 
 const EXPIRY_MS = 3_600_000;
+/** The agents of a process share one thread, which would miss their timeouts if all of them connected at once. */
+const MAX_CONNECTING = 25;
 
 /** Starts the agents of these nodes, which are already in the store. */
 export interface AgentsQuestion {
@@ -129,7 +132,8 @@ serveQuestions(async () => {
   return async (message) => {
     if (message === 'figures') return figures();
     const question = message as AgentsQuestion;
-    for (const { id, description } of question.nodes) {
+    for (const [started, { id, description }] of question.nodes.entries()) {
+      while (started - counted.sessions >= MAX_CONNECTING) await pause(10);
       startAgent(await identityOf(question, id, key), description, question.managers);
     }
     return undefined;

@@ -9,7 +9,7 @@ import { CallCredentials, ChannelCredentials, type experimental } from '@grpc/gr
 import { ensureError } from '../../lib/errors.ts';
 import { UNIT_OF_ROLE } from '../../manager/ca/sign-certificate.ts';
 import { UNKNOWN_ROOT } from '../../proto/wire-error.ts';
-import type { IdentityHolder } from './node-identity.ts';
+import type { IdentityHolder, NodeIdentity } from './node-identity.ts';
 
 /** A handshake takes two round trips. */
 const HANDSHAKE_TIMEOUT_MS = 5_000;
@@ -28,18 +28,20 @@ type ServerNameCheck = (name: string, certificate: PeerCertificate) => Error | u
  * not checked. Each new connection uses the node's current certificate.
  */
 export function channelCredentials(identities: IdentityHolder): ChannelCredentials {
-  return new HandshakeCredentials(() => {
-    const { rootCertificatePem, certificatePem, keyPem, clusterId } = identities.current();
-    return {
-      secureContext: createSecureContext({
-        ca: rootCertificatePem,
-        cert: certificatePem,
-        key: keyPem,
-        minVersion: 'TLSv1.3',
-      }),
-      checkServerIdentity: managerCheck(clusterId),
-    };
-  });
+  return new HandshakeCredentials(() => optionsOf(identities.current()));
+}
+
+/** Parsing the certificates and the key takes as long as a handshake. */
+const optionsByIdentity = new WeakMap<NodeIdentity, ConnectionOptions>();
+
+function optionsOf(identity: NodeIdentity): ConnectionOptions {
+  const { rootCertificatePem: ca, certificatePem: cert, keyPem: key, clusterId } = identity;
+  const options = optionsByIdentity.get(identity) ?? {
+    secureContext: createSecureContext({ ca, cert, key, minVersion: 'TLSv1.3' }),
+    checkServerIdentity: managerCheck(clusterId),
+  };
+  optionsByIdentity.set(identity, options);
+  return options;
 }
 
 /** Returns credentials for a joining node. The server needs a manager certificate signed by the given root. */

@@ -10,13 +10,15 @@ import { fastClock } from './fast-clock.ts';
 const LATE_MS = 1;
 
 describe('the session with a manager', () => {
-  it('is retried with increasing delays if managers respond too slowly', async () => {
+  it('is retried with increasing delays and timeouts if managers respond too slowly', async () => {
     const clock = fastClock();
     const askedAtMs: number[] = [];
+    const timeoutsMs: number[] = [];
     const connectTo = () => ({
       call: {
         leader: (_: unknown, { timeoutMs }: { readonly timeoutMs: number }) => {
           askedAtMs.push(clock.nowMs());
+          timeoutsMs.push(timeoutMs);
           return new Promise((_resolve, reject) =>
             clock.schedule(timeoutMs + LATE_MS, () => reject(new SkepError('DEADLINE_EXCEEDED', 'late'))),
           );
@@ -35,7 +37,8 @@ describe('the session with a manager', () => {
     await session.close();
     const pausesMs = askedAtMs
       .slice(1)
-      .map((atMs, index) => atMs - (askedAtMs[index] ?? 0) - 2_000 - LATE_MS);
+      .map((atMs, index) => atMs - (askedAtMs[index] ?? 0) - (timeoutsMs[index] ?? 0) - LATE_MS);
+    assert.deepEqual(timeoutsMs.slice(0, 4), [2_000, 4_000, 8_000, 8_000]);
     assert.deepEqual(pausesMs, [100, 200, 400, 800, 1_600, 2_000, 2_000]);
   });
 
