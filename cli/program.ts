@@ -32,7 +32,11 @@ function buildProgram(terminal: Terminal, exitWith: (code: number) => void) {
   const context = createContext(terminal, host, exitWith);
   program
     .description('Skep runs services on a swarm of hosts.')
-    .version(`Skep version ${clientVersion()}`, '-v, --version', 'Print the version')
+    .option('-v, --version', 'Print the version')
+    .on('option:version', () => {
+      terminal.writeOut(`Skep version ${clientVersion()}\n`);
+      throw new CommanderError(0, 'commander.version', '');
+    })
     .option(
       '-H, --host <address>',
       `Daemon: a unix socket or ssh://USER@HOST (default SKEP_HOST, or ${DEFAULT_HOST})`,

@@ -27,9 +27,16 @@ const SLOW_MODULES: readonly string[] = [
   're2js',
 ];
 
+/** Replaces `import.meta` in the bundles. */
+const META = {
+  get url() {
+    return pathToFileURL(__filename).href;
+  },
+};
+
 type Exports = Readonly<Record<string, unknown>>;
 /** A file of the program, wrapped in a function by the build. */
-type Program = (load: (name: string) => Exports, module: { exports: Exports }, url: string) => void;
+type Program = (load: (name: string) => Exports, module: { exports: Exports }, meta: typeof META) => void;
 
 /** A file with V8's code cache of an earlier command, if any. */
 interface CompiledFile {
@@ -65,7 +72,7 @@ function run(name: string): Exports {
   const module = { exports: {} };
   loaded.set(name, module);
   const program: Program = file.script.runInThisContext();
-  program(load, module, pathToFileURL(__filename).href);
+  program(load, module, META);
   return module.exports;
 }
 

@@ -21,8 +21,8 @@ const settings: BuildOptions = {
   external: ['re2js'],
   supported: { 'dynamic-import': false },
   // cli/start.ts runs each file as a function.
-  define: { 'import.meta.url': 'programUrl' },
-  banner: { js: '(function(require,module,programUrl){' },
+  define: { 'import.meta.url': 'programMeta.url' },
+  banner: { js: '(function(require,module,programMeta){' },
   footer: { js: '})' },
 };
 

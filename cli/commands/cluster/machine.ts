@@ -7,7 +7,7 @@ import { clientVersion } from '../../project.ts';
 import { addressOfCluster, type SavedCluster } from '../../remote/saved-clusters.ts';
 import { parseSshTarget } from '../../remote/ssh.ts';
 import type { SkepCommand } from '../../usage.ts';
-import { awaitEmptyNode, changeNode } from '../node/node.ts';
+import { awaitEmptyNode, changeNode } from '../node/manage.ts';
 import { addInstallOptions, addSetUpOptions, requireCluster, saveCluster, upAndSave } from './cluster.ts';
 import { openServers, readPasswords, type Server } from './servers.ts';
 import { awaitDaemon, installOn } from './up.ts';

@@ -5,7 +5,7 @@ import type { NodeInfo } from '../../../proto/messages.ts';
 import { type Context, SWARM_CALL_TIMEOUT_MS } from '../../context.ts';
 import { booleanFlag, countFlag, type Flags, listFlag } from '../../flag-values.ts';
 import { confirm } from '../confirm.ts';
-import { changeNode } from '../node/node.ts';
+import { changeNode } from '../node/manage.ts';
 import {
   type ChosenAddress,
   chooseAddress,

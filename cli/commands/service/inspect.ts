@@ -3,56 +3,19 @@ import { nodeName } from '../../../lib/cluster/nodes.ts';
 import type { Service } from '../../../lib/domain/objects.ts';
 import type { TemplateObject } from '../../../lib/go-template/values.ts';
 import { scheduleSentence } from '../../../lib/schedules/run-text.ts';
-import { scheduleOf } from '../../../lib/schedules/schedule.ts';
 import { isReleasing, releaseText } from '../../../lib/services/release.ts';
 import { formatScaling } from '../../../lib/specification/autoscale-fields.ts';
 import { formatAgo } from '../../../lib/text/units.ts';
 import type { Context } from '../../context.ts';
 import { inspected } from '../../format/inspection/inspected.ts';
 import { filterRows, formatInspection, formatList, isTable } from '../../format/list.ts';
-import {
-  formatRevisions,
-  RAW_SERVICE,
-  scheduleColumns,
-  serviceColumns,
-  serviceFields,
-  serviceFilters,
-} from '../../format/service-list.ts';
+import { formatRevisions } from '../../format/service-list.ts';
 import { formatServicePretty } from '../../format/service-pretty.ts';
 import { arrangeTasks, RAW_TASK, taskColumns, taskFilters } from '../../format/task-list.ts';
 import type { SkepCommand } from '../../usage.ts';
 import { actOnEach, forEachReference, idsOfKnown } from '../each.ts';
-import {
-  addInspectOptions,
-  addListCommand,
-  addListOptions,
-  type InspectOptions,
-  type ListOptions,
-} from '../options.ts';
+import { addInspectOptions, addListOptions, type InspectOptions, type ListOptions } from '../options.ts';
 import { reportFailedCommands } from './deploy-output.ts';
-
-/** Prints the matching services, sorted by name. */
-export async function printServices(
-  context: Context,
-  options: ListOptions,
-  isWanted: (service: Service) => boolean = () => true,
-): Promise<void> {
-  const { services, statuses } = await context.control().listServices({});
-  const byId = new Map(statuses.map((status) => [status.serviceId, status]));
-  const rows = services
-    .filter(isWanted)
-    .map((service) => ({ service, status: byId.get(service.id) }))
-    .sort((left, right) => (left.service.spec.name < right.service.spec.name ? -1 : 1));
-  const matching = filterRows(rows, options.filter ?? [], serviceFilters);
-  const nowMs = context.terminal.nowMs();
-  const showsSchedules =
-    !isTable(options) || matching.some(({ service }) => scheduleOf(service.spec) !== undefined);
-  const columns = [
-    ...(isTable(options) ? serviceColumns : serviceFields),
-    ...(showsSchedules ? scheduleColumns(nowMs) : []),
-  ];
-  context.terminal.writeOut(formatList(columns, matching, options, ({ service }) => service.id, RAW_SERVICE));
-}
 
 export interface TaskListOptions extends ListOptions {
   readonly trunc: boolean;
@@ -127,8 +90,6 @@ async function inspect(
 }
 
 export function addReadCommands(parent: SkepCommand, context: Context): void {
-  addListCommand(parent, 'List services', (options) => printServices(context, options));
-
   const tasks = addTaskListOptions(parent.command('ps').description('List the tasks of services'));
   tasks.argument('<service...>');
   tasks.action(async (references: string[], options: TaskListOptions) => {

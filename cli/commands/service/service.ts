@@ -2,8 +2,9 @@ import { type AddCommands, addCalledCommands, type CommandPart } from '../../com
 
 const PARTS: readonly CommandPart[] = [
   { names: ['create'], load: async () => (await import('./create.ts')).addCreate },
+  { names: ['ls', 'list'], load: async () => (await import('./list.ts')).addList },
   {
-    names: ['ls', 'list', 'ps', 'inspect', 'rm', 'remove'],
+    names: ['ps', 'inspect', 'rm', 'remove'],
     load: async () => (await import('./inspect.ts')).addReadCommands,
   },
   { names: ['update', 'scale', 'rollback'], load: async () => (await import('./update.ts')).addUpdates },

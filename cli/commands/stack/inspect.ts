@@ -8,7 +8,8 @@ import type { Context } from '../../context.ts';
 import { type Column, formatList } from '../../format/list.ts';
 import type { SkepCommand } from '../../usage.ts';
 import { addListOptions, type ListOptions } from '../options.ts';
-import { addTaskListOptions, printServices, printTasks, type TaskListOptions } from '../service/inspect.ts';
+import { addTaskListOptions, printTasks, type TaskListOptions } from '../service/inspect.ts';
+import { printServices } from '../service/list.ts';
 
 const COLUMNS: readonly Column<StackSummary>[] = [
   { title: 'NAME', field: 'Name', cell: ({ name }) => name },

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { applyNodeFlags, drainLine } from '../../../cli/commands/node/node.ts';
+import { applyNodeFlags, drainLine } from '../../../cli/commands/node/manage.ts';
 import type { NodeSpec, Task } from '../../../lib/domain/objects.ts';
 import { budgetReason } from '../../../lib/services/disruption-budget.ts';
 import { usageError } from '../../harness/refusal.ts';

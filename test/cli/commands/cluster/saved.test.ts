@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { saveCluster } from '../../../../cli/commands/cluster/cluster.ts';
-import { changeNode } from '../../../../cli/commands/node/node.ts';
+import { changeNode } from '../../../../cli/commands/node/manage.ts';
 import type { Context } from '../../../../cli/context.ts';
 import { readSavedClusters } from '../../../../cli/remote/saved-clusters.ts';
 import { makeFolder } from '../../../harness/folder.ts';
