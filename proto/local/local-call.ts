@@ -55,6 +55,21 @@ function send(
   return sendRequests({ write, end }, input as AsyncIterable<unknown>, onFailure);
 }
 
+/** Reads a socket like its own iterator, which takes Node.js several milliseconds to compile. */
+async function* chunksOf(socket: Socket): AsyncGenerator<Buffer> {
+  let wake = (): void => undefined;
+  for (const event of ['readable', 'end', 'error', 'close']) socket.on(event, () => wake());
+  while (!socket.readableEnded) {
+    if (socket.destroyed) throw socket.errored ?? new Error('the connection was closed');
+    const chunk: Buffer | null = socket.read();
+    if (chunk !== null) yield chunk;
+    else
+      await new Promise<void>((resolve) => {
+        wake = resolve;
+      });
+  }
+}
+
 /** Yields the answers until the `end` line. Throws the daemon's error. */
 async function* answersOf(lines: AsyncIterable<ReceivedLine>): AsyncGenerator<unknown> {
   let parts: Record<string, unknown>[] = [];
@@ -107,7 +122,7 @@ async function* exchange(
   let stop = (): void => undefined;
   try {
     socket.write(`${GREETING}\n`);
-    const lines = linesOf(socket);
+    const lines = linesOf(chunksOf(socket));
     const { value: greeting } = await lines.next();
     if (greeting?.text === GREETING) {
       stop = send(socket, callee, input, endWith);
