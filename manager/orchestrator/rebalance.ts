@@ -196,7 +196,7 @@ interface MovesContext extends ServicePass {
 export function createMoves(scope: MovesContext): Moves {
   const { view, service, placement } = scope;
   const departureOf = departuresOf(view, service, placement);
-  const turns = createSerialQueue(scope, service.spec.update.parallelism);
+  const turns = createTurns(scope, service.spec.update.parallelism);
   let budget: StopBudget | undefined;
   let remainingMoves: number | undefined;
   return {
@@ -246,7 +246,7 @@ export interface Turns {
  * Successors that had to wait for a node may all become ready at once, so they replace the old tasks a few at a time.
  * Updates, drains and rebalancing share this limit. A `parallelism` of 0 means no limit.
  */
-export function createSerialQueue(scope: ServicePass, parallelism: number): Turns {
+export function createTurns(scope: ServicePass, parallelism: number): Turns {
   const { pass, view, service } = scope;
   let emptySlots: number | undefined;
   const countEmptySlots = (): number => {

@@ -33,7 +33,7 @@ import {
   wakeAt,
 } from './pass.ts';
 import { firstDesiredState } from './promotion.ts';
-import { createSerialQueue, isPaced, startingTasks } from './rebalance.ts';
+import { createTurns, isPaced, startingTasks } from './rebalance.ts';
 import { beginRelease } from './releases.ts';
 import { createTask, groupSlots, isRunning, type Slot, slotKeyOf, slotPhase } from './slots.ts';
 import { startsBeside } from './succession.ts';
@@ -141,7 +141,7 @@ function advance(
     nowMs: context.nowMs,
     remainingParallelism: remainingParallelism - Math.min(remainingParallelism, others.length),
     budget: stopBudget(service, tasks, view.nodes),
-    turns: createSerialQueue(scope, parallelism),
+    turns: createTurns(scope, parallelism),
     view,
     mayStart: () => dependencies.areMet(service),
     mustStopFirst: () => hasPortDeadlock(view, service),

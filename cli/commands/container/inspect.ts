@@ -14,7 +14,7 @@ import type {
 import type { Context } from '../../context.ts';
 import { NO_TIMEOUT } from '../../context.ts';
 import { booleanFlag, type Flags, listFlag, textFlag } from '../../flag-values.ts';
-import { inspected } from '../../format/inspection/inspected.ts';
+import { inspected } from '../../format/inspection/docker-objects.ts';
 import { type Column, formatInspection, formatList } from '../../format/list.ts';
 import { formatTable } from '../../format/table.ts';
 import { untilInterrupted } from '../../terminal.ts';

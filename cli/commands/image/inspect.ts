@@ -14,7 +14,7 @@ import {
   imageRows,
   inspectedImage,
 } from '../../format/image-list.ts';
-import { inspected } from '../../format/inspection/inspected.ts';
+import { inspected } from '../../format/inspection/docker-objects.ts';
 import { filterRows, formatInspection, formatList } from '../../format/list.ts';
 import { createLiveDisplay, untilInterrupted } from '../../terminal.ts';
 import { FAILURE_EXIT_CODE, type SkepCommand } from '../../usage.ts';

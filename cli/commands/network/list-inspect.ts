@@ -2,7 +2,7 @@ import { SkepError } from '../../../lib/errors.ts';
 import { shortId } from '../../../lib/identifiers.ts';
 import type { NetworkUse } from '../../../proto/messages.ts';
 import type { Context } from '../../context.ts';
-import { inspected } from '../../format/inspection/inspected.ts';
+import { inspected } from '../../format/inspection/docker-objects.ts';
 import { filterRows, formatInspection, formatList, isTable } from '../../format/list.ts';
 import {
   networkColumns,

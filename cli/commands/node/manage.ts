@@ -16,7 +16,7 @@ import { formatGenericResource } from '../../../lib/services/generic-resource.ts
 import { formatMemory } from '../../../lib/text/units.ts';
 import { type Context, isRemote } from '../../context.ts';
 import { durationFlag, type Flags, listFlag, parseLabels, wordFlag } from '../../flag-values.ts';
-import { inspected } from '../../format/inspection/inspected.ts';
+import { inspected } from '../../format/inspection/docker-objects.ts';
 import { formatInspection } from '../../format/list.ts';
 import { capitalize } from '../../format/node-list.ts';
 import { saveManagers } from '../../remote/saved-clusters.ts';

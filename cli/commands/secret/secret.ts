@@ -13,7 +13,7 @@ import type {
 } from '../../../proto/messages.ts';
 import type { Context } from '../../context.ts';
 import { type Flags, listFlag, parseLabels, textFlag } from '../../flag-values.ts';
-import { inspected } from '../../format/inspection/inspected.ts';
+import { inspected } from '../../format/inspection/docker-objects.ts';
 import {
   agoColumn,
   type Column,

@@ -7,7 +7,7 @@ import { isReleasing, releaseText } from '../../../lib/services/release.ts';
 import { formatScaling } from '../../../lib/specification/autoscale-fields.ts';
 import { formatAgo } from '../../../lib/text/units.ts';
 import type { Context } from '../../context.ts';
-import { inspected } from '../../format/inspection/inspected.ts';
+import { inspected } from '../../format/inspection/docker-objects.ts';
 import { filterRows, formatInspection, formatList, isTable } from '../../format/list.ts';
 import { formatRevisions } from '../../format/service-list.ts';
 import { formatServicePretty } from '../../format/service-pretty.ts';

@@ -21,7 +21,7 @@ import type { NodeInfo } from '../../../proto/messages.ts';
 import type { Context } from '../../context.ts';
 import { type Flags, listFlag, textFlag } from '../../flag-values.ts';
 import { formatDiskUsage } from '../../format/disk-usage.ts';
-import { inspected } from '../../format/inspection/inspected.ts';
+import { inspected } from '../../format/inspection/docker-objects.ts';
 import { type Column, type Filler, formatList, readObjectFormat } from '../../format/list.ts';
 import { quorumLines, quorumProblem } from '../../format/quorum.ts';
 import { clientVersion } from '../../project.ts';

@@ -1,4 +1,6 @@
+import type { TemplateObject } from '../../../lib/go-template/values.ts';
 import { type DockerType, type Fields, list, map, pointer, struct } from './docker-type.ts';
+import { CompleteObject } from './inspected.ts';
 
 // The Go types of Docker's API 1.50 (github.com/docker/docker/api/types), for templates. Every field that the JSON may
 // omit must be listed here, so that a template prints its zero value.
@@ -353,7 +355,7 @@ const VERSION: Fields = { Client: struct({}), Server: pointer(struct({})) };
 const EVENT: Fields = { status: 'text', id: 'text', from: 'text' };
 
 /** The fields of each object type for `--format`. */
-export const DOCKER_OBJECTS = {
+const DOCKER_OBJECTS = {
   service: SERVICE,
   node: NODE,
   network: NETWORK,
@@ -366,4 +368,9 @@ export const DOCKER_OBJECTS = {
   event: EVENT,
 } as const;
 
-export type DockerObject = keyof typeof DOCKER_OBJECTS;
+type DockerObject = keyof typeof DOCKER_OBJECTS;
+
+/** Combines a Skep object and its equivalent in Docker's JSON for `--format`. */
+export function inspected(kind: DockerObject, skep: object, docker: object = skep): TemplateObject {
+  return new CompleteObject({ ...docker }, DOCKER_OBJECTS[kind], { ...skep });
+}

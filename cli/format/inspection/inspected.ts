@@ -9,7 +9,6 @@ import {
   type Table,
   TemplateObject,
 } from '../../../lib/go-template/values.ts';
-import { DOCKER_OBJECTS, type DockerObject } from './docker-objects.ts';
 import { type DockerType, type Fields, goDuration, goTime } from './docker-type.ts';
 
 const ZERO_TIME = '0001-01-01T00:00:00Z';
@@ -137,7 +136,7 @@ export class Inspected extends TemplateObject {
 }
 
 /** A top-level object, for which `{{json .}}` prints both Docker's fields and Skep's fields. */
-class CompleteObject extends Inspected {
+export class CompleteObject extends Inspected {
   readonly #skep: Table;
 
   constructor(docker: Table, fields: Fields, skep: Table) {
@@ -154,11 +153,6 @@ class CompleteObject extends Inspected {
     const names = new Set(known.map(([name]) => name));
     return [...known, ...new SkepObject(this.#skep).entries().filter(([name]) => !names.has(name))];
   }
-}
-
-/** Combines a Skep object and its equivalent in Docker's JSON for `--format`. */
-export function inspected(kind: DockerObject, skep: object, docker: object = skep): TemplateObject {
-  return new CompleteObject({ ...docker }, DOCKER_OBJECTS[kind], { ...skep });
 }
 
 /** Wraps an object without a Docker equivalent for `--format`. Names ignore case, and missing fields print nothing. */

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 
-import { inspected } from '../../../cli/format/inspection/inspected.ts';
+import { inspected } from '../../../cli/format/inspection/docker-objects.ts';
 import { formatInspection } from '../../../cli/format/list.ts';
 import { serviceJson } from '../../../docker-api/swarm/service-json.ts';
 import { sampleService, THEN_MS } from '../sample-objects.ts';
