@@ -7,7 +7,7 @@ import type { NodeServices } from '../proto/node-services.ts';
 import type { Fields } from './json/fields.ts';
 import type { Query } from './query.ts';
 import type { ExecTable } from './server/exec-table.ts';
-import type { FirstStreams } from './server/first-streams.ts';
+import type { WaitingClients } from './server/waiting-clients.ts';
 
 /** The handlers of the API that the node serves on its local socket. */
 type NodeHandlers = { readonly [Name in keyof NodeServices]: Handlers<NodeServices[Name]> };
@@ -55,7 +55,7 @@ export interface RegistryRules {
 
 export interface Sessions {
   readonly execs: ExecTable;
-  readonly firstStreams: FirstStreams;
+  readonly waitingClients: WaitingClients;
   readonly firstSizes: InitialTerminalSizes;
   readonly builds: BuildTable;
 }

@@ -1,6 +1,6 @@
 import { spawn } from 'node:child_process';
 import { SkepError } from '../lib/errors.ts';
-import { lastName } from '../lib/text/plain-path.ts';
+import { lastName } from '../lib/text/normalize-path.ts';
 
 export interface ProgramOptions {
   /** The default environment has only PATH, and LC_ALL=C for messages in English. */

@@ -52,10 +52,10 @@ export function createSlots(count: number, maxWaiting = MAX_WAITING): Slots {
 }
 
 /** Runs work one at a time, in order. */
-type InTurn = <Result>(work: () => Promise<Result>) => Promise<Result>;
+type RunSerially = <Result>(work: () => Promise<Result>) => Promise<Result>;
 
 /** Creates a queue for work that must not overlap; a failure does not affect later work. */
-export function createSerialQueue(): InTurn {
+export function createSerialQueue(): RunSerially {
   let last: Promise<unknown> = Promise.resolve();
   return (work) => {
     const result = last.then(work);

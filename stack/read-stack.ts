@@ -142,7 +142,7 @@ function backupOf(scope: Scope, key: string, volume: Value, backup: Value): Back
   const unknown = entriesOf(backup).find(([name]) => !BACKUP_KEYS.includes(name));
   if (unknown !== undefined) {
     const [name, value] = unknown;
-    findings.refuse(value.place, `${path}: unknown key ${quote(name)}`, `use ${BACKUP_KEYS.join(', ')}`);
+    findings.error(value.place, `${path}: unknown key ${quote(name)}`, `use ${BACKUP_KEYS.join(', ')}`);
     return undefined;
   }
   const text = (name: string): string => textOf(valueAt(backup, name)) ?? '';
@@ -152,13 +152,13 @@ function backupOf(scope: Scope, key: string, volume: Value, backup: Value): Back
     } catch (thrown) {
       if (!(thrown instanceof SkepError)) throw thrown;
       const { place } = valueAt(backup, name) ?? backup;
-      findings.refuse(place, `${path}.${name}: ${thrown.message}`, thrown.help);
+      findings.error(place, `${path}.${name}: ${thrown.message}`, thrown.help);
       return undefined;
     }
   };
   const timeZone = text('time-zone') || 'UTC';
   const [isPaused, isStopped] = ['pause', 'stop'].map((name) => isTrue(valueAt(backup, name)));
-  if (isPaused && isStopped) findings.refuse(backup.place, `${path}: choose either pause or stop`);
+  if (isPaused && isStopped) findings.error(backup.place, `${path}: choose either pause or stop`);
   const to = read('to', (address) => formatDestination(parseDestination(address)));
   const keep = read('keep', (numbers) => (numbers === '' ? KEEP_ALL : parseRetention(numbers)));
   // The time does not matter here: the check only rejects a schedule that is invalid or never due.

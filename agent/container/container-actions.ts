@@ -16,7 +16,7 @@ import { untilTrue } from './container-wait.ts';
 import { type ContainerGoal, startedByUser } from './core/container-record.ts';
 import { requireFreeName } from './create-container.ts';
 import {
-  type FirstStreams,
+  type AttachOnStart,
   hasStopSignal,
   isAlive,
   type LocalContext,
@@ -59,7 +59,7 @@ function startNow(context: LocalContext, record: LocalRecord): Promise<void> {
 export async function startContainer(
   context: LocalContext,
   record: LocalRecord,
-  streams: FirstStreams | null,
+  streams: AttachOnStart | null,
 ): Promise<void> {
   requireExisting(record);
   if (runs(record) && record.stored.goal === 'running') return;

@@ -31,7 +31,7 @@ import type { UsedPort } from './core/host-ports.ts';
 import type { JoinableNetwork } from './core/joined-networks.ts';
 
 /** The stream options of a user who starts a container and attaches to it. */
-export interface FirstStreams {
+export interface AttachOnStart {
   readonly holdOutput: boolean;
   readonly stdinOnce: boolean;
   readonly size?: TerminalSize;
@@ -47,7 +47,7 @@ export interface LocalRecord extends SupervisedRecord {
   isPaused: boolean;
   stop: ContainerStop | null;
   /** For the next start only. */
-  streams: FirstStreams | null;
+  streams: AttachOnStart | null;
   volumeFolders: ReadonlyMap<string, string> | null;
   /** True when the mount points of its volumes exist, created by a start or by reading its files. */
   hasMountPoints: boolean;

@@ -11,7 +11,7 @@ import type {
   ContainerUsage,
   MemoryFigures,
 } from '../../proto/messages.ts';
-import { cpuRatio, type Measured, NO_USAGE, type UsageSample } from './core/usage.ts';
+import { cpuRatio, NO_USAGE, type UsageFigures, type UsageSample } from './core/usage.ts';
 import { everyContainer, type FoundContainer, findOnNode } from './find-container.ts';
 import type { LocalContext } from './local-context.ts';
 
@@ -109,7 +109,7 @@ export interface UsageRequest {
   readonly withMemory: boolean;
 }
 
-export interface UsageReading extends Measured {
+export interface UsageReading extends UsageFigures {
   readonly sampledAtMs: number;
   readonly oomKills: number;
   readonly memory?: MemoryFigures;

@@ -1,4 +1,4 @@
-import { lastName } from '../../lib/text/plain-path.ts';
+import { lastName } from '../../lib/text/normalize-path.ts';
 
 export type RemoteSource =
   | {

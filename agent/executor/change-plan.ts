@@ -1,5 +1,5 @@
 import { dirname } from 'node:path/posix';
-import { lastName } from '../../lib/text/plain-path.ts';
+import { lastName } from '../../lib/text/normalize-path.ts';
 import { type BlockNumbers, version1Limits, version2Limits } from './core/cgroup-limits.ts';
 import {
   type CgroupHierarchy,

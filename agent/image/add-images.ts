@@ -84,7 +84,7 @@ async function writeDocuments(
 }
 
 /**
- * Adds all of the images, or none. Call only inside `inTurn`, with their layers claimed and on disk. The images exist
+ * Adds all of the images, or none. Call only inside `runSerially`, with their layers claimed and on disk. The images exist
  * once `references.json` is replaced; a failure before that undoes every step.
  */
 export async function addImages(

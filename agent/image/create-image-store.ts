@@ -65,18 +65,18 @@ async function openCore({
   const { suspect, pending } = await findUnsynced(disk, boot);
   const { catalog, facts } = await readState(disk, suspect, log);
   await cleanDownloads(disk.downloads, nowMs());
-  const inTurn = createSerialQueue();
+  const runSerially = createSerialQueue();
   const layerStore = createLayerStore({
     disk,
     unpackBinaryPath,
     facts,
-    inTurn,
+    runSerially,
     boot,
     pending,
     lateSyncMs,
     log,
   });
-  return createStoreCore({ disk, layerStore, unpackBinaryPath, nowMs, log, inTurn, catalog });
+  return createStoreCore({ disk, layerStore, unpackBinaryPath, nowMs, log, runSerially, catalog });
 }
 
 /** Rejects with DATA_LOSS when the list of images on disk is damaged. */

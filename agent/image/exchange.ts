@@ -153,7 +153,7 @@ export async function openLayerParts(
   if (compression !== 'none') args.push(`--${compression}`);
   const program = startLayerProgram(layer.binaryPath, args, { task, signal, stdin: 'pipe', file: file.fd });
   const sendRequest = createRequester(program);
-  const inTurn = createSerialQueue();
+  const runSerially = createSerialQueue();
   let fileBytes = 0;
 
   async function makePart(fromByte: number, toByte: number): Promise<PartLocation> {
@@ -168,7 +168,7 @@ export async function openLayerParts(
     return { position, byteLength };
   }
   return {
-    make: (fromByte, toByte) => inTurn(() => makePart(fromByte, toByte)),
+    make: (fromByte, toByte) => runSerially(() => makePart(fromByte, toByte)),
     async read(into, position) {
       const { bytesRead } = await file.read(into, 0, into.byteLength, position);
       if (bytesRead !== into.byteLength) throw new SkepError('INTERNAL', 'a part of a layer is incomplete');
@@ -176,7 +176,7 @@ export async function openLayerParts(
     async close() {
       program.stop();
       await program.ended;
-      await inTurn(() => file.close());
+      await runSerially(() => file.close());
     },
   };
 }

@@ -53,10 +53,10 @@ export function createLateSync(options: {
   readonly pending: readonly string[];
   readonly sync: () => Promise<void>;
   readonly delayMs: number;
-  readonly inTurn: <Result>(work: () => Promise<Result>) => Promise<Result>;
+  readonly runSerially: <Result>(work: () => Promise<Result>) => Promise<Result>;
   readonly log: Log;
 }): LateSync {
-  const { disk, boot, sync, delayMs, inTurn, log } = options;
+  const { disk, boot, sync, delayMs, runSerially, log } = options;
   const unsynced = new Set(options.pending);
   let running = false;
 
@@ -66,7 +66,7 @@ export function createLateSync(options: {
     );
   const forget = async (diffIds: readonly string[]): Promise<void> => {
     const forgotten = diffIds.filter((diffId) => unsynced.delete(diffId));
-    if (forgotten.length > 0) await inTurn(write);
+    if (forgotten.length > 0) await runSerially(write);
   };
   const syncAll = async (): Promise<void> => {
     running = true;
@@ -89,7 +89,7 @@ export function createLateSync(options: {
   return {
     syncLater: async (diffIds) => {
       for (const diffId of diffIds) unsynced.add(diffId);
-      await inTurn(write);
+      await runSerially(write);
       if (!running) void syncAll();
     },
     forget,

@@ -38,7 +38,7 @@ export interface LayerStore {
   receive(arriving: ArrivingLayer): Promise<ReceivedLayer>;
   /** Syncs the layers to disk. With `mayDefer`, only records them for a later sync (see late-sync.ts). */
   sync(diffIds: readonly string[], mayDefer: boolean): Promise<void>;
-  /** Removes an unclaimed layer. Call only inside `inTurn`. */
+  /** Removes an unclaimed layer. Call only inside `runSerially`. */
   drop(diffId: string): Promise<void>;
   remember(diffId: string, blob: KnownBlob): Promise<void>;
   /** Returns the paths for reading a layer's tar. Throws NOT_FOUND. */
@@ -53,7 +53,7 @@ interface LayerStoreOptions {
   readonly unpackBinaryPath: string;
   /** The layers that are on disk at the start. */
   readonly facts: ReadonlyMap<string, StoredFacts>;
-  readonly inTurn: <Result>(work: () => Promise<Result>) => Promise<Result>;
+  readonly runSerially: <Result>(work: () => Promise<Result>) => Promise<Result>;
   readonly boot: string;
   /** Unsynced layers of an earlier daemon of this boot. */
   readonly pending: readonly string[];
@@ -112,7 +112,7 @@ async function unpackToTemporary(
 }
 
 export function createLayerStore(options: LayerStoreOptions): LayerStore {
-  const { disk, unpackBinaryPath, inTurn } = options;
+  const { disk, unpackBinaryPath, runSerially } = options;
   const facts = new Map(options.facts);
   const claims = createHolds();
   /** Layers that are being unpacked, by digest. */
@@ -133,7 +133,7 @@ export function createLayerStore(options: LayerStoreOptions): LayerStore {
     pending: [...unsynced],
     sync: syncNow,
     delayMs,
-    inTurn,
+    runSerially,
     log,
   });
 
@@ -141,7 +141,7 @@ export function createLayerStore(options: LayerStoreOptions): LayerStore {
     const unpacked = await slots.run(() => unpackToTemporary(options, arriving), arriving.signal);
     const { diffId, temporary } = unpacked;
     try {
-      return await inTurn(async () => {
+      return await runSerially(async () => {
         if (!facts.has(diffId)) {
           await disk.adoptLayer(temporary, diffId);
           facts.set(diffId, unpacked.facts);
@@ -194,7 +194,7 @@ export function createLayerStore(options: LayerStoreOptions): LayerStore {
       await disk.dropLayer(diffId);
     },
     remember: (diffId, blob) =>
-      inTurn(async () => {
+      runSerially(async () => {
         const before = facts.get(diffId);
         if (before === undefined) return;
         const after = withBlob(before, blob);

@@ -11,7 +11,7 @@ import type { StoreCore } from './store-core.ts';
 export interface OpenIntake extends ImageIntake {
   /** Like `add`, for a layer whose digest is unknown. Returns the digest. */
   addUnknown(bytes: AsyncIterable<Uint8Array>, signal: AbortSignal): Promise<string>;
-  /** Adds the images that `make` returns. `make` runs inside `inTurn`, so the store cannot change meanwhile. */
+  /** Adds the images that `make` returns. `make` runs inside `runSerially`, so the store cannot change meanwhile. */
   finishAll(make: () => Promise<readonly ReceivedImage[]>): Promise<readonly Image[]>;
 }
 
@@ -81,7 +81,7 @@ export function openIntake(core: StoreCore, onEnd: () => void): OpenIntake {
     requireOpen();
     try {
       await layerStore.sync([...releases.keys()], mayDefer);
-      return await core.inTurn(async () => addImages(core, await make()));
+      return await core.runSerially(async () => addImages(core, await make()));
     } finally {
       await end();
     }

@@ -24,10 +24,10 @@ export interface StoreCore {
   isNeeded(diffId: string): boolean;
   show(id: string): Image;
   /** Runs one change of the store at a time, in order of arrival. */
-  inTurn<Result>(work: () => Promise<Result>): Promise<Result>;
-  /** Writes a catalog to disk, makes it current, and notifies the listeners. Call only inside `inTurn`. */
+  runSerially<Result>(work: () => Promise<Result>): Promise<Result>;
+  /** Writes a catalog to disk, makes it current, and notifies the listeners. Call only inside `runSerially`. */
   commit(after: ImageCatalog): Promise<void>;
-  /** Removes files that images of `before` needed and no image needs now. Call only inside `inTurn`. */
+  /** Removes files that images of `before` needed and no image needs now. Call only inside `runSerially`. */
   sweep(before: ImageCatalog): Promise<void>;
   /** Removes each of the layers that no image needs and nobody has claimed. */
   dropUnneeded(diffIds: readonly string[]): Promise<void>;
@@ -53,12 +53,12 @@ function withUses(catalog: ImageCatalog, usedAtMs: ReadonlyMap<string, number>):
 }
 
 interface Options
-  extends Pick<StoreCore, 'disk' | 'layerStore' | 'unpackBinaryPath' | 'nowMs' | 'log' | 'inTurn'> {
+  extends Pick<StoreCore, 'disk' | 'layerStore' | 'unpackBinaryPath' | 'nowMs' | 'log' | 'runSerially'> {
   readonly catalog: ImageCatalog;
 }
 
 export function createStoreCore(options: Options): StoreCore {
-  const { disk, layerStore, nowMs, log, inTurn } = options;
+  const { disk, layerStore, nowMs, log, runSerially } = options;
   let catalog = options.catalog;
   let needed = neededLayers(catalog);
   const usedAtMs = new Map<string, number>();
@@ -79,7 +79,7 @@ export function createStoreCore(options: Options): StoreCore {
     }
   };
   const flushUses = (): Promise<void> =>
-    inTurn(async () => {
+    runSerially(async () => {
       if (usedAtMs.size > 0) await write(catalog);
     });
   return {
@@ -102,7 +102,7 @@ export function createStoreCore(options: Options): StoreCore {
       }
     },
     dropUnneeded: (diffIds) =>
-      inTurn(async () => {
+      runSerially(async () => {
         for (const diffId of diffIds) if (!needed.has(diffId)) await layerStore.drop(diffId);
       }),
     use: (imageId) => {

@@ -42,7 +42,7 @@ export function removeImage(
   reference: string,
   { force, inUse }: Parameters<ImageStore['remove']>[1],
 ): Promise<RemovedImage> {
-  return core.inTurn(async () => {
+  return core.runSerially(async () => {
     const before = core.catalog();
     const removal = planRemoval(before, reference, { force, inUse, isHeld: core.isHeld });
     await applyRemoval(core, before, removal);
@@ -64,7 +64,7 @@ async function removeMany(core: StoreCore, ids: readonly string[]): Promise<Prun
 }
 
 export function pruneImages(core: StoreCore, request: PruneRequest, inUse: InUse): Promise<PrunedImages> {
-  return core.inTurn(async () => {
+  return core.runSerially(async () => {
     const ids = planPrune(core.catalog(), request, { inUse, isHeld: core.isHeld });
     const pruned = await removeMany(core, ids);
     core.log('info', 'Pruned unused images.', {
@@ -97,7 +97,7 @@ export function collectImages(
   policy: CollectionPolicy,
   inUse: InUse,
 ): Promise<Collection> {
-  return core.inTurn(async () => {
+  return core.runSerially(async () => {
     const { images, records } = core.catalog();
     const candidates = [...images.keys()].map((id) =>
       candidateOf(core, core.show(id), records.get(id)?.isIntermediate === true, inUse),
@@ -109,7 +109,7 @@ export function collectImages(
 
 export function tagImage(core: StoreCore, source: string, target: string): Promise<Image> {
   const name = completeName(target);
-  return core.inTurn(async () => {
+  return core.runSerially(async () => {
     const before = core.catalog();
     const image = core.show(findImage(before, source));
     const added = { image, references: [name], digests: [], manifests: [], isIntermediate: false };

@@ -4,7 +4,7 @@ import { SkepError } from '../../lib/errors.ts';
 import { shortId } from '../../lib/identifiers.ts';
 import { genericEnvironment } from '../../lib/services/generic-resource.ts';
 import { expandTemplate } from '../../lib/services/task-template.ts';
-import { normalizePath } from '../../lib/text/plain-path.ts';
+import { normalizePath } from '../../lib/text/normalize-path.ts';
 import { applyCapabilities } from '../executor/core/capabilities.ts';
 import type {
   ContainerBind,

@@ -5,7 +5,7 @@ import { describeError, SkepError } from '../../lib/errors.ts';
 import type { Log } from '../../lib/seams.ts';
 import { filesOfTask, pathInContainer } from '../../lib/services/file-versions.ts';
 import { expandTemplate } from '../../lib/services/task-template.ts';
-import { lastName } from '../../lib/text/plain-path.ts';
+import { lastName } from '../../lib/text/normalize-path.ts';
 import { writePrivate } from '../../platform/files.ts';
 import { runProgram, runUntilExit } from '../../platform/run-program.ts';
 import type { TaskFileResponse } from '../../proto/messages.ts';

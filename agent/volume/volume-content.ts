@@ -22,7 +22,7 @@ interface ContentContext {
   readonly nowMs: () => number;
   readonly find: (name: string) => VolumeRecord | undefined;
   readonly isUsed: (name: string) => boolean;
-  readonly inTurn: <Result>(name: string, work: () => Promise<Result>) => Promise<Result>;
+  readonly runSerially: <Result>(name: string, work: () => Promise<Result>) => Promise<Result>;
   readonly create: (record: Omit<VolumeRecord, 'createdAtMs'>, make: MakeContent) => Promise<void>;
   /** Adds a volume that is on the disk. */
   readonly add: (record: VolumeRecord) => void;
@@ -36,16 +36,16 @@ function requireFree({ find }: ContentContext, name: string): void {
 }
 
 export function volumeContent(context: ContentContext): VolumeContent {
-  const { disk, find, isUsed, inTurn, create, add, nowMs } = context;
+  const { disk, find, isUsed, runSerially, create, add, nowMs } = context;
   return {
     withTemporary: disk.withTemporary,
     createWith: (name, labels, make) =>
-      inTurn(name, async () => {
+      runSerially(name, async () => {
         requireFree(context, name);
         await create({ name, labels, taskId: '' }, make);
       }),
     replaceWith: (name, former, make) =>
-      inTurn(name, async () => {
+      runSerially(name, async () => {
         const record = find(name);
         if (record === undefined) throw new SkepError('NOT_FOUND', `no such volume: ${name}`);
         if (isUsed(name)) {

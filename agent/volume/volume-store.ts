@@ -115,7 +115,11 @@ interface StoreContext extends VolumeStoreOptions {
   readonly locks: Map<string, string>;
 }
 
-function inTurn<Result>({ turns }: StoreContext, name: string, work: () => Promise<Result>): Promise<Result> {
+function runSerially<Result>(
+  { turns }: StoreContext,
+  name: string,
+  work: () => Promise<Result>,
+): Promise<Result> {
   const result = (turns.get(name) ?? Promise.resolve()).then(work);
   const settled = result
     .catch(() => undefined)
@@ -289,7 +293,7 @@ function release(context: StoreContext, taskId: string): void {
   for (const [name, users] of [...context.users]) {
     if (!users.has(taskId)) continue;
     removeUser(context, name, taskId);
-    void inTurn(context, name, () => unmountUnused(context, name));
+    void runSerially(context, name, () => unmountUnused(context, name));
   }
 }
 
@@ -306,7 +310,7 @@ async function removeAnonymous(
 ): Promise<void> {
   for (const { name, taskId, driver } of [...context.records.values()].filter(isSelected)) {
     if (taskId === '') continue;
-    await inTurn(context, name, async () => {
+    await runSerially(context, name, async () => {
       // Another container may use it through --volumes-from.
       if (!context.records.has(name) || usersOf(context, name).length > 0) return;
       await removeVolume(context, name).catch((thrown: unknown) => {
@@ -325,7 +329,7 @@ async function prune(
   const deleted: string[] = [];
   let reclaimedBytes = 0;
   for (const name of [...context.records.keys()]) {
-    await inTurn(context, name, async () => {
+    await runSerially(context, name, async () => {
       const record = context.records.get(name);
       if (record === undefined || usersOf(context, name).length > 0) return;
       if ((!all && !isAnonymous(record)) || !matches(show(context, record))) return;
@@ -347,7 +351,7 @@ function methods(context: StoreContext): VolumeStore {
       requireVolumeName(SUBJECT, name);
       validateVolumeDriver(SUBJECT, { name: driver || LOCAL_DRIVER, options });
       requireLabels(SUBJECT, 'labels', labels);
-      const record = await inTurn(context, name, () =>
+      const record = await runSerially(context, name, () =>
         createMissing(context, { name, labels, taskId: '', ...driverOf({ driver, options }) }),
       );
       return show(context, record);
@@ -357,7 +361,7 @@ function methods(context: StoreContext): VolumeStore {
     isEmpty: context.disk.isEmpty,
     usedBytes: async (name) => (context.records.has(name) ? context.disk.usedBytes(name) : 0),
     remove: (name, { force }) =>
-      inTurn(context, name, async () => {
+      runSerially(context, name, async () => {
         if (force && !context.records.has(name)) return;
         find(context, name);
         await removeVolume(context, name, force);
@@ -370,7 +374,7 @@ function methods(context: StoreContext): VolumeStore {
         // After a failure, the storage may be mounted without a user.
         const hold = () =>
           holdVolume(context, user, volume, layerFolders).finally(() => unmountUnused(context, volume.name));
-        folders.set(volume.target, await inTurn(context, volume.name, hold));
+        folders.set(volume.target, await runSerially(context, volume.name, hold));
       }
       return folders;
     },
@@ -382,7 +386,7 @@ function methods(context: StoreContext): VolumeStore {
     dropOrphans: async (isKnown) => {
       // An earlier daemon may have ended between the mount and its use.
       for (const name of context.records.keys())
-        void inTurn(context, name, () => unmountUnused(context, name));
+        void runSerially(context, name, () => unmountUnused(context, name));
       await removeAnonymous(
         context,
         ({ taskId, name }) => !isKnown(taskId) && usersOf(context, name).length === 0,
@@ -409,7 +413,7 @@ function movesOf(context: StoreContext): Moves {
     nowMs: context.nowMs,
     find: (name) => context.records.get(name),
     isUsed: (name) => usersOf(context, name).length > 0,
-    inTurn: (name, work) => inTurn(context, name, work),
+    runSerially: (name, work) => runSerially(context, name, work),
     create: async (record, make) => void (await createMissing(context, record, { make })),
     add: (record) => {
       context.records.set(record.name, record);
@@ -432,18 +436,18 @@ function movesOf(context: StoreContext): Moves {
   return {
     ...content,
     receive: (name, moveId, labels) =>
-      inTurn(context, name, async () => {
+      runSerially(context, name, async () => {
         const existing = context.records.get(name);
         if (existing !== undefined && existing.moveId !== moveId) await removeLeftover(existing);
         return show(context, await createMissing(context, { name, labels, taskId: '', moveId }));
       }),
     complete: (name, moveId) =>
-      inTurn(context, name, async () => {
+      runSerially(context, name, async () => {
         const record = find(context, name);
         if (record.moveId === moveId) await replace(name, { ...record, isComplete: true });
       }),
     drop: (name, moveId) =>
-      inTurn(context, name, async () => {
+      runSerially(context, name, async () => {
         if (context.records.get(name)?.moveId === moveId) await removeVolume(context, name);
       }),
     lock(name, reason, { usersContinue } = { usersContinue: false }) {
@@ -455,7 +459,7 @@ function movesOf(context: StoreContext): Moves {
       return () => context.locks.delete(name);
     },
     rename: (name, newName) =>
-      inTurn(context, name, async () => {
+      runSerially(context, name, async () => {
         const record = find(context, name);
         if (usersOf(context, name).length > 0) {
           throw new SkepError('FAILED_PRECONDITION', `cannot rename volume ${name}: it is in use`);
@@ -485,7 +489,7 @@ export async function createVolumeStore(options: VolumeStoreOptions): Promise<Vo
     locks: new Map(),
   };
   for (const { name } of [...records.values()].filter(isUnfinished)) {
-    inTurn(context, name, () => removeVolume(context, name)).catch((cause: unknown) =>
+    runSerially(context, name, () => removeVolume(context, name)).catch((cause: unknown) =>
       logLeftover(context, name, cause),
     );
   }

@@ -1,7 +1,7 @@
 import { mkdir, readdir, readFile, rmdir, writeFile } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { SkepError } from '../../lib/errors.ts';
-import { lastName } from '../../lib/text/plain-path.ts';
+import { lastName } from '../../lib/text/normalize-path.ts';
 
 export interface Hierarchy {
   readonly mountPoint: string;

@@ -1,6 +1,6 @@
 import type { ContainerSpec } from '../../lib/domain/container-spec.ts';
 import { isSameData } from '../../lib/same-data.ts';
-import type { AppendableField, Field, ListField, Place } from '../../lib/specification/field.ts';
+import type { AppendableField, Field, Lens, ListField } from '../../lib/specification/field.ts';
 import { lacksHealthCommand } from '../../lib/specification/health-fields.ts';
 import type { Inputs } from '../../lib/specification/inputs.ts';
 import { joinedReference } from '../../lib/validation/namespaces.ts';
@@ -139,15 +139,15 @@ export function applyFlags<Spec>(
 
 /** Converts flags for a part of a specification to flags for the whole. */
 export function flagsOf<Whole, Part>(
-  place: Place<Whole, Part>,
+  lens: Lens<Whole, Part>,
   definitions: readonly Flag<Part>[],
 ): readonly Flag<Whole>[] {
   return definitions.map(({ create, update, apply }) => ({
     create,
     update,
     apply: (whole, flags, inputs) => {
-      const part = place.get(whole);
-      return part === undefined ? whole : place.put(whole, apply(part, flags, inputs));
+      const part = lens.get(whole);
+      return part === undefined ? whole : lens.put(whole, apply(part, flags, inputs));
     },
   }));
 }

@@ -14,7 +14,7 @@ import { startRenewal } from '../identity/renewal.ts';
 import { splitHostPort } from './addresses.ts';
 import { startAgent } from './agent-role.ts';
 import { type ManagerRole, startManager } from './manager-role.ts';
-import { inTurn, type MembershipContext } from './membership-context.ts';
+import { type MembershipContext, runSerially } from './membership-context.ts';
 import { type NodeState, saveNodeState } from './node-state.ts';
 
 /** The pause before a manager that failed is restarted. */
@@ -81,7 +81,7 @@ function restartManager(context: MembershipContext, error: SkepError): void {
   context.log('error', 'The manager of this node failed; restarting it.', {
     error: describeError(error),
   });
-  void inTurn(context, async () => {
+  void runSerially(context, async () => {
     const { active } = context;
     const { manager } = active ?? {};
     if (!active || !manager) return;
@@ -163,7 +163,7 @@ export async function activate(
       onSession: ({ managers: known, roots }) => {
         context.rejection = '';
         if (roots !== undefined) renewal.follow(roots);
-        void inTurn(context, () => rememberManagers(context, known));
+        void runSerially(context, () => rememberManagers(context, known));
         context.checkRole();
       },
       onRejected: (error) => {

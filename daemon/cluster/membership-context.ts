@@ -41,7 +41,7 @@ export interface MembershipContext extends MembershipDependencies {
 }
 
 /** Runs a transition after all earlier transitions have finished. */
-export function inTurn<T>(context: MembershipContext, transition: () => Promise<T>): Promise<T> {
+export function runSerially<T>(context: MembershipContext, transition: () => Promise<T>): Promise<T> {
   const result = context.queue.then(transition, transition);
   context.queue = result.catch(() => undefined);
   return result;

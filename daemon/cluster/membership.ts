@@ -38,10 +38,10 @@ import { forceNewCluster } from './force-new-cluster.ts';
 import { dataKeysOf, type ManagerRole, managerFolder, raftFolder, secretsPaths } from './manager-role.ts';
 import {
   type ActiveMember,
-  inTurn,
   type MembershipContext,
   type MembershipDependencies,
   requireManager,
+  runSerially,
 } from './membership-context.ts';
 import { FIRST_RAFT_ID, firstObjects } from './new-cluster.ts';
 import { loadNodeState, type NodeState, removeNodeState, saveNodeState } from './node-state.ts';
@@ -342,18 +342,18 @@ export function createMembership(dependencies: MembershipDependencies): Membersh
     active: () => context.active,
     requireManager: () => requireManager(context),
     rejection: () => context.rejection,
-    init: (request) => inTurn(context, () => init(context, request)),
-    join: (request) => inTurn(context, () => join(context, request)),
-    leave: (force) => inTurn(context, () => leave(context, force)),
+    init: (request) => runSerially(context, () => init(context, request)),
+    join: (request) => runSerially(context, () => join(context, request)),
+    leave: (force) => runSerially(context, () => leave(context, force)),
     isLocked: () => context.isLocked,
-    unlock: (unlockKey) => inTurn(context, () => unlock(context, unlockKey)),
+    unlock: (unlockKey) => runSerially(context, () => unlock(context, unlockKey)),
     restore: (request, backup) =>
-      inTurn(context, async () => {
+      runSerially(context, async () => {
         requireInactive(context);
         return restoreBackup(context, request, backup);
       }),
-    resume: () => inTurn(context, () => resume(context, null)),
-    close: () => inTurn(context, () => close(context)),
+    resume: () => runSerially(context, () => resume(context, null)),
+    close: () => runSerially(context, () => close(context)),
   };
 }
 

@@ -7,7 +7,7 @@ import { managersMethods } from '../../proto/services.ts';
 import { withAnyManager } from '../identity/ask-managers.ts';
 import { isAdmittedManager, managersFor, raftAddressOf, startManagerOf } from './activation.ts';
 import { type ManagerRole, managerFolder } from './manager-role.ts';
-import { type ActiveMember, inTurn, type MembershipContext } from './membership-context.ts';
+import { type ActiveMember, type MembershipContext, runSerially } from './membership-context.ts';
 import { type NodeState, saveNodeState } from './node-state.ts';
 import { until } from './until.ts';
 
@@ -29,7 +29,7 @@ function hasDesiredRole(active: ActiveMember): boolean {
  */
 export function checkRole(context: MembershipContext): void {
   context.cancelRoleCheck();
-  void inTurn(context, async () => {
+  void runSerially(context, async () => {
     const { active, clock, log } = context;
     if (active === null || hasDesiredRole(active)) return;
     try {

@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { createBuildTable, createInitialTerminalSizes, type NodeCalls } from '../../docker-api/endpoint.ts';
 import { createDockerServer } from '../../docker-api/server/docker-server.ts';
 import { createExecTable } from '../../docker-api/server/exec-table.ts';
-import { createFirstStreams } from '../../docker-api/server/first-streams.ts';
+import { createWaitingClients } from '../../docker-api/server/waiting-clients.ts';
 import { VERSION } from '../engine.ts';
 import type { DaemonOptions } from '../options.ts';
 import { type DockerTcpOptions, openDockerTcp } from './docker-tcp.ts';
@@ -23,7 +23,7 @@ export async function openDockerSockets(
 ): Promise<DockerSockets> {
   const sessions = {
     execs: createExecTable(),
-    firstStreams: createFirstStreams(),
+    waitingClients: createWaitingClients(),
     firstSizes: createInitialTerminalSizes(),
     builds: createBuildTable(),
   };

@@ -86,7 +86,7 @@ interface StoredSecrets {
 }
 
 function createNodeSecrets({ dataRoot, keyFile }: SecretsPaths, state: StoredSecrets): NodeSecrets {
-  const inTurn = createSerialQueue();
+  const runSerially = createSerialQueue();
   const write = async (identity: NodeIdentity, sealingKey: Uint8Array | null): Promise<void> => {
     await saveIdentity(dataRoot, identity, sealingKey);
     state.identity = identity;
@@ -107,9 +107,9 @@ function createNodeSecrets({ dataRoot, keyFile }: SecretsPaths, state: StoredSec
 
   return {
     keys: () => state.keys,
-    save: (identity) => inTurn(() => write(identity, sealingKey())),
+    save: (identity) => runSerially(() => write(identity, sealingKey())),
     addKeys: (unlockKey) =>
-      inTurn(async () => {
+      runSerially(async () => {
         await saveUnencrypted();
         const keys = await createManagerKeys(keyFile, unlockKey);
         state.keys = keys;
@@ -117,12 +117,12 @@ function createNodeSecrets({ dataRoot, keyFile }: SecretsPaths, state: StoredSec
         return keys;
       }),
     dropKeys: () =>
-      inTurn(async () => {
+      runSerially(async () => {
         await saveUnencrypted();
         state.keys = null;
       }),
     follow: (lock) =>
-      inTurn(async () => {
+      runSerially(async () => {
         const { keys } = state;
         if (keys === null) return;
         if (!keys.isLocked() && lock.unlockKey !== null) await saveUnencrypted();

@@ -36,7 +36,7 @@ export interface Renewal {
 /** Renews the identity before it expires, and retries after failures. */
 export function startRenewal(options: RenewalOptions): Renewal {
   const { identities, clock, random, log } = options;
-  const inTurn = createSerialQueue();
+  const runSerially = createSerialQueue();
   let cancel: () => void = () => undefined;
   let cancelFollowing: () => void = () => undefined;
   let isStopped = false;
@@ -51,7 +51,7 @@ export function startRenewal(options: RenewalOptions): Renewal {
 
   /** Replaces the identity, on disk first. */
   const updateIdentity = (decide: (current: NodeIdentity) => NodeIdentity): Promise<void> =>
-    inTurn(async () => {
+    runSerially(async () => {
       const current = identities.current();
       const next = decide(current);
       if (next === current) return;

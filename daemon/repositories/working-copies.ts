@@ -107,7 +107,7 @@ export function createWorkingCopies(options: WorkingCopiesOptions): WorkingCopie
   /** The stack file of that commit. */
   const stackFiles = new Map<string, string>();
   const environment = minimalEnvironment();
-  const inTurn = createSerialQueue();
+  const runSerially = createSerialQueue();
   const pathsOf = (id: string): CopyPaths => ({
     repository: join(folder, id, 'repository'),
     files: join(folder, id, 'files'),
@@ -218,7 +218,7 @@ export function createWorkingCopies(options: WorkingCopiesOptions): WorkingCopie
       await rm(join(folder, id), { recursive: true, force: true });
     },
     clear: () =>
-      inTurn(async () => {
+      runSerially(async () => {
         commits.clear();
         for (const path of [folder, keyFolder]) await rm(path, { recursive: true, force: true });
       }),

@@ -10,7 +10,7 @@ import {
   processFields,
   securityOptions,
 } from '../../lib/specification/container-fields.ts';
-import type { AppendableField, Field, Place, Refuse } from '../../lib/specification/field.ts';
+import type { AppendableField, Field, Lens, Refuse } from '../../lib/specification/field.ts';
 import type { Inputs } from '../../lib/specification/inputs.ts';
 import { CONTAINER_OF_RUN, runFields } from '../../lib/specification/run-fields.ts';
 import type { TerminalSize } from '../../proto/messages.ts';
@@ -86,10 +86,10 @@ export function pairs(fields: Fields, name: string): readonly string[] {
   return Object.entries(fields.textMap(name)).map(([key, value]) => `${key}=${value}`);
 }
 
-export function rowsOf<Whole, Part>(place: Place<Whole, Part>, rows: readonly Row<Part>[]): Row<Whole> {
+export function rowsOf<Whole, Part>(lens: Lens<Whole, Part>, rows: readonly Row<Part>[]): Row<Whole> {
   return (whole, fields) => {
-    const part = place.get(whole);
-    return part === undefined ? whole : place.put(whole, applyRows(part, rows, fields));
+    const part = lens.get(whole);
+    return part === undefined ? whole : lens.put(whole, applyRows(part, rows, fields));
   };
 }
 

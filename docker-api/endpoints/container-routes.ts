@@ -104,7 +104,7 @@ async function start(request: DockerRequest, node: NodeCalls): Promise<Answer> {
   if (state === 'paused') throw failedPrecondition('cannot start a paused container, try unpause instead');
   if (state === 'running' || state === 'restarting') return NOT_MODIFIED;
   try {
-    const isStarted = await sessions.firstStreams.start(id);
+    const isStarted = await sessions.waitingClients.start(id);
     if (!isStarted) await containers.start({ reference: id }, request.call);
   } catch (thrown) {
     // With `--rm`, a container that failed to start is removed too.

@@ -6,7 +6,7 @@ import { logLine, outputPart, outputType } from '../containers/log-frames.ts';
 import type { Answer, DockerRequest, NodeCalls, Route } from '../endpoint.ts';
 import { nanoseconds } from '../json/json-text.ts';
 import { timeText } from '../json/time-text.ts';
-import type { Turn } from '../server/first-streams.ts';
+import type { StartRequest } from '../server/waiting-clients.ts';
 import { containerOf } from './container-routes.ts';
 import { joinStream } from './joined-stream.ts';
 import { jsonLine } from './json-lines.ts';
@@ -45,15 +45,19 @@ async function logs(request: DockerRequest, node: NodeCalls): Promise<Answer> {
 }
 
 /** Waits for a start request. Returns undefined if the container is removed or runs without this client. */
-async function awaitStart(request: DockerRequest, node: NodeCalls, id: string): Promise<Turn | undefined> {
+async function awaitStart(
+  request: DockerRequest,
+  node: NodeCalls,
+  id: string,
+): Promise<StartRequest | undefined> {
   const finished = new AbortController();
   const signal = AbortSignal.any([request.call.signal, finished.signal]);
   const call = { ...request.call, signal };
   const ended = node.containers.wait({ reference: id, condition: 'next-exit' }, call);
-  const turn = node.sessions.firstStreams.turnOf(id, signal);
-  turn.catch(() => undefined);
+  const startRequest = node.sessions.waitingClients.waitForStart(id, signal);
+  startRequest.catch(() => undefined);
   try {
-    return await Promise.race([turn, ended.then(() => undefined)]);
+    return await Promise.race([startRequest, ended.then(() => undefined)]);
   } finally {
     finished.abort();
     ended.catch(() => undefined);
@@ -85,9 +89,9 @@ async function attachWith(
   async function* talk(input: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
     if (query.flag('logs')) yield* logParts(request, node, container, outputs, logOptionsOf(query), isPlain);
     if (!isLive) return;
-    const turn = await start;
-    if (start !== undefined && turn === undefined) return;
-    const starts = turn?.starts ?? false;
+    const startRequest = await start;
+    if (start !== undefined && startRequest === undefined) return;
+    const starts = startRequest?.starts ?? false;
     const size = starts ? node.sessions.firstSizes.take(id) : undefined;
     const attach = {
       reference: id,
@@ -106,13 +110,13 @@ async function attachWith(
         stdin,
         outputs,
         detachKeys,
-        onOpen: () => turn?.done(),
+        onOpen: () => startRequest?.done(),
       };
       yield* joinStream(stream, input);
     } catch (thrown) {
-      turn?.done(thrown);
-      // If there was a start request, `turn.done` has passed the error to it.
-      if (turn === undefined) throw thrown;
+      startRequest?.done(thrown);
+      // If there was a start request, `startRequest.done` has passed the error to it.
+      if (startRequest === undefined) throw thrown;
     }
   }
   return { kind: 'connection', contentType: outputType(isTerminal, version), protocol, talk };

@@ -9,7 +9,7 @@ import type {
   TaskSpec,
 } from '../domain/objects.ts';
 import { isSameData } from '../same-data.ts';
-import { normalizePath } from '../text/plain-path.ts';
+import { normalizePath } from '../text/normalize-path.ts';
 
 /** Separates the ID of a file from its version number. Generated IDs never contain this character. */
 const DELIMITER = '.';

@@ -1,15 +1,15 @@
 import type { Autoscale, Scaling, ServiceSpec } from '../domain/objects.ts';
 import { SCALING_TARGETS, type ScalingTarget, targetsOf } from '../services/autoscale.ts';
 import { counted } from '../text/units.ts';
-import { type Field, inside, type Place, placesOf, type ReadValue, readCount, valueField } from './field.ts';
+import { type Field, inside, type Lens, lensesOf, type ReadValue, readCount, valueField } from './field.ts';
 import { readRate } from './ingress-fields.ts';
 
-const ofAutoscale = placesOf<Autoscale>();
-const autoscale = placesOf<ServiceSpec>()('autoscale');
+const ofAutoscale = lensesOf<Autoscale>();
+const autoscale = lensesOf<ServiceSpec>()('autoscale');
 /** The initial settings. Validation rejects them until the user sets `maxReplicas`. */
 const BLANK: Autoscale = { minReplicas: 1, maxReplicas: 0 };
 
-function setting<Value>(inner: Place<Autoscale, Value>): Place<ServiceSpec, Value> {
+function setting<Value>(inner: Lens<Autoscale, Value>): Lens<ServiceSpec, Value> {
   return inside(autoscale, inner, BLANK);
 }
 

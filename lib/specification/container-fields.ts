@@ -23,11 +23,11 @@ import {
   type AppendableField,
   type Field,
   inside,
+  type Lens,
   labelsField,
+  lensesOf,
   listField,
-  type Place,
   parseCount,
-  placesOf,
   type ReadValue,
   readBoolean,
   readBytes,
@@ -46,12 +46,12 @@ import { fileReferencesField } from './file-reference.ts';
 import type { Inputs } from './inputs.ts';
 import { parseMount } from './mount.ts';
 
-const place = placesOf<ContainerSpec>();
+const lens = lensesOf<ContainerSpec>();
 
 /** Changing the image removes its pinned ID, so that it is resolved again. */
 const image: Field<ContainerSpec, string> = {
   read: readText,
-  set: (spec, reference) => place('image').put(place('imageId').put(spec, undefined), reference),
+  set: (spec, reference) => lens('image').put(lens('imageId').put(spec, undefined), reference),
 };
 
 /** Returns the address for a host entry; `host-gateway` means the node. */
@@ -108,8 +108,8 @@ function capabilities(
   key: 'capabilityAdd' | 'capabilityDrop',
   opposite: 'capabilityAdd' | 'capabilityDrop',
 ): AppendableField<ContainerSpec, string> {
-  const words = wordsField(place(key));
-  const oppositeWords = wordsField(place(opposite));
+  const words = wordsField(lens(key));
+  const oppositeWords = wordsField(lens(opposite));
   return {
     read: (text) => [normalizeCapability(text)],
     add: (spec, names, inputs) => oppositeWords.remove(words.add(spec, names, inputs), names, inputs),
@@ -120,30 +120,30 @@ function capabilities(
 export const containerFields = {
   image,
   isolation,
-  imagePolicy: valueField(place('imagePolicy'), readWord(['pinned', 'track', 'always']), 'pinned'),
-  command: valueField(place('command'), readCommand),
-  args: valueField(place('args'), readCommand),
-  labels: labelsField(place('labels'), readLabel),
-  workdir: valueField(place('workdir'), readText, ''),
-  user: valueField(place('user'), readText, ''),
-  hostname: valueField(place('hostname'), readText, ''),
+  imagePolicy: valueField(lens('imagePolicy'), readWord(['pinned', 'track', 'always']), 'pinned'),
+  command: valueField(lens('command'), readCommand),
+  args: valueField(lens('args'), readCommand),
+  labels: labelsField(lens('labels'), readLabel),
+  workdir: valueField(lens('workdir'), readText, ''),
+  user: valueField(lens('user'), readText, ''),
+  hostname: valueField(lens('hostname'), readText, ''),
   mounts: listField(
-    place('mounts'),
+    lens('mounts'),
     (text, _refuse, { resolvePath }): readonly Mount[] => [parseMount(text, resolvePath)],
     { keyOf: ({ target }) => withoutTrailingSlash(target), named: mountsNamed, newLast: true },
   ),
   secrets: fileReferencesField('secret'),
   configs: fileReferencesField('config'),
-  hosts: listField(place('hosts'), readHost, { keyOf: (line) => line, named: hostsNamed }),
-  dns: wordsField(place('dns')),
-  dnsSearch: wordsField(place('dnsSearch')),
-  dnsOptions: wordsField(place('dnsOptions')),
-  stopSignal: valueField(place('stopSignal'), readText, ''),
-  stopGracePeriod: valueField(place('stopGracePeriodMs'), readDuration),
-  readOnlyRoot: valueField(place('readOnlyRoot'), readBoolean),
-  init: valueField(place('init'), readBoolean),
-  tty: valueField(place('tty'), readBoolean),
-  openStdin: valueField(place('openStdin'), readBoolean, false),
+  hosts: listField(lens('hosts'), readHost, { keyOf: (line) => line, named: hostsNamed }),
+  dns: wordsField(lens('dns')),
+  dnsSearch: wordsField(lens('dnsSearch')),
+  dnsOptions: wordsField(lens('dnsOptions')),
+  stopSignal: valueField(lens('stopSignal'), readText, ''),
+  stopGracePeriod: valueField(lens('stopGracePeriodMs'), readDuration),
+  readOnlyRoot: valueField(lens('readOnlyRoot'), readBoolean),
+  init: valueField(lens('init'), readBoolean),
+  tty: valueField(lens('tty'), readBoolean),
+  openStdin: valueField(lens('openStdin'), readBoolean, false),
   capabilityAdd: capabilities('capabilityAdd', 'capabilityDrop'),
   capabilityDrop: capabilities('capabilityDrop', 'capabilityAdd'),
 };
@@ -169,7 +169,7 @@ export function namespaceFields(joins: boolean) {
   const field = (
     key: 'pidMode' | 'ipcMode' | 'utsMode' | 'usernsMode',
     modes: Modes,
-  ): Field<ContainerSpec, string> => valueField(place(key), readMode(modes), '');
+  ): Field<ContainerSpec, string> => valueField(lens(key), readMode(modes), '');
   return {
     pid: field('pidMode', { words: ['host', 'private'], joins, unset: ['private', ''] }),
     ipc: field('ipcMode', { words: ['private', 'shareable', 'none', 'host'], joins, unset: [''] }),
@@ -196,14 +196,14 @@ function readSysctl(text: string): readonly [name: string, value: string] {
 
 /** The privileges and limits of a container's processes. */
 export const processFields = {
-  groups: wordsField(place('groups')),
-  ulimits: listField(place('ulimits'), (text) => [readUlimit(text)], { keyOf: ({ name }) => name }),
-  sysctls: labelsField(place('sysctls'), readSysctl),
-  oomScoreAdj: valueField(place('oomScoreAdj'), readInteger, 0),
-  shmSize: valueField(place('shmSizeBytes'), readBytes, 0),
+  groups: wordsField(lens('groups')),
+  ulimits: listField(lens('ulimits'), (text) => [readUlimit(text)], { keyOf: ({ name }) => name }),
+  sysctls: labelsField(lens('sysctls'), readSysctl),
+  oomScoreAdj: valueField(lens('oomScoreAdj'), readInteger, 0),
+  shmSize: valueField(lens('shmSizeBytes'), readBytes, 0),
 };
 
-const driver = placesOf<ContainerSpec>()('logDriver');
+const driver = lensesOf<ContainerSpec>()('logDriver');
 
 /** The log driver that applies when log options are set without a driver. */
 const DEFAULT_DRIVER: LogDriver = { name: 'json-file', options: {} };
@@ -224,7 +224,7 @@ function readOption(text: string): readonly [name: string, value: string] {
 }
 
 export const logOptions = labelsField(
-  inside(driver, placesOf<LogDriver>()('options'), DEFAULT_DRIVER),
+  inside(driver, lensesOf<LogDriver>()('options'), DEFAULT_DRIVER),
   readOption,
 );
 
@@ -300,15 +300,15 @@ function compact(text: string): string {
 type Change = (spec: ContainerSpec) => ContainerSpec;
 
 function changeOf(option: SecurityOption, files: Inputs['files']): Change {
-  if (option.kind === 'no-new-privileges') return (spec) => place('noNewPrivileges').put(spec, option.value);
-  if (option.kind === 'label') return (spec) => place('selinux').put(spec, option.change(spec.selinux ?? {}));
+  if (option.kind === 'no-new-privileges') return (spec) => lens('noNewPrivileges').put(spec, option.value);
+  if (option.kind === 'label') return (spec) => lens('selinux').put(spec, option.change(spec.selinux ?? {}));
   const { value } = option;
   if (option.kind === 'apparmor') {
     const profile = DEFAULT_PROFILES.includes(value) ? undefined : value;
-    return (spec) => place('apparmorProfile').put(spec, profile);
+    return (spec) => lens('apparmorProfile').put(spec, profile);
   }
   const text = isProfileFile(value) ? compact(files[value] ?? '') : value;
-  return (spec) => place('seccompProfile').put(spec, value === BUILTIN ? undefined : text);
+  return (spec) => lens('seccompProfile').put(spec, value === BUILTIN ? undefined : text);
 }
 
 /** Docker's security options. The last value of each option wins. A seccomp profile is read from the named file. */
@@ -318,16 +318,16 @@ export const securityOptions: AppendableField<ContainerSpec, Change> = {
 };
 
 const devices = withoutEmpty(
-  place('devices'),
+  lens('devices'),
   ({ mappings, rules }: DeviceAccess) => mappings.length + rules.length === 0,
 );
-const ofDevices = placesOf<DeviceAccess>();
+const ofDevices = lensesOf<DeviceAccess>();
 const NO_DEVICES: DeviceAccess = { mappings: [], rules: [] };
 
-const controlGroup = withoutEmpty(place('controlGroup'), (settings: ControlGroupSettings) =>
+const controlGroup = withoutEmpty(lens('controlGroup'), (settings: ControlGroupSettings) =>
   Object.values(settings).every((value) => Array.isArray(value) && value.length === 0),
 );
-const ofControlGroup = placesOf<ControlGroupSettings>();
+const ofControlGroup = lensesOf<ControlGroupSettings>();
 /** The kernel's defaults. */
 const DEFAULT_CONTROL_GROUP: ControlGroupSettings = {
   readBytesPerSecond: [],
@@ -336,8 +336,8 @@ const DEFAULT_CONTROL_GROUP: ControlGroupSettings = {
   writeOperationsPerSecond: [],
 };
 
-function setting<Value>(place: Place<ControlGroupSettings, Value>): Place<ContainerSpec, Value> {
-  return inside(controlGroup, place, DEFAULT_CONTROL_GROUP);
+function setting<Value>(lens: Lens<ControlGroupSettings, Value>): Lens<ContainerSpec, Value> {
+  return inside(controlGroup, lens, DEFAULT_CONTROL_GROUP);
 }
 
 function readDevice(text: string): DeviceMapping {
@@ -371,7 +371,7 @@ function rates(
 
 const deviceWeights = inside(
   withoutEmpty(setting(ofControlGroup('deviceWeights')), ({ items }: DeviceWeights) => items.length === 0),
-  placesOf<DeviceWeights>()('items'),
+  lensesOf<DeviceWeights>()('items'),
   { items: [] },
 );
 
@@ -393,7 +393,7 @@ const gpus: AppendableField<ContainerSpec, DeviceMapping> = {
 
 /** Devices, and control group settings other than CPU, memory and process limits. */
 export const controlGroupFields = {
-  privileged: valueField(place('privileged'), readBoolean, false),
+  privileged: valueField(lens('privileged'), readBoolean, false),
   devices: deviceMappings,
   gpus,
   deviceRules: wordsField(inside(devices, ofDevices('rules'), NO_DEVICES)),

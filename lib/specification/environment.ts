@@ -3,7 +3,7 @@ import { UsageError } from '../errors.ts';
 import { shortList } from '../lists.ts';
 import { ownEntry } from '../same-data.ts';
 import { linesOf } from '../text/user-text.ts';
-import { type AppendableField, type ListField, listField, placesOf } from './field.ts';
+import { type AppendableField, type ListField, lensesOf, listField } from './field.ts';
 import type { Inputs } from './inputs.ts';
 
 const SHELL_WORD = /^(export|declare|set|setenv)\s/;
@@ -94,10 +94,10 @@ function merge(lines: readonly string[]): readonly string[] {
   return [...new Map(lines.map((line) => [keyOf(line), line])).values()];
 }
 
-const place = placesOf<ContainerSpec>()('env');
+const lens = lensesOf<ContainerSpec>()('env');
 
 export const environment: ListField<ContainerSpec, string> = listField(
-  place,
+  lens,
   (line, _refuse, inputs) => readVariable(line, inputs),
   { keyOf },
 );
@@ -105,7 +105,7 @@ export const environment: ListField<ContainerSpec, string> = listField(
 /** The field for `--env-file`. Variables set by `--env` win, even if the file comes later on the command line. */
 export const environmentFiles: AppendableField<ContainerSpec, string> = {
   read: (name, _refuse, inputs) => readVariableFile(name, inputs),
-  add: (spec, lines) => place.put(spec, merge([...lines, ...spec.env])),
+  add: (spec, lines) => lens.put(spec, merge([...lines, ...spec.env])),
 };
 
 /** Reads the environment from `--env-file` and `--env`; later lines win, and flags win over files. */

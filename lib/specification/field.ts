@@ -23,13 +23,13 @@ export interface ListField<Spec, Item> extends AppendableField<Spec, Item> {
 
 /** Returns the field for a single value. Setting it to `none`, such as 0, removes the stored value. */
 export function valueField<Spec, Value, None = never>(
-  place: Place<Spec, Value>,
+  lens: Lens<Spec, Value>,
   read: ReadValue<Value | None>,
   none?: Value | None,
 ): Field<Spec, Value | None> {
   return {
     read,
-    set: (spec, value) => place.put(spec, value === none ? undefined : (value as Value)),
+    set: (spec, value) => lens.put(spec, value === none ? undefined : (value as Value)),
   };
 }
 
@@ -47,11 +47,11 @@ interface ListRules<Item> {
 
 /** Returns the field for a list where items replace those with the same key. */
 export function listField<Spec, Item>(
-  place: Place<Spec, readonly Item[]>,
+  lens: Lens<Spec, readonly Item[]>,
   read: ReadValue<readonly Item[]>,
   { keyOf, named = (name) => (item) => keyOf(item) === name, newLast = false }: ListRules<Item>,
 ): ListField<Spec, Item> {
-  const itemsOf = (spec: Spec) => place.get(spec) ?? [];
+  const itemsOf = (spec: Spec) => lens.get(spec) ?? [];
   const merge = (existing: readonly Item[], added: readonly Item[]): readonly Item[] => {
     if (!newLast) return [...new Map([...existing, ...added].map((item) => [keyOf(item), item])).values()];
     const keys = new Set(added.map(keyOf));
@@ -59,27 +59,27 @@ export function listField<Spec, Item>(
   };
   return {
     read,
-    add: (spec, items) => place.put(spec, merge(itemsOf(spec), items)),
+    add: (spec, items) => lens.put(spec, merge(itemsOf(spec), items)),
     remove: (spec, names) => {
       const tests = names.map(named);
       const remaining = itemsOf(spec).filter((item) => !tests.some((isRemoved) => isRemoved(item)));
-      return place.put(spec, remaining);
+      return lens.put(spec, remaining);
     },
   };
 }
 
 /** Returns the field for a list of unique words. */
-export function wordsField<Spec>(place: Place<Spec, readonly string[]>): ListField<Spec, string> {
-  return listField(place, (text, refuse) => [readText(text, refuse)], { keyOf: (word) => word });
+export function wordsField<Spec>(lens: Lens<Spec, readonly string[]>): ListField<Spec, string> {
+  return listField(lens, (text, refuse) => [readText(text, refuse)], { keyOf: (word) => word });
 }
 
 export function labelsField<Spec>(
-  place: Place<Spec, Labels>,
+  lens: Lens<Spec, Labels>,
   read: ReadValue<readonly [name: string, value: string]>,
 ): ListField<Spec, readonly [name: string, value: string]> {
-  const entries: Place<Spec, readonly (readonly [string, string])[]> = {
-    get: (spec) => Object.entries(place.get(spec) ?? {}),
-    put: (spec, pairs) => place.put(spec, Object.fromEntries(pairs ?? [])),
+  const entries: Lens<Spec, readonly (readonly [string, string])[]> = {
+    get: (spec) => Object.entries(lens.get(spec) ?? {}),
+    put: (spec, pairs) => lens.put(spec, Object.fromEntries(pairs ?? [])),
   };
   return listField(entries, (text, refuse, inputs) => [read(text, refuse, inputs)], {
     keyOf: ([name]) => name,
@@ -91,8 +91,8 @@ export function unchangedByZero<Spec>({ read, set }: Field<Spec, number>): Field
   return { read, set: (spec, value) => (value === 0 ? spec : set(spec, value)) };
 }
 
-/** A lens: gets and replaces one value in a specification, as in `place('image').put(spec, 'nginx')`. */
-export interface Place<Spec, Value> {
+/** A lens: gets and replaces one value in a specification, as in `lens('image').put(spec, 'nginx')`. */
+export interface Lens<Spec, Value> {
   readonly get: (spec: Spec) => Value | undefined;
   /** Undefined removes an optional value. */
   readonly put: (spec: Spec, value: Value | undefined) => Spec;
@@ -100,9 +100,9 @@ export interface Place<Spec, Value> {
 
 type Defined<Value> = Exclude<Value, undefined>;
 
-/** Returns the places of an object's fields by name. */
-export function placesOf<Spec extends object>() {
-  return <Key extends keyof Spec>(key: Key): Place<Spec, Defined<Spec[Key]>> => ({
+/** Returns the lenses of an object's fields by name. */
+export function lensesOf<Spec extends object>() {
+  return <Key extends keyof Spec>(key: Key): Lens<Spec, Defined<Spec[Key]>> => ({
     get: (spec) => spec[key] as Defined<Spec[Key]> | undefined,
     put: (spec, value) => {
       if (value !== undefined) return { ...spec, [key]: value };
@@ -112,12 +112,12 @@ export function placesOf<Spec extends object>() {
   });
 }
 
-/** Returns the place of a nested value. `blank` is used as the outer value when that is missing. */
+/** Returns the lens of a nested value. `blank` is used as the outer value when that is missing. */
 export function inside<Whole, Part, Value>(
-  outer: Place<Whole, Part>,
-  inner: Place<Part, Value>,
+  outer: Lens<Whole, Part>,
+  inner: Lens<Part, Value>,
   blank?: Part,
-): Place<Whole, Value> {
+): Lens<Whole, Value> {
   return {
     get: (whole) => {
       const part = outer.get(whole);
@@ -130,14 +130,14 @@ export function inside<Whole, Part, Value>(
   };
 }
 
-/** Returns the place for a value that is removed instead of stored when it is empty. */
+/** Returns the lens for a value that is removed instead of stored when it is empty. */
 export function withoutEmpty<Spec, Value>(
-  place: Place<Spec, Value>,
+  lens: Lens<Spec, Value>,
   isEmpty: (value: Value) => boolean,
-): Place<Spec, Value> {
+): Lens<Spec, Value> {
   return {
-    get: place.get,
-    put: (spec, value) => place.put(spec, value === undefined || isEmpty(value) ? undefined : value),
+    get: lens.get,
+    put: (spec, value) => lens.put(spec, value === undefined || isEmpty(value) ? undefined : value),
   };
 }
 

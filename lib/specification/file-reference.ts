@@ -3,7 +3,7 @@ import type { FileKind, FileReference, FileReferences } from '../domain/objects.
 import { UsageError } from '../errors.ts';
 import { pathInContainer } from '../services/file-versions.ts';
 import { isSameName } from '../text/same-name.ts';
-import { inside, type ListField, listField, parseFields, placesOf, withoutEmpty } from './field.ts';
+import { inside, type ListField, lensesOf, listField, parseFields, withoutEmpty } from './field.ts';
 
 const READABLE_BY_ALL = 0o444;
 const SIGNAL = 'signal=';
@@ -82,9 +82,9 @@ export function formatFileReference(reference: FileReference): string {
 
 /** Returns the field for secrets or configs. A new reference replaces an existing reference with the same target. */
 export function fileReferencesField(kind: FileKind): ListField<ContainerSpec, FileReference> {
-  const place = placesOf<ContainerSpec>()(`${kind}s`);
+  const lens = lensesOf<ContainerSpec>()(`${kind}s`);
   const isEmpty = ({ items }: FileReferences) => items.length === 0;
-  const items = inside(withoutEmpty(place, isEmpty), placesOf<FileReferences>()('items'), { items: [] });
+  const items = inside(withoutEmpty(lens, isEmpty), lensesOf<FileReferences>()('items'), { items: [] });
   return listField(items, (text): readonly FileReference[] => [parseFileReference(kind, text)], {
     keyOf: (reference) => pathInContainer(kind, reference),
     named: (name) => (reference) => reference.id === name || isSameName(reference.name, name),

@@ -3,8 +3,8 @@ import { NO_HEALTH_CHECK } from '../services/health-check.ts';
 import {
   type Field,
   inside,
-  type Place,
-  placesOf,
+  type Lens,
+  lensesOf,
   readBoolean,
   readCount,
   readDuration,
@@ -14,11 +14,11 @@ import {
   valueField,
 } from './field.ts';
 
-const health = placesOf<ContainerSpec>()('health');
-const ofHealth = placesOf<HealthCheck>();
+const health = lensesOf<ContainerSpec>()('health');
+const ofHealth = lensesOf<HealthCheck>();
 
-function setting<Value>(place: Place<HealthCheck, Value>): Place<ContainerSpec, Value> {
-  return inside(health, place, NO_HEALTH_CHECK);
+function setting<Value>(lens: Lens<HealthCheck, Value>): Lens<ContainerSpec, Value> {
+  return inside(health, lens, NO_HEALTH_CHECK);
 }
 
 const enabled: Field<ContainerSpec, boolean> = {

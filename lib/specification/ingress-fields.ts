@@ -7,10 +7,10 @@ import { parseBoolean } from '../text/units.ts';
 import { invalid, quote } from '../validation/rule.ts';
 import {
   inside,
+  type Lens,
   type ListField,
+  lensesOf,
   listField,
-  type Place,
-  placesOf,
   type ReadValue,
   readBoolean,
   readDuration,
@@ -18,15 +18,15 @@ import {
   withoutEmpty,
 } from './field.ts';
 
-const ofIngress = placesOf<Ingress>();
-const ingress = withoutEmpty(placesOf<ServiceSpec>()('ingress'), isBlankIngress);
+const ofIngress = lensesOf<Ingress>();
+const ingress = withoutEmpty(lensesOf<ServiceSpec>()('ingress'), isBlankIngress);
 
-function setting<Value>(inner: Place<Ingress, Value>): Place<ServiceSpec, Value> {
+function setting<Value>(inner: Lens<Ingress, Value>): Lens<ServiceSpec, Value> {
   return inside(ingress, inner, { routes: [], redirects: [] });
 }
 
-/** Returns the place of a list that is absent when it is empty. */
-function optionalList<Item>(inner: Place<Ingress, readonly Item[]>): Place<ServiceSpec, readonly Item[]> {
+/** Returns the lens of a list that is absent when it is empty. */
+function optionalList<Item>(inner: Lens<Ingress, readonly Item[]>): Lens<ServiceSpec, readonly Item[]> {
   return setting(withoutEmpty(inner, (items: readonly Item[]) => items.length === 0));
 }
 

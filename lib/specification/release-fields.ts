@@ -1,15 +1,15 @@
 import type { ReleasePolicy, ServiceSpec } from '../domain/objects.ts';
 import { UsageError } from '../errors.ts';
-import { type Field, placesOf, type ReadValue, readBoolean, readDuration, readWord } from './field.ts';
+import { type Field, lensesOf, type ReadValue, readBoolean, readDuration, readWord } from './field.ts';
 
 type Kind = ReleasePolicy['kind'];
 
-const place = placesOf<ServiceSpec>()('release');
-const ofPolicy = placesOf<ReleasePolicy>();
+const lens = lensesOf<ServiceSpec>()('release');
+const ofPolicy = lensesOf<ReleasePolicy>();
 
 /** Sets the policy and the update order start-first, because both versions run at the same time. */
 function withPolicy(spec: ServiceSpec, policy: ReleasePolicy): ServiceSpec {
-  return place.put({ ...spec, update: { ...spec.update, order: 'start-first' } }, policy);
+  return lens.put({ ...spec, update: { ...spec.update, order: 'start-first' } }, policy);
 }
 
 /** Parses `10%` or `10`. */
@@ -33,7 +33,7 @@ const steps: Field<ServiceSpec, readonly number[] | undefined> = {
   set: (spec, wanted) => {
     const current = spec.release?.kind === 'canary' ? spec.release : undefined;
     if (wanted !== undefined) return withPolicy(spec, { ...current, kind: 'canary', steps: wanted });
-    return current === undefined ? spec : place.put(spec, undefined);
+    return current === undefined ? spec : lens.put(spec, undefined);
   },
 };
 
@@ -42,7 +42,7 @@ const isBlueGreen: Field<ServiceSpec, boolean> = {
   set: (spec, isWanted) => {
     const current = spec.release?.kind === 'blue-green' ? spec.release : undefined;
     if (isWanted) return withPolicy(spec, { ...current, kind: 'blue-green', steps: [] });
-    return current === undefined ? spec : place.put(spec, undefined);
+    return current === undefined ? spec : lens.put(spec, undefined);
   },
 };
 
@@ -57,7 +57,7 @@ function setting<Key extends 'pauseMs' | 'promote' | 'successRate' | 'latencyMs'
   return {
     read: (text, refuse, inputs) => (text.trim() === '' ? undefined : read(text, refuse, inputs)),
     set: (spec, value) => {
-      if (spec.release?.kind === kind) return place.put(spec, ofPolicy(key).put(spec.release, value));
+      if (spec.release?.kind === kind) return lens.put(spec, ofPolicy(key).put(spec.release, value));
       const help = kind === 'canary' ? 'for example --canary 10%,50%' : 'use --blue-green';
       throw new UsageError(`this setting needs a service with ${kind} updates`, help);
     },

@@ -9,7 +9,7 @@ import {
   type Field,
   inside,
   labelsField,
-  placesOf,
+  lensesOf,
   type ReadValue,
   readBoolean,
   readBytes,
@@ -23,12 +23,12 @@ import {
 } from './field.ts';
 import { parseMount, parseTmpfs, parseVolume } from './mount.ts';
 
-const place = placesOf<LocalContainerSpec>();
-const ofContainer = placesOf<ContainerSpec>();
-const ofResources = placesOf<Resources>();
+const lens = lensesOf<LocalContainerSpec>();
+const ofContainer = lensesOf<ContainerSpec>();
+const ofResources = lensesOf<Resources>();
 
-/** The place of the container specification, whose fields are shared with services. */
-export const CONTAINER_OF_RUN = place('container');
+/** The lens of the container specification, whose fields are shared with services. */
+export const CONTAINER_OF_RUN = lens('container');
 
 const readRestart: ReadValue<RestartRule> = (text, refuse) => {
   if (text === '') return { name: 'no', maxRetries: 0 };
@@ -103,14 +103,14 @@ const readUmask: ReadValue<number> = (text, refuse) => {
 
 /** The fields that only standalone containers have, or whose format differs from that of services. */
 export const runFields = {
-  name: valueField(place('name'), readText),
-  autoRemove: valueField(place('autoRemove'), readBoolean),
-  publishAll: valueField(place('publishAll'), readBoolean),
-  restart: valueField(place('restart'), readRestart),
-  memory: valueField(inside(place('limits'), ofResources('memoryBytes')), readBytes, 0),
-  cpus: valueField(inside(place('limits'), ofResources('nanoCpus')), readCpus, 0),
-  processes: valueField(inside(place('limits'), ofResources('pids')), readProcessLimit, 0),
-  memoryReservation: valueField(inside(place('reservations'), ofResources('memoryBytes')), readBytes, 0),
+  name: valueField(lens('name'), readText),
+  autoRemove: valueField(lens('autoRemove'), readBoolean),
+  publishAll: valueField(lens('publishAll'), readBoolean),
+  restart: valueField(lens('restart'), readRestart),
+  memory: valueField(inside(lens('limits'), ofResources('memoryBytes')), readBytes, 0),
+  cpus: valueField(inside(lens('limits'), ofResources('nanoCpus')), readCpus, 0),
+  processes: valueField(inside(lens('limits'), ofResources('pids')), readProcessLimit, 0),
+  memoryReservation: valueField(inside(lens('reservations'), ofResources('memoryBytes')), readBytes, 0),
   labelFiles,
   hosts: { ...containerFields.hosts, read: readHost },
   stopTimeout: valueField(
@@ -118,15 +118,15 @@ export const runFields = {
     (text, refuse) => readCount(text, refuse) * 1_000,
   ),
   volumeDriver,
-  cgroupParent: valueField(place('cgroupParent'), readText, ''),
-  cgroupns: valueField(place('cgroupnsMode'), readCgroupns, ''),
-  domainname: valueField(place('domainname'), readText, ''),
-  macAddress: valueField(place('macAddress'), readText, ''),
-  annotations: labelsField(place('annotations'), readLabel),
-  umask: valueField(place('umask'), readUmask),
-  volumesFrom: wordsField(place('volumesFrom')),
-  links: { ...wordsField(place('links')), read: readLink },
-  stdinOnce: valueField(place('stdinOnce'), readBoolean, false),
+  cgroupParent: valueField(lens('cgroupParent'), readText, ''),
+  cgroupns: valueField(lens('cgroupnsMode'), readCgroupns, ''),
+  domainname: valueField(lens('domainname'), readText, ''),
+  macAddress: valueField(lens('macAddress'), readText, ''),
+  annotations: labelsField(lens('annotations'), readLabel),
+  umask: valueField(lens('umask'), readUmask),
+  volumesFrom: wordsField(lens('volumesFrom')),
+  links: { ...wordsField(lens('links')), read: readLink },
+  stdinOnce: valueField(lens('stdinOnce'), readBoolean, false),
   mounts: mounts(parseMount),
   volumes: mounts(parseVolume),
   tmpfs: mounts(parseTmpfs),

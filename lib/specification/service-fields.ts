@@ -32,13 +32,13 @@ import { autoscaleFields } from './autoscale-fields.ts';
 import {
   type Field,
   inside,
+  type Lens,
   type ListField,
   labelsField,
+  lensesOf,
   listField,
-  type Place,
   parseCount,
   parseFields,
-  placesOf,
   type Refuse,
   readBoolean,
   readBytes,
@@ -114,27 +114,27 @@ function networkIdOf(text: string, ids: NetworkIds = {}): string {
 
 /** Returns the field for the networks of a service, without duplicates by name or ID. */
 function networksField<Spec>(
-  place: Place<Spec, readonly NetworkAttachmentSpec[]>,
+  lens: Lens<Spec, readonly NetworkAttachmentSpec[]>,
 ): ListField<Spec, NetworkAttachmentSpec> {
   const without = (spec: Spec, names: readonly string[], ids: NetworkIds | undefined) => {
     const removed = names.map((name) => networkIdOf(name, ids));
-    return (place.get(spec) ?? []).filter(({ target }) => !removed.includes(networkIdOf(target, ids)));
+    return (lens.get(spec) ?? []).filter(({ target }) => !removed.includes(networkIdOf(target, ids)));
   };
   return {
     read: (text) => [parseNetwork(text)],
     add: (spec, networks, { networkIds }) => {
       const names = networks.map(({ target }) => target);
-      return place.put(spec, [...without(spec, names, networkIds), ...networks]);
+      return lens.put(spec, [...without(spec, names, networkIds), ...networks]);
     },
-    remove: (spec, names, { networkIds }) => place.put(spec, without(spec, names, networkIds)),
+    remove: (spec, names, { networkIds }) => lens.put(spec, without(spec, names, networkIds)),
   };
 }
 
-const ofPlacement = placesOf<Placement>();
-const ofPreferences = placesOf<PlacementPreferences>();
+const ofPlacement = lensesOf<Placement>();
+const ofPreferences = lensesOf<PlacementPreferences>();
 
-function inPlacement<Value>(inner: Place<Placement, Value>): Place<ServiceSpec, Value> {
-  return inside(inside(placesOf<ServiceSpec>()('task'), placesOf<TaskSpec>()('placement')), inner);
+function inPlacement<Value>(inner: Lens<Placement, Value>): Lens<ServiceSpec, Value> {
+  return inside(inside(lensesOf<ServiceSpec>()('task'), lensesOf<TaskSpec>()('placement')), inner);
 }
 
 /** A property to spread tasks over, with or without a limit. Docker has only preferences without a limit. */
@@ -163,7 +163,7 @@ function hasLimit(preference: Preference): preference is SpreadBound {
 }
 
 /** The specification stores preferences with and without a limit separately. */
-const allPreferences: Place<PlacementPreferences, readonly Preference[]> = {
+const allPreferences: Lens<PlacementPreferences, readonly Preference[]> = {
   get: ({ spread, bounds }) => [...spread.map((property) => ({ property })), ...(bounds?.items ?? [])],
   put: (before, preferences = []) => {
     const withLimit = preferences.filter(hasLimit);
@@ -203,7 +203,7 @@ function affinities(key: 'affinity' | 'antiAffinity'): ListField<ServiceSpec, st
     (value: ServiceAffinities) => value.rules.length === 0,
   );
   return listField(
-    inside(rules, placesOf<ServiceAffinities>()('rules'), { rules: [] }),
+    inside(rules, lensesOf<ServiceAffinities>()('rules'), { rules: [] }),
     (text) => [text.replaceAll(/\s*([,=])\s*/g, '$1').trim()],
     { keyOf: withoutSoft, named: (name) => (rule) => rule === name || rule.startsWith(`${name},`) },
   );
@@ -224,18 +224,18 @@ const placementFields = {
   maxReplicasPerNode: valueField(inPlacement(ofPlacement('maxReplicasPerNode')), readCount),
 };
 
-const place = placesOf<ServiceSpec>();
-const ofTask = placesOf<TaskSpec>();
-const ofRestart = placesOf<RestartPolicy>();
-const ofPolicy = placesOf<UpdatePolicy>();
-const ofEndpoint = placesOf<EndpointSpec>();
-const ofResources = placesOf<Resources>();
+const lens = lensesOf<ServiceSpec>();
+const ofTask = lensesOf<TaskSpec>();
+const ofRestart = lensesOf<RestartPolicy>();
+const ofPolicy = lensesOf<UpdatePolicy>();
+const ofEndpoint = lensesOf<EndpointSpec>();
+const ofResources = lensesOf<Resources>();
 
-function inTask<Value>(inner: Place<TaskSpec, Value>): Place<ServiceSpec, Value> {
-  return inside(place('task'), inner);
+function inTask<Value>(inner: Lens<TaskSpec, Value>): Lens<ServiceSpec, Value> {
+  return inside(lens('task'), inner);
 }
 
-export const CONTAINER_OF_SERVICE: Place<ServiceSpec, ContainerSpec> = inTask(ofTask('container'));
+export const CONTAINER_OF_SERVICE: Lens<ServiceSpec, ContainerSpec> = inTask(ofTask('container'));
 
 const replicas: Field<ServiceSpec, number> = {
   read: readCount,
@@ -271,7 +271,7 @@ const generic = withoutEmpty(
 );
 
 const genericResources = listField(
-  inside(generic, placesOf<GenericResources>()('items'), { items: [] }),
+  inside(generic, lensesOf<GenericResources>()('items'), { items: [] }),
   (text): readonly GenericResource[] => text.split(',').map(parseGenericResource),
   {
     keyOf: ({ kind, name }) => `${kind}=${name ?? ''}`,
@@ -287,8 +287,8 @@ const CONDITIONS = ['started', 'healthy', 'completed'] as const;
 /** Parses `db` or `db:healthy`. As in Compose, the default condition is `started`. */
 const dependsOn = listField(
   inside(
-    withoutEmpty(place('dependsOn'), ({ items }: Dependencies) => items.length === 0),
-    placesOf<Dependencies>()('items'),
+    withoutEmpty(lens('dependsOn'), ({ items }: Dependencies) => items.length === 0),
+    lensesOf<Dependencies>()('items'),
     { items: [] },
   ),
   (text, refuse): readonly Dependency[] => {
@@ -309,7 +309,7 @@ const dependsOn = listField(
 );
 
 const ports = listField(
-  inside(place('endpoint'), ofEndpoint('ports')),
+  inside(lens('endpoint'), ofEndpoint('ports')),
   (text): readonly PortConfig[] => parsePublish(text),
   {
     keyOf: ({ targetPort, publishedPort, protocol }) => `${publishedPort}:${targetPort}/${protocol}`,
@@ -322,12 +322,12 @@ function resource(side: 'limits' | 'reservations', key: 'nanoCpus' | 'memoryByte
   return inTask(inside(ofTask(side), ofResources(key)));
 }
 
-function restart<Value>(inner: Place<RestartPolicy, Value>): Place<ServiceSpec, Value> {
+function restart<Value>(inner: Lens<RestartPolicy, Value>): Lens<ServiceSpec, Value> {
   return inTask(inside(ofTask('restart'), inner));
 }
 
 function policyFields(side: 'update' | 'rollback') {
-  const setting = <Value>(inner: Place<UpdatePolicy, Value>) => inside(place(side), inner);
+  const setting = <Value>(inner: Lens<UpdatePolicy, Value>) => inside(lens(side), inner);
   const actions =
     side === 'update' ? (['pause', 'continue', 'rollback'] as const) : (['pause', 'continue'] as const);
   return {
@@ -342,11 +342,11 @@ function policyFields(side: 'update' | 'rollback') {
   };
 }
 
-const ofSchedule = placesOf<Schedule>();
+const ofSchedule = lensesOf<Schedule>();
 
-/** Returns the place of a schedule setting. If no schedule is set, `cron` stays empty and validation reports it. */
-function scheduled<Value>(inner: Place<Schedule, Value>): Place<ServiceSpec, Value> {
-  return inside(place('schedule'), inner, { cron: '' });
+/** Returns the lens of a schedule setting. If no schedule is set, `cron` stays empty and validation reports it. */
+function scheduled<Value>(inner: Lens<Schedule, Value>): Lens<ServiceSpec, Value> {
+  return inside(lens('schedule'), inner, { cron: '' });
 }
 
 const scheduleFields = {
@@ -355,7 +355,7 @@ const scheduleFields = {
     read: (text, refuse) => readText(text, refuse).trim(),
     set: (spec, cron) =>
       cron === '' || cron.toLowerCase() === 'none'
-        ? place('schedule').put(spec, undefined)
+        ? lens('schedule').put(spec, undefined)
         : scheduled(ofSchedule('cron')).put(spec, cron),
   } satisfies Field<ServiceSpec, string>,
   timeZone: valueField(scheduled(ofSchedule('timeZone')), readText, 'UTC'),
@@ -369,10 +369,10 @@ const scheduleFields = {
   history: valueField(scheduled(ofSchedule('history')), readCount, DEFAULT_RUN_HISTORY),
 };
 
-const ofCommands = placesOf<DeployCommands>();
-const ofCommand = placesOf<DeployCommand>();
+const ofCommands = lensesOf<DeployCommands>();
+const ofCommand = lensesOf<DeployCommand>();
 const deployCommands = withoutEmpty(
-  place('deployCommands'),
+  lens('deployCommands'),
   ({ before, after }: DeployCommands) => before === undefined && after === undefined,
 );
 
@@ -400,7 +400,7 @@ const minAvailable: Field<ServiceSpec, string | undefined> = {
       throw refuse('expected a number of tasks such as 2, or a percentage such as 50%');
     return minimum.amount === 0 ? undefined : `${minimum.amount}${minimum.isShare ? '%' : ''}`;
   },
-  set: place('minAvailable').put,
+  set: lens('minAvailable').put,
 };
 
 const onPartition: Field<ServiceSpec, PartitionPolicy | undefined> = {
@@ -411,15 +411,15 @@ const onPartition: Field<ServiceSpec, PartitionPolicy | undefined> = {
     if (duration === undefined) throw refuse('expected replace, keep or wait=DURATION');
     return { action: 'wait', waitMs: readDuration(duration, refuse) };
   },
-  set: place('onPartition').put,
+  set: lens('onPartition').put,
 };
 
 /** The fields of a service other than those of its container. A limit of zero means no limit. */
 export const serviceFields = {
-  labels: labelsField(place('labels'), readLabel),
+  labels: labelsField(lens('labels'), readLabel),
   replicas,
   maxConcurrent,
-  priority: valueField(place('priority'), readInteger, 0),
+  priority: valueField(lens('priority'), readInteger, 0),
   force,
   limitCpu: valueField(resource('limits', 'nanoCpus'), readCpus, 0),
   limitMemory: valueField(resource('limits', 'memoryBytes'), readBytes, 0),
@@ -438,7 +438,7 @@ export const serviceFields = {
   update: policyFields('update'),
   rollback: policyFields('rollback'),
   minAvailable,
-  rebalance: valueField(place('rebalance'), readWord(['auto', 'off']), 'off' as const),
+  rebalance: valueField(lens('rebalance'), readWord(['auto', 'off']), 'off' as const),
   onPartition,
   ingress: ingressFields,
   schedule: scheduleFields,
@@ -446,6 +446,6 @@ export const serviceFields = {
   beforeDeploy: deployCommand('before'),
   afterDeploy: deployCommand('after'),
   ...releaseFields,
-  endpointMode: valueField(inside(place('endpoint'), ofEndpoint('mode')), readWord(['vip', 'dnsrr'])),
+  endpointMode: valueField(inside(lens('endpoint'), ofEndpoint('mode')), readWord(['vip', 'dnsrr'])),
   ports,
 };

@@ -1,5 +1,5 @@
 import type { BindRecursion, Mount, MountPropagation } from '../domain/container-spec.ts';
-import { normalizePath } from '../text/plain-path.ts';
+import { normalizePath } from '../text/normalize-path.ts';
 import { requireVolumeName } from './name.ts';
 import { invalid, quote, requireInteger, requireOneOf, requireShortList, requireText } from './rule.ts';
 import { validateVolumeDriver } from './volume-driver.ts';

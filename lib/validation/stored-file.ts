@@ -2,7 +2,7 @@ import type { ContainerSpec } from '../domain/container-spec.ts';
 import type { FileKind, FileReference, FileSpec } from '../domain/objects.ts';
 import { MAX_CONFIG_BYTES, MAX_SECRET_BYTES, pathInContainer } from '../services/file-versions.ts';
 import { templateFault } from '../services/task-template.ts';
-import { normalizePath } from '../text/plain-path.ts';
+import { normalizePath } from '../text/normalize-path.ts';
 import { requireLabels } from './name.ts';
 import { invalid, quote, requireInteger, requireOneOf, requireText } from './rule.ts';
 

@@ -20,7 +20,7 @@ import {
 import type { Step } from '../../agent/executor/protocol.ts';
 import { EEXIST } from '../../lib/errno.ts';
 import { SkepError } from '../../lib/errors.ts';
-import { lastName } from '../../lib/text/plain-path.ts';
+import { lastName } from '../../lib/text/normalize-path.ts';
 import type { Bundle, BundleDevice, BundleMount } from './bundle-reader.ts';
 import { unsupported } from './json-reader.ts';
 import { type MountOptions, propagationBits, readMountOptions } from './mount-options.ts';

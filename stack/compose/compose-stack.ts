@@ -3,7 +3,7 @@ import { ownEntry } from '../../lib/same-data.ts';
 import { quote } from '../../lib/validation/rule.ts';
 import { MAX_SERVICES } from '../bounds.ts';
 import type { Findings } from '../text/findings.ts';
-import type { Place } from '../text/place.ts';
+import type { Position } from '../text/position.ts';
 import {
   type Entry,
   entriesOf,
@@ -20,7 +20,7 @@ import { readEnvironmentText, type Variable } from '../variables/environment-tex
 import { loadFiles, withoutTags, withVariableFiles } from './load-file.ts';
 import type { Project } from './open-file.ts';
 import { resolveFrom, shownPath } from './paths.ts';
-import { emptyMapping } from './shape.ts';
+import { emptyMapping } from './schema.ts';
 import type { Sources } from './sources.ts';
 
 /** The files to read and the data that they refer to. */
@@ -91,7 +91,7 @@ function withoutInactive(
 
 function completeServices(services: Mapping, profiles: readonly string[], project: Project): Mapping {
   if (services.entries.size > MAX_SERVICES) {
-    project.findings.refuse(services.place, `more than ${MAX_SERVICES} services`);
+    project.findings.error(services.place, `more than ${MAX_SERVICES} services`);
     return emptyMapping(services);
   }
   const active = entriesOf(services).filter(([, service]) => isActive(service, profiles));
@@ -115,7 +115,7 @@ export function composeStack(
   const { environment, home, folder: start } = request;
   const paths = request.files.map((name) => (name === '-' ? name : resolveFrom(start, home, name)));
   const [first = '-'] = paths;
-  const place: Place = { file: request.files[0] ?? '-', line: 1, column: 1 };
+  const place: Position = { file: request.files[0] ?? '-', line: 1, column: 1 };
   const folder = first === '-' ? start : resolveFrom(first, home, '..');
   const context = {
     sources,
@@ -140,7 +140,7 @@ export function composeStack(
   if (document.kind !== 'mapping') return undefined;
   const services = document.entries.get('services');
   if (services?.value.kind !== 'mapping') {
-    findings.refuse(document.place, 'no services defined', 'add at least one service below "services:"');
+    findings.error(document.place, 'no services defined', 'add at least one service below "services:"');
     return { content: document, project };
   }
   const entries = new Map(document.entries);
@@ -177,7 +177,7 @@ export function formatStack({ content }: ComposedStack): string {
 
 interface NamedFile {
   readonly path: string;
-  readonly place: Place;
+  readonly place: Position;
   readonly isOptional: boolean;
   /** True for Docker's older rules: quotes are part of the value. */
   readonly isRaw: boolean;
@@ -189,7 +189,7 @@ function rawVariables(file: string, text: string, findings: Findings): readonly 
     if (content === '' || content.startsWith('#')) return [];
     const place = { file, line: index + 1, column: 1 };
     const equals = content.indexOf('=');
-    if (equals === 0) findings.refuse(place, 'expected KEY=value');
+    if (equals === 0) findings.error(place, 'expected KEY=value');
     return [
       {
         name: equals < 0 ? content : content.slice(0, equals),
@@ -219,7 +219,7 @@ function withVariables(
   inline: Value | undefined,
   fromFiles: ReadonlyMap<string, Variable>,
   lookUp: (name: string) => string | undefined,
-  place: Place,
+  place: Position,
 ): Mapping {
   const entries = new Map<string, Entry>();
   const add = (name: string, value: Value): void => {

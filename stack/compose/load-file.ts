@@ -1,7 +1,7 @@
 import { quote } from '../../lib/validation/rule.ts';
 import { MAX_CHAIN, MAX_EXTENDED_VALUES, MAX_SERVICES } from '../bounds.ts';
 import type { Findings } from '../text/findings.ts';
-import type { Place } from '../text/place.ts';
+import type { Position } from '../text/position.ts';
 import {
   type Entry,
   entriesOf,
@@ -18,7 +18,6 @@ import type { LookUp } from '../variables/substitute.ts';
 import { type OpenFile, openFile, type Project, readContextOf } from './open-file.ts';
 import { folderOf, resolveFrom, shownPath } from './paths.ts';
 import { boolean, filePath, keyValues, text } from './scalars.ts';
-import { NAMES, service } from './service-shape.ts';
 import {
   anything,
   emptyMapping,
@@ -28,15 +27,16 @@ import {
   type ReadContext,
   record,
   reportWrongType,
-  type Shape,
-  shape,
+  type Schema,
+  schema,
   untagged,
-} from './shape.ts';
+} from './schema.ts';
+import { NAMES, service } from './service-schema.ts';
 
 const externalFields = fields({ name: text });
 
 /** `external: true`, or `external: {name: x}` in older files. */
-const external: Shape = shape((value, path, context) =>
+const external: Schema = schema((value, path, context) =>
   value.kind === 'mapping' ? externalFields.read(value, path, context) : boolean.read(value, path, context),
 );
 
@@ -96,7 +96,7 @@ function withExternalName(name: string, value: Value, path: string, context: Rea
   const olderName = valueAt(isExternal, 'name') ?? scalar(name, place);
   const newerName = valueAt(value, 'name');
   if (newerName !== undefined && textOf(newerName) !== textOf(olderName)) {
-    context.findings.refuse(
+    context.findings.error(
       newerName.place,
       `${path} has two names, ${quote(textOf(newerName) ?? '')} and ${quote(textOf(olderName) ?? '')}`,
       'keep name, and use external: true',
@@ -107,9 +107,9 @@ function withExternalName(name: string, value: Value, path: string, context: Rea
   return { ...value, entries };
 }
 
-function resources(of: Shape): Shape {
+function resources(of: Schema): Schema {
   const all = record(of, { names: NAMES });
-  return shape((value, path, context) => {
+  return schema((value, path, context) => {
     const read = all.read(value, path, context);
     if (read?.kind !== 'mapping') return read;
     const entries = new Map<string, Entry>();
@@ -128,7 +128,7 @@ const RESOURCES = {
 };
 
 /** The fields of a file except for services, which are read after `extends` is resolved. */
-const fileFields: Shape = fields({
+const fileFields: Schema = fields({
   ...RESOURCES,
   version: text,
   name: text,
@@ -137,7 +137,7 @@ const fileFields: Shape = fields({
   models: anything,
 });
 
-function mergeFiles(base: Mapping, over: Mapping, services: Shape): Mapping {
+function mergeFiles(base: Mapping, over: Mapping, services: Schema): Mapping {
   const merged = mergeMappings(base, over, (key) => {
     if (key === 'services') return services.merge;
     return Object.hasOwn(RESOURCES, key)
@@ -161,7 +161,7 @@ const include = fields(
 /** Reads environment files. Each file can use the variables of the earlier files. */
 export function readVariableFiles(
   paths: readonly string[],
-  place: Place,
+  place: Position,
   { sources, lookUp, findings, root }: Pick<Project, 'sources' | 'lookUp' | 'findings' | 'root'>,
   isOptional: boolean,
 ): ReadonlyMap<string, string> {
@@ -180,7 +180,7 @@ export function readVariableFiles(
 /** Returns a lookup that tries the existing variables first, then the variables in the files. */
 export function withVariableFiles(
   paths: readonly string[],
-  place: Place,
+  place: Position,
   project: Project,
   isOptional: boolean,
 ): LookUp {
@@ -222,7 +222,7 @@ function addIncluded(file: Mapping, added: Mapping, findings: Findings): Mapping
         continue;
       }
       const { file, line } = entry.keyPlace;
-      findings.refuse(
+      findings.error(
         other.keyPlace,
         `${section}.${name} conflicts with an included file`,
         `also defined at ${file}, line ${line}`,
@@ -237,7 +237,7 @@ function addIncluded(file: Mapping, added: Mapping, findings: Findings): Mapping
 function loadFile(
   path: string,
   shown: string,
-  place: Place,
+  place: Position,
   project: Project,
   depth: number,
 ): Mapping | undefined {
@@ -257,15 +257,15 @@ function loadDocument(file: OpenFile, depth: number): Mapping | undefined {
   const entries = new Map(read.entries);
   const section = entries.get('services');
   if (section?.value.kind === 'mapping' && section.value.entries.size > MAX_SERVICES) {
-    project.findings.refuse(section.keyPlace, `more than ${MAX_SERVICES} services`);
+    project.findings.error(section.keyPlace, `more than ${MAX_SERVICES} services`);
     entries.set('services', { ...section, value: emptyMapping(section.value) });
   } else if (section !== undefined) {
     const reader = new ServiceReader();
-    const serviceShape: Shape = {
+    const serviceSchema: Schema = {
       ...service,
       read: (_value, where) => reader.read(file, where.slice('services.'.length)),
     };
-    const value = record(serviceShape, { names: NAMES }).read(section.value, 'services', context);
+    const value = record(serviceSchema, { names: NAMES }).read(section.value, 'services', context);
     if (value === undefined) entries.delete('services');
     else entries.set('services', { ...section, value });
   }
@@ -284,13 +284,13 @@ function loadDocument(file: OpenFile, depth: number): Mapping | undefined {
 /** Reads files and merges each into the earlier ones; undefined when none could be read. */
 export function loadFiles(
   paths: readonly string[],
-  place: Place,
+  place: Position,
   project: Project,
   depth = 0,
   shownNames: readonly string[] = [],
 ): Mapping | undefined {
   if (depth > MAX_CHAIN) {
-    project.findings.refuse(place, `includes are nested more than ${MAX_CHAIN} deep`);
+    project.findings.error(place, `includes are nested more than ${MAX_CHAIN} deep`);
     return undefined;
   }
   let merged: Mapping | undefined;
@@ -356,7 +356,7 @@ class ServiceReader {
     this.#total += this.#sizeOf(base);
     if (this.#total <= MAX_EXTENDED_VALUES) return service.merge(base, child);
     const message = `services inherit more than ${MAX_EXTENDED_VALUES} values with extends`;
-    file.project.findings.refuse(extending.place, message);
+    file.project.findings.error(extending.place, message);
     return undefined;
   }
 
@@ -374,25 +374,25 @@ class ServiceReader {
     const target = fileName === undefined ? file : this.#open(file, fileName, name, place);
     if (target === undefined) return undefined;
     if (trail.length > MAX_CHAIN) {
-      findings.refuse(place, `extends is nested more than ${MAX_CHAIN} deep`);
+      findings.error(place, `extends is nested more than ${MAX_CHAIN} deep`);
       return undefined;
     }
     if (trail.includes(`${target.path}\0${name}`)) {
       const names = trail.map((step) => step.split('\0')[1]);
-      findings.refuse(place, `${path} extends itself: ${[...names, name].join(' → ').slice(0, 300)}`);
+      findings.error(place, `${path} extends itself: ${[...names, name].join(' → ').slice(0, 300)}`);
       return undefined;
     }
     if (valueAt(target.content, 'services', name) === undefined) {
       const known = entriesOf(valueAt(target.content, 'services')).map(([known]) => known);
       const help = known.length === 0 ? '' : `available services: ${known.slice(0, 10).join(', ')}`;
-      findings.refuse(place, `${path} extends the undefined service ${quote(name)}`, help);
+      findings.error(place, `${path} extends the undefined service ${quote(name)}`, help);
       return undefined;
     }
     return this.read(target, name, trail);
   }
 
   /** Returns the document of a file that defines the service, or else the first document. */
-  #open(from: OpenFile, fileName: string, name: string, place: Place): OpenFile | undefined {
+  #open(from: OpenFile, fileName: string, name: string, place: Position): OpenFile | undefined {
     const { project } = from;
     const path = resolveFrom(project.folder, project.home, fileName);
     if (!this.#files.has(path)) {

@@ -1,11 +1,11 @@
 import { MAX_FILLED_LENGTH } from '../bounds.ts';
 import type { Findings } from '../text/findings.ts';
 import { readYaml } from '../text/node-reader.ts';
-import type { Place } from '../text/place.ts';
+import type { Position } from '../text/position.ts';
 import type { Entry, List, Mapping, Value } from '../text/tree.ts';
 import { type LookUp, SubstitutionError, substitute } from '../variables/substitute.ts';
 import { resolveFrom } from './paths.ts';
-import type { ReadContext } from './shape.ts';
+import type { ReadContext } from './schema.ts';
 import type { Sources } from './sources.ts';
 
 /** The context for reading the files of a project. */
@@ -32,7 +32,12 @@ export function readContextOf({ findings, folder, home }: Project): ReadContext 
 }
 
 /** Returns the documents of a file with variables replaced; none after an error. */
-export function openFile(path: string, shown: string, place: Place, project: Project): readonly OpenFile[] {
+export function openFile(
+  path: string,
+  shown: string,
+  place: Position,
+  project: Project,
+): readonly OpenFile[] {
   const { sources, findings, lookUp } = project;
   const content = sources.text(path, place, { allowsBadBytes: true });
   const documents = content === undefined ? undefined : readYaml(shown, content, findings);
@@ -43,11 +48,11 @@ export function openFile(path: string, shown: string, place: Place, project: Pro
     if (content.kind === 'mapping') return [{ path, content, project }];
     const isEmpty = document.kind === 'scalar' && document.value === null;
     if (!isEmpty)
-      findings.refuse(document.place, 'the file must be a mapping', 'it must start with "services:"');
+      findings.error(document.place, 'the file must be a mapping', 'it must start with "services:"');
     return [];
   });
   if (documents.every((document) => document.kind === 'scalar' && document.value === null)) {
-    findings.refuse(
+    findings.error(
       { file: shown, line: 1, column: 1 },
       'the file is empty',
       'it must start with "services:"',
@@ -82,7 +87,7 @@ class Interpolator {
       return { ...value, kind: 'scalar', value: filled };
     } catch (thrown) {
       if (!(thrown instanceof SubstitutionError)) throw thrown;
-      this.#findings.refuse(value.place, thrown.message, thrown.help);
+      this.#findings.error(value.place, thrown.message, thrown.help);
       return value;
     }
   }

@@ -1,4 +1,4 @@
-import { normalizePath } from '../../lib/text/plain-path.ts';
+import { normalizePath } from '../../lib/text/normalize-path.ts';
 
 export function folderOf(path: string): string {
   return normalizePath(`${path}/..`);

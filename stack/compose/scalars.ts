@@ -1,7 +1,7 @@
 import { formatDuration, parseByteCount, parseDurationMs } from '../../lib/text/units.ts';
 import { quote } from '../../lib/validation/rule.ts';
 import { type Entry, type Mapping, type Scalar, scalar, type Value } from '../text/tree.ts';
-import { listOf, mergeMappings, type ReadContext, reportWrongType, type Shape, shape } from './shape.ts';
+import { listOf, mergeMappings, type ReadContext, reportWrongType, type Schema, schema } from './schema.ts';
 
 /** Formats a number. An integer that is too large to represent exactly is returned as written. */
 function numberText({ value, written }: Scalar): string {
@@ -23,7 +23,7 @@ function plainText(value: Scalar, path: string, context: ReadContext): string {
 }
 
 /** An empty string counts as missing. */
-export const text: Shape = shape((value, path, context) => {
+export const text: Schema = schema((value, path, context) => {
   if (value.kind === 'scalar' && typeof value.value === 'string')
     return value.value === '' ? undefined : value;
   const help =
@@ -32,7 +32,7 @@ export const text: Shape = shape((value, path, context) => {
 });
 
 /** A file name, made absolute. */
-export const filePath: Shape = shape((value, path, context) => {
+export const filePath: Schema = schema((value, path, context) => {
   const read = text.read(value, path, context);
   return read?.kind === 'scalar' ? scalar(context.resolvePath(String(read.value)), read.place) : undefined;
 });
@@ -44,7 +44,7 @@ export function readTextItem(value: Value, path: string, context: ReadContext): 
 }
 
 /** A string or a number, as text. */
-export const textOrNumber: Shape = shape((value, path, context) => {
+export const textOrNumber: Schema = schema((value, path, context) => {
   if (value.kind !== 'scalar' || value.value === null || typeof value.value === 'boolean') {
     return reportWrongType(value, path, 'a string or a number', context);
   }
@@ -54,7 +54,7 @@ export const textOrNumber: Shape = shape((value, path, context) => {
 });
 
 /** A keyword, ignoring case. */
-export const word: Shape = shape((value, path, context) => {
+export const word: Schema = schema((value, path, context) => {
   const read = text.read(value, path, context);
   return read?.kind === 'scalar' ? scalar(String(read.value).trim().toLowerCase(), read.place) : undefined;
 });
@@ -67,23 +67,23 @@ function numeric(value: Value): number | undefined {
 }
 
 /** A number, also from a variable or in quotes. */
-export const number: Shape = shape((value, path, context) => {
+export const number: Schema = schema((value, path, context) => {
   const found = numeric(value);
   return found === undefined ? reportWrongType(value, path, 'a number', context) : scalar(found, value.place);
 });
 
-export function integer(minimum = 0): Shape {
-  return shape((value, path, context) => {
+export function integer(minimum = 0): Schema {
+  return schema((value, path, context) => {
     const found = numeric(value);
     if (found === undefined) return reportWrongType(value, path, 'an integer', context);
     if (Number.isSafeInteger(found) && found >= minimum) return scalar(found, value.place);
-    context.findings.refuse(value.place, `${path} must be an integer of at least ${minimum}, not ${found}`);
+    context.findings.error(value.place, `${path} must be an integer of at least ${minimum}, not ${found}`);
     return undefined;
   });
 }
 
 /** Permission bits, usually octal: `0440`, `0o440`, or the string `"0440"`. */
-export const fileMode: Shape = shape((value, path, context) => {
+export const fileMode: Schema = schema((value, path, context) => {
   if (value.kind === 'scalar' && typeof value.value === 'string' && /^0?o?[0-7]{1,5}$/.test(value.value)) {
     return scalar(Number.parseInt(value.value.replace('o', ''), 8), value.place);
   }
@@ -104,7 +104,7 @@ const BOOLEANS: ReadonlyMap<string, boolean> = new Map([
 ]);
 
 /** A boolean, also from a variable or in quotes. */
-export const boolean: Shape = shape((value, path, context) => {
+export const boolean: Schema = schema((value, path, context) => {
   if (value.kind === 'scalar' && typeof value.value === 'boolean') return value;
   const word = value.kind === 'scalar' && typeof value.value === 'string' ? value.value.toLowerCase() : '';
   const found = BOOLEANS.get(word);
@@ -114,7 +114,7 @@ export const boolean: Shape = shape((value, path, context) => {
 });
 
 /** A duration in Go's format. */
-export const duration: Shape = shape((value, path, context) => {
+export const duration: Schema = schema((value, path, context) => {
   const help = 'use a number with a unit: 10s, 1m30s, 500ms';
   if (value.kind !== 'scalar' || typeof value.value !== 'string') {
     return reportWrongType(value, path, 'a duration', context, help);
@@ -122,13 +122,13 @@ export const duration: Shape = shape((value, path, context) => {
   if (value.value === '') return undefined;
   const durationMs = parseDurationMs(value.value.trim());
   if (durationMs !== undefined && value.value !== '0') return scalar(formatDuration(durationMs), value.place);
-  context.findings.refuse(value.place, `${path}: invalid duration ${quote(value.value)}`, help);
+  context.findings.error(value.place, `${path}: invalid duration ${quote(value.value)}`, help);
   return undefined;
 });
 
 /** A number of bytes as text. `numbers` allows numbers without quotes. */
-export function bytes({ numbers = false, unlimited = false } = {}): Shape {
-  return shape((value, path, context) => {
+export function bytes({ numbers = false, unlimited = false } = {}): Schema {
+  return schema((value, path, context) => {
     const help = 'use a number with a unit: 64M, 1.5g';
     const isNumber = value.kind === 'scalar' && typeof value.value === 'number';
     if (value.kind !== 'scalar' || (typeof value.value !== 'string' && !(numbers && isNumber))) {
@@ -146,17 +146,17 @@ export function bytes({ numbers = false, unlimited = false } = {}): Shape {
     if (found !== undefined) return scalar(String(found), value.place);
     const withoutI = /^(\d[\d.]*\s*[kmgtp])i$/i.exec(written)?.[1];
     const hint = withoutI === undefined ? help : `did you mean ${withoutI} or ${withoutI}iB?`;
-    context.findings.refuse(value.place, `${path}: invalid number of bytes ${quote(written)}`, hint);
+    context.findings.error(value.place, `${path}: invalid number of bytes ${quote(written)}`, hint);
     return undefined;
   });
 }
 
-export const byteCount: Shape = shape((value, path, context) => {
+export const byteCount: Schema = schema((value, path, context) => {
   const read = bytes({ numbers: true }).read(value, path, context);
   return read?.kind === 'scalar' ? scalar(Number(read.value), read.place) : undefined;
 });
 
-export function texts(options: Parameters<typeof listOf>[1] = {}): Shape {
+export function texts(options: Parameters<typeof listOf>[1] = {}): Schema {
   return listOf(readTextItem, options);
 }
 
@@ -195,8 +195,8 @@ function readPairValue(
 }
 
 /** Key-value pairs, as a mapping or a list of `KEY=value`. A key without a value gets the value `empty`. */
-export function keyValues(empty: string | null = ''): Shape {
-  return shape((value, path, context): Mapping | undefined => {
+export function keyValues(empty: string | null = ''): Schema {
+  return schema((value, path, context): Mapping | undefined => {
     const entries = new Map<string, Entry>();
     if (value.kind === 'list') {
       for (const [index, item] of value.items.entries()) {

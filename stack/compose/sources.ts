@@ -2,7 +2,7 @@ import { SkepError } from '../../lib/errors.ts';
 import { decodeUserText, withLineFeeds } from '../../lib/text/user-text.ts';
 import { MAX_FILE_BYTES, MAX_FILES, MAX_STACK_BYTES } from '../bounds.ts';
 import type { Findings } from '../text/findings.ts';
-import type { Place } from '../text/place.ts';
+import type { Position } from '../text/position.ts';
 
 export interface WantedFile {
   /** Absolute, or `-` for standard input. */
@@ -26,8 +26,8 @@ export interface SourceOptions {
  * `wanted`; the caller then reads the wanted files and parses the stack again.
  */
 export interface Sources {
-  bytes(path: string, place: Place, options?: SourceOptions): Uint8Array | undefined;
-  text(path: string, place: Place, options?: SourceOptions): string | undefined;
+  bytes(path: string, place: Position, options?: SourceOptions): Uint8Array | undefined;
+  text(path: string, place: Position, options?: SourceOptions): string | undefined;
   wanted(): readonly WantedFile[];
 }
 
@@ -50,14 +50,14 @@ export function createSources(contents: Contents, findings: Findings): Sources {
   const bytes: Sources['bytes'] = (path, place, { isOptional = false, maxBytes = MAX_FILE_BYTES } = {}) => {
     used.add(path);
     if (used.size > MAX_FILES) {
-      findings.refuse(place, `the stack uses more than ${MAX_FILES} files`);
+      findings.error(place, `the stack uses more than ${MAX_FILES} files`);
       return undefined;
     }
     const content = contents.get(path);
     if (content === undefined) wanted.set(path, { path, maxBytes });
-    else if (content === null && !isOptional) findings.refuse(place, `${path}: no such file`);
+    else if (content === null && !isOptional) findings.error(place, `${path}: no such file`);
     else if (content !== null && content.length > maxBytes) {
-      findings.refuse(place, `${path} is larger than ${maxBytes} bytes`);
+      findings.error(place, `${path} is larger than ${maxBytes} bytes`);
     } else return content ?? undefined;
     return undefined;
   };
@@ -66,14 +66,14 @@ export function createSources(contents: Contents, findings: Findings): Sources {
     if (content === undefined) return undefined;
     textBytes += content.length;
     if (textBytes > MAX_STACK_BYTES) {
-      findings.refuse(place, `the stack is larger than ${MAX_STACK_BYTES} bytes, including all its files`);
+      findings.error(place, `the stack is larger than ${MAX_STACK_BYTES} bytes, including all its files`);
       return undefined;
     }
     try {
       return withLineFeeds(decode(content, path, options?.allowsBadBytes));
     } catch (thrown) {
       if (!(thrown instanceof SkepError)) throw thrown;
-      findings.refuse(place, thrown.message, thrown.help);
+      findings.error(place, thrown.message, thrown.help);
       return undefined;
     }
   };

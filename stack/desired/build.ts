@@ -45,7 +45,7 @@ function secretsOf(scope: Scope, build: Value): DesiredBuild['secrets'] {
     const secret = valueAt(scope.content, 'secrets', source);
     if (secret === undefined || isExternal(secret)) {
       const help = 'use a secret with file, content or environment';
-      scope.findings.refuse(
+      scope.findings.error(
         item.place,
         `the secret ${source} is external and cannot be read for a build`,
         help,
@@ -68,11 +68,11 @@ function namedContext(scope: Scope, name: string, value: Value): readonly NamedC
     if (image !== undefined) return [{ kind: 'image', name, value: image }];
     const problem = `the context ${quote(name)} needs the image of the service ${quote(rest)}`;
     const help = other === undefined ? 'no such service' : 'the service needs an image or a build';
-    scope.findings.refuse(value.place, problem, help);
+    scope.findings.error(value.place, problem, help);
     return [];
   }
   if (written.startsWith('/')) return [{ kind: 'folder', name, value: written }];
-  scope.findings.refuse(
+  scope.findings.error(
     value.place,
     `the context ${quote(name)} has the invalid source ${quote(written)}`,
     'use a directory, docker-image://NAME or service:NAME',
@@ -98,7 +98,7 @@ export function desiredBuild(scope: Scope, key: string, service: Mapping): Desir
   const context = textOf(valueAt(build, 'context')) ?? folder;
   if (!context.startsWith('/')) {
     const help = 'clone or download it first, and specify the directory';
-    scope.findings.refuse(
+    scope.findings.error(
       build.place,
       `${path}: cannot fetch ${context}: the context must be a directory`,
       help,
@@ -119,7 +119,7 @@ export function desiredBuild(scope: Scope, key: string, service: Mapping): Desir
     textOf(valueAt(build, name)),
   );
   if (dockerfile !== undefined && dockerfileText !== undefined)
-    scope.findings.refuse(build.place, `${path} has both dockerfile and dockerfile_inline`);
+    scope.findings.error(build.place, `${path} has both dockerfile and dockerfile_inline`);
   return {
     service: key,
     references,
@@ -152,7 +152,7 @@ export function inOrderOfBuilds(builds: readonly DesiredBuild[], scope: Scope): 
     if (ordered.has(build)) return;
     if (trail.includes(build)) {
       const cycle = [...trail, build].map(({ service }) => service).join(' → ');
-      scope.findings.refuse(build.place, `dependency cycle between builds: ${cycle}`);
+      scope.findings.error(build.place, `dependency cycle between builds: ${cycle}`);
       return;
     }
     for (const context of build.contexts) {

@@ -22,7 +22,7 @@ export function dependencies(service: Value, scope: Scope): readonly Dependency[
     const condition = textOf(valueAt(options, 'condition')) ?? '';
     if (!isCondition(condition)) {
       const help = 'use service_started, service_healthy or service_completed_successfully';
-      scope.findings.refuse(options.place, `unknown condition ${quote(condition)}`, help);
+      scope.findings.error(options.place, `unknown condition ${quote(condition)}`, help);
       return [];
     }
     const restart = isTrue(valueAt(options, 'restart'));

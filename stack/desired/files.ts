@@ -2,9 +2,9 @@ import { MAX_CONFIG_BYTES, MAX_SECRET_BYTES } from '../../lib/services/file-vers
 import { parseOnChange } from '../../lib/specification/file-reference.ts';
 import { STACK_LABEL } from '../../lib/text/labels.ts';
 import { quote } from '../../lib/validation/rule.ts';
-import type { Place } from '../text/place.ts';
+import type { Position } from '../text/position.ts';
 import { type Entry, entriesOf, itemsOf, textMapOf, textOf, type Value, valueAt } from '../text/tree.ts';
-import type { DesiredFile, FileReference, Places } from './objects.ts';
+import type { DesiredFile, FileReference, Positions } from './objects.ts';
 import { clusterName, isExternal, nameOf, type Scope } from './scope.ts';
 
 const READABLE_BY_ALL = 0o444;
@@ -34,7 +34,7 @@ function onChangeOf(scope: Scope, section: string, item: Value): ReturnType<type
   const value = valueAt(item, ON_CHANGE);
   const read = parseOnChange(textOf(value) ?? '');
   if (value !== undefined && read === undefined) {
-    scope.findings.refuse(
+    scope.findings.error(
       value.place,
       `${section}: invalid ${ON_CHANGE} ${quote(textOf(value) ?? '')}`,
       'use restart, none or signal=HUP',
@@ -51,9 +51,9 @@ export function contentOf(scope: Scope, path: string, file: Value, maxBytes: num
   });
   const [first, second] = sources;
   if (second !== undefined)
-    scope.findings.refuse(second.value.place, `${path} has both ${first?.key} and ${second.key}`);
+    scope.findings.error(second.value.place, `${path} has both ${first?.key} and ${second.key}`);
   if (first === undefined) {
-    scope.findings.refuse(
+    scope.findings.error(
       file.place,
       `${path} needs content`,
       'add file, content or environment, or external: true',
@@ -64,7 +64,7 @@ export function contentOf(scope: Scope, path: string, file: Value, maxBytes: num
   if (first.key === 'file') return scope.project.sources.bytes(text, first.value.place, { maxBytes });
   const content = first.key === 'content' ? text : scope.project.lookUp(text);
   if (content === undefined) {
-    scope.findings.refuse(
+    scope.findings.error(
       first.value.place,
       `${path}: the variable ${text} is not set`,
       'set it in the environment or in .env',
@@ -73,7 +73,7 @@ export function contentOf(scope: Scope, path: string, file: Value, maxBytes: num
   }
   const bytes = new TextEncoder().encode(content);
   if (bytes.length > maxBytes)
-    scope.findings.refuse(first.value.place, `${path} is larger than ${maxBytes} bytes`);
+    scope.findings.error(first.value.place, `${path} is larger than ${maxBytes} bytes`);
   return bytes;
 }
 
@@ -84,14 +84,14 @@ const WRITTEN_AS: readonly (readonly [field: string, key: string])[] = [
   ['templateDriver', 'template_driver'],
 ];
 
-function placesOf(file: Value): Places {
-  const places = new Map<string, Place>();
+function positionsOf(file: Value): Positions {
+  const positions = new Map<string, Position>();
   for (const [field, key] of WRITTEN_AS) {
     const value = valueAt(file, key);
-    if (value !== undefined) places.set(field, value.place);
+    if (value !== undefined) positions.set(field, value.place);
   }
-  for (const [name, { place }] of entriesOf(valueAt(file, 'labels'))) places.set(`labels.${name}`, place);
-  return places;
+  for (const [name, { place }] of entriesOf(valueAt(file, 'labels'))) positions.set(`labels.${name}`, place);
+  return positions;
 }
 
 function desiredFile(
@@ -103,7 +103,7 @@ function desiredFile(
   const name = clusterName(scope.stack, key, value);
   const driver = valueAt(value, 'driver');
   if (driver !== undefined) {
-    scope.findings.refuse(
+    scope.findings.error(
       driver.place,
       `${path}: secret drivers are not supported`,
       'provide the content with file, content or environment',
@@ -113,12 +113,12 @@ function desiredFile(
     const unused = SOURCES.find((source) => valueAt(value, source) !== undefined);
     const place = unused === undefined ? undefined : valueAt(value, unused)?.place;
     if (place !== undefined) scope.findings.warn(place, `${path} is external: its ${unused} has no effect`);
-    return { name, labels: {}, content: undefined, place: keyPlace, places: placesOf(value) };
+    return { name, labels: {}, content: undefined, place: keyPlace, positions: positionsOf(value) };
   }
   const maxBytes = section === 'secrets' ? MAX_SECRET_BYTES : MAX_CONFIG_BYTES;
   const template = valueAt(value, 'template_driver');
   if (template !== undefined && textOf(template) !== 'golang') {
-    scope.findings.refuse(
+    scope.findings.error(
       template.place,
       `${path}: unknown template driver ${quote(textOf(template) ?? '')}`,
       'use golang',
@@ -130,7 +130,7 @@ function desiredFile(
     content: driver === undefined ? contentOf(scope, path, value, maxBytes) : undefined,
     ...(template === undefined ? {} : { templateDriver: 'golang' }),
     place: keyPlace,
-    places: placesOf(value),
+    positions: positionsOf(value),
   };
 }
 

@@ -2,8 +2,8 @@ import { HOST_NETWORK_NAME } from '../../lib/defaults.ts';
 import type { NetworkAttachmentSpec } from '../../lib/domain/objects.ts';
 import { serviceFields } from '../../lib/specification/service-fields.ts';
 import { quote } from '../../lib/validation/rule.ts';
-import { emptyMapping } from '../compose/shape.ts';
-import type { Place } from '../text/place.ts';
+import { emptyMapping } from '../compose/schema.ts';
+import type { Position } from '../text/position.ts';
 import { entriesOf, textListOf, textOf, type Value, valueAt } from '../text/tree.ts';
 import type { KeyContext } from './key-handlers.ts';
 import { clusterName, nameOf } from './scope.ts';
@@ -25,7 +25,7 @@ const UNSUPPORTED_KEYS = [
 
 function attachment(
   key: string,
-  place: Place,
+  place: Position,
   options: Value,
   context: KeyContext,
   alias: string,

@@ -6,7 +6,7 @@ import type { Inputs } from '../../lib/specification/inputs.ts';
 import { CONTAINER_OF_SERVICE } from '../../lib/specification/service-fields.ts';
 import { invalid, MAX_LIST_LENGTH, quote } from '../../lib/validation/rule.ts';
 import type { Findings } from '../text/findings.ts';
-import type { Place } from '../text/place.ts';
+import type { Position } from '../text/position.ts';
 import { entriesOf, itemsOf, textOf, type Value } from '../text/tree.ts';
 import type { Scope } from './scope.ts';
 import type { Item, Step } from './steps.ts';
@@ -23,7 +23,7 @@ export type KeyHandler = (value: Value, context: KeyContext) => readonly Step[];
 
 /** Calls a parser; reports its error at the position and returns undefined. */
 export function attempt<Result>(
-  place: Place,
+  place: Position,
   path: string,
   findings: Findings,
   read: () => Result,
@@ -33,7 +33,7 @@ export function attempt<Result>(
   } catch (thrown) {
     if (!(thrown instanceof SkepError)) throw thrown;
     const message = thrown.message.startsWith(path) ? thrown.message : `${path}: ${thrown.message}`;
-    findings.refuse(place, message, thrown.help);
+    findings.error(place, message, thrown.help);
     return undefined;
   }
 }
@@ -66,7 +66,7 @@ export function listInContainer<Item>({
   };
 }
 
-export function change(place: Place, apply: (spec: ServiceSpec) => ServiceSpec): Step {
+export function change(place: Position, apply: (spec: ServiceSpec) => ServiceSpec): Step {
   return { items: [{ place, value: undefined }], apply };
 }
 
@@ -101,7 +101,7 @@ export function valueHandler<Parsed>(
 }
 
 /** Converts a list or mapping to texts for a list field. */
-function textsOf(value: Value): readonly (readonly [text: string, place: Place])[] {
+function textsOf(value: Value): readonly (readonly [text: string, place: Position])[] {
   if (value.kind === 'mapping') {
     return entriesOf(value).map(([key, item]) => [`${key}=${textOf(item) ?? ''}`, item.place] as const);
   }
@@ -120,7 +120,7 @@ export function listHandler<Parsed>(
   return (value, { scope, path, inputs }) => {
     const texts = textsOf(value);
     if (texts.length > MAX_LIST_LENGTH) {
-      scope.findings.refuse(
+      scope.findings.error(
         value.place,
         `${path} has ${texts.length} entries, more than the ${MAX_LIST_LENGTH} allowed`,
       );

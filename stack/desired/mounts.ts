@@ -107,7 +107,7 @@ function mountOf(mount: Value, context: KeyContext): Mount | undefined {
     };
   }
   const help = 'use volume, bind or tmpfs';
-  context.scope.findings.refuse(
+  context.scope.findings.error(
     mount.place,
     `${context.path}: unsupported mount type ${quote(kind ?? '')}`,
     help,

@@ -2,11 +2,11 @@ import type { NetworkSpec } from '../../lib/domain/objects.ts';
 import { STACK_LABEL } from '../../lib/text/labels.ts';
 import { validateAddressing, validateNetworkSpec } from '../../lib/validation/network-spec.ts';
 import { quote } from '../../lib/validation/rule.ts';
-import type { Place } from '../text/place.ts';
+import type { Position } from '../text/position.ts';
 import { entriesOf, isTrue, itemsOf, textMapOf, textOf, type Value, valueAt } from '../text/tree.ts';
 import { DEFAULT_NETWORK } from './joined-networks.ts';
 import { attempt } from './key-handlers.ts';
-import type { DesiredNetwork, DesiredStack, Places } from './objects.ts';
+import type { DesiredNetwork, DesiredStack, Positions } from './objects.ts';
 import { clusterName, isExternal, type Scope } from './scope.ts';
 import { containingService } from './sidecars.ts';
 
@@ -47,7 +47,7 @@ function addressing(network: Value | undefined, path: string, scope: Scope): Par
     );
     const isIpv6 = subnet?.includes(':') === true;
     if (subnet !== undefined && (isIpv6 ? found.subnet6 : found.subnet) !== undefined) {
-      scope.findings.refuse(
+      scope.findings.error(
         config.place,
         `${path} has a second subnet`,
         'a network can have only one IPv4 and one IPv6 subnet; Skep adds more subnets automatically when needed',
@@ -111,10 +111,10 @@ const WRITTEN_AS: Readonly<Record<string, readonly string[]>> = {
   encrypted: ['driver_opts', 'encrypted'],
 };
 
-function placesOf(network: Value | undefined, { subnet, subnet6 }: NetworkSpec): Places {
-  const places = new Map<string, Place>();
+function positionsOf(network: Value | undefined, { subnet, subnet6 }: NetworkSpec): Positions {
+  const positions = new Map<string, Position>();
   const record = (field: string, value: Value | undefined): void => {
-    if (value !== undefined) places.set(field, value.place);
+    if (value !== undefined) positions.set(field, value.place);
   };
   for (const [field, keys] of Object.entries(WRITTEN_AS)) record(field, valueAt(network, ...keys));
   for (const [name, value] of entriesOf(valueAt(network, 'labels'))) record(`labels.${name}`, value);
@@ -127,7 +127,7 @@ function placesOf(network: Value | undefined, { subnet, subnet6 }: NetworkSpec):
     for (const [name, value] of entriesOf(valueAt(config, 'aux_addresses')))
       record(`auxAddresses.${name}`, value);
   }
-  return places;
+  return positions;
 }
 
 function isValid(spec: NetworkSpec): boolean {
@@ -140,8 +140,8 @@ function isValid(spec: NetworkSpec): boolean {
 }
 
 /** Finds the position of an invalid value by removing one field at a time until the specification is valid. */
-function faultyPlace(spec: NetworkSpec, places: Places, fallback: Place): Place {
-  for (const [path, place] of places) {
+function faultyPlace(spec: NetworkSpec, positions: Positions, fallback: Position): Position {
+  for (const [path, place] of positions) {
     const [field = ''] = path.split('.', 1);
     const { [field as keyof NetworkSpec]: _, ...others } = spec;
     // A required field cannot be removed, so it is replaced by a valid value.
@@ -171,7 +171,7 @@ export function desiredNetworks(scope: Scope): Pick<DesiredStack, 'networks' | '
     for (const key of joined.length === 0 ? [DEFAULT_NETWORK] : joined) used.add(key);
   }
   const networks: DesiredNetwork[] = [];
-  const externalNetworks: { name: string; place: Place }[] = [];
+  const externalNetworks: { name: string; place: Position }[] = [];
   for (const key of used) {
     const network = valueAt(scope.content, 'networks', key);
     if (network === undefined && key !== DEFAULT_NETWORK) continue;
@@ -179,14 +179,14 @@ export function desiredNetworks(scope: Scope): Pick<DesiredStack, 'networks' | '
     if (isExternal(network)) externalNetworks.push({ name: clusterName(scope.stack, key, network), place });
     else {
       const spec = networkSpec(scope, key, network);
-      const places = placesOf(network, spec);
+      const positions = positionsOf(network, spec);
       // For a local network, only the addresses are checked here; the node checks the driver and its options.
       const isLocal = scope.isOneNode === true;
-      const subject = isLocal || isValid(spec) ? place : faultyPlace(spec, places, place);
+      const subject = isLocal || isValid(spec) ? place : faultyPlace(spec, positions, place);
       attempt(subject, `networks.${key}`, scope.findings, () =>
         isLocal ? validateAddressing(`network "${spec.name}"`, spec) : validateNetworkSpec(spec),
       );
-      networks.push({ spec, place, places });
+      networks.push({ spec, place, positions });
     }
   }
   return { networks, externalNetworks };

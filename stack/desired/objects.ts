@@ -1,11 +1,11 @@
 import type { BackupSpec, Labels, NetworkSpec, ServiceSpec } from '../../lib/domain/objects.ts';
-import type { Place } from '../text/place.ts';
+import type { Position } from '../text/position.ts';
 
 /**
  * The position in the stack file of each value of a specification, by path: `task.container.image`, `endpoint.ports.0`,
  * `labels.app`. Default values have no position.
  */
-export type Places = ReadonlyMap<string, Place>;
+export type Positions = ReadonlyMap<string, Position>;
 
 export interface FileReference {
   /** The name of the secret or config in the cluster. */
@@ -17,7 +17,7 @@ export interface FileReference {
   readonly mode: number;
   readonly onChange?: 'restart' | 'signal' | 'none';
   readonly signal?: string;
-  readonly place: Place;
+  readonly place: Position;
 }
 
 export interface Dependency {
@@ -26,7 +26,7 @@ export interface Dependency {
   readonly condition: 'service_started' | 'service_healthy' | 'service_completed_successfully';
   /** True to restart this service when the dependency restarts. */
   readonly restart: boolean;
-  readonly place: Place;
+  readonly place: Position;
 }
 
 export interface DesiredService {
@@ -34,14 +34,14 @@ export interface DesiredService {
   readonly secrets: readonly FileReference[];
   readonly configs: readonly FileReference[];
   readonly dependsOn: readonly Dependency[];
-  readonly place: Place;
-  readonly places: Places;
+  readonly place: Position;
+  readonly positions: Positions;
 }
 
 export interface DesiredNetwork {
   readonly spec: NetworkSpec;
-  readonly places: Places;
-  readonly place: Place;
+  readonly positions: Positions;
+  readonly place: Position;
 }
 
 /** A secret or config. Without `content` it is external, and must already exist. */
@@ -51,8 +51,8 @@ export interface DesiredFile {
   readonly content: Uint8Array | undefined;
   /** `golang` for templates. */
   readonly templateDriver?: string;
-  readonly place: Place;
-  readonly places: Places;
+  readonly place: Position;
+  readonly positions: Positions;
 }
 
 /** The source of a named build context. */
@@ -85,7 +85,7 @@ export interface DesiredBuild {
   readonly pulls: boolean;
   readonly secrets: readonly { readonly id: string; readonly value: Uint8Array }[];
   readonly contexts: readonly NamedContext[];
-  readonly place: Place;
+  readonly place: Position;
 }
 
 /** The objects of a stack in a cluster. */
@@ -96,7 +96,7 @@ export interface DesiredStack {
   readonly builds: readonly DesiredBuild[];
   readonly networks: readonly DesiredNetwork[];
   /** Networks that must exist. */
-  readonly externalNetworks: readonly { readonly name: string; readonly place: Place }[];
+  readonly externalNetworks: readonly { readonly name: string; readonly place: Position }[];
   readonly secrets: readonly DesiredFile[];
   readonly configs: readonly DesiredFile[];
   readonly backups: readonly BackupSpec[];

@@ -1,6 +1,6 @@
 import type { LocalContainerSpec } from '../../lib/domain/local-container.ts';
 import type { NetworkSpec } from '../../lib/domain/objects.ts';
-import type { Place } from '../text/place.ts';
+import type { Position } from '../text/position.ts';
 import type { Dependency, DesiredStack } from './objects.ts';
 
 /** A file that is copied to a container before it starts. */
@@ -26,7 +26,7 @@ export interface ProjectService {
   /** `missing`, `always`, `never` or `build`. */
   readonly pullPolicy: string;
   readonly platform: string;
-  readonly place: Place;
+  readonly place: Position;
 }
 
 export interface ProjectVolume {
@@ -36,7 +36,7 @@ export interface ProjectVolume {
   readonly options: Readonly<Record<string, string>>;
   /** True for a volume that must already exist, and that Compose never removes. */
   readonly isExternal: boolean;
-  readonly place: Place;
+  readonly place: Position;
 }
 
 /** The objects of a project on its node. */

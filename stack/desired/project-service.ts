@@ -10,7 +10,7 @@ import { runFields } from '../../lib/specification/run-fields.ts';
 import { validateLocalContainer } from '../../lib/validation/local-container.ts';
 import { quote } from '../../lib/validation/rule.ts';
 import { canBeDriver, LOCAL_DRIVER } from '../../lib/validation/volume-driver.ts';
-import { EVERY_ADDRESS } from '../compose/port-shape.ts';
+import { EVERY_ADDRESS } from '../compose/port-schema.ts';
 import {
   type Entry,
   entriesOf,
@@ -189,7 +189,7 @@ function filesOf(
       const path = reference.target.startsWith('/') ? reference.target : `${folder}/${reference.target}`;
       if (isExternal(file)) {
         const help = 'use file, content or environment instead';
-        scope.findings.refuse(reference.place, `${section}.${key} is external, which needs a swarm`, help);
+        scope.findings.error(reference.place, `${section}.${key} is external, which needs a swarm`, help);
         continue;
       }
       const source = textOf(valueAt(file, 'file'));
@@ -211,7 +211,7 @@ function countOf(scope: Scope, service: Value, path: string): number {
   const value = valueAt(service, 'deploy', 'replicas') ?? valueAt(service, 'scale');
   const count = Number(textOf(value) ?? 1);
   if (value === undefined || (Number.isInteger(count) && count >= 0 && count <= MAX_CONTAINERS)) return count;
-  scope.findings.refuse(
+  scope.findings.error(
     value.place,
     `${path}: invalid number of containers ${count}`,
     `use 0 to ${MAX_CONTAINERS}`,
@@ -303,7 +303,7 @@ export function projectService(scope: Scope, key: string, entry: Entry): Project
   const count = countOf(scope, service, path);
   if (count > 1 && valueAt(service, 'container_name') !== undefined) {
     const help = 'remove container_name, or run a single container';
-    scope.findings.refuse(keyPlace, `${path}: ${count} containers cannot have the same name`, help);
+    scope.findings.error(keyPlace, `${path}: ${count} containers cannot have the same name`, help);
   }
   return {
     name: key,
@@ -397,7 +397,7 @@ export function desiredProject(scope: Scope): Omit<DesiredProject, 'builds'> {
     dependsOn: service.dependsOn,
   }));
   for (const [{ place }, cycle] of cyclesOf(dependents))
-    scope.findings.refuse(place, `dependency cycle between services: ${cycle.slice(0, 10).join(' → ')}`);
+    scope.findings.error(place, `dependency cycle between services: ${cycle.slice(0, 10).join(' → ')}`);
   return {
     name: scope.stack,
     services: projectServices,

@@ -2,7 +2,7 @@ import { nearestWord } from '../../lib/text/user-text.ts';
 import { quote } from '../../lib/validation/rule.ts';
 import type { Project } from '../compose/open-file.ts';
 import { type Findings, MAX_FINDINGS } from '../text/findings.ts';
-import type { Place } from '../text/place.ts';
+import type { Position } from '../text/position.ts';
 import { entriesOf, isTrue, type Mapping, textOf, type Value, valueAt } from '../text/tree.ts';
 
 /** The parts of the stack that services refer to. */
@@ -29,14 +29,14 @@ export function clusterName(stack: string, key: string, resource: Value | undefi
  * Returns the name in the cluster of an object that a service refers to; undefined, with an error, when it is not
  * defined.
  */
-export function nameOf(scope: Scope, section: Section, key: string, place: Place): string | undefined {
+export function nameOf(scope: Scope, section: Section, key: string, place: Position): string | undefined {
   const resource = valueAt(scope.content, section, key);
   if (resource !== undefined) return clusterName(scope.stack, key, resource);
   const known = entriesOf(valueAt(scope.content, section)).map(([name]) => name);
   const suggestion = scope.findings.errorCount() > MAX_FINDINGS ? null : nearestWord(key, known);
   const help =
     suggestion === null ? `define it below "${section}:" at the top level` : `did you mean ${suggestion}?`;
-  scope.findings.refuse(place, `${quote(key)} is not defined in ${section}`, help);
+  scope.findings.error(place, `${quote(key)} is not defined in ${section}`, help);
   return undefined;
 }
 

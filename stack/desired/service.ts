@@ -8,7 +8,7 @@ import { serviceFields } from '../../lib/specification/service-fields.ts';
 import { IMAGE_LABEL, STACK_LABEL } from '../../lib/text/labels.ts';
 import { listOr, quote } from '../../lib/validation/rule.ts';
 import { resolveFrom } from '../compose/paths.ts';
-import { EVERY_ADDRESS } from '../compose/port-shape.ts';
+import { EVERY_ADDRESS } from '../compose/port-schema.ts';
 import {
   type Entry,
   entriesOf,
@@ -101,7 +101,7 @@ function modeOf(service: Value, path: string, scope: Scope): ServiceMode {
   const kind = MODES.find((known) => known === modeName);
   if (kind === 'global' || kind === 'global-job') return { kind };
   if (kind === undefined && value !== undefined) {
-    scope.findings.refuse(
+    scope.findings.error(
       value.place,
       `${path}.deploy.mode: unknown mode ${quote(modeName)}`,
       `use ${listOr(MODES)}`,
@@ -159,7 +159,7 @@ export function imageOf(scope: Scope, name: string, { value: service, keyPlace }
   const built = valueAt(service, 'build') === undefined ? undefined : builtImage(scope.stack, name);
   const reference = textOf(image) ?? built;
   if (reference === undefined) {
-    scope.findings.refuse(keyPlace, `${path} needs an image`, 'add image: NAME:TAG, or build: DIRECTORY');
+    scope.findings.error(keyPlace, `${path} needs an image`, 'add image: NAME:TAG, or build: DIRECTORY');
     return undefined;
   }
   if (/^sha256:/.test(reference)) return reference;

@@ -35,7 +35,7 @@ export function checkJoined(scope: Scope, key: string, service: Value): void {
     ? 'the services name each other in a cycle'
     : `there is no service ${quote(joined)}`;
   const help = suggestion === null ? undefined : `did you mean ${suggestion}?`;
-  scope.findings.refuse(place, `services.${key}.network_mode: ${reason}`, help);
+  scope.findings.error(place, `services.${key}.network_mode: ${reason}`, help);
 }
 
 /** Keys that apply to the whole task and have no effect on a sidecar, each with a hint for the warning. */
@@ -121,7 +121,7 @@ export function withSidecars(
     const build = valueAt(entry.value, 'build');
     if (build === undefined) continue;
     const help = `make ${name} a service with build and network_mode: service:${key}, or use an image`;
-    scope.findings.refuse(build.place, `services.${key}.x-sidecars.${name}.build is not supported`, help);
+    scope.findings.error(build.place, `services.${key}.x-sidecars.${name}.build is not supported`, help);
   }
   const services = valueAt(scope.content, 'services');
   const joined =

@@ -4,12 +4,12 @@ import { isRecord } from '../../lib/text/json-fields.ts';
 import { validateServiceSpec } from '../../lib/validation/service-spec.ts';
 import { validateTemplates } from '../../lib/validation/templates.ts';
 import type { Findings } from '../text/findings.ts';
-import type { Place } from '../text/place.ts';
-import type { Places } from './objects.ts';
+import type { Position } from '../text/position.ts';
+import type { Positions } from './objects.ts';
 
 /** A value in the file, with its position. */
 export interface Item {
-  readonly place: Place;
+  readonly place: Position;
   /** The parsed value: a list item or a name-value pair. Unused in steps that set a single field. */
   readonly value: unknown;
 }
@@ -81,13 +81,13 @@ function withoutItem(steps: readonly Step[], index: number): readonly Step[] {
 function reportErrors(
   blank: ServiceSpec,
   steps: readonly Step[],
-  subject: Place,
+  subject: Position,
   findings: Findings,
   check: Check,
 ): void {
   const blankError = errorOf(() => blank, check);
   if (blankError !== undefined) {
-    findings.refuse(subject, blankError.message, blankError.help);
+    findings.error(subject, blankError.message, blankError.help);
     return;
   }
   let remaining = steps;
@@ -97,7 +97,7 @@ function reportErrors(
     const lastError = errorWith(items.length);
     if (lastError === undefined) return;
     if (findings.errorCount() >= MAX_LOCATED_ERRORS) {
-      findings.refuse(subject, lastError.message, lastError.help);
+      findings.error(subject, lastError.message, lastError.help);
       return;
     }
     // The checks succeed with the first `valid` values, and fail with the first `invalid` ones.
@@ -108,7 +108,7 @@ function reportErrors(
       else invalid = middle;
     }
     const error = errorWith(invalid);
-    findings.refuse(items[invalid - 1]?.place ?? subject, error?.message ?? '', error?.help);
+    findings.error(items[invalid - 1]?.place ?? subject, error?.message ?? '', error?.help);
     remaining = withoutItem(remaining, invalid - 1);
   }
 }
@@ -128,7 +128,7 @@ function recordPlaces(
   after: unknown,
   path: string,
   step: Step,
-  record: (path: string, value: unknown, place: Place) => void,
+  record: (path: string, value: unknown, place: Position) => void,
 ): void {
   if (before === after) return;
   if (isRecord(after) && !Array.isArray(after)) {
@@ -147,11 +147,11 @@ function recordPlaces(
 /** A specification with the positions of its values. */
 interface Built {
   readonly spec: ServiceSpec;
-  readonly places: Places;
+  readonly positions: Positions;
 }
 
 function buildWithPlaces(blank: ServiceSpec, steps: readonly Step[]): Built {
-  const places = new Map<string, Place>();
+  const positions = new Map<string, Position>();
   let spec = blank;
   for (const step of steps) {
     if (step.items.length === 0) continue;
@@ -161,16 +161,16 @@ function buildWithPlaces(blank: ServiceSpec, steps: readonly Step[]): Built {
     );
     const byValue = new Map(step.items.map(({ value, place }) => [value, place]));
     recordPlaces(spec, next, '', step, (path, value, place) => {
-      places.set(path, place);
+      positions.set(path, place);
       if (!Array.isArray(value)) return;
       for (const [index, item] of value.entries()) {
         const itemPlace = byValue.get(item);
-        if (itemPlace !== undefined) places.set(`${path}.${index}`, itemPlace);
+        if (itemPlace !== undefined) positions.set(`${path}.${index}`, itemPlace);
       }
     });
     spec = next;
   }
-  return { spec, places };
+  return { spec, positions };
 }
 
 /**
@@ -180,7 +180,7 @@ function buildWithPlaces(blank: ServiceSpec, steps: readonly Step[]): Built {
 export function buildSpec(
   blank: ServiceSpec,
   steps: readonly Step[],
-  subject: Place,
+  subject: Position,
   findings: Findings,
   check: Check = checkService,
 ): Built | undefined {

@@ -1,10 +1,10 @@
-import { formatPosition, type Place } from './place.ts';
+import { formatPosition, type Position } from './position.ts';
 
 /** A warning or error about a stack file. */
 export interface Finding {
   /** An error prevents the use of the file. */
   readonly severity: 'error' | 'warning';
-  readonly place: Place;
+  readonly place: Position;
   /** One line with the subject and the problem. */
   readonly message: string;
   /** A hint or suggestion; may be empty. */
@@ -21,8 +21,8 @@ export const MAX_FINDINGS = 100;
 
 /** Collects findings, so that users see all of them at once. */
 export interface Findings {
-  refuse(place: Place, message: string, help?: string): void;
-  warn(place: Place, message: string, help?: string): void;
+  error(place: Position, message: string, help?: string): void;
+  warn(place: Position, message: string, help?: string): void;
   errorCount(): number;
   /** Returns the findings sorted by position. */
   list(): readonly Finding[];
@@ -37,7 +37,7 @@ function inOrder(left: Finding, right: Finding): number {
 export function createFindings(): Findings {
   const found = new Map<string, Finding>();
   let errors = 0;
-  const add = (severity: Finding['severity'], place: Place, message: string, help: string): void => {
+  const add = (severity: Finding['severity'], place: Position, message: string, help: string): void => {
     const finding = { severity, place, message, help };
     const key = formatFinding(finding);
     if (found.has(key)) return;
@@ -45,7 +45,7 @@ export function createFindings(): Findings {
     if (found.size < MAX_FINDINGS || (severity === 'error' && errors === 1)) found.set(key, finding);
   };
   return {
-    refuse: (place, message, help = '') => add('error', place, message, help),
+    error: (place, message, help = '') => add('error', place, message, help),
     warn: (place, message, help = '') => add('warning', place, message, help),
     errorCount: () => errors,
     list: () => [...found.values()].sort(inOrder),

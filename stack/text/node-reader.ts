@@ -16,7 +16,7 @@ import {
 } from 'yaml';
 import { MAX_DEPTH, MAX_TOKENS, MAX_VALUES } from '../bounds.ts';
 import type { Findings } from './findings.ts';
-import type { Place } from './place.ts';
+import type { Position } from './position.ts';
 import type { Entry, Mapping, MergeTag, Value } from './tree.ts';
 import { NO_BREAK_SPACE, reportSyntax } from './yaml-errors.ts';
 
@@ -43,20 +43,20 @@ function mergeTagOf(tag: string | undefined): MergeTag | undefined {
 /** Converts the YAML parser's nodes of a document to a tree. */
 class NodeReader {
   readonly #text: string;
-  readonly #placeAt: (offset: number) => Place;
+  readonly #placeAt: (offset: number) => Position;
   readonly #findings: Findings;
   /** The values of anchors by name. A value is null while it is being read, which detects recursive aliases. */
   readonly #anchors = new Map<string, SizedValue | null>();
   #total = 0;
 
-  constructor(text: string, placeAt: (offset: number) => Place, findings: Findings) {
+  constructor(text: string, placeAt: (offset: number) => Position, findings: Findings) {
     this.#text = text;
     this.#placeAt = placeAt;
     this.#findings = findings;
   }
 
   #fail(offset: number, message: string, help = ''): never {
-    this.#findings.refuse(this.#placeAt(offset), message, help);
+    this.#findings.error(this.#placeAt(offset), message, help);
     throw new ReadAborted();
   }
 
@@ -108,7 +108,7 @@ class NodeReader {
     this.#findings.warn(this.#placeAt(offset), `the tag ${tag.slice(0, 100)} has no effect`);
   }
 
-  #checkBlanks(text: string, place: Place): void {
+  #checkBlanks(text: string, place: Position): void {
     if (!text.includes(NO_BREAK_SPACE)) return;
     const message = 'the text contains a no-break space, which looks like a space';
     this.#findings.warn(place, message, 'retype the spaces');
@@ -118,7 +118,7 @@ class NodeReader {
     const place = this.#placeAt(start);
     const text = String(node.value ?? '');
     if (text.includes(REPLACEMENT)) {
-      this.#findings.refuse(place, 'the text contains invalid UTF-8', 'save the file as UTF-8');
+      this.#findings.error(place, 'the text contains invalid UTF-8', 'save the file as UTF-8');
     }
     if (node.type === 'PLAIN') this.#checkBlanks(text, place);
     const tag = mergeTagOf(node.tag);
@@ -187,7 +187,7 @@ class NodeReader {
       const keyPlace = this.#placeAt(offset);
       if (first !== undefined) {
         const help = `already defined in line ${first.keyPlace.line}: remove one of them`;
-        this.#findings.refuse(keyPlace, `duplicate key "${name.slice(0, 100)}"`, help);
+        this.#findings.error(keyPlace, `duplicate key "${name.slice(0, 100)}"`, help);
       } else explicit.set(name, { keyPlace, value: read.value });
     }
     return { entries: merged.length === 0 ? explicit : withMerged(explicit, merged), parts };
@@ -229,7 +229,7 @@ function withMerged(
 function readDocument(
   contents: Node | null,
   text: string,
-  placeAt: (offset: number) => Place,
+  placeAt: (offset: number) => Position,
   findings: Findings,
 ): Value | undefined {
   try {
@@ -355,7 +355,7 @@ function composeDocuments(text: string): readonly Document.Parsed[] {
 }
 
 /** Finds positions with an index of line starts. */
-function placesIn(file: string, text: string): (offset: number) => Place {
+function placesIn(file: string, text: string): (offset: number) => Position {
   const starts = [0];
   for (let end = text.indexOf('\n'); end >= 0; end = text.indexOf('\n', end + 1)) starts.push(end + 1);
   return (offset) => {
@@ -391,7 +391,7 @@ export function readYaml(file: string, text: string, findings: Findings): readon
     return values;
   } catch (thrown) {
     if (!(thrown instanceof LexerError)) throw thrown;
-    findings.refuse(placeAt(thrown.offset), thrown.message);
+    findings.error(placeAt(thrown.offset), thrown.message);
     return undefined;
   }
 }

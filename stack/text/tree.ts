@@ -1,10 +1,10 @@
-import type { Place } from './place.ts';
+import type { Position } from './position.ts';
 
 /** How a value is merged with an earlier file: `!reset` removes the earlier value, `!override` replaces it. */
 export type MergeTag = 'reset' | 'override';
 
 interface Placed {
-  readonly place: Place;
+  readonly place: Position;
   readonly tag?: MergeTag;
 }
 
@@ -22,7 +22,7 @@ export interface List extends Placed {
 }
 
 export interface Entry {
-  readonly keyPlace: Place;
+  readonly keyPlace: Position;
   readonly value: Value;
 }
 
@@ -34,16 +34,16 @@ export interface Mapping extends Placed {
 /** A value in a stack file with its position. */
 export type Value = Scalar | List | Mapping;
 
-export function scalar(value: Scalar['value'], place: Place): Scalar {
+export function scalar(value: Scalar['value'], place: Position): Scalar {
   return { kind: 'scalar', value, place };
 }
 
-export function list(items: readonly Value[], place: Place): List {
+export function list(items: readonly Value[], place: Position): List {
   return { kind: 'list', items, place };
 }
 
 /** Returns a mapping; each key has the position of its value. */
-export function mapping(pairs: Iterable<readonly [key: string, value: Value]>, place: Place): Mapping {
+export function mapping(pairs: Iterable<readonly [key: string, value: Value]>, place: Position): Mapping {
   const entries = new Map<string, Entry>();
   for (const [key, value] of pairs) entries.set(key, { keyPlace: value.place, value });
   return { kind: 'mapping', entries, place };

@@ -1,6 +1,6 @@
 import type { YAMLError } from 'yaml';
 import type { Findings } from './findings.ts';
-import type { Place } from './place.ts';
+import type { Position } from './position.ts';
 
 /** Later syntax errors are usually consequences of the first ones. */
 const MAX_SYNTAX_ERRORS = 5;
@@ -53,7 +53,7 @@ function explain({ code, message }: YAMLError, line: string): Explanation {
 export function reportSyntax(
   errors: readonly YAMLError[],
   text: string,
-  placeAt: (offset: number) => Place,
+  placeAt: (offset: number) => Position,
   findings: Findings,
 ): void {
   const lines = new Set<number>();
@@ -66,7 +66,7 @@ export function reportSyntax(
     const start = text.lastIndexOf('\n', error.pos[0] - 1) + 1;
     const end = text.indexOf('\n', start);
     const { message, help } = explain(error, text.slice(start, end < 0 ? text.length : end));
-    findings.refuse(place, message, help);
+    findings.error(place, message, help);
     if (lines.size === MAX_SYNTAX_ERRORS) return;
   }
 }

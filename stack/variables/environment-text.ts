@@ -1,13 +1,13 @@
 import { linesOf } from '../../lib/text/user-text.ts';
 import type { Findings } from '../text/findings.ts';
-import type { Place } from '../text/place.ts';
+import type { Position } from '../text/position.ts';
 import { type LookUp, SubstitutionError, substitute } from './substitute.ts';
 
 /** A variable with its position; without a value it comes from the environment. */
 export interface Variable {
   readonly name: string;
   readonly value: string | undefined;
-  readonly place: Place;
+  readonly place: Position;
 }
 
 const ASSIGNMENT = /^\s*(?:export\s+)?([^\s=:#'"]+)\s*(?:(=|:\s)\s*(.*))?$/s;
@@ -53,7 +53,7 @@ function readStatements(file: string, text: string, findings: Findings): readonl
     if (/^\s*(?:#|$)/.test(line)) continue;
     const [, name, sign, rest = ''] = ASSIGNMENT.exec(line) ?? [];
     if (name === undefined) {
-      findings.refuse({ file, line: number, column: 1 }, 'expected KEY=value');
+      findings.error({ file, line: number, column: 1 }, 'expected KEY=value');
       continue;
     }
     const quote = rest.startsWith('"') ? '"' : rest.startsWith("'") ? "'" : '';
@@ -72,7 +72,7 @@ function readStatements(file: string, text: string, findings: Findings): readonl
       if (end >= 0) parts[parts.length - 1] = more.slice(0, end);
     }
     if (end < 0) {
-      findings.refuse({ file, line: number, column: 1 }, `unclosed quotation mark ${quote} in ${name}`);
+      findings.error({ file, line: number, column: 1 }, `unclosed quotation mark ${quote} in ${name}`);
       return statements;
     }
     const source = parts.length === 1 ? rest.slice(1, end) : parts.join('\n');
@@ -118,7 +118,7 @@ export function readEnvironmentText(
       return { name, value, place };
     } catch (thrown) {
       if (!(thrown instanceof SubstitutionError)) throw thrown;
-      findings.refuse(place, `${name}: ${thrown.message}`, thrown.help);
+      findings.error(place, `${name}: ${thrown.message}`, thrown.help);
       return { name, value: '', place };
     }
   });

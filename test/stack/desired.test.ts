@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { SERVICE_FIELDS } from '../../stack/compose/service-shape.ts';
+import { SERVICE_FIELDS } from '../../stack/compose/service-schema.ts';
 import { OLDER_LIMITS } from '../../stack/desired/deploy-keys.ts';
 import type { DesiredService } from '../../stack/desired/objects.ts';
 import { NOT_IN_SWARM, SERVICE_HANDLERS } from '../../stack/desired/service.ts';
-import { formatPosition } from '../../stack/text/place.ts';
+import { formatPosition } from '../../stack/text/position.ts';
 import { desired, type Files, findingsOf } from './reading.ts';
 
 function serviceOf(files: Files | string): DesiredService {
@@ -134,8 +134,8 @@ describe('the service of a stack', () => {
     const text = web(
       '    environment:\n      B: 2\n      A: 1\n    ports:\n      - 80:80\n      - 81:81\n    deploy:\n      labels: {x: y}\n      replicas: 3\n',
     );
-    const { places } = serviceOf(text);
-    const found = Object.fromEntries([...places].map(([path, place]) => [path, formatPosition(place)]));
+    const { positions } = serviceOf(text);
+    const found = Object.fromEntries([...positions].map(([path, place]) => [path, formatPosition(place)]));
     assert.deepEqual(
       ['task.container.env.0', 'task.container.env.1', 'endpoint.ports.1', 'labels.x', 'mode.replicas'].map(
         (path) => found[path],

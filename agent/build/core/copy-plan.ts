@@ -1,6 +1,6 @@
 import { SkepError } from '../../../lib/errors.ts';
+import { folderOf, lastName } from '../../../lib/text/normalize-path.ts';
 import { type IgnorePatterns, isIgnored } from '../../../lib/text/path-pattern.ts';
-import { folderOf, lastName } from '../../../lib/text/plain-path.ts';
 import { changeMode, type ModeChange } from '../../dockerfile/mode-change.ts';
 import { encodeNames } from './file-name.ts';
 import type { SourceEntry, SourceMatch } from './source-tree.ts';

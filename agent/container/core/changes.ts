@@ -1,4 +1,4 @@
-import { folderOf } from '../../../lib/text/plain-path.ts';
+import { folderOf } from '../../../lib/text/normalize-path.ts';
 import type { FileChange } from '../../../proto/messages.ts';
 
 /** A change reported by the native helper; `list_changes` in unpack/container_files.c describes the letters. */

@@ -28,9 +28,9 @@ export interface UsageTexts {
   readonly network: NetworkBytes;
 }
 
-export type Measured = Omit<ContainerUsage, 'id' | 'name' | 'sampledAtMs' | 'cpuRatio' | 'memory'>;
+export type UsageFigures = Omit<ContainerUsage, 'id' | 'name' | 'sampledAtMs' | 'cpuRatio' | 'memory'>;
 
-export const NO_USAGE: Measured = {
+export const NO_USAGE: UsageFigures = {
   cpuTimeMs: 0,
   memoryBytes: 0,
   memoryLimitBytes: 0,
@@ -141,7 +141,7 @@ function parseBlocks(
 }
 
 /** Parses the usage. Like Docker, excludes inactive file cache and caps the memory limit at the node's memory. */
-export function parseUsage(texts: UsageTexts, nodeMemoryBytes: number): Measured {
+export function parseUsage(texts: UsageTexts, nodeMemoryBytes: number): UsageFigures {
   const isVersion1 = texts.version === 1;
   const cache = statOf(texts.memoryStat, isVersion1 ? 'total_inactive_file' : 'inactive_file');
   const used = parseCount(texts.memory);

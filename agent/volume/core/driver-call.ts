@@ -1,5 +1,5 @@
 import type { Labels } from '../../../lib/domain/objects.ts';
-import { lastName } from '../../../lib/text/plain-path.ts';
+import { lastName } from '../../../lib/text/normalize-path.ts';
 
 /** The first argument of a volume driver. */
 export type DriverOperation = 'create' | 'mount' | 'unmount' | 'delete';

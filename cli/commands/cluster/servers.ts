@@ -42,7 +42,7 @@ export interface Passwords {
   /** Asks the user; undefined without a terminal. */
   readonly ask: ((server: string) => Promise<string>) | undefined;
   /** Serializes password prompts, because all servers are set up concurrently. */
-  readonly inTurn: ReturnType<typeof createSerialQueue>;
+  readonly runSerially: ReturnType<typeof createSerialQueue>;
 }
 
 async function findPassword(connection: SshConnection, { known, ask }: Passwords): Promise<string> {
@@ -85,7 +85,9 @@ async function openServer(
     });
   }
   const password =
-    access === 'password' ? await passwords.inTurn(() => findPassword(firstConnection, passwords)) : null;
+    access === 'password'
+      ? await passwords.runSerially(() => findPassword(firstConnection, passwords))
+      : null;
   const sudo = access === 'is-root' ? {} : { sudoPassword: password };
   const run = async (script: string, timeoutMs = SCRIPT_TIMEOUT_MS) => {
     const result = await connection.run(script, { timeoutMs, ...sudo });
@@ -128,23 +130,23 @@ export function reportServerError(context: Context, name: string, thrown: unknow
 export async function readPasswords({ terminal }: Context, fromInput: boolean): Promise<Passwords> {
   if (!fromInput) {
     const ask = (name: string) => terminal.readSecret(`Password for sudo on ${name}: `);
-    return { known: [], ask: terminal.inputIsTerminal ? ask : undefined, inTurn: createSerialQueue() };
+    return { known: [], ask: terminal.inputIsTerminal ? ask : undefined, runSerially: createSerialQueue() };
   }
-  return { known: [await readPasswordInput(terminal)], ask: undefined, inTurn: createSerialQueue() };
+  return { known: [await readPasswordInput(terminal)], ask: undefined, runSerially: createSerialQueue() };
 }
 
 /** Logs in to a server. ssh asks for a password only if keys are not accepted. */
 async function logIn(
   { terminal }: Context,
   target: SshTarget,
-  { inTurn }: Passwords,
+  { runSerially }: Passwords,
 ): Promise<SshConnection> {
   const options = { environment: terminal.environment, acceptsNewKeys: true };
   try {
     return await connectSsh(target, { ...options, mayAsk: false });
   } catch (thrown) {
     if (!(thrown instanceof LoginRefused && terminal.inputIsTerminal)) throw thrown;
-    return inTurn(() => connectSsh(target, { ...options, mayAsk: true }));
+    return runSerially(() => connectSsh(target, { ...options, mayAsk: true }));
   }
 }
 

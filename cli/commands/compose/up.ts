@@ -6,7 +6,7 @@ import { isSameData } from '../../../lib/same-data.ts';
 import { encodeHeader, paddingFor, TAR_END, toByteString } from '../../../platform/archive/core/tar-codec.ts';
 import { pause, systemClock } from '../../../platform/system-clock.ts';
 import type { DesiredProject, PlacedFile, ProjectService } from '../../../stack/desired/project-objects.ts';
-import { formatPosition } from '../../../stack/text/place.ts';
+import { formatPosition } from '../../../stack/text/position.ts';
 import type { Context } from '../../context.ts';
 import { NO_TIMEOUT } from '../../context.ts';
 import { booleanFlag, countFlag, type Flags, listFlag, textFlag } from '../../flag-values.ts';

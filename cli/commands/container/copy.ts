@@ -2,7 +2,7 @@ import { constants } from 'node:fs';
 import { lstat, readlink, realpath, stat } from 'node:fs/promises';
 import { dirname, resolve } from 'node:path';
 import { SkepError } from '../../../lib/errors.ts';
-import { lastName, normalizePath } from '../../../lib/text/plain-path.ts';
+import { lastName, normalizePath } from '../../../lib/text/normalize-path.ts';
 import { formatByteSize } from '../../../lib/text/units.ts';
 import { toByteString } from '../../../platform/archive/core/tar-codec.ts';
 import { exportArchive } from '../../../platform/archive/export-filter.ts';

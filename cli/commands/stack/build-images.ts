@@ -4,7 +4,7 @@ import { SkepError } from '../../../lib/errors.ts';
 import { withSidecarContainers } from '../../../lib/services/sidecars.ts';
 import { pause, systemClock } from '../../../platform/system-clock.ts';
 import type { DesiredBuild, DesiredStack, NamedContext } from '../../../stack/desired/objects.ts';
-import { formatPosition } from '../../../stack/text/place.ts';
+import { formatPosition } from '../../../stack/text/position.ts';
 import type { Context } from '../../context.ts';
 import { booleanFlag, type Flags } from '../../flag-values.ts';
 import { localPlatform } from '../../local-platform.ts';

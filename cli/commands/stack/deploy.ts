@@ -14,7 +14,7 @@ import type {
   FileReference as StackFileReference,
 } from '../../../stack/desired/objects.ts';
 import { readComposed, readStack } from '../../../stack/read-stack.ts';
-import { formatPosition } from '../../../stack/text/place.ts';
+import { formatPosition } from '../../../stack/text/position.ts';
 import type { Context, Terminal } from '../../context.ts';
 import { booleanFlag, type Flags, textFlag, wordFlag } from '../../flag-values.ts';
 import { formatInspection } from '../../format/list.ts';

@@ -5,7 +5,7 @@ import type { ComposeRequest } from '../../../stack/compose/compose-stack.ts';
 import type { Contents, WantedFile } from '../../../stack/compose/sources.ts';
 import type { StackAnswer } from '../../../stack/read-stack.ts';
 import { type Finding, formatFinding } from '../../../stack/text/findings.ts';
-import { formatPosition } from '../../../stack/text/place.ts';
+import { formatPosition } from '../../../stack/text/position.ts';
 import type { Context } from '../../context.ts';
 import { type Flags, listFlag } from '../../flag-values.ts';
 import { type SkepCommand, UsageError } from '../../usage.ts';

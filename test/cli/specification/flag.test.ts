@@ -16,8 +16,8 @@ import { blankServiceSpec } from '../../../lib/services/blank-service.ts';
 import {
   inside,
   labelsField,
+  lensesOf,
   listField,
-  placesOf,
   readBoolean,
   readCount,
   readLabel,
@@ -37,16 +37,16 @@ interface Hive {
   readonly roof?: { readonly layers: readonly string[] };
 }
 
-const place = placesOf<Hive>();
-const roof = withoutEmpty(place('roof'), ({ layers }) => layers.length === 0);
-const layers = inside(roof, placesOf<{ readonly layers: readonly string[] }>()('layers'), { layers: [] });
+const lens = lensesOf<Hive>();
+const roof = withoutEmpty(lens('roof'), ({ layers }) => layers.length === 0);
+const layers = inside(roof, lensesOf<{ readonly layers: readonly string[] }>()('layers'), { layers: [] });
 
 const rows = [
-  valueFlag('--frames <count>', 'Frames', unchangedByZero(valueField(place('frames'), readCount))),
-  valueFlag('-k, --bee-keeper <name>', 'Who keeps it', valueField(place('keeper'), readText, '')),
-  onOffFlag('--guarded', 'Guard the entrance', valueField(place('guarded'), readBoolean, false)),
-  itemsFlag('-f, --flower <name>', 'flower nearby', wordsField(place('flowers'))),
-  itemsFlag('--note <key=value>', 'note', labelsField(place('notes'), readLabel)),
+  valueFlag('--frames <count>', 'Frames', unchangedByZero(valueField(lens('frames'), readCount))),
+  valueFlag('-k, --bee-keeper <name>', 'Who keeps it', valueField(lens('keeper'), readText, '')),
+  onOffFlag('--guarded', 'Guard the entrance', valueField(lens('guarded'), readBoolean, false)),
+  itemsFlag('-f, --flower <name>', 'flower nearby', wordsField(lens('flowers'))),
+  itemsFlag('--note <key=value>', 'note', labelsField(lens('notes'), readLabel)),
   repeatedFlag(
     '--roof-layer <name>',
     'Cover the roof',
@@ -96,7 +96,7 @@ describe('a flag', () => {
 
   it('also works for a nested specification', () => {
     const yard = { name: 'south', hive };
-    const ofYard = flagsOf(placesOf<typeof yard>()('hive'), rows);
+    const ofYard = flagsOf(lensesOf<typeof yard>()('hive'), rows);
     const changed = applyFlags(yard, ofYard, { frames: '3' }, { environment: {}, files: {} });
     assert.deepEqual(changed, { name: 'south', hive: { ...hive, frames: 3 } });
   });

@@ -1,5 +1,5 @@
 import { SkepError } from '../../../../lib/errors.ts';
-import { folderOf, lastName } from '../../../../lib/text/plain-path.ts';
+import { folderOf, lastName } from '../../../../lib/text/normalize-path.ts';
 import { UsageError } from '../../../usage.ts';
 
 export type CopySide =

@@ -7,7 +7,7 @@ import { basename, dirname, join, resolve } from 'node:path';
 import { describe, it } from 'node:test';
 import { parseCopySide, planCopy, renameRoot } from '../../../../cli/commands/container/core/copy-plan.ts';
 import { SkepError } from '../../../../lib/errors.ts';
-import { normalizePath } from '../../../../lib/text/plain-path.ts';
+import { normalizePath } from '../../../../lib/text/normalize-path.ts';
 import type { CopyToHeader, CopyToRequest } from '../../../../proto/messages.ts';
 import { type CommandOutcome, type RunOptions, withDaemon } from '../../daemon-double.ts';
 

@@ -11,9 +11,9 @@ import {
   type Value,
   valueAt,
 } from '../text/tree.ts';
-import { ingress } from './ingress-shape.ts';
-import { mounts } from './mount-shape.ts';
-import { ports } from './port-shape.ts';
+import { ingress } from './ingress-schema.ts';
+import { mounts } from './mount-schema.ts';
+import { ports } from './port-schema.ts';
 import {
   boolean,
   bytes,
@@ -37,9 +37,9 @@ import {
   type ReadContext,
   record,
   reportWrongType,
-  type Shape,
-  shape,
-} from './shape.ts';
+  type Schema,
+  schema,
+} from './schema.ts';
 
 const updatePolicy = fields({
   parallelism: integer(),
@@ -64,14 +64,14 @@ const device = fields({
 });
 
 /** Requested GPUs and other devices. */
-const deviceRequests: Shape = listOf(device.read);
+const deviceRequests: Schema = listOf(device.read);
 
 const preference = fields({ spread: text });
 
 const promotion = { promote: word, 'success-rate': textOrNumber, latency: duration };
 const percentages = listOf(textOrNumber.read, { single: true, keyOf: sameText });
 const canaryFields = fields({
-  steps: shape((value, path, context) => {
+  steps: schema((value, path, context) => {
     const read = percentages.read(value, path, context);
     return read === undefined ? undefined : scalar(itemsOf(read).map(sameText).join(), value.place);
   }),
@@ -80,7 +80,7 @@ const canaryFields = fields({
 });
 
 /** `x-canary`: a mapping of settings, or only the steps. */
-const canary: Shape = shape((value, path, context) => {
+const canary: Schema = schema((value, path, context) => {
   const settings = value.kind === 'mapping' ? value : mapping([['steps', value]], value.place);
   return canaryFields.read(settings, path, context);
 }, canaryFields.merge);
@@ -88,13 +88,13 @@ const canary: Shape = shape((value, path, context) => {
 const blueGreenFields = fields({ on: boolean, keep: duration, ...promotion });
 
 /** `x-blue-green`: a mapping of settings, or only a boolean. */
-const blueGreen: Shape = shape((value, path, context) => {
+const blueGreen: Schema = schema((value, path, context) => {
   const isOn = value.kind === 'mapping' ? scalar(true, value.place) : value;
   const settings = value.kind === 'mapping' ? entriesOf(value) : [];
   return blueGreenFields.read(mapping([['on', isOn], ...settings], value.place), path, context);
 }, blueGreenFields.merge);
 
-const deploy: Shape = fields(
+const deploy: Schema = fields(
   {
     'x-canary': canary,
     'x-blue-green': blueGreen,
@@ -140,7 +140,7 @@ const argumentList = texts();
  * A command as a list; a string is split into words as in a shell. An empty list is kept, whereas null selects the
  * command of the image.
  */
-const command: Shape = shape((value, path, context) => {
+const command: Schema = schema((value, path, context) => {
   if (value.kind === 'list') return argumentList.read(value, path, context);
   if (value.kind !== 'scalar' || (value.value !== null && typeof value.value !== 'string')) {
     return reportWrongType(value, path, 'a string or a list of strings', context);
@@ -152,26 +152,26 @@ const command: Shape = shape((value, path, context) => {
     return list(words, value.place);
   } catch (thrown) {
     if (!(thrown instanceof SkepError)) throw thrown;
-    context.findings.refuse(value.place, `${path}: ${thrown.message}`);
+    context.findings.error(value.place, `${path}: ${thrown.message}`);
     return undefined;
   }
 });
 
 /** A keyword, or a case-sensitive name of a container or service. */
-const namespaceMode: Shape = shape((value, path, context) =>
+const namespaceMode: Schema = schema((value, path, context) =>
   (textOf(value)?.includes(':') === true ? text : word).read(value, path, context),
 );
 
-const healthTest: Shape = shape((value, path, context) => {
+const healthTest: Schema = schema((value, path, context) => {
   if (value.kind !== 'scalar' || typeof value.value !== 'string')
     return argumentList.read(value, path, context);
   return list([scalar('CMD-SHELL', value.place), value], value.place);
 });
 
 /** A list of names or a mapping with options, converted to a mapping. `blank` is the value of a name alone. */
-function namedOptions(of: Shape, blank: (item: Value) => Value): Shape {
+function namedOptions(of: Schema, blank: (item: Value) => Value): Schema {
   const named = record(of, { nullable: true, names: NAMES });
-  return shape((value, path, context) => {
+  return schema((value, path, context) => {
     if (value.kind !== 'list') return named.read(value, path, context);
     const items = value.items.flatMap((item, index) => readTextItem(item, `${path}.${index}`, context) ?? []);
     return mapping(
@@ -213,7 +213,7 @@ const fileReference = fields(
   { required: ['source'] },
 );
 
-const fileReferences: Shape = listOf(
+const fileReferences: Schema = listOf(
   (item, path, context) => {
     if (item.kind === 'scalar' && typeof item.value === 'string')
       return mapping([['source', item]], item.place);
@@ -224,7 +224,7 @@ const fileReferences: Shape = listOf(
 
 const ulimitPair = fields({ soft: integer(-1), hard: integer(-1) }, { required: ['soft', 'hard'] });
 const ulimits = record(
-  shape((value, path, context) =>
+  schema((value, path, context) =>
     (value.kind === 'mapping' ? ulimitPair : integer(-1)).read(value, path, context),
   ),
 );
@@ -239,7 +239,7 @@ function hostLines(entry: readonly [string, Entry], path: string, context: ReadC
 }
 
 const hostList = texts({ unique: true, keyOf: sameText });
-const extraHosts: Shape = shape((value, path, context) => {
+const extraHosts: Schema = schema((value, path, context) => {
   if (value.kind !== 'mapping') return hostList.read(value, path, context);
   return list(
     [...value.entries].flatMap((entry) => hostLines(entry, path, context)),
@@ -249,7 +249,7 @@ const extraHosts: Shape = shape((value, path, context) => {
 
 const deviceFields = fields({ source: text, target: text, permissions: text }, { required: ['source'] });
 /** Devices: `SOURCE:TARGET:PERMISSIONS`. */
-const devices: Shape = listOf(
+const devices: Schema = listOf(
   (item, path, context) => {
     if (item.kind !== 'mapping') return readTextItem(item, path, context);
     const read = deviceFields.read(item, path, context);
@@ -264,7 +264,7 @@ const rates = listOf(rate.read, { keyOf: (item) => textOf(valueAt(item, 'path'))
 
 /** When a later file selects a different log driver, the options of the earlier driver are dropped. */
 const loggingFields = fields({ driver: text, options: keyValues() });
-const logging = shape(loggingFields.read, (base, over) => {
+const logging = schema(loggingFields.read, (base, over) => {
   const [before, after] = [valueAt(base, 'driver'), valueAt(over, 'driver')].map(textOf);
   return before === undefined || after === undefined || before === after
     ? loggingFields.merge(base, over)
@@ -275,7 +275,7 @@ const logging = shape(loggingFields.read, (base, over) => {
 const REMOTE = /^(?:[a-z][a-z0-9+.-]*:|git@|github\.com\/)/i;
 
 /** A directory relative to the file, or a remote address. */
-const folderOrAddress: Shape = shape((value, path, context) => {
+const folderOrAddress: Schema = schema((value, path, context) => {
   const read = text.read(value, path, context);
   const written = textOf(read);
   if (read === undefined || written === undefined || REMOTE.test(written)) return read;
@@ -283,7 +283,7 @@ const folderOrAddress: Shape = shape((value, path, context) => {
 });
 
 const contextTexts = keyValues();
-const namedContexts: Shape = shape((value, path, context) => {
+const namedContexts: Schema = schema((value, path, context) => {
   const read = contextTexts.read(value, path, context);
   if (read?.kind !== 'mapping') return read;
   const pairs = entriesOf(read).flatMap(([name, item]) => {
@@ -319,14 +319,14 @@ const buildFields = fields({
   provenance: anything,
   sbom: anything,
 });
-const build = shape((value, path, context) => {
+const build = schema((value, path, context) => {
   if (value.kind !== 'scalar') return buildFields.read(value, path, context);
   const location = folderOrAddress.read(value, path, context);
   return location === undefined ? undefined : mapping([['context', location]], value.place);
 }, buildFields.merge);
 
 const environmentFile = fields({ path: filePath, required: boolean, format: word }, { required: ['path'] });
-const environmentFiles: Shape = listOf(
+const environmentFiles: Schema = listOf(
   (item, path, context) => {
     if (item.kind === 'mapping') return environmentFile.read(item, path, context);
     const name = filePath.read(item, path, context);
@@ -339,7 +339,7 @@ const words = texts({ unique: true, keyOf: sameText });
 const textOrTexts = texts({ single: true, unique: true, keyOf: sameText });
 const namesOrNumbers = listOf(textOrNumber.read, { unique: true, keyOf: sameText });
 const size = bytes({ numbers: true });
-const gpus = shape((value, path, context) =>
+const gpus = schema((value, path, context) =>
   value.kind === 'scalar' && value.value === 'all' ? value : deviceRequests.read(value, path, context),
 );
 
@@ -354,21 +354,21 @@ const scheduleFields = fields({
 const deployCommandFields = fields({ command, timeout: duration }, { required: ['command'] });
 
 /** `x-before-deploy` and `x-after-deploy`: a mapping of settings, or only the command. */
-const deployCommand: Shape = shape((value, path, context) => {
+const deployCommand: Schema = schema((value, path, context) => {
   if (value.kind === 'mapping') return deployCommandFields.read(value, path, context);
   const read = command.read(value, path, context);
   return read === undefined ? undefined : mapping([['command', read]], value.place);
 }, deployCommandFields.merge);
 
 /** `x-schedule`: a mapping of settings, or only the cron expression. */
-const schedule: Shape = shape((value, path, context) => {
+const schedule: Schema = schema((value, path, context) => {
   if (value.kind === 'mapping') return scheduleFields.read(value, path, context);
   const read = text.read(value, path, context);
   return read === undefined ? undefined : mapping([['cron', read]], value.place);
 }, scheduleFields.merge);
 
 /** The keys that both services and sidecars accept. */
-const CONTAINER_FIELDS: Readonly<Record<string, Shape>> = {
+const CONTAINER_FIELDS: Readonly<Record<string, Schema>> = {
   annotations: keyValues(),
   attach: boolean,
   build,
@@ -479,7 +479,7 @@ const CONTAINER_FIELDS: Readonly<Record<string, Shape>> = {
 };
 
 /** All keys of a service: from the Compose specification, from Compose file versions 2 and 3, and Skep's extensions. */
-export const SERVICE_FIELDS: Readonly<Record<string, Shape>> = {
+export const SERVICE_FIELDS: Readonly<Record<string, Schema>> = {
   ...CONTAINER_FIELDS,
   'x-ingress': ingress,
   'x-schedule': schedule,
@@ -489,4 +489,4 @@ export const SERVICE_FIELDS: Readonly<Record<string, Shape>> = {
 };
 
 /** A service after `extends` is resolved. */
-export const service: Shape = fields(SERVICE_FIELDS);
+export const service: Schema = fields(SERVICE_FIELDS);

@@ -1,6 +1,6 @@
 import { entriesOf, list, mapping, scalar, textOf, type Value } from '../text/tree.ts';
 import { boolean, duration, integer, readTextItem, sameText, text, textOrNumber, texts } from './scalars.ts';
-import { fields, listOf, type ReadContext, reportWrongType, type Shape, shape } from './shape.ts';
+import { fields, listOf, type ReadContext, reportWrongType, type Schema, schema } from './schema.ts';
 
 const domainFields = fields(
   { host: text, path: text, port: integer(1), strip_path: boolean },
@@ -8,7 +8,7 @@ const domainFields = fields(
 );
 
 /** A list of domains: each is `HOST/PATH:PORT`, or a mapping, which is converted to the syntax of `--domain`. */
-const domains: Shape = listOf(
+const domains: Schema = listOf(
   (item, path, context) => {
     if (item.kind !== 'mapping') return readTextItem(item, path, context);
     const read = domainFields.read(item, path, context);
@@ -20,14 +20,14 @@ const domains: Shape = listOf(
 );
 
 /** A list of strings such as `NAME:PASSWORD`, or a mapping such as `NAME: PASSWORD`. */
-function pairs(separator: string): Shape {
+function pairs(separator: string): Schema {
   const single = texts({ single: true, keyOf: (item) => sameText(item).split(':', 1)[0] ?? '' });
   const ofMapping = (value: Value, path: string, context: ReadContext): readonly Value[] =>
     entriesOf(value).flatMap(([key, item]) => {
       const read = textOrNumber.read(item, `${path}.${key}`, context);
       return read === undefined ? [] : [scalar(`${key}${separator}${textOf(read) ?? ''}`, item.place)];
     });
-  return shape((value, path, context) => {
+  return schema((value, path, context) => {
     const items = value.kind === 'list' ? value.items : [value];
     // `- Name: value` in YAML is a mapping in a list.
     const read = items.flatMap((item) => (item.kind === 'mapping' ? ofMapping(item, path, context) : [item]));
@@ -35,7 +35,7 @@ function pairs(separator: string): Shape {
   }, single.merge);
 }
 
-const sticky: Shape = shape((value, path, context) => {
+const sticky: Schema = schema((value, path, context) => {
   const isBoolean = value.kind === 'scalar' && typeof value.value === 'boolean';
   if (isBoolean || (value.kind === 'scalar' && typeof value.value === 'string')) return value;
   return reportWrongType(value, path, 'a boolean or the name of a cookie', context);
@@ -57,7 +57,7 @@ const settings = fields({
 });
 
 /** `x-ingress`: a mapping of settings, or only the domains. */
-export const ingress: Shape = shape((value, path, context) => {
+export const ingress: Schema = schema((value, path, context) => {
   if (value.kind === 'mapping') return settings.read(value, path, context);
   const read = domains.read(value, path, context);
   return read === undefined ? undefined : mapping([['domains', read]], value.place);

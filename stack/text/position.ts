@@ -1,5 +1,5 @@
 /** A position in a stack file. */
-export interface Place {
+export interface Position {
   /** The file name as the user wrote it. */
   readonly file: string;
   /** Starts at 1. */
@@ -9,6 +9,6 @@ export interface Place {
 }
 
 /** Formats `stack.yml:12:7`, as editors and compilers do. */
-export function formatPosition({ file, line, column }: Place): string {
+export function formatPosition({ file, line, column }: Position): string {
   return `${file}:${line}:${column}`;
 }

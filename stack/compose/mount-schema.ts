@@ -2,10 +2,10 @@ import type { Mount } from '../../lib/domain/container-spec.ts';
 import { SkepError } from '../../lib/errors.ts';
 import { parseVolume, RELABELS } from '../../lib/specification/mount.ts';
 import { quote } from '../../lib/validation/rule.ts';
-import type { Place } from '../text/place.ts';
+import type { Position } from '../text/position.ts';
 import { type Mapping, mapping, scalar, textOf, type Value, valueAt } from '../text/tree.ts';
 import { boolean, byteCount, fileMode, keyValues, text, word } from './scalars.ts';
-import { fields, listOf, type ReadContext, type Shape } from './shape.ts';
+import { fields, listOf, type ReadContext, type Schema } from './schema.ts';
 
 const longSyntax = fields(
   {
@@ -23,11 +23,15 @@ const longSyntax = fields(
   { required: ['type'] },
 );
 
-function flag(name: string, isSet: boolean | undefined, place: Place): readonly (readonly [string, Value])[] {
+function flag(
+  name: string,
+  isSet: boolean | undefined,
+  place: Position,
+): readonly (readonly [string, Value])[] {
   return isSet === true ? [[name, scalar(true, place)]] : [];
 }
 
-function longForm(mount: Mount, place: Place): Value {
+function longForm(mount: Mount, place: Position): Value {
   const pairs: (readonly [string, Value])[] = [['type', scalar(mount.kind, place)]];
   if (mount.kind !== 'tmpfs' && mount.source !== '') pairs.push(['source', scalar(mount.source, place)]);
   pairs.push(['target', scalar(mount.target, place)], ...flag('read_only', mount.readOnly, place));
@@ -57,7 +61,7 @@ function isKnownOption(word: string): boolean {
 }
 
 /** Drops unknown options with a warning, because Docker and Compose ignore them. */
-function withoutUnknownOptions(written: string, place: Place, path: string, context: ReadContext): string {
+function withoutUnknownOptions(written: string, place: Position, path: string, context: ReadContext): string {
   const [source, target, words, ...rest] = written.split(':');
   if (words === undefined || rest.length > 0) return written;
   const known = words.split(',').filter((word) => {
@@ -68,7 +72,7 @@ function withoutUnknownOptions(written: string, place: Place, path: string, cont
   return [source, target, ...(known.length === 0 ? [] : [known.join(',')])].join(':');
 }
 
-function readShort(written: string, place: Place, path: string, context: ReadContext): Value | undefined {
+function readShort(written: string, place: Position, path: string, context: ReadContext): Value | undefined {
   try {
     const isHome = written === '~' || written.startsWith('~/');
     const colon = written.indexOf(':');
@@ -80,7 +84,7 @@ function readShort(written: string, place: Place, path: string, context: ReadCon
     );
   } catch (thrown) {
     if (!(thrown instanceof SkepError)) throw thrown;
-    context.findings.refuse(place, `${path}: ${thrown.message}`, thrown.help);
+    context.findings.error(place, `${path}: ${thrown.message}`, thrown.help);
     return undefined;
   }
 }
@@ -100,7 +104,7 @@ function withAbsoluteSource(mount: Mapping, context: ReadContext): Mapping {
 }
 
 /** The mounts of a container: `SOURCE:TARGET[:OPTIONS]` or a mapping. */
-export const mounts: Shape = listOf(
+export const mounts: Schema = listOf(
   (item, path, context) => {
     if (item.kind === 'scalar' && typeof item.value === 'string') {
       return readShort(item.value, item.place, path, context);

@@ -1,7 +1,7 @@
 import { toCancellation } from '../../lib/errors.ts';
 
 /** Passed to a client that attached to a stopped container, once the start request arrives. */
-export interface Turn {
+export interface StartRequest {
   /** True when this client starts the container with its stream, so that no output is lost. */
   readonly starts: boolean;
   /** Called when the container runs with the stream attached, or failed to start. */
@@ -12,16 +12,16 @@ export interface Turn {
  * Docker clients attach to a container and then start it with a separate request. Skep attaches and starts in one call.
  * This interface pairs the two requests.
  */
-export interface FirstStreams {
+export interface WaitingClients {
   /** Resolves when the container should be started. Throws CANCELLED when `signal` aborts. */
-  turnOf(containerId: string, signal: AbortSignal): Promise<Turn>;
+  waitForStart(containerId: string, signal: AbortSignal): Promise<StartRequest>;
   /** Lets a waiting client start the container; returns false if none is waiting. Throws when the start fails. */
   start(containerId: string): Promise<boolean>;
 }
 
-type Waiter = (turn: Turn) => void;
+type Waiter = (startRequest: StartRequest) => void;
 
-export function createFirstStreams(): FirstStreams {
+export function createWaitingClients(): WaitingClients {
   const waiting = new Map<string, readonly Waiter[]>();
   const removeWaiter = (id: string, waiter: Waiter) => {
     const others = (waiting.get(id) ?? []).filter((other) => other !== waiter);
@@ -29,11 +29,11 @@ export function createFirstStreams(): FirstStreams {
     else waiting.set(id, others);
   };
   return {
-    turnOf: (id, signal) =>
+    waitForStart: (id, signal) =>
       new Promise((resolve, reject) => {
-        const waiter: Waiter = (turn) => {
+        const waiter: Waiter = (startRequest) => {
           signal.removeEventListener('abort', onAbort);
-          resolve(turn);
+          resolve(startRequest);
         };
         const onAbort = () => {
           removeWaiter(id, waiter);

@@ -2,10 +2,10 @@ import type { PortConfig } from '../../lib/domain/objects.ts';
 import { SkepError } from '../../lib/errors.ts';
 import { parsePublish } from '../../lib/specification/service-port.ts';
 import { quote } from '../../lib/validation/rule.ts';
-import type { Place } from '../text/place.ts';
+import type { Position } from '../text/position.ts';
 import { mapping, scalar, textOf, type Value, valueAt } from '../text/tree.ts';
 import { integer, number, text, textOrNumber, word } from './scalars.ts';
-import { fields, listOf, type ReadContext, type Shape } from './shape.ts';
+import { fields, listOf, type ReadContext, type Schema } from './schema.ts';
 
 const longSyntax = fields(
   {
@@ -32,7 +32,7 @@ function splitAddress(written: string): { readonly address: string; readonly por
 function longForm(
   { publishMode, targetPort, publishedPort, protocol }: PortConfig,
   address: string,
-  place: Place,
+  place: Position,
 ): Value {
   return mapping(
     [
@@ -46,7 +46,7 @@ function longForm(
   );
 }
 
-function readShort(written: string, place: Place, path: string, context: ReadContext): readonly Value[] {
+function readShort(written: string, place: Position, path: string, context: ReadContext): readonly Value[] {
   const { address, ports } = splitAddress(written);
   try {
     if (ports.includes('=')) throw new SkepError('INVALID_ARGUMENT', `invalid port ${quote(written)}`);
@@ -55,7 +55,7 @@ function readShort(written: string, place: Place, path: string, context: ReadCon
     return found.map((port) => longForm(port, plain, place));
   } catch (thrown) {
     if (!(thrown instanceof SkepError)) throw thrown;
-    context.findings.refuse(
+    context.findings.error(
       place,
       `${path}: ${thrown.message}`,
       'for example "8080:80", "53:53/udp" or "8000-8010:80"',
@@ -73,7 +73,7 @@ function withPublished(port: Value, path: string, context: ReadContext): Value {
     ? undefined
     : number.read(published, `${path}.published`, context);
   if (read === undefined) {
-    context.findings.refuse(
+    context.findings.error(
       published.place,
       `${path}.published must be a single port`,
       'write "8000-8010:80" for a range',
@@ -88,7 +88,7 @@ function keyOf(port: Value): string {
 }
 
 /** Published ports: `8080:80/tcp` with ranges, a number, or a mapping. */
-export const ports: Shape = listOf(
+export const ports: Schema = listOf(
   (item, path, context) => {
     if (item.kind === 'scalar' && item.value !== null && typeof item.value !== 'boolean') {
       return readShort(item.written ?? String(item.value), item.place, path, context);

@@ -15,17 +15,17 @@ export interface ReadContext {
  * The schema of one key in a stack file. `read` validates a value and converts it to Compose's long syntax; it returns
  * undefined after an error. `merge` combines the value from an earlier file with the value from a later file.
  */
-export interface Shape {
+export interface Schema {
   readonly read: (value: Value, path: string, context: ReadContext) => Value | undefined;
   readonly merge: (base: Value, over: Value) => Value;
 }
 
-type Read = Shape['read'];
+type Read = Schema['read'];
 
-const takeLater: Shape['merge'] = (_base, over) => over;
+const takeLater: Schema['merge'] = (_base, over) => over;
 
-/** Creates a shape. By default, the value from a later file replaces the earlier value. */
-export function shape(read: Read, merge: Shape['merge'] = takeLater): Shape {
+/** Creates a schema. By default, the value from a later file replaces the earlier value. */
+export function schema(read: Read, merge: Schema['merge'] = takeLater): Schema {
   return { read, merge };
 }
 
@@ -39,12 +39,12 @@ export function reportWrongType(
 ): undefined {
   const isEmpty = value.kind === 'scalar' && value.value === null;
   const hint = isEmpty ? 'remove the key, or add a value' : help;
-  context.findings.refuse(value.place, `${path} must be ${expected}, not ${kindOf(value)}`, hint);
+  context.findings.error(value.place, `${path} must be ${expected}, not ${kindOf(value)}`, hint);
   return undefined;
 }
 
 /** Any value, unchanged. */
-export const anything: Shape = shape((value) => value);
+export const anything: Schema = schema((value) => value);
 
 /** Extension keys, for notes and other programs. */
 export function isExtension(key: string): boolean {
@@ -55,7 +55,7 @@ export function isExtension(key: string): boolean {
 export function mergeMappings(
   base: Value,
   over: Value,
-  mergeOf: (key: string) => Shape['merge'] = () => takeLater,
+  mergeOf: (key: string) => Schema['merge'] = () => takeLater,
 ): Value {
   if (base.kind !== 'mapping' || over.kind !== 'mapping') return over;
   const entries = new Map<string, Entry>(base.entries);
@@ -92,7 +92,7 @@ function refuseUnknownKey(
   // With many errors, suggestions are useless and take time.
   const suggestion = context.findings.errorCount() > MAX_FINDINGS ? null : nearestWord(key, known);
   const help = suggestion === null ? `use ${listOr([...known].sort())}` : `did you mean ${suggestion}?`;
-  context.findings.refuse(
+  context.findings.error(
     entry.keyPlace,
     `${path === '' ? 'the file' : path} has the unknown key ${quote(key)}`,
     help,
@@ -104,7 +104,7 @@ function childPath(path: string, key: string | number): string {
 }
 
 /** A mapping with the keys of a table, and `x-…`. */
-export function fields(table: Readonly<Record<string, Shape>>, options: FieldsOptions = {}): Shape {
+export function fields(table: Readonly<Record<string, Schema>>, options: FieldsOptions = {}): Schema {
   const known = new Map(Object.entries(table));
   const read: Read = (value, path, context) => {
     if (value.kind === 'scalar' && value.value === null && options.nullable === true) {
@@ -118,11 +118,11 @@ export function fields(table: Readonly<Record<string, Shape>>, options: FieldsOp
       else addEntry(entries, key, entry, rule, childPath(path, key), context);
     }
     for (const key of options.required ?? []) {
-      if (!value.entries.has(key)) context.findings.refuse(value.place, `${path} needs ${quote(key)}`);
+      if (!value.entries.has(key)) context.findings.error(value.place, `${path} needs ${quote(key)}`);
     }
     return { ...value, entries };
   };
-  return shape(read, (base, over) => mergeMappings(base, over, (key) => known.get(key)?.merge ?? takeLater));
+  return schema(read, (base, over) => mergeMappings(base, over, (key) => known.get(key)?.merge ?? takeLater));
 }
 
 /** Reads the value of a key, and stores the result below the same key. */
@@ -130,7 +130,7 @@ function addEntry(
   entries: Map<string, Entry>,
   key: string,
   entry: Entry,
-  rule: Shape,
+  rule: Schema,
   path: string,
   context: ReadContext,
 ): void {
@@ -150,8 +150,8 @@ interface RecordOptions {
   readonly names?: RegExp;
 }
 
-/** A mapping from user-defined names to values of one shape. */
-export function record(of: Shape, { nullable = false, names }: RecordOptions = {}): Shape {
+/** A mapping from user-defined names to values of one schema. */
+export function record(of: Schema, { nullable = false, names }: RecordOptions = {}): Schema {
   const read: Read = (value, path, context) => {
     if (value.kind !== 'mapping') return reportWrongType(value, path, 'a mapping', context);
     const entries = new Map<string, Entry>();
@@ -159,13 +159,13 @@ export function record(of: Shape, { nullable = false, names }: RecordOptions = {
       const { value: item, keyPlace } = entry;
       if (names !== undefined && !names.test(key)) {
         const help = 'use letters, digits, ".", "_" and "-"; variables in names are not replaced';
-        context.findings.refuse(keyPlace, `${path}: invalid name ${quote(key)}`, help);
+        context.findings.error(keyPlace, `${path}: invalid name ${quote(key)}`, help);
       } else if (nullable && item.kind === 'scalar' && item.value === null) entries.set(key, entry);
       else addEntry(entries, key, entry, of, childPath(path, key), context);
     }
     return { ...value, entries };
   };
-  return shape(read, (base, over) =>
+  return schema(read, (base, over) =>
     mergeMappings(
       base,
       over,
@@ -190,7 +190,7 @@ function refuseDuplicates(items: readonly Value[], path: string, context: ReadCo
     if (first === undefined) seen.set(text, item);
     else {
       const where = `line ${first.place.line}`;
-      context.findings.refuse(item.place, `${path} has ${quote(text)} twice`, `already defined at ${where}`);
+      context.findings.error(item.place, `${path} has ${quote(text)} twice`, `already defined at ${where}`);
     }
   }
 }
@@ -204,7 +204,7 @@ export function joinLists(base: Value, over: Value, keyOf: (item: Value) => stri
 export function listOf(
   readItem: (item: Value, path: string, context: ReadContext) => Value | readonly Value[] | undefined,
   { single = false, unique = false, keyOf }: ListOptions = {},
-): Shape {
+): Schema {
   const read: Read = (value, path, context) => {
     const isSingle = single && value.kind === 'scalar' && value.value !== null;
     if (value.kind !== 'list' && !isSingle) {
@@ -218,12 +218,12 @@ export function listOf(
       const read = readItem(item, childPath(path, index), context) ?? [];
       found.push(...('kind' in read ? [read] : read));
       if (found.length <= MAX_ITEMS) continue;
-      context.findings.refuse(item.place, `${path} has more than ${MAX_ITEMS} items`);
+      context.findings.error(item.place, `${path} has more than ${MAX_ITEMS} items`);
       break;
     }
     return { kind: 'list', items: found, place: value.place };
   };
-  return shape(read, (base, over) =>
+  return schema(read, (base, over) =>
     keyOf === undefined
       ? { ...base, kind: 'list', items: [...itemsOf(base), ...itemsOf(over)] }
       : joinLists(base, over, keyOf),
