@@ -134,25 +134,21 @@ export function processTerminal(): Terminal {
 
 const REDRAW_PAUSE_MS = 100;
 
-/** Lines at the bottom of a terminal that are redrawn, below lines that stay. */
-interface LiveDisplay {
-  /** Replaces the lines. Does nothing within REDRAW_PAUSE_MS of the last redraw, unless `force` is set. */
-  show(draw: () => readonly string[], force?: boolean): void;
-  /** Writes permanent lines above the redrawn lines. */
-  print(lines: readonly string[]): void;
-}
-
 function overwriteLines(lines: readonly string[]): string {
   return lines.map((line) => `${line}\x1b[K\n`).join('');
 }
 
-/** Callers must keep lines shorter than the width of the terminal, because a wrapped line breaks the redrawing. */
-export function createLiveDisplay(write: (text: string) => void, nowMs: () => number): LiveDisplay {
+/**
+ * Shows lines at the bottom of a terminal that are redrawn, below lines that stay. Callers must keep lines shorter than
+ * the width of the terminal, because a wrapped line breaks the redrawing.
+ */
+export function createLiveDisplay(write: (text: string) => void, nowMs: () => number) {
   let drawn: readonly string[] = [];
   let drawnAtMs = Number.NEGATIVE_INFINITY;
   const moveUp = () => (drawn.length === 0 ? '' : `\x1b[${drawn.length}A`);
   return {
-    show: (draw, force = false) => {
+    /** Replaces the lines. Does nothing within REDRAW_PAUSE_MS of the last redraw, unless `force` is set. */
+    show: (draw: () => readonly string[], force = false) => {
       if (!force && nowMs() - drawnAtMs < REDRAW_PAUSE_MS) return;
       drawnAtMs = nowMs();
       const lines = draw();
@@ -160,7 +156,8 @@ export function createLiveDisplay(write: (text: string) => void, nowMs: () => nu
       write(`${moveUp()}${overwriteLines(lines)}${lines.length < drawn.length ? '\x1b[J' : ''}`);
       drawn = lines;
     },
-    print: (lines) => {
+    /** Writes permanent lines above the redrawn lines. */
+    print: (lines: readonly string[]) => {
       if (lines.length > 0) write(`${moveUp()}${overwriteLines(lines)}${overwriteLines(drawn)}`);
     },
   };
@@ -185,23 +182,18 @@ export async function untilInterrupted<Result>(
   }
 }
 
-interface TextOutput {
-  write(text: string): void;
-  readonly stream: NodeJS.WriteStream;
-}
-
 /**
  * Writes text synchronously until the stream is requested, because loading Node's streams takes longer than most
  * commands.
  */
-export function startTextOutput(descriptor: number, openStream: () => NodeJS.WriteStream): TextOutput {
+export function startTextOutput(descriptor: number, openStream: () => NodeJS.WriteStream) {
   let opened: NodeJS.WriteStream | undefined;
   const stream = (): NodeJS.WriteStream => {
     opened ??= openStream();
     return opened;
   };
   return {
-    write: (text) => {
+    write: (text: string) => {
       let rest: Buffer = Buffer.from(text);
       // Once the stream exists, all text must go through it to stay in order with its buffered data.
       while (opened === undefined && rest.length > 0) {

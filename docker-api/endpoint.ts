@@ -122,17 +122,14 @@ export interface MissingRoute {
 }
 
 /** The running builds, keyed by the build ID that the client chose. */
-interface BuildTable {
-  /** Returns a signal that aborts with the caller or when the build is canceled; `done` removes the build. */
-  add(name: string, caller: AbortSignal): { readonly signal: AbortSignal; done(): void };
-  cancel(name: string): void;
-}
+type BuildTable = ReturnType<typeof createBuildTable>;
 
 /** Docker clients cancel a build with a separate request, so running builds are tracked. */
-export function createBuildTable(): BuildTable {
+export function createBuildTable() {
   const builds = new Set<{ readonly name: string; readonly cancelled: AbortController }>();
   return {
-    add: (name, caller) => {
+    /** Returns a signal that aborts with the caller or when the build is canceled; `done` removes the build. */
+    add: (name: string, caller: AbortSignal): { readonly signal: AbortSignal; done(): void } => {
       const build = { name, cancelled: new AbortController() };
       if (name !== '') builds.add(build);
       return {
@@ -140,7 +137,7 @@ export function createBuildTable(): BuildTable {
         done: () => void builds.delete(build),
       };
     },
-    cancel: (name) => {
+    cancel: (name: string) => {
       for (const build of builds) if (build.name === name) build.cancelled.abort();
     },
   };
@@ -150,21 +147,18 @@ export function createBuildTable(): BuildTable {
 const MAX_SIZES = 4_096;
 
 /** Holds the terminal size from the request that created a container until the first client attaches. */
-interface InitialTerminalSizes {
-  add(containerId: string, size: TerminalSize): void;
-  /** Removes and returns the size; undefined if none is stored. */
-  take(containerId: string): TerminalSize | undefined;
-}
+type InitialTerminalSizes = ReturnType<typeof createInitialTerminalSizes>;
 
-export function createInitialTerminalSizes(): InitialTerminalSizes {
+export function createInitialTerminalSizes() {
   const sizes = new Map<string, TerminalSize>();
   return {
-    add: (containerId, size) => {
+    add: (containerId: string, size: TerminalSize) => {
       const [oldest] = sizes.keys();
       if (sizes.size >= MAX_SIZES && oldest !== undefined) sizes.delete(oldest);
       sizes.set(containerId, size);
     },
-    take: (containerId) => {
+    /** Removes and returns the size; undefined if none is stored. */
+    take: (containerId: string): TerminalSize | undefined => {
       const size = sizes.get(containerId);
       sizes.delete(containerId);
       return size;

@@ -1,15 +1,7 @@
 const MAX_WAITING = 64;
 
-export interface MessageQueue<Message> {
-  /** Always accepts the message; resolves once the queue is no longer full. */
-  push(message: Message): Promise<void>;
-  end(): void;
-  /** Only one reader may call this. */
-  read(): AsyncGenerator<Message>;
-}
-
 /** Once the reader has stopped, messages are dropped, and writers do not wait. */
-export function createMessageQueue<Message>(): MessageQueue<Message> {
+export function createMessageQueue<Message>() {
   let waiting: Message[] = [];
   let ended = false;
   let wakeReader: () => void = () => undefined;
@@ -18,7 +10,8 @@ export function createMessageQueue<Message>(): MessageQueue<Message> {
     for (const wake of writers.splice(0)) wake();
   };
   return {
-    async push(message) {
+    /** Always accepts the message; resolves once the queue is no longer full. */
+    async push(message: Message) {
       if (ended) return;
       waiting.push(message);
       wakeReader();
@@ -29,7 +22,8 @@ export function createMessageQueue<Message>(): MessageQueue<Message> {
       wakeReader();
       freeWriters();
     },
-    async *read() {
+    /** Only one reader may call this. */
+    async *read(): AsyncGenerator<Message> {
       try {
         for (;;) {
           const batch = waiting;

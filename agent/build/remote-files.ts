@@ -15,14 +15,6 @@ const STALL_TIMEOUT_MS = 30_000;
 export const FETCHED_FILE = 'file';
 const CHECKSUM_HELP = 'if the new content is intended, change --checksum in the Dockerfile';
 
-/** The remote sources of ADD, each fetched once per build, and only when its result is not cached. */
-export interface RemoteFiles {
-  digest(source: RemoteSource): Promise<string>;
-  /** Returns the folder with FETCHED_FILE or the files of a repository. */
-  folder(source: RemoteSource): Promise<string>;
-  close(): Promise<void>;
-}
-
 export interface RemoteFilesDependencies extends GitTools {
   readonly settings: RegistrySettings;
   readonly cache: Pick<BuildCache, 'note' | 'addNote'>;
@@ -96,8 +88,11 @@ function openRepository(
   };
 }
 
+/** The remote sources of ADD, each fetched once per build, and only when its result is not cached. */
+export type RemoteFiles = ReturnType<typeof openRemoteFiles>;
+
 /** Opens the remote sources; nothing is requested until it is needed. */
-export function openRemoteFiles(dependencies: RemoteFilesDependencies): RemoteFiles {
+export function openRemoteFiles(dependencies: RemoteFilesDependencies) {
   const transport = createTransport(dependencies.settings, STALL_TIMEOUT_MS);
   const remotes = new Map<string, { readonly folder: string; readonly remote: Promise<Remote> }>();
   const open = (source: RemoteSource) => {
@@ -114,8 +109,9 @@ export function openRemoteFiles(dependencies: RemoteFilesDependencies): RemoteFi
     return found;
   };
   return {
-    digest: async (source) => (await open(source).remote).digest(),
-    async folder(source) {
+    digest: async (source: RemoteSource): Promise<string> => (await open(source).remote).digest(),
+    /** Returns the folder with FETCHED_FILE or the files of a repository. */
+    async folder(source: RemoteSource): Promise<string> {
       const { folder, remote } = open(source);
       await (await remote).fetch();
       return folder;

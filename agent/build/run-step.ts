@@ -179,20 +179,15 @@ export async function runCommand(run: RunStep): Promise<readonly string[]> {
 const MAX_LINES = 10;
 const MAX_BYTES = 4_096;
 
-interface OutputTail {
-  readonly add: (data: Uint8Array) => void;
-  /** Returns the last lines; the last one may be incomplete. */
-  lines(): readonly string[];
-}
-
-export function createOutputTail(): OutputTail {
+export function createOutputTail() {
   let tail: Buffer = Buffer.alloc(0);
   return {
-    add(data) {
+    add(data: Uint8Array) {
       tail = Buffer.concat([tail, data.subarray(Math.max(0, data.length - MAX_BYTES))]);
       if (tail.length > MAX_BYTES) tail = Buffer.from(tail.subarray(tail.length - MAX_BYTES));
     },
-    lines: () =>
+    /** Returns the last lines; the last one may be incomplete. */
+    lines: (): readonly string[] =>
       tail
         .toString()
         .split(/\r?\n/)

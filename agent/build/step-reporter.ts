@@ -13,21 +13,14 @@ export interface ReportedStep {
   progress(progress: ImageProgress): void;
 }
 
-export interface StepReporter {
-  /** Steps are numbered when they start. */
-  start(name: string): ReportedStep;
-  /** Adds steps to the known total. */
-  expect(steps: number): void;
-  warn(warnings: readonly string[]): void;
-  cancelAll(): void;
-}
-
 const EMPTY_MESSAGE: Omit<BuildMessage, 'totalSteps'> = { progress: [], warnings: [] };
 
 /** Sends a message and resolves once the reader can accept more. Only the output of steps waits for that. */
 export type Emit = (message: BuildMessage) => Promise<void>;
 
-export function createStepReporter(emit: Emit, clock: Clock): StepReporter {
+export type StepReporter = ReturnType<typeof createStepReporter>;
+
+export function createStepReporter(emit: Emit, clock: Clock) {
   let lastNumber = 0;
   let totalSteps = 0;
   const openSteps = new Map<number, { readonly name: string; readonly startedAtMs: number }>();
@@ -40,7 +33,8 @@ export function createStepReporter(emit: Emit, clock: Clock): StepReporter {
     void send({ step: { number, ...step, state, endedAtMs: clock.nowMs(), ...image } });
   };
   return {
-    start(name) {
+    /** Steps are numbered when they start. */
+    start(name: string): ReportedStep {
       lastNumber++;
       const number = lastNumber;
       const startedAtMs = clock.nowMs();
@@ -55,10 +49,11 @@ export function createStepReporter(emit: Emit, clock: Clock): StepReporter {
         progress: (progress) => void send({ progress: [progress] }),
       };
     },
-    expect(steps) {
+    /** Adds steps to the known total. */
+    expect(steps: number) {
       totalSteps += steps;
     },
-    warn(warnings) {
+    warn(warnings: readonly string[]) {
       if (warnings.length > 0) void send({ warnings });
     },
     cancelAll() {

@@ -9,16 +9,6 @@ const MAX_SHARE_OF_LIMIT = 1 / 4;
 const IDLE_TIMEOUT_MS = 150_000;
 const MISSING = -1;
 
-/** Keeps small kernel files open, which makes reads three times as fast. Blocks, so use a dedicated thread. */
-interface HeldFiles {
-  /**
-   * Returns an empty string for a missing file. `owner` identifies one run of a container, because a later run reuses
-   * the same paths. File names must be unique per owner.
-   */
-  read(owner: string, folder: string, name: string): string;
-  closeUnused(nowMs: number): void;
-}
-
 interface OwnerFiles {
   /** Descriptors by name. */
   readonly files: Map<string, number>;
@@ -30,7 +20,8 @@ function openFilesLimit(): number {
   return limit === undefined ? Number.POSITIVE_INFINITY : Number(limit);
 }
 
-export function createOpenFileCache(nowMs: () => number): HeldFiles {
+/** Keeps small kernel files open, which makes reads three times as fast. Blocks, so use a dedicated thread. */
+export function createOpenFileCache(nowMs: () => number) {
   const buffer = Buffer.allocUnsafeSlow(BUFFER_BYTES);
   const owners = new Map<string, OwnerFiles>();
   const maxOpen = Math.min(MAX_OPEN_FILES, openFilesLimit() * MAX_SHARE_OF_LIMIT);
@@ -59,7 +50,11 @@ export function createOpenFileCache(nowMs: () => number): HeldFiles {
   };
 
   return {
-    read(owner, folder, name) {
+    /**
+     * Returns an empty string for a missing file. `owner` identifies one run of a container, because a later run reuses
+     * the same paths. File names must be unique per owner.
+     */
+    read(owner: string, folder: string, name: string) {
       let entry = owners.get(owner);
       if (entry === undefined) {
         entry = { files: new Map(), readAtMs: 0 };
@@ -76,7 +71,7 @@ export function createOpenFileCache(nowMs: () => number): HeldFiles {
       } else if (file !== MISSING) closeSync(file);
       return text;
     },
-    closeUnused(now) {
+    closeUnused(now: number) {
       for (const [owner, entry] of owners)
         if (now - entry.readAtMs >= IDLE_TIMEOUT_MS) closeFiles(owner, entry);
     },

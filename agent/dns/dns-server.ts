@@ -43,14 +43,10 @@ export interface DnsServerOptions extends Omit<QueryHandlerOptions, 'index'> {
   readonly networkState: () => NetworkState;
 }
 
-export interface DnsServer {
-  /** Resolves with the port when both transports listen. Rejects with FAILED_PRECONDITION when they cannot. */
-  listen(): Promise<number>;
-  close(): Promise<void>;
-}
+export type DnsServer = ReturnType<typeof createDnsServer>;
 
 /** Answers from the network state, and forwards everything else. */
-export function createDnsServer(options: DnsServerOptions): DnsServer {
+export function createDnsServer(options: DnsServerOptions) {
   const udp = createSocket('udp4');
   const indexOf = createNetworkStateIndexer();
   const handle = createQueryHandler({ ...options, index: () => indexOf(options.networkState()) });
@@ -63,7 +59,8 @@ export function createDnsServer(options: DnsServerOptions): DnsServer {
     });
   });
   return {
-    listen: async () => {
+    /** Resolves with the port when both transports listen. Rejects with FAILED_PRECONDITION when they cannot. */
+    listen: async (): Promise<number> => {
       try {
         const port = await bindUdp(udp, options.port, options.address);
         await listenTcp(tcp, port, options.address);
@@ -215,24 +212,19 @@ function createForwarding(options: QueryHandlerOptions): Forward {
   };
 }
 
-interface InFlight {
-  /** Returns false when there are too many queries. */
-  enter(client: string): boolean;
-  leave(client: string): void;
-}
-
-function createInFlight(): InFlight {
+function createInFlight() {
   const counts = new Map<string, number>();
   let total = 0;
   return {
-    enter: (client) => {
+    /** Returns false when there are too many queries. */
+    enter: (client: string) => {
       const clientCount = counts.get(client) ?? 0;
       if (clientCount >= MAX_IN_FLIGHT_PER_CLIENT || total >= MAX_IN_FLIGHT) return false;
       counts.set(client, clientCount + 1);
       total++;
       return true;
     },
-    leave: (client) => {
+    leave: (client: string) => {
       const remaining = (counts.get(client) ?? 1) - 1;
       if (remaining === 0) counts.delete(client);
       else counts.set(client, remaining);
@@ -253,21 +245,17 @@ interface ForwardTiming {
   readonly totalMs: number;
 }
 
-interface Forwarder {
-  /**
-   * Returns the first answer, with the ID of the query. A refusal or failure is returned only when no resolver has a
-   * better answer. Rejects with UNAVAILABLE after a timeout.
-   */
-  ask(query: Query, transport: Transport, resolvers: readonly Resolver[]): Promise<Uint8Array>;
-}
-
 export function createForwarder(
   clock: Clock,
   timing: ForwardTiming = { stepMs: STEP_MS, totalMs: TOTAL_MS },
-): Forwarder {
+) {
   let avoided: Avoided = new Map();
   return {
-    ask: (query, transport, resolvers) => {
+    /**
+     * Returns the first answer, with the ID of the query. A refusal or failure is returned only when no resolver has a
+     * better answer. Rejects with UNAVAILABLE after a timeout.
+     */
+    ask: (query: Query, transport: Transport, resolvers: readonly Resolver[]): Promise<Uint8Array> => {
       const recordAttempt = (resolver: Resolver, hasAnswered: boolean): void => {
         avoided = afterAttempt(avoided, resolver, hasAnswered, clock.nowMs());
       };

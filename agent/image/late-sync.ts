@@ -3,18 +3,6 @@ import type { Log } from '../../lib/seams.ts';
 import { asList, asRecord, asText, parseJson } from '../../lib/text/json-fields.ts';
 import type { StoreFolder } from './store-state.ts';
 
-/**
- * Syncs layers to disk in the background, if they can be fetched again. Until then, `unsynced.json` lists the layers
- * with the machine's boot ID. After a crash of the machine their files may be incomplete, so the next start removes
- * layers that were listed during another boot. If only the daemon crashes, the layers are intact.
- */
-export interface LateSync {
-  /** Resolves once a crash of the machine would be detected; the layers are synced a moment later. */
-  syncLater(diffIds: readonly string[]): Promise<void>;
-  /** Forgets layers that were synced or removed. */
-  forget(diffIds: readonly string[]): Promise<void>;
-}
-
 interface UnsyncedLayers {
   readonly boot: string;
   readonly layers: readonly string[];
@@ -46,7 +34,13 @@ export async function findUnsynced(
 /** Lets containers of a new image start before the sync. Equal to the kernel's default writeback interval. */
 export const LATE_SYNC_MS = 5_000;
 
-/** `pending` are unsynced layers of an earlier daemon of this boot. `sync` syncs all layers. */
+/**
+ * Syncs layers to disk in the background, if they can be fetched again. Until then, `unsynced.json` lists the layers
+ * with the machine's boot ID. After a crash of the machine their files may be incomplete, so the next start removes
+ * layers that were listed during another boot. If only the daemon crashes, the layers are intact.
+ *
+ * `pending` are unsynced layers of an earlier daemon of this boot. `sync` syncs all layers.
+ */
 export function createLateSync(options: {
   readonly disk: Pick<StoreFolder, 'writeUnsynced'>;
   readonly boot: string;
@@ -55,7 +49,7 @@ export function createLateSync(options: {
   readonly delayMs: number;
   readonly runSerially: <Result>(work: () => Promise<Result>) => Promise<Result>;
   readonly log: Log;
-}): LateSync {
+}) {
   const { disk, boot, sync, delayMs, runSerially, log } = options;
   const unsynced = new Set(options.pending);
   let running = false;
@@ -64,6 +58,7 @@ export function createLateSync(options: {
     disk.writeUnsynced(
       new TextEncoder().encode(`${JSON.stringify({ boot, layers: [...unsynced].sort() })}\n`),
     );
+  /** Forgets layers that were synced or removed. */
   const forget = async (diffIds: readonly string[]): Promise<void> => {
     const forgotten = diffIds.filter((diffId) => unsynced.delete(diffId));
     if (forgotten.length > 0) await runSerially(write);
@@ -87,7 +82,8 @@ export function createLateSync(options: {
   };
   if (unsynced.size > 0) void syncAll();
   return {
-    syncLater: async (diffIds) => {
+    /** Resolves once a crash of the machine would be detected; the layers are synced a moment later. */
+    syncLater: async (diffIds: readonly string[]) => {
       for (const diffId of diffIds) unsynced.add(diffId);
       await runSerially(write);
       if (!running) void syncAll();

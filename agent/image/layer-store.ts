@@ -211,16 +211,11 @@ export function createLayerStore(options: LayerStoreOptions): LayerStore {
 }
 
 /** Counts the users of each key. */
-interface Holds {
-  /** Adds a user until the returned function is called. */
-  take(key: string): () => void;
-  has(key: string): boolean;
-}
-
-export function createHolds(): Holds {
+export function createHolds() {
   const counts = new Map<string, number>();
   return {
-    take: (key) => {
+    /** Adds a user until the returned function is called. */
+    take: (key: string): (() => void) => {
       counts.set(key, (counts.get(key) ?? 0) + 1);
       let isReleased = false;
       return () => {
@@ -231,6 +226,6 @@ export function createHolds(): Holds {
         else counts.set(key, remaining);
       };
     },
-    has: (key) => counts.has(key),
+    has: (key: string) => counts.has(key),
   };
 }

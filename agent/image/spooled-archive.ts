@@ -5,16 +5,6 @@ import { formatMemory } from '../../lib/text/units.ts';
 import { parsePaxRecords, parseTarHeader, TAR_BLOCK_BYTES, type TarHeader } from './core/tar-header.ts';
 import { decompressed } from './decompressed.ts';
 
-/** An image archive on disk. Members are read from the archive, and never extracted under their own names. */
-export interface SpooledArchive {
-  has(name: string): boolean;
-  /** Reads a small member; INVALID_ARGUMENT when it is missing, larger than `maxBytes`, or does not match `digest`. */
-  read(name: string, maxBytes: number, digest: string | null): Promise<Buffer>;
-  /** Streams a member of any size; with a `digest`, ends with INVALID_ARGUMENT when the bytes differ from it. */
-  stream(name: string, digest: string | null): AsyncIterable<Uint8Array>;
-  close(): Promise<void>;
-}
-
 const MAX_ARCHIVE_BYTES = 256 * 2 ** 30;
 const READ_BYTES = 256 * 1024;
 
@@ -69,12 +59,11 @@ async function spool(
   return scanner.finish();
 }
 
+/** An image archive on disk. Members are read from the archive, and never extracted under their own names. */
+export type SpooledArchive = Awaited<ReturnType<typeof spoolArchive>>;
+
 /** Writes a tar, compressed or not, to `path` and indexes its members. The caller removes the file. */
-export async function spoolArchive(
-  tar: AsyncIterable<Uint8Array>,
-  path: string,
-  helperPath: string,
-): Promise<SpooledArchive> {
+export async function spoolArchive(tar: AsyncIterable<Uint8Array>, path: string, helperPath: string) {
   const file = await open(path, 'wx+', 0o600);
   let members: ReadonlyMap<string, ArchiveMember>;
   try {
@@ -94,8 +83,9 @@ export async function spoolArchive(
     return member;
   };
   return {
-    has: (name) => findMember(members, name) !== null,
-    read: async (name, maxBytes, digest) => {
+    has: (name: string) => findMember(members, name) !== null,
+    /** Reads a small member; INVALID_ARGUMENT when it is missing, larger than `maxBytes`, or does not match `digest`. */
+    read: async (name: string, maxBytes: number, digest: string | null): Promise<Buffer> => {
       const member = find(name);
       if (member.sizeBytes > maxBytes) {
         throw new SkepError('INVALID_ARGUMENT', `${name} is larger than ${maxBytes} bytes`);
@@ -104,7 +94,9 @@ export async function spoolArchive(
       for await (const chunk of readRange(file, name, member, digest)) chunks.push(chunk);
       return Buffer.concat(chunks);
     },
-    stream: (name, digest) => readRange(file, name, find(name), digest),
+    /** Streams a member of any size; with a `digest`, ends with INVALID_ARGUMENT when the bytes differ from it. */
+    stream: (name: string, digest: string | null): AsyncIterable<Uint8Array> =>
+      readRange(file, name, find(name), digest),
     close: () => file.close(),
   };
 }
@@ -113,13 +105,6 @@ export async function spoolArchive(
 type ArchiveMember =
   | { readonly kind: 'file'; readonly offset: number; readonly sizeBytes: number }
   | { readonly kind: 'link'; readonly target: string };
-
-interface ArchiveScanner {
-  /** Adds the next bytes of the tar. Throws INVALID_ARGUMENT as soon as they are invalid. */
-  push(chunk: Uint8Array): void;
-  /** Returns the members by cleaned name. Throws INVALID_ARGUMENT when the tar is incomplete. */
-  finish(): ReadonlyMap<string, ArchiveMember>;
-}
 
 /** An image archive has a few members per layer. */
 const MAX_MEMBERS = 100_000;
@@ -278,7 +263,7 @@ function consume(state: ScanState, rest: Uint8Array): number {
 }
 
 /** Creates a scanner that takes a tar in pieces and indexes its members, with bounded memory. */
-export function createArchiveScanner(): ArchiveScanner {
+export function createArchiveScanner() {
   const state: ScanState = {
     members: new Map(),
     block: new Uint8Array(TAR_BLOCK_BYTES),
@@ -290,10 +275,12 @@ export function createArchiveScanner(): ArchiveScanner {
     ended: false,
   };
   return {
-    push: (chunk) => {
+    /** Adds the next bytes of the tar. Throws INVALID_ARGUMENT as soon as they are invalid. */
+    push: (chunk: Uint8Array) => {
       for (let at = 0; at < chunk.length; ) at += consume(state, chunk.subarray(at));
     },
-    finish: () => {
+    /** Returns the members by cleaned name. Throws INVALID_ARGUMENT when the tar is incomplete. */
+    finish: (): ReadonlyMap<string, ArchiveMember> => {
       if (state.offset === 0) refuse('the archive is empty');
       if (!state.ended) refuse(`the archive is truncated: it ends at byte ${state.offset}`);
       return state.members;

@@ -145,11 +145,6 @@ interface CollectorOptions {
   readonly log: Log;
 }
 
-export interface Collector {
-  collect(): Promise<Collection>;
-  close(): void;
-}
-
 export async function diskSpaceOf(folder: string): Promise<DiskSpace> {
   const { bsize, blocks, bfree, bavail } = await statfs(folder);
   // The blocks reserved for root are not available for images, and not part of the total.
@@ -175,8 +170,10 @@ function logCollection(
   });
 }
 
+export type Collector = ReturnType<typeof startCollector>;
+
 /** Checks every five minutes whether images fill the node's disk. */
-export function startCollector(options: CollectorOptions): Collector {
+export function startCollector(options: CollectorOptions) {
   const { images, folder, policy, clock, log } = options;
   const collect = async (): Promise<Collection> => {
     const collection = await images.collect(await diskSpaceOf(folder), policy, options.inUse());

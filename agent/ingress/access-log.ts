@@ -13,18 +13,6 @@ const READ_INTERVAL_MS = 5_000;
 /** The number of bytes that are read in one turn of the event loop. */
 const PIECE_BYTES = 256 * 1024;
 
-/** Counts the requests in the access log of this node from now on. */
-export interface AccessLog {
-  /** Reads the new lines of the log, and resolves with all requests counted so far. */
-  requests(): Promise<readonly ServiceRequests[]>;
-  /** Returns per-task requests by service name. A service is counted for as long as each call lists it. */
-  requestsByTask(
-    services: readonly string[],
-    isLive: (taskId: string) => boolean,
-  ): Promise<ReadonlyMap<string, RequestsByTask>>;
-  close(): Promise<void>;
-}
-
 interface LogReader {
   readonly path: string;
   readonly counts: AccessCounts;
@@ -34,8 +22,11 @@ interface LogReader {
   partial: string;
 }
 
+/** Counts the requests in the access log of this node from now on. */
+export type AccessLog = Awaited<ReturnType<typeof followAccessLog>>;
+
 /** Starts at the end of the file, because earlier requests were counted by an earlier daemon. */
-export async function followAccessLog(path: string, clock: Clock): Promise<AccessLog> {
+export async function followAccessLog(path: string, clock: Clock) {
   const reader: LogReader = { path, counts: createAccessCounts(), file: undefined, offset: 0, partial: '' };
   reader.file = await open(path, 'r').catch(() => undefined);
   reader.offset = (await reader.file?.stat())?.size ?? 0;
@@ -46,11 +37,16 @@ export async function followAccessLog(path: string, clock: Clock): Promise<Acces
   };
   const stop = runPeriodically(clock, READ_INTERVAL_MS, catchUp);
   return {
-    async requests() {
+    /** Reads the new lines of the log, and resolves with all requests counted so far. */
+    async requests(): Promise<readonly ServiceRequests[]> {
       await catchUp();
       return reader.counts.read();
     },
-    async requestsByTask(services, isLive) {
+    /** Returns per-task requests by service name. A service is counted for as long as each call lists it. */
+    async requestsByTask(
+      services: readonly string[],
+      isLive: (taskId: string) => boolean,
+    ): Promise<ReadonlyMap<string, RequestsByTask>> {
       // Catch up first, so that newly listed services do not count earlier requests.
       await catchUp();
       reader.counts.countTasks(services, clock.nowMs());

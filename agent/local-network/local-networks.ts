@@ -10,18 +10,6 @@ import { type HostRoute, planLocalNetwork } from './core/network-rules.ts';
 
 const ID_BYTES = 32;
 
-export interface LocalNetworks {
-  /** Sorted by age, without the built-in ones. */
-  list(): readonly Network[];
-  get(id: string): Network | undefined;
-  /** Resolves when the network is on disk. Throws the errors of `planLocalNetwork`. */
-  create(spec: NetworkSpec): Promise<Network>;
-  /** Throws FAILED_PRECONDITION when containers use the network. */
-  remove(network: Network): Promise<void>;
-  /** Removes matching unused networks and returns their names. */
-  prune(matches: (network: Network) => boolean): Promise<readonly string[]>;
-}
-
 export interface LocalNetworksOptions extends Seams {
   readonly folder: string;
   /** The swarm's networks, as far as the node knows them. */
@@ -43,16 +31,20 @@ function requireUnused(network: Network, users: readonly string[]): void {
   );
 }
 
-export async function openLocalNetworks(options: LocalNetworksOptions): Promise<LocalNetworks> {
+export type LocalNetworks = Awaited<ReturnType<typeof openLocalNetworks>>;
+
+export async function openLocalNetworks(options: LocalNetworksOptions) {
   const { cluster, hostRoutes, usersOf, changed, removed, clock, random, log } = options;
   const files = openNetworkFiles(options.folder, log);
   const networks = new Map<string, Network>();
   for (const network of await files.load()) networks.set(network.id, network);
+  /** Sorted by age, without the built-in ones. */
   const list = () =>
     [...networks.values()].sort(
       (left, right) => left.createdAtMs - right.createdAtMs || (left.id < right.id ? -1 : 1),
     );
 
+  /** Throws FAILED_PRECONDITION when containers use the network. */
   async function remove(network: Network): Promise<void> {
     requireUnused(network, usersOf(network.id));
     networks.delete(network.id);
@@ -63,8 +55,9 @@ export async function openLocalNetworks(options: LocalNetworksOptions): Promise<
 
   return {
     list,
-    get: (id) => networks.get(id),
-    async create(spec) {
+    get: (id: string): Network | undefined => networks.get(id),
+    /** Resolves when the network is on disk. Throws the errors of `planLocalNetwork`. */
+    async create(spec: NetworkSpec): Promise<Network> {
       const routes = await hostRoutes();
       const creation = { id: hexOf(random.bytes(ID_BYTES)), nowMs: clock.nowMs() };
       const inputs = { own: list(), cluster: cluster(), hostRoutes: routes };
@@ -81,7 +74,8 @@ export async function openLocalNetworks(options: LocalNetworksOptions): Promise<
       return network;
     },
     remove,
-    async prune(matches) {
+    /** Removes matching unused networks and returns their names. */
+    async prune(matches: (network: Network) => boolean): Promise<readonly string[]> {
       const names: string[] = [];
       for (const network of list()) {
         if (!matches(network) || usersOf(network.id).length > 0) continue;
@@ -93,23 +87,17 @@ export async function openLocalNetworks(options: LocalNetworksOptions): Promise<
   };
 }
 
-interface NetworkFiles {
-  /** Resolves when the network is on disk. */
-  save(network: Network): Promise<void>;
-  remove(id: string): Promise<void>;
-  /** Ignores unreadable files with a warning. */
-  load(): Promise<readonly Network[]>;
-}
-
 /** Uses the files in `folder`, which `load` creates if it is missing. */
-function openNetworkFiles(folder: string, log: Log): NetworkFiles {
+function openNetworkFiles(folder: string, log: Log) {
   return {
-    save: (network) => replaceFile(recordPath(folder, network.id), `${JSON.stringify(network)}\n`),
-    async remove(id) {
+    /** Resolves when the network is on disk. */
+    save: (network: Network) => replaceFile(recordPath(folder, network.id), `${JSON.stringify(network)}\n`),
+    async remove(id: string) {
       await rm(recordPath(folder, id), { force: true });
       await syncFolder(folder);
     },
-    load: () =>
+    /** Ignores unreadable files with a warning. */
+    load: (): Promise<readonly Network[]> =>
       readRecordFolder(folder, (path, thrown) =>
         log('error', 'Cannot read a network; it is ignored.', { path, error: describeError(thrown) }),
       ),

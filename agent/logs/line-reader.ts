@@ -26,25 +26,15 @@ export interface ReaderPosition {
 }
 
 /** Reads the files of a log forwards, also during rotation. */
-export interface LogReader {
-  /** Returns the next whole lines; null when there are none at the moment. */
-  read(): Promise<LogBatch | null>;
-  /** Opens new files. `lost` means that rotation removed files that were never opened. */
-  check(): Promise<{ readonly grew: boolean; readonly lost: boolean }>;
-  position(): ReaderPosition;
-  /** Returns the unread files, oldest first. */
-  files(): readonly LogFile[];
-  /** Skips the oldest file. */
-  skip(): Promise<void>;
-  close(): Promise<void>;
-}
+export type LogReader = ReturnType<typeof createLogReader>;
 
 /** Creates a reader at a position in `allFiles`, which must not be empty. The reader closes the files at the end. */
-function createLogReader(path: string, allFiles: readonly LogFile[], start: LogPosition): LogReader {
+function createLogReader(path: string, allFiles: readonly LogFile[], start: LogPosition) {
   let files: readonly LogFile[] = allFiles.slice(start.index);
   let offset = start.offset;
   const olderClosed = closeFiles(allFiles.slice(0, start.index));
 
+  /** Skips the oldest file. */
   async function skip(): Promise<void> {
     const [first, ...laterFiles] = files;
     if (first === undefined || laterFiles.length === 0) return;
@@ -53,6 +43,7 @@ function createLogReader(path: string, allFiles: readonly LogFile[], start: LogP
     await first.handle.close();
   }
 
+  /** Returns the next whole lines; null when there are none at the moment. */
   async function read(): Promise<LogBatch | null> {
     for (;;) {
       const first = files[0];
@@ -77,6 +68,7 @@ function createLogReader(path: string, allFiles: readonly LogFile[], start: LogP
     }
   }
 
+  /** Opens new files. `lost` means that rotation removed files that were never opened. */
   async function check(): Promise<{ grew: boolean; lost: boolean }> {
     const newest = files.at(-1);
     const key = await newestKey(path);
@@ -93,8 +85,9 @@ function createLogReader(path: string, allFiles: readonly LogFile[], start: LogP
     read,
     check,
     skip,
-    position: () => ({ file: files[0]?.key ?? '', offset }),
-    files: () => files,
+    position: (): ReaderPosition => ({ file: files[0]?.key ?? '', offset }),
+    /** Returns the unread files, oldest first. */
+    files: (): readonly LogFile[] => files,
     close: async () => {
       await olderClosed;
       await closeFiles(files);

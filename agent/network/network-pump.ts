@@ -89,20 +89,6 @@ interface Waiter {
   readonly resolve: () => void;
 }
 
-/** Applies network states to the kernel, one at a time, and repairs what other programs change. */
-export interface NetworkPump {
-  /** Only the latest state is applied. */
-  apply(networkState: NetworkState): void;
-  /** Must be called when `facts` or `localPorts` have changed. */
-  refresh(): void;
-  /** Requests a full comparison with the kernel. */
-  compare(): void;
-  /** Resolves when the latest network state and all requested comparisons are done. */
-  applied(): Promise<void>;
-  /** Stops after the current update. Pending promises of `applied` resolve. */
-  close(): Promise<void>;
-}
-
 interface PumpState {
   latest: NetworkState | null;
   known: Applied | null;
@@ -118,8 +104,11 @@ interface PumpState {
   cancelRetry: () => void;
 }
 
+/** Applies network states to the kernel, one at a time, and repairs what other programs change. */
+export type NetworkPump = ReturnType<typeof createNetworkPump>;
+
 /** The first network state starts a full comparison. */
-export function createNetworkPump(pumpOptions: PumpOptions): NetworkPump {
+export function createNetworkPump(pumpOptions: PumpOptions) {
   const options: PumpContext = { ...pumpOptions, narrow: createNetworkStateNarrower() };
   const { clock, log } = options;
   const state: PumpState = {
@@ -135,6 +124,7 @@ export function createNetworkPump(pumpOptions: PumpOptions): NetworkPump {
     waiters: [],
     cancelRetry: () => {},
   };
+  /** Requests a full comparison with the kernel. */
   const compare = () => {
     state.generation++;
     state.fullWanted = true;
@@ -149,7 +139,8 @@ export function createNetworkPump(pumpOptions: PumpOptions): NetworkPump {
     if (drifted && state.known === known && !state.closed) compare();
   });
   return {
-    apply: (networkState) => {
+    /** Only the latest state is applied. */
+    apply: (networkState: NetworkState) => {
       for (const problem of usableNetworks(networkState).problems) {
         log('warn', 'A network is left out of the overlay.', { problem });
       }
@@ -157,17 +148,20 @@ export function createNetworkPump(pumpOptions: PumpOptions): NetworkPump {
       state.generation++;
       startIfNeeded(options, state);
     },
+    /** Must be called when `facts` or `localPorts` have changed. */
     refresh: () => {
       state.generation++;
       startIfNeeded(options, state);
     },
     compare,
-    applied: () =>
+    /** Resolves when the latest network state and all requested comparisons are done. */
+    applied: (): Promise<void> =>
       state.latest === null || state.closed || state.done === state.generation
         ? Promise.resolve()
         : new Promise((resolve) => {
             state.waiters = [...state.waiters, { generation: state.generation, resolve }];
           }),
+    /** Stops after the current update. Pending promises of `applied` resolve. */
     close: async () => {
       state.closed = true;
       state.cancelRetry();

@@ -142,19 +142,13 @@ async function unmountMemory(path: string): Promise<void> {
   await rm(path, { recursive: true, force: true });
 }
 
-/**
- * Shares files between tasks that start at the same time, so that a hundred tasks need only one request to the leader.
- */
-interface SharedFiles {
-  pathFor(task: Task, reference: FileReference): Promise<string>;
-  /** Must be called only when no task needs the files. */
-  removeAll(): Promise<void>;
-}
-
 /** The path, or the text of a template that differs between tasks. */
 type FetchedFile = { readonly path: string } | { readonly template: string };
 
-function createSharedFiles(folder: string, hostname: string, contentOf: ContentOf): SharedFiles {
+/**
+ * Shares files between tasks that start at the same time, so that a hundred tasks need only one request to the leader.
+ */
+function createSharedFiles(folder: string, hostname: string, contentOf: ContentOf) {
   let fetchedFiles = new Map<string, Promise<FetchedFile>>();
   let paths: string[] = [];
   let fileCount = 0;
@@ -187,11 +181,12 @@ function createSharedFiles(folder: string, hostname: string, contentOf: ContentO
   };
 
   return {
-    async pathFor(task, reference) {
+    async pathFor(task: Task, reference: FileReference): Promise<string> {
       const file = await fetchOnce(task, reference);
       if ('path' in file) return file.path;
       return write(reference, expandTemplate(file.template, { task, nodeHostname: hostname }));
     },
+    /** Must be called only when no task needs the files. */
     async removeAll() {
       const old = paths;
       paths = [];

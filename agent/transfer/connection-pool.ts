@@ -19,12 +19,6 @@ export interface ConnectionPoolOptions {
   readonly onTlsChange: (listener: () => void) => () => void;
 }
 
-export interface ConnectionPool {
-  /** Throws RESOURCE_EXHAUSTED when too many requests wait, and the errors of {@link PeerConnection}. */
-  ask(source: ImageSource, request: PeerRequest): Promise<Answer>;
-  close(): void;
-}
-
 interface PooledConnection extends ConnectionUse {
   readonly connection: PeerConnection;
   readonly secureContext: SecureContext;
@@ -140,8 +134,10 @@ async function ask(pool: Pool, source: ImageSource, request: PeerRequest): Promi
   }
 }
 
+export type ConnectionPool = ReturnType<typeof createConnectionPool>;
+
 /** New connections use the current certificate. */
-export function createConnectionPool(options: ConnectionPoolOptions): ConnectionPool {
+export function createConnectionPool(options: ConnectionPoolOptions) {
   const pool: Pool = {
     options,
     secureContext: secureContextOf(options.tls()),
@@ -155,7 +151,8 @@ export function createConnectionPool(options: ConnectionPoolOptions): Connection
     for (const pooled of pool.connections.filter(({ isBusy }) => !isBusy)) drop(pool, pooled);
   });
   return {
-    ask: (source, request) => ask(pool, source, request),
+    /** Throws RESOURCE_EXHAUSTED when too many requests wait, and the errors of {@link PeerConnection}. */
+    ask: (source: ImageSource, request: PeerRequest): Promise<Answer> => ask(pool, source, request),
     close() {
       unwatch();
       pool.isClosed = true;

@@ -59,14 +59,6 @@ export interface TransferServerOptions {
   readonly log: Log;
 }
 
-export interface TransferServer {
-  readonly port: number;
-  /** Returns the bytes of layers that were sent, after compression. */
-  sentBytes(): number;
-  /** Closes the server and all transfers. */
-  close(): Promise<void>;
-}
-
 interface ServerState extends TransferServerOptions {
   readonly parts: PartCache;
   readonly freeBuffers: Buffer[];
@@ -274,8 +266,10 @@ function listen(server: Server, { host, port }: TransferServerOptions['listen'])
   });
 }
 
+export type TransferServer = Awaited<ReturnType<typeof startTransferServer>>;
+
 /** Uses TLS 1.3 with certificates on both sides. Throws FAILED_PRECONDITION when the port is unavailable. */
-export async function startTransferServer(options: TransferServerOptions): Promise<TransferServer> {
+export async function startTransferServer(options: TransferServerOptions) {
   const { exchange, clock, log } = options;
   const parts = createPartCache({ open: exchange.openParts, clock });
   const state: ServerState = {
@@ -324,7 +318,9 @@ export async function startTransferServer(options: TransferServerOptions): Promi
   const unwatch = options.onTlsChange(() => server.setSecureContext(secureOptions(options.tls())));
   return {
     port: (server.address() as AddressInfo).port,
+    /** Returns the bytes of layers that were sent, after compression. */
     sentBytes: () => state.sentBytes,
+    /** Closes the server and all transfers. */
     async close() {
       unwatch();
       const closed = new Promise<void>((resolve) => server.close(() => resolve()));

@@ -3,20 +3,6 @@ import { SkepError } from '../../lib/errors.ts';
 import type { VolumeRecord } from './core/volume-record.ts';
 import type { MakeContent, VolumeFolder } from './volume-folder.ts';
 
-/** Creates volumes with content. A volume appears only when its content is complete. */
-export interface VolumeContent {
-  /** Throws ALREADY_EXISTS. */
-  createWith(name: string, labels: Labels, make: MakeContent): Promise<void>;
-  /** Replaces the content of an unused volume. The old content becomes the volume `former`. */
-  replaceWith(
-    name: string,
-    former: { readonly name: string; readonly labels: Labels },
-    make: MakeContent,
-  ): Promise<void>;
-  /** Calls `work` with a folder on the disk of the volumes, which is removed afterwards. */
-  withTemporary: VolumeFolder['withTemporary'];
-}
-
 interface ContentContext {
   readonly disk: VolumeFolder;
   readonly nowMs: () => number;
@@ -35,16 +21,26 @@ function requireFree({ find }: ContentContext, name: string): void {
   });
 }
 
-export function volumeContent(context: ContentContext): VolumeContent {
+/** Creates volumes with content. A volume appears only when its content is complete. */
+export type VolumeContent = ReturnType<typeof volumeContent>;
+
+export function volumeContent(context: ContentContext) {
   const { disk, find, isUsed, runSerially, create, add, nowMs } = context;
   return {
+    /** Calls `work` with a folder on the disk of the volumes, which is removed afterwards. */
     withTemporary: disk.withTemporary,
-    createWith: (name, labels, make) =>
+    /** Throws ALREADY_EXISTS. */
+    createWith: (name: string, labels: Labels, make: MakeContent) =>
       runSerially(name, async () => {
         requireFree(context, name);
         await create({ name, labels, taskId: '' }, make);
       }),
-    replaceWith: (name, former, make) =>
+    /** Replaces the content of an unused volume. The old content becomes the volume `former`. */
+    replaceWith: (
+      name: string,
+      former: { readonly name: string; readonly labels: Labels },
+      make: MakeContent,
+    ) =>
       runSerially(name, async () => {
         const record = find(name);
         if (record === undefined) throw new SkepError('NOT_FOUND', `no such volume: ${name}`);

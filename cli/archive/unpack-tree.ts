@@ -51,12 +51,6 @@ function componentsOf(name: string): readonly string[] {
   return components;
 }
 
-interface Tree {
-  /** Opens a directory and creates missing parents; rejects links. */
-  openFolder(components: readonly string[]): Promise<FileHandle>;
-  close(): Promise<void>;
-}
-
 async function openChild(parent: FileHandle, child: string, name: string): Promise<FileHandle> {
   for (;;) {
     try {
@@ -74,10 +68,12 @@ async function openChild(parent: FileHandle, child: string, name: string): Promi
   }
 }
 
+type Tree = Awaited<ReturnType<typeof openTree>>;
+
 /**
  * Opens directories below the root and keeps the last one open, because members of a directory are usually consecutive.
  */
-async function openTree(rootPath: string): Promise<Tree> {
+async function openTree(rootPath: string) {
   const root = await open(pathBuffer(rootPath), constants.O_RDONLY | constants.O_DIRECTORY);
   let lastPath = '';
   let last: FileHandle | undefined;
@@ -86,7 +82,8 @@ async function openTree(rootPath: string): Promise<Tree> {
     last = undefined;
   };
   return {
-    openFolder: async (components) => {
+    /** Opens a directory and creates missing parents; rejects links. */
+    openFolder: async (components: readonly string[]): Promise<FileHandle> => {
       const path = components.join('/');
       if (path === '') return root;
       if (last !== undefined && path === lastPath) return last;

@@ -84,21 +84,11 @@ export async function sendRequests(
   return JSON.parse(await runQuietlyOn(stage, CLIENT_HOST, argv)) as LoadSummary;
 }
 
-/** Requests that continue until they are stopped. */
-interface SteadyLoad {
-  stop(): Promise<LoadSummary>;
-}
-
 /**
  * Starts a steady load from the client through the hosts in turn. With `isSecure`, it uses HTTPS, and accepts only
  * certificates that the cluster has signed for the domain.
  */
-export async function startLoad(
-  stage: Stage,
-  hosts: readonly string[],
-  perSecond: number,
-  isSecure = false,
-): Promise<SteadyLoad> {
+export async function startLoad(stage: Stage, hosts: readonly string[], perSecond: number, isSecure = false) {
   const targets = hosts.map((host) => {
     const address = addressOf(stage, host);
     return isSecure ? `${DOMAIN}=${address}` : `${address}:${PUBLISHED_PORT}`;
@@ -120,7 +110,7 @@ export async function startLoad(
     child.once('error', () => resolve());
   });
   return {
-    stop: async () => {
+    stop: async (): Promise<LoadSummary> => {
       child.stdin?.end();
       await ended;
       requireThat(output !== '', `the load generator exited without a summary: ${errors.trim()}`);

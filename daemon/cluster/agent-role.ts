@@ -389,13 +389,6 @@ async function untilTasksEnded(worker: Worker, clock: Clock): Promise<void> {
 /** How often the host's routes are read. Routes change rarely, and no operation waits for a change. */
 const ROUTE_CHECK_PERIOD_MS = 60_000;
 
-/** The subnets that this node reaches without Skep. */
-interface HostRoutes {
-  current(): readonly string[];
-  onChange(listener: () => void): () => void;
-  close(): void;
-}
-
 /** Returns an empty string for a missing file: a kernel without IPv6 has no IPv6 route table. */
 async function readRouteTable(path: string): Promise<string> {
   return readFile(path, 'utf8').catch(() => '');
@@ -405,8 +398,8 @@ async function readRoutes(): Promise<readonly string[]> {
   return hostRoutesOf(await readRouteTable('/proc/net/route'), await readRouteTable('/proc/net/ipv6_route'));
 }
 
-/** Polls the host's routes. Resolves once they have been read for the first time. */
-async function followHostRoutes(clock: Clock): Promise<HostRoutes> {
+/** Polls the subnets that this node reaches without Skep. Resolves once they have been read for the first time. */
+async function followHostRoutes(clock: Clock) {
   const listeners = createListeners<[]>();
   let current = await readRoutes();
   const stop = runPeriodically(clock, ROUTE_CHECK_PERIOD_MS, async () => {
@@ -415,5 +408,5 @@ async function followHostRoutes(clock: Clock): Promise<HostRoutes> {
     current = next;
     listeners.call();
   });
-  return { current: () => current, onChange: listeners.add, close: stop };
+  return { current: (): readonly string[] => current, onChange: listeners.add, close: stop };
 }

@@ -68,13 +68,9 @@ function findCall(services: PageServices, name: CallName): readonly [Method, Any
 }
 
 /** The queue of messages that the page has sent for a streaming call. */
-interface Input {
-  /** Throws RESOURCE_EXHAUSTED when too much is unread. */
-  add(message: unknown): void;
-  readonly messages: AsyncIterable<unknown>;
-}
+type Input = ReturnType<typeof createInput>;
 
-function createInput(first: unknown, signal: AbortSignal): Input {
+function createInput(first: unknown, signal: AbortSignal) {
   const waiting = [first];
   let wake: () => void = () => undefined;
   signal.addEventListener('abort', () => wake(), { once: true });
@@ -88,7 +84,8 @@ function createInput(first: unknown, signal: AbortSignal): Input {
     }
   }
   return {
-    add(message) {
+    /** Throws RESOURCE_EXHAUSTED when too much is unread. */
+    add(message: unknown) {
       if (waiting.length >= MAX_UNREAD_MESSAGES)
         throw new SkepError('RESOURCE_EXHAUSTED', 'the program does not read its input');
       waiting.push(message);

@@ -35,20 +35,14 @@ export interface LocalManager {
   readonly store: Store;
 }
 
-export interface PageConnections {
-  /** Accepts the WebSocket of a page. `currentVisitor` returns the page's user, or undefined once the session ends. */
-  receive(socket: WebSocket, peerAddress: string, currentVisitor: () => Visitor | undefined): void;
-  /** Closes the connections whose session has ended, whose manager has stopped, or whose browser no longer responds. */
-  check(): void;
-  close(): void;
-}
+export type PageConnections = ReturnType<typeof createPageConnections>;
 
 export function createPageConnections(options: {
   /** Returns undefined when this node is not a manager. */
   readonly currentManager: () => LocalManager | undefined;
   readonly services: PageServices;
   readonly clock: Clock;
-}): PageConnections {
+}) {
   const { currentManager, services, clock } = options;
   const pageConnections = new Set<PageConnection>();
   const hubs = new WeakMap<Store, PageHub>();
@@ -58,7 +52,8 @@ export function createPageConnections(options: {
     return hub;
   };
   return {
-    receive(socket, peerAddress, currentVisitor) {
+    /** Accepts the WebSocket of a page. `currentVisitor` returns the page's user, or undefined once the session ends. */
+    receive(socket: WebSocket, peerAddress: string, currentVisitor: () => Visitor | undefined) {
       const visitor = currentVisitor();
       const manager = currentManager();
       if (visitor === undefined) return socket.close(SESSION_ENDED, 'the session is over');
@@ -85,6 +80,7 @@ export function createPageConnections(options: {
       const connection: PageConnection = { page, currentVisitor, store };
       pageConnections.add(connection);
     },
+    /** Closes the connections whose session has ended, whose manager has stopped, or whose browser no longer responds. */
     check() {
       for (const { page, currentVisitor, store } of pageConnections) {
         if (currentVisitor() === undefined) page.close(SESSION_ENDED, 'the session is over');
@@ -102,12 +98,6 @@ export function createPageConnections(options: {
 const SILENCE_MS = 30_000;
 const INVALID_MESSAGE = 1008;
 
-interface OpenPage {
-  /** Closes the page when its browser is gone. */
-  check(nowMs: number): void;
-  close(code: number, reason: string): void;
-}
-
 interface OpenPageOptions {
   readonly hello: Extract<ServerMessage, { readonly kind: 'hello' }>;
   readonly hub: PageHub;
@@ -117,8 +107,10 @@ interface OpenPageOptions {
   readonly onClosed: () => void;
 }
 
+type OpenPage = ReturnType<typeof openPage>;
+
 /** Serves the page behind a socket until either side closes it. */
-function openPage(socket: WebSocket, options: OpenPageOptions): OpenPage {
+function openPage(socket: WebSocket, options: OpenPageOptions) {
   const { hello, hub, services, peerAddress, clock, onClosed } = options;
   let lastMessageAtMs = clock.nowMs();
   let lastPingAtMs = lastMessageAtMs;
@@ -146,14 +138,15 @@ function openPage(socket: WebSocket, options: OpenPageOptions): OpenPage {
     onClosed();
   });
   return {
-    check(nowMs) {
+    /** Closes the page when its browser is gone. */
+    check(nowMs: number) {
       if (nowMs - lastMessageAtMs > 2 * SILENCE_MS) socket.terminate();
       else if (nowMs - Math.max(lastMessageAtMs, lastPingAtMs) > SILENCE_MS) {
         lastPingAtMs = nowMs;
         socket.ping();
       }
     },
-    close(code, reason) {
+    close(code: number, reason: string) {
       socket.close(code, reason);
     },
   };

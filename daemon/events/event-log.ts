@@ -6,27 +6,19 @@ const MAX_HISTORY = 1_000;
 /** A reader with more unread events is disconnected. */
 const MAX_UNREAD = 10_000;
 
-/** Keeps recent events, and passes new events on to readers. */
-export interface EventLog {
-  add(events: readonly Event[]): void;
-  /**
-   * Returns the events from `sinceMs` on, or only new events if `sinceMs` is undefined. Ends when the signal aborts.
-   * Throws RESOURCE_EXHAUSTED if the reader is too slow.
-   */
-  read(sinceMs: number | undefined, signal: AbortSignal): AsyncGenerator<readonly Event[]>;
-  readers(): number;
-}
-
 interface Reader {
   waiting: Event[];
   wakeUp: () => void;
 }
 
-export function createEventLog(): EventLog {
+/** Keeps recent events, and passes new events on to readers. */
+export type EventLog = ReturnType<typeof createEventLog>;
+
+export function createEventLog() {
   const readers = new Set<Reader>();
   let history: readonly Event[] = [];
   return {
-    add(events) {
+    add(events: readonly Event[]) {
       if (events.length === 0) return;
       history = [...history, ...events].slice(-MAX_HISTORY);
       for (const reader of readers) {
@@ -34,7 +26,11 @@ export function createEventLog(): EventLog {
         reader.wakeUp();
       }
     },
-    async *read(sinceMs, signal) {
+    /**
+     * Returns the events from `sinceMs` on, or only new events if `sinceMs` is undefined. Ends when the signal aborts.
+     * Throws RESOURCE_EXHAUSTED if the reader is too slow.
+     */
+    async *read(sinceMs: number | undefined, signal: AbortSignal): AsyncGenerator<readonly Event[]> {
       const past = sinceMs === undefined ? [] : history.filter(({ timeMs }) => timeMs >= sinceMs);
       const reader: Reader = { waiting: [...past], wakeUp: () => undefined };
       readers.add(reader);

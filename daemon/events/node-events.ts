@@ -27,12 +27,6 @@ export interface NodeEventsDependencies {
   readonly nowMs: () => number;
 }
 
-/** The events of this node, and on a manager those of its cluster. */
-export interface NodeEvents {
-  stream(request: EventsRequest, call: Call): AsyncIterable<EventsMessage>;
-  close(): void;
-}
-
 /** The interval at which containers of tasks are checked while somebody reads events. */
 const CHECK_PERIOD_MS = 500;
 
@@ -141,7 +135,10 @@ function keyOf({ type, id, attributes }: NodeObject): string {
   return type === 'image' ? `${type} ${id} ${attributes.name}` : `${type} ${id}`;
 }
 
-export function followNode(dependencies: NodeEventsDependencies): NodeEvents {
+/** The events of this node, and on a manager those of its cluster. */
+export type NodeEvents = ReturnType<typeof followNode>;
+
+export function followNode(dependencies: NodeEventsDependencies) {
   const { engine, membership, networks, containers, nowMs } = dependencies;
   const log = createEventLog();
   const lastSeen = new Map(
@@ -188,7 +185,7 @@ export function followNode(dependencies: NodeEventsDependencies): NodeEvents {
   }, CHECK_PERIOD_MS);
   timer.unref();
   return {
-    stream(request, call) {
+    stream(request: EventsRequest, call: Call): AsyncIterable<EventsMessage> {
       check();
       const localMessages = messagesOf(log.read, request, call.signal);
       if (membership.active()?.manager === null || membership.active() === null) return localMessages;

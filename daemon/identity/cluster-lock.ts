@@ -27,17 +27,12 @@ export interface ClusterLockOptions {
   readonly log: Log;
 }
 
-/** Locks or unlocks this manager's data as the cluster requires. */
-export interface ClusterLockFollower {
-  close(): void;
-}
-
 /**
  * Applies the cluster's autolock setting to this manager. Waits for the current state first, because the log may
  * contain old unlock keys. The key file and the identity change immediately; the data is re-encrypted in the
  * background.
  */
-export function followClusterLock(options: ClusterLockOptions): ClusterLockFollower {
+export function followClusterLock(options: ClusterLockOptions) {
   const { secrets, replica, member, clock, log } = options;
   let hasCaughtUp = false;
 
@@ -90,16 +85,7 @@ export function lockOf({ unlockKey, version }: Cluster): ClusterLock {
 }
 
 /** A job that runs after each call to `wake`, never concurrently, and is retried after a failure. */
-interface RetryingJob {
-  wake(): void;
-  close(): void;
-}
-
-function createRetryingJob(
-  clock: Clock,
-  work: () => Promise<void>,
-  onFailure: (thrown: unknown) => void,
-): RetryingJob {
+function createRetryingJob(clock: Clock, work: () => Promise<void>, onFailure: (thrown: unknown) => void) {
   let isDue = false;
   let isRunning = false;
   let isClosed = false;

@@ -1,5 +1,5 @@
 import { type Change, isTerminal, type Task } from '../../lib/domain/objects.ts';
-import { createHistogram, type Distribution } from '../../lib/time/histogram.ts';
+import { createHistogram } from '../../lib/time/histogram.ts';
 import type { Replica } from '../../manager/store/replica.ts';
 
 /** Histogram buckets, wide enough for a task that starts at once and for a task that waits for resources. */
@@ -7,19 +7,13 @@ const BUCKET_SECONDS = [0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30, 60, 300, 1_800];
 const MS_PER_SECOND = 1_000;
 
 /** Counters of a manager that are not stored elsewhere. */
-export interface ManagerCounts {
-  leaderChanges(): number;
-  /** Returns how long tasks took from creation to ASSIGNED, and `startSeconds` to RUNNING, while this manager led. */
-  schedulingSeconds(): Distribution;
-  startSeconds(): Distribution;
-  close(): void;
-}
+export type ManagerCounts = ReturnType<typeof countAtManager>;
 
 export function countAtManager({
   store,
   leadership,
   onLeadership,
-}: Pick<Replica, 'store' | 'leadership' | 'onLeadership'>): ManagerCounts {
+}: Pick<Replica, 'store' | 'leadership' | 'onLeadership'>) {
   const schedulingSeconds = createHistogram(BUCKET_SECONDS);
   const startSeconds = createHistogram(BUCKET_SECONDS);
   /** Assigned tasks that are not running yet. The set ensures that each task is counted once. */
@@ -56,6 +50,7 @@ export function countAtManager({
   ];
   return {
     leaderChanges: () => leaderChanges,
+    /** Returns how long tasks took from creation to ASSIGNED, and `startSeconds` to RUNNING, while this manager led. */
     schedulingSeconds: schedulingSeconds.read,
     startSeconds: startSeconds.read,
     close() {

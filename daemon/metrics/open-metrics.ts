@@ -254,11 +254,6 @@ interface MetricsServerOptions {
   readonly log: Log;
 }
 
-interface MetricsServer {
-  readonly port: number;
-  close(): Promise<void>;
-}
-
 function sendError(response: ServerResponse, status: number, message: string): void {
   response.writeHead(status, {
     'content-type': PLAIN_TEXT,
@@ -309,7 +304,7 @@ function createListener({ access, gather, log }: MetricsServerOptions): RequestL
 }
 
 /** Throws FAILED_PRECONDITION when the address is unavailable. */
-export async function serveMetrics(options: MetricsServerOptions): Promise<MetricsServer> {
+export async function serveMetrics(options: MetricsServerOptions) {
   const { access, log } = options;
   const limits = {
     maxHeaderSize: MAX_HEADER_BYTES,
@@ -330,7 +325,7 @@ export async function serveMetrics(options: MetricsServerOptions): Promise<Metri
   server.on('error', (error) => log('warn', 'The port for metrics failed.', { error: describeError(error) }));
   return {
     port: (server.address() as AddressInfo).port,
-    close: () =>
+    close: (): Promise<void> =>
       new Promise((resolve) => {
         server.close(() => resolve());
         server.closeAllConnections();

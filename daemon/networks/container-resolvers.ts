@@ -7,19 +7,6 @@ import { runPeriodically } from '../../lib/time/timing.ts';
 /** How often resolv.conf is read again. The file changes when the node moves to another network. */
 const REREAD_MS = 10_000;
 
-/** The name servers for a container's queries: its own (`--dns`), or the node's. */
-export interface ContainerResolvers {
-  /** Returns the servers for the container with this IPv4 address. */
-  of(client: string): readonly Resolver[];
-  setTasks(tasks: Iterable<Task>): void;
-  /** Sets the addresses and name servers of a standalone container. With no `servers`, it uses those of the node. */
-  setContainer(containerId: string, addresses: readonly string[], servers: readonly string[]): void;
-  forgetContainer(containerId: string): void;
-  /** Returns the last known resolv.conf of the node. */
-  hostResolvConf(): string;
-  close(): void;
-}
-
 export interface ContainerResolversOptions {
   /** The last known resolv.conf of the node, and its path. */
   readonly hostResolvConf: string;
@@ -34,8 +21,11 @@ interface ContainerDns {
   readonly resolvers: readonly Resolver[];
 }
 
+/** The name servers for a container's queries: its own (`--dns`), or the node's. */
+export type ContainerResolvers = ReturnType<typeof createContainerResolvers>;
+
 /** Follows the node's resolv.conf until `close`. */
-export function createContainerResolvers(options: ContainerResolversOptions): ContainerResolvers {
+export function createContainerResolvers(options: ContainerResolversOptions) {
   const { path, ownAddress, clock } = options;
   let { hostResolvConf } = options;
   let hostResolvers = parseResolvers(hostResolvConf, ownAddress);
@@ -56,17 +46,21 @@ export function createContainerResolvers(options: ContainerResolversOptions): Co
     ofContainers = byAddress([...containers.values()]);
   };
   return {
-    of: (client) => ofTasks.get(client) ?? ofContainers.get(client) ?? hostResolvers,
-    setTasks: (tasks) => {
+    /** Returns the servers for the container with this IPv4 address. */
+    of: (client: string): readonly Resolver[] =>
+      ofTasks.get(client) ?? ofContainers.get(client) ?? hostResolvers,
+    setTasks: (tasks: Iterable<Task>) => {
       ofTasks = byAddress([...tasks].map((task) => dnsOfTask(task, ownAddress)));
     },
-    setContainer: (containerId, addresses, servers) => {
+    /** Sets the addresses and name servers of a standalone container. With no `servers`, it uses those of the node. */
+    setContainer: (containerId: string, addresses: readonly string[], servers: readonly string[]) => {
       containers.set(containerId, { addresses, resolvers: resolversAt(servers, ownAddress) });
       update();
     },
-    forgetContainer: (containerId) => {
+    forgetContainer: (containerId: string) => {
       if (containers.delete(containerId)) update();
     },
+    /** Returns the last known resolv.conf of the node. */
     hostResolvConf: () => hostResolvConf,
     close: runPeriodically(clock, REREAD_MS, reread),
   };

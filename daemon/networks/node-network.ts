@@ -343,14 +343,10 @@ interface NodeDnsOptions {
   readonly log: Log;
 }
 
-interface NodeDns {
-  /** Called after a network state was applied, which creates the address that the server listens on. */
-  start(): void;
-  close(): Promise<void>;
-}
+type NodeDns = ReturnType<typeof createNodeDns>;
 
 /** The name server starts when its address exists, and retries until it listens. */
-function createNodeDns(options: NodeDnsOptions): NodeDns {
+function createNodeDns(options: NodeDnsOptions) {
   const { address, network, networkState, resolvers, clock, log } = options;
   const closing = new AbortController();
   let started = false;
@@ -391,6 +387,7 @@ function createNodeDns(options: NodeDnsOptions): NodeDns {
   }
 
   return {
+    /** Called after a network state was applied, which creates the address that the server listens on. */
     start() {
       if (started) return;
       started = true;

@@ -36,19 +36,16 @@ export interface CopyProgress {
   readonly totalBytes: number;
 }
 
-export interface VolumeMover {
-  progressOf(name: string): CopyProgress | undefined;
-  close(): void;
-}
-
 interface Move extends VolumeMoverOptions {
   readonly id: string;
   readonly signal: AbortSignal;
   readonly progress: Map<string, CopyProgress>;
 }
 
+export type VolumeMover = ReturnType<typeof startVolumeMover>;
+
 /** Runs the volume moves that the store lists, including those that a previous leader started. */
-export function startVolumeMover(options: VolumeMoverOptions): VolumeMover {
+export function startVolumeMover(options: VolumeMoverOptions) {
   const { store, log } = options;
   const running = new Set<string>();
   const progress = new Map<string, CopyProgress>();
@@ -72,7 +69,7 @@ export function startVolumeMover(options: VolumeMoverOptions): VolumeMover {
   const unwatch = store.watch(check);
   check();
   return {
-    progressOf: (name) => progress.get(name),
+    progressOf: (name: string): CopyProgress | undefined => progress.get(name),
     close() {
       unwatch();
       abort.abort();

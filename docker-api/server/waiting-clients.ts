@@ -8,20 +8,15 @@ export interface StartRequest {
   done(failure?: unknown): void;
 }
 
-/**
- * Docker clients attach to a container and then start it with a separate request. Skep attaches and starts in one call.
- * This interface pairs the two requests.
- */
-export interface WaitingClients {
-  /** Resolves when the container should be started. Throws CANCELLED when `signal` aborts. */
-  waitForStart(containerId: string, signal: AbortSignal): Promise<StartRequest>;
-  /** Lets a waiting client start the container; returns false if none is waiting. Throws when the start fails. */
-  start(containerId: string): Promise<boolean>;
-}
-
 type Waiter = (startRequest: StartRequest) => void;
 
-export function createWaitingClients(): WaitingClients {
+/**
+ * Docker clients attach to a container and then start it with a separate request. Skep attaches and starts in one call.
+ * This table pairs the two requests.
+ */
+export type WaitingClients = ReturnType<typeof createWaitingClients>;
+
+export function createWaitingClients() {
   const waiting = new Map<string, readonly Waiter[]>();
   const removeWaiter = (id: string, waiter: Waiter) => {
     const others = (waiting.get(id) ?? []).filter((other) => other !== waiter);
@@ -29,7 +24,8 @@ export function createWaitingClients(): WaitingClients {
     else waiting.set(id, others);
   };
   return {
-    waitForStart: (id, signal) =>
+    /** Resolves when the container should be started. Throws CANCELLED when `signal` aborts. */
+    waitForStart: (id: string, signal: AbortSignal): Promise<StartRequest> =>
       new Promise((resolve, reject) => {
         const waiter: Waiter = (startRequest) => {
           signal.removeEventListener('abort', onAbort);
@@ -43,7 +39,8 @@ export function createWaitingClients(): WaitingClients {
         signal.addEventListener('abort', onAbort, { once: true });
         waiting.set(id, [...(waiting.get(id) ?? []), waiter]);
       }),
-    start: async (id) => {
+    /** Lets a waiting client start the container; returns false if none is waiting. Throws when the start fails. */
+    start: async (id: string): Promise<boolean> => {
       const [first, ...others] = waiting.get(id) ?? [];
       if (first === undefined) return false;
       waiting.delete(id);

@@ -65,25 +65,19 @@ export function decodeUserText(bytes: Uint8Array, what: string): string {
  */
 export const MAX_USER_TEXT_BYTES = 4 * 1024 * 1024;
 
-/** Collects the bytes of a file or of standard input. */
-export interface ByteGatherer {
-  /** Throws RESOURCE_EXHAUSTED as soon as the limit is exceeded, to stop endless input. */
-  add(piece: Uint8Array): void;
-  bytes(): Uint8Array;
-}
-
-/** Returns a gatherer for at most `maxBytes`; `what` names the file in errors. */
-export function createByteGatherer(what: string, maxBytes = MAX_USER_TEXT_BYTES): ByteGatherer {
+/** Collects at most `maxBytes` of a file or of standard input; `what` names the file in errors. */
+export function createByteGatherer(what: string, maxBytes = MAX_USER_TEXT_BYTES) {
   const pieces: Uint8Array[] = [];
   let length = 0;
   return {
-    add: (piece) => {
+    /** Throws RESOURCE_EXHAUSTED as soon as the limit is exceeded, to stop endless input. */
+    add: (piece: Uint8Array) => {
       length += piece.length;
       if (length > maxBytes)
         throw new SkepError('RESOURCE_EXHAUSTED', `${what} is larger than ${maxBytes} bytes`);
       pieces.push(piece);
     },
-    bytes: () => joinBytes(pieces),
+    bytes: (): Uint8Array => joinBytes(pieces),
   };
 }
 

@@ -44,25 +44,19 @@ export function createWakeup(signal: AbortSignal): Wakeup {
   };
 }
 
-/** The next run of a loop; there is at most one. */
-interface DelayedRun {
-  /** Schedules the run after `delayMs`, replacing any run scheduled earlier. */
-  in(delayMs: number): void;
-  /** Prevents further runs. */
-  close(): void;
-}
-
 /**
  * Returns a timer that calls `run` at the scheduled time. If `run` returns a promise, the promise must never reject.
  */
-export function createDelayedRun(clock: Clock, run: () => unknown): DelayedRun {
+export function createDelayedRun(clock: Clock, run: () => unknown) {
   let isClosed = false;
   let cancel: () => void = () => undefined;
   return {
-    in(delayMs) {
+    /** Schedules the run after `delayMs`, replacing any run scheduled earlier. */
+    in(delayMs: number) {
       cancel();
       if (!isClosed) cancel = clock.schedule(delayMs, () => void run());
     },
+    /** Prevents further runs. */
     close() {
       isClosed = true;
       cancel();

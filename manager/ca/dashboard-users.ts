@@ -18,14 +18,6 @@ import { type AuthorityDependencies, createRootAuthority } from './root-authorit
 const MAX_USERS = 500;
 const ROOT_NAME = 'skep-dashboard';
 
-export interface DashboardUserControl {
-  /** Throws INVALID_ARGUMENT, ALREADY_EXISTS, RESOURCE_EXHAUSTED or FAILED_PRECONDITION. */
-  addDashboardUser(request: AddDashboardUserRequest): Promise<DashboardUserSummary>;
-  listDashboardUsers(): Promise<ListDashboardUsersResponse>;
-  /** Removes a user and ends the user's sessions. Throws NOT_FOUND. */
-  removeDashboardUser(request: ObjectRequest): Promise<Empty>;
-}
-
 function usersOf({ dashboardAccess }: Cluster): readonly DashboardUser[] {
   return dashboardAccess?.users ?? [];
 }
@@ -47,14 +39,12 @@ function checkNewName(users: readonly DashboardUser[], name: string): void {
   });
 }
 
-export function createDashboardUsers({
-  store,
-  nowMs,
-  random,
-  log,
-}: AuthorityDependencies): DashboardUserControl {
+export type DashboardUserControl = ReturnType<typeof createDashboardUsers>;
+
+export function createDashboardUsers({ store, nowMs, random, log }: AuthorityDependencies) {
   return {
-    async addDashboardUser(request) {
+    /** Throws INVALID_ARGUMENT, ALREADY_EXISTS, RESOURCE_EXHAUSTED or FAILED_PRECONDITION. */
+    async addDashboardUser(request: AddDashboardUserRequest): Promise<DashboardUserSummary> {
       validateDashboardUser(request);
       const { name, role, password } = request;
       // Hashing is slow, so check the request first. The state may change meanwhile, so the update repeats the checks.
@@ -75,7 +65,7 @@ export function createDashboardUsers({
       log('info', 'Added a dashboard user.', { name, role });
       return summaryOf(user);
     },
-    async listDashboardUsers() {
+    async listDashboardUsers(): Promise<ListDashboardUsersResponse> {
       const cluster = requireCluster(store.view());
       const users = usersOf(cluster).map(summaryOf);
       return {
@@ -83,7 +73,8 @@ export function createDashboardUsers({
         authorityPem: cluster.dashboardAccess?.authority.certificatePem ?? '',
       };
     },
-    async removeDashboardUser({ reference: name }) {
+    /** Removes a user and ends the user's sessions. Throws NOT_FOUND. */
+    async removeDashboardUser({ reference: name }: ObjectRequest): Promise<Empty> {
       await store.update((view) => {
         const cluster = requireCluster(view);
         const { dashboardAccess } = cluster;

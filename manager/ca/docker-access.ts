@@ -27,18 +27,6 @@ const MANAGER_NAME = 'manager';
 const SERVER_EXPIRY_MS = 90 * 24 * 3_600_000;
 const NEW_CONTEXT_HELP = 'create a context on a manager: skep context export';
 
-/**
- * Manages remote access to Docker's API. Each client has a Docker context: the address of a manager, and a certificate
- * for the client.
- */
-export interface DockerAccessControl {
-  /** Creates a context. Throws INVALID_ARGUMENT, ALREADY_EXISTS, RESOURCE_EXHAUSTED or FAILED_PRECONDITION. */
-  exportContext(request: ExportContextRequest): Promise<ExportedContext>;
-  listContexts(): Promise<ListContextsResponse>;
-  /** Removes a context and revokes its certificate. Throws NOT_FOUND. */
-  removeContext(request: ObjectRequest): Promise<Empty>;
-}
-
 /** Returns the contexts with valid certificates. Expired contexts are removed with the next change. */
 function validContexts({ dockerAccess }: Cluster, nowMs: number): readonly DockerContext[] {
   return (dockerAccess?.contexts ?? []).filter(({ expiresAtMs }) => expiresAtMs > nowMs);
@@ -59,12 +47,13 @@ function withContext(cluster: Cluster, authority: RootAuthority, context: Docker
   return { ...cluster, dockerAccess: { authority, contexts: [...others, context] } };
 }
 
-export function createDockerAccess({
-  store,
-  nowMs,
-  random,
-  log,
-}: AuthorityDependencies): DockerAccessControl {
+/**
+ * Manages remote access to Docker's API. Each client has a Docker context: the address of a manager, and a certificate
+ * for the client.
+ */
+export type DockerAccessControl = ReturnType<typeof createDockerAccess>;
+
+export function createDockerAccess({ store, nowMs, random, log }: AuthorityDependencies) {
   /** Returns the root for the next client: the current root, or a new root if no valid context uses the current one. */
   const authorityFor = async (cluster: Cluster): Promise<RootAuthority> => {
     const { dockerAccess } = cluster;
@@ -74,7 +63,8 @@ export function createDockerAccess({
       : createRootAuthority({ nowMs: nowMs(), random, commonName: ROOT_NAME });
   };
   return {
-    async exportContext(request) {
+    /** Creates a context. Throws INVALID_ARGUMENT, ALREADY_EXISTS, RESOURCE_EXHAUSTED or FAILED_PRECONDITION. */
+    async exportContext(request: ExportContextRequest): Promise<ExportedContext> {
       validateDockerContext(request);
       const { name, address, expiryMs } = request;
       const before = requireCluster(store.view());
@@ -102,12 +92,13 @@ export function createDockerAccess({
       log('info', "Allowed a remote client of Docker's API.", { name, address });
       return { context, authorityPem: authority.certificatePem, certificatePem, keyPem };
     },
-    listContexts: async () => ({
+    listContexts: async (): Promise<ListContextsResponse> => ({
       contexts: [...(requireCluster(store.view()).dockerAccess?.contexts ?? [])].sort((left, right) =>
         left.name < right.name ? -1 : 1,
       ),
     }),
-    async removeContext({ reference: name }) {
+    /** Removes a context and revokes its certificate. Throws NOT_FOUND. */
+    async removeContext({ reference: name }: ObjectRequest): Promise<Empty> {
       await store.update((view) => {
         const cluster = requireCluster(view);
         const { dockerAccess } = cluster;

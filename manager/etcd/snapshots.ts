@@ -21,18 +21,10 @@ interface SnapshotsOptions extends Omit<EtcdContext, 'signal'> {
   readonly everyBytes: number;
 }
 
-export interface Snapshots {
-  /** Writes a snapshot in the background when enough entries were applied. */
-  writeWhenDue(leaderTerm: LeaderTerm): void;
-  /**
-   * Writes a snapshot and resolves with its index. Rejects with NOT_LEADER after the end of the term, and with
-   * UNAVAILABLE if etcd does not respond.
-   */
-  write(leaderTerm: LeaderTerm): Promise<number>;
-}
+export type Snapshots = ReturnType<typeof createSnapshots>;
 
 /** Writes the snapshots of the leader. Each write requires that this manager still holds the key `leader`. */
-export function createSnapshots(options: SnapshotsOptions): Snapshots {
+export function createSnapshots(options: SnapshotsOptions) {
   const { journal, monotonicMs, log } = options;
   let nextId = 1;
   let notBeforeMs = 0;
@@ -61,8 +53,13 @@ export function createSnapshots(options: SnapshotsOptions): Snapshots {
   };
 
   return {
+    /**
+     * Writes a snapshot and resolves with its index. Rejects with NOT_LEADER after the end of the term, and with
+     * UNAVAILABLE if etcd does not respond.
+     */
     write: writeNext,
-    writeWhenDue: (leaderTerm) => {
+    /** Writes a snapshot in the background when enough entries were applied. */
+    writeWhenDue: (leaderTerm: LeaderTerm) => {
       if (writing !== undefined || !leaderTerm.isLeading() || monotonicMs() < notBeforeMs) return;
       const { entries, bytes } = journal.sinceSnapshot();
       if (entries < options.everyEntries && bytes < options.everyBytes) return;

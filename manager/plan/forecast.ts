@@ -96,19 +96,16 @@ function withoutDeployment(change: Change): Change {
   return { kind: 'put', object };
 }
 
-interface Round {
-  /** Runs each controller and the agents; returns true after any change. */
-  run(): boolean;
-  dueAtMs(): number;
-}
+type Round = ReturnType<typeof createRound>;
 
 function createRound(
   { view, context, apply }: Simulation,
   controllers: readonly Controller[],
   reports: () => readonly Change[],
-): Round {
+) {
   const scheduled = controllers.map(({ decide }) => ({ decide, agenda: createAgenda() }));
   return {
+    /** Runs each controller and the agents; returns true after any change. */
     run() {
       const { index } = view;
       for (const { decide, agenda } of scheduled) {
@@ -152,12 +149,7 @@ function isInProgress({ services, tasks }: StoreView): boolean {
 }
 
 /** Simulated agents that complete every action at once. */
-interface InstantAgents {
-  update(changes: readonly Change[]): void;
-  reports(view: StoreView, nowMs: number): readonly Change[];
-}
-
-export function createInstantAgents(objects: Iterable<StoreObject>): InstantAgents {
+export function createInstantAgents(objects: Iterable<StoreObject>) {
   /** Tasks that have not reached their desired state. */
   const unsettled = new Set<string>();
   const track = (object: StoreObject): void => {
@@ -167,13 +159,13 @@ export function createInstantAgents(objects: Iterable<StoreObject>): InstantAgen
   };
   for (const object of objects) track(object);
   return {
-    update(changes) {
+    update(changes: readonly Change[]) {
       for (const change of changes) {
         if (change.kind === 'put') track(change.object);
         else if (change.objectKind === 'task') unsettled.delete(change.id);
       }
     },
-    reports: (view, nowMs) =>
+    reports: (view: StoreView, nowMs: number): readonly Change[] =>
       [...unsettled].flatMap((id) => {
         const task = view.tasks.get(id);
         const state = task === undefined ? undefined : nextState(task);

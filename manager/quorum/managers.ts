@@ -30,26 +30,23 @@ export interface ManagersDependencies {
 }
 
 /** The membership requests of other managers to the leader. `nodeId` is the caller, according to its certificate. */
-export interface Managers {
-  /**
-   * Adds a node without Raft data to the quorum, as a learner with a new Raft ID. If the node was a member before and
-   * lost its disk, its old member is removed.
-   */
-  join(nodeId: string, endpoints: ManagerEndpoints): Promise<JoinManagersResponse>;
-  /**
-   * Makes the node a worker. Resolves once it has left the quorum, and rejects with UNAVAILABLE if that takes too long
-   * or the leader changes.
-   */
-  leave(nodeId: string): Promise<void>;
-  announce(nodeId: string, endpoints: ManagerEndpoints): Promise<void>;
-}
+export type Managers = ReturnType<typeof createManagers>;
 
 /** All methods reject with NOT_LEADER when this manager is not the leader. */
-export function createManagers(dependencies: ManagersDependencies): Managers {
+export function createManagers(dependencies: ManagersDependencies) {
   return {
-    join: (nodeId, endpoints) => join(dependencies, nodeId, endpoints),
-    leave: (nodeId) => leave(dependencies, nodeId),
-    announce: (nodeId, endpoints) => announce(dependencies, nodeId, endpoints),
+    /**
+     * Adds a node without Raft data to the quorum, as a learner with a new Raft ID. If the node was a member before and
+     * lost its disk, its old member is removed.
+     */
+    join: (nodeId: string, endpoints: ManagerEndpoints): Promise<JoinManagersResponse> =>
+      join(dependencies, nodeId, endpoints),
+    /**
+     * Makes the node a worker. Resolves once it has left the quorum, and rejects with UNAVAILABLE if that takes too long
+     * or the leader changes.
+     */
+    leave: (nodeId: string) => leave(dependencies, nodeId),
+    announce: (nodeId: string, endpoints: ManagerEndpoints) => announce(dependencies, nodeId, endpoints),
   };
 }
 

@@ -13,16 +13,12 @@ export const MAX_EXTENSION_BYTES = 1024 * 1024;
 const NO_RECORDS: ReadonlyMap<string, string> = new Map();
 
 /** Reads a stream in pieces of the requested size. */
-interface ByteSource {
-  /** Returns between one and `maxBytes` bytes; null at the end. */
-  some(maxBytes: number): Promise<Buffer | null>;
-  /** Returns exactly `count` bytes; null at the end. Throws INVALID_ARGUMENT when the stream ends in between. */
-  exactly(count: number): Promise<Buffer | null>;
-}
+type ByteSource = ReturnType<typeof createByteSource>;
 
-function createByteSource(bytes: AsyncIterable<Uint8Array>): ByteSource {
+function createByteSource(bytes: AsyncIterable<Uint8Array>) {
   const iterator = bytes[Symbol.asyncIterator]();
   let rest: Buffer = Buffer.alloc(0);
+  /** Returns between one and `maxBytes` bytes; null at the end. */
   const some = async (maxBytes: number): Promise<Buffer | null> => {
     while (rest.length === 0) {
       const next = await iterator.next();
@@ -33,6 +29,7 @@ function createByteSource(bytes: AsyncIterable<Uint8Array>): ByteSource {
     rest = rest.subarray(taken.length);
     return taken;
   };
+  /** Returns exactly `count` bytes; null at the end. Throws INVALID_ARGUMENT when the stream ends in between. */
   const exactly = async (count: number): Promise<Buffer | null> => {
     const parts: Buffer[] = [];
     for (let missing = count; missing > 0; ) {

@@ -18,18 +18,13 @@ interface Entry {
 }
 
 /** Caches answers of the node's resolvers. Names of the cluster are never cached here. */
-export interface AnswerCache {
-  /**
-   * Returns a cached response with the query's ID and spelling, and TTLs reduced by its age; null when none is fresh.
-   */
-  find(key: string, query: Query, nowMs: number): Uint8Array | null;
-  keep(key: string, response: Uint8Array, nowMs: number): void;
-}
-
-export function createAnswerCache(): AnswerCache {
+export function createAnswerCache() {
   const entries = new Map<string, Entry>();
   return {
-    find: (key, query, nowMs) => {
+    /**
+     * Returns a cached response with the query's ID and spelling, and TTLs reduced by its age; null when none is fresh.
+     */
+    find: (key: string, query: Query, nowMs: number): Uint8Array | null => {
       const entry = entries.get(key);
       if (entry === undefined) return null;
       if (entry.expiresAtMs > nowMs)
@@ -37,7 +32,7 @@ export function createAnswerCache(): AnswerCache {
       entries.delete(key);
       return null;
     },
-    keep: (key, response, nowMs) => {
+    keep: (key: string, response: Uint8Array, nowMs: number) => {
       const facts = readResponse(response);
       const lifetimeMs = cacheTimeMs(response);
       if (facts === null || lifetimeMs <= 0 || response.length > MAX_ANSWER_BYTES) return;

@@ -21,15 +21,6 @@ export interface RequestsByTask {
   readonly tasks: ReadonlyMap<string, RequestCounts>;
 }
 
-export interface AccessCounts {
-  add(lines: string): void;
-  read(): readonly ServiceRequests[];
-  /** From now on, counts the requests by task only for these services. */
-  countTasks(services: readonly string[], nowMs: number): void;
-  /** Returns the requests by service name. Removes the counters of ended tasks without new requests. */
-  readTasks(isLive: (taskId: string) => boolean): ReadonlyMap<string, RequestsByTask>;
-}
-
 const MS_PER_SECOND = 1_000;
 const BOUNDS_SECONDS = RESPONSE_BOUNDS_MS.map((boundMs) => boundMs / MS_PER_SECOND);
 /** The name of the task in the log when HAProxy selected none. */
@@ -113,7 +104,9 @@ function increase<Key>(counts: Map<Key, number>, key: Key): void {
   counts.set(key, (counts.get(key) ?? 0) + 1);
 }
 
-export function createAccessCounts(): AccessCounts {
+export type AccessCounts = ReturnType<typeof createAccessCounts>;
+
+export function createAccessCounts() {
   const services = new Map<string, ServiceCounters>();
   const byTask = new Map<string, CountersByTask>();
   const countersOf = (service: string): ServiceCounters => {
@@ -128,7 +121,7 @@ export function createAccessCounts(): AccessCounts {
     return fresh;
   };
   return {
-    add(lines) {
+    add(lines: string) {
       for (const [, service = '', task = '', status = '', end = '', connectMs, responseMs] of lines.matchAll(
         RECORD,
       )) {
@@ -142,20 +135,22 @@ export function createAccessCounts(): AccessCounts {
         if (tasks !== undefined) countTask(tasks, { task, status: Number(status), error, waitedMs });
       }
     },
-    countTasks(names, nowMs) {
+    /** From now on, counts the requests by task only for these services. */
+    countTasks(names: readonly string[], nowMs: number) {
       for (const name of byTask.keys()) if (!names.includes(name)) byTask.delete(name);
       for (const name of names) {
         if (!byTask.has(name)) byTask.set(name, { sinceMs: nowMs, tasks: new Map() });
       }
     },
-    readTasks: (isLive) =>
+    /** Returns the requests by service name. Removes the counters of ended tasks without new requests. */
+    readTasks: (isLive: (taskId: string) => boolean): ReadonlyMap<string, RequestsByTask> =>
       new Map(
         [...byTask].map(([name, counters]) => [
           name,
           { sinceMs: counters.sinceMs, tasks: readTaskCounters(counters, isLive) },
         ]),
       ),
-    read: () =>
+    read: (): readonly ServiceRequests[] =>
       [...services].map(([service, { statuses, errors, responseSeconds }]) => ({
         service,
         statuses,

@@ -44,13 +44,6 @@ export interface ForwarderDependencies {
   readonly log: Log;
 }
 
-export interface Forwarder {
-  /** Resolves when all of a complete log was sent, or after `stop`. */
-  readonly done: Promise<void>;
-  /** Sends the rest for at most `graceMs`, then stops. */
-  stop(graceMs: number): void;
-}
-
 interface ForwarderRun extends ForwarderDependencies {
   readonly source: LogSource;
   state: ForwardState;
@@ -254,11 +247,13 @@ async function forward(run: ForwarderRun): Promise<void> {
   }
 }
 
+export type Forwarder = ReturnType<typeof startForwarder>;
+
 /**
  * Sends a log to its receiver, each line at least once. After an outage, the forwarder resumes where it stopped and
  * reports lines that rotation has removed. It only reads files, so a slow receiver does not slow containers down.
  */
-export function startForwarder(source: LogSource, dependencies: ForwarderDependencies): Forwarder {
+export function startForwarder(source: LogSource, dependencies: ForwarderDependencies) {
   const run: ForwarderRun = {
     ...dependencies,
     source,
@@ -278,8 +273,10 @@ export function startForwarder(source: LogSource, dependencies: ForwarderDepende
     });
   });
   return {
+    /** Resolves when all of a complete log was sent, or after `stop`. */
     done,
-    stop: (graceMs) => {
+    /** Sends the rest for at most `graceMs`, then stops. */
+    stop: (graceMs: number) => {
       run.stopAtMs = run.clock.nowMs() + graceMs;
       run.wake();
       const cancel = run.clock.schedule(graceMs, () => run.connection?.close());

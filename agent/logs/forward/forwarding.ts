@@ -5,21 +5,16 @@ const RECONCILE_PERIOD_MS = 1_000;
 /** How long the last lines of a removed log may take to be sent. */
 const STOP_GRACE_MS = 5_000;
 
-export interface LogForwarding {
-  /** Adds a function that lists logs, which is called regularly. Returns a function that removes it. */
-  addSources(sources: () => readonly LogSource[]): () => void;
-  /** Stops immediately. The next agent sends the rest. */
-  close(): Promise<void>;
-}
-
 interface Entry {
   readonly source: LogSource;
   readonly forwarder: Forwarder;
   isDone: boolean;
 }
 
+export type LogForwarding = ReturnType<typeof createLogForwarding>;
+
 /** Keeps one forwarder running for each wanted log. */
-export function createLogForwarding(dependencies: ForwarderDependencies): LogForwarding {
+export function createLogForwarding(dependencies: ForwarderDependencies) {
   const providers = new Set<() => readonly LogSource[]>();
   const entries = new Map<string, Entry>();
   const stopping = new Set<Promise<void>>();
@@ -59,12 +54,14 @@ export function createLogForwarding(dependencies: ForwarderDependencies): LogFor
   }
 
   return {
-    addSources(sources) {
+    /** Adds a function that lists logs, which is called regularly. Returns a function that removes it. */
+    addSources(sources: () => readonly LogSource[]): () => void {
       providers.add(sources);
       cancel();
       if (!isClosed) reconcilePeriodically();
       return () => providers.delete(sources);
     },
+    /** Stops immediately. The next agent sends the rest. */
     close: async () => {
       isClosed = true;
       cancel();

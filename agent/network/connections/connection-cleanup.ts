@@ -24,31 +24,27 @@ const NEARLY_FULL = 0.9;
  * Deletes the kernel's conntrack entries for tasks that are gone. A scan of the table takes milliseconds, so the
  * cleanup runs after the new rules are in place, and one scan covers all changes since the last run.
  */
-export interface ConnectionCleanup {
-  /** Adds targets whose connections the next `run` has to end. */
-  add(targets: StaleTargets): void;
-  /** Makes the next `run` also end connections without a task, and check how full the table is. */
-  addOrphans(): void;
-  /** Ends the connections to the added targets. After a failure, the run after `addOrphans` finds the rest. */
-  run(networkState: NetworkState): Promise<void>;
-}
+export type ConnectionCleanup = ReturnType<typeof createConnectionCleanup>;
 
 export function createConnectionCleanup(options: {
   readonly send: SendNetlink;
   readonly settings: KernelSettings;
   readonly log: Log;
-}): ConnectionCleanup {
+}) {
   const { log } = options;
   let pending: StaleTargets = NO_STALE_TARGETS;
   let orphansWanted = false;
   return {
-    add: (targets) => {
+    /** Adds targets whose connections the next `run` has to end. */
+    add: (targets: StaleTargets) => {
       pending = mergeTargets(pending, targets);
     },
+    /** Makes the next `run` also end connections without a task, and check how full the table is. */
     addOrphans: () => {
       orphansWanted = true;
     },
-    run: async (networkState) => {
+    /** Ends the connections to the added targets. After a failure, the run after `addOrphans` finds the rest. */
+    run: async (networkState: NetworkState) => {
       const targets = pending;
       const withOrphans = orphansWanted;
       pending = NO_STALE_TARGETS;

@@ -189,18 +189,10 @@ export interface Answer {
 }
 
 /** Assembles one answer from the bytes of a connection. */
-export interface AnswerReader {
-  /**
-   * Reads more bytes, which are copied. Returns the answer when it is complete. Throws UNAVAILABLE for invalid bytes
-   * and for bytes after the answer, and the errors of `allocate`. The reader is unusable afterwards.
-   */
-  read(bytes: Uint8Array): Answer | null;
-  /** Returns the buffer of `allocate`, once it was called. */
-  body(): Uint8Array | null;
-}
+export type AnswerReader = ReturnType<typeof createAnswerReader>;
 
 /** `allocate` returns a buffer for exactly the length of the body, or throws. */
-export function createAnswerReader(allocate: (head: AnswerHead) => Uint8Array): AnswerReader {
+export function createAnswerReader(allocate: (head: AnswerHead) => Uint8Array) {
   let text = '';
   /** The number of bytes of END_OF_HEAD that matched so far. */
   let matched = 0;
@@ -227,7 +219,11 @@ export function createAnswerReader(allocate: (head: AnswerHead) => Uint8Array): 
   };
 
   return {
-    read(bytes) {
+    /**
+     * Reads more bytes, which are copied. Returns the answer when it is complete. Throws UNAVAILABLE for invalid bytes
+     * and for bytes after the answer, and the errors of `allocate`. The reader is unusable afterwards.
+     */
+    read(bytes: Uint8Array): Answer | null {
       const rest = head === null ? bytes.subarray(readHead(bytes)) : bytes;
       if (head === null || body === null) return null;
       if (filled + rest.length > body.length)
@@ -236,7 +232,8 @@ export function createAnswerReader(allocate: (head: AnswerHead) => Uint8Array): 
       filled += rest.length;
       return filled === body.length ? { head, body } : null;
     },
-    body: () => body,
+    /** Returns the buffer of `allocate`, once it was called. */
+    body: (): Uint8Array | null => body,
   };
 }
 

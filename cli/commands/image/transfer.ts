@@ -32,12 +32,6 @@ export interface ProgressOutput {
   readonly redraws: boolean;
 }
 
-export interface TransferProgress {
-  show(updates: readonly ImageProgress[]): void;
-  /** Draws the final state, and resets the display for the next image. */
-  finish(): void;
-}
-
 /** Uses standard output, for commands whose only result is the transfer. */
 export function progressOnOutput(terminal: Terminal): ProgressOutput {
   return { terminal, write: (text) => terminal.writeOut(text), redraws: terminal.interactive };
@@ -49,10 +43,7 @@ export function progressOnError(terminal: Terminal): ProgressOutput {
 }
 
 /** Shows progress bars on a terminal, or else a line for each phase of a layer. */
-export function createTransferProgress(
-  transfer: Transfer,
-  { terminal, write, redraws }: ProgressOutput,
-): TransferProgress {
+export function createTransferProgress(transfer: Transfer, { terminal, write, redraws }: ProgressOutput) {
   let state = NO_TRANSFER;
   let display = createLiveDisplay(write, terminal.nowMs);
   const draw = () =>
@@ -62,7 +53,7 @@ export function createTransferProgress(
     });
   const writeLines = (lines: readonly string[]) => write(lines.map((line) => `${line}\n`).join(''));
   return {
-    show: (updates) => {
+    show: (updates: readonly ImageProgress[]) => {
       const before = state;
       state = applyProgress(state, updates);
       const messages = progressMessages(updates);
@@ -71,6 +62,7 @@ export function createTransferProgress(
         display.show(draw);
       } else writeLines([...messages, ...transferLines(transfer, before, state)]);
     },
+    /** Draws the final state, and resets the display for the next image. */
     finish: () => {
       if (redraws) display.show(draw, true);
       state = NO_TRANSFER;

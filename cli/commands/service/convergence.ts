@@ -27,12 +27,9 @@ export interface ServiceWait extends ProgressQuestion {
 }
 
 /** Wakes up one waiting caller. After `notify`, the current or next `wait` returns immediately. */
-interface Notifier {
-  notify(): void;
-  wait(timeoutMs: number): Promise<void>;
-}
+type Notifier = ReturnType<typeof createNotifier>;
 
-function createNotifier(): Notifier {
+function createNotifier() {
   let isNotified = false;
   let wakeUp: (() => void) | undefined;
   return {
@@ -40,7 +37,7 @@ function createNotifier(): Notifier {
       isNotified = true;
       wakeUp?.();
     },
-    wait: (timeoutMs) =>
+    wait: (timeoutMs: number): Promise<void> =>
       new Promise((resolve) => {
         const finish = () => {
           clearTimeout(timer);

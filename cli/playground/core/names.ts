@@ -62,22 +62,15 @@ function shortHash(name: string): string {
   return hash.toString(16).padStart(8, '0');
 }
 
-export interface LinkNames {
-  /** The name of the network namespace with the bridge, and of the bridge itself. */
-  readonly switchName: string;
-  /** The machine's end of the link to the bridge, and the bridge's end. */
-  readonly uplink: string;
-  readonly uplinkPort: string;
-  portOf(host: string): string;
-}
-
-export function linkNames(name: string): LinkNames {
+export function linkNames(name: string) {
   const prefix = `spg${shortHash(name)}`;
   return {
+    /** The name of the network namespace with the bridge, and of the bridge itself. */
     switchName: prefix,
+    /** The machine's end of the link to the bridge, and the bridge's end. */
     uplink: `${prefix}u`,
     uplinkPort: `${prefix}p`,
-    portOf: (host) => `${prefix}${host === CLIENT_HOST ? 'c' : host}`,
+    portOf: (host: string) => `${prefix}${host === CLIENT_HOST ? 'c' : host}`,
   };
 }
 

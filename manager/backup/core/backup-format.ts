@@ -79,23 +79,17 @@ function newerBackup(version: number): SkepError {
 }
 
 /** A queue that accepts and returns bytes in pieces of different sizes. */
-interface ByteQueue {
-  byteLength(): number;
-  push(bytes: Uint8Array): void;
-  /** Returns the first `count` bytes, which must be available; only copies if they are in several pieces. */
-  take(count: number): Buffer;
-}
-
-function createByteQueue(): ByteQueue {
+function createByteQueue() {
   let pieces: Uint8Array[] = [];
   let byteLength = 0;
   return {
     byteLength: () => byteLength,
-    push: (bytes) => {
+    push: (bytes: Uint8Array) => {
       if (bytes.byteLength > 0) pieces.push(bytes);
       byteLength += bytes.byteLength;
     },
-    take: (count) => {
+    /** Returns the first `count` bytes, which must be available; only copies if they are in several pieces. */
+    take: (count: number): Buffer => {
       let end = 0;
       let usedPieces = 0;
       while (end < count) end += pieces[usedPieces++]?.byteLength ?? Number.POSITIVE_INFINITY;

@@ -87,33 +87,28 @@ interface Attempts {
 }
 
 /** Tracks failures, for retries with increasing delays and a single log message. */
-export interface RetryPlan {
-  mayTry(key: string, nowMs: number): boolean;
-  /** Returns the number of consecutive failures, and whether the last one had another reason. */
-  failed(
-    key: string,
-    reason: string,
-    nowMs: number,
-  ): { readonly count: number; readonly isNewReason: boolean };
-  /** Records a success. The same step is still delayed, so that a step without effect cannot cause a busy loop. */
-  succeeded(key: string, nowMs: number): void;
-  keepOnly(keys: readonly string[]): void;
-}
+export type RetryPlan = ReturnType<typeof createRetryPlan>;
 
-export function createRetryPlan(): RetryPlan {
+export function createRetryPlan() {
   const attempts = new Map<string, Attempts>();
   return {
-    mayTry: (key, nowMs) => (attempts.get(key)?.nextAtMs ?? 0) <= nowMs,
-    failed(key, reason, nowMs) {
+    mayTry: (key: string, nowMs: number) => (attempts.get(key)?.nextAtMs ?? 0) <= nowMs,
+    /** Returns the number of consecutive failures, and whether the last one had another reason. */
+    failed(
+      key: string,
+      reason: string,
+      nowMs: number,
+    ): { readonly count: number; readonly isNewReason: boolean } {
       const earlier = attempts.get(key);
       const count = (earlier?.count ?? 0) + 1;
       attempts.set(key, { count, nextAtMs: nowMs + pauseAfterMs(PAUSES, count), reason });
       return { count, isNewReason: earlier?.reason !== reason };
     },
-    succeeded(key, nowMs) {
+    /** Records a success. The same step is still delayed, so that a step without effect cannot cause a busy loop. */
+    succeeded(key: string, nowMs: number) {
       attempts.set(key, { count: 0, nextAtMs: nowMs + PAUSES.firstMs, reason: '' });
     },
-    keepOnly(keys) {
+    keepOnly(keys: readonly string[]) {
       for (const key of attempts.keys()) if (!keys.includes(key)) attempts.delete(key);
     },
   };
