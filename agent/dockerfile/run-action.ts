@@ -44,9 +44,9 @@ function readSwitch(reader: MountReader, name: string): boolean {
   throw refuse(reader, name, 'true or false');
 }
 
-function numberOf(reader: MountReader, name: string, fallback: number): number {
+function numberOf(reader: MountReader, name: string): number {
   const text = option(reader, name);
-  if (text === '') return fallback;
+  if (text === '') return 0;
   if (!/^\d{1,10}$/.test(text) || Number(text) > MAX_ID)
     throw refuse(reader, name, `a number up to ${MAX_ID}`);
   return Number(text);
@@ -104,8 +104,8 @@ function secretMount(reader: MountReader): RunMount {
     environment,
     required: readSwitch(reader, 'required'),
     mode: modeOf(reader, 0o400),
-    uid: numberOf(reader, 'uid', 0),
-    gid: numberOf(reader, 'gid', 0),
+    uid: numberOf(reader, 'uid'),
+    gid: numberOf(reader, 'gid'),
   };
 }
 
@@ -124,8 +124,8 @@ function cacheMount(reader: MountReader): RunMount {
     from: fromOf(reader),
     source: sourceOf(reader),
     mode: modeOf(reader, 0o755),
-    uid: numberOf(reader, 'uid', 0),
-    gid: numberOf(reader, 'gid', 0),
+    uid: numberOf(reader, 'uid'),
+    gid: numberOf(reader, 'gid'),
   };
 }
 

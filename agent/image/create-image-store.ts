@@ -125,7 +125,6 @@ export async function createImageStore(options: ImageStoreOptions): Promise<Imag
     },
     verify: createVerifier(core),
     diskUsage: (inUse) => imageDiskUsage(core, inUse),
-    used: core.use,
     resolve: (reference) => resolveImage(core, reference),
     onChange: core.onChange,
   };

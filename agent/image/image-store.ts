@@ -132,8 +132,6 @@ export interface ImageStore {
   diskUsage(
     inUse: (imageId: string) => boolean,
   ): Omit<ImageDiskUsage, 'buildCacheBytes' | 'buildCacheEntries'>;
-  /** Records that a task, a container or a build used the image; written to disk occasionally. */
-  used(imageId: string): void;
   /** Throws NOT_FOUND when the image is not on this node. Counts as use. */
   resolve(referenceOrId: string): ResolvedImage;
   onChange(listener: () => void): () => void;

@@ -33,7 +33,6 @@ export interface LayerStore {
   facts(diffId: string): StoredFacts | undefined;
   /** Protects a layer from removal until the returned function is called. The layer need not exist yet. */
   claim(diffId: string): () => void;
-  isClaimed(diffId: string): boolean;
   /** Adds and claims a layer. Concurrent calls for a layer unpack it once. INVALID_ARGUMENT for a wrong digest. */
   receive(arriving: ArrivingLayer): Promise<ReceivedLayer>;
   /** Syncs the layers to disk. With `mayDefer`, only records them for a later sync (see late-sync.ts). */
@@ -177,7 +176,6 @@ export function createLayerStore(options: LayerStoreOptions): LayerStore {
   return {
     facts: (diffId) => facts.get(diffId),
     claim: claims.take,
-    isClaimed: (diffId) => claims.has(diffId),
     receive,
     sync: async (diffIds, mayDefer) => {
       const waiting = diffIds.filter((diffId) => unsynced.has(diffId));

@@ -1,6 +1,6 @@
 import { RE2JS, RE2JSException } from 're2js';
 import type { IngressHeader, IngressUser } from '../domain/objects.ts';
-import { invalidArgument, type SkepError } from '../errors.ts';
+import { invalidArgument } from '../errors.ts';
 import { parseBoolean, parseDurationMs } from '../text/units.ts';
 import { parseClients, parseUser } from './access.ts';
 import { parseHost, parsePath } from './domain.ts';
@@ -26,10 +26,6 @@ interface Middleware {
   readonly read: (value: (option: string) => string | undefined) => Effects;
 }
 
-function refuse(reason: string, help = ''): SkepError {
-  return invalidArgument(reason, { help });
-}
-
 function listOf(text: string | undefined): readonly string[] {
   return (text ?? '').split(',').flatMap((item) => (item.trim() === '' ? [] : [item.trim()]));
 }
@@ -45,7 +41,7 @@ function hostRedirect(regex: string, replacement: string): (host: string) => str
   try {
     pattern = RE2JS.compile(regex.replaceAll('$$', '$'));
   } catch (thrown) {
-    if (thrown instanceof RE2JSException) throw refuse('redirectregex has an invalid pattern');
+    if (thrown instanceof RE2JSException) throw invalidArgument('redirectregex has an invalid pattern');
     throw thrown;
   }
   const text = replacement.replaceAll('$$', '$').replaceAll(/\$\{(\d+)\}/g, '$$$1');
@@ -57,7 +53,7 @@ function hostRedirect(regex: string, replacement: string): (host: string) => str
     const url = target('https') ?? target('http');
     if (url === undefined) return undefined;
     const [, next = ''] = /^https?:\/\/([^/]+)\/path$/.exec(url) ?? [];
-    if (next === '') throw refuse('only redirects to another host with the same path are supported');
+    if (next === '') throw invalidArgument('only redirects to another host with the same path are supported');
     return parseHost(next) === host ? undefined : parseHost(next);
   };
 }
@@ -95,7 +91,7 @@ const MIDDLEWARES: Readonly<Record<string, Middleware>> = {
     options: ['scheme', 'permanent', 'port'],
     read: (value) => {
       if (value('scheme')?.toLowerCase() === 'https') return { redirectsToHttps: true };
-      throw refuse('only redirects to https are supported');
+      throw invalidArgument('only redirects to https are supported');
     },
   },
   redirectregex: {
@@ -110,7 +106,7 @@ const MIDDLEWARES: Readonly<Record<string, Middleware>> = {
     options: ['users', 'realm', 'removeheader'],
     read: (value) => {
       const users = listOf(value('users')).map((user) => parseUser(user.replaceAll('$$', '$')));
-      if (users.length === 0) throw refuse('basicauth has no users');
+      if (users.length === 0) throw invalidArgument('basicauth has no users');
       return { users };
     },
   },
@@ -122,7 +118,7 @@ const MIDDLEWARES: Readonly<Record<string, Middleware>> = {
       const average = Number(value('average') ?? '0');
       const period = value('period') ?? '1s';
       const periodMs = /^\d+$/.test(period) ? Number(period) * 1_000 : parseDurationMs(period);
-      if (!(average >= 0) || !periodMs) throw refuse('ratelimit has an invalid number');
+      if (!(average >= 0) || !periodMs) throw invalidArgument('ratelimit has an invalid number');
       return average === 0 ? {} : { rateLimit: (average * 1_000) / periodMs };
     },
   },
@@ -159,7 +155,8 @@ export function readMiddleware(options: Options, ignore: (label: string) => void
   const effects: Effects[] = [];
   for (const kind of kinds) {
     const middleware = Object.hasOwn(MIDDLEWARES, kind) ? MIDDLEWARES[kind] : undefined;
-    if (middleware === undefined && !IGNORED.includes(kind)) throw refuse(`${kind} is not supported`);
+    if (middleware === undefined && !IGNORED.includes(kind))
+      throw invalidArgument(`${kind} is not supported`);
     for (const [key, { label, value }] of options) {
       if (key !== kind && !key.startsWith(`${kind}.`)) continue;
       const option = key.slice(kind.length + 1);

@@ -2,9 +2,8 @@ import { MAX_CONFIG_BYTES, MAX_SECRET_BYTES } from '../../lib/services/file-vers
 import { parseOnChange } from '../../lib/specification/file-reference.ts';
 import { STACK_LABEL } from '../../lib/text/labels.ts';
 import { quote } from '../../lib/validation/rule.ts';
-import type { Position } from '../text/position.ts';
-import { type Entry, entriesOf, itemsOf, textMapOf, textOf, type Value, valueAt } from '../text/tree.ts';
-import type { DesiredFile, FileReference, Positions } from './objects.ts';
+import { type Entry, itemsOf, textMapOf, textOf, type Value, valueAt } from '../text/tree.ts';
+import type { DesiredFile, FileReference } from './objects.ts';
 import { clusterName, isExternal, nameOf, type Scope } from './scope.ts';
 
 const READABLE_BY_ALL = 0o444;
@@ -77,23 +76,6 @@ export function contentOf(scope: Scope, path: string, file: Value, maxBytes: num
   return bytes;
 }
 
-/** The key in the stack file that sets each field, used to find the position for errors. */
-const WRITTEN_AS: readonly (readonly [field: string, key: string])[] = [
-  ['name', 'name'],
-  ...SOURCES.map((key) => ['content', key] as const),
-  ['templateDriver', 'template_driver'],
-];
-
-function positionsOf(file: Value): Positions {
-  const positions = new Map<string, Position>();
-  for (const [field, key] of WRITTEN_AS) {
-    const value = valueAt(file, key);
-    if (value !== undefined) positions.set(field, value.place);
-  }
-  for (const [name, { place }] of entriesOf(valueAt(file, 'labels'))) positions.set(`labels.${name}`, place);
-  return positions;
-}
-
 function desiredFile(
   scope: Scope,
   section: 'secrets' | 'configs',
@@ -113,7 +95,7 @@ function desiredFile(
     const unused = SOURCES.find((source) => valueAt(value, source) !== undefined);
     const place = unused === undefined ? undefined : valueAt(value, unused)?.place;
     if (place !== undefined) scope.findings.warn(place, `${path} is external: its ${unused} has no effect`);
-    return { name, labels: {}, content: undefined, place: keyPlace, positions: positionsOf(value) };
+    return { name, labels: {}, content: undefined, place: keyPlace };
   }
   const maxBytes = section === 'secrets' ? MAX_SECRET_BYTES : MAX_CONFIG_BYTES;
   const template = valueAt(value, 'template_driver');
@@ -130,7 +112,6 @@ function desiredFile(
     content: driver === undefined ? contentOf(scope, path, value, maxBytes) : undefined,
     ...(template === undefined ? {} : { templateDriver: 'golang' }),
     place: keyPlace,
-    positions: positionsOf(value),
   };
 }
 

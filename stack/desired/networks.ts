@@ -6,7 +6,7 @@ import type { Position } from '../text/position.ts';
 import { entriesOf, isTrue, itemsOf, textMapOf, textOf, type Value, valueAt } from '../text/tree.ts';
 import { DEFAULT_NETWORK } from './joined-networks.ts';
 import { attempt } from './key-handlers.ts';
-import type { DesiredNetwork, DesiredStack, Positions } from './objects.ts';
+import type { DesiredNetwork, DesiredStack } from './objects.ts';
 import { clusterName, isExternal, type Scope } from './scope.ts';
 import { containingService } from './sidecars.ts';
 
@@ -111,7 +111,10 @@ const WRITTEN_AS: Readonly<Record<string, readonly string[]>> = {
   encrypted: ['driver_opts', 'encrypted'],
 };
 
-function positionsOf(network: Value | undefined, { subnet, subnet6 }: NetworkSpec): Positions {
+function positionsOf(
+  network: Value | undefined,
+  { subnet, subnet6 }: NetworkSpec,
+): ReadonlyMap<string, Position> {
   const positions = new Map<string, Position>();
   const record = (field: string, value: Value | undefined): void => {
     if (value !== undefined) positions.set(field, value.place);
@@ -140,8 +143,8 @@ function isValid(spec: NetworkSpec): boolean {
 }
 
 /** Finds the position of an invalid value by removing one field at a time until the specification is valid. */
-function faultyPlace(spec: NetworkSpec, positions: Positions, fallback: Position): Position {
-  for (const [path, place] of positions) {
+function faultyPlace(spec: NetworkSpec, network: Value | undefined, fallback: Position): Position {
+  for (const [path, place] of positionsOf(network, spec)) {
     const [field = ''] = path.split('.', 1);
     const { [field as keyof NetworkSpec]: _, ...others } = spec;
     // A required field cannot be removed, so it is replaced by a valid value.
@@ -179,14 +182,13 @@ export function desiredNetworks(scope: Scope): Pick<DesiredStack, 'networks' | '
     if (isExternal(network)) externalNetworks.push({ name: clusterName(scope.stack, key, network), place });
     else {
       const spec = networkSpec(scope, key, network);
-      const positions = positionsOf(network, spec);
       // For a local network, only the addresses are checked here; the node checks the driver and its options.
       const isLocal = scope.isOneNode === true;
-      const subject = isLocal || isValid(spec) ? place : faultyPlace(spec, positions, place);
+      const subject = isLocal || isValid(spec) ? place : faultyPlace(spec, network, place);
       attempt(subject, `networks.${key}`, scope.findings, () =>
         isLocal ? validateAddressing(`network "${spec.name}"`, spec) : validateNetworkSpec(spec),
       );
-      networks.push({ spec, place, positions });
+      networks.push({ spec, place });
     }
   }
   return { networks, externalNetworks };

@@ -1,12 +1,6 @@
 import type { BackupSpec, Labels, NetworkSpec, ServiceSpec } from '../../lib/domain/objects.ts';
 import type { Position } from '../text/position.ts';
 
-/**
- * The position in the stack file of each value of a specification, by path: `task.container.image`, `endpoint.ports.0`,
- * `labels.app`. Default values have no position.
- */
-export type Positions = ReadonlyMap<string, Position>;
-
 export interface FileReference {
   /** The name of the secret or config in the cluster. */
   readonly name: string;
@@ -35,12 +29,10 @@ export interface DesiredService {
   readonly configs: readonly FileReference[];
   readonly dependsOn: readonly Dependency[];
   readonly place: Position;
-  readonly positions: Positions;
 }
 
 export interface DesiredNetwork {
   readonly spec: NetworkSpec;
-  readonly positions: Positions;
   readonly place: Position;
 }
 
@@ -52,7 +44,6 @@ export interface DesiredFile {
   /** `golang` for templates. */
   readonly templateDriver?: string;
   readonly place: Position;
-  readonly positions: Positions;
 }
 
 /** The source of a named build context. */

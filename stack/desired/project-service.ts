@@ -295,7 +295,7 @@ export function projectService(scope: Scope, key: string, entry: Entry): Project
   const blank = blankServiceSpec(key, { kind: 'replicated', replicas: 1 }, image ?? 'none');
   const built = buildSpec(blank, steps, keyPlace, scope.findings, check);
   if (built === undefined || image === undefined) return undefined;
-  const local = withLocalFields(complete(built.spec), service, context);
+  const local = withLocalFields(complete(built), service, context);
   const spec = {
     ...local,
     container: { ...local.container, ...commandOf(local.container, service, context) },

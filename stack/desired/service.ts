@@ -229,10 +229,8 @@ function serviceWithoutSidecars(scope: Scope, name: string, entry: Entry): Desir
   const labels = { [STACK_LABEL]: scope.stack, [IMAGE_LABEL]: imageLabel };
   const container = { ...blank.task.container, labels: { [STACK_LABEL]: scope.stack } };
   const initial = { ...blank, labels, task: { ...blank.task, container } };
-  const built = buildSpec(initial, steps, keyPlace, scope.findings);
-  return built === undefined || image === undefined
-    ? undefined
-    : { ...built, ...references, place: keyPlace };
+  const spec = buildSpec(initial, steps, keyPlace, scope.findings);
+  return spec === undefined || image === undefined ? undefined : { spec, ...references, place: keyPlace };
 }
 
 /**

@@ -1,11 +1,9 @@
 import type { ServiceSpec } from '../../lib/domain/objects.ts';
 import { SkepError } from '../../lib/errors.ts';
-import { isRecord } from '../../lib/text/json-fields.ts';
 import { validateServiceSpec } from '../../lib/validation/service-spec.ts';
 import { validateTemplates } from '../../lib/validation/templates.ts';
 import type { Findings } from '../text/findings.ts';
 import type { Position } from '../text/position.ts';
-import type { Positions } from './objects.ts';
 
 /** A value in the file, with its position. */
 export interface Item {
@@ -113,66 +111,6 @@ function reportErrors(
   }
 }
 
-/** Returns the item that a value of the specification came from, matching by value or by name. */
-function itemFor(items: readonly Item[], value: unknown, key: string): Item | undefined {
-  if (items.length === 1) return items[0];
-  return items.find(
-    ({ value: itemValue }) =>
-      itemValue === value || (Array.isArray(itemValue) && itemValue.length === 2 && itemValue[0] === key),
-  );
-}
-
-/** Records the positions of everything that a step changed. Unchanged parts are the same objects. */
-function recordPlaces(
-  before: unknown,
-  after: unknown,
-  path: string,
-  step: Step,
-  record: (path: string, value: unknown, place: Position) => void,
-): void {
-  if (before === after) return;
-  if (isRecord(after) && !Array.isArray(after)) {
-    const old = isRecord(before) ? before : {};
-    for (const [key, value] of Object.entries(after)) {
-      recordPlaces(old[key], value, path === '' ? key : `${path}.${key}`, step, record);
-    }
-    return;
-  }
-  const [first] = step.items;
-  if (first === undefined) return;
-  const key = path.slice(path.lastIndexOf('.') + 1);
-  record(path, after, (itemFor(step.items, after, key) ?? first).place);
-}
-
-/** A specification with the positions of its values. */
-interface Built {
-  readonly spec: ServiceSpec;
-  readonly positions: Positions;
-}
-
-function buildWithPlaces(blank: ServiceSpec, steps: readonly Step[]): Built {
-  const positions = new Map<string, Position>();
-  let spec = blank;
-  for (const step of steps) {
-    if (step.items.length === 0) continue;
-    const next = step.apply(
-      spec,
-      step.items.map(({ value }) => value),
-    );
-    const byValue = new Map(step.items.map(({ value, place }) => [value, place]));
-    recordPlaces(spec, next, '', step, (path, value, place) => {
-      positions.set(path, place);
-      if (!Array.isArray(value)) return;
-      for (const [index, item] of value.entries()) {
-        const itemPlace = byValue.get(item);
-        if (itemPlace !== undefined) positions.set(`${path}.${index}`, itemPlace);
-      }
-    });
-    spec = next;
-  }
-  return { spec, positions };
-}
-
 /**
  * Creates a specification; undefined when the checks fail, with the errors and their positions in `findings`. The
  * default checks are those of services. `subject` is the position of the service.
@@ -183,13 +121,13 @@ export function buildSpec(
   subject: Position,
   findings: Findings,
   check: Check = checkService,
-): Built | undefined {
-  let built: Built | undefined;
+): ServiceSpec | undefined {
+  let spec = blank;
   const error = errorOf(() => {
-    built = buildWithPlaces(blank, steps);
-    return built.spec;
+    spec = applySteps(blank, steps);
+    return spec;
   }, check);
-  if (error === undefined) return built;
+  if (error === undefined) return spec;
   reportErrors(blank, steps, subject, findings, check);
   return undefined;
 }

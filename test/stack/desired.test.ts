@@ -4,7 +4,6 @@ import { SERVICE_FIELDS } from '../../stack/compose/service-schema.ts';
 import { OLDER_LIMITS } from '../../stack/desired/deploy-keys.ts';
 import type { DesiredService } from '../../stack/desired/objects.ts';
 import { NOT_IN_SWARM, SERVICE_HANDLERS } from '../../stack/desired/service.ts';
-import { formatPosition } from '../../stack/text/position.ts';
 import { desired, type Files, findingsOf } from './reading.ts';
 
 function serviceOf(files: Files | string): DesiredService {
@@ -128,20 +127,6 @@ describe('the service of a stack', () => {
     const [{ onChange, signal } = {}] = serviceOf(secrets('signal=HUP')).secrets;
     assert.deepEqual([onChange, signal], ['signal', 'HUP']);
     assert.match(findingsOf(secrets('reload')).join(), /secrets: invalid x-on-change "reload"/);
-  });
-
-  it('has the position of each value in the file', () => {
-    const text = web(
-      '    environment:\n      B: 2\n      A: 1\n    ports:\n      - 80:80\n      - 81:81\n    deploy:\n      labels: {x: y}\n      replicas: 3\n',
-    );
-    const { positions } = serviceOf(text);
-    const found = Object.fromEntries([...positions].map(([path, place]) => [path, formatPosition(place)]));
-    assert.deepEqual(
-      ['task.container.env.0', 'task.container.env.1', 'endpoint.ports.1', 'labels.x', 'mode.replicas'].map(
-        (path) => found[path],
-      ),
-      ['stack.yml:6:10', 'stack.yml:5:10', 'stack.yml:9:9', 'stack.yml:11:19', 'stack.yml:12:17'],
-    );
   });
 
   it('cannot have a number of replicas in global mode', () => {

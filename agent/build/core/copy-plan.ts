@@ -31,9 +31,8 @@ export interface CopySettings {
 
 export type CopyFilter = Pick<CopySettings, 'keepsParents' | 'exclude'>;
 
-function joinPath(folder: string, path: string): string {
-  const fullPath = path === '' ? folder : `${folder}/${path}`;
-  const plain = fullPath.replace(/\/+/g, '/');
+function withoutExtraSlashes(path: string): string {
+  const plain = path.replace(/\/+/g, '/');
   return plain.length > 1 && plain.endsWith('/') ? plain.slice(0, -1) : plain;
 }
 
@@ -68,7 +67,7 @@ function folderBatch(match: SourceMatch, settings: CopySettings): readonly CopyB
   const entries = includedEntries(match, settings)
     .filter(({ path }) => path !== match.path)
     .map((source) => ({ source, name: relativeTo(match.path, source.path), follows: false }));
-  return [{ folder: joinPath(settings.destination, ''), entries }];
+  return [{ folder: withoutExtraSlashes(settings.destination), entries }];
 }
 
 /** Plans a copy with `--parents`. All entries share one batch, because a monorepo can have many package folders. */
@@ -77,14 +76,14 @@ function batchWithParents(match: SourceMatch, settings: CopySettings): readonly 
   const entries = includedEntries(match, settings)
     .map((source) => ({ source, name: relativeTo(match.pivot ?? '', source.path), follows }))
     .filter(({ name }) => name !== '');
-  return entries.length === 0 ? [] : [{ folder: joinPath(settings.destination, ''), entries }];
+  return entries.length === 0 ? [] : [{ folder: withoutExtraSlashes(settings.destination), entries }];
 }
 
 function fileBatch(match: SourceMatch, settings: CopySettings, isOnlySource: boolean): readonly CopyBatch[] {
   const { destination, isFolder } = settings;
   const [source] = match.entries;
   if (source === undefined || isExcluded(match, match.path, settings)) return [];
-  const target = joinPath(destination, '');
+  const target = withoutExtraSlashes(destination);
   if (destination.endsWith('/') || isFolder || !isOnlySource)
     return [{ folder: target, entries: [{ source, name: lastName(match.path), follows: true }] }];
   return [{ folder: folderOf(target) || '/', entries: [{ source, name: lastName(target), follows: true }] }];

@@ -289,7 +289,7 @@ describe('the last use of an image', { skip }, () => {
       return (await openStore(folder)).inspect(id).lastUsedAtMs;
     };
     nowMs += 30_000;
-    store.used(id);
+    store.resolve(id);
     assert.equal(store.inspect(id).lastUsedAtMs, nowMs);
     assert.equal(await onDisk(), NOW_MS);
     nowMs += 30_000;
