@@ -89,6 +89,30 @@ export function ensureError(thrown: unknown): Error {
   return thrown instanceof Error ? thrown : new Error(String(thrown));
 }
 
+export function hasCode<Code extends ErrorCode>(
+  thrown: unknown,
+  code: Code,
+): thrown is SkepError & { readonly code: Code } {
+  return thrown instanceof SkepError && thrown.code === code;
+}
+
+/** For `Promise.catch`: converts NOT_FOUND to undefined, and rethrows all other errors. */
+export function ignoreNotFound(thrown: unknown): undefined {
+  if (!hasCode(thrown, 'NOT_FOUND')) throw thrown;
+}
+
+/** Returns the result of a synchronous function, or `fallback` if it throws. */
+export function tryOr<Result, Fallback = Result>(
+  compute: () => Result,
+  fallback: Fallback,
+): Result | Fallback {
+  try {
+    return compute();
+  } catch {
+    return fallback;
+  }
+}
+
 /** Returns the system's `code` of an error, such as ENOENT; empty without one. */
 export function systemCodeOf(thrown: unknown): string {
   return thrown instanceof Error && 'code' in thrown ? String(thrown.code) : '';

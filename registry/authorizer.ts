@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto';
 import type { RegistryLogin } from '../lib/domain/image.ts';
-import { SkepError } from '../lib/errors.ts';
+import { hasCode, SkepError } from '../lib/errors.ts';
 import type { Clock } from '../lib/seams.ts';
 import { unlessCancelled } from './cancellation.ts';
 import { isInsecure, trustOf } from './core/endpoints.ts';
@@ -135,7 +135,7 @@ export function createAuthorizer(transport: Transport, settings: RegistrySetting
         });
       }
       // Only the timeout can cancel this request.
-      if (error instanceof SkepError && error.code === 'CANCELLED') {
+      if (hasCode(error, 'CANCELLED')) {
         throw new SkepError('UNAVAILABLE', `the token server ${server} did not answer in time`);
       }
       throw error;

@@ -1,4 +1,4 @@
-import { describeError, SkepError } from '../lib/errors.ts';
+import { describeError, hasCode, SkepError } from '../lib/errors.ts';
 import type { ImageReference } from '../lib/images/image-reference.ts';
 import type { Seams } from '../lib/seams.ts';
 import type { Authorizer, Subject } from './authorizer.ts';
@@ -233,7 +233,7 @@ export function createRequester(dependencies: RequesterDependencies): Requester 
       } catch (error) {
         throwIfCancelled(request.call.signal);
         // A mirror that merely lacks the content is not considered broken.
-        if (!(error instanceof SkepError && error.code === 'NOT_FOUND')) skipForNow(mirror);
+        if (!hasCode(error, 'NOT_FOUND')) skipForNow(mirror);
         log('debug', 'A mirror could not provide the content.', {
           mirror: mirror.base,
           error: describeError(error),

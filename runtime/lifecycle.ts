@@ -1,5 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { describeError, SkepError } from '../lib/errors.ts';
+import { describeError, SkepError, tryOr } from '../lib/errors.ts';
 import { runUntilExit } from '../platform/run-program.ts';
 import { isFrozen, processesOf, removeGroups, setFrozen } from './control-groups.ts';
 import type { BundleHook } from './core/bundle-reader.ts';
@@ -29,12 +29,7 @@ export async function startContainer(runtime: Runtime, id: string | undefined): 
 }
 
 function send(pid: number, signal: number): boolean {
-  try {
-    process.kill(pid, signal);
-    return true;
-  } catch {
-    return false;
-  }
+  return tryOr(() => process.kill(pid, signal), false);
 }
 
 /** Signals the first process, or every process if `all` is set. Throws FAILED_PRECONDITION if it is not running. */

@@ -1,7 +1,7 @@
 import { createHash, randomBytes } from 'node:crypto';
 import { mkdir, readdir, readFile, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import { ensureError, SkepError } from '../../lib/errors.ts';
+import { ensureError, hasCode, tryOr } from '../../lib/errors.ts';
 import type { Log } from '../../lib/seams.ts';
 import { replaceFile } from '../../platform/files.ts';
 import type { ImageStore } from '../image/image-store.ts';
@@ -93,18 +93,13 @@ export async function openBuildCache(options: BuildCacheOptions): Promise<BuildC
   const pathOf = (key: string): string => join(recordFolder, `${hexOf(key)}.json`);
   const notePath = (subject: string): string =>
     join(noteFolder, `${createHash('sha256').update(subject).digest('hex')}.json`);
-  const layersOf = (imageId: string): readonly string[] | null => {
-    try {
-      return imageId === '' ? [] : images.inspect(imageId).layers;
-    } catch {
-      return null;
-    }
-  };
+  const layersOf = (imageId: string): readonly string[] | null =>
+    tryOr(() => (imageId === '' ? [] : images.inspect(imageId).layers), null);
   const removeImage = async (imageId: string): Promise<boolean> => {
     try {
       await images.remove(imageId, { force: true, inUse: () => false });
     } catch (thrown) {
-      if (thrown instanceof SkepError && thrown.code === 'NOT_FOUND') return true;
+      if (hasCode(thrown, 'NOT_FOUND')) return true;
       // A running build uses the image.
       log('info', 'A cached build step is still in use.', {
         imageId,

@@ -1,7 +1,7 @@
 import { constants, createReadStream } from 'node:fs';
 import { mkdir, open, rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { SkepError } from '../../lib/errors.ts';
+import { hasCode } from '../../lib/errors.ts';
 import { type IgnorePatterns, ignorePatterns } from '../../lib/text/path-pattern.ts';
 import { findOwner, formatOwner, type Owner } from '../container/unpack-process.ts';
 import type { BuildAction } from '../dockerfile/build-plan.ts';
@@ -96,7 +96,7 @@ async function folderExists(target: Target, path: string): Promise<boolean> {
     // The path is a link. The first character of the listing is the file type of its target.
     return (await read('list', pathArgument(`${path}/.`), 'follow')).toString('latin1', 0, 1) === 'd';
   } catch (thrown) {
-    if (thrown instanceof SkepError && thrown.code === 'NOT_FOUND') return false;
+    if (hasCode(thrown, 'NOT_FOUND')) return false;
     throw thrown;
   }
 }

@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto';
-import { ensureError, SkepError } from '../../lib/errors.ts';
+import { ensureError, hasCode, SkepError } from '../../lib/errors.ts';
 import { hasWildcards, matchingPaths } from '../dockerfile/glob.ts';
 import { planOverlay } from '../executor/core/mount-plan.ts';
 import { readAll } from './build-context.ts';
@@ -135,7 +135,7 @@ export function layersSource(
   const matchOne = async (pattern: string, isDeep: boolean): Promise<readonly SourceMatch[]> => {
     if (!hasWildcards(pattern)) return [{ path: pattern, entries: await list(pattern) }];
     const entries = await list(literalPrefix(pattern)).catch((thrown: unknown) => {
-      if (thrown instanceof SkepError && thrown.code === 'NOT_FOUND') return [];
+      if (hasCode(thrown, 'NOT_FOUND')) return [];
       throw thrown;
     });
     const tree = new Map(entries.map((entry) => [entry.path, entry]));
@@ -161,8 +161,7 @@ export function layersSource(
         const matching = await matchOne(pattern, isDeep);
         found.push(...(isDeep ? matching.map((match) => withPivot(match, rawPattern)) : matching));
       } catch (thrown) {
-        const isMissing = thrown instanceof SkepError && thrown.code === 'NOT_FOUND';
-        throw isMissing ? notFound(pattern, name) : ensureError(thrown);
+        throw hasCode(thrown, 'NOT_FOUND') ? notFound(pattern, name) : ensureError(thrown);
       }
     }
     return found;

@@ -1,5 +1,5 @@
 import type { Labels } from '../../lib/domain/objects.ts';
-import { describeError, SkepError } from '../../lib/errors.ts';
+import { describeError, hasCode, SkepError } from '../../lib/errors.ts';
 import type { Log } from '../../lib/seams.ts';
 import type { AttachHeader, ExecHeader, StreamInput, StreamOutput } from '../../proto/messages.ts';
 import type { ContainerStream } from '../executor/executor.ts';
@@ -95,7 +95,7 @@ async function attachTo(
     return await context.executor.attach(found.id, { stdin, output });
   } catch (thrown) {
     // The container may have ended before the attach, without output.
-    if (start && thrown instanceof SkepError && thrown.code === 'NOT_FOUND') return null;
+    if (start && hasCode(thrown, 'NOT_FOUND')) return null;
     throw thrown;
   }
 }

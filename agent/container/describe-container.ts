@@ -1,7 +1,7 @@
 import { join } from 'node:path';
 import { labelOfRoot, profileOfLabel } from '../../lib/containers/security-modules.ts';
 import type { LocalContainerSpec } from '../../lib/domain/local-container.ts';
-import { SkepError } from '../../lib/errors.ts';
+import { hasCode, SkepError, tryOr } from '../../lib/errors.ts';
 import { taskName } from '../../lib/identifiers.ts';
 import { mainReservations } from '../../lib/services/sidecars.ts';
 import { hasSelinux } from '../../platform/host-facts/security-facts.ts';
@@ -143,7 +143,7 @@ async function sizedMessage(
     return await withSize(context, findOnNode(context, message.id), message);
   } catch (thrown) {
     // The container may have been removed while others were measured.
-    if (thrown instanceof SkepError && thrown.code === 'NOT_FOUND') return message;
+    if (hasCode(thrown, 'NOT_FOUND')) return message;
     throw thrown;
   }
 }
@@ -249,11 +249,7 @@ function imageOfTask({ task, imageId: preparedId }: TaskContainer, images: Image
   if (preparedId !== '') return preparedId;
   const { imageId, image } = task.spec.container;
   if (imageId !== undefined) return imageId;
-  try {
-    return images.inspect(image).id;
-  } catch {
-    return '';
-  }
+  return tryOr(() => images.inspect(image).id, '');
 }
 
 function taskMessage(dependencies: LocalDependencies, entry: TaskContainer): LocalContainerMessage {

@@ -1,6 +1,6 @@
 import { mkdir, writeFile } from 'node:fs/promises';
 import { basename, join } from 'node:path';
-import { SkepError } from '../../lib/errors.ts';
+import { hasCode, SkepError } from '../../lib/errors.ts';
 import { pause } from '../../platform/system-clock.ts';
 import { createBindSource } from '../executor/bind-sources.ts';
 import { networkFiles } from '../request/container-request.ts';
@@ -99,7 +99,7 @@ export async function* readWithRetry<Piece>(
       yield piece;
     }
   } catch (thrown) {
-    const isGone = thrown instanceof SkepError && thrown.code === 'UNAVAILABLE' && container.pid > 0;
+    const isGone = hasCode(thrown, 'UNAVAILABLE') && container.pid > 0;
     if (!isGone || hasBegun) throw thrown;
     const isRunning = () => containerOnNode(context, container.id).pid === container.pid;
     if (!(await endedWithin(context, isRunning, container.id, END_REPORT_MS, signal))) throw thrown;

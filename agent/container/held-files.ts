@@ -1,4 +1,5 @@
 import { closeSync, openSync, readFileSync, readSync } from 'node:fs';
+import { tryOr } from '../../lib/errors.ts';
 
 /** Longer files are truncated; the kernel's control group files have only a few KiB. */
 const BUFFER_BYTES = 64 * 1024;
@@ -27,21 +28,11 @@ export function createOpenFileCache(nowMs: () => number) {
   const maxOpen = Math.min(MAX_OPEN_FILES, openFilesLimit() * MAX_SHARE_OF_LIMIT);
   let openCount = 0;
 
-  const open = (path: string): number => {
-    try {
-      return openSync(path, 'r');
-    } catch {
-      return MISSING;
-    }
-  };
+  const open = (path: string): number => tryOr(() => openSync(path, 'r'), MISSING);
   const textOf = (file: number): string => {
     if (file === MISSING) return '';
-    try {
-      return buffer.toString('latin1', 0, readSync(file, buffer, 0, BUFFER_BYTES, 0));
-    } catch {
-      // The group was removed with its container.
-      return '';
-    }
+    // Reading fails when the group was removed with its container.
+    return tryOr(() => buffer.toString('latin1', 0, readSync(file, buffer, 0, BUFFER_BYTES, 0)), '');
   };
   const closeFiles = (owner: string, { files }: OwnerFiles): void => {
     for (const file of files.values()) if (file !== MISSING) closeSync(file);

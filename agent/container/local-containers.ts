@@ -1,4 +1,4 @@
-import { describeError, exitCodeOfError, SkepError, unreachable } from '../../lib/errors.ts';
+import { describeError, exitCodeOfError, hasCode, SkepError, unreachable } from '../../lib/errors.ts';
 import type { ContainerRequest, ContainerState } from '../executor/executor.ts';
 import { ignoreGone, startOrFind } from '../executor/executor-calls.ts';
 import { SIGNAL_KILL } from '../supervisor/core/stop-step.ts';
@@ -200,7 +200,7 @@ async function start(context: LocalContext, record: LocalRecord): Promise<void> 
   try {
     request = await prepareRun(context, record);
   } catch (thrown) {
-    const isTemporary = thrown instanceof SkepError && thrown.code === 'UNAVAILABLE';
+    const isTemporary = hasCode(thrown, 'UNAVAILABLE');
     // If no user waits for the start, the supervisor tries again.
     if (isTemporary && record.startWaiters.length === 0) {
       record.stored = withoutRun(record.stored);
@@ -211,8 +211,7 @@ async function start(context: LocalContext, record: LocalRecord): Promise<void> 
   try {
     record.container = await startOrFind(context.executor, request);
   } catch (thrown) {
-    if (!(thrown instanceof SkepError && thrown.code === 'UNAVAILABLE'))
-      return failStart(context, record, thrown);
+    if (!hasCode(thrown, 'UNAVAILABLE')) return failStart(context, record, thrown);
     // The keeper cannot be reached, so it is unknown whether the container has started.
     resolveStartWaiters(record, thrown);
     throw thrown;

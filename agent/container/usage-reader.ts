@@ -2,7 +2,7 @@ import { dirname, extname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { Worker } from 'node:worker_threads';
 import type { Task } from '../../lib/domain/objects.ts';
-import { SkepError } from '../../lib/errors.ts';
+import { hasCode, SkepError } from '../../lib/errors.ts';
 import type { Clock } from '../../lib/seams.ts';
 import { pause } from '../../platform/system-clock.ts';
 import type {
@@ -197,7 +197,7 @@ function containersOf(
       found.set(container.id, container);
     } catch (thrown) {
       // The container was removed since the last sample.
-      if (requireAll || !(thrown instanceof SkepError) || thrown.code !== 'NOT_FOUND') throw thrown;
+      if (requireAll || !hasCode(thrown, 'NOT_FOUND')) throw thrown;
     }
   }
   return [...found.values()];

@@ -1,7 +1,7 @@
 // Reads usage in a thread: reading the thousands of small files of a busy node would block the event loop.
 import { readFileSync, readlinkSync } from 'node:fs';
 import { parentPort } from 'node:worker_threads';
-import { assert } from '../../lib/errors.ts';
+import { assert, tryOr } from '../../lib/errors.ts';
 import { systemClock } from '../../platform/system-clock.ts';
 import { taskLinkName } from '../network/core/names.ts';
 import {
@@ -45,19 +45,11 @@ const { nowMs } = systemClock;
 const heldFiles = createOpenFileCache(nowMs);
 
 function textOf(path: string): string {
-  try {
-    return readFileSync(path, 'latin1');
-  } catch {
-    return '';
-  }
+  return tryOr(() => readFileSync(path, 'latin1'), '');
 }
 
 function networkNamespaceOf(process: string): string {
-  try {
-    return readlinkSync(`/proc/${process}/ns/net`);
-  } catch {
-    return '';
-  }
+  return tryOr(() => readlinkSync(`/proc/${process}/ns/net`), '');
 }
 
 /** The data that all containers of one request share. */

@@ -1,3 +1,4 @@
+import { tryOr } from '../../lib/errors.ts';
 import { checkWord } from './expand.ts';
 import {
   positionAt,
@@ -12,12 +13,7 @@ import { type ArgumentDeclaration, type Command, type Pair, problem, quoted, typ
 /** Parses `["a", "b"]`; null when it is not JSON. Throws INVALID_ARGUMENT for a list with anything but strings. */
 export function readExecForm(source: SourceText, syntax: Syntax): readonly string[] | null {
   if (!source.text.startsWith('[')) return null;
-  let value: unknown;
-  try {
-    value = JSON.parse(source.text);
-  } catch {
-    return null;
-  }
+  const value: unknown = tryOr(() => JSON.parse(source.text), null);
   if (!Array.isArray(value)) return null;
   const texts = value.filter((item) => typeof item === 'string');
   if (texts.length !== value.length) {

@@ -1,3 +1,4 @@
+import { tryOr } from '../../lib/errors.ts';
 import { lastName } from '../../lib/text/normalize-path.ts';
 
 export type RemoteSource =
@@ -55,11 +56,7 @@ function splitFragment(source: string): readonly [address: string, reference: st
 
 function nameIn(url: URL): string {
   const name = lastName(url.pathname);
-  try {
-    return decodeURIComponent(name);
-  } catch {
-    return name;
-  }
+  return tryOr(() => decodeURIComponent(name), name);
 }
 
 /** Parses an address as BuildKit does: an HTTP URL is a file unless it ends in `.git`. A string result is an error. */

@@ -2,7 +2,7 @@ import { readdir, readFile, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describeError, SkepError } from '../../lib/errors.ts';
 import { digestOf } from '../../lib/images/digest.ts';
-import { formatReference, parseReference } from '../../lib/images/image-reference.ts';
+import { formatReference, parseReferenceOrNull } from '../../lib/images/image-reference.ts';
 import type { Log } from '../../lib/seams.ts';
 import { asList, asRecord, parseJson, textOrEmpty } from '../../lib/text/json-fields.ts';
 import { createSerialQueue, createSlots } from '../../platform/slots.ts';
@@ -307,12 +307,10 @@ const MAX_SAVED = 1_000;
 
 /** Returns the name by which an image was requested; null for an ID or a digest, which archives do not keep. */
 function savedName({ references }: Image, text: string): string | null {
-  try {
-    const name = formatReference({ ...parseReference(text), digest: null });
-    return references.includes(name) ? name : null;
-  } catch {
-    return null;
-  }
+  const reference = parseReferenceOrNull(text);
+  if (reference === null) return null;
+  const name = formatReference({ ...reference, digest: null });
+  return references.includes(name) ? name : null;
 }
 
 function chooseImages(core: StoreCore, texts: readonly string[]): ReadonlyMap<string, readonly string[]> {

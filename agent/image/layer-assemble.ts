@@ -1,5 +1,5 @@
 import type { Writable } from 'node:stream';
-import { ensureError, SkepError } from '../../lib/errors.ts';
+import { ensureError, hasCode } from '../../lib/errors.ts';
 import {
   asList,
   asRecord,
@@ -85,7 +85,7 @@ export async function verifyLayer(layer: RecordedLayer, signal: AbortSignal): Pr
       differences: asList(record.differences, 'differences').map((text) => asText(text, 'a difference')),
     };
   } catch (error) {
-    if (!(error instanceof SkepError) || error.code !== 'DATA_LOSS') throw error;
+    if (!hasCode(error, 'DATA_LOSS')) throw error;
     return { diffId: null, differenceCount: 1, differences: [error.message] };
   }
 }

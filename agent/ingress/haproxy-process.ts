@@ -1,7 +1,7 @@
 import { spawn } from 'node:child_process';
 import { type FileHandle, mkdir, open, readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { describeError, SkepError } from '../../lib/errors.ts';
+import { describeError, SkepError, tryOr } from '../../lib/errors.ts';
 import { readPids } from '../../platform/host-facts/port-holders.ts';
 import { runProgram, runUntilExit } from '../../platform/run-program.ts';
 import { askHaproxy } from './runtime-socket.ts';
@@ -156,11 +156,7 @@ export async function checkConfiguration({ folder }: HaproxyPaths): Promise<stri
 
 /** Sends a signal; 0 only checks the process. Returns false when it has ended. */
 export function signalProcess(pid: number, signal: NodeJS.Signals | 0): boolean {
-  try {
-    return process.kill(pid, signal);
-  } catch {
-    return false;
-  }
+  return tryOr(() => process.kill(pid, signal), false);
 }
 
 /** Ends HAProxy with all its connections, and removes its folder. */

@@ -1,4 +1,5 @@
 import { readFile, writeFile } from 'node:fs/promises';
+import { textOrNull } from '../../platform/host-facts/text-or-null.ts';
 import type { KernelLink } from './core/kernel-state.ts';
 import { OVERLAY_LINK, TASK_LINK_PREFIX } from './core/names.ts';
 
@@ -17,13 +18,7 @@ const ACCEPT_RA_ALWAYS = '2';
 
 /** The settings of this process's network namespace. */
 export const kernelSettings: KernelSettings = {
-  read: async (path) => {
-    try {
-      return (await readFile(`/proc/sys/${path}`, 'utf8')).trim();
-    } catch {
-      return null;
-    }
-  },
+  read: async (path) => (await textOrNull(`/proc/sys/${path}`))?.trim() ?? null,
   write: async (path, value) => {
     const file = `/proc/sys/${path}`;
     if ((await readFile(file, 'utf8')).trim() !== value) await writeFile(file, value);

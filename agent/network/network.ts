@@ -1,6 +1,6 @@
 import type { NetworkItem, NetworkState } from '../../lib/domain/assignment.ts';
 import type { TaskAttachment } from '../../lib/domain/objects.ts';
-import { describeError, SkepError } from '../../lib/errors.ts';
+import { describeError, hasCode, SkepError } from '../../lib/errors.ts';
 import type { Clock, Log } from '../../lib/seams.ts';
 import type { ContainerNetwork } from '../executor/executor.ts';
 import { createConnectionCleanup } from './connections/connection-cleanup.ts';
@@ -251,7 +251,7 @@ async function sendRoutes(
     await sendAll((batch) => network.send(batch, containerId), additionMessages(taskObjects({ addresses })));
   } catch (thrown) {
     // A container that is not running gets all routes when it starts.
-    if (thrown instanceof SkepError && thrown.code === 'NOT_FOUND') return;
+    if (hasCode(thrown, 'NOT_FOUND')) return;
     network.needingRoutes = new Set([...network.needingRoutes, containerId]);
     network.log('warn', 'A container has no route to a new subnet yet.', {
       id: containerId,

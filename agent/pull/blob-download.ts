@@ -3,7 +3,7 @@ import { constants } from 'node:fs';
 import { type FileHandle, open } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { RegistryLogin } from '../../lib/domain/image.ts';
-import { describeError, SkepError } from '../../lib/errors.ts';
+import { describeError, hasCode, SkepError } from '../../lib/errors.ts';
 import type { ImageReference } from '../../lib/images/image-reference.ts';
 import type { Clock, Random } from '../../lib/seams.ts';
 import { pauseUnlessCancelled, throwIfCancelled } from '../../registry/cancellation.ts';
@@ -199,7 +199,7 @@ async function attempt(
       const message = `registry ${reference.domain} sent almost no data for a minute`;
       return { kind: 'broken', error: new SkepError('UNAVAILABLE', message) };
     }
-    if (error instanceof SkepError && error.code === 'UNAVAILABLE') return { kind: 'broken', error };
+    if (hasCode(error, 'UNAVAILABLE')) return { kind: 'broken', error };
     throw error;
   } finally {
     stopWatching();

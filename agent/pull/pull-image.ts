@@ -1,6 +1,6 @@
 import { rm } from 'node:fs/promises';
 import { imageMessage, type LayerPhase, type Platform } from '../../lib/domain/image.ts';
-import { SkepError } from '../../lib/errors.ts';
+import { hasCode, SkepError } from '../../lib/errors.ts';
 import { digestOf } from '../../lib/images/digest.ts';
 import { formatReference, type ImageReference } from '../../lib/images/image-reference.ts';
 import { createSlots } from '../../platform/slots.ts';
@@ -121,7 +121,7 @@ async function storedDocuments(exchange: ImageExchange, id: string): Promise<Ima
   try {
     return await exchange.documents(id);
   } catch (error) {
-    if (error instanceof SkepError && error.code === 'NOT_FOUND') return null;
+    if (hasCode(error, 'NOT_FOUND')) return null;
     throw error;
   }
 }

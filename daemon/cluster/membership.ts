@@ -3,7 +3,7 @@ import { networkInterfaces } from 'node:os';
 import { newUnlockKey, parseUnlockKey } from '../../lib/cluster/unlock-key.ts';
 import { DEFAULT_API_PORT } from '../../lib/defaults.ts';
 import type { Cluster, NodeAvailability, StoreObject } from '../../lib/domain/objects.ts';
-import { describeError, SkepError } from '../../lib/errors.ts';
+import { describeError, hasCode, SkepError } from '../../lib/errors.ts';
 import { newId } from '../../lib/identifiers.ts';
 import { validateClusterSpec } from '../../lib/validation/cluster-spec.ts';
 import { decodeBackup, objectsOfBackup } from '../../manager/backup/backup-decoder.ts';
@@ -215,7 +215,7 @@ async function leaveQuorum({ clock, log }: MembershipContext, { manager }: Activ
       return;
     } catch (thrown) {
       // A leader transfers leadership first, and the new leader then removes this manager.
-      const mayRetry = thrown instanceof SkepError && thrown.code === 'UNAVAILABLE';
+      const mayRetry = hasCode(thrown, 'UNAVAILABLE');
       if (mayRetry && clock.nowMs() < deadlineMs) {
         await pause(clock, LEAVE_QUORUM_RETRY_MS);
         continue;

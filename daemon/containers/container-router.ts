@@ -1,5 +1,5 @@
 import type { Task } from '../../lib/domain/objects.ts';
-import { SkepError } from '../../lib/errors.ts';
+import { hasCode, SkepError } from '../../lib/errors.ts';
 import type { Replica } from '../../manager/store/replica.ts';
 import { findTaskOfContainer } from '../../manager/tunnel/core/find-task.ts';
 import type {
@@ -179,7 +179,7 @@ async function locate(router: Router, reference: string, call: Call): Promise<Lo
   try {
     await router.local.inspect({ reference, size: false }, call);
   } catch (thrown) {
-    if (isNotFound(thrown)) return locateTask(router, reference, thrown);
+    if (hasCode(thrown, 'NOT_FOUND')) return locateTask(router, reference, thrown);
     // Any other error means that the container is here.
   }
   return { kind: 'local', reference };
@@ -192,15 +192,11 @@ async function locateAfterError(
   thrown: unknown,
   call: Call,
 ): Promise<Location> {
-  if (!isNotFound(thrown)) throw thrown;
+  if (!hasCode(thrown, 'NOT_FOUND')) throw thrown;
   const location = await locate(router, reference, call);
   // The container is here, but something inside it was not found.
   if (location.kind === 'local' && location.reference === reference) throw thrown;
   return location;
-}
-
-function isNotFound(thrown: unknown): thrown is SkepError {
-  return thrown instanceof SkepError && thrown.code === 'NOT_FOUND';
 }
 
 /** Finds the task with this name. Rethrows `thrown` if there is none, with a hint if this node cannot look up tasks. */

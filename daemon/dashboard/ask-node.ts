@@ -1,4 +1,4 @@
-import { SkepError } from '../../lib/errors.ts';
+import { hasCode, SkepError } from '../../lib/errors.ts';
 import type { NodeReference } from '../../proto/messages.ts';
 import type { Call, Handlers, Method } from '../../proto/method.ts';
 import { type controlMethods, holdingsMethods } from '../../proto/services.ts';
@@ -36,7 +36,7 @@ async function ask(
     const answers = remote.callNode(target, only(method.request.encode(request)), call.signal);
     return method.response.decode(await lastOf(answers));
   } catch (thrown) {
-    if (!(thrown instanceof SkepError) || thrown.code !== 'UNIMPLEMENTED') throw thrown;
+    if (!hasCode(thrown, 'UNIMPLEMENTED')) throw thrown;
     const { hostname = node.id, engineVersion = '' } = node.description ?? {};
     const message = `node ${hostname} does not support this request: it runs Skep ${engineVersion}, which is older than this manager`;
     throw new SkepError('UNIMPLEMENTED', message, {

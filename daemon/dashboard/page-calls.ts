@@ -1,6 +1,6 @@
 import { CALLS, type CallName, type ClientMessage, type Role } from '../../dashboard/protocol.ts';
 import type { ServiceSpec } from '../../lib/domain/objects.ts';
-import { SkepError, toSkepError } from '../../lib/errors.ts';
+import { SkepError, toSkepError, tryOr } from '../../lib/errors.ts';
 import type { Clock } from '../../lib/seams.ts';
 import { rejectWhenAborted } from '../../platform/system-clock.ts';
 import type { Call, Handlers, Method } from '../../proto/method.ts';
@@ -126,12 +126,7 @@ export interface PageCalls {
 }
 
 function readClientMessage(text: string): ClientMessage {
-  let message: Partial<ClientMessage> | null = null;
-  try {
-    message = JSON.parse(text);
-  } catch {
-    // Handled below.
-  }
+  const message: Partial<ClientMessage> | null = tryOr(() => JSON.parse(text), null);
   const isKnown = message?.kind === 'call' || message?.kind === 'say' || message?.kind === 'cancel';
   if (isKnown && Number.isSafeInteger(message?.call)) return message as ClientMessage;
   throw new SkepError('INVALID_ARGUMENT', 'invalid message: expected JSON with "kind" and the number "call"');

@@ -5,7 +5,7 @@ import { createMessageQueue } from '../../agent/build/message-queue.ts';
 import type { Image } from '../../agent/image/image-store.ts';
 import { machinePlatform } from '../../agent/pull/machine-platform.ts';
 import type { Platform } from '../../lib/domain/image.ts';
-import { SkepError } from '../../lib/errors.ts';
+import { hasCode, SkepError } from '../../lib/errors.ts';
 import { parseReference } from '../../lib/images/image-reference.ts';
 import { normalArchitecture, parsePlatform, platformRank } from '../../lib/images/platform.ts';
 import type { BuildHeader, BuildInput, BuildMessage } from '../../proto/messages.ts';
@@ -30,7 +30,7 @@ function findImage({ images }: Engine, reference: string): Image | null {
   try {
     return images.inspect(reference);
   } catch (thrown) {
-    if (thrown instanceof SkepError && thrown.code === 'NOT_FOUND') return null;
+    if (hasCode(thrown, 'NOT_FOUND')) return null;
     throw thrown;
   }
 }

@@ -1,6 +1,7 @@
 import type { LocalContainers } from '../../agent/container/local-containers.ts';
 import type { ImageStore } from '../../agent/image/image-store.ts';
 import { type Collector, startCollector } from '../../agent/image/upkeep.ts';
+import { tryOr } from '../../lib/errors.ts';
 import type { Clock, Log } from '../../lib/seams.ts';
 import type { Membership } from '../cluster/membership.ts';
 import { requireKnownUsers } from '../containers/volume-handlers.ts';
@@ -21,12 +22,7 @@ interface TaskImage {
 
 function idOf(images: Pick<ImageStore, 'inspect'>, { image, imageId }: TaskImage): string | null {
   if (imageId !== undefined) return imageId;
-  try {
-    return images.inspect(image).id;
-  } catch {
-    // The image is missing.
-    return null;
-  }
+  return tryOr(() => images.inspect(image).id, null);
 }
 
 /** Returns a function that reports whether a task or container uses an image now. */

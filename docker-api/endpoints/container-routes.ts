@@ -2,6 +2,7 @@ import type { LocalContainerSpec } from '../../lib/domain/local-container.ts';
 import {
   exitCodeOfError,
   failedPrecondition,
+  hasCode,
   invalidArgument,
   notFound,
   SkepError,
@@ -42,7 +43,7 @@ async function createContainer(
   try {
     return await containers.create({ spec }, call);
   } catch (thrown) {
-    if (!(thrown instanceof SkepError) || thrown.code !== 'NOT_FOUND') throw thrown;
+    if (!hasCode(thrown, 'NOT_FOUND')) throw thrown;
     const image = await local.inspectImage({ reference: spec.container.image }, call).catch(() => undefined);
     if (image === undefined) throw thrown;
     throw failedPrecondition(thrown.message, { help: thrown.help, cause: thrown });

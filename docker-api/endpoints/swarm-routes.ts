@@ -1,6 +1,6 @@
 import { DEFAULT_CLUSTER_SPEC } from '../../lib/defaults.ts';
 import type { ClusterSpec, NodeSpec } from '../../lib/domain/objects.ts';
-import { failedPrecondition, SkepError } from '../../lib/errors.ts';
+import { failedPrecondition, hasCode, SkepError } from '../../lib/errors.ts';
 import type { SwarmInitRequest, SwarmJoinRequest } from '../../proto/messages.ts';
 import type { Call } from '../../proto/method.ts';
 import type { Answer, DockerRequest, NodeCalls, Route } from '../endpoint.ts';
@@ -48,7 +48,7 @@ async function join(request: DockerRequest, node: NodeCalls): Promise<Answer> {
       break;
     } catch (thrown) {
       const isLast = index === attempts.length - 1;
-      if (isLast || !(thrown instanceof SkepError) || thrown.code !== 'UNAVAILABLE') throw thrown;
+      if (isLast || !hasCode(thrown, 'UNAVAILABLE')) throw thrown;
     }
   }
   return { kind: 'empty', status: 200 };

@@ -1,4 +1,4 @@
-import { invalidArgument } from '../errors.ts';
+import { invalidArgument, tryOr } from '../errors.ts';
 import { parseAddress6 } from '../network/ip-address.ts';
 
 /** A parsed image reference. `domain` is `docker.io` if the text names no registry. */
@@ -111,6 +111,10 @@ export function parseReference(text: string): ImageReference {
     }
   }
   return { domain, path, tag: tag ?? (digest === null ? DEFAULT_TAG : null), digest };
+}
+
+export function parseReferenceOrNull(text: string): ImageReference | null {
+  return tryOr(() => parseReference(text), null);
 }
 
 /** Returns the name without tag and digest, as users write it: `web`, `registry:5000/team/web`. */

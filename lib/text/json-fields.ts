@@ -1,4 +1,4 @@
-import { invalidArgument } from '../errors.ts';
+import { invalidArgument, tryOr } from '../errors.ts';
 
 export type JsonRecord = Readonly<Record<string, unknown>>;
 
@@ -7,12 +7,8 @@ export function isRecord(value: unknown): value is JsonRecord {
 }
 
 export function parseRecord(text: string): JsonRecord | null {
-  try {
-    const value: unknown = JSON.parse(text);
-    return isRecord(value) ? value : null;
-  } catch {
-    return null;
-  }
+  const value: unknown = tryOr(() => JSON.parse(text), null);
+  return isRecord(value) ? value : null;
 }
 
 function refuse(what: string, expected: string): never {

@@ -1,7 +1,7 @@
 import { parseJoinToken } from '../../lib/cluster/join-token.ts';
 import { newNode } from '../../lib/cluster/new-node.ts';
 import type { Change, Cluster, Node, NodeAvailability, NodeRole } from '../../lib/domain/objects.ts';
-import { SkepError } from '../../lib/errors.ts';
+import { hasCode, SkepError } from '../../lib/errors.ts';
 import { hostOfPeer } from '../../lib/network/ip-address.ts';
 import type {
   IssueCertificateRequest,
@@ -96,7 +96,7 @@ async function retryAfterConflict<T>(work: () => Promise<T>): Promise<T> {
   try {
     return await work();
   } catch (thrown) {
-    if (!(thrown instanceof SkepError) || thrown.code !== 'CONFLICT') throw thrown;
+    if (!hasCode(thrown, 'CONFLICT')) throw thrown;
     return work();
   }
 }

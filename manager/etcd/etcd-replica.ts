@@ -1,4 +1,4 @@
-import { describeError, ensureError, SkepError } from '../../lib/errors.ts';
+import { describeError, ensureError, hasCode, SkepError } from '../../lib/errors.ts';
 import type { Clock, Log, Random } from '../../lib/seams.ts';
 import { pause } from '../../platform/system-clock.ts';
 import { createStore } from '../store/memory-store.ts';
@@ -249,7 +249,7 @@ async function readHeadIndex(options: EtcdContext, untilMs: number): Promise<num
     } catch (thrown) {
       const error = ensureError(thrown);
       if (signal.aborted) throw stopping();
-      if (monotonicMs() >= untilMs || !(error instanceof SkepError) || error.code !== 'UNAVAILABLE') {
+      if (monotonicMs() >= untilMs || !hasCode(error, 'UNAVAILABLE')) {
         throw new SkepError('UNAVAILABLE', 'etcd did not confirm a read', {
           help: 'check that a majority of its members is up and reachable from here',
           cause: error,

@@ -1,4 +1,4 @@
-import { describeError, ensureError, SkepError } from '../../lib/errors.ts';
+import { describeError, ensureError, hasCode } from '../../lib/errors.ts';
 import type { Log } from '../../lib/seams.ts';
 import { pause } from '../../platform/system-clock.ts';
 import type { EtcdContext } from './context.ts';
@@ -172,7 +172,7 @@ async function loadUntilDone(options: FollowerOptions, isFullReload: boolean): P
     try {
       return await loadNow(options, isFullReload);
     } catch (thrown) {
-      const isDamaged = thrown instanceof SkepError && thrown.code === 'DATA_LOSS';
+      const isDamaged = hasCode(thrown, 'DATA_LOSS');
       log(isDamaged ? 'error' : 'warn', 'Cannot read the state from etcd; keeping the previous one.', {
         error: describeError(thrown),
       });

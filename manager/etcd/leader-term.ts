@@ -1,4 +1,4 @@
-import { describeError, SkepError } from '../../lib/errors.ts';
+import { describeError, hasCode } from '../../lib/errors.ts';
 import type { Random } from '../../lib/seams.ts';
 import { pause, untilAborted } from '../../platform/system-clock.ts';
 import type { ReplicaLeadership } from '../store/replica.ts';
@@ -71,7 +71,7 @@ function beginLeaderTerm(options: EtcdContext, lease: Lease, term: number): Lead
         untilMs = sentAtMs + ttlMs - LEASE_MARGIN_MS;
         delayMs = RENEW_EVERY_MS;
       } catch (thrown) {
-        if (thrown instanceof SkepError && thrown.code === 'NOT_FOUND') return lose('its lease has ended');
+        if (hasCode(thrown, 'NOT_FOUND')) return lose('its lease has ended');
         if (!over.aborted && delayMs === RENEW_EVERY_MS) {
           log('warn', 'Cannot renew a lease; retrying.', { error: describeError(thrown) });
         }

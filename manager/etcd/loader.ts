@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto';
-import { SkepError } from '../../lib/errors.ts';
+import { SkepError, tryOr } from '../../lib/errors.ts';
 import type { Restoration } from '../store/replica.ts';
 import type { KeyValue, RangeRequest } from './core/etcd-request.ts';
 import {
@@ -65,11 +65,7 @@ function tryDecode<Value>(
   key: KeyValue | undefined,
   decode: (value: Uint8Array) => Value,
 ): Value | undefined {
-  try {
-    return key === undefined ? undefined : decode(key.value);
-  } catch {
-    return undefined;
-  }
+  return tryOr(() => (key === undefined ? undefined : decode(key.value)), undefined);
 }
 
 /** Returns the index of the last valid entry that follows entry `index` without a gap. */
@@ -89,11 +85,7 @@ async function findLastIndex(
 }
 
 function isValidEntry(value: Uint8Array, index: number): boolean {
-  try {
-    return decodeEntry(value, index).index === index;
-  } catch {
-    return false;
-  }
+  return tryOr(() => decodeEntry(value, index).index === index, false);
 }
 
 /**

@@ -1,4 +1,4 @@
-import { ensureError, SkepError } from '../../lib/errors.ts';
+import { ensureError, hasCode, SkepError } from '../../lib/errors.ts';
 import { pause } from '../../platform/system-clock.ts';
 import { leaderReplaced, notLeading } from '../store/replica.ts';
 import type { EtcdContext } from './context.ts';
@@ -87,8 +87,7 @@ export function createProposals(options: EtcdContext): Proposals {
     } catch (thrown) {
       const error = ensureError(thrown);
       // Whether the batch was written is unknown. A new leader reads the log to its end.
-      if (error instanceof SkepError && error.code === 'UNAVAILABLE')
-        currentTerm.lose('etcd does not respond');
+      if (hasCode(error, 'UNAVAILABLE')) currentTerm.lose('etcd does not respond');
       for (const { reject } of proposals) reject(error);
     }
   };

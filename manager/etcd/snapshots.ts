@@ -1,5 +1,5 @@
 import { createHash } from 'node:crypto';
-import { describeError, SkepError } from '../../lib/errors.ts';
+import { describeError, hasCode } from '../../lib/errors.ts';
 import { pause } from '../../platform/system-clock.ts';
 import type { ReplicatedStore } from '../store/memory-store.ts';
 import { leaderReplaced } from '../store/replica.ts';
@@ -141,7 +141,7 @@ async function writeAsLeader(
       if (!succeeded) throw leaderReplaced();
       return;
     } catch (thrown) {
-      const isTemporary = thrown instanceof SkepError && thrown.code === 'UNAVAILABLE';
+      const isTemporary = hasCode(thrown, 'UNAVAILABLE');
       if (!isTemporary || attempt >= MAX_ATTEMPTS) throw thrown;
     }
     await pause(clock, RETRY_MS, leaderTerm.over);

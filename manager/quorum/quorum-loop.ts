@@ -1,4 +1,4 @@
-import { describeError, SkepError } from '../../lib/errors.ts';
+import { describeError, hasCode, SkepError } from '../../lib/errors.ts';
 import type { Clock, Log } from '../../lib/seams.ts';
 import { createDelayedRun } from '../../lib/time/timing.ts';
 import { mayAffect, type Store } from '../store/store.ts';
@@ -154,7 +154,7 @@ export async function removeMember(quorum: QuorumControl, raftId: number): Promi
   try {
     await quorum.remove(raftId);
   } catch (thrown) {
-    if (!(thrown instanceof SkepError && thrown.code === 'NOT_FOUND')) throw thrown;
+    if (!hasCode(thrown, 'NOT_FOUND')) throw thrown;
   }
 }
 

@@ -2,8 +2,8 @@ import type { ImageOrigin } from '../../../lib/domain/image.ts';
 import { SkepError } from '../../../lib/errors.ts';
 import {
   formatReference,
-  type ImageReference,
   parseReference,
+  parseReferenceOrNull,
   repositoryOf,
 } from '../../../lib/images/image-reference.ts';
 import type { Image } from '../image-store.ts';
@@ -27,14 +27,6 @@ export function noSuchImage(text: string): never {
   });
 }
 
-function parsedOrNull(text: string): ImageReference | null {
-  try {
-    return parseReference(text);
-  } catch {
-    return null;
-  }
-}
-
 /** Finds the image that was pulled by this digest, or whose manifest or ID has this digest. */
 function byDigest(catalog: ImageCatalog, repository: string, digest: string): string | null {
   const reference = `${repository}@${digest}`;
@@ -52,7 +44,7 @@ function byReference(
   catalog: ImageCatalog,
   text: string,
 ): { readonly name: string; readonly id: string } | null {
-  const parsed = parsedOrNull(text);
+  const parsed = parseReferenceOrNull(text);
   if (parsed === null) return null;
   if (parsed.digest !== null) {
     const repository = repositoryOf(parsed);

@@ -1,6 +1,6 @@
 import type { Platform } from '../../../lib/domain/image.ts';
 import { SkepError } from '../../../lib/errors.ts';
-import { isDigest, parseReference } from '../../../lib/images/image-reference.ts';
+import { isDigest, parseReferenceOrNull } from '../../../lib/images/image-reference.ts';
 import { platformRank } from '../../../lib/images/platform.ts';
 import {
   asList,
@@ -101,15 +101,6 @@ export function runnableImages(
   return ranked.filter(({ name, rank }) => rank === best.get(name)).map(({ descriptor }) => descriptor);
 }
 
-function isReference(text: string): boolean {
-  try {
-    parseReference(text);
-    return true;
-  } catch {
-    return false;
-  }
-}
-
 /**
  * Returns the reference of an image in an index: containerd's complete name, or else the standard annotation if it is
  * more than a tag. A bare tag has no repository, and some tools write a path or a branch there: such an image gets no
@@ -119,7 +110,7 @@ export function referenceOfDescriptor(descriptor: OciDescriptor): string | null 
   const fullName = textOrEmpty(descriptor.annotations['io.containerd.image.name'], 'an image name');
   if (fullName !== '') return fullName;
   const name = textOrEmpty(descriptor.annotations['org.opencontainers.image.ref.name'], 'an image name');
-  return /[:/]/.test(name) && isReference(name) ? name : null;
+  return /[:/]/.test(name) && parseReferenceOrNull(name) !== null ? name : null;
 }
 
 interface DockerArchiveImage {

@@ -1,4 +1,4 @@
-import { describeError, SkepError } from '../../../lib/errors.ts';
+import { describeError, hasCode } from '../../../lib/errors.ts';
 import type { Log } from '../../../lib/seams.ts';
 import { CONTAINER_LINK, CONTAINER_LINK_INDEX, GATEWAY_MAC } from '../core/names.ts';
 import { type SendNetlink, sendAll } from '../kernel-port.ts';
@@ -56,7 +56,7 @@ export async function recreateLostLinks(
         link: link.name,
       });
     } catch (thrown) {
-      if (thrown instanceof SkepError && thrown.code === 'NOT_FOUND') continue;
+      if (hasCode(thrown, 'NOT_FOUND')) continue;
       log('warn', 'The deleted link of a container could not be recreated.', {
         id: containerId,
         error: describeError(thrown),

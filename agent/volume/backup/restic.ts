@@ -1,6 +1,6 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { readFile } from 'node:fs/promises';
-import { SkepError, systemCodeOf, toCancellation } from '../../../lib/errors.ts';
+import { SkepError, systemCodeOf, toCancellation, tryOr } from '../../../lib/errors.ts';
 import { problemOf, type ResticCommand, resticError } from './core/restic-command.ts';
 
 /** Enough for a slow connection. Restic itself would retry for much longer. */
@@ -65,13 +65,8 @@ function interrupt(child: ChildProcess): void {
 function readMessages(child: ChildProcess, onMessage: NonNullable<ResticRun['onMessage']>): void {
   let rest = '';
   const read = (line: string): void => {
-    let message: unknown;
-    try {
-      message = JSON.parse(line);
-    } catch {
-      // Text for people, such as `[0:00] 100.00%`.
-      return;
-    }
+    // Some lines are text for people, such as `[0:00] 100.00%`.
+    const message: unknown = tryOr(() => JSON.parse(line), null);
     if (typeof message === 'object' && message !== null) onMessage(message as Message);
   };
   child.stdout?.setEncoding('utf8').on('data', (text: string) => {

@@ -1,4 +1,5 @@
 import type { Labels } from '../../../lib/domain/objects.ts';
+import { parseRecord } from '../../../lib/text/json-fields.ts';
 import { lastName } from '../../../lib/text/normalize-path.ts';
 
 /** The first argument of a volume driver. */
@@ -50,14 +51,7 @@ function lastLine(text: string): string {
 }
 
 function parseAnswer(stdout: string): Readonly<Record<string, unknown>> | undefined {
-  if (stdout.trim() === '') return {};
-  try {
-    const value: unknown = JSON.parse(stdout);
-    if (typeof value === 'object' && value !== null && !Array.isArray(value)) return { ...value };
-  } catch {
-    // Not JSON.
-  }
-  return undefined;
+  return stdout.trim() === '' ? {} : (parseRecord(stdout) ?? undefined);
 }
 
 /** Reads what a driver wrote: nothing, `{"path": …}`, or `{"error": …}`. */

@@ -1,6 +1,6 @@
 import { basename, dirname, resolve } from 'node:path';
 import { containerStatus } from '../../../docker-api/containers/container-summary.ts';
-import { SkepError } from '../../../lib/errors.ts';
+import { hasCode, SkepError } from '../../../lib/errors.ts';
 import { formatPorts } from '../../../lib/network/ports.ts';
 import { ownEntry } from '../../../lib/same-data.ts';
 import { formatAgo } from '../../../lib/text/units.ts';
@@ -259,7 +259,7 @@ async function removeNetworks(context: Context, project: string): Promise<void> 
       await context.networks().remove({ reference: network.id });
       context.terminal.writeError(`Network ${network.spec.name}  Removed\n`);
     } catch (thrown) {
-      if (!(thrown instanceof SkepError) || thrown.code !== 'FAILED_PRECONDITION') throw thrown;
+      if (!hasCode(thrown, 'FAILED_PRECONDITION')) throw thrown;
       context.terminal.writeError(`Warning: ${thrown.message}\n`);
     }
   }

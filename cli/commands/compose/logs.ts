@@ -1,4 +1,4 @@
-import { SkepError } from '../../../lib/errors.ts';
+import { ignoreNotFound } from '../../../lib/errors.ts';
 import { mergeByTime } from '../../../platform/merge-by-time.ts';
 import { pause, systemClock } from '../../../platform/system-clock.ts';
 import type { ContainerLogLine, LocalContainerMessage } from '../../../proto/messages.ts';
@@ -18,13 +18,8 @@ interface LogSettings {
 type NamedLine = ContainerLogLine & { readonly name: string };
 
 async function isActive(context: Context, reference: string): Promise<boolean> {
-  try {
-    const { state } = await context.containers().inspect({ reference, size: false });
-    return state === 'running' || state === 'restarting' || state === 'paused';
-  } catch (thrown) {
-    if (thrown instanceof SkepError && thrown.code === 'NOT_FOUND') return false;
-    throw thrown;
-  }
+  const container = await context.containers().inspect({ reference, size: false }).catch(ignoreNotFound);
+  return container !== undefined && ['running', 'restarting', 'paused'].includes(container.state);
 }
 
 /** Yields the output of a container. With `follow`, continues after the container restarts. */

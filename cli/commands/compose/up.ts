@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto';
 import { dirname } from 'node:path';
 import type { LocalContainerSpec } from '../../../lib/domain/local-container.ts';
-import { SkepError } from '../../../lib/errors.ts';
+import { ignoreNotFound, SkepError } from '../../../lib/errors.ts';
 import { isSameData } from '../../../lib/same-data.ts';
 import { encodeHeader, paddingFor, TAR_END, toByteString } from '../../../platform/archive/core/tar-codec.ts';
 import { pause, systemClock } from '../../../platform/system-clock.ts';
@@ -363,13 +363,8 @@ function containerSpecOf(
 }
 
 async function existsInContainer(context: Context, reference: string, path: string): Promise<boolean> {
-  try {
-    await context.containers().statPath({ reference, path });
-    return true;
-  } catch (thrown) {
-    if (thrown instanceof SkepError && thrown.code === 'NOT_FOUND') return false;
-    throw thrown;
-  }
+  const status = await context.containers().statPath({ reference, path }).catch(ignoreNotFound);
+  return status !== undefined;
 }
 
 /** Returns the missing parent directories of a file in the container, outermost first. */

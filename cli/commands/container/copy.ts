@@ -1,7 +1,7 @@
 import { constants } from 'node:fs';
 import { lstat, readlink, realpath, stat } from 'node:fs/promises';
 import { dirname, resolve } from 'node:path';
-import { SkepError } from '../../../lib/errors.ts';
+import { hasCode, SkepError } from '../../../lib/errors.ts';
 import { lastName, normalizePath } from '../../../lib/text/normalize-path.ts';
 import { formatByteSize } from '../../../lib/text/units.ts';
 import { toByteString } from '../../../platform/archive/core/tar-codec.ts';
@@ -55,7 +55,7 @@ async function statInContainer(
     try {
       status = await context.containers().statPath({ reference, path: current });
     } catch (thrown) {
-      if (!(thrown instanceof SkepError) || thrown.code !== 'NOT_FOUND') throw thrown;
+      if (!hasCode(thrown, 'NOT_FOUND')) throw thrown;
       // Requesting the root distinguishes a missing container from a missing path.
       if (current !== '/') await context.containers().statPath({ reference, path: '/' });
       return { path: current };

@@ -1,4 +1,4 @@
-import { SkepError } from '../../../lib/errors.ts';
+import { hasCode } from '../../../lib/errors.ts';
 import { createSlots } from '../../../platform/slots.ts';
 import type { LocalContainerMessage } from '../../../proto/messages.ts';
 import type { ContainersClient, Context } from '../../context.ts';
@@ -93,7 +93,7 @@ function addRemove(parent: SkepCommand, context: Context): void {
       try {
         await context.containers().remove({ ...request, reference }, NO_TIMEOUT);
       } catch (thrown) {
-        if (!request.force || !(thrown instanceof SkepError) || thrown.code !== 'NOT_FOUND') throw thrown;
+        if (!request.force || !hasCode(thrown, 'NOT_FOUND')) throw thrown;
       }
       return reference;
     });

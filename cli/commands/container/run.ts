@@ -1,5 +1,5 @@
 import { parseDetachKeys } from '../../../lib/containers/detach-keys.ts';
-import { SkepError } from '../../../lib/errors.ts';
+import { hasCode, ignoreNotFound, SkepError } from '../../../lib/errors.ts';
 import type { LocalContainerMessage } from '../../../proto/messages.ts';
 import type { Context } from '../../context.ts';
 import { NO_TIMEOUT } from '../../context.ts';
@@ -30,19 +30,10 @@ function attachedStreams(flags: Flags): readonly Stream[] {
   return named.filter((stream) => stream !== 'stdin' || isInteractive);
 }
 
-function isNotFound(thrown: unknown): boolean {
-  return thrown instanceof SkepError && thrown.code === 'NOT_FOUND';
-}
-
 /** Waits until a container is removed and its name is free. */
 async function awaitRemoval(context: Context, id: string): Promise<void> {
   const request = { reference: id, condition: 'removed' };
-  await context
-    .containers()
-    .wait(request, NO_TIMEOUT)
-    .catch((thrown: unknown) => {
-      if (!isNotFound(thrown)) throw thrown;
-    });
+  await context.containers().wait(request, NO_TIMEOUT).catch(ignoreNotFound);
 }
 
 async function runAttached(context: Context, id: string, flags: Flags, autoRemove: boolean): Promise<void> {
@@ -77,7 +68,7 @@ async function run(context: Context, image: string, args: readonly string[], fla
     context.terminal.writeOut(`${id}\n`);
   } catch (thrown) {
     // With `--rm`, removes a container that failed to start. The daemon removes a container that has run.
-    if (spec.autoRemove && thrown instanceof SkepError && thrown.code === 'FAILED_PRECONDITION') {
+    if (spec.autoRemove && hasCode(thrown, 'FAILED_PRECONDITION')) {
       const request = { reference: id, force: true, volumes: true };
       // The daemon may have removed the container already.
       await context

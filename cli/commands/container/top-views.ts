@@ -1,6 +1,6 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import type { Node } from '../../../lib/domain/objects.ts';
-import { SkepError } from '../../../lib/errors.ts';
+import { hasCode, SkepError } from '../../../lib/errors.ts';
 import type { ContainerUsage } from '../../../proto/messages.ts';
 import type { Context } from '../../context.ts';
 import { formatList } from '../../format/list.ts';
@@ -188,7 +188,7 @@ export function addTopViews(
       try {
         return await showProcesses(view, words);
       } catch (thrown) {
-        if (!(thrown instanceof SkepError) || thrown.code !== 'NOT_FOUND') throw thrown;
+        if (!hasCode(thrown, 'NOT_FOUND')) throw thrown;
       }
       const [unknown] = command.args;
       if (unknown !== undefined) {

@@ -1,4 +1,4 @@
-import { SkepError } from '../../../lib/errors.ts';
+import { hasCode } from '../../../lib/errors.ts';
 import { removeUnused } from '../../../platform/unused-networks.ts';
 import type { Context } from '../../context.ts';
 import { type Flags, listFlag } from '../../flag-values.ts';
@@ -27,8 +27,7 @@ async function remove(context: Context, references: readonly string[], flags: Fl
     try {
       await removeOne(context, all, reference);
     } catch (thrown) {
-      const isMissing = thrown instanceof SkepError && thrown.code === 'NOT_FOUND';
-      if (!isMissing || flags.force !== true) throw thrown;
+      if (!hasCode(thrown, 'NOT_FOUND') || flags.force !== true) throw thrown;
       return;
     }
     context.terminal.writeOut(`${reference}\n`);

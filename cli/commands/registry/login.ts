@@ -1,5 +1,5 @@
 import type { RegistryLogin } from '../../../lib/domain/image.ts';
-import { SkepError } from '../../../lib/errors.ts';
+import { hasCode } from '../../../lib/errors.ts';
 import type { Context } from '../../context.ts';
 import { type Flags, textFlag } from '../../flag-values.ts';
 import { DEFAULT_REGISTRY, registryHost, registryKey } from '../../registry/core/docker-config.ts';
@@ -60,7 +60,7 @@ async function isAccepted(context: Context, login: RegistryLogin): Promise<boole
     await context.images().checkLogin({ login }, { timeoutMs: CHECK_TIMEOUT_MS });
     return true;
   } catch (thrown) {
-    if (thrown instanceof SkepError && thrown.code === 'UNAUTHENTICATED') return false;
+    if (hasCode(thrown, 'UNAUTHENTICATED')) return false;
     throw thrown;
   }
 }

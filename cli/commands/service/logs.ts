@@ -1,6 +1,6 @@
 import { nodeName } from '../../../lib/cluster/nodes.ts';
 import type { Task } from '../../../lib/domain/objects.ts';
-import { SkepError } from '../../../lib/errors.ts';
+import { ignoreNotFound, SkepError } from '../../../lib/errors.ts';
 import { shortId } from '../../../lib/identifiers.ts';
 import type { LogLine, LogsRequest } from '../../../proto/messages.ts';
 import type { Context } from '../../context.ts';
@@ -16,19 +16,11 @@ export interface ServiceLogFlags extends LogFlags {
 }
 
 async function selectorOf(context: Context, reference: string): Promise<LogsRequest['selector']> {
-  try {
-    const service = await context.control().getService({ reference });
-    return { serviceIds: [service.id], taskIds: [] };
-  } catch (thrown) {
-    if (!(thrown instanceof SkepError && thrown.code === 'NOT_FOUND')) throw thrown;
-  }
-  try {
-    const task = await context.control().getTask({ reference });
-    return { serviceIds: [], taskIds: [task.id] };
-  } catch (thrown) {
-    if (!(thrown instanceof SkepError && thrown.code === 'NOT_FOUND')) throw thrown;
-    throw new SkepError('NOT_FOUND', `no such service or task: ${reference}`);
-  }
+  const service = await context.control().getService({ reference }).catch(ignoreNotFound);
+  if (service !== undefined) return { serviceIds: [service.id], taskIds: [] };
+  const task = await context.control().getTask({ reference }).catch(ignoreNotFound);
+  if (task !== undefined) return { serviceIds: [], taskIds: [task.id] };
+  throw new SkepError('NOT_FOUND', `no such service or task: ${reference}`);
 }
 
 /** Returns a function that gives the `task@node` prefix of a line. It reloads the names when a task is unknown. */

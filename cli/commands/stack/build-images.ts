@@ -1,6 +1,6 @@
 import { stat } from 'node:fs/promises';
 import type { ContainerSpec } from '../../../lib/domain/container-spec.ts';
-import { SkepError } from '../../../lib/errors.ts';
+import { ignoreNotFound, SkepError } from '../../../lib/errors.ts';
 import { withSidecarContainers } from '../../../lib/services/sidecars.ts';
 import { pause, systemClock } from '../../../platform/system-clock.ts';
 import type { DesiredBuild, DesiredStack, NamedContext } from '../../../stack/desired/objects.ts';
@@ -170,12 +170,8 @@ export function withImages(stack: DesiredStack, images: ReadonlyMap<string, stri
 }
 
 export async function localImageId(context: Context, reference: string): Promise<string | undefined> {
-  try {
-    return (await context.local().inspectImage({ reference })).id;
-  } catch (thrown) {
-    if (thrown instanceof SkepError && thrown.code === 'NOT_FOUND') return undefined;
-    throw thrown;
-  }
+  const image = await context.local().inspectImage({ reference }).catch(ignoreNotFound);
+  return image?.id;
 }
 
 /** Waits until the managers know the images of this node, so that services can use them. */

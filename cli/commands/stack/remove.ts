@@ -1,4 +1,4 @@
-import { SkepError } from '../../../lib/errors.ts';
+import { hasCode, SkepError } from '../../../lib/errors.ts';
 import { isSameName } from '../../../lib/text/same-name.ts';
 import type { Context } from '../../context.ts';
 import { booleanFlag, type Flags } from '../../flag-values.ts';
@@ -14,7 +14,7 @@ async function startRemoval(context: Context, name: string): Promise<string | un
     printParts(context, (await context.control().removeStack({ reference: name })).parts);
     return name;
   } catch (thrown) {
-    if (!(thrown instanceof SkepError) || thrown.code !== 'NOT_FOUND') throw thrown;
+    if (!hasCode(thrown, 'NOT_FOUND')) throw thrown;
     context.terminal.writeError(`${thrown.message}\n`);
     return undefined;
   }

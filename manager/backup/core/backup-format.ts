@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto';
 import { crc32 } from 'node:zlib';
-import { SkepError } from '../../../lib/errors.ts';
+import { SkepError, tryOr } from '../../../lib/errors.ts';
 import { LOG_FORMAT } from '../../../proto/log-format.ts';
 
 /*
@@ -42,12 +42,7 @@ export interface BackupHeader {
 }
 
 function decodeHeader(text: string): BackupHeader | undefined {
-  let parsed: unknown;
-  try {
-    parsed = JSON.parse(text);
-  } catch {
-    return undefined;
-  }
+  const parsed: unknown = tryOr(() => JSON.parse(text), null);
   const { clusterId, createdAtMs, index, objects } = (parsed ?? {}) as Partial<BackupHeader>;
   if (typeof clusterId !== 'string' || clusterId === '') return undefined;
   if (!isCount(createdAtMs) || !isCount(index) || !isCount(objects)) return undefined;

@@ -7,7 +7,7 @@ import {
   type KeyObject,
   sign,
 } from 'node:crypto';
-import { SkepError } from '../../../lib/errors.ts';
+import { SkepError, tryOr } from '../../../lib/errors.ts';
 import type {
   AuthorityChallenge,
   AuthorityOrder,
@@ -135,11 +135,7 @@ export function readRetryAfter(text: string | undefined, nowMs: number): number 
 }
 
 function parseJson(text: string): unknown {
-  try {
-    return JSON.parse(text);
-  } catch {
-    return undefined;
-  }
+  return tryOr(() => JSON.parse(text), undefined);
 }
 
 function problemIn({ text }: AuthorityAnswer): AuthorityProblem {

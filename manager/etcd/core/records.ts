@@ -1,5 +1,5 @@
 import { crc32 } from 'node:zlib';
-import { SkepError } from '../../../lib/errors.ts';
+import { SkepError, tryOr } from '../../../lib/errors.ts';
 import type { KeyValue, Operation, TransactionRequest } from './etcd-request.ts';
 
 /*
@@ -102,12 +102,8 @@ export function decodeReference(value: Uint8Array): SnapshotReference {
 }
 
 function parseObject(value: Uint8Array, what: string): Readonly<Record<string, unknown>> {
-  try {
-    const parsed: unknown = JSON.parse(Buffer.from(value).toString());
-    if (typeof parsed === 'object' && parsed !== null) return parsed as Readonly<Record<string, unknown>>;
-  } catch {
-    // Reported below.
-  }
+  const parsed: unknown = tryOr(() => JSON.parse(Buffer.from(value).toString()), null);
+  if (typeof parsed === 'object' && parsed !== null) return parsed as Readonly<Record<string, unknown>>;
   throw damaged(`${what} in etcd is invalid`);
 }
 
@@ -337,17 +333,9 @@ export function batchOutcome(found: readonly (KeyValue | undefined)[], batch: En
 }
 
 function isOfBatchTerm(entry: KeyValue, { first, term }: EntryBatch): boolean {
-  try {
-    return decodeEntry(entry.value, first).term === term;
-  } catch {
-    return false;
-  }
+  return tryOr(() => decodeEntry(entry.value, first).term === term, false);
 }
 
 function coversBatch(latest: KeyValue, { first }: EntryBatch): boolean {
-  try {
-    return decodeReference(latest.value).index >= first;
-  } catch {
-    return true;
-  }
+  return tryOr(() => decodeReference(latest.value).index >= first, true);
 }
