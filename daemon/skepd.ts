@@ -11,7 +11,7 @@ import { describeError, SkepError } from '../lib/errors.ts';
 import { explainStartFailure, requireSupportedMachine } from '../lib/host-check/start-refusal.ts';
 import type { Clock, Log } from '../lib/seams.ts';
 import { readDiskFacts } from '../platform/host-facts/disk-facts.ts';
-import { readNftVersion } from '../platform/host-facts/nft-version.ts';
+import { readNftVersion } from '../platform/host-facts/read-host-facts.ts';
 import { pause, systemClock, systemRandom } from '../platform/system-clock.ts';
 import { createLocalServer } from '../proto/local-server.ts';
 import type { Handlers } from '../proto/rpc.ts';

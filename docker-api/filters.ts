@@ -1,6 +1,6 @@
 import { invalidArgument } from '../lib/errors.ts';
+import { isRecord } from '../lib/text/json-fields.ts';
 import { negatedLabelTest } from '../lib/text/labels.ts';
-import { isObject } from './json/fields.ts';
 import { parseJson } from './json/json-text.ts';
 
 export interface Filters {
@@ -16,7 +16,7 @@ const NO: ReadonlySet<string> = new Set(['0', 'false']);
 /** Accepts both forms that clients send: `["a", "b"]` and `{"a": true, "b": true}`. */
 function valuesOf(name: string, value: unknown): readonly string[] {
   if (Array.isArray(value) && value.every((item) => typeof item === 'string')) return value;
-  if (isObject(value) && Object.values(value).every((item) => typeof item === 'boolean'))
+  if (isRecord(value) && Object.values(value).every((item) => typeof item === 'boolean'))
     return Object.entries(value).flatMap(([item, isWanted]) => (isWanted === true ? [item] : []));
   throw invalidArgument(`the filter ${name} must be a list of strings`);
 }
@@ -29,7 +29,7 @@ export function labelTests(filters: Filters): readonly string[] {
 /** Throws INVALID_ARGUMENT for names that are not in `known`. */
 export function filtersOf(text: string, known: readonly string[]): Filters {
   const parsed = text.trim() === '' ? {} : parseJson(text, 'filters');
-  if (!isObject(parsed)) throw invalidArgument('filters must be an object of lists');
+  if (!isRecord(parsed)) throw invalidArgument('filters must be an object of lists');
   const byName = new Map(Object.entries(parsed).map(([name, value]) => [name, valuesOf(name, value)]));
   for (const name of byName.keys()) {
     if (known.includes(name)) continue;

@@ -44,6 +44,18 @@ export function listDifference<T extends object>(
   return { removed, added };
 }
 
+/** Like `Map.groupBy`, which Node.js 20 does not have. */
+export function groupBy<Item, Key>(items: Iterable<Item>, keyOf: (item: Item) => Key): Map<Key, Item[]> {
+  const groups = new Map<Key, Item[]>();
+  for (const item of items) {
+    const key = keyOf(item);
+    const group = groups.get(key);
+    if (group === undefined) groups.set(key, [item]);
+    else group.push(item);
+  }
+  return groups;
+}
+
 /** Several values per key. A key without values does not exist. Values are unique and few for each key. */
 export type Multimap<K, V> = Map<K, readonly V[]>;
 

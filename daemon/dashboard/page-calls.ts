@@ -2,6 +2,7 @@ import { CALLS, type CallName, type ClientMessage, type Role } from '../../dashb
 import type { ServiceSpec } from '../../lib/domain/objects.ts';
 import { SkepError, toSkepError, tryOr } from '../../lib/errors.ts';
 import type { Clock } from '../../lib/seams.ts';
+import { createWakeup } from '../../lib/time/timing.ts';
 import { rejectWhenAborted } from '../../platform/system-clock.ts';
 import type { Call, Handlers, Method } from '../../proto/method.ts';
 import { endSource } from '../../proto/send-requests.ts';
@@ -72,15 +73,11 @@ type Input = ReturnType<typeof createInput>;
 
 function createInput(first: unknown, signal: AbortSignal) {
   const waiting = [first];
-  let wake: () => void = () => undefined;
-  signal.addEventListener('abort', () => wake(), { once: true });
+  const wakeup = createWakeup(signal);
   async function* read(): AsyncGenerator<unknown> {
     while (!signal.aborted) {
       if (waiting.length > 0) yield waiting.shift();
-      else
-        await new Promise<void>((resolve) => {
-          wake = resolve;
-        });
+      else await wakeup.next();
     }
   }
   return {
@@ -89,7 +86,7 @@ function createInput(first: unknown, signal: AbortSignal) {
       if (waiting.length >= MAX_UNREAD_MESSAGES)
         throw new SkepError('RESOURCE_EXHAUSTED', 'the program does not read its input');
       waiting.push(message);
-      wake();
+      wakeup.wake();
     },
     messages: read(),
   };

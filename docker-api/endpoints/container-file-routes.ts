@@ -1,5 +1,6 @@
 import { invalidArgument } from '../../lib/errors.ts';
 import { exportArchive } from '../../platform/archive/export-filter.ts';
+import { dataOf, uploadMessages } from '../../proto/data-messages.ts';
 import type { FileChange, PathStat } from '../../proto/messages.ts';
 import { durationText } from '../containers/rows.ts';
 import type { Answer, DockerRequest, NodeCalls, Route } from '../endpoint.ts';
@@ -7,7 +8,6 @@ import type { Fields } from '../json/fields.ts';
 import { jsonText } from '../json/json-text.ts';
 import { timeText } from '../json/time-text.ts';
 import { containerOf } from './container-routes.ts';
-import { dataOf, uploadMessages } from './data-messages.ts';
 
 const TAR = 'application/x-tar';
 const STAT_HEADER = 'X-Docker-Container-Path-Stat';

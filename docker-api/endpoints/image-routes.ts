@@ -10,6 +10,7 @@ import {
   platformRank,
 } from '../../lib/images/platform.ts';
 import { matchesLabel } from '../../lib/text/labels.ts';
+import { dataOf, uploadMessages } from '../../proto/data-messages.ts';
 import type {
   ImageHistoryEntry,
   ImageMessage,
@@ -25,7 +26,6 @@ import { parseJson } from '../json/json-text.ts';
 import { untilOf } from '../moment.ts';
 import type { Query } from '../query.ts';
 import { registryLoginOf } from '../swarm/registry-auth.ts';
-import { dataOf, uploadMessages } from './data-messages.ts';
 import { failureLine, jsonLine, withErrors } from './json-lines.ts';
 
 const TAR = 'application/x-tar';

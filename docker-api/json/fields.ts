@@ -1,4 +1,5 @@
 import { invalidArgument, type SkepError } from '../../lib/errors.ts';
+import { isRecord } from '../../lib/text/json-fields.ts';
 import { NANOSECONDS_PER_MS } from '../../lib/text/units.ts';
 import type { WholeNumber } from './json-text.ts';
 
@@ -40,10 +41,6 @@ export function wrongKind(path: string, expected: string, value: unknown): SkepE
   return invalidArgument(`${path || 'the body'} must be ${expected}, not ${describeValue(value)}`);
 }
 
-export function isObject(value: unknown): value is Readonly<Record<string, unknown>> {
-  return typeof value === 'object' && value !== null && !Array.isArray(value);
-}
-
 function requireText(path: string, value: unknown): string {
   if (value === null) return '';
   if (typeof value !== 'string') throw wrongKind(path, 'a string', value);
@@ -65,7 +62,7 @@ function requireList(path: string, value: unknown): readonly unknown[] {
 /** `path` identifies the object in error messages. */
 export function fieldsOf(value: unknown, path = ''): Fields {
   const source = value === undefined || value === null ? {} : value;
-  if (!isObject(source)) throw wrongKind(path, 'an object', value);
+  if (!isRecord(source)) throw wrongKind(path, 'an object', value);
   // If names differ only in case, the last one wins, as with duplicate names.
   const byName = new Map(Object.entries(source).map(([name, field]) => [name.toLowerCase(), field]));
   const raw = (name: string) => byName.get(name.toLowerCase()) ?? undefined;
@@ -99,7 +96,7 @@ export function fieldsOf(value: unknown, path = ''): Fields {
       ),
     textMap: (name) => {
       const field = raw(name) ?? {};
-      if (!isObject(field)) throw wrongKind(pathOf(name), 'an object', field);
+      if (!isRecord(field)) throw wrongKind(pathOf(name), 'an object', field);
       return Object.fromEntries(
         Object.entries(field).map(([key, text]) => [key, requireText(`${pathOf(name)}.${key}`, text)]),
       );

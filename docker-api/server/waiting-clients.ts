@@ -1,4 +1,5 @@
 import { toCancellation } from '../../lib/errors.ts';
+import { addValue, removeValue } from '../../lib/lists.ts';
 
 /** Passed to a client that attached to a stopped container, once the start request arrives. */
 export interface StartRequest {
@@ -18,11 +19,6 @@ export type WaitingClients = ReturnType<typeof createWaitingClients>;
 
 export function createWaitingClients() {
   const waiting = new Map<string, readonly Waiter[]>();
-  const removeWaiter = (id: string, waiter: Waiter) => {
-    const others = (waiting.get(id) ?? []).filter((other) => other !== waiter);
-    if (others.length === 0) waiting.delete(id);
-    else waiting.set(id, others);
-  };
   return {
     /** Resolves when the container should be started. Throws CANCELLED when `signal` aborts. */
     waitForStart: (id: string, signal: AbortSignal): Promise<StartRequest> =>
@@ -32,12 +28,12 @@ export function createWaitingClients() {
           resolve(startRequest);
         };
         const onAbort = () => {
-          removeWaiter(id, waiter);
+          removeValue(waiting, id, waiter);
           reject(toCancellation(signal));
         };
         if (signal.aborted) return onAbort();
         signal.addEventListener('abort', onAbort, { once: true });
-        waiting.set(id, [...(waiting.get(id) ?? []), waiter]);
+        addValue(waiting, id, waiter);
       }),
     /** Lets a waiting client start the container; returns false if none is waiting. Throws when the start fails. */
     start: async (id: string): Promise<boolean> => {

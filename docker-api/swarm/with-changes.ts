@@ -1,5 +1,5 @@
 import { isSameData, ownEntry } from '../../lib/same-data.ts';
-import { isObject } from '../json/fields.ts';
+import { isRecord } from '../../lib/text/json-fields.ts';
 
 type Fields = Readonly<Record<string, unknown>>;
 
@@ -29,7 +29,7 @@ function change(current: unknown, shown: unknown, wanted: unknown): unknown {
   if (Array.isArray(current) && Array.isArray(shown) && Array.isArray(wanted)) {
     return current.length === shown.length ? changeList(current, shown, wanted) : wanted;
   }
-  return isObject(current) && isObject(shown) && isObject(wanted)
+  return isRecord(current) && isRecord(shown) && isRecord(wanted)
     ? changeFields(current, shown, wanted)
     : wanted;
 }

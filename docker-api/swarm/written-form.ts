@@ -1,6 +1,7 @@
 import type { ClusterSpec } from '../../lib/domain/objects.ts';
 import { isSameData } from '../../lib/same-data.ts';
-import { type Fields, isObject } from '../json/fields.ts';
+import { isRecord } from '../../lib/text/json-fields.ts';
+import type { Fields } from '../json/fields.ts';
 import { countOf } from './field-values.ts';
 import type { Json } from './object-json.ts';
 
@@ -40,7 +41,7 @@ const MAPS: readonly string[] = ['Labels', 'Sysctls', 'Options'];
 /** Returns the value of a name, ignoring case as Go does. */
 function entryOf(value: unknown, name: string): unknown {
   if (Array.isArray(value)) return value[Number(name)];
-  if (!isObject(value)) return undefined;
+  if (!isRecord(value)) return undefined;
   const key = Object.keys(value).findLast((candidate) => candidate.toLowerCase() === name.toLowerCase());
   return key === undefined ? undefined : (value[key] ?? undefined);
 }
@@ -52,7 +53,7 @@ function omittedFields(shown: Json, written: unknown, prefix = ''): readonly (re
     if (ALWAYS_SHOWN.includes(path) || value === undefined) return [];
     const entry = entryOf(written, name);
     if (entry === undefined) return [[path, value] as const];
-    return isObject(value) && !MAPS.includes(name) ? omittedFields(value, entry, `${path}.`) : [];
+    return isRecord(value) && !MAPS.includes(name) ? omittedFields(value, entry, `${path}.`) : [];
   });
 }
 
@@ -115,7 +116,7 @@ function withValueAt(value: unknown, [name = '', ...rest]: readonly string[], ne
   if (Array.isArray(value)) {
     return value.map((item, index) => (String(index) === name ? withValueAt(item, rest, next) : item));
   }
-  const fields = isObject(value) ? value : {};
+  const fields = isRecord(value) ? value : {};
   const { [name]: current, ...others } = fields;
   const changed = rest.length === 0 ? next : withValueAt(current, rest, next);
   return changed === undefined ? others : { ...fields, [name]: changed };

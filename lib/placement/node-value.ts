@@ -1,4 +1,5 @@
 import type { Node } from '../domain/objects.ts';
+import { ownEntry } from '../same-data.ts';
 
 /** A node attribute that constraints can test. */
 export type ConstraintKey =
@@ -64,12 +65,8 @@ export function nodeValue({ key, label }: NodeProperty, node: Node): string | un
     case 'node.ip':
       return node.status.address;
     case 'node.labels':
-      return ownLabel(node.spec.labels, label);
+      return ownEntry(node.spec.labels, label);
     case 'engine.labels':
-      return ownLabel(node.description?.engineLabels ?? {}, label);
+      return ownEntry(node.description?.engineLabels ?? {}, label);
   }
-}
-
-function ownLabel(labels: Readonly<Record<string, string>>, label: string): string | undefined {
-  return Object.hasOwn(labels, label) ? labels[label] : undefined;
 }

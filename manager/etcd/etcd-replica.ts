@@ -1,5 +1,5 @@
 import { describeError, ensureError, hasCode, SkepError } from '../../lib/errors.ts';
-import type { Clock, Log, Random } from '../../lib/seams.ts';
+import type { Seams } from '../../lib/seams.ts';
 import { pause } from '../../platform/system-clock.ts';
 import { createStore } from '../store/memory-store.ts';
 import { leaderReplaced, type Replica } from '../store/replica.ts';
@@ -25,7 +25,7 @@ const DEFAULT_AUDIT_EVERY_MS = 60_000;
 /** The same interval as that of the Kubernetes API server. */
 const DEFAULT_COMPACT_EVERY_MS = 5 * 60_000;
 
-export interface EtcdReplicaOptions {
+export interface EtcdReplicaOptions extends Seams {
   /** `host:port` of each etcd member, see parseStoreAddress. */
   readonly endpoints: readonly string[];
   /** The prefix of all keys; default: `/skep/v1`. */
@@ -35,9 +35,6 @@ export interface EtcdReplicaOptions {
   readonly nodeId: string;
   /** True on the first manager of a new cluster, for which etcd must be empty; otherwise it must contain the log. */
   readonly isFirst: boolean;
-  readonly clock: Clock;
-  readonly random: Random;
-  readonly log: Log;
   /** Opens the connection; default: createEtcdClient. */
   readonly connect?: typeof createEtcdClient;
   /** A monotonic clock in milliseconds, for leases. */

@@ -1,5 +1,6 @@
 import { hasReached, type Node, type Task } from '../../lib/domain/objects.ts';
 import { SkepError } from '../../lib/errors.ts';
+import { groupBy } from '../../lib/lists.ts';
 import type { Clock, Log } from '../../lib/seams.ts';
 import { createWakeup } from '../../lib/time/timing.ts';
 import type {
@@ -234,7 +235,7 @@ function requestMissingLogs(state: BrokerState, query: LogQuery): void {
     if (part.done && part.lines.length === 0) forgetPart(query, part, view);
   }
   const uncovered = selectTasks(view, selector).filter((task) => !query.covered.has(task.id));
-  for (const [nodeId, tasks] of byNode(uncovered)) {
+  for (const [nodeId, tasks] of groupBy(uncovered, (task) => task.nodeId)) {
     const listener = state.listeners.get(nodeId);
     const mayStillConnect = nowMs - query.startedAtMs < CONNECT_TIMEOUT_MS;
     const isExpected = listener !== undefined || mayStillConnect;
@@ -257,16 +258,6 @@ function forgetPart(query: LogQuery, part: LogPart, view: StoreView): void {
     query.covered.delete(taskId);
     query.newestMs.delete(taskId);
   }
-}
-
-function byNode(tasks: readonly Task[]): ReadonlyMap<string, readonly Task[]> {
-  const groups = new Map<string, Task[]>();
-  for (const task of tasks) {
-    const group = groups.get(task.nodeId);
-    if (group === undefined) groups.set(task.nodeId, [task]);
-    else group.push(task);
-  }
-  return groups;
 }
 
 function askNode(state: BrokerState, query: LogQuery, listener: Listener, tasks: readonly Task[]): void {

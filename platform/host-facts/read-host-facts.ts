@@ -20,7 +20,6 @@ import { hostRoutesOf } from '../../lib/host-check/route-table.ts';
 import { type ChosenPorts, nodePorts } from '../../lib/network/ports.ts';
 import { type ProgramResult, runUntilExit } from '../run-program.ts';
 import { readDiskFacts } from './disk-facts.ts';
-import { readNftVersion } from './nft-version.ts';
 import { readPids, readPortHolders } from './port-holders.ts';
 import { readAppArmor, readSelinux } from './security-facts.ts';
 import { textOrNull } from './text-or-null.ts';
@@ -136,4 +135,10 @@ async function readControlGroups(): Promise<ControlGroupFacts> {
 export async function readHaproxyVersion(): Promise<string | null> {
   const end = await runUntilExit('haproxy', ['-v'], { timeoutMs: PROGRAM_TIMEOUT_MS }).catch(() => null);
   return end === null ? null : (/\bversion (\d\S*)/.exec(end.stdout)?.[1] ?? '');
+}
+
+/** Returns the version of `nft`, such as `1.0.6`; empty when unknown, null when it cannot run. */
+export async function readNftVersion(): Promise<string | null> {
+  const end = await runUntilExit('nft', ['--version'], { timeoutMs: PROGRAM_TIMEOUT_MS }).catch(() => null);
+  return end === null ? null : (/\bv(\d[\d.]*)/.exec(end.stdout)?.[1] ?? '');
 }

@@ -20,7 +20,7 @@ import {
 import type { Step } from '../../agent/executor/protocol.ts';
 import { EEXIST } from '../../lib/errno.ts';
 import { SkepError } from '../../lib/errors.ts';
-import { lastName } from '../../lib/text/normalize-path.ts';
+import { lastName, normalizePath } from '../../lib/text/normalize-path.ts';
 import type { Bundle, BundleDevice, BundleMount } from './bundle-reader.ts';
 import { unsupported } from './json-reader.ts';
 import { type MountOptions, propagationBits, readMountOptions } from './mount-options.ts';
@@ -63,14 +63,10 @@ const FILE_TYPES: Readonly<Record<string, number>> = { c: 0o020000, u: 0o020000,
 
 /** Normalizes `/a//b/../c/` to `/a/c`. Throws INVALID_ARGUMENT for the root. */
 function normalizeTarget(where: string, target: string): string {
-  const names: string[] = [];
-  for (const name of target.split('/')) {
-    if (name === '..') names.pop();
-    else if (name !== '' && name !== '.') names.push(name);
-  }
-  if (names.length === 0)
+  const path = normalizePath(target);
+  if (path === '/')
     throw new SkepError('INVALID_ARGUMENT', `${where}: cannot mount on ${JSON.stringify(target)}`);
-  return `/${names.join('/')}`;
+  return path;
 }
 
 /** Encodes like new_encode_dev in linux/kdev_t.h. */

@@ -29,7 +29,6 @@ export function schema(read: Read, merge: Schema['merge'] = takeLater): Schema {
   return { read, merge };
 }
 
-/** Reports a value of the wrong type. */
 export function reportWrongType(
   value: Value,
   path: string,

@@ -1,5 +1,6 @@
 import type { Mount } from '../../../lib/domain/container-spec.ts';
 import { SkepError } from '../../../lib/errors.ts';
+import { lastName, normalizePath } from '../../../lib/text/normalize-path.ts';
 import { planOverlay } from '../../executor/core/mount-plan.ts';
 import type { ContainerOnNode } from '../container-on-node.ts';
 
@@ -27,14 +28,10 @@ export function containerPath(text: string): ContainerPath {
   if (new TextEncoder().encode(text).length > MAX_PATH_BYTES) {
     refuse(`is longer than ${MAX_PATH_BYTES} bytes`);
   }
-  const names: string[] = [];
-  for (const name of text.split('/')) {
-    if (name === '..') names.pop();
-    else if (name !== '' && name !== '.') names.push(name);
-  }
+  const path = normalizePath(text);
   return {
-    path: `/${names.join('/')}`,
-    name: names.at(-1) ?? '.',
+    path,
+    name: lastName(path) || '.',
     followsLink: /(?:^|\/)\.{0,2}$/.test(text),
   };
 }

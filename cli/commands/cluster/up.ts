@@ -258,7 +258,6 @@ export interface ClusterUp {
   /** The names of the servers that are managers, or are becoming managers. */
   readonly managers: readonly string[];
   readonly isChanged: boolean;
-  /** Whether the swarm is new. */
   readonly isNew: boolean;
 }
 

@@ -6,7 +6,8 @@ import { lastName, normalizePath } from '../../../lib/text/normalize-path.ts';
 import { formatByteSize } from '../../../lib/text/units.ts';
 import { toByteString } from '../../../platform/archive/core/tar-codec.ts';
 import { exportArchive } from '../../../platform/archive/export-filter.ts';
-import type { CopyToRequest, PathStat } from '../../../proto/messages.ts';
+import { dataOf, uploadMessages } from '../../../proto/data-messages.ts';
+import type { PathStat } from '../../../proto/messages.ts';
 import { packTree } from '../../archive/pack-tree.ts';
 import { unpackTree } from '../../archive/unpack-tree.ts';
 import type { Context } from '../../context.ts';
@@ -14,7 +15,7 @@ import { NO_TIMEOUT } from '../../context.ts';
 import { type Flags, textFlag } from '../../flag-values.ts';
 import { untilInterrupted } from '../../terminal.ts';
 import { FAILURE_EXIT_CODE, type SkepCommand, UsageError } from '../../usage.ts';
-import { checkOutput, dataOf, writeArchive } from '../image/archives.ts';
+import { checkOutput, writeArchive } from '../image/archives.ts';
 import {
   type CopyDestination,
   type CopySide,
@@ -26,7 +27,6 @@ import {
 
 /** The kernel's limit for following links. */
 const MAX_LINKS = 40;
-const NO_DATA = new Uint8Array();
 
 interface CopyFlags {
   readonly archive?: boolean;
@@ -171,14 +171,6 @@ async function localSource(
   return { folder, archive };
 }
 
-async function* uploadOf(
-  header: NonNullable<CopyToRequest['header']>,
-  pieces: AsyncIterable<Uint8Array>,
-): AsyncGenerator<CopyToRequest> {
-  yield { header, data: NO_DATA };
-  for await (const data of pieces) yield { data };
-}
-
 async function copyIn(
   context: Context,
   source: CopySide,
@@ -206,7 +198,7 @@ async function copyIn(
     bytes += pieceBytes;
   });
   const header = { reference: target.reference, path: folder, keepOwner: flags.archive === true };
-  await context.containers().copyTo(uploadOf(header, pieces), NO_TIMEOUT);
+  await context.containers().copyTo(uploadMessages(header, pieces), NO_TIMEOUT);
   return bytes;
 }
 

@@ -1,5 +1,6 @@
 import { open, stat } from 'node:fs/promises';
 import { SkepError } from '../../../lib/errors.ts';
+import { dataOf } from '../../../proto/data-messages.ts';
 import type { ImageList, ImageUpload } from '../../../proto/messages.ts';
 import type { Context } from '../../context.ts';
 import { type Flags, listFlag, textFlag } from '../../flag-values.ts';
@@ -15,12 +16,6 @@ export async function requireRegularFile(path: string): Promise<void> {
   if (status !== undefined && !status.isFile()) {
     throw new UsageError(`${path} is not a file`, 'specify a file, or omit --output and use a pipe');
   }
-}
-
-export async function* dataOf(
-  messages: AsyncIterable<{ readonly data: Uint8Array }>,
-): AsyncGenerator<Uint8Array> {
-  for await (const { data } of messages) yield data;
 }
 
 /** Writes an archive atomically to the file `output`, or to standard output when `output` is undefined. */

@@ -5,6 +5,7 @@ import { isReleasing, releaseText } from '../../../lib/services/release.ts';
 import { formatChoice } from '../../../lib/specification/autoscale-fields.ts';
 import type { NetworkIds } from '../../../lib/specification/inputs.ts';
 import { serviceFields } from '../../../lib/specification/service-fields.ts';
+import { counted } from '../../../lib/text/units.ts';
 import type { ProgressQuestion, UpdateServiceRequest } from '../../../proto/messages.ts';
 import type { Context } from '../../context.ts';
 import { booleanFlag, type Flags, listFlag, textFlag } from '../../flag-values.ts';
@@ -220,7 +221,7 @@ export function addMaintenance(parent: SkepCommand, context: Context): void {
 
 function rebalanceLine({ spec, rebalancing }: Service): OperationState {
   const { state = 'completed', taskIds = [], moved = 0, message = '' } = rebalancing ?? {};
-  const summary = `${moved} ${moved === 1 ? 'task' : 'tasks'} of ${spec.name} moved`;
+  const summary = `${counted(moved, 'task')} of ${spec.name} moved`;
   if (state === 'completed')
     return { line: message === '' ? summary : `${summary}; ${message}`, isDone: true };
   const next = taskIds.length === 0 ? 'waiting until all tasks are running' : `moving ${taskIds.length}`;

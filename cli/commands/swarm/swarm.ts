@@ -1,7 +1,7 @@
 import { type FileHandle, open } from 'node:fs/promises';
 import { DEFAULT_API_PORT } from '../../../lib/defaults.ts';
 import { SkepError } from '../../../lib/errors.ts';
-import { formatByteSize } from '../../../lib/text/units.ts';
+import { counted, formatByteSize } from '../../../lib/text/units.ts';
 import type { RootRotationStatus, RotateRootRequest, SwarmRestoreRequest } from '../../../proto/messages.ts';
 import { type Context, SWARM_CALL_TIMEOUT_MS } from '../../context.ts';
 import { booleanFlag, durationFlag, type Flags, flagName, textFlag } from '../../flag-values.ts';
@@ -364,7 +364,7 @@ function addSnapshot(parent: SkepCommand, context: Context): void {
 /** Returns the progress of a root rotation, and the reason for each node that delays it. */
 function rotationLines(status: RootRotationStatus): readonly string[] {
   const { nodes, trusting, certified, awaited } = status;
-  const total = `of ${nodes} ${nodes === 1 ? 'node' : 'nodes'}`;
+  const total = `of ${counted(nodes, 'node')}`;
   return [
     `trusting the new root: ${trusting} ${total}`,
     `new certificates: ${certified} ${total}`,

@@ -1,11 +1,6 @@
 import { SkepError } from '../../../lib/errors.ts';
+import { isRecord } from '../../../lib/text/json-fields.ts';
 import type { Codec } from '../../../proto/codec.ts';
-
-type PlainObject = Readonly<Record<string, unknown>>;
-
-function isPlainObject(value: unknown): value is PlainObject {
-  return typeof value === 'object' && value !== null && !Array.isArray(value);
-}
 
 function invalidField(path: string, reason: string): SkepError {
   return new SkepError('INVALID_ARGUMENT', `${path === '' ? 'the request' : path} ${reason}`);
@@ -27,9 +22,9 @@ function rejectUnreadValues(input: unknown, decoded: unknown, path: string): voi
     });
     return;
   }
-  if (!isPlainObject(input)) throw invalidField(path, `cannot be ${JSON.stringify(input)}`);
+  if (!isRecord(input)) throw invalidField(path, `cannot be ${JSON.stringify(input)}`);
   const fields = decoded ?? {};
-  if (!isPlainObject(fields)) throw invalidField(path, 'cannot be an object');
+  if (!isRecord(fields)) throw invalidField(path, 'cannot be an object');
   for (const [name, value] of Object.entries(input)) {
     const inner = path === '' ? name : `${path}.${name}`;
     if (value === null) continue;
@@ -53,7 +48,7 @@ function rejectMissingFields(decoded: unknown, path: string): void {
  */
 export function readMessage<T>(codec: Codec<T>, input: unknown): T {
   const json = input ?? {};
-  if (!isPlainObject(json)) throw invalidField('', 'must be an object');
+  if (!isRecord(json)) throw invalidField('', 'must be an object');
   let message: T;
   try {
     message = codec.decode(codec.encode(json as T));
@@ -69,7 +64,7 @@ function toJson(value: unknown): unknown {
   if (value instanceof Uint8Array)
     return Buffer.from(value.buffer, value.byteOffset, value.length).toString('base64');
   if (Array.isArray(value)) return value.map(toJson);
-  if (!isPlainObject(value)) return value;
+  if (!isRecord(value)) return value;
   return Object.fromEntries(Object.entries(value).map(([name, inner]) => [name, toJson(inner)]));
 }
 

@@ -1,3 +1,4 @@
+import { groupBy } from '../../../lib/lists.ts';
 import type { ServiceRow, TaskRow } from '../../protocol.ts';
 import { hasEnded, newestFirst, slotKey } from './task-view.ts';
 
@@ -17,16 +18,6 @@ export const NO_GROUPS: TaskGroups = { byNode: new Map(), byService: new Map(), 
 function compareTasks(left: TaskRow, right: TaskRow): number {
   if (left.serviceId !== right.serviceId) return left.serviceId < right.serviceId ? -1 : 1;
   return left.slot - right.slot || (left.id < right.id ? -1 : 1);
-}
-
-function groupBy(tasks: readonly TaskRow[], field: 'nodeId' | 'serviceId'): ReadonlyMap<string, Group> {
-  const groups = new Map<string, TaskRow[]>();
-  for (const task of tasks) {
-    const group = groups.get(task[field]);
-    if (group === undefined) groups.set(task[field], [task]);
-    else group.push(task);
-  }
-  return groups;
 }
 
 function isSameGroup(left: Group, right: Group | undefined): boolean {
@@ -71,8 +62,8 @@ export function groupTasks(tasks: ReadonlyMap<string, TaskRow>, before: TaskGrou
   const failures = unreplacedFailures(all);
   const current = all.filter((task) => !hasEnded(task) || failures.has(task));
   const unsorted = {
-    byNode: groupBy(current, 'nodeId'),
-    byService: groupBy(all, 'serviceId'),
+    byNode: groupBy(current, (task) => task.nodeId),
+    byService: groupBy(all, (task) => task.serviceId),
   };
   return {
     byNode: sorted(unsorted.byNode, before.byNode, before.unsorted?.byNode),

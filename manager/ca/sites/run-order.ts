@@ -6,7 +6,7 @@ import type {
   SiteCertificate,
 } from '../../../lib/domain/objects.ts';
 import { describeError, SkepError, toSkepError } from '../../../lib/errors.ts';
-import type { Clock, Log, Random } from '../../../lib/seams.ts';
+import type { Seams } from '../../../lib/seams.ts';
 import { pause } from '../../../platform/system-clock.ts';
 import type { Store, StoreView } from '../../store/store.ts';
 import { type AcmeClient, type AskAuthority, AuthorityRefusal } from './acme-client.ts';
@@ -33,11 +33,8 @@ const POLL_MS = 500;
 const MAX_POLL_MS = 60_000;
 const UNKNOWN_ACCOUNT = 'urn:ietf:params:acme:error:accountDoesNotExist';
 
-export interface OrderOptions {
+export interface OrderOptions extends Seams {
   readonly store: Store;
-  readonly clock: Clock;
-  readonly random: Random;
-  readonly log: Log;
   readonly ask: AskAuthority;
   readonly changeRecord: ChangeRecord;
   /** Reports whether all nodes can answer a challenge. */

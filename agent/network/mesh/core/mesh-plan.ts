@@ -11,6 +11,7 @@ import type {
   VirtualAddress,
 } from '../../../../lib/domain/objects.ts';
 import { shortId } from '../../../../lib/identifiers.ts';
+import { groupBy } from '../../../../lib/lists.ts';
 import { parseAddress } from '../../../../lib/network/ip-address.ts';
 import { type LocalPort, overlayMac } from '../../core/address.ts';
 import { peerMark, routerAddress } from '../../core/node-plan.ts';
@@ -190,13 +191,8 @@ function addLinks({ family, nodeId, elements }: FamilyView, { backends, networks
 }
 
 function readyByService(networkState: NetworkState): ReadonlyMap<string, readonly BackendItem[]> {
-  const services = new Map<string, BackendItem[]>();
-  for (const backend of networkState.backends) {
-    if (!backend.ready || backend.serviceId === '') continue;
-    const tasks = services.get(backend.serviceId);
-    if (tasks === undefined) services.set(backend.serviceId, [backend]);
-    else tasks.push(backend);
-  }
+  const ready = networkState.backends.filter((backend) => backend.ready && backend.serviceId !== '');
+  const services = groupBy(ready, ({ serviceId }) => serviceId);
   for (const tasks of services.values()) tasks.sort((a, b) => (a.id < b.id ? -1 : 1));
   return services;
 }
