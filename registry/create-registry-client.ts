@@ -1,4 +1,4 @@
-import { describeError, SkepError } from '../lib/errors.ts';
+import { describeError, notFound, SkepError } from '../lib/errors.ts';
 import { digestOf } from '../lib/images/digest.ts';
 import {
   formatReference,
@@ -183,8 +183,7 @@ async function openBlob(
     }
   }
   const what = `layer ${blob.digest.slice(0, 19)} of ${repositoryOf(reference)}`;
-  throw new SkepError(
-    'NOT_FOUND',
+  throw notFound(
     `cannot get ${what} from its registry or from the addresses in the image: ${reasons.join('; ')}`,
   );
 }

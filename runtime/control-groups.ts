@@ -2,7 +2,7 @@ import { existsSync } from 'node:fs';
 import { mkdir, readdir, readFile, rmdir, writeFile } from 'node:fs/promises';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { type CgroupLayout, readCgroupLayout } from '../agent/executor/core/cgroup-plan.ts';
-import { SkepError, systemCodeOf } from '../lib/errors.ts';
+import { failedPrecondition, SkepError, systemCodeOf } from '../lib/errors.ts';
 import { BUNDLE_CONTROLLERS, type CpusetValues, type LimitWrite } from './core/groups-plan.ts';
 
 /** Reads and changes the node's control groups (cgroups) through the cgroup file system. */
@@ -70,7 +70,7 @@ async function removeGroup(folder: string): Promise<void> {
     } catch (error) {
       if (systemCodeOf(error) === 'ENOENT') return;
       if (systemCodeOf(error) !== 'EBUSY' || performance.now() > deadline)
-        throw new SkepError('FAILED_PRECONDITION', `cannot remove the control group ${folder}`, {
+        throw failedPrecondition(`cannot remove the control group ${folder}`, {
           cause: error,
         });
     }
@@ -95,8 +95,7 @@ function freezerOf(groupFolders: readonly string[], layout: CgroupLayout): Freez
   if (layout.version === 2) return { file: `${first}/cgroup.freeze`, frozen: '1', thawed: '0' };
   const index = layout.hierarchies.findIndex(({ controllers }) => controllers.includes('freezer'));
   const folder = groupFolders[index];
-  if (folder === undefined)
-    throw new SkepError('FAILED_PRECONDITION', 'the freezer of cgroup v1 is not mounted');
+  if (folder === undefined) throw failedPrecondition('the freezer of cgroup v1 is not mounted');
   return { file: `${folder}/freezer.state`, frozen: 'FROZEN', thawed: 'THAWED' };
 }
 
@@ -138,7 +137,7 @@ export async function writeLimits(limits: readonly LimitWrite[]): Promise<void> 
       await writeFile(path, text);
     } catch (cause) {
       if (!optional)
-        throw new SkepError('FAILED_PRECONDITION', `the kernel refuses the value ${text} for ${path}`, {
+        throw failedPrecondition(`the kernel refuses the value ${text} for ${path}`, {
           cause,
         });
     }

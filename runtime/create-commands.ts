@@ -4,7 +4,7 @@ import { release } from 'node:os';
 import { isAbsolute, join, resolve } from 'node:path';
 import { CAPABILITY_NAMES } from '../agent/executor/core/capabilities.ts';
 import { createFilterSource, parseKernelRelease } from '../agent/executor/seccomp/filter-source.ts';
-import { SkepError } from '../lib/errors.ts';
+import { failedPrecondition, invalidArgument, notFound, SkepError } from '../lib/errors.ts';
 import { createByteGatherer, decodeUserText } from '../lib/text/user-text.ts';
 import { hasSelinux, readLoadedProfiles } from '../platform/host-facts/security-facts.ts';
 import { prepareCpuset, readLayout, removeGroups, writeLimits } from './control-groups.ts';
@@ -60,7 +60,7 @@ async function readJsonFile(path: string): Promise<unknown> {
   try {
     return JSON.parse(text);
   } catch (cause) {
-    throw new SkepError('INVALID_ARGUMENT', `${path} is not JSON`, { cause });
+    throw invalidArgument(`${path} is not JSON`, { cause });
   }
 }
 
@@ -259,7 +259,7 @@ async function readBundleFile(bundlePath: string): Promise<string> {
     return await readTextFile(join(bundlePath, 'config.json'), 'config.json');
   } catch (cause) {
     if (cause instanceof SkepError) throw cause;
-    throw new SkepError('NOT_FOUND', `JSON specification file config.json not found in ${bundlePath}`, {
+    throw notFound(`JSON specification file config.json not found in ${bundlePath}`, {
       cause,
     });
   }
@@ -293,12 +293,9 @@ function checkConsole(
   options: { readonly consoleSocket: string | null; readonly wait: boolean },
 ): void {
   if (program.terminal && options.consoleSocket === null && !options.wait)
-    throw new SkepError(
-      'INVALID_ARGUMENT',
-      'cannot allocate tty if runtime will detach without setting console socket',
-    );
+    throw invalidArgument('cannot allocate tty if runtime will detach without setting console socket');
   if (!program.terminal && options.consoleSocket !== null)
-    throw new SkepError('INVALID_ARGUMENT', 'cannot use console socket if runtime will not allocate tty');
+    throw invalidArgument('cannot use console socket if runtime will not allocate tty');
 }
 
 async function launch(
@@ -415,8 +412,8 @@ async function execInContainer(
 ): Promise<OneShotProgram> {
   const record = await readRecord(runtime.root, checkId(id));
   const status = await statusOf(runtime.root, record);
-  if (status === 'stopped') throw new SkepError('FAILED_PRECONDITION', 'cannot exec in a stopped container');
-  if (status === 'paused') throw new SkepError('FAILED_PRECONDITION', 'cannot exec in a paused container');
+  if (status === 'stopped') throw failedPrecondition('cannot exec in a stopped container');
+  if (status === 'paused') throw failedPrecondition('cannot exec in a paused container');
   const bundle = readBundleWithFileLimit(runtime, await readSavedConfig(runtime.root, record.id));
   const execProcess = await withLabels(choose(bundle.program), '');
   checkConsole(execProcess, options);

@@ -1,5 +1,5 @@
 import { setTimeout as sleep } from 'node:timers/promises';
-import { describeError, SkepError, tryOr } from '../lib/errors.ts';
+import { describeError, failedPrecondition, SkepError, tryOr } from '../lib/errors.ts';
 import { runUntilExit } from '../platform/run-program.ts';
 import { isFrozen, processesOf, removeGroups, setFrozen } from './control-groups.ts';
 import type { BundleHook } from './core/bundle-reader.ts';
@@ -22,8 +22,7 @@ const POLL_MS = 5;
 export async function startContainer(runtime: Runtime, id: string | undefined): Promise<void> {
   const record = await readRecord(runtime.root, checkId(id));
   const status = await statusOf(runtime.root, record);
-  if (status !== 'created')
-    throw new SkepError('FAILED_PRECONDITION', `cannot start a container in the ${status} state`);
+  if (status !== 'created') throw failedPrecondition(`cannot start a container in the ${status} state`);
   await openGate(runtime.root, record.id);
   await runLateHooks('poststart', record.poststart, describeToHooks(record, 'running'), runtime.warn);
 }
@@ -41,7 +40,7 @@ export async function signalContainer(
 ): Promise<void> {
   const record = await readRecord(runtime.root, checkId(id));
   const alive = await isAlive(record);
-  if (!all && !alive) throw new SkepError('FAILED_PRECONDITION', 'container not running');
+  if (!all && !alive) throw failedPrecondition('container not running');
   if (!all) send(record.pid, signal);
   else for (const pid of await processesOf(record.groupFolders)) send(pid, signal);
   // A frozen process cannot exit, so thaw the container.
@@ -82,10 +81,7 @@ export async function deleteContainer(
   }
   const status = await statusOf(runtime.root, record);
   if (!force && status !== 'stopped' && status !== 'created')
-    throw new SkepError(
-      'FAILED_PRECONDITION',
-      `cannot delete container ${id} that is not stopped: ${status}`,
-    );
+    throw failedPrecondition(`cannot delete container ${id} that is not stopped: ${status}`);
   // Without a new PID namespace, processes can outlive the first one.
   await killAll(record);
   await removeGroups(record.groupFolders);
@@ -105,7 +101,7 @@ async function runHook(kind: string, hook: BundleHook, state: object): Promise<v
     ...(hook.timeout === null ? {} : { timeoutMs: hook.timeout * 1_000 }),
   };
   const failure = (reason: string, cause?: unknown) =>
-    new SkepError('FAILED_PRECONDITION', `${kind} hook ${hook.path}: ${reason}`, { cause });
+    failedPrecondition(`${kind} hook ${hook.path}: ${reason}`, { cause });
   const { code, signal, stdout, stderr } = await runUntilExit(hook.path, hook.args.slice(1), options).catch(
     (cause: unknown) => {
       throw failure('cannot run', cause);

@@ -1,7 +1,7 @@
 import { appendFileSync, readFileSync, writeSync } from 'node:fs';
 import { constants } from 'node:os';
 import { join } from 'node:path';
-import { describeError, SkepError } from '../lib/errors.ts';
+import { describeError, failedPrecondition, invalidArgument } from '../lib/errors.ts';
 import { processesOf, setFrozen } from './control-groups.ts';
 import {
   flag,
@@ -76,10 +76,7 @@ async function freeze(runtime: Runtime, options: ReadOptions, frozen: boolean): 
   const record = await readRecord(runtime.root, checkId(options.rest[0]));
   const status = await statusOf(runtime.root, record);
   if (status === 'stopped' || (frozen && status === 'paused') || (!frozen && status !== 'paused'))
-    throw new SkepError(
-      'FAILED_PRECONDITION',
-      `cannot ${frozen ? 'pause' : 'resume'} a container that is ${status}`,
-    );
+    throw failedPrecondition(`cannot ${frozen ? 'pause' : 'resume'} a container that is ${status}`);
   await setFrozen(record.groupFolders, frozen);
   return 0;
 }
@@ -167,7 +164,7 @@ async function runCommandLine(globals: ReadOptions): Promise<number> {
   // The other commands are imported lazily, because loading modules takes most of the startup time.
   const command =
     STATE_COMMANDS.get(name) ?? (await import('./create-commands.ts')).CREATE_COMMANDS.get(name);
-  if (command === undefined) throw new SkepError('INVALID_ARGUMENT', `unknown command ${name}`);
+  if (command === undefined) throw invalidArgument(`unknown command ${name}`);
   const openFiles = process.env.SKEP_OPEN_FILES ?? '';
   const runtime = {
     root: textOption(globals, 'root') ?? DEFAULT_ROOT,

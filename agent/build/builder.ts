@@ -1,7 +1,7 @@
 import { createHash, randomUUID } from 'node:crypto';
 import { mkdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { join, posix } from 'node:path';
-import { describeError, SkepError } from '../../lib/errors.ts';
+import { describeError, invalidArgument, notFound, SkepError } from '../../lib/errors.ts';
 import { formatPlatform } from '../../lib/images/platform.ts';
 import { isIgnored, parseIgnoreFile } from '../../lib/text/path-pattern.ts';
 import { decodeUserText, MAX_USER_TEXT_BYTES, withLineFeeds } from '../../lib/text/user-text.ts';
@@ -54,8 +54,7 @@ function epochOf({ sourceDateEpoch, buildArgs }: BuildHeader): number | null {
   const text = buildArgs.SOURCE_DATE_EPOCH;
   if (text === undefined || text === '') return null;
   if (/^\d{1,11}$/.test(text)) return Number(text);
-  throw new SkepError(
-    'INVALID_ARGUMENT',
+  throw invalidArgument(
     `invalid SOURCE_DATE_EPOCH ${JSON.stringify(text)}: expected the number of seconds since 1970`,
   );
 }
@@ -64,7 +63,7 @@ function networkOf(header: BuildHeader): StageOptions['network'] {
   const { network } = header;
   if (network === 'none' || network === 'host') return network;
   if (network === '' || network === 'default') return 'default';
-  throw new SkepError('INVALID_ARGUMENT', `a build cannot use network ${JSON.stringify(network)}`, {
+  throw invalidArgument(`a build cannot use network ${JSON.stringify(network)}`, {
     help: 'use default, none or host',
   });
 }
@@ -302,7 +301,7 @@ async function readContextFile(
   const entry = followPath(tree, path);
   if (entry?.kind !== 'file') return null;
   if (entry.sizeBytes > MAX_USER_TEXT_BYTES) {
-    throw new SkepError('INVALID_ARGUMENT', `${path} is larger than ${MAX_USER_TEXT_BYTES} bytes`);
+    throw invalidArgument(`${path} is larger than ${MAX_USER_TEXT_BYTES} bytes`);
   }
   const bytes = await readFile(encodeNames(join(await context.folder(), entry.realPath)));
   return withLineFeeds(decodeUserText(bytes, path));
@@ -345,7 +344,7 @@ async function readContextDockerfile(
     const excluded = [name, IGNORE_FILE].filter((file) => isIgnored(patterns, file));
     return { text, name, context: withoutFiles(context, excluded) };
   }
-  throw new SkepError('NOT_FOUND', `the build context has no file ${path}`, {
+  throw notFound(`the build context has no file ${path}`, {
     help: 'add the Dockerfile to the context, or give the path of another one',
   });
 }

@@ -1,4 +1,4 @@
-import { SkepError } from '../../lib/errors.ts';
+import { failedPrecondition, SkepError } from '../../lib/errors.ts';
 import { asRecord, type JsonRecord, parseJson } from '../../lib/text/json-fields.ts';
 import { configRecord, MAX_DOCUMENT_BYTES, MAX_LAYERS } from '../image/image-config.ts';
 import type { ImageDocument } from '../image/image-store.ts';
@@ -34,16 +34,14 @@ function historyRecord({ createdAtMs, createdBy, isEmpty }: HistoryLine): JsonRe
 export function builtDocument(image: BuiltImage): Uint8Array {
   const layerCount = image.layers.length;
   if (layerCount === 0) {
-    throw new SkepError('FAILED_PRECONDITION', 'the image would have no files', {
+    throw failedPrecondition('the image would have no files', {
       help: 'add an instruction that creates files, such as COPY',
     });
   }
   if (layerCount > MAX_LAYERS) {
-    throw new SkepError(
-      'FAILED_PRECONDITION',
-      `the image would have ${layerCount} layers, the limit is ${MAX_LAYERS}`,
-      { help: 'combine several RUN instructions into one' },
-    );
+    throw failedPrecondition(`the image would have ${layerCount} layers, the limit is ${MAX_LAYERS}`, {
+      help: 'combine several RUN instructions into one',
+    });
   }
   const baseDocument = image.base === null ? {} : asRecord(parseJson(image.base, 'the base'), 'the base');
   const history = Array.isArray(baseDocument.history) ? baseDocument.history : [];

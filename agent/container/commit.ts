@@ -1,4 +1,4 @@
-import { SkepError } from '../../lib/errors.ts';
+import { invalidArgument } from '../../lib/errors.ts';
 import type { CommitContainerRequest } from '../../proto/messages.ts';
 import type { Executor } from '../executor/executor.ts';
 import { ignoreGone } from '../executor/executor-calls.ts';
@@ -63,10 +63,7 @@ export async function commitContainer(
   const { author, message, changes, image: reference } = request;
   for (const [name, { length }] of Object.entries({ author, message })) {
     if (length <= MAX_TEXT_LENGTH) continue;
-    throw new SkepError(
-      'INVALID_ARGUMENT',
-      `the ${name} has ${length} characters, more than the ${MAX_TEXT_LENGTH} allowed`,
-    );
+    throw invalidArgument(`the ${name} has ${length} characters, more than the ${MAX_TEXT_LENGTH} allowed`);
   }
   const base = images.inspect(container.imageId);
   const config = configOfContainer(base.config, container);

@@ -1,4 +1,4 @@
-import { describeError, SkepError } from '../../lib/errors.ts';
+import { describeError, failedPrecondition, invalidArgument, notFound, SkepError } from '../../lib/errors.ts';
 import { findOneNamed } from '../../lib/text/same-name.ts';
 import type { ConnectContainerRequest, DisconnectContainerRequest } from '../../proto/messages.ts';
 import { requireExisting } from './container-actions.ts';
@@ -27,18 +27,15 @@ function requireJoinable(record: LocalRecord, network: JoinableNetwork): void {
   const { stored } = record;
   const { name, network: mode } = stored.spec;
   if (!hasOwnAddress(stored.spec)) {
-    throw new SkepError(
-      'INVALID_ARGUMENT',
-      `container ${name} uses network mode ${mode} and cannot join another network`,
-      { help: 'create it again with skep run --network NAME' },
-    );
+    throw invalidArgument(`container ${name} uses network mode ${mode} and cannot join another network`, {
+      help: 'create it again with skep run --network NAME',
+    });
   }
   if (runs(record) && stored.joined?.some(({ networkId }) => networkId === network.id)) {
     throw new SkepError('ALREADY_EXISTS', `container ${name} is already in network ${network.name}`);
   }
   if (runs(record) && (network.kind === 'macvlan' || isOnMacvlan(stored))) {
-    throw new SkepError(
-      'FAILED_PRECONDITION',
+    throw failedPrecondition(
       `cannot connect container ${name} while it is running: a macvlan device can be added only when a container starts`,
       { help: `stop it first: skep stop ${name}` },
     );
@@ -133,13 +130,12 @@ export async function disconnectContainer(
     findOneNamed(all, ({ name }) => name, network) ??
     all.find(({ networkId }) => network.length >= 3 && networkId.startsWith(network));
   if (joined === undefined) {
-    throw new SkepError('NOT_FOUND', `container ${name} is not in network ${network}`, {
+    throw notFound(`container ${name} is not in network ${network}`, {
       help: `skep inspect ${name} lists its networks`,
     });
   }
   if (runs(record) && joined.kind === 'macvlan') {
-    throw new SkepError(
-      'FAILED_PRECONDITION',
+    throw failedPrecondition(
       `cannot disconnect container ${name} while it is running: its macvlan device is removed only when it stops`,
       { help: `stop it first: skep stop ${name}` },
     );

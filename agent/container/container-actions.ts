@@ -1,4 +1,4 @@
-import { SkepError } from '../../lib/errors.ts';
+import { failedPrecondition, type SkepError } from '../../lib/errors.ts';
 import type {
   KillContainerRequest,
   RemoveContainerRequest,
@@ -28,7 +28,7 @@ import {
 } from './local-context.ts';
 
 function notRunning({ stored }: LocalRecord): SkepError {
-  return new SkepError('FAILED_PRECONDITION', `container ${stored.spec.name} is not running`, {
+  return failedPrecondition(`container ${stored.spec.name} is not running`, {
     help: `skep start ${stored.spec.name} starts it`,
   });
 }
@@ -39,7 +39,7 @@ export function requireRunning(record: LocalRecord): void {
 
 export function requireExisting({ stored, isGone }: LocalRecord): void {
   if (!isGone && stored.goal !== 'removed') return;
-  throw new SkepError('FAILED_PRECONDITION', `container ${stored.spec.name} is being removed`);
+  throw failedPrecondition(`container ${stored.spec.name} is being removed`);
 }
 
 async function setGoal(context: LocalContext, record: LocalRecord, goal: ContainerGoal): Promise<void> {
@@ -150,7 +150,7 @@ export async function pauseContainer(context: LocalContext, record: LocalRecord)
   requireRunning(record);
   const { id, spec } = record.stored;
   if (record.isPaused) {
-    throw new SkepError('FAILED_PRECONDITION', `container ${spec.name} is already paused`, {
+    throw failedPrecondition(`container ${spec.name} is already paused`, {
       help: `skep unpause ${spec.name} resumes it`,
     });
   }
@@ -162,7 +162,7 @@ export async function pauseContainer(context: LocalContext, record: LocalRecord)
 export async function unpauseContainer(context: LocalContext, record: LocalRecord): Promise<void> {
   requireRunning(record);
   const { id, spec } = record.stored;
-  if (!record.isPaused) throw new SkepError('FAILED_PRECONDITION', `container ${spec.name} is not paused`);
+  if (!record.isPaused) throw failedPrecondition(`container ${spec.name} is not paused`);
   await context.executor.unpause(id);
   record.isPaused = false;
   notify(record);
@@ -175,11 +175,9 @@ export async function removeContainer(
   { force, volumes }: RemoveContainerRequest,
 ): Promise<void> {
   if (isAlive(record) && !force) {
-    throw new SkepError(
-      'FAILED_PRECONDITION',
-      `cannot remove container ${record.stored.spec.name}: it is running`,
-      { help: 'stop it first, or use --force' },
-    );
+    throw failedPrecondition(`cannot remove container ${record.stored.spec.name}: it is running`, {
+      help: 'stop it first, or use --force',
+    });
   }
   const removesVolumes = volumes || record.stored.removesVolumes || record.stored.spec.autoRemove;
   record.stored = { ...record.stored, goal: 'removed', removesVolumes };

@@ -1,6 +1,6 @@
 import type { ContainerSpec, Mount } from '../../lib/domain/container-spec.ts';
 import type { LocalContainerSpec } from '../../lib/domain/local-container.ts';
-import { SkepError } from '../../lib/errors.ts';
+import { failedPrecondition, SkepError } from '../../lib/errors.ts';
 import { shortId } from '../../lib/identifiers.ts';
 import { makeUpName } from '../../lib/made-up-name.ts';
 import { hexOf } from '../../lib/text/units.ts';
@@ -122,11 +122,9 @@ export async function createContainer(
 function mountsOf(context: LocalContext, reference: string): readonly Mount[] {
   const found = findOnNode(context, reference);
   if (found.kind === 'task') {
-    throw new SkepError(
-      'FAILED_PRECONDITION',
-      `cannot use the volumes of ${found.name}: it belongs to a service`,
-      { help: 'add the volumes with --volume' },
-    );
+    throw failedPrecondition(`cannot use the volumes of ${found.name}: it belongs to a service`, {
+      help: 'add the volumes with --volume',
+    });
   }
   const { stored } = found.record;
   const mountsByTarget = new Map(stored.spec.container.mounts.map((mount) => [mount.target, mount]));

@@ -1,7 +1,7 @@
 import { join } from 'node:path';
 import { labelOfRoot, profileOfLabel } from '../../lib/containers/security-modules.ts';
 import type { LocalContainerSpec } from '../../lib/domain/local-container.ts';
-import { hasCode, SkepError, tryOr } from '../../lib/errors.ts';
+import { failedPrecondition, hasCode, tryOr } from '../../lib/errors.ts';
 import { taskName } from '../../lib/identifiers.ts';
 import { mainReservations } from '../../lib/services/sidecars.ts';
 import { hasSelinux } from '../../platform/host-facts/security-facts.ts';
@@ -50,11 +50,9 @@ function writableFolderOf(context: LocalContext, found: FoundContainer): string 
 export function containerOnNode(context: LocalContext, reference: string): ContainerOnNode {
   const found = findOnNode(context, reference);
   if (found.kind === 'task' && found.entry.isGone) {
-    throw new SkepError(
-      'FAILED_PRECONDITION',
-      `container ${found.name} has ended and its files were removed`,
-      { help: 'its log is still available' },
-    );
+    throw failedPrecondition(`container ${found.name} has ended and its files were removed`, {
+      help: 'its log is still available',
+    });
   }
   const { id, name, state, pid, spec, imageId, volumeFolders } = messageOf(context, found);
   const subject = found.kind === 'local' ? subjectOf(found.record.stored) : found.entry.task;

@@ -1,4 +1,4 @@
-import { SkepError } from '../../lib/errors.ts';
+import { invalidArgument, notFound } from '../../lib/errors.ts';
 import { taskName } from '../../lib/identifiers.ts';
 import type { ContainerState } from '../executor/executor.ts';
 import type { TaskContainer } from '../worker/worker.ts';
@@ -51,16 +51,14 @@ export function findReference<Item extends Named>(items: Iterable<Item>, referen
   if (byId !== undefined) return byId;
   const [match] = matches;
   if (match === undefined) {
-    throw new SkepError('NOT_FOUND', `no such container: ${reference}`, {
+    throw notFound(`no such container: ${reference}`, {
       help: 'skep ps -a lists the containers of this node',
     });
   }
   if (matches.length > 1) {
-    throw new SkepError(
-      'INVALID_ARGUMENT',
-      `the container ID ${text} is ambiguous: ${matches.length} containers match`,
-      { help: 'use a longer prefix or the name' },
-    );
+    throw invalidArgument(`the container ID ${text} is ambiguous: ${matches.length} containers match`, {
+      help: 'use a longer prefix or the name',
+    });
   }
   return match;
 }

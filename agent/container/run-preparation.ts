@@ -2,7 +2,7 @@ import { createSocket } from 'node:dgram';
 import { createServer } from 'node:net';
 import type { ContainerSpec } from '../../lib/domain/container-spec.ts';
 import type { LocalContainerSpec, PortBinding } from '../../lib/domain/local-container.ts';
-import { SkepError } from '../../lib/errors.ts';
+import { failedPrecondition, invalidArgument, SkepError } from '../../lib/errors.ts';
 import type { Random } from '../../lib/seams.ts';
 import { externalServers } from '../dns/core/resolvers.ts';
 import type { ContainerNetwork, ContainerRequest } from '../executor/executor.ts';
@@ -22,11 +22,9 @@ const CONTAINER_PREFIX = 'container:';
 function sharedContainerId(context: LocalContext, mode: string): string {
   const found = findOnNode(context, mode.slice(CONTAINER_PREFIX.length));
   if (found.container?.exit !== null) {
-    throw new SkepError(
-      'FAILED_PRECONDITION',
-      `cannot share the namespaces of container ${found.name}: it is not running`,
-      { help: `start it first: skep start ${found.name}` },
-    );
+    throw failedPrecondition(`cannot share the namespaces of container ${found.name}: it is not running`, {
+      help: `start it first: skep start ${found.name}`,
+    });
   }
   return found.id;
 }
@@ -202,8 +200,7 @@ function probe({ protocol, hostAddress, hostPort }: PortBinding): Promise<ProbeR
 async function isAvailable(binding: PortBinding): Promise<boolean> {
   const result = await probe(binding);
   if (result === 'no-address') {
-    throw new SkepError(
-      'INVALID_ARGUMENT',
+    throw invalidArgument(
       `cannot publish a port on ${binding.hostAddress}: this node does not have the address`,
       { help: 'use an address of this node, or omit it to publish on all addresses' },
     );

@@ -1,4 +1,4 @@
-import { SkepError } from '../../lib/errors.ts';
+import { failedPrecondition, type SkepError } from '../../lib/errors.ts';
 import { taskName } from '../../lib/identifiers.ts';
 import type { StopContainerRequest } from '../../proto/messages.ts';
 import type { ContainerState } from '../executor/executor.ts';
@@ -12,8 +12,7 @@ const KILL_TIMEOUT_MS = 10_000;
 
 /** Returns the error for an action on a task's container that only its service may do. */
 export function serviceTaskError({ task }: TaskContainer, verb: string): SkepError {
-  return new SkepError(
-    'FAILED_PRECONDITION',
+  return failedPrecondition(
     `container ${taskName(task)} belongs to service ${task.serviceName} and cannot be ${verb} directly`,
     { help: `use skep service update or skep service rm ${task.serviceName}` },
   );
@@ -21,7 +20,7 @@ export function serviceTaskError({ task }: TaskContainer, verb: string): SkepErr
 
 export function requireTaskRunning({ task, container }: TaskContainer): void {
   if (container.exit === null) return;
-  throw new SkepError('FAILED_PRECONDITION', `container ${taskName(task)} is not running`);
+  throw failedPrecondition(`container ${taskName(task)} is not running`);
 }
 
 /** Resolves to whether the container ended within `limitMs`; null = no limit. */

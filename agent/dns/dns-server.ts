@@ -2,7 +2,7 @@ import { randomInt } from 'node:crypto';
 import { createSocket, type Socket as UdpSocket } from 'node:dgram';
 import { createServer, type Server, type Socket } from 'node:net';
 import type { NetworkState } from '../../lib/domain/assignment.ts';
-import { describeError, SkepError } from '../../lib/errors.ts';
+import { describeError, failedPrecondition, SkepError } from '../../lib/errors.ts';
 import type { Clock, Log } from '../../lib/seams.ts';
 import { type Attempt, askResolver, lengthPrefix, takeFrame } from './ask-resolver.ts';
 import { cacheKey, createAnswerCache } from './core/answer-cache.ts';
@@ -69,11 +69,10 @@ export function createDnsServer(options: DnsServerOptions) {
         });
         return port;
       } catch (cause) {
-        throw new SkepError(
-          'FAILED_PRECONDITION',
-          `cannot listen for DNS on ${options.address}:${options.port}`,
-          { cause, help: 'stop other DNS servers that use this address' },
-        );
+        throw failedPrecondition(`cannot listen for DNS on ${options.address}:${options.port}`, {
+          cause,
+          help: 'stop other DNS servers that use this address',
+        });
       }
     },
     close: async () => {

@@ -1,4 +1,4 @@
-import { describeError, SkepError } from '../../lib/errors.ts';
+import { describeError, notFound, SkepError } from '../../lib/errors.ts';
 import { parseReference } from '../../lib/images/image-reference.ts';
 import { formatPlatform, parsePlatform } from '../../lib/images/platform.ts';
 import type { BuildPlan, FileSource, StageBase, StagePlan } from './build-plan.ts';
@@ -90,10 +90,7 @@ function findTarget(dockerfile: Dockerfile, target: string): number {
   const index = findStage(dockerfile, target);
   if (index !== null) return index;
   const names = dockerfile.stages.map((stage) => (stage.name === '' ? String(stage.index) : stage.name));
-  throw new SkepError(
-    'NOT_FOUND',
-    `${dockerfile.name} has no stage ${quoted(target)}: expected one of ${names.join(', ')}`,
-  );
+  throw notFound(`${dockerfile.name} has no stage ${quoted(target)}: expected one of ${names.join(', ')}`);
 }
 
 /** Returns the stages that the target needs. Throws like parseDockerfile, or NOT_FOUND for the target. */

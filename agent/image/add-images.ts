@@ -1,4 +1,4 @@
-import { SkepError } from '../../lib/errors.ts';
+import { failedPrecondition, invalidArgument } from '../../lib/errors.ts';
 import { digestOf } from '../../lib/images/digest.ts';
 import { formatReference, parseReference } from '../../lib/images/image-reference.ts';
 import { asList, asRecord, parseJson } from '../../lib/text/json-fields.ts';
@@ -18,15 +18,14 @@ interface PreparedImage extends AddedImage {
 export function completeName(text: string): string {
   const parsed = parseReference(text);
   if (parsed.digest === null) return formatReference(parsed);
-  throw new SkepError('INVALID_ARGUMENT', `cannot name an image ${text}: a name cannot have a digest`, {
+  throw invalidArgument(`cannot name an image ${text}: a name cannot have a digest`, {
     help: 'use a name of the form NAME[:TAG]',
   });
 }
 
 function completeDigest(text: string): string {
   const parsed = parseReference(text);
-  if (parsed.digest === null)
-    throw new SkepError('INVALID_ARGUMENT', `${text} has no digest: expected NAME@sha256:…`);
+  if (parsed.digest === null) throw invalidArgument(`${text} has no digest: expected NAME@sha256:…`);
   return formatReference({ ...parsed, tag: null });
 }
 
@@ -36,7 +35,7 @@ function prepareImage(core: StoreCore, received: ReceivedImage, nowMs: number): 
   const document = parseImageDocument(documentBytes);
   const missing = document.layers.find((layer) => core.layerStore.facts(layer) === undefined);
   if (missing !== undefined) {
-    throw new SkepError('FAILED_PRECONDITION', `cannot add image ${id}: layer ${missing} is missing`);
+    throw failedPrecondition(`cannot add image ${id}: layer ${missing} is missing`);
   }
   const manifestFiles = received.manifests.map((bytes) => ({ digest: digestOf(bytes), bytes }));
   checkManifests(id, manifestFiles);
@@ -128,17 +127,13 @@ function referredDigests({ digest, bytes }: DigestedManifest): readonly unknown[
 /** Throws INVALID_ARGUMENT unless every manifest leads to the image, directly or through an index. */
 function checkManifests(imageId: string, manifests: readonly DigestedManifest[]): void {
   if (manifests.length > MAX_MANIFESTS) {
-    throw new SkepError(
-      'INVALID_ARGUMENT',
+    throw invalidArgument(
       `image ${imageId} has ${manifests.length} manifests, more than the ${MAX_MANIFESTS} allowed`,
     );
   }
   const oversized = manifests.find(({ bytes }) => bytes.length > MAX_DOCUMENT_BYTES);
   if (oversized !== undefined) {
-    throw new SkepError(
-      'INVALID_ARGUMENT',
-      `manifest ${oversized.digest} is larger than ${MAX_DOCUMENT_BYTES} bytes`,
-    );
+    throw invalidArgument(`manifest ${oversized.digest} is larger than ${MAX_DOCUMENT_BYTES} bytes`);
   }
   const reached = new Set<unknown>([imageId]);
   let remaining = manifests.map((manifest) => ({ manifest, targets: referredDigests(manifest) }));
@@ -152,8 +147,5 @@ function checkManifests(imageId: string, manifests: readonly DigestedManifest[])
   } while (remaining.length < previousCount);
   const [unrelated] = remaining;
   if (unrelated === undefined) return;
-  throw new SkepError(
-    'INVALID_ARGUMENT',
-    `manifest ${unrelated.manifest.digest} does not belong to image ${imageId}`,
-  );
+  throw invalidArgument(`manifest ${unrelated.manifest.digest} does not belong to image ${imageId}`);
 }

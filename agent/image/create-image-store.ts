@@ -1,6 +1,6 @@
 import { readdir, readFile, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import { describeError, SkepError } from '../../lib/errors.ts';
+import { describeError, invalidArgument, SkepError } from '../../lib/errors.ts';
 import { digestOf } from '../../lib/images/digest.ts';
 import { formatReference, parseReferenceOrNull } from '../../lib/images/image-reference.ts';
 import type { Log } from '../../lib/seams.ts';
@@ -315,10 +315,7 @@ function savedName({ references }: Image, text: string): string | null {
 
 function chooseImages(core: StoreCore, texts: readonly string[]): ReadonlyMap<string, readonly string[]> {
   if (texts.length === 0 || texts.length > MAX_SAVED) {
-    throw new SkepError(
-      'INVALID_ARGUMENT',
-      `an archive can have 1 to ${MAX_SAVED} images, not ${texts.length}`,
-    );
+    throw invalidArgument(`an archive can have 1 to ${MAX_SAVED} images, not ${texts.length}`);
   }
   const selected = new Map<string, readonly string[]>();
   for (const text of texts) {

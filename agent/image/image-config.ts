@@ -1,6 +1,6 @@
 import type { HealthCheck } from '../../lib/domain/container-spec.ts';
 import type { Labels } from '../../lib/domain/objects.ts';
-import { SkepError } from '../../lib/errors.ts';
+import { invalidArgument } from '../../lib/errors.ts';
 import { isDigest } from '../../lib/images/image-reference.ts';
 import { parseAddress, parseAddress6 } from '../../lib/network/ip-address.ts';
 import { NO_HEALTH_CHECK } from '../../lib/services/health-check.ts';
@@ -67,8 +67,7 @@ export const MAX_IMAGE_VOLUMES = 64;
 function readVolumes(value: unknown): readonly string[] {
   const paths = Object.keys(recordOrEmpty(value, 'config.Volumes'));
   if (paths.length > MAX_IMAGE_VOLUMES) {
-    throw new SkepError(
-      'INVALID_ARGUMENT',
+    throw invalidArgument(
       `too many paths in config.Volumes: ${paths.length}, the limit is ${MAX_IMAGE_VOLUMES}`,
     );
   }
@@ -80,8 +79,7 @@ export const MAX_TRIGGERS = 100;
 function readTriggers(value: unknown): readonly string[] {
   const triggers = textsOrEmpty(value, 'config.OnBuild');
   if (triggers.length > MAX_TRIGGERS) {
-    throw new SkepError(
-      'INVALID_ARGUMENT',
+    throw invalidArgument(
       `too many instructions in config.OnBuild: ${triggers.length}, the limit is ${MAX_TRIGGERS}`,
     );
   }
@@ -115,16 +113,12 @@ export function parseImageDocument(bytes: Uint8Array): ImageDocument {
   const layers = textsOrEmpty(rootfs.diff_ids, 'rootfs.diff_ids');
   const bad = layers.find((layer) => !isDigest(layer));
   if (bad !== undefined) {
-    throw new SkepError(
-      'INVALID_ARGUMENT',
+    throw invalidArgument(
       `rootfs.diff_ids contains ${JSON.stringify(bad.slice(0, 80))}, which is not a sha256 digest`,
     );
   }
   if (layers.length === 0 || layers.length > MAX_LAYERS) {
-    throw new SkepError(
-      'INVALID_ARGUMENT',
-      `the image has ${layers.length} layers: expected 1 to ${MAX_LAYERS}`,
-    );
+    throw invalidArgument(`the image has ${layers.length} layers: expected 1 to ${MAX_LAYERS}`);
   }
   const createdAtMs = Date.parse(textOrEmpty(document.created, 'created'));
   return {

@@ -1,6 +1,6 @@
 import { mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { SkepError } from '../../lib/errors.ts';
+import { invalidArgument, notFound } from '../../lib/errors.ts';
 import type { Log } from '../../lib/seams.ts';
 import { createSlots } from '../../platform/slots.ts';
 import { unlessCancelled } from '../../registry/cancellation.ts';
@@ -72,10 +72,7 @@ function requireDigests(wanted: ArrivingLayer, found: UnpackedBlob): void {
     ['uncompressed digest', wanted.diffId, found.diffId],
   ] as const) {
     if (expected === null || actual === expected) continue;
-    throw new SkepError(
-      'INVALID_ARGUMENT',
-      `the layer is damaged: its ${kind} is ${actual}, not ${expected}`,
-    );
+    throw invalidArgument(`the layer is damaged: its ${kind} is ${actual}, not ${expected}`);
   }
 }
 
@@ -201,7 +198,7 @@ export function createLayerStore(options: LayerStoreOptions): LayerStore {
         facts.set(diffId, after);
       }),
     recorded: (diffId) => {
-      if (!facts.has(diffId)) throw new SkepError('NOT_FOUND', `no layer ${diffId} on this node`);
+      if (!facts.has(diffId)) throw notFound(`no layer ${diffId} on this node`);
       const folder = disk.layerFolder(diffId);
       return { treeFolder: disk.layerTree(diffId), recordFolder: folder, binaryPath: unpackBinaryPath };
     },

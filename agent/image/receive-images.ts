@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto';
 import { join } from 'node:path';
-import { ensureError, SkepError } from '../../lib/errors.ts';
+import { ensureError, failedPrecondition, invalidArgument, SkepError } from '../../lib/errors.ts';
 import { digestOf } from '../../lib/images/digest.ts';
 import { formatReference, parseReference } from '../../lib/images/image-reference.ts';
 import { normalArchitecture } from '../../lib/images/platform.ts';
@@ -90,7 +90,7 @@ export function importRootfs(
   return withIntake(open, async (intake) => {
     const layer = await intake.addUnknown(tar, NEVER_ABORTED);
     if (core.layerStore.facts(layer)?.entries === 0) {
-      throw new SkepError('INVALID_ARGUMENT', 'the archive contains no files: expected a root file system');
+      throw invalidArgument('the archive contains no files: expected a root file system');
     }
     const document = { architecture: hostArchitecture(), os: 'linux', config, layers: [layer] };
     const bytes = encodeImageDocument(document, request.message);
@@ -232,7 +232,7 @@ export function deriveDocument(base: Uint8Array, derivation: Derivation): Uint8A
   const rootfs = asRecord(document.rootfs, 'rootfs of the image configuration');
   const layers = textsOrEmpty(rootfs.diff_ids, 'rootfs.diff_ids');
   if (layers.length >= MAX_LAYERS) {
-    throw new SkepError('FAILED_PRECONDITION', `the image has ${layers.length} layers, the maximum`, {
+    throw failedPrecondition(`the image has ${layers.length} layers, the maximum`, {
       help: 'export the container and import it as one layer',
     });
   }
@@ -294,8 +294,7 @@ function checkedImage(
   const document = parseImageDocument(documentBytes);
   const id = digestOf(documentBytes);
   if (document.layers.length !== layerMembers.length) {
-    throw new SkepError(
-      'INVALID_ARGUMENT',
+    throw invalidArgument(
       `image ${id} lists ${document.layers.length} layers, but the archive has ${layerMembers.length}`,
     );
   }
@@ -350,7 +349,7 @@ async function planLayerFolders(archive: SpooledArchive): Promise<readonly Plann
     for (let folder: string | null = top; folder !== null; ) {
       // The limit also ends a cycle of parent references.
       if (layers.length === MAX_LAYERS)
-        throw new SkepError('INVALID_ARGUMENT', `image ${top} has more than ${MAX_LAYERS} layers`);
+        throw invalidArgument(`image ${top} has more than ${MAX_LAYERS} layers`);
       const { parent, ...layer }: Awaited<ReturnType<typeof layerIn>> = await layerIn(folder);
       layers.unshift({ ...layer, name: layerMember(folder) });
       folder = parent;
@@ -362,7 +361,7 @@ async function planLayerFolders(archive: SpooledArchive): Promise<readonly Plann
 }
 
 function tooMany(): SkepError {
-  return new SkepError('INVALID_ARGUMENT', `the archive has more than ${MAX_IMAGES} images`);
+  return invalidArgument(`the archive has more than ${MAX_IMAGES} images`);
 }
 
 async function findManifest(
@@ -373,7 +372,7 @@ async function findManifest(
 ): Promise<FoundManifest | null> {
   if (!isOciIndex(descriptor)) return { descriptor, indexes: [] };
   if (depth >= MAX_INDEX_DEPTH)
-    throw new SkepError('INVALID_ARGUMENT', `image indexes are nested more than ${MAX_INDEX_DEPTH} deep`);
+    throw invalidArgument(`image indexes are nested more than ${MAX_INDEX_DEPTH} deep`);
   const member = blobMember(descriptor.digest);
   const bytes = await archive.read(member, MAX_DOCUMENT_BYTES, descriptor.digest);
   const nested = parseOciIndex(bytes, member);
@@ -415,7 +414,7 @@ async function planOciLayout(
     });
   }
   if (planned.size === 0) {
-    throw new SkepError('INVALID_ARGUMENT', `the archive has no image for linux/${architecture}`);
+    throw invalidArgument(`the archive has no image for linux/${architecture}`);
   }
   return [...planned.values()];
 }
@@ -424,13 +423,12 @@ async function planOciLayout(
 async function planLoad(archive: SpooledArchive, architecture: string): Promise<readonly PlannedImage[]> {
   if (archive.has('manifest.json')) {
     const planned = await planDockerArchive(archive);
-    if (planned.length === 0)
-      throw new SkepError('INVALID_ARGUMENT', 'manifest.json of the archive lists no image');
+    if (planned.length === 0) throw invalidArgument('manifest.json of the archive lists no image');
     return planned;
   }
   if (archive.has('index.json')) return planOciLayout(archive, architecture);
   if (archive.has('repositories')) return planLayerFolders(archive);
-  throw new SkepError('INVALID_ARGUMENT', 'the archive is neither a docker-archive nor an OCI layout', {
+  throw invalidArgument('the archive is neither a docker-archive nor an OCI layout', {
     help: 'use skep image import for a root file system',
   });
 }

@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto';
 import { type FileHandle, open } from 'node:fs/promises';
-import { SkepError } from '../../lib/errors.ts';
+import { invalidArgument, SkepError } from '../../lib/errors.ts';
 import { formatMemory } from '../../lib/text/units.ts';
 import { parsePaxRecords, parseTarHeader, TAR_BLOCK_BYTES, type TarHeader } from './core/tar-header.ts';
 import { decompressed } from './decompressed.ts';
@@ -9,7 +9,7 @@ const MAX_ARCHIVE_BYTES = 256 * 2 ** 30;
 const READ_BYTES = 256 * 1024;
 
 function mismatch(name: string, expected: string, actual: string): SkepError {
-  return new SkepError('INVALID_ARGUMENT', `${name} is damaged: its digest is ${actual}, not ${expected}`);
+  return invalidArgument(`${name} is damaged: its digest is ${actual}, not ${expected}`);
 }
 
 async function* readRange(
@@ -48,10 +48,7 @@ async function spool(
   for await (const chunk of decompressed(tar, helperPath)) {
     sizeBytes += chunk.length;
     if (sizeBytes > MAX_ARCHIVE_BYTES) {
-      throw new SkepError(
-        'INVALID_ARGUMENT',
-        `the archive is larger than ${formatMemory(MAX_ARCHIVE_BYTES)}`,
-      );
+      throw invalidArgument(`the archive is larger than ${formatMemory(MAX_ARCHIVE_BYTES)}`);
     }
     scanner.push(chunk);
     await file.writeFile(chunk);
@@ -75,10 +72,7 @@ export async function spoolArchive(tar: AsyncIterable<Uint8Array>, path: string,
   const find = (name: string): Extract<ArchiveMember, { kind: 'file' }> => {
     const member = findMember(members, name);
     if (member === null) {
-      throw new SkepError(
-        'INVALID_ARGUMENT',
-        `the archive has no file ${JSON.stringify(name.slice(0, 200))}`,
-      );
+      throw invalidArgument(`the archive has no file ${JSON.stringify(name.slice(0, 200))}`);
     }
     return member;
   };
@@ -88,7 +82,7 @@ export async function spoolArchive(tar: AsyncIterable<Uint8Array>, path: string,
     read: async (name: string, maxBytes: number, digest: string | null): Promise<Buffer> => {
       const member = find(name);
       if (member.sizeBytes > maxBytes) {
-        throw new SkepError('INVALID_ARGUMENT', `${name} is larger than ${maxBytes} bytes`);
+        throw invalidArgument(`${name} is larger than ${maxBytes} bytes`);
       }
       const chunks: Uint8Array[] = [];
       for await (const chunk of readRange(file, name, member, digest)) chunks.push(chunk);
@@ -112,7 +106,7 @@ const MAX_EXTENSION_BYTES = 1 << 20;
 const MAX_LINKS_FOLLOWED = 8;
 
 function refuse(reason: string): never {
-  throw new SkepError('INVALID_ARGUMENT', reason);
+  throw invalidArgument(reason);
 }
 
 /** Normalizes a member's name to `a/b`, even an absolute one; null for a name that leaves the archive. */

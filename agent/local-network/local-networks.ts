@@ -1,7 +1,7 @@
 import { rm } from 'node:fs/promises';
 import type { NetworkItem } from '../../lib/domain/assignment.ts';
 import type { Network, NetworkSpec } from '../../lib/domain/objects.ts';
-import { describeError, SkepError } from '../../lib/errors.ts';
+import { describeError, failedPrecondition } from '../../lib/errors.ts';
 import { shortList } from '../../lib/lists.ts';
 import type { Log, Seams } from '../../lib/seams.ts';
 import { hexOf } from '../../lib/text/units.ts';
@@ -24,11 +24,9 @@ export interface LocalNetworksOptions extends Seams {
 
 function requireUnused(network: Network, users: readonly string[]): void {
   if (users.length === 0) return;
-  throw new SkepError(
-    'FAILED_PRECONDITION',
-    `network ${network.spec.name} is in use by container ${shortList(users)}`,
-    { help: 'stop the containers, or disconnect them: skep network disconnect NETWORK CONTAINER' },
-  );
+  throw failedPrecondition(`network ${network.spec.name} is in use by container ${shortList(users)}`, {
+    help: 'stop the containers, or disconnect them: skep network disconnect NETWORK CONTAINER',
+  });
 }
 
 export type LocalNetworks = Awaited<ReturnType<typeof openLocalNetworks>>;

@@ -1,5 +1,5 @@
 import type { TaskAttachment } from '../../lib/domain/objects.ts';
-import { SkepError } from '../../lib/errors.ts';
+import { failedPrecondition } from '../../lib/errors.ts';
 import type { ContainerNetwork } from '../executor/executor.ts';
 import { readKernelState } from './kernel-port.ts';
 import {
@@ -73,11 +73,9 @@ async function findLinkEnd(network: RunningNetwork, containerId: string): Promis
   }
   const found = knownLinkEnd(network.inUse, containerId);
   if (found !== undefined) return found;
-  throw new SkepError(
-    'FAILED_PRECONDITION',
-    `container ${containerId} has no network interface and cannot join a network`,
-    { help: 'create the container again without --network none or --network host' },
-  );
+  throw failedPrecondition(`container ${containerId} has no network interface and cannot join a network`, {
+    help: 'create the container again without --network none or --network host',
+  });
 }
 
 /** Returns the links that were missing when the kernel's state was last read. Their containers may be stopped. */

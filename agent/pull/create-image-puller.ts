@@ -2,7 +2,7 @@ import { createReadStream } from 'node:fs';
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { LayerPhase, Platform } from '../../lib/domain/image.ts';
-import { SkepError } from '../../lib/errors.ts';
+import { invalidArgument, SkepError } from '../../lib/errors.ts';
 import { formatReference, type ImageReference, parseReference } from '../../lib/images/image-reference.ts';
 import type { Clock, Random } from '../../lib/seams.ts';
 import { createSlots } from '../../platform/slots.ts';
@@ -49,11 +49,9 @@ export function createImagePuller(dependencies: ImagePullerDependencies): Counti
     async push(request, options) {
       const reference = parseReference(request.reference);
       if (reference.digest !== null) {
-        throw new SkepError(
-          'INVALID_ARGUMENT',
-          `cannot push ${request.reference}: a digest cannot be pushed`,
-          { help: 'specify a tag' },
-        );
+        throw invalidArgument(`cannot push ${request.reference}: a digest cannot be pushed`, {
+          help: 'specify a tag',
+        });
       }
       return pushImage({ client, exchange, random }, { reference, request, options });
     },

@@ -1,6 +1,6 @@
 import { rm } from 'node:fs/promises';
 import { imageMessage, type LayerPhase, type Platform } from '../../lib/domain/image.ts';
-import { hasCode, SkepError } from '../../lib/errors.ts';
+import { hasCode, invalidArgument, SkepError } from '../../lib/errors.ts';
 import { digestOf } from '../../lib/images/digest.ts';
 import { formatReference, type ImageReference } from '../../lib/images/image-reference.ts';
 import { createSlots } from '../../platform/slots.ts';
@@ -61,8 +61,7 @@ async function resolveManifest(
     const { digest } = choosePlatform(manifest.entries, platform ?? machine, what);
     wanted = { ...reference, tag: null, digest };
   }
-  throw new SkepError(
-    'INVALID_ARGUMENT',
+  throw invalidArgument(
     `${formatReference(reference)}: image indexes are nested more than ${MAX_INDEX_DEPTH} deep`,
   );
 }

@@ -2,7 +2,7 @@ import { constants } from 'node:fs';
 import { access } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { secretsInOptions, withoutSecrets, withSecrets } from '../../lib/containers/volume-secrets.ts';
-import { describeError, SkepError, systemCodeOf } from '../../lib/errors.ts';
+import { describeError, failedPrecondition, systemCodeOf } from '../../lib/errors.ts';
 import type { Log } from '../../lib/seams.ts';
 import { requireResponsiveStorage } from '../../platform/remote-storage.ts';
 import { runUntilExit } from '../../platform/run-program.ts';
@@ -50,15 +50,14 @@ async function readSecrets(
   const contents = new Map<string, string>();
   for (const secret of secretsInOptions(options)) {
     if (secretOf === undefined) {
-      throw new SkepError('FAILED_PRECONDITION', `volume ${name} needs the secret ${secret}`, {
+      throw failedPrecondition(`volume ${name} needs the secret ${secret}`, {
         help: 'only tasks of services have secrets; let a service create and mount the volume',
       });
     }
     // Editors and `echo` end a file with a line break.
     const content = (await secretOf(secret)).replace(/\r?\n$/, '');
     if (/[,\p{Cc}]/u.test(content)) {
-      throw new SkepError(
-        'FAILED_PRECONDITION',
+      throw failedPrecondition(
         `volume ${name}: the secret ${secret} contains a comma or a line break, which is not allowed in volume options`,
       );
     }
@@ -77,7 +76,7 @@ export function createVolumeStorage({ disk, drivers, save, log }: VolumeStorageO
     if (answer.error === undefined) return answer;
     const reason = withoutSecrets(answer.error, options, secrets.values());
     const message = `volume ${name}: driver ${driver} cannot ${operation} it: ${reason}`;
-    throw new SkepError('FAILED_PRECONDITION', message);
+    throw failedPrecondition(message);
   };
   const begin = (record: VolumeRecord, begun: 'mount' | 'delete') => save({ ...record, begun });
   const saveReady = ({ begun: _, ...record }: VolumeRecord) => save(record);
@@ -97,8 +96,7 @@ export function createVolumeStorage({ disk, drivers, save, log }: VolumeStorageO
       if (path !== undefined) await bindFolder(record.name, path, folder);
       // Without a mount, containers would write to the disk of the node.
       if (await isMountPoint(folder)) return;
-      throw new SkepError(
-        'FAILED_PRECONDITION',
+      throw failedPrecondition(
         `volume ${record.name}: driver ${record.driver} has mounted nothing on ${folder}`,
         { help: 'the driver has to mount the storage there, or return another path' },
       );
@@ -167,7 +165,7 @@ async function requireExecutable(volume: string, driver: string, path: string): 
     await access(path, constants.X_OK);
   } catch (thrown) {
     const problem = systemCodeOf(thrown) === 'ENOENT' ? 'does not exist' : 'is not executable';
-    throw new SkepError('FAILED_PRECONDITION', `volume ${volume}: no driver ${driver}: ${path} ${problem}`, {
+    throw failedPrecondition(`volume ${volume}: no driver ${driver}: ${path} ${problem}`, {
       help: 'install the driver on each node that runs tasks with the volume',
     });
   }

@@ -1,6 +1,6 @@
 import { mkdir, readdir, readFile, rm, rmdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { SkepError } from '../../lib/errors.ts';
+import { failedPrecondition, invalidArgument, notFound, SkepError } from '../../lib/errors.ts';
 import { replaceFile } from '../../platform/files.ts';
 import {
   DEFAULT_PLAYGROUND,
@@ -53,7 +53,7 @@ export async function requireConfig(name: string): Promise<PlaygroundConfig> {
   requirePlaygroundName(name);
   const config = await loadConfig(name);
   if (config === undefined) {
-    throw new SkepError('NOT_FOUND', `no such playground: ${name}`, {
+    throw notFound(`no such playground: ${name}`, {
       help: `start it with skep playground up --name ${name}`,
     });
   }
@@ -65,7 +65,7 @@ export async function requireHost(name: string, host: string): Promise<Playgroun
   const config = await requireConfig(name);
   const hosts = hostNames(config.managers + config.workers);
   if (!hosts.includes(host)) {
-    throw new SkepError('NOT_FOUND', `no such host in the playground ${name}: ${host}`, {
+    throw notFound(`no such host in the playground ${name}: ${host}`, {
       help: `available hosts: ${hosts.join(', ')}`,
     });
   }
@@ -79,12 +79,12 @@ export async function savePlaygroundConfig(config: PlaygroundConfig): Promise<vo
 }
 
 function checkOptions(managers: number, workers: number, dataLimitBytes: number | undefined): void {
-  if (managers < 1) throw new SkepError('INVALID_ARGUMENT', 'a playground needs at least one manager');
+  if (managers < 1) throw invalidArgument('a playground needs at least one manager');
   if (managers + workers > MAX_HOSTS) {
-    throw new SkepError('INVALID_ARGUMENT', `a playground can have at most ${MAX_HOSTS} hosts`);
+    throw invalidArgument(`a playground can have at most ${MAX_HOSTS} hosts`);
   }
   if (dataLimitBytes !== undefined && dataLimitBytes < MIN_DATA_LIMIT_BYTES) {
-    throw new SkepError('INVALID_ARGUMENT', 'the data directory needs at least 1 MiB');
+    throw invalidArgument('the data directory needs at least 1 MiB');
   }
 }
 
@@ -106,13 +106,9 @@ export async function planConfig(name: string, options: ConfigOptions): Promise<
     const disks =
       existing.dataLimitBytes === undefined ? '' : `, ${existing.dataLimitBytes} bytes of data each`;
     const description = `${existing.managers} managers and ${existing.workers} workers${disks}`;
-    throw new SkepError(
-      'FAILED_PRECONDITION',
-      `the playground "${name}" is already running with ${description}`,
-      {
-        help: 'you can only add workers; for other changes, remove it first: skep playground down',
-      },
-    );
+    throw failedPrecondition(`the playground "${name}" is already running with ${description}`, {
+      help: 'you can only add workers; for other changes, remove it first: skep playground down',
+    });
   }
   return { ...existing, managers, workers };
 }

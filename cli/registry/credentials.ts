@@ -4,7 +4,7 @@ import { mkdir, realpath, rename, rm } from 'node:fs/promises';
 import { homedir } from 'node:os';
 import { dirname, join } from 'node:path';
 import type { RegistryLogin } from '../../lib/domain/image.ts';
-import { SkepError } from '../../lib/errors.ts';
+import { failedPrecondition, type SkepError } from '../../lib/errors.ts';
 import { writeNewFile } from '../../platform/files.ts';
 import { readFileIfThere } from '../user-file.ts';
 import {
@@ -90,14 +90,10 @@ interface HelperOutcome {
 }
 
 function helperError(helper: string, verb: string, reason: string, cause?: unknown): SkepError {
-  return new SkepError(
-    'FAILED_PRECONDITION',
-    `the credential helper ${helper} failed to ${verb}: ${reason}`,
-    {
-      cause,
-      help: 'it is configured by credsStore or credHelpers in the Docker configuration',
-    },
-  );
+  return failedPrecondition(`the credential helper ${helper} failed to ${verb}: ${reason}`, {
+    cause,
+    help: 'it is configured by credsStore or credHelpers in the Docker configuration',
+  });
 }
 
 function runHelper(
@@ -143,7 +139,7 @@ export function createCredentialHelper(
   timeoutMs = HELPER_TIMEOUT_MS,
 ) {
   if (!/^[A-Za-z0-9][A-Za-z0-9._-]*$/.test(name)) {
-    throw new SkepError('FAILED_PRECONDITION', `invalid credential helper name "${name}"`, {
+    throw failedPrecondition(`invalid credential helper name "${name}"`, {
       help: 'for example "pass" for the program docker-credential-pass',
     });
   }
@@ -194,7 +190,7 @@ export function configPath(environment: Environment): string {
 }
 
 function unreadable(path: string, cause?: unknown): SkepError {
-  return new SkepError('FAILED_PRECONDITION', `cannot read the logins in ${path}`, {
+  return failedPrecondition(`cannot read the logins in ${path}`, {
     cause,
     help: 'correct the file, or select another directory with DOCKER_CONFIG',
   });
@@ -233,6 +229,6 @@ export async function writeConfig(path: string, config: DockerConfig): Promise<v
     await rename(target + temporary, target);
   } catch (cause) {
     await rm(target + temporary, { force: true });
-    throw new SkepError('FAILED_PRECONDITION', `cannot write ${path}`, { cause });
+    throw failedPrecondition(`cannot write ${path}`, { cause });
   }
 }

@@ -2,7 +2,7 @@ import { isIP } from 'node:net';
 import type { NetworkInterfaceInfo } from 'node:os';
 import { OVERLAY_LINK } from '../../agent/network/core/names.ts';
 import { DEFAULT_API_PORT } from '../../lib/defaults.ts';
-import { SkepError } from '../../lib/errors.ts';
+import { failedPrecondition, invalidArgument } from '../../lib/errors.ts';
 
 export type Interfaces = Readonly<Record<string, readonly NetworkInterfaceInfo[] | undefined>>;
 
@@ -17,7 +17,7 @@ export function splitHostPort(text: string, defaultPort: number): HostPort {
   const port = Number(match?.groups?.port ?? defaultPort);
   const host = match?.groups?.host;
   if (host === undefined || port < 1 || port > 65_535) {
-    throw new SkepError('INVALID_ARGUMENT', `"${text}" is not a valid address`, {
+    throw invalidArgument(`"${text}" is not a valid address`, {
       help: 'use HOST or HOST:PORT, for example 192.0.2.10:2377',
     });
   }
@@ -40,11 +40,9 @@ function resolveHost(host: string, interfaces: Interfaces): string {
   if (isIP(host) !== 0) return host;
   const found = usableAddresses(interfaces).find(({ name }) => name === host);
   if (found !== undefined) return found.address;
-  throw new SkepError(
-    'INVALID_ARGUMENT',
-    `"${host}" is neither an IP address nor a network interface with an address`,
-    { help: `interfaces of this node: ${Object.keys(interfaces).join(', ')}` },
-  );
+  throw invalidArgument(`"${host}" is neither an IP address nor a network interface with an address`, {
+    help: `interfaces of this node: ${Object.keys(interfaces).join(', ')}`,
+  });
 }
 
 /**
@@ -62,8 +60,7 @@ export function advertiseAddress(requested: string, listenAddress: string, inter
   const [only] = candidates;
   if (only !== undefined && candidates.length === 1) return { host: only.address, port: listen.port };
   const list = candidates.map(({ name, address }) => `${address} on ${name}`).join(', ');
-  throw new SkepError(
-    'FAILED_PRECONDITION',
+  throw failedPrecondition(
     candidates.length === 0
       ? 'cannot choose an address to advertise: this node has only loopback addresses'
       : `cannot choose an address to advertise: this node has ${candidates.length} addresses (${list})`,
@@ -75,7 +72,7 @@ export function advertiseAddress(requested: string, listenAddress: string, inter
 function dataPathAddress(requested: string, interfaces: Interfaces): string {
   const address = resolveHost(requested, interfaces);
   if (isIP(address) === 4 && address !== '0.0.0.0') return address;
-  throw new SkepError('INVALID_ARGUMENT', `"${requested}" cannot be used as the data path address`, {
+  throw invalidArgument(`"${requested}" cannot be used as the data path address`, {
     help: 'set --data-path-addr to an IPv4 address of this node, or to an interface with one',
   });
 }

@@ -1,6 +1,6 @@
 import { networkInterfaces } from 'node:os';
 import type { Change } from '../../lib/domain/objects.ts';
-import { SkepError } from '../../lib/errors.ts';
+import { failedPrecondition, SkepError } from '../../lib/errors.ts';
 import { changesForOnlyManager } from '../../manager/backup/core/only-manager.ts';
 import { createKeyRing } from '../../manager/raft/keys/key-ring.ts';
 import { forceSingleVoter } from '../../manager/raft/member/member-rescue.ts';
@@ -24,20 +24,14 @@ export async function forceNewCluster(
 ): Promise<SwarmInitResponse> {
   const { active } = context;
   if (active === null || active.state.role !== 'manager' || active.state.raftId === 0) {
-    throw new SkepError(
-      'FAILED_PRECONDITION',
-      'cannot create a new cluster from this node: it is not a manager',
-      {
-        help: 'run the command on a manager of the lost swarm, or restore a backup: skep swarm snapshot restore',
-      },
-    );
+    throw failedPrecondition('cannot create a new cluster from this node: it is not a manager', {
+      help: 'run the command on a manager of the lost swarm, or restore a backup: skep swarm snapshot restore',
+    });
   }
   if (active.state.storeAddress !== '') {
-    throw new SkepError(
-      'FAILED_PRECONDITION',
-      `this swarm stores its state in ${active.state.storeAddress}`,
-      { help: '--force-new-cluster does not apply to etcd: restore its quorum with etcdctl' },
-    );
+    throw failedPrecondition(`this swarm stores its state in ${active.state.storeAddress}`, {
+      help: '--force-new-cluster does not apply to etcd: restore its quorum with etcdctl',
+    });
   }
   const { options, log } = context;
   const state = withAddresses(context, active.state, request);

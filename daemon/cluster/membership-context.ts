@@ -1,4 +1,4 @@
-import { SkepError } from '../../lib/errors.ts';
+import { failedPrecondition, SkepError } from '../../lib/errors.ts';
 import type { Handlers } from '../../proto/rpc.ts';
 import type { calledNodeMethods } from '../../proto/tunnel-services.ts';
 import type { NodeSeams } from '../engine.ts';
@@ -54,11 +54,9 @@ export function requireManager({
 }: Pick<MembershipContext, 'active' | 'isLocked'>): ManagerRole {
   if (isLocked) throw managerIsLocked();
   if (active === null) {
-    throw new SkepError(
-      'FAILED_PRECONDITION',
-      'this node is not a swarm manager: it is not part of a swarm',
-      { help: 'create a swarm with skep swarm init, or join one with skep swarm join' },
-    );
+    throw failedPrecondition('this node is not a swarm manager: it is not part of a swarm', {
+      help: 'create a swarm with skep swarm init, or join one with skep swarm join',
+    });
   }
   if (active.manager === null && active.state.role === 'manager') {
     const reason =
@@ -69,7 +67,7 @@ export function requireManager({
   }
   if (active.manager === null) {
     const managers = active.state.managers.map(({ address }) => address).join(', ');
-    throw new SkepError('FAILED_PRECONDITION', 'this node is not a swarm manager: it is a worker', {
+    throw failedPrecondition('this node is not a swarm manager: it is a worker', {
       help: `workers cannot view or change the cluster; run the command on a manager: ${managers}`,
     });
   }

@@ -3,7 +3,7 @@ import { networkInterfaces } from 'node:os';
 import { newUnlockKey, parseUnlockKey } from '../../lib/cluster/unlock-key.ts';
 import { DEFAULT_API_PORT } from '../../lib/defaults.ts';
 import type { Cluster, NodeAvailability, StoreObject } from '../../lib/domain/objects.ts';
-import { describeError, hasCode, SkepError } from '../../lib/errors.ts';
+import { describeError, failedPrecondition, hasCode, SkepError } from '../../lib/errors.ts';
 import { newId } from '../../lib/identifiers.ts';
 import { validateClusterSpec } from '../../lib/validation/cluster-spec.ts';
 import { decodeBackup, objectsOfBackup } from '../../manager/backup/backup-decoder.ts';
@@ -75,7 +75,7 @@ export interface Membership {
 function requireInactive(context: MembershipContext): void {
   if (context.isLocked) throw managerIsLocked();
   if (context.active === null) return;
-  throw new SkepError('FAILED_PRECONDITION', 'this node is already part of a swarm', {
+  throw failedPrecondition('this node is already part of a swarm', {
     help: 'to leave the swarm first, use skep swarm leave',
   });
 }
@@ -177,11 +177,10 @@ async function leave(context: MembershipContext, force: boolean): Promise<void> 
   const { active } = context;
   if (context.isLocked) return leaveLocked(context, force);
   if (active === null) {
-    throw new SkepError('FAILED_PRECONDITION', 'this node is not part of a swarm');
+    throw failedPrecondition('this node is not part of a swarm');
   }
   if (active.manager === null && isAdmittedManager(active.state) && !force) {
-    throw new SkepError(
-      'FAILED_PRECONDITION',
+    throw failedPrecondition(
       'this node may have the only copy of the cluster state, but its manager is not running',
       { help: 'see the reason with skep info, or use --force to leave anyway and delete this copy' },
     );
@@ -235,16 +234,14 @@ function countManagers({ manager }: ActiveMember): number {
 
 function managerLeaveError(managers: number): SkepError {
   if (managers === 1) {
-    return new SkepError(
-      'FAILED_PRECONDITION',
+    return failedPrecondition(
       'this node is the last manager: if it leaves, the cluster and all its services, secrets and configs are lost',
       { help: 'to leave anyway, use --force' },
     );
   }
   const remaining = managers - 1;
   const toleratedFailures = Math.floor((remaining - 1) / 2);
-  return new SkepError(
-    'FAILED_PRECONDITION',
+  return failedPrecondition(
     `this node is one of ${managers} managers; if it leaves, ${remaining} remain, and ${toleratedFailures} of them can fail without losing the quorum`,
     { help: 'demote it first with skep node demote, or use --force to leave anyway' },
   );
@@ -289,7 +286,7 @@ async function resume(context: MembershipContext, unlockKey: Uint8Array | null):
 
 async function unlock(context: MembershipContext, text: string): Promise<void> {
   if (!context.isLocked) {
-    throw new SkepError('FAILED_PRECONDITION', 'this node is not locked', {
+    throw failedPrecondition('this node is not locked', {
       help: 'it does not need the unlock key',
     });
   }

@@ -2,7 +2,7 @@ import { randomBytes } from 'node:crypto';
 import { isLocalContainerId } from '../../agent/container/core/container-record.ts';
 import { isAnonymous, isBeingReceived } from '../../agent/volume/core/volume-record.ts';
 import type { Volume } from '../../agent/volume/volume-store.ts';
-import { SkepError } from '../../lib/errors.ts';
+import { failedPrecondition } from '../../lib/errors.ts';
 import { ANONYMOUS_VOLUME_LABEL, passesLabelTest } from '../../lib/text/labels.ts';
 import { LOCAL_DRIVER } from '../../lib/validation/volume-driver.ts';
 import type { VolumeMessage } from '../../proto/messages.ts';
@@ -36,8 +36,7 @@ export async function requireKnownUsers(
   if (membership.active() !== null) return;
   // The node always knows what its standalone containers use.
   if ((await executor.list()).every(({ id }) => isLocalContainerId(id))) return;
-  throw new SkepError(
-    'FAILED_PRECONDITION',
+  throw failedPrecondition(
     `cannot remove ${kind}s yet: this node does not know which ${kind}s its running containers use`,
     { help: 'try again when the manager is unlocked, or when the node has joined its swarm' },
   );

@@ -1,6 +1,6 @@
 import { CALLS, type CallName, type ClientMessage, type Role } from '../../dashboard/protocol.ts';
 import type { ServiceSpec } from '../../lib/domain/objects.ts';
-import { SkepError, toSkepError, tryOr } from '../../lib/errors.ts';
+import { invalidArgument, SkepError, toSkepError, tryOr } from '../../lib/errors.ts';
 import type { Clock } from '../../lib/seams.ts';
 import { createWakeup } from '../../lib/time/timing.ts';
 import { rejectWhenAborted } from '../../platform/system-clock.ts';
@@ -126,7 +126,7 @@ function readClientMessage(text: string): ClientMessage {
   const message: Partial<ClientMessage> | null = tryOr(() => JSON.parse(text), null);
   const isKnown = message?.kind === 'call' || message?.kind === 'say' || message?.kind === 'cancel';
   if (isKnown && Number.isSafeInteger(message?.call)) return message as ClientMessage;
-  throw new SkepError('INVALID_ARGUMENT', 'invalid message: expected JSON with "kind" and the number "call"');
+  throw invalidArgument('invalid message: expected JSON with "kind" and the number "call"');
 }
 
 export function createPageCalls(options: PageCallsOptions): PageCalls {
@@ -175,8 +175,7 @@ export function createPageCalls(options: PageCallsOptions): PageCalls {
           )
         : () => undefined;
     const addInput = (value: unknown): void => {
-      if (method.kind !== 'bidi')
-        throw new SkepError('INVALID_ARGUMENT', `"${name}" accepts only one message`);
+      if (method.kind !== 'bidi') throw invalidArgument(`"${name}" accepts only one message`);
       input.add(readMessage(method.request, value));
     };
     running.set(call, { end, addInput });
@@ -194,7 +193,7 @@ export function createPageCalls(options: PageCallsOptions): PageCalls {
       const message = readClientMessage(text);
       const { call } = message;
       if (message.kind === 'call' && running.has(call))
-        throw new SkepError('INVALID_ARGUMENT', `call ${call} is still in progress`);
+        throw invalidArgument(`call ${call} is still in progress`);
       try {
         if (message.kind === 'call') startCall(call, String(message.method), message.request);
         else if (message.kind === 'cancel') running.get(call)?.end();

@@ -1,7 +1,7 @@
 import { mkdir, readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { RootAuthority } from '../../lib/domain/objects.ts';
-import { SkepError, systemCodeOf } from '../../lib/errors.ts';
+import { failedPrecondition, SkepError, systemCodeOf } from '../../lib/errors.ts';
 import type { Random } from '../../lib/seams.ts';
 import { signNodeCertificate } from '../../manager/ca/sign-certificate.ts';
 import { createSealer, KEY_CHECK_BYTES, newSalt, SALT_BYTES, sealerOfFile } from '../../manager/raft/seal.ts';
@@ -81,13 +81,9 @@ function unsealKey(
   sealingKey: Uint8Array | null,
 ): string {
   if (sealingKey === null) {
-    throw new SkepError(
-      'FAILED_PRECONDITION',
-      `the key in ${path} is encrypted, but the key file of this manager is missing`,
-      {
-        help: 'restore the key file, or leave and join again: skep swarm leave --force, then skep swarm join',
-      },
-    );
+    throw failedPrecondition(`the key in ${path} is encrypted, but the key file of this manager is missing`, {
+      help: 'restore the key file, or leave and join again: skep swarm leave --force, then skep swarm join',
+    });
   }
   const base64 = section.slice(SEALED_BEGIN.length, -SEALED_END.length);
   const bytes = Buffer.from(base64, 'base64');

@@ -1,4 +1,4 @@
-import { SkepError } from '../../lib/errors.ts';
+import { failedPrecondition, type SkepError } from '../../lib/errors.ts';
 import {
   type ClusterLock,
   createManagerKeys,
@@ -134,11 +134,7 @@ function createNodeSecrets({ dataRoot, keyFile }: SecretsPaths, state: StoredSec
 }
 
 export function managerIsLocked(): SkepError {
-  return new SkepError(
-    'FAILED_PRECONDITION',
-    'this manager is locked: it needs the unlock key after each start',
-    {
-      help: 'run skep swarm unlock; to get the key, run skep swarm unlock-key on an unlocked manager',
-    },
-  );
+  return failedPrecondition('this manager is locked: it needs the unlock key after each start', {
+    help: 'run skep swarm unlock; to get the key, run skep swarm unlock-key on an unlocked manager',
+  });
 }

@@ -2,7 +2,7 @@ import { buffer } from 'node:stream/consumers';
 import type { ImageDistribution, NodeCalls } from '../../docker-api/endpoint.ts';
 import type { Platform } from '../../lib/domain/image.ts';
 import type { NodeImage } from '../../lib/domain/objects.ts';
-import { SkepError } from '../../lib/errors.ts';
+import { notFound, SkepError } from '../../lib/errors.ts';
 import { formatReference, type ImageReference, parseReference } from '../../lib/images/image-reference.ts';
 import { asRecord, parseJson, textOrEmpty } from '../../lib/text/json-fields.ts';
 import type { Call } from '../../proto/method.ts';
@@ -77,10 +77,7 @@ export function findDistributions(dependencies: DistributionDependencies): NodeC
     const name = formatReference(parsed);
     const images = await imagesOfNodes(dependencies, call);
     if (images.some(({ localReferences }) => localReferences.includes(name))) {
-      throw new SkepError(
-        'NOT_FOUND',
-        `${name} is a local image of the cluster and is not looked up in a registry`,
-      );
+      throw notFound(`${name} is a local image of the cluster and is not looked up in a registry`);
     }
     const signal = AbortSignal.any([call.signal, AbortSignal.timeout(RESOLVE_TIMEOUT_MS)]);
     const fetched = await dependencies.engine.registry.manifest(parsed, { login, signal });

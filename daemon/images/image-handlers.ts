@@ -1,6 +1,6 @@
 import type { LocalContainers } from '../../agent/container/local-containers.ts';
 import type { PrunedImages } from '../../agent/image/image-store.ts';
-import { SkepError } from '../../lib/errors.ts';
+import { invalidArgument } from '../../lib/errors.ts';
 import type { ImageChunk, ImageDiskUsage, PruneImagesRequest } from '../../proto/messages.ts';
 import type { Handlers } from '../../proto/rpc.ts';
 import type { imageMethods } from '../../proto/services.ts';
@@ -64,11 +64,9 @@ export function imageHandlers(dependencies: ImageDependencies, others: OtherImag
     },
     save: ({ references, format }, { signal }) => {
       if (!ARCHIVE_FORMATS.includes(format)) {
-        throw new SkepError(
-          'INVALID_ARGUMENT',
-          `cannot save images in the format ${JSON.stringify(format)}`,
-          { help: 'omit the format, or use docker-archive, which is also a valid OCI layout' },
-        );
+        throw invalidArgument(`cannot save images in the format ${JSON.stringify(format)}`, {
+          help: 'omit the format, or use docker-archive, which is also a valid OCI layout',
+        });
       }
       return chunks(images.save(references, signal));
     },

@@ -15,7 +15,7 @@ import type { LocalContext } from '../../agent/container/local-context.ts';
 import { type MeasuredContainer, runningContainers } from '../../agent/container/usage-reader.ts';
 import type { NetworkState } from '../../lib/domain/assignment.ts';
 import type { TaskState } from '../../lib/domain/objects.ts';
-import { describeError, SkepError } from '../../lib/errors.ts';
+import { describeError, failedPrecondition } from '../../lib/errors.ts';
 import type { Log } from '../../lib/seams.ts';
 import { nameOfCertificate } from '../../manager/api/core/certificate-rules.ts';
 import { serviceStatus } from '../../manager/api/core/service-status.ts';
@@ -359,8 +359,7 @@ function digest(text: string): Buffer {
 async function readToken(path: string): Promise<string> {
   const token = (await read('--metrics-token-file', path)).trim();
   if (token.length >= MIN_TOKEN_LENGTH) return token;
-  throw new SkepError(
-    'FAILED_PRECONDITION',
+  throw failedPrecondition(
     `the token of --metrics-token-file has ${token.length} characters, fewer than ${MIN_TOKEN_LENGTH}`,
     { help: 'create one with openssl rand -hex 32' },
   );

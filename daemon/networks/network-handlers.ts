@@ -8,7 +8,7 @@ import { overlappedNetworks } from '../../agent/local-network/core/merge-network
 import { LOCAL_POOL, taskLinkName, taskMac } from '../../agent/network/core/names.ts';
 import type { NetworkItem, NetworkState } from '../../lib/domain/assignment.ts';
 import type { Network } from '../../lib/domain/objects.ts';
-import { SkepError } from '../../lib/errors.ts';
+import { failedPrecondition, SkepError } from '../../lib/errors.ts';
 import { shortId } from '../../lib/identifiers.ts';
 import { passesLabelTest } from '../../lib/text/labels.ts';
 import { findNetwork, isSameName } from '../../lib/text/same-name.ts';
@@ -141,19 +141,18 @@ function requireRemovable(options: NetworkHandlersOptions, reference: string): N
   const local = options.networks.own.get(network.id);
   if (local !== undefined) return local;
   if (options.networks.cluster().some(({ id }) => id === network.id)) {
-    throw new SkepError('FAILED_PRECONDITION', `network ${name} belongs to the swarm`, {
+    throw failedPrecondition(`network ${name} belongs to the swarm`, {
       help: 'remove it on a manager: skep network rm',
     });
   }
-  throw new SkepError('FAILED_PRECONDITION', `network ${name} is built in and cannot be removed`);
+  throw failedPrecondition(`network ${name} is built in and cannot be removed`);
 }
 
 /** Returns a standalone container. Throws for tasks, whose networks belong to their service. */
 function requireStandalone(containers: LocalContext, reference: string): LocalRecord {
   const found = findOnNode(containers, reference);
   if (found.kind === 'local') return found.record;
-  throw new SkepError(
-    'FAILED_PRECONDITION',
+  throw failedPrecondition(
     `container ${found.name} belongs to a service: change the networks of the service instead`,
     { help: 'use skep service update --network-add NETWORK SERVICE' },
   );

@@ -18,7 +18,7 @@ import { dumpMessage } from '../../agent/network/netlink/core/netlink-codec.ts';
 import { parseLinks, parseRoutes } from '../../agent/network/netlink/core/netlink-parser.ts';
 import type { NetworkItem } from '../../lib/domain/assignment.ts';
 import type { Network } from '../../lib/domain/objects.ts';
-import { describeError, SkepError } from '../../lib/errors.ts';
+import { describeError, failedPrecondition, SkepError } from '../../lib/errors.ts';
 import { createListeners } from '../../lib/listeners.ts';
 import { findNetwork, findOneNamed } from '../../lib/text/same-name.ts';
 import { runPeriodically } from '../../lib/time/timing.ts';
@@ -81,13 +81,9 @@ function joinable(local: readonly Network[], cluster: readonly NetworkItem[]): r
 function findJoinable(candidates: readonly JoinableNetwork[], reference: string): JoinableNetwork {
   const isBuiltIn = BUILT_IN_NAMES.some((name) => name === reference);
   if (isBuiltIn && findOneNamed(candidates, ({ name }) => name, reference) === undefined) {
-    throw new SkepError(
-      'FAILED_PRECONDITION',
-      `network ${reference} cannot be combined with other networks`,
-      {
-        help: `only a container's first network can be ${reference}: skep run --network ${reference}`,
-      },
-    );
+    throw failedPrecondition(`network ${reference} cannot be combined with other networks`, {
+      help: `only a container's first network can be ${reference}: skep run --network ${reference}`,
+    });
   }
   return findNetwork(candidates, (network) => network, reference);
 }

@@ -1,6 +1,5 @@
 import { invalidArgument, type SkepError } from '../../lib/errors.ts';
-import type { Fields } from '../json/fields.ts';
-import { wrongKind } from '../json/fields.ts';
+import { type Fields, wrongKind } from '../json/fields.ts';
 
 /** Adds a warning about an unsupported part of a request. */
 export type Warn = (sentence: string) => void;

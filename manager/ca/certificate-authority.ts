@@ -1,7 +1,7 @@
 import { parseJoinToken } from '../../lib/cluster/join-token.ts';
 import { newNode } from '../../lib/cluster/new-node.ts';
 import type { Change, Cluster, Node, NodeAvailability, NodeRole } from '../../lib/domain/objects.ts';
-import { hasCode, SkepError } from '../../lib/errors.ts';
+import { failedPrecondition, hasCode, invalidArgument, SkepError } from '../../lib/errors.ts';
 import { hostOfPeer } from '../../lib/network/ip-address.ts';
 import type {
   IssueCertificateRequest,
@@ -116,7 +116,7 @@ function parseAvailability(text: string): NodeAvailability {
   const known = AVAILABILITIES.find((availability) => availability === text);
   if (known !== undefined) return known;
   if (text === '') return 'active';
-  throw new SkepError('INVALID_ARGUMENT', `invalid availability "${text}"`, {
+  throw invalidArgument(`invalid availability "${text}"`, {
     help: `use ${AVAILABILITIES.join(', ')}`,
   });
 }
@@ -190,8 +190,7 @@ function requireSameRoot(view: StoreView, earlier: Cluster): void {
 /** Throws when the node does not trust every root that signs certificates: it could not connect to all other nodes. */
 function requireTrust(cluster: Cluster, { trustedRoots = [] }: IssueCertificateRequest): void {
   if (otherSigners(cluster).every((pem) => trustedRoots.includes(rootCertificateHash(pem)))) return;
-  throw new SkepError(
-    'FAILED_PRECONDITION',
+  throw failedPrecondition(
     'the root of the swarm is being rotated, and this node runs an earlier version of Skep that only supports the old root',
     { help: 'upgrade it, or wait until skep swarm ca --rotate has finished' },
   );

@@ -1,6 +1,6 @@
 import { nodeName, refuseManagerLoss } from '../../lib/cluster/nodes.ts';
 import type { ManagerStatus, Node } from '../../lib/domain/objects.ts';
-import { describeError, SkepError } from '../../lib/errors.ts';
+import { describeError, failedPrecondition, invalidArgument, SkepError } from '../../lib/errors.ts';
 import { highestRaftId } from '../../lib/identifiers.ts';
 import type { Clock, Log } from '../../lib/seams.ts';
 import { pause } from '../../platform/system-clock.ts';
@@ -55,10 +55,7 @@ const HOST_AND_PORT = /^(\[[0-9a-fA-F:.]+\]|[^\s:[\]]+):(\d{1,5})$/;
 function requireEndpoint(name: string, text: string): void {
   const port = Number(HOST_AND_PORT.exec(text)?.[2] ?? 0);
   if (port >= 1 && port <= 65_535) return;
-  throw new SkepError(
-    'INVALID_ARGUMENT',
-    `a manager's ${name} must be host:port, not "${text.slice(0, 80)}"`,
-  );
+  throw invalidArgument(`a manager's ${name} must be host:port, not "${text.slice(0, 80)}"`);
 }
 
 function checkEndpoints(quorum: QuorumControl | null, endpoints: ManagerEndpoints): void {
@@ -72,7 +69,7 @@ function requireManagerNode(view: StoreView, nodeId: string): Node {
     throw new SkepError('PERMISSION_DENIED', `node ${nodeId} was removed from the cluster`);
   }
   if (node.spec.role === 'manager') return node;
-  throw new SkepError('FAILED_PRECONDITION', `node "${nodeName(node)}" is now a worker`, {
+  throw failedPrecondition(`node "${nodeName(node)}" is now a worker`, {
     help: `promote it: skep node promote ${nodeId}`,
   });
 }
@@ -85,7 +82,7 @@ async function join(
   const { store, quorum, log } = dependencies;
   checkEndpoints(quorum, endpoints);
   if (nodeId === dependencies.nodeId) {
-    throw new SkepError('FAILED_PRECONDITION', `node ${nodeId} is the leader and already a member`);
+    throw failedPrecondition(`node ${nodeId} is the leader and already a member`);
   }
   requireCompatibleVersion(store.view(), nodeId);
   const highest = Math.max(0, ...((await quorum?.members()) ?? []).map(({ raftId }) => raftId));
@@ -114,8 +111,7 @@ function requireCompatibleVersion(view: StoreView, nodeId: string): void {
   if (joining?.spec.role !== 'manager' || joining.description === undefined) return;
   const needed = Math.max(commonFormat({ nodes: others }), formatOfObjects(view));
   if (formatOfNode(joining) >= needed) return;
-  throw new SkepError(
-    'FAILED_PRECONDITION',
+  throw failedPrecondition(
     `node "${nodeName(joining)}" runs an earlier version of Skep that cannot read the log of these managers`,
     { help: 'upgrade that node first; it then joins automatically' },
   );
@@ -245,7 +241,7 @@ async function announce(
   await store.update((view) => {
     const node = requireManagerNode(view, nodeId);
     if (node.manager === undefined) {
-      throw new SkepError('FAILED_PRECONDITION', `node "${nodeName(node)}" has not joined the quorum yet`, {
+      throw failedPrecondition(`node "${nodeName(node)}" has not joined the quorum yet`, {
         help: 'wait until the node has joined as a manager',
       });
     }

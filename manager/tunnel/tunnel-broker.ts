@@ -1,4 +1,4 @@
-import { SkepError, toSkepError } from '../../lib/errors.ts';
+import { invalidArgument, notFound, SkepError, toSkepError } from '../../lib/errors.ts';
 import type { Clock } from '../../lib/seams.ts';
 import type { TunnelFrame, TunnelOpening, TunnelTarget } from '../../proto/messages.ts';
 import { endSource } from '../../proto/rpc.ts';
@@ -86,7 +86,7 @@ async function* openTunnel(
   try {
     const first = await requests.next();
     const target = first.done === true ? undefined : first.value.target;
-    if (target === undefined) throw new SkepError('INVALID_ARGUMENT', 'a tunnel must begin with its target');
+    if (target === undefined) throw invalidArgument('a tunnel must begin with its target');
     const tunnel = addTunnel(table, target, requests);
     const lost = callerDisconnected();
     yield* runTunnelEnd(table, tunnel, { signal, lost }, async function* () {
@@ -112,8 +112,7 @@ async function* serveTunnel(
   const answers = frames[Symbol.asyncIterator]();
   try {
     const first = await answers.next();
-    if (first.done === true)
-      throw new SkepError('INVALID_ARGUMENT', 'the end of a tunnel must begin with its ID');
+    if (first.done === true) throw invalidArgument('the end of a tunnel must begin with its ID');
     const tunnel = joinTunnel(table, first.value.id, nodeId, answers);
     const lost = nodeDisconnected(table, nodeId);
     yield* runTunnelEnd(table, tunnel, { signal, lost }, async function* () {
@@ -154,7 +153,7 @@ async function* relay(
     if (next === 'broken' || next.done === true) throw lost;
     const { message, more, end, error } = next.value;
     if (message !== undefined && message.byteLength > MAX_PIECE_BYTES) {
-      throw new SkepError('INVALID_ARGUMENT', `a frame exceeds ${MAX_PIECE_BYTES} bytes`);
+      throw invalidArgument(`a frame exceeds ${MAX_PIECE_BYTES} bytes`);
     }
     const isLast = end || error !== undefined;
     if (isLast) onLast();
@@ -231,7 +230,7 @@ function nodeDisconnected(table: TunnelTable, nodeId: string): SkepError {
 /** Returns why a node is not available for tunnels; undefined if it may be. */
 function whyUnreachable(table: TunnelTable, nodeId: string): SkepError | undefined {
   const node = table.store.view().nodes.get(nodeId);
-  if (node === undefined) return new SkepError('NOT_FOUND', `node ${nodeId} was removed from the cluster`);
+  if (node === undefined) return notFound(`node ${nodeId} was removed from the cluster`);
   if (node.status.state !== 'down') return undefined;
   return unavailable(`node ${nameOf(table, nodeId)} is down`, 'skep node ls lists the nodes');
 }
@@ -287,7 +286,7 @@ function joinTunnel(
 ): Tunnel {
   const tunnel = table.tunnels.get(id);
   if (tunnel === undefined || tunnel.answers !== undefined) {
-    throw new SkepError('NOT_FOUND', `tunnel "${id}" has ended`);
+    throw notFound(`tunnel "${id}" has ended`);
   }
   if (tunnel.notifiedListener?.nodeId !== nodeId) {
     throw new SkepError('PERMISSION_DENIED', `tunnel "${id}" does not belong to node ${nodeId}`);

@@ -1,4 +1,4 @@
-import { SkepError } from '../../lib/errors.ts';
+import { failedPrecondition, invalidArgument } from '../../lib/errors.ts';
 import {
   blockContains,
   blockContains6,
@@ -91,11 +91,9 @@ export function trustOf(url: URL, settings: RegistrySettings): Trust {
   const insecure = isInsecure(`${url.hostname}:${port}`, settings);
   if (url.protocol === 'https:') return insecure ? 'unchecked' : 'checked';
   if (url.protocol === 'http:' && insecure) return 'plain';
-  throw new SkepError(
-    'FAILED_PRECONDITION',
-    `refusing an unencrypted connection to ${url.protocol}//${url.host}`,
-    { help: `to allow it, start skepd with --insecure-registry ${url.host}` },
-  );
+  throw failedPrecondition(`refusing an unencrypted connection to ${url.protocol}//${url.host}`, {
+    help: `to allow it, start skepd with --insecure-registry ${url.host}`,
+  });
 }
 
 /**
@@ -105,7 +103,7 @@ export function trustOf(url: URL, settings: RegistrySettings): Trust {
 export function endpointOfUrl(text: string): { readonly url: URL; readonly endpoint: Endpoint } {
   const url = URL.canParse(text) ? new URL(text) : null;
   if (url === null || !/^https?:$/.test(url.protocol) || url.username !== '' || url.password !== '') {
-    throw new SkepError('INVALID_ARGUMENT', `${JSON.stringify(text.slice(0, 200))} is not an HTTP address`);
+    throw invalidArgument(`${JSON.stringify(text.slice(0, 200))} is not an HTTP address`);
   }
   const trust = url.protocol === 'https:' ? 'checked' : 'plain';
   return { url, endpoint: { base: url.origin, trust, isMirror: false } };
@@ -137,30 +135,25 @@ export function checkRegistrySettings(settings: RegistrySettings): void {
     const isNetwork = parseBlock(entry) !== undefined || parseBlock6(entry) !== undefined;
     const isAddress6 = readHost(entry).address6 !== undefined && /^[^\]]*\]?(:[0-9]{1,5})?$/.test(entry);
     if (!isNetwork && !isAddress6 && !/^[A-Za-z0-9.-]+(:[0-9]{1,5})?$/.test(entry)) {
-      throw new SkepError('INVALID_ARGUMENT', `${JSON.stringify(entry)} is not the address of a registry`, {
+      throw invalidArgument(`${JSON.stringify(entry)} is not the address of a registry`, {
         help: 'write an insecure registry as host, host:port, [IPv6 address]:port, or a network such as 10.0.0.0/8',
       });
     }
   }
   if (settings.mirrors.length > MAX_MIRRORS) {
-    throw new SkepError(
-      'INVALID_ARGUMENT',
+    throw invalidArgument(
       `too many registry mirrors: ${settings.mirrors.length}, the limit is ${MAX_MIRRORS}`,
     );
   }
   for (const mirror of settings.mirrors) {
     const url = URL.canParse(mirror) ? new URL(mirror) : null;
     if (url !== null && (url.username !== '' || url.password !== '')) {
-      throw new SkepError(
-        'INVALID_ARGUMENT',
-        `the address of the mirror ${url.host} must not contain a login`,
-        {
-          help: 'use https://HOST or https://HOST:PORT',
-        },
-      );
+      throw invalidArgument(`the address of the mirror ${url.host} must not contain a login`, {
+        help: 'use https://HOST or https://HOST:PORT',
+      });
     }
     if (url === null || !/^https?:$/.test(url.protocol) || url.search !== '') {
-      throw new SkepError('INVALID_ARGUMENT', `${JSON.stringify(mirror)} is not the address of a mirror`, {
+      throw invalidArgument(`${JSON.stringify(mirror)} is not the address of a mirror`, {
         help: 'use https://HOST or https://HOST:PORT',
       });
     }

@@ -1,4 +1,4 @@
-import { SkepError } from '../../lib/errors.ts';
+import { invalidArgument } from '../../lib/errors.ts';
 
 /**
  * Parses the command line like runc: options before the arguments, as `-name value`, `--name value` or `--name=value`.
@@ -27,15 +27,14 @@ export function readOptions(args: readonly string[], definitions: readonly Optio
     if (!word.startsWith('-') || word === '-') break;
     const [, name = '', inline] = /^--?([^=]+)(?:=(.*))?$/s.exec(word) ?? [];
     const definition = definitions.find((known) => known.name === name || known.short === name);
-    if (definition === undefined)
-      throw new SkepError('INVALID_ARGUMENT', `flag provided but not defined: ${word}`);
+    if (definition === undefined) throw invalidArgument(`flag provided but not defined: ${word}`);
     if (definition.kind === 'flag') {
       if (inline === 'false') flags.delete(definition.name);
       else flags.add(definition.name);
       continue;
     }
     const value = inline ?? args[++index];
-    if (value === undefined) throw new SkepError('INVALID_ARGUMENT', `flag needs an argument: ${word}`);
+    if (value === undefined) throw invalidArgument(`flag needs an argument: ${word}`);
     values.set(
       definition.name,
       definition.kind === 'list' ? [...(values.get(definition.name) ?? []), value] : [value],
@@ -60,8 +59,7 @@ export function textOption({ values }: ReadOptions, name: string): string | unde
 export function numberOption(options: ReadOptions, name: string): number | undefined {
   const text = textOption(options, name);
   if (text === undefined) return undefined;
-  if (!/^-?\d{1,15}$/.test(text))
-    throw new SkepError('INVALID_ARGUMENT', `--${name}: ${text} is not a number`);
+  if (!/^-?\d{1,15}$/.test(text)) throw invalidArgument(`--${name}: ${text} is not a number`);
   return Number(text);
 }
 
@@ -70,6 +68,6 @@ export function readSignal(text: string, numbers: Readonly<Record<string, number
   if (/^\d{1,2}$/.test(text) && Number(text) > 0 && Number(text) < 65) return Number(text);
   const upper = text.toUpperCase();
   const number = numbers[upper.startsWith('SIG') ? upper : `SIG${upper}`];
-  if (number === undefined) throw new SkepError('INVALID_ARGUMENT', `unknown signal "${text}"`);
+  if (number === undefined) throw invalidArgument(`unknown signal "${text}"`);
   return number;
 }

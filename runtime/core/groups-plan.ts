@@ -7,7 +7,7 @@ import {
 } from '../../agent/executor/core/cgroup-plan.ts';
 import { DEFAULT_DEVICE_RULES } from '../../agent/executor/core/device-plan.ts';
 import type { Step } from '../../agent/executor/protocol.ts';
-import { SkepError } from '../../lib/errors.ts';
+import { invalidArgument } from '../../lib/errors.ts';
 import type { BundleResources, DeviceRule, DeviceValue } from './bundle-reader.ts';
 import { unsupported } from './json-reader.ts';
 
@@ -61,7 +61,7 @@ const ALWAYS_ALLOWED = DEFAULT_DEVICE_RULES.filter((rule) => rule !== 'c 5:1 rwm
 export function groupsPath(cgroupsPath: string, id: string): string {
   const names = (cgroupsPath === '' ? id : cgroupsPath).split('/').filter((name) => name !== '');
   if (names.length === 0 || names.some((name) => name === '.' || name === '..'))
-    throw new SkepError('INVALID_ARGUMENT', `linux.cgroupsPath ${cgroupsPath} has no group name`);
+    throw invalidArgument(`linux.cgroupsPath ${cgroupsPath} has no group name`);
   return `/${names.join('/')}`;
 }
 
@@ -133,8 +133,7 @@ function swapOnly(memory: BundleResources['memory']): string | null {
   if (memory.swapBytes === null) return null;
   if (memory.swapBytes === -1) return 'max';
   if (memory.limitBytes === null || memory.swapBytes < memory.limitBytes)
-    throw new SkepError(
-      'INVALID_ARGUMENT',
+    throw invalidArgument(
       'linux.resources.memory.swap includes the memory, so memory.limit must be set and must not exceed it',
     );
   return String(memory.swapBytes - memory.limitBytes);
@@ -188,8 +187,7 @@ function version2Limits(folder: string, resources: BundleResources): LimitWrite[
       limit(folder, `hugetlb.${size}.max`, limitBytes),
     ),
     ...Object.entries(resources.unified).flatMap(([file, text]) => {
-      if (file.includes('/'))
-        throw new SkepError('INVALID_ARGUMENT', `linux.resources.unified: ${file} is not a file name`);
+      if (file.includes('/')) throw invalidArgument(`linux.resources.unified: ${file} is not a file name`);
       return limit(folder, file, text);
     }),
   ];

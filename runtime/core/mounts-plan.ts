@@ -19,7 +19,7 @@ import {
 } from '../../agent/executor/core/step-flags.ts';
 import type { Step } from '../../agent/executor/protocol.ts';
 import { EEXIST } from '../../lib/errno.ts';
-import { SkepError } from '../../lib/errors.ts';
+import { invalidArgument } from '../../lib/errors.ts';
 import { lastName, normalizePath } from '../../lib/text/normalize-path.ts';
 import type { Bundle, BundleDevice, BundleMount } from './bundle-reader.ts';
 import { unsupported } from './json-reader.ts';
@@ -64,8 +64,7 @@ const FILE_TYPES: Readonly<Record<string, number>> = { c: 0o020000, u: 0o020000,
 /** Normalizes `/a//b/../c/` to `/a/c`. Throws INVALID_ARGUMENT for the root. */
 function normalizeTarget(where: string, target: string): string {
   const path = normalizePath(target);
-  if (path === '/')
-    throw new SkepError('INVALID_ARGUMENT', `${where}: cannot mount on ${JSON.stringify(target)}`);
+  if (path === '/') throw invalidArgument(`${where}: cannot mount on ${JSON.stringify(target)}`);
   return path;
 }
 
@@ -134,8 +133,7 @@ function planBind(
   recursive: boolean,
   propagation: bigint,
 ): MountSteps {
-  if (slot >= MAX_BINDS)
-    throw new SkepError('INVALID_ARGUMENT', `mounts: too many binds, the limit is ${MAX_BINDS}`);
+  if (slot >= MAX_BINDS) throw invalidArgument(`mounts: too many binds, the limit is ${MAX_BINDS}`);
   const number = BigInt(slot);
   const tree = (propagation & MS_REC) === 0n ? 0n : TREE_PROPAGATE_RECURSIVE;
   return {
@@ -166,7 +164,7 @@ function planFileSystem(
   target: string,
   options: MountOptions,
 ): MountSteps {
-  if (type === '') throw new SkepError('INVALID_ARGUMENT', `${where}.type is missing`);
+  if (type === '') throw invalidArgument(`${where}.type is missing`);
   // Like runc, keep the mode of the covered folder unless a mode is set.
   const keepsMode = type === 'tmpfs' && !/(?:^|,)mode=/.test(options.data);
   const isSystem = SYSTEM_FOLDERS.includes(target.split('/')[1] ?? '');
@@ -278,7 +276,7 @@ export function planBundleMounts(
   const propagation =
     bundle.rootPropagation === '' ? MS_SLAVE | MS_REC : propagationBits(bundle.rootPropagation);
   if (propagation === null)
-    throw new SkepError('INVALID_ARGUMENT', `unknown linux.rootfsPropagation ${bundle.rootPropagation}`);
+    throw invalidArgument(`unknown linux.rootfsPropagation ${bundle.rootPropagation}`);
   const inherited = (propagation & MS_PRIVATE) !== 0n ? propagation : MS_SLAVE | MS_REC;
   const mounts: MountSteps[] = [];
   for (const [index, mount] of bundle.mounts.entries()) {

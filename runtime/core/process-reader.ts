@@ -1,6 +1,6 @@
 import { CAPABILITY_NAMES } from '../../agent/executor/core/capabilities.ts';
 import { ULIMIT_RESOURCES } from '../../lib/containers/ulimit.ts';
-import { SkepError } from '../../lib/errors.ts';
+import { invalidArgument } from '../../lib/errors.ts';
 import {
   entryOf,
   isBlank,
@@ -26,7 +26,7 @@ const UNSUPPORTED = ['scheduler', 'ioPriority', 'execCPUAffinity'];
 function readLimit(where: string, value: unknown): bigint {
   const limit = typeof value === 'number' && value >= 0 ? BigInt(value) : null;
   if (limit === null || limit > UNSIGNED_64_BITS)
-    throw new SkepError('INVALID_ARGUMENT', `${where} is not a valid limit: ${JSON.stringify(value)}`);
+    throw invalidArgument(`${where} is not a valid limit: ${JSON.stringify(value)}`);
   return limit > MAX_EXACT_LIMIT ? UNSIGNED_64_BITS - 1n : limit;
 }
 
@@ -38,7 +38,7 @@ function readRlimit(where: string, value: unknown) {
   const name = limit.type.replace(/^RLIMIT_/, '').toLowerCase();
   const resource = name === 'as' ? ADDRESS_SPACE : ULIMIT_RESOURCES.get(name);
   if (resource === undefined || !limit.type.startsWith('RLIMIT_'))
-    throw new SkepError('INVALID_ARGUMENT', `${where}.type: unknown limit ${limit.type}`);
+    throw invalidArgument(`${where}.type: unknown limit ${limit.type}`);
   return { ...limit, resource };
 }
 
@@ -110,9 +110,8 @@ const readEntry = entryOf(
 export function readProcess(where: string, value: unknown) {
   const { user, ...program } = readEntry(where, value);
   if (program.argv.length === 0 || program.argv[0] === '')
-    throw new SkepError('INVALID_ARGUMENT', `${where}.args: no command specified`);
-  if (!program.workdir.startsWith('/'))
-    throw new SkepError('INVALID_ARGUMENT', `${where}.cwd must be an absolute path`);
+    throw invalidArgument(`${where}.args: no command specified`);
+  if (!program.workdir.startsWith('/')) throw invalidArgument(`${where}.cwd must be an absolute path`);
   return { ...program, ...user };
 }
 

@@ -13,7 +13,7 @@ import {
 import type { IdMap } from '../../agent/executor/executor.ts';
 import { labelMounts, planEntry, type SecurityLabels } from '../../agent/executor/label-plan.ts';
 import type { Step } from '../../agent/executor/protocol.ts';
-import { SkepError } from '../../lib/errors.ts';
+import { invalidArgument } from '../../lib/errors.ts';
 import { isIpcSysctl, isNetworkSysctl } from '../../lib/validation/process-options.ts';
 import type { Bundle, NamespaceKind } from './bundle-reader.ts';
 import { numberOption, type ReadOptions, textOption } from './command-line.ts';
@@ -238,7 +238,7 @@ function planNamespacedSysctls({ sysctls, namespaces }: Bundle): readonly Step[]
         ? 'it does not belong to a namespace'
         : `the container uses the ${namespace} namespace of the host`;
     if (!namespaces.some(({ kind }) => kind === namespace))
-      throw new SkepError('INVALID_ARGUMENT', `linux.sysctl: ${name} would change the host: ${reason}`);
+      throw invalidArgument(`linux.sysctl: ${name} would change the host: ${reason}`);
   }
   return planSysctls(sysctls);
 }
@@ -247,8 +247,7 @@ function planNamespacedSysctls({ sysctls, namespaces }: Bundle): readonly Step[]
 const USER_PATTERN = /^(\d{1,10})(?::(\d{1,10}))?$/;
 
 function readGroup(text: string): number {
-  if (!/^\d{1,10}$/.test(text))
-    throw new SkepError('INVALID_ARGUMENT', `--additional-gids: ${text} is not a number`);
+  if (!/^\d{1,10}$/.test(text)) throw invalidArgument(`--additional-gids: ${text} is not a number`);
   return Number(text);
 }
 
@@ -258,11 +257,11 @@ export function chooseProcess(
   argv: readonly string[],
   options: ReadOptions,
 ): BundleProcess {
-  if (argv.length === 0) throw new SkepError('INVALID_ARGUMENT', 'exec needs a command');
+  if (argv.length === 0) throw invalidArgument('exec needs a command');
   const user = textOption(options, 'user');
   const [, userId, groupId] = USER_PATTERN.exec(user ?? '') ?? [];
   if (user !== undefined && userId === undefined)
-    throw new SkepError('INVALID_ARGUMENT', `--user ${user} must have the form UID[:GID]`);
+    throw invalidArgument(`--user ${user} must have the form UID[:GID]`);
   const added = options.values.get('cap') ?? [];
   const { capabilities } = containerProcess;
   return {

@@ -1,6 +1,6 @@
 import type { LocalContainerSpec, LocalNetworkSpec } from '../../../lib/domain/local-container.ts';
 import type { TaskAttachment } from '../../../lib/domain/objects.ts';
-import { SkepError } from '../../../lib/errors.ts';
+import { failedPrecondition, invalidArgument } from '../../../lib/errors.ts';
 import { namedNetworks } from '../../../lib/validation/local-container.ts';
 import { BRIDGE_ID } from '../../local-network/core/built-in.ts';
 import type { JoinedNetwork, StoredContainer } from './container-record.ts';
@@ -37,11 +37,9 @@ export function requireCompatible(
 ): void {
   const macvlan = joined.find(({ kind }) => kind === 'macvlan');
   if (macvlan === undefined || (joined.length === 1 && !isOnBridge(spec))) return;
-  throw new SkepError(
-    'FAILED_PRECONDITION',
-    `a container cannot combine network ${macvlan.name} with another network`,
-    { help: 'a macvlan network must be the only network of a container: skep run --network NAME' },
-  );
+  throw failedPrecondition(`a container cannot combine network ${macvlan.name} with another network`, {
+    help: 'a macvlan network must be the only network of a container: skep run --network NAME',
+  });
 }
 
 /** Returns the entry of `network` in a container's record, without an address yet. */
@@ -71,11 +69,9 @@ export function networksOfSpec(
   const ids = joined.map(({ networkId }) => networkId);
   const duplicate = joined.find(({ networkId }, index) => ids.indexOf(networkId) !== index);
   if (duplicate !== undefined) {
-    throw new SkepError(
-      'INVALID_ARGUMENT',
-      `container ${spec.name} lists network ${duplicate.name} more than once`,
-      { help: 'a container can join a network only once; add further names as aliases' },
-    );
+    throw invalidArgument(`container ${spec.name} lists network ${duplicate.name} more than once`, {
+      help: 'a container can join a network only once; add further names as aliases',
+    });
   }
   return joined;
 }

@@ -1,4 +1,4 @@
-import { SkepError } from '../../../lib/errors.ts';
+import { invalidArgument } from '../../../lib/errors.ts';
 import { DAY_MS, KIB } from '../../../lib/text/units.ts';
 
 export interface ProcessFacts {
@@ -235,11 +235,9 @@ const USER_ORIENTED: readonly Column[] = [
 ];
 
 function refuse(argument: string): never {
-  throw new SkepError(
-    'INVALID_ARGUMENT',
-    `unsupported argument of top: ${JSON.stringify(argument.slice(0, 80))}`,
-    { help: `use -ef, aux, or -o with ${Object.keys(COLUMNS).join(', ')}` },
-  );
+  throw invalidArgument(`unsupported argument of top: ${JSON.stringify(argument.slice(0, 80))}`, {
+    help: `use -ef, aux, or -o with ${Object.keys(COLUMNS).join(', ')}`,
+  });
 }
 
 /** Parses `pid,cmd=WHAT`: a title extends to the end of the word, as in ps(1). */
@@ -262,10 +260,7 @@ function parseColumns(list: string): readonly Column[] {
 export function processColumns(psArguments: readonly string[]): readonly Column[] {
   const words = psArguments.flatMap((argument) => argument.split(/\s+/)).filter((word) => word !== '');
   if (words.length > MAX_ARGUMENTS) {
-    throw new SkepError(
-      'INVALID_ARGUMENT',
-      `top has ${words.length} arguments, more than the ${MAX_ARGUMENTS} allowed`,
-    );
+    throw invalidArgument(`top has ${words.length} arguments, more than the ${MAX_ARGUMENTS} allowed`);
   }
   if (words.length === 0) return FULL;
   const chosen: Column[] = [];

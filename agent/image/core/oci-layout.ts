@@ -1,5 +1,5 @@
 import type { Platform } from '../../../lib/domain/image.ts';
-import { SkepError } from '../../../lib/errors.ts';
+import { invalidArgument } from '../../../lib/errors.ts';
 import { isDigest, parseReferenceOrNull } from '../../../lib/images/image-reference.ts';
 import { platformRank } from '../../../lib/images/platform.ts';
 import {
@@ -31,8 +31,7 @@ function readDescriptor(value: unknown, what: string): OciDescriptor {
   const record = asRecord(value, what);
   const digest = asText(record.digest, `digest of ${what}`);
   if (!isDigest(digest)) {
-    throw new SkepError(
-      'INVALID_ARGUMENT',
+    throw invalidArgument(
       `invalid digest ${JSON.stringify(digest.slice(0, 80))} of ${what}: expected sha256: and 64 digits`,
     );
   }
@@ -156,7 +155,7 @@ export function parseRepositories(bytes: Uint8Array): ReadonlyMap<string, readon
 
 function layerFolder(text: string): string {
   if (/^[0-9a-f]{64}$/.test(text)) return text;
-  throw new SkepError('INVALID_ARGUMENT', `${JSON.stringify(text.slice(0, 80))} is not the id of a layer`);
+  throw invalidArgument(`${JSON.stringify(text.slice(0, 80))} is not the id of a layer`);
 }
 
 /** A layer of an archive from before Docker 1.10: its document, and the digest of its tar. */

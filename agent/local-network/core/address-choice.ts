@@ -1,5 +1,5 @@
 import type { Network } from '../../../lib/domain/objects.ts';
-import { SkepError } from '../../../lib/errors.ts';
+import { failedPrecondition, invalidArgument, SkepError } from '../../../lib/errors.ts';
 import {
   blockContains,
   blockLast,
@@ -44,25 +44,20 @@ function fixedAddress(network: Network, wanted: string, used: ReadonlyMap<string
   const address = parseAddress(wanted);
   const { name } = network.spec;
   if (block === undefined || address === undefined || !blockContains(block, address)) {
-    throw new SkepError(
-      'INVALID_ARGUMENT',
-      `the address ${wanted} is not in network ${name} (${network.subnet})`,
-    );
+    throw invalidArgument(`the address ${wanted} is not in network ${name} (${network.subnet})`);
   }
   if (
     address === block.first ||
     address === blockLast(block) ||
     reservedAddresses(network, block.first).has(address)
   ) {
-    throw new SkepError('INVALID_ARGUMENT', `the address ${wanted} of network ${name} is reserved`);
+    throw invalidArgument(`the address ${wanted} of network ${name} is reserved`);
   }
   const holder = used.get(formatAddress(address));
   if (holder !== undefined) {
-    throw new SkepError(
-      'FAILED_PRECONDITION',
-      `the address ${wanted} of network ${name} is in use by container ${holder}`,
-      { help: 'choose another address, or omit it to get a free one' },
-    );
+    throw failedPrecondition(`the address ${wanted} of network ${name} is in use by container ${holder}`, {
+      help: 'choose another address, or omit it to get a free one',
+    });
   }
   return address;
 }
@@ -97,23 +92,17 @@ function fixedAddress6(network: Network, wanted: string, held: readonly UsedAddr
   const address = parseAddress6(wanted);
   const { name } = network.spec;
   if (network.subnet6 === undefined) {
-    throw new SkepError('INVALID_ARGUMENT', `network ${name} has no IPv6 addresses`, {
+    throw invalidArgument(`network ${name} has no IPv6 addresses`, {
       help: 'create it with --ipv6',
     });
   }
   if (address === undefined || !contains6(network, address)) {
-    throw new SkepError(
-      'INVALID_ARGUMENT',
-      `the address ${wanted} is not in network ${name} (${network.subnet6})`,
-    );
+    throw invalidArgument(`the address ${wanted} is not in network ${name} (${network.subnet6})`);
   }
   const text = formatAddress6(address);
   const holder = held.find(({ address6 }) => address6 === text);
   if (holder === undefined) return text;
-  throw new SkepError(
-    'FAILED_PRECONDITION',
-    `the address ${text} of network ${name} is in use by container ${holder.holder}`,
-  );
+  throw failedPrecondition(`the address ${text} of network ${name} is in use by container ${holder.holder}`);
 }
 
 /**

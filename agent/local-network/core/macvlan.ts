@@ -1,6 +1,6 @@
 import type { Network } from '../../../lib/domain/objects.ts';
 import { EEXIST } from '../../../lib/errno.ts';
-import { SkepError } from '../../../lib/errors.ts';
+import { failedPrecondition, SkepError } from '../../../lib/errors.ts';
 import { parseAddress, parseBlock } from '../../../lib/network/ip-address.ts';
 import type { ContainerNetwork } from '../../executor/executor.ts';
 import { macBytes, overlayMac } from '../../network/core/address.ts';
@@ -80,11 +80,9 @@ function parentOf(network: Network, links: readonly KernelLink[]): Parent {
     const index = vlanIndex(name);
     return { index, messages: [createVlan(name, baseLink.index, vlan), setLinkUp(index, name)] };
   }
-  throw new SkepError(
-    'FAILED_PRECONDITION',
-    `network ${network.spec.name}: this node has no device ${name}`,
-    { help: 'list the devices with ip link; remove the network and create it with another -o parent=' },
-  );
+  throw failedPrecondition(`network ${network.spec.name}: this node has no device ${name}`, {
+    help: 'list the devices with ip link; remove the network and create it with another -o parent=',
+  });
 }
 
 /** Returns the gateway: the first address of the subnet unless the user set another. */

@@ -1,6 +1,6 @@
 import type { NetworkItem } from '../../../lib/domain/assignment.ts';
 import type { Network, NetworkSpec } from '../../../lib/domain/objects.ts';
-import { SkepError } from '../../../lib/errors.ts';
+import { failedPrecondition, SkepError } from '../../../lib/errors.ts';
 import { shortId } from '../../../lib/identifiers.ts';
 import {
   type AddressBlock,
@@ -147,11 +147,9 @@ function subnet4(subject: string, spec: NetworkSpec, inputs: NetworkInputs): str
   const taken = takenBlocks(spec.driver === 'macvlan' ? { ...inputs, hostRoutes: [] } : inputs);
   const overlapped = taken.find((other) => blocksOverlap(other.block, block));
   if (overlapped !== undefined) {
-    throw new SkepError(
-      'FAILED_PRECONDITION',
-      `${subject}: the subnet ${spec.subnet} overlaps ${overlapped.owner}`,
-      { help: 'choose another subnet, or omit it to get a free one' },
-    );
+    throw failedPrecondition(`${subject}: the subnet ${spec.subnet} overlaps ${overlapped.owner}`, {
+      help: 'choose another subnet, or omit it to get a free one',
+    });
   }
   return spec.subnet;
 }
@@ -173,10 +171,7 @@ function subnet6(subject: string, spec: NetworkSpec, id: string, inputs: Network
   for (const { text, name } of others) {
     const other = parseBlock6(text ?? '');
     if (other !== undefined && blocksOverlap6(other, block)) {
-      throw new SkepError(
-        'FAILED_PRECONDITION',
-        `${subject}: the subnet ${spec.subnet6} overlaps network ${name} (${text})`,
-      );
+      throw failedPrecondition(`${subject}: the subnet ${spec.subnet6} overlaps network ${name} (${text})`);
     }
   }
   return formatBlock6(block);

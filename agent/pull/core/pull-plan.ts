@@ -1,5 +1,5 @@
 import type { Platform } from '../../../lib/domain/image.ts';
-import { SkepError } from '../../../lib/errors.ts';
+import { failedPrecondition, invalidArgument, notFound } from '../../../lib/errors.ts';
 import { formatReference, type ImageReference, repositoryOf } from '../../../lib/images/image-reference.ts';
 import { formatPlatform, normalArchitecture, platformRank } from '../../../lib/images/platform.ts';
 import type { BlobDescriptor } from '../../../registry/registry-client.ts';
@@ -17,8 +17,7 @@ export function pairLayers(
   imageName: string,
 ): readonly LayerPair[] {
   if (diffIds.length !== blobs.length) {
-    throw new SkepError(
-      'INVALID_ARGUMENT',
+    throw invalidArgument(
       `${imageName} has ${blobs.length} layers, but its configuration lists ${diffIds.length}`,
     );
   }
@@ -42,7 +41,7 @@ export function checkPlatform(
 ): string {
   const { os, architecture } = document;
   if (os !== '' && os !== 'linux') {
-    throw new SkepError('FAILED_PRECONDITION', `${what} is for ${os}, but Skep only runs Linux images`);
+    throw failedPrecondition(`${what} is for ${os}, but Skep only runs Linux images`);
   }
   if (architecture === '') return '';
   // Many documents omit the variant that their index names.
@@ -50,7 +49,7 @@ export function checkPlatform(
   const variant = document.variant || (isSame ? wanted.variant : '');
   if (platformRank(wanted, { os: 'linux', architecture, variant }) !== undefined) return '';
   const message = `${what} is for ${formatPlatform({ os: 'linux', architecture, variant: document.variant })}`;
-  if (isExplicit) throw new SkepError('NOT_FOUND', `${message}, not for ${formatPlatform(wanted)}`);
+  if (isExplicit) throw notFound(`${message}, not for ${formatPlatform(wanted)}`);
   return `${message}, and this node is ${formatPlatform(wanted)}: its programs may not run`;
 }
 

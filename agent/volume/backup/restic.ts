@@ -1,6 +1,6 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { readFile } from 'node:fs/promises';
-import { SkepError, systemCodeOf, toCancellation, tryOr } from '../../../lib/errors.ts';
+import { failedPrecondition, SkepError, systemCodeOf, toCancellation, tryOr } from '../../../lib/errors.ts';
 import { problemOf, type ResticCommand, resticError } from './core/restic-command.ts';
 
 /** Enough for a slow connection. Restic itself would retry for much longer. */
@@ -128,14 +128,10 @@ export async function runResticUnchecked(
 
 function missingProgram(cause: unknown): SkepError {
   const isMissing = systemCodeOf(cause) === 'ENOENT';
-  return new SkepError(
-    'FAILED_PRECONDITION',
-    `cannot start restic${isMissing ? ': it is not installed' : ''}`,
-    {
-      help: 'install it on the node that has the volume: apt install restic',
-      cause,
-    },
-  );
+  return failedPrecondition(`cannot start restic${isMissing ? ': it is not installed' : ''}`, {
+    help: 'install it on the node that has the volume: apt install restic',
+    cause,
+  });
 }
 
 /** Runs restic, and throws unless it succeeds. */

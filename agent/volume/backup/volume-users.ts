@@ -1,6 +1,6 @@
 import { mkdir, readdir, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { describeError, SkepError } from '../../../lib/errors.ts';
+import { describeError, failedPrecondition, SkepError } from '../../../lib/errors.ts';
 import type { Clock, Log } from '../../../lib/seams.ts';
 import { pause } from '../../../platform/system-clock.ts';
 import type { StreamInput } from '../../../proto/messages.ts';
@@ -136,7 +136,7 @@ export function createVolumeUsers(options: VolumeUsersOptions): VolumeUsers {
     async run(volume, command, signal) {
       const [user] = await runningUsers(volume);
       if (user === undefined) {
-        throw new SkepError('FAILED_PRECONDITION', `no running container uses volume ${volume}`, {
+        throw failedPrecondition(`no running container uses volume ${volume}`, {
           help: 'the pre-backup command needs a running container that uses the volume: start the service, or omit the command',
         });
       }
@@ -144,8 +144,7 @@ export function createVolumeUsers(options: VolumeUsersOptions): VolumeUsers {
       const { exitCode, errors } = await runWithShell(containers(), reference, command, signal);
       if (exitCode === 0) return;
       const reason = errors.trim().split('\n').at(-1) || 'no error output';
-      throw new SkepError(
-        'FAILED_PRECONDITION',
+      throw failedPrecondition(
         `the pre-backup command failed with exit code ${exitCode ?? 'unknown'}: ${reason}`,
         { help: `try it with skep exec ${reference}` },
       );

@@ -1,6 +1,6 @@
 import { basename, dirname, resolve } from 'node:path';
 import { containerStatus } from '../../../docker-api/containers/container-summary.ts';
-import { hasCode, SkepError } from '../../../lib/errors.ts';
+import { hasCode, notFound } from '../../../lib/errors.ts';
 import { formatPorts } from '../../../lib/network/ports.ts';
 import { ownEntry } from '../../../lib/same-data.ts';
 import { formatAgo } from '../../../lib/text/units.ts';
@@ -10,8 +10,7 @@ import { type ComposeRequest, formatStack } from '../../../stack/compose/compose
 import type { DesiredProject } from '../../../stack/desired/project-objects.ts';
 import { readComposed, readProject, readVariables } from '../../../stack/read-stack.ts';
 import { textOf, valueAt } from '../../../stack/text/tree.ts';
-import type { Context } from '../../context.ts';
-import { NO_TIMEOUT } from '../../context.ts';
+import { type Context, NO_TIMEOUT } from '../../context.ts';
 import { type Flags, integerFlag, listFlag, textFlag } from '../../flag-values.ts';
 import { type Column, formatList } from '../../format/list.ts';
 import { type SkepCommand, UsageError } from '../../usage.ts';
@@ -194,7 +193,7 @@ function addExec(compose: SkepCommand, context: Context, mergeFlags: MergeFlags)
         ? containers.find((container) => existingContainer(container).isRunning)
         : containers.find(({ spec }) => spec.container.labels[LABELS.number] === String(number));
     if (chosen === undefined && number !== undefined) {
-      throw new SkepError('NOT_FOUND', `service ${service} has no container with the index ${number}`, {
+      throw notFound(`service ${service} has no container with the index ${number}`, {
         help: 'list the containers with skep compose ps -a',
       });
     }

@@ -1,14 +1,13 @@
 import { createHash } from 'node:crypto';
 import { dirname } from 'node:path';
 import type { LocalContainerSpec } from '../../../lib/domain/local-container.ts';
-import { ignoreNotFound, SkepError } from '../../../lib/errors.ts';
+import { failedPrecondition, ignoreNotFound, notFound, SkepError } from '../../../lib/errors.ts';
 import { isSameData } from '../../../lib/same-data.ts';
 import { encodeHeader, paddingFor, TAR_END, toByteString } from '../../../platform/archive/core/tar-codec.ts';
 import { pause, systemClock } from '../../../platform/system-clock.ts';
 import type { DesiredProject, PlacedFile, ProjectService } from '../../../stack/desired/project-objects.ts';
 import { formatPosition } from '../../../stack/text/position.ts';
-import type { Context } from '../../context.ts';
-import { NO_TIMEOUT } from '../../context.ts';
+import { type Context, NO_TIMEOUT } from '../../context.ts';
 import { booleanFlag, countFlag, type Flags, listFlag, textFlag } from '../../flag-values.ts';
 import { INTERRUPTED_EXIT_CODE, UsageError } from '../../usage.ts';
 import { withBindSources } from '../container/create.ts';
@@ -50,7 +49,7 @@ function selectedServices(
   const unknown = names.find((name) => !project.services.some((service) => service.name === name));
   if (unknown !== undefined) {
     const help = `available services: ${project.services.map(({ name }) => name).join(', ')}`;
-    throw new SkepError('NOT_FOUND', `no such service in the project ${project.name}: ${unknown}`, {
+    throw notFound(`no such service in the project ${project.name}: ${unknown}`, {
       help,
     });
   }
@@ -95,7 +94,7 @@ export async function awaitCondition(
 }
 
 function containerError(name: string, why: string): SkepError {
-  return new SkepError('FAILED_PRECONDITION', `container ${name} ${why}`, { help: `skep logs ${name}` });
+  return failedPrecondition(`container ${name} ${why}`, { help: `skep logs ${name}` });
 }
 
 async function applyPlan(
@@ -224,7 +223,7 @@ async function createNetworks(context: Context, project: DesiredProject): Promis
   );
   for (const { name, place } of project.externalNetworks) {
     if (existing.has(name) || (await isSwarmNetwork(context, name))) continue;
-    throw new SkepError('NOT_FOUND', `${formatPosition(place)}: external network ${name} not found`, {
+    throw notFound(`${formatPosition(place)}: external network ${name} not found`, {
       help: `create it with skep network create --driver bridge ${name}`,
     });
   }
@@ -239,7 +238,7 @@ async function createNetworks(context: Context, project: DesiredProject): Promis
       (key) => spec[key] === undefined || isSameData(spec[key], before[key]),
     );
     if (isSame) continue;
-    throw new SkepError('FAILED_PRECONDITION', `the network ${spec.name} exists with different settings`, {
+    throw failedPrecondition(`the network ${spec.name} exists with different settings`, {
       help: 'remove it with skep compose down, and run up again',
     });
   }
@@ -260,7 +259,7 @@ async function createVolumes(context: Context, { volumes }: DesiredProject): Pro
   for (const { name, labels, driver, options, isExternal, place } of volumes) {
     if (existing.has(name)) continue;
     if (isExternal) {
-      throw new SkepError('NOT_FOUND', `${formatPosition(place)}: external volume ${name} not found`, {
+      throw notFound(`${formatPosition(place)}: external volume ${name} not found`, {
         help: `create it with skep volume create ${name}`,
       });
     }

@@ -1,7 +1,7 @@
 import { constants } from 'node:fs';
 import { lstat, readlink, realpath, stat } from 'node:fs/promises';
 import { dirname, resolve } from 'node:path';
-import { hasCode, SkepError } from '../../../lib/errors.ts';
+import { failedPrecondition, hasCode, notFound } from '../../../lib/errors.ts';
 import { lastName, normalizePath } from '../../../lib/text/normalize-path.ts';
 import { formatByteSize } from '../../../lib/text/units.ts';
 import { toByteString } from '../../../platform/archive/core/tar-codec.ts';
@@ -10,8 +10,7 @@ import { dataOf, uploadMessages } from '../../../proto/data-messages.ts';
 import type { PathStat } from '../../../proto/messages.ts';
 import { packTree } from '../../archive/pack-tree.ts';
 import { unpackTree } from '../../archive/unpack-tree.ts';
-import type { Context } from '../../context.ts';
-import { NO_TIMEOUT } from '../../context.ts';
+import { type Context, NO_TIMEOUT } from '../../context.ts';
 import { type Flags, textFlag } from '../../flag-values.ts';
 import { untilInterrupted } from '../../terminal.ts';
 import { FAILURE_EXIT_CODE, type SkepCommand, UsageError } from '../../usage.ts';
@@ -64,7 +63,7 @@ async function statInContainer(
     const target = status.linkTarget;
     current = normalizePath(target.startsWith('/') ? target : `${dirname(current)}/${target}`);
   }
-  throw new SkepError('FAILED_PRECONDITION', `too many symbolic links in ${reference}:${path}`);
+  throw failedPrecondition(`too many symbolic links in ${reference}:${path}`);
 }
 
 /** Resolves a local destination. A dangling link resolves to its missing target. */
@@ -78,7 +77,7 @@ async function statLocal(written: string): Promise<CopyDestination> {
     if (status === undefined) {
       const parent = await realpath(dirname(path)).catch(() => undefined);
       if (parent === undefined) {
-        throw new SkepError('NOT_FOUND', `the destination directory ${dirname(path)} does not exist`);
+        throw notFound(`the destination directory ${dirname(path)} does not exist`);
       }
       return { written, path: resolve(parent, lastName(path)), kind: 'missing' };
     }
@@ -87,7 +86,7 @@ async function statLocal(written: string): Promise<CopyDestination> {
     }
     path = resolve(dirname(path), await readlink(path));
   }
-  throw new SkepError('FAILED_PRECONDITION', `too many symbolic links in ${written}`);
+  throw failedPrecondition(`too many symbolic links in ${written}`);
 }
 
 async function* countBytes<Piece extends Uint8Array>(
@@ -117,7 +116,7 @@ async function copyOut(
   const follow = flags.followLink === true || meansFolder(source.path);
   const found = await statInContainer(context, source, follow);
   if (found.status === undefined) {
-    throw new SkepError('NOT_FOUND', `cannot find ${source.path} in ${source.reference}`);
+    throw notFound(`cannot find ${source.path} in ${source.reference}`);
   }
   let bytes = 0;
   const count = (pieceBytes: number) => {
@@ -161,7 +160,7 @@ async function localSource(
   const path = resolve(written);
   const follow = flags.followLink === true || meansFolder(written);
   const status = await (follow ? stat : lstat)(path).catch((cause: unknown) => {
-    throw new SkepError('NOT_FOUND', `cannot read ${written}`, { cause });
+    throw notFound(`cannot read ${written}`, { cause });
   });
   const { folder, rootName } = planCopy(
     { written, name: lastName(path), isFolder: status.isDirectory() },
@@ -182,7 +181,7 @@ async function copyIn(
   if (found.status !== undefined) kind = isFolder(found.status) ? 'folder' : 'other';
   const destination: CopyDestination = { written: target.path, path: found.path, kind };
   if (source.kind !== 'local' && kind !== 'folder') {
-    throw new SkepError('FAILED_PRECONDITION', `${target.path} in ${target.reference} is not a directory`, {
+    throw failedPrecondition(`${target.path} in ${target.reference} is not a directory`, {
       help: 'an archive can only be extracted to an existing directory',
     });
   }

@@ -2,9 +2,8 @@ import { mkdir, open, rm } from 'node:fs/promises';
 import { resolve } from 'node:path';
 import type { Platform } from '../../../lib/domain/image.ts';
 import type { LocalContainerSpec } from '../../../lib/domain/local-container.ts';
-import { SkepError, systemCodeOf } from '../../../lib/errors.ts';
-import type { Context } from '../../context.ts';
-import { isRemote, NO_TIMEOUT } from '../../context.ts';
+import { failedPrecondition, SkepError, systemCodeOf } from '../../../lib/errors.ts';
+import { type Context, isRemote, NO_TIMEOUT } from '../../context.ts';
 import { type Flags, listFlag, textFlag } from '../../flag-values.ts';
 import { localPlatform } from '../../local-platform.ts';
 import { type SkepCommand, UsageError } from '../../usage.ts';
@@ -45,7 +44,7 @@ async function makeBindSource(path: string): Promise<void> {
   } catch (cause) {
     // An existing file, device or socket is mounted as it is.
     if (systemCodeOf(cause) === 'EEXIST') return;
-    throw new SkepError('FAILED_PRECONDITION', `cannot create the directory ${path}`, { cause });
+    throw failedPrecondition(`cannot create the directory ${path}`, { cause });
   }
 }
 

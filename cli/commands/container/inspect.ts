@@ -1,6 +1,6 @@
 import { containerInspection } from '../../../docker-api/containers/container-inspection.ts';
 import type { Network } from '../../../lib/domain/objects.ts';
-import { SkepError } from '../../../lib/errors.ts';
+import { notFound } from '../../../lib/errors.ts';
 import { shortId } from '../../../lib/identifiers.ts';
 import { hostEndpoint } from '../../../lib/network/ports.ts';
 import { formatByteSize, formatMemory } from '../../../lib/text/units.ts';
@@ -11,8 +11,7 @@ import type {
   ImageMessage,
   LocalContainerMessage,
 } from '../../../proto/messages.ts';
-import type { Context } from '../../context.ts';
-import { NO_TIMEOUT } from '../../context.ts';
+import { type Context, NO_TIMEOUT } from '../../context.ts';
 import { booleanFlag, type Flags, listFlag, textFlag } from '../../flag-values.ts';
 import { inspected } from '../../format/inspection/inspected.ts';
 import { type Column, formatInspection, formatList } from '../../format/list.ts';
@@ -157,7 +156,7 @@ async function port(context: Context, reference: string, requestedPort: string |
     (binding) => key === undefined || `${binding.containerPort}/${binding.protocol}` === key,
   );
   if (key !== undefined && matching.length === 0) {
-    throw new SkepError('NOT_FOUND', `port ${key} of ${name} is not published`, {
+    throw notFound(`port ${key} of ${name} is not published`, {
       help: `list the published ports with skep port ${name}`,
     });
   }

@@ -1,8 +1,7 @@
 import { hasCode } from '../../../lib/errors.ts';
 import { createSlots } from '../../../platform/slots.ts';
 import type { LocalContainerMessage } from '../../../proto/messages.ts';
-import type { ContainersClient, Context } from '../../context.ts';
-import { NO_TIMEOUT } from '../../context.ts';
+import { type ContainersClient, type Context, NO_TIMEOUT } from '../../context.ts';
 import { type Flags, integerFlag, listFlag, textFlag } from '../../flag-values.ts';
 import { filterRows } from '../../format/list.ts';
 import { applyFlags } from '../../specification/flag.ts';

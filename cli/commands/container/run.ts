@@ -1,8 +1,7 @@
 import { parseDetachKeys } from '../../../lib/containers/detach-keys.ts';
-import { hasCode, ignoreNotFound, SkepError } from '../../../lib/errors.ts';
+import { failedPrecondition, hasCode, ignoreNotFound, SkepError } from '../../../lib/errors.ts';
 import type { LocalContainerMessage } from '../../../proto/messages.ts';
-import type { Context } from '../../context.ts';
-import { NO_TIMEOUT } from '../../context.ts';
+import { type Context, NO_TIMEOUT } from '../../context.ts';
 import { booleanFlag, type Flags, listFlag, textFlag } from '../../flag-values.ts';
 import { type SkepCommand, UsageError } from '../../usage.ts';
 import { forEachReference } from '../each.ts';
@@ -96,11 +95,11 @@ function checkRunning({ name, state }: LocalContainerMessage): void {
   if (state === 'running') return;
   if (state === 'paused' || state === 'restarting') {
     const help = state === 'paused' ? `skep unpause ${name}` : 'try again in a moment';
-    throw new SkepError('FAILED_PRECONDITION', `cannot attach to ${name}: the container is ${state}`, {
+    throw failedPrecondition(`cannot attach to ${name}: the container is ${state}`, {
       help,
     });
   }
-  throw new SkepError('FAILED_PRECONDITION', `cannot attach to a stopped container: ${name}`, {
+  throw failedPrecondition(`cannot attach to a stopped container: ${name}`, {
     help: `skep start --attach ${name}`,
   });
 }

@@ -1,6 +1,6 @@
 import { Readable } from 'node:stream';
 import type { DockerContext } from '../../../lib/domain/objects.ts';
-import { SkepError } from '../../../lib/errors.ts';
+import { failedPrecondition } from '../../../lib/errors.ts';
 import { formatAge, formatAgo } from '../../../lib/text/units.ts';
 import { encodeHeader, paddingFor, TAR_END } from '../../../platform/archive/core/tar-codec.ts';
 import type { ExportedContext } from '../../../proto/messages.ts';
@@ -23,8 +23,7 @@ async function addressFor(context: Context, flags: Flags): Promise<string> {
   const { swarmState, role, dockerAddress } = await context.local().info({});
   if (dockerAddress !== undefined) return dockerAddress;
   const isManager = swarmState === 'active' && role === 'manager';
-  throw new SkepError(
-    'FAILED_PRECONDITION',
+  throw failedPrecondition(
     isManager
       ? 'this manager does not serve the Docker API to remote clients'
       : 'this node is not a swarm manager, and only managers accept remote clients',

@@ -1,4 +1,4 @@
-import { hasCode, SkepError } from '../../../lib/errors.ts';
+import { failedPrecondition, hasCode } from '../../../lib/errors.ts';
 import { isSameName } from '../../../lib/text/same-name.ts';
 import type { Context } from '../../context.ts';
 import { booleanFlag, type Flags } from '../../flag-values.ts';
@@ -35,10 +35,7 @@ async function remove(context: Context, names: readonly string[], flags: Flags):
     if (first === undefined) return { line: `removed ${removed.join(', ')}`, isDone: true };
     const redeployed = remaining.find(({ removing }) => !removing);
     if (redeployed !== undefined)
-      throw new SkepError(
-        'FAILED_PRECONDITION',
-        `stack ${redeployed.name} was deployed again during its removal`,
-      );
+      throw failedPrecondition(`stack ${redeployed.name} was deployed again during its removal`);
     const line = `${first.name}: ${first.waitsFor || 'removing'}`;
     checkTime(first.name, line);
     return { line, isDone: false };

@@ -4,7 +4,7 @@ import { readdir, readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { quorumOf } from '../../../lib/cluster/nodes.ts';
-import { SkepError } from '../../../lib/errors.ts';
+import { failedPrecondition, SkepError } from '../../../lib/errors.ts';
 import { shortList } from '../../../lib/lists.ts';
 import { pathExists } from '../../../platform/files.ts';
 import type { NodeInfo } from '../../../proto/messages.ts';
@@ -76,11 +76,9 @@ async function clearKernel({ terminal }: Context, { cgroupParent, runRoot }: Nod
   for (const line of output.split('\n').filter(Boolean)) terminal.writeOut(`removed ${line}\n`);
   const [exitCode] = await ended;
   if (exitCode !== 0) {
-    throw new SkepError(
-      'FAILED_PRECONDITION',
-      'processes of Skep are still running, so the data was not deleted',
-      { help: 'stop them or restart the machine, then run this command again' },
-    );
+    throw failedPrecondition('processes of Skep are still running, so the data was not deleted', {
+      help: 'stop them or restart the machine, then run this command again',
+    });
   }
 }
 
@@ -191,11 +189,9 @@ async function requireNoMounts(folder: string): Promise<void> {
   const points = mounts.map((line) => line.split(' ')[4] ?? '');
   const inside = points.find((point) => point === folder || point.startsWith(`${folder}/`));
   if (inside === undefined) return;
-  throw new SkepError(
-    'FAILED_PRECONDITION',
-    `a file system is mounted at ${inside}, and its content would be deleted`,
-    { help: `umount ${inside}, then run this command again` },
-  );
+  throw failedPrecondition(`a file system is mounted at ${inside}, and its content would be deleted`, {
+    help: `umount ${inside}, then run this command again`,
+  });
 }
 
 /** Returns the PID of the current or last daemon of the data directory. */
@@ -210,13 +206,9 @@ async function lockOwnerOf(dataRoot: string): Promise<string | undefined> {
  */
 export async function requireSameFiles({ dataRoot, pid }: Pick<NodeInfo, 'dataRoot' | 'pid'>): Promise<void> {
   if ((await lockOwnerOf(dataRoot)) === String(pid)) return;
-  throw new SkepError(
-    'FAILED_PRECONDITION',
-    `the running daemon does not use the data directory ${dataRoot}`,
-    {
-      help: 'run this command where the daemon runs, for example: skep playground exec HOST -- skep system reset',
-    },
-  );
+  throw failedPrecondition(`the running daemon does not use the data directory ${dataRoot}`, {
+    help: 'run this command where the daemon runs, for example: skep playground exec HOST -- skep system reset',
+  });
 }
 
 /** Throws FAILED_PRECONDITION while a daemon uses the data directory, even if it does not answer. */
@@ -224,7 +216,7 @@ async function requireUnused(dataRoot: string): Promise<void> {
   const pid = await lockOwnerOf(dataRoot);
   const argv = pid === undefined ? '' : await readFile(`/proc/${pid}/cmdline`, 'utf8').catch(() => '');
   if (!argv.includes('skepd')) return;
-  throw new SkepError('FAILED_PRECONDITION', `skepd (process ${pid}) uses ${dataRoot} and does not answer`, {
+  throw failedPrecondition(`skepd (process ${pid}) uses ${dataRoot} and does not answer`, {
     help: 'stop it first: systemctl stop skepd',
   });
 }

@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto';
 import { crc32 } from 'node:zlib';
-import { SkepError, tryOr } from '../../../lib/errors.ts';
+import { failedPrecondition, SkepError, tryOr } from '../../../lib/errors.ts';
 import { LOG_FORMAT } from '../../../proto/log-format.ts';
 
 /*
@@ -66,8 +66,7 @@ function notABackup(): SkepError {
 }
 
 function newerBackup(version: number): SkepError {
-  return new SkepError(
-    'FAILED_PRECONDITION',
+  return failedPrecondition(
     `the backup was written by a newer version of Skep: it has format ${version}, this version supports ${LOG_FORMAT}`,
     { help: 'restore it with the version that wrote it, or a later one' },
   );

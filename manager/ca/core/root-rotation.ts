@@ -1,7 +1,7 @@
 import { parseJoinToken } from '../../../lib/cluster/join-token.ts';
 import { nodeName } from '../../../lib/cluster/nodes.ts';
 import type { Change, Cluster, Node, RootAuthority, RootRotation } from '../../../lib/domain/objects.ts';
-import { SkepError } from '../../../lib/errors.ts';
+import { failedPrecondition } from '../../../lib/errors.ts';
 import { DAY_MS } from '../../../lib/text/units.ts';
 import type { ClusterRoots, RootRotationStatus } from '../../../proto/messages.ts';
 import { requireCluster, type StoreView } from '../../store/store.ts';
@@ -115,8 +115,7 @@ function requireRotationSupport({ nodes }: Nodes): void {
   );
   if (earlier.length === 0) return;
   const names = earlier.map((node) => `"${nodeName(node)}"`).join(', ');
-  throw new SkepError(
-    'FAILED_PRECONDITION',
+  throw failedPrecondition(
     `the root cannot be rotated while managers run an earlier version of Skep that only supports one root: ${names}`,
     { help: 'upgrade them first, then try again' },
   );

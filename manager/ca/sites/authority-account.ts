@@ -1,5 +1,5 @@
 import type { AcmeAccount, AcmeSpec, Change } from '../../../lib/domain/objects.ts';
-import { SkepError } from '../../../lib/errors.ts';
+import { failedPrecondition, SkepError } from '../../../lib/errors.ts';
 import { AUTHORITIES } from '../../../lib/ingress/site-certificates.ts';
 import { requireCluster, type Store, type StoreView } from '../../store/store.ts';
 import { exportPrivateKey, KEY_ALGORITHM } from '../x509.ts';
@@ -77,13 +77,9 @@ async function bindingFor(
 ): Promise<AccountBinding> {
   if (keyId !== undefined && key !== undefined) return { keyId, key };
   if (server === AUTHORITIES.get('zerossl') && email !== '') return bindingByEmail(email, ask, signal);
-  throw new SkepError(
-    'FAILED_PRECONDITION',
-    `${new URL(server).host} requires the credentials of a customer account`,
-    {
-      help: 'set the key ID and key from your account: skep swarm update --acme-key-id ID --acme-key FILE',
-    },
-  );
+  throw failedPrecondition(`${new URL(server).host} requires the credentials of a customer account`, {
+    help: 'set the key ID and key from your account: skep swarm update --acme-key-id ID --acme-key FILE',
+  });
 }
 
 const MAX_ANSWER_CHARACTERS = 200;
@@ -101,11 +97,7 @@ async function bindingByEmail(
     return { keyId: binding.eab_kid, key: binding.eab_hmac_key };
   }
   const answer = text.trim().slice(0, MAX_ANSWER_CHARACTERS);
-  throw new SkepError(
-    'FAILED_PRECONDITION',
-    `ZeroSSL gave no credentials for ${email}: HTTP ${status} ${answer}`,
-    {
-      help: 'check --acme-email, or set the credentials: skep swarm update --acme-key-id ID --acme-key FILE',
-    },
-  );
+  throw failedPrecondition(`ZeroSSL gave no credentials for ${email}: HTTP ${status} ${answer}`, {
+    help: 'check --acme-email, or set the credentials: skep swarm update --acme-key-id ID --acme-key FILE',
+  });
 }

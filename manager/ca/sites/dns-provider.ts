@@ -1,5 +1,5 @@
 import { join } from 'node:path';
-import { SkepError } from '../../../lib/errors.ts';
+import { failedPrecondition } from '../../../lib/errors.ts';
 import { runUntilExit } from '../../../platform/run-program.ts';
 
 /** The folder on each manager that contains the executables that change DNS records. */
@@ -39,8 +39,7 @@ export function createDnsProviders(folder = PROVIDER_FOLDER): ChangeRecord {
     });
     if (code === 0) return;
     const reason = stderr.trim().split('\n').at(-1)?.slice(0, 500);
-    throw new SkepError(
-      'FAILED_PRECONDITION',
+    throw failedPrecondition(
       `${path} cannot ${operation} the TXT record ${record}: ${reason || `it ended with exit code ${code}`}`,
       code === CANNOT_RUN || code === NOT_FOUND
         ? { help: 'each manager needs the executable, because any of them may order certificates' }

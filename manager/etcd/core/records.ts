@@ -1,5 +1,5 @@
 import { crc32 } from 'node:zlib';
-import { SkepError, tryOr } from '../../../lib/errors.ts';
+import { invalidArgument, SkepError, tryOr } from '../../../lib/errors.ts';
 import type { KeyValue, Operation, TransactionRequest } from './etcd-request.ts';
 
 /*
@@ -160,10 +160,7 @@ export interface KeyLayout {
 /** Throws INVALID_ARGUMENT unless `prefix` is a path like `/skep/v1`. */
 export function createKeyLayout(prefix: string): KeyLayout {
   if (!/^(?:\/[A-Za-z0-9._-]+)+$/.test(prefix)) {
-    throw new SkepError(
-      'INVALID_ARGUMENT',
-      `the key prefix "${prefix}" must be a path like ${DEFAULT_PREFIX}`,
-    );
+    throw invalidArgument(`the key prefix "${prefix}" must be a path like ${DEFAULT_PREFIX}`);
   }
   const logPrefix = `${prefix}/log/`;
   const snapshotPrefix = `${prefix}/snapshot/`;
@@ -224,11 +221,9 @@ export function parseStoreAddress(address: string): readonly string[] {
 function checkEndpoint(endpoint: string, address: string): void {
   if (endpoint === '') throw invalid(`the store address "${address}" has an empty endpoint`);
   if (endpoint.includes('@')) {
-    throw new SkepError(
-      'INVALID_ARGUMENT',
-      'the store address contains a user name, which other users could read',
-      { help: 'start skepd with --etcd-user and --etcd-password-file' },
-    );
+    throw invalidArgument('the store address contains a user name, which other users could read', {
+      help: 'start skepd with --etcd-user and --etcd-password-file',
+    });
   }
   if (endpoint.includes('/')) throw invalid(`the store address has a path in "${endpoint}"`);
   const colon = endpoint.lastIndexOf(':');
@@ -243,7 +238,7 @@ function checkEndpoint(endpoint: string, address: string): void {
 }
 
 function invalid(message: string): SkepError {
-  return new SkepError('INVALID_ARGUMENT', message, { help: EXAMPLE });
+  return invalidArgument(message, { help: EXAMPLE });
 }
 
 /** By default etcd accepts 128 operations per transaction, one of which writes the head. */

@@ -1,5 +1,5 @@
 import { hasReached, isTerminal, type Service, type Task } from '../../../lib/domain/objects.ts';
-import { SkepError } from '../../../lib/errors.ts';
+import { failedPrecondition, invalidArgument, type SkepError } from '../../../lib/errors.ts';
 import { taskName } from '../../../lib/identifiers.ts';
 import { sidecarsOf, sidecarTask } from '../../../lib/services/sidecars.ts';
 import { findOneNamed } from '../../../lib/text/same-name.ts';
@@ -101,7 +101,7 @@ function newestRunning(reference: string, tasks: readonly Task[]): Task | undefi
 function ambiguous(reference: string, tasks: readonly Task[], what: string): SkepError {
   const names = tasks.slice(0, MAX_NAMED).map(taskName);
   const listed = tasks.length > MAX_NAMED ? [...names, '…'] : names;
-  return new SkepError('INVALID_ARGUMENT', `"${reference}" is ambiguous: ${tasks.length} tasks ${what}`, {
+  return invalidArgument(`"${reference}" is ambiguous: ${tasks.length} tasks ${what}`, {
     help: `use one of these names: ${listed.join(', ')}`,
   });
 }
@@ -109,25 +109,20 @@ function ambiguous(reference: string, tasks: readonly Task[], what: string): Ske
 function noRunningTask(reference: string, tasks: readonly Task[]): SkepError {
   const newest = byAge(tasks).at(-1);
   if (newest === undefined) {
-    return new SkepError('FAILED_PRECONDITION', `"${reference}" has no tasks`, {
+    return failedPrecondition(`"${reference}" has no tasks`, {
       help: 'skep service inspect shows what it is waiting for',
     });
   }
-  return new SkepError(
-    'FAILED_PRECONDITION',
-    `no task of "${reference}" is running; the newest is ${describeState(newest)}`,
-    { help: `its container can still be accessed by the full name: ${taskName(newest)}` },
-  );
+  return failedPrecondition(`no task of "${reference}" is running; the newest is ${describeState(newest)}`, {
+    help: `its container can still be accessed by the full name: ${taskName(newest)}`,
+  });
 }
 
 /** Throws FAILED_PRECONDITION for a task that has no container yet. */
 function requireContainer(task: Task): Task {
   const { state } = task.status;
   if (task.nodeId !== '' && (isTerminal(state) || hasReached(state, 'STARTING'))) return task;
-  throw new SkepError(
-    'FAILED_PRECONDITION',
-    `task ${taskName(task)} has no container: it is ${describeState(task)}`,
-  );
+  throw failedPrecondition(`task ${taskName(task)} has no container: it is ${describeState(task)}`);
 }
 
 function describeState({ status }: Task): string {

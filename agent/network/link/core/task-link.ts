@@ -1,6 +1,6 @@
 import type { BackendItem, NetworkItem, NetworkState } from '../../../../lib/domain/assignment.ts';
 import type { TaskAttachment } from '../../../../lib/domain/objects.ts';
-import { SkepError } from '../../../../lib/errors.ts';
+import { failedPrecondition, SkepError } from '../../../../lib/errors.ts';
 import {
   blockContains,
   formatAddress,
@@ -90,11 +90,9 @@ export function attachedAddresses(
   return attachments.map((attachment) => {
     const network = networks.find((candidate) => candidate.id === attachment.networkId);
     if (network === undefined) {
-      throw new SkepError(
-        'FAILED_PRECONDITION',
-        `this node does not know network ${attachment.networkId} yet`,
-        { help: 'the task starts once the managers have sent the network' },
-      );
+      throw failedPrecondition(`this node does not know network ${attachment.networkId} yet`, {
+        help: 'the task starts once the managers have sent the network',
+      });
     }
     const { internal, ingress, encrypted } = network;
     const block6 = ipv6 && network.subnet6 !== undefined ? parseBlock6(network.subnet6) : undefined;
