@@ -43,6 +43,23 @@ export function ServiceLinks({ of: services }: { readonly of: readonly { readonl
   );
 }
 
+/** The button that opens a dialog about one row. Screen readers announce `verb` together with `of`. */
+export function RowAction({
+  verb,
+  of,
+  onClick,
+}: {
+  readonly verb: string;
+  readonly of: string;
+  readonly onClick: () => void;
+}) {
+  return (
+    <button type="button" class="quiet" aria-label={`${verb} ${of}`} onClick={onClick}>
+      {verb} …
+    </button>
+  );
+}
+
 /** Titles that the style sheet shows before each cell on small screens. */
 function headsForCells(titles: readonly string[]): Readonly<Record<string, string>> {
   return Object.fromEntries(titles.map((title, index) => [`--head-${index + 1}`, JSON.stringify(title)]));

@@ -4,7 +4,7 @@ import { useAnswer, useLive } from '../live/live.ts';
 import { Ago } from '../parts/ago.tsx';
 import { CallDialog, TextField } from '../parts/dialog.tsx';
 import { Empty } from '../parts/notices.tsx';
-import { type Column, ServiceLinks, Table } from '../parts/tables.tsx';
+import { type Column, RowAction, ServiceLinks, Table } from '../parts/tables.tsx';
 import { byName } from '../state/cluster.ts';
 import { base64Of, bytesOf, editableText } from '../state/log-text.ts';
 import { hrefOf } from '../state/route.ts';
@@ -155,22 +155,16 @@ export function FileTable({ files }: { readonly files: readonly FileRow[] }) {
             <td>{file.stack !== '' && <a href={hrefOf('stacks', file.stack)}>{file.stack}</a>}</td>
             {mayAct && (
               <td>
-                <button
-                  type="button"
-                  class="quiet"
-                  aria-label={`Change ${file.name}`}
+                <RowAction
+                  verb="Change"
+                  of={file.name}
                   onClick={() => setOpened({ file, isRemoval: false })}
-                >
-                  Change …
-                </button>
-                <button
-                  type="button"
-                  class="quiet"
-                  aria-label={`Remove ${file.name}`}
+                />
+                <RowAction
+                  verb="Remove"
+                  of={file.name}
                   onClick={() => setOpened({ file, isRemoval: true })}
-                >
-                  Remove …
-                </button>
+                />
               </td>
             )}
           </tr>

@@ -3,7 +3,7 @@ import type { NetworkRow, ServiceRow } from '../../protocol.ts';
 import { useAnswer, useLive } from '../live/live.ts';
 import { CallDialog, TextField } from '../parts/dialog.tsx';
 import { Empty, Refused } from '../parts/notices.tsx';
-import { type Column, Lines, ServiceLinks, Table } from '../parts/tables.tsx';
+import { type Column, Lines, RowAction, ServiceLinks, Table } from '../parts/tables.tsx';
 import { Count } from '../parts/task-signs.tsx';
 import { byName } from '../state/cluster.ts';
 import { hrefOf } from '../state/route.ts';
@@ -131,14 +131,7 @@ function NetworkTable({ networks }: { readonly networks: readonly NetworkRow[] }
             <td class="long">{network.problem}</td>
             {mayAct && (
               <td>
-                <button
-                  type="button"
-                  class="quiet"
-                  aria-label={`Remove ${network.name}`}
-                  onClick={() => setRemoved(network)}
-                >
-                  Remove …
-                </button>
+                <RowAction verb="Remove" of={network.name} onClick={() => setRemoved(network)} />
               </td>
             )}
           </tr>

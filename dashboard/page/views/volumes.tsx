@@ -9,7 +9,7 @@ import { askEach, refusalOf, useAnswer, useLive } from '../live/live.ts';
 import { Ago } from '../parts/ago.tsx';
 import { CallDialog, TextField } from '../parts/dialog.tsx';
 import { Empty } from '../parts/notices.tsx';
-import { type Column, ServiceLinks, Table } from '../parts/tables.tsx';
+import { type Column, RowAction, ServiceLinks, Table } from '../parts/tables.tsx';
 import { byName } from '../state/cluster.ts';
 import { hrefOf } from '../state/route.ts';
 import { knownVolumes } from '../state/task-groups.ts';
@@ -237,24 +237,18 @@ export function VolumesView() {
                 {mayAct && (
                   <td>
                     {held !== undefined && nodes.length > 1 && (
-                      <button
-                        type="button"
-                        class="quiet"
-                        aria-label={`Move ${name} from ${node.name}`}
+                      <RowAction
+                        verb="Move"
+                        of={`${name} from ${node.name}`}
                         onClick={() => setOpened({ Dialog: MoveVolume, volume })}
-                      >
-                        Move …
-                      </button>
+                      />
                     )}
                     {held !== undefined && (
-                      <button
-                        type="button"
-                        class="quiet"
-                        aria-label={`Remove ${name} from ${node.name}`}
+                      <RowAction
+                        verb="Remove"
+                        of={`${name} from ${node.name}`}
                         onClick={() => setOpened({ Dialog: RemoveVolume, volume })}
-                      >
-                        Remove …
-                      </button>
+                      />
                     )}
                   </td>
                 )}
