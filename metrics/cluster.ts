@@ -114,21 +114,18 @@ const SCHEDULING: FamilyDefinition = {
   ...OF_CLUSTER,
   name: 'skep_task_scheduling_seconds',
   type: 'histogram',
-  unit: 'seconds',
   help: 'Time from the creation of a task until it is assigned to a node.',
 };
 const STARTING: FamilyDefinition = {
   ...OF_CLUSTER,
   name: 'skep_task_start_seconds',
   type: 'histogram',
-  unit: 'seconds',
   help: 'Time from the creation of a task until it runs, including the download of its image.',
 };
 const CERTIFICATE_EXPIRY: FamilyDefinition = {
   ...OF_CLUSTER,
   name: 'skep_site_certificate_expiry_timestamp_seconds',
   type: 'gauge',
-  unit: 'seconds',
   help: 'Expiry time of the certificate of a web site, in seconds since 1970. `source` is acme, own or local.',
   labels: ['certificate', 'source'],
 };

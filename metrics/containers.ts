@@ -23,21 +23,18 @@ const CPU: FamilyDefinition = {
   ...OF_CONTAINER,
   name: 'skep_container_cpu_seconds',
   type: 'counter',
-  unit: 'seconds',
   help: 'Processor time.',
 };
 const MEMORY: FamilyDefinition = {
   ...OF_CONTAINER,
   name: 'skep_container_memory_bytes',
   type: 'gauge',
-  unit: 'bytes',
   help: 'Memory usage as in `skep stats`, without the inactive file cache.',
 };
 const LIMIT: FamilyDefinition = {
   ...OF_CONTAINER,
   name: 'skep_container_memory_limit_bytes',
   type: 'gauge',
-  unit: 'bytes',
   help: 'Memory limit of the container; without a limit, the memory of the node.',
 };
 const OOM_KILLS: FamilyDefinition = {
@@ -56,28 +53,24 @@ const RECEIVED: FamilyDefinition = {
   ...OF_CONTAINER,
   name: 'skep_container_network_receive_bytes',
   type: 'counter',
-  unit: 'bytes',
   help: 'Bytes received over the network.',
 };
 const SENT: FamilyDefinition = {
   ...OF_CONTAINER,
   name: 'skep_container_network_transmit_bytes',
   type: 'counter',
-  unit: 'bytes',
   help: 'Bytes sent over the network.',
 };
 const READ: FamilyDefinition = {
   ...OF_CONTAINER,
   name: 'skep_container_disk_read_bytes',
   type: 'counter',
-  unit: 'bytes',
   help: 'Bytes read from disks. With cgroup v1, only for containers with an I/O limit or weight.',
 };
 const WRITTEN: FamilyDefinition = {
   ...OF_CONTAINER,
   name: 'skep_container_disk_written_bytes',
   type: 'counter',
-  unit: 'bytes',
   help: 'Bytes written to disks. With cgroup v1, only for containers with an I/O limit or weight.',
 };
 

@@ -1,17 +1,13 @@
 import type { Distribution } from '../lib/time/histogram.ts';
 
-/** The unit of a family, which is the end of its name. */
-export type MetricUnit = 'seconds' | 'bytes';
-
 /** Who reports a family: every node, every manager, or only the leader. */
 export type Reporter = 'node' | 'manager' | 'leader';
 
 /** A metric family, as described in scrapes and in the manual. */
 export interface FamilyDefinition {
-  /** Without the suffixes of the text format: `_total`, `_info`, `_bucket`. */
+  /** Ends with the unit, if any, and not with a suffix of the text format: `_total`, `_info`, `_bucket`. */
   readonly name: string;
   readonly type: 'gauge' | 'counter' | 'histogram' | 'info';
-  readonly unit?: MetricUnit;
   readonly help: string;
   readonly labels: readonly string[];
   readonly reportedBy: Reporter;

@@ -29,7 +29,6 @@ const ERRORS: FamilyDefinition = {
 const RESPONSE: FamilyDefinition = {
   name: 'skep_ingress_response_seconds',
   type: 'histogram',
-  unit: 'seconds',
   help: 'Time until a task began to answer a web request.',
   labels: ['service'],
   reportedBy: 'node',

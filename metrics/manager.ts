@@ -52,7 +52,6 @@ const DISK: FamilyDefinition = {
   ...OF_MANAGER,
   name: 'skep_consensus_disk_write_seconds',
   type: 'histogram',
-  unit: 'seconds',
   help: 'Duration of writes to the raft log on disk. Every change waits for such a write.',
 };
 const STORE_INDEX: FamilyDefinition = {

@@ -38,28 +38,24 @@ const CERTIFICATE: FamilyDefinition = {
   ...OF_NODE,
   name: 'skep_node_certificate_expiry_timestamp_seconds',
   type: 'gauge',
-  unit: 'seconds',
   help: 'Expiry time of the node certificate, in seconds since 1970. It is renewed long before.',
 };
 const DATA_SIZE: FamilyDefinition = {
   ...OF_NODE,
   name: 'skep_data_filesystem_size_bytes',
   type: 'gauge',
-  unit: 'bytes',
   help: 'Size of the file system with images, state, volumes and logs.',
 };
 const DATA_AVAILABLE: FamilyDefinition = {
   ...OF_NODE,
   name: 'skep_data_filesystem_available_bytes',
   type: 'gauge',
-  unit: 'bytes',
   help: 'Free space in the file system with images, state, volumes and logs.',
 };
 const IMAGES: FamilyDefinition = {
   ...OF_NODE,
   name: 'skep_image_transfer_bytes',
   type: 'counter',
-  unit: 'bytes',
   help: 'Transferred bytes of image layers. `peer` is node or registry, `direction` is sent or received.',
   labels: ['peer', 'direction'],
 };
@@ -93,21 +89,18 @@ const CPU: FamilyDefinition = {
   ...OF_NODE,
   name: 'process_cpu_seconds',
   type: 'counter',
-  unit: 'seconds',
   help: 'Processor time of skepd.',
 };
 const RESIDENT: FamilyDefinition = {
   ...OF_NODE,
   name: 'process_resident_memory_bytes',
   type: 'gauge',
-  unit: 'bytes',
   help: 'Resident memory of skepd.',
 };
 const STARTED: FamilyDefinition = {
   ...OF_NODE,
   name: 'process_start_time_seconds',
   type: 'gauge',
-  unit: 'seconds',
   help: 'Start time of skepd, in seconds since 1970.',
 };
 

@@ -62,8 +62,9 @@ export function sampleNameOf({ name, type }: FamilyDefinition): string {
 
 /** The older format has no `info` type, and names a family like its samples. */
 function headText(definition: FamilyDefinition, format: TextFormat): string {
-  const { name, type, unit, help } = definition;
+  const { name, type, help } = definition;
   if (format === 'openmetrics') {
+    const unit = /_(seconds|bytes)$/.exec(name)?.[1];
     const unitLine = unit === undefined ? '' : `# UNIT ${name} ${unit}\n`;
     return `# TYPE ${name} ${type}\n${unitLine}# HELP ${name} ${escapeText(help)}\n`;
   }

@@ -18,7 +18,6 @@ const READ: FamilyDefinition = {
   ...OF_NODE,
   name: 'a_read_bytes',
   type: 'counter',
-  unit: 'bytes',
   help: 'Read.',
 };
 const BUILD: FamilyDefinition = {
@@ -32,7 +31,6 @@ const DELAY: FamilyDefinition = {
   ...OF_NODE,
   name: 'a_delay_seconds',
   type: 'histogram',
-  unit: 'seconds',
   help: 'Delay.',
   labels: ['disk'],
 };
