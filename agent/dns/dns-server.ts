@@ -1,6 +1,7 @@
 import { randomInt } from 'node:crypto';
-import { createSocket, type Socket as UdpSocket } from 'node:dgram';
-import { createServer, type Server, type Socket } from 'node:net';
+import { createSocket } from 'node:dgram';
+import { once } from 'node:events';
+import { createServer, type Socket } from 'node:net';
 import type { NetworkState } from '../../lib/domain/assignment.ts';
 import { describeError, failedPrecondition, SkepError } from '../../lib/errors.ts';
 import type { Clock, Log } from '../../lib/seams.ts';
@@ -62,8 +63,9 @@ export function createDnsServer(options: DnsServerOptions) {
     /** Resolves with the port when both transports listen. Rejects with FAILED_PRECONDITION when they cannot. */
     listen: async (): Promise<number> => {
       try {
-        const port = await bindUdp(udp, options.port, options.address);
-        await listenTcp(tcp, port, options.address);
+        await once(udp.bind(options.port, options.address), 'listening');
+        const { port } = udp.address();
+        await once(tcp.listen(port, options.address), 'listening');
         udp.on('error', (error) => {
           options.log('warn', 'The socket of the DNS server failed.', { error: describeError(error) });
         });
@@ -120,26 +122,6 @@ function serveConnection(socket: Socket, client: string, handle: HandleQuery): v
   socket.on('data', (chunk: Buffer) => {
     received = Buffer.concat([received, chunk]);
     void next();
-  });
-}
-
-function bindUdp(socket: UdpSocket, port: number, address: string): Promise<number> {
-  return new Promise((resolve, reject) => {
-    socket.once('error', reject);
-    socket.bind(port, address, () => {
-      socket.removeListener('error', reject);
-      resolve(socket.address().port);
-    });
-  });
-}
-
-function listenTcp(server: Server, port: number, address: string): Promise<void> {
-  return new Promise((resolve, reject) => {
-    server.once('error', reject);
-    server.listen(port, address, () => {
-      server.removeListener('error', reject);
-      resolve();
-    });
   });
 }
 

@@ -1,6 +1,8 @@
 import { spawn } from 'node:child_process';
+import { once } from 'node:events';
 import { type FileHandle, mkdir, open, readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { describeError, SkepError, tryOr } from '../../lib/errors.ts';
 import { readPids } from '../../platform/host-facts/port-holders.ts';
 import { runProgram, runUntilExit } from '../../platform/run-program.ts';
@@ -32,10 +34,6 @@ export function masterSocketPath({ folder }: HaproxyPaths): string {
 
 function writerArgs({ accessLogPath }: HaproxyPaths): readonly string[] {
   return ['--write-log', accessLogPath, String(LOG_FILE_BYTES), String(LOG_FILES)];
-}
-
-function sleep(durationMs: number): Promise<void> {
-  return new Promise((resolve) => setTimeout(resolve, durationMs));
 }
 
 async function commandLineOf(pid: number): Promise<readonly string[]> {
@@ -81,11 +79,8 @@ async function startDetached(
     cwd,
     env: { PATH: '/usr/local/sbin:/usr/sbin:/sbin:/usr/local/bin:/usr/bin:/bin' },
   });
-  await new Promise<void>((resolve, reject) => {
-    child.once('spawn', resolve);
-    child.once('error', (cause) =>
-      reject(new SkepError('UNAVAILABLE', `cannot start ${program}`, { cause })),
-    );
+  await once(child, 'spawn').catch((cause: unknown) => {
+    throw new SkepError('UNAVAILABLE', `cannot start ${program}`, { cause });
   });
   child.unref();
 }

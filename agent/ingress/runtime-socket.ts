@@ -1,3 +1,4 @@
+import { once } from 'node:events';
 import { rm } from 'node:fs/promises';
 import { connect, createServer, type Server } from 'node:net';
 import { SkepError } from '../../lib/errors.ts';
@@ -43,10 +44,6 @@ export async function listenToHaproxy(path: string, onLine: (line: string) => vo
   });
   server.on('error', () => undefined);
   server.unref();
-  await new Promise<void>((resolve, reject) => {
-    server.once('listening', resolve);
-    server.once('error', reject);
-    server.listen({ path, writableAll: true });
-  });
+  await once(server.listen({ path, writableAll: true }), 'listening');
   return server;
 }

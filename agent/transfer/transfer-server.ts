@@ -1,9 +1,16 @@
+import { once } from 'node:events';
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { createServer, type Server } from 'node:https';
 import type { AddressInfo, Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { TLSSocket } from 'node:tls';
-import { describeError, type ErrorCode, SkepError, toSkepError } from '../../lib/errors.ts';
+import {
+  describeError,
+  type ErrorCode,
+  failedPrecondition,
+  SkepError,
+  toSkepError,
+} from '../../lib/errors.ts';
 import type { Clock, Log } from '../../lib/seams.ts';
 import { pause } from '../../platform/system-clock.ts';
 import { tryPorts } from '../../platform/try-ports.ts';
@@ -245,23 +252,11 @@ function refuse(thrown: unknown, response: ServerResponse, log: Log): void {
   response.end(body);
 }
 
-function listen(server: Server, { host, port }: TransferServerOptions['listen']): Promise<void> {
-  return new Promise((resolve, reject) => {
-    const fail = (cause: Error) =>
-      reject(
-        new SkepError(
-          'FAILED_PRECONDITION',
-          `cannot listen on ${host}:${port} to send images to other nodes`,
-          {
-            help: 'if another program uses the port, choose another one with --transfer-port',
-            cause,
-          },
-        ),
-      );
-    server.once('error', fail);
-    server.listen(port, host, () => {
-      server.off('error', fail);
-      resolve();
+async function listen(server: Server, { host, port }: TransferServerOptions['listen']): Promise<void> {
+  await once(server.listen(port, host), 'listening').catch((cause: unknown) => {
+    throw failedPrecondition(`cannot listen on ${host}:${port} to send images to other nodes`, {
+      help: 'if another program uses the port, choose another one with --transfer-port',
+      cause,
     });
   });
 }

@@ -1,10 +1,10 @@
 import { type Change, isTerminal, type Task } from '../../lib/domain/objects.ts';
+import { MS_PER_SECOND } from '../../lib/text/units.ts';
 import { createHistogram } from '../../lib/time/histogram.ts';
 import type { Replica } from '../../manager/store/replica.ts';
 
 /** Histogram buckets, wide enough for a task that starts at once and for a task that waits for resources. */
 const BUCKET_SECONDS = [0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30, 60, 300, 1_800];
-const MS_PER_SECOND = 1_000;
 
 /** Counters of a manager that are not stored elsewhere. */
 export type ManagerCounts = ReturnType<typeof countAtManager>;

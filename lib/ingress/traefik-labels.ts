@@ -93,10 +93,6 @@ class LabelReader {
   }
 }
 
-function unsupportedError(why: string): SkepError {
-  return invalidArgument(why);
-}
-
 /** Removes the provider from `name@swarm`. */
 function withoutProvider(reference: string): string {
   return reference.trim().toLowerCase().split('@', 1)[0] ?? '';
@@ -106,7 +102,7 @@ function withoutProvider(reference: string): string {
 function requireLocalName(reference: string): string {
   const [, provider = 'swarm'] = reference.trim().toLowerCase().split('@');
   if (provider === 'swarm' || provider === 'docker') return withoutProvider(reference);
-  throw unsupportedError(`${reference.trim()} is defined outside of the labels`);
+  throw invalidArgument(`${reference.trim()} is defined outside of the labels`);
 }
 
 function namesOf(text: string | undefined): readonly string[] {
@@ -121,8 +117,7 @@ function effectsOf(
   entryPoints: readonly EntryPoint[],
   depth = 0,
 ): readonly Effects[] {
-  if (depth > MAX_CHAIN)
-    throw unsupportedError('the middleware chains form a cycle or are nested too deeply');
+  if (depth > MAX_CHAIN) throw invalidArgument('the middleware chains form a cycle or are nested too deeply');
   return namesOf(text).flatMap((reference) => {
     // Accept an undefined redirect to HTTPS, because many stacks define it only in the labels of Traefik itself.
     const isRedirect = !entryPoints.includes('secure') && /redirect|https/i.test(reference);
@@ -131,7 +126,7 @@ function effectsOf(
     );
     if (options === undefined && isRedirect) return [{ redirectsToHttps: true }];
     if (options === undefined)
-      throw unsupportedError(`the middleware ${reference.trim()} is not in the same labels`);
+      throw invalidArgument(`the middleware ${reference.trim()} is not in the same labels`);
     const chain = options.get('chain.middlewares');
     if (chain !== undefined) return effectsOf(reader, chain.value, entryPoints, depth + 1);
     return [readMiddleware(options, (label) => reader.ignore(label, 'Skep has no such setting'))];
@@ -142,14 +137,14 @@ function effectsOf(
 function portOf(reader: LabelReader, router: Options): number {
   const named = router.get('service')?.value;
   const names = named === undefined ? [...reader.services.keys()] : [requireLocalName(named)];
-  if (names.length > 1) throw unsupportedError('the router does not name one of the services');
+  if (names.length > 1) throw invalidArgument('the router does not name one of the services');
   const service = reader.services.get(names[0] ?? '');
   const scheme = service?.get('loadbalancer.server.scheme')?.value.toLowerCase() ?? 'http';
-  if (scheme !== 'http') throw unsupportedError(`tasks must use http, not ${scheme}`);
+  if (scheme !== 'http') throw invalidArgument(`tasks must use http, not ${scheme}`);
   const port = service?.get('loadbalancer.server.port')?.value ?? '';
   const number = /^\d{1,5}$/.test(port) ? Number(port) : 0;
   if (number >= 1 && number <= 65_535) return number;
-  throw unsupportedError('the label traefik.http.services.NAME.loadbalancer.server.port is missing');
+  throw invalidArgument('the label traefik.http.services.NAME.loadbalancer.server.port is missing');
 }
 
 /** Without entry points, a router serves plain HTTP, or HTTPS when it has a setting for TLS. */
@@ -164,7 +159,7 @@ function entryPointsOf(router: Options): readonly EntryPoint[] {
       ? ENTRY_POINTS[name.trim().toLowerCase()]
       : undefined;
     if (entryPoint === undefined)
-      throw unsupportedError(
+      throw invalidArgument(
         `the entry point ${name.trim()} is neither web (port 80) nor websecure (port 443)`,
       );
     return isSecure ? 'secure' : entryPoint;
@@ -194,7 +189,7 @@ function routesFor(
     if (strip === path) routes[0] = { ...first, stripPath: true };
     else if (isBelow(strip, path) && !isExact) routes.push({ host, path: strip, port, stripPath: true });
     else if (isBelow(path, strip))
-      throw unsupportedError(`only the whole path ${path} can be stripped, not ${strip}`);
+      throw invalidArgument(`only the whole path ${path} can be stripped, not ${strip}`);
   }
   return routes;
 }
@@ -203,7 +198,7 @@ function routesFor(
 function settingsOf(effects: readonly Effects[]): SupportedRouter['settings'] {
   for (const key of ['users', 'allowed'] as const) {
     if (effects.filter((effect) => effect[key] !== undefined).length > 1)
-      throw unsupportedError('a router cannot have two middlewares of the same kind');
+      throw invalidArgument('a router cannot have two middlewares of the same kind');
   }
   const headers = effects.flatMap((effect) => effect.headers ?? []);
   const { users, allowed, rateLimit }: Effects = Object.assign({}, ...effects);
@@ -235,7 +230,7 @@ function readRouter(
   const redirects = new Map<string, string>();
   const routes = matches.flatMap((match) => {
     const { host } = match;
-    if (host === undefined) throw unsupportedError('the rule has no Host');
+    if (host === undefined) throw invalidArgument('the rule has no Host');
     const target = host.startsWith('*.')
       ? undefined
       : effects.flatMap(({ redirect }) => redirect?.(host) ?? [])[0];
@@ -288,9 +283,9 @@ function readRouters(reader: LabelReader): {
     // An unknown entry point is a port that Skep does not serve, so this list stays empty for it.
     let entryPoints: readonly EntryPoint[] = [];
     try {
-      if (rule === undefined) throw unsupportedError('the router has no rule');
+      if (rule === undefined) throw invalidArgument('the router has no rule');
       entryPoints = entryPointsOf(router);
-      if (problem !== undefined) throw unsupportedError(`the rule is not supported: ${problem}`);
+      if (problem !== undefined) throw invalidArgument(`the rule is not supported: ${problem}`);
       const found = readRouter(reader, router, matches, entryPoints);
       if (found !== undefined) supported.push({ ...found, label, matches });
     } catch (thrown) {

@@ -1,6 +1,6 @@
 import { outsideId } from '../../agent/executor/core/user-namespace-plan.ts';
 import type { IdMap, IdRange } from '../../agent/executor/executor.ts';
-import { SkepError } from '../../lib/errors.ts';
+import { invalidArgument, SkepError } from '../../lib/errors.ts';
 import {
   entryOf,
   isBlank,
@@ -157,10 +157,6 @@ const DEFAULT_DEVICE_MODE = 0o666;
 /** This flag applies the filter to all threads. It can be ignored, because the process has only one thread then. */
 const IGNORED_FILTER_FLAG = 'SECCOMP_FILTER_FLAG_TSYNC';
 
-function invalid(message: string): SkepError {
-  return new SkepError('INVALID_ARGUMENT', message);
-}
-
 const readMountEntry = entryOf(
   { target: ['destination', readText], type: readText, source: readText, options: readTexts },
   ['uidMappings', 'gidMappings'],
@@ -171,7 +167,7 @@ export type BundleMount = ReturnType<typeof readMountEntry>;
 function readMount(where: string, value: unknown): BundleMount {
   const mount = readMountEntry(where, value);
   const { target, options } = mount;
-  if (target === '') throw invalid(`${where}.destination is missing`);
+  if (target === '') throw invalidArgument(`${where}.destination is missing`);
   const isBind = options.includes('bind') || options.includes('rbind');
   return {
     ...mount,
@@ -196,7 +192,7 @@ type BundleNamespaces = ReturnType<typeof readNamespaceList>;
 function readNamespaces(where: string, value: unknown): BundleNamespaces {
   const namespaces = readNamespaceList(where, value);
   const kinds = namespaces.map(({ kind }) => kind);
-  if (new Set(kinds).size !== kinds.length) throw invalid(`${where} has a duplicate type`);
+  if (new Set(kinds).size !== kinds.length) throw invalidArgument(`${where} has a duplicate type`);
   if (namespaces.some(({ kind, path }) => kind === 'user' && path !== ''))
     throw unsupported(`${where}: a user namespace by path`);
   return namespaces;
@@ -218,9 +214,9 @@ function idMapOf(
 ): IdMap | null {
   if (!namespaces.some(({ kind }) => kind === 'user')) return null;
   if (users.length === 0 || groups.length === 0)
-    throw invalid('linux.namespaces: a user namespace needs linux.uidMappings and linux.gidMappings');
+    throw invalidArgument('linux.namespaces: a user namespace needs linux.uidMappings and linux.gidMappings');
   if (outsideId(users, 0) === undefined || outsideId(groups, 0) === undefined)
-    throw invalid('linux.uidMappings and linux.gidMappings must map the root of the container');
+    throw invalidArgument('linux.uidMappings and linux.gidMappings must map the root of the container');
   return { users, groups };
 }
 
@@ -240,7 +236,7 @@ export type BundleDevice = ReturnType<typeof readDeviceEntry>;
 function readDevice(where: string, value: unknown): BundleDevice {
   const device = readDeviceEntry(where, value);
   if (!DEVICE_TYPES.includes(device.type) || !device.path.startsWith('/'))
-    throw invalid(`${where} is not a device: ${device.type} ${device.path}`);
+    throw invalidArgument(`${where} is not a device: ${device.type} ${device.path}`);
   return device;
 }
 
@@ -279,7 +275,7 @@ function readVersion(where: string, value: unknown): string {
 
 function readRootPath(where: string, value: unknown): string {
   const path = readText(where, value);
-  if (path === '') throw invalid(`${where} is missing`);
+  if (path === '') throw invalidArgument(`${where} is missing`);
   return path;
 }
 
@@ -334,7 +330,7 @@ export function readBundle(text: string) {
   const { users, groups, ...linuxRest } = linux;
   const { prestart, createRuntime, poststart, poststop } = hooks;
   if (rest.hostname !== '' && !linux.namespaces.some(({ kind }) => kind === 'uts'))
-    throw invalid('hostname needs a new uts namespace');
+    throw invalidArgument('hostname needs a new uts namespace');
   return {
     ...rest,
     ...root,

@@ -1,5 +1,6 @@
 import { idInTaskName } from '../../../lib/identifiers.ts';
 import { RESPONSE_BOUNDS_MS, type RequestCounts } from '../../../lib/services/load-windows.ts';
+import { MS_PER_SECOND } from '../../../lib/text/units.ts';
 import { createHistogram, type Distribution, type Histogram } from '../../../lib/time/histogram.ts';
 
 /** Why a request was not answered completely. */
@@ -21,7 +22,6 @@ export interface RequestsByTask {
   readonly tasks: ReadonlyMap<string, RequestCounts>;
 }
 
-const MS_PER_SECOND = 1_000;
 const BOUNDS_SECONDS = RESPONSE_BOUNDS_MS.map((boundMs) => boundMs / MS_PER_SECOND);
 /** The name of the task in the log when HAProxy selected none. */
 const NO_TASK = '<NOSRV>';

@@ -5,9 +5,9 @@ import type {
   SiteCertificate,
 } from '../../../../lib/domain/objects.ts';
 import { AUTHORITIES, isFromAuthority, renewalMs } from '../../../../lib/ingress/site-certificates.ts';
+import { HOUR_MS } from '../../../../lib/text/units.ts';
 import { pauseAfterMs, type RetryPauses } from '../../../../lib/time/timing.ts';
 
-const HOUR_MS = 3_600_000;
 /** The minimum interval between orders. A bug in Skep must not exhaust the rate limit of an authority. */
 const MIN_BETWEEN_ORDERS_MS = HOUR_MS;
 /** The delays after failed orders. Authorities allow about five failed checks of a name in an hour. */
