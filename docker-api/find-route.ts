@@ -11,14 +11,9 @@ export interface FoundRoute {
 /** Returns the route of a request. Throws NOT_FOUND, UNIMPLEMENTED, or INVALID_ARGUMENT for its version. */
 export type FindRoute = (method: string, path: string) => FoundRoute;
 
-interface Pattern {
-  readonly method: string;
-  readonly expression: RegExp;
-}
-
 const NAMES = /\{(\w+)(\.\.\.)?\}/g;
 
-function patternOf({ method, path }: Pick<Route, 'method' | 'path'>): Pattern {
+function patternOf({ method, path }: Pick<Route, 'method' | 'path'>) {
   const source = path.replace(NAMES, (_all, name: string, isLong?: string) =>
     isLong === undefined ? `(?<${name}>[^/]+)` : `(?<${name}>.+)`,
   );

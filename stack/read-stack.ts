@@ -9,7 +9,7 @@ import { quote } from '../lib/validation/rule.ts';
 import { type ComposedStack, type ComposeRequest, composeStack } from './compose/compose-stack.ts';
 import { readVariableFiles } from './compose/load-file.ts';
 import { resolveFrom } from './compose/paths.ts';
-import { type Contents, createSources, type WantedFile } from './compose/sources.ts';
+import { type Contents, createSources, type Sources, type WantedFile } from './compose/sources.ts';
 import { desiredBuild, inOrderOfBuilds } from './desired/build.ts';
 import { withoutCycles } from './desired/dependencies.ts';
 import { desiredFiles } from './desired/files.ts';
@@ -20,7 +20,7 @@ import type { DesiredProject } from './desired/project-objects.ts';
 import { desiredProject } from './desired/project-service.ts';
 import { clusterName, type Scope } from './desired/scope.ts';
 import { desiredService } from './desired/service.ts';
-import { createFindings, type Finding } from './text/findings.ts';
+import { createFindings, type Finding, type Findings } from './text/findings.ts';
 import { entriesOf, isTrue, textOf, type Value, valueAt } from './text/tree.ts';
 
 export interface StackAnswer<Result> {
@@ -34,10 +34,7 @@ export interface StackAnswer<Result> {
 
 function read<Result>(
   contents: Contents,
-  make: (
-    sources: ReturnType<typeof createSources>,
-    findings: ReturnType<typeof createFindings>,
-  ) => Result | undefined,
+  make: (sources: Sources, findings: Findings) => Result | undefined,
 ): StackAnswer<Result> {
   const findings = createFindings();
   const sources = createSources(contents, findings);

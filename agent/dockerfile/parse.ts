@@ -216,7 +216,7 @@ function addLine(draft: Draft, lines: readonly string[], line: LogicalLine, synt
  */
 export function parseDockerfile(text: string, name: string, frontend = ''): Dockerfile {
   const lines = splitLines(text, name);
-  const syntax = { file: name, ...readDirectives(lines, name, frontend) };
+  const syntax = { file: name, escape: readDirectives(lines, name, frontend) };
   const draft: Draft = { globals: [], heads: [], bodies: [], warnings: [], instructions: 0 };
   let next = 0;
   for (
@@ -275,11 +275,6 @@ export function parseChanges(changes: readonly string[], syntax: Syntax): readon
   });
 }
 
-interface Directives {
-  /** From `# escape=`: a backslash or a backtick. */
-  readonly escape: string;
-}
-
 const DIRECTIVE = /^#\s*([a-z][a-z0-9]*)\s*=\s*(\S.*)$/i;
 const MAX_DIRECTIVE_LENGTH = 1_000;
 const DIRECTIVE_NAMES = ['escape', 'syntax', 'check'];
@@ -307,8 +302,11 @@ function requireDockerfileFrontend(file: string, line: number, setting: string, 
   );
 }
 
-/** Parses `# escape=`, `# syntax=` and `# check=`; checks are not run. `frontend` overrides `# syntax=`. */
-function readDirectives(lines: readonly string[], file: string, frontend: string): Directives {
+/**
+ * Parses `# escape=`, `# syntax=` and `# check=`, and returns the escape character: a backslash or a backtick. Checks
+ * are not run. `frontend` overrides `# syntax=`.
+ */
+function readDirectives(lines: readonly string[], file: string, frontend: string): string {
   if (frontend !== '') requireDockerfileFrontend(file, 1, 'BUILDKIT_SYNTAX', frontend);
   const seen = new Set<string>();
   let escapeSign = '\\';
@@ -330,5 +328,5 @@ function readDirectives(lines: readonly string[], file: string, frontend: string
     }
     escapeSign = value;
   }
-  return { escape: escapeSign };
+  return escapeSign;
 }

@@ -60,12 +60,6 @@ interface LayerStoreOptions {
   readonly log: Log;
 }
 
-interface UnpackedLayer {
-  readonly temporary: string;
-  readonly diffId: string;
-  readonly facts: StoredFacts;
-}
-
 function requireDigests(wanted: ArrivingLayer, found: UnpackedBlob): void {
   for (const [kind, expected, actual] of [
     ['digest', wanted.inputDigest, found.inputDigest],
@@ -76,10 +70,7 @@ function requireDigests(wanted: ArrivingLayer, found: UnpackedBlob): void {
   }
 }
 
-async function unpackToTemporary(
-  { disk, unpackBinaryPath }: LayerStoreOptions,
-  arriving: ArrivingLayer,
-): Promise<UnpackedLayer> {
+async function unpackToTemporary({ disk, unpackBinaryPath }: LayerStoreOptions, arriving: ArrivingLayer) {
   const temporary = await disk.newTemporary();
   try {
     const treeFolder = join(temporary, 'tree');

@@ -1,3 +1,4 @@
+import { createListeners } from '../../lib/listeners.ts';
 import type { Log } from '../../lib/seams.ts';
 import {
   type ImageCatalog,
@@ -64,7 +65,7 @@ export function createStoreCore(options: Options): StoreCore {
   const usedAtMs = new Map<string, number>();
   let usesWrittenAtMs = nowMs();
   const holds = createHolds();
-  const listeners = new Set<() => void>();
+  const listeners = createListeners<[]>();
   const current = (): ImageCatalog => withUses(catalog, usedAtMs);
 
   const write = async (after: ImageCatalog): Promise<void> => {
@@ -89,7 +90,7 @@ export function createStoreCore(options: Options): StoreCore {
     show: (id) => (catalog.images.has(id) ? showImage(current(), id) : noSuchImage(id)),
     commit: async (after) => {
       await write(after);
-      for (const listener of listeners) listener();
+      listeners.call();
     },
     sweep: async (before) => {
       for (const id of before.images.keys()) if (!catalog.images.has(id)) await disk.dropImage(id);
@@ -120,9 +121,6 @@ export function createStoreCore(options: Options): StoreCore {
       return holds.take(imageId);
     },
     isHeld: holds.has,
-    onChange: (listener) => {
-      listeners.add(listener);
-      return () => listeners.delete(listener);
-    },
+    onChange: listeners.add,
   };
 }

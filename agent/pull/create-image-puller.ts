@@ -63,11 +63,7 @@ const MAX_UPLOADS = 3;
 const READ_BYTES = 256 * 1024;
 const NAME_BYTES = 8;
 
-interface PushDependencies {
-  readonly client: RegistryClient;
-  readonly exchange: ImageExchange;
-  readonly random: Random;
-}
+type PushDependencies = Pick<ImagePullerDependencies, 'client' | 'exchange' | 'random'>;
 
 interface Push {
   readonly reference: ImageReference;

@@ -193,11 +193,6 @@ export const NETWORK_ROUTES: readonly Route[] = [
   },
 ];
 
-interface ParsedNetwork {
-  readonly spec: NetworkSpec;
-  readonly warnings: readonly string[];
-}
-
 type Addressing = Pick<NetworkSpec, 'subnet' | 'subnet6' | 'gateway' | 'ipRange' | 'auxAddresses'>;
 
 function addressingOf(ipam: Fields, warn: Warn): Addressing {
@@ -264,7 +259,7 @@ function optionsOf(
 }
 
 /** Throws INVALID_ARGUMENT. */
-function parseNetwork(body: Fields): ParsedNetwork {
+function parseNetwork(body: Fields) {
   const warnings: string[] = [];
   const warn: Warn = (sentence) => warnings.push(sentence);
   if (body.flag('ConfigOnly') || body.fields('ConfigFrom').text('Network') !== '') {

@@ -44,11 +44,10 @@ function secretsOf(scope: Scope, build: Value): DesiredBuild['secrets'] {
     if (nameOf(scope, 'secrets', source, item.place) === undefined) return [];
     const secret = valueAt(scope.content, 'secrets', source);
     if (secret === undefined || isExternal(secret)) {
-      const help = 'use a secret with file, content or environment';
       scope.findings.error(
         item.place,
         `the secret ${source} is external and cannot be read for a build`,
-        help,
+        'use a secret with file, content or environment',
       );
       return [];
     }
@@ -97,11 +96,10 @@ export function desiredBuild(scope: Scope, key: string, service: Mapping): Desir
   const { folder, home, lookUp } = scope.project;
   const context = textOf(valueAt(build, 'context')) ?? folder;
   if (!context.startsWith('/')) {
-    const help = 'clone or download it first, and specify the directory';
     scope.findings.error(
       build.place,
       `${path}: cannot fetch ${context}: the context must be a directory`,
-      help,
+      'clone or download it first, and specify the directory',
     );
     return undefined;
   }

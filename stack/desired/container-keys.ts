@@ -37,6 +37,7 @@ import {
   listHandler,
   listInContainer,
   valueHandler,
+  warnAt,
 } from './key-handlers.ts';
 import { sharedWith } from './scope.ts';
 import { applySteps } from './steps.ts';
@@ -144,13 +145,7 @@ const healthcheck: KeyHandler = (value, context) => {
 function knownOptions(options: Value, names: readonly string[], context: KeyContext): Value {
   const supported = entriesOf(options).filter(([key, value]) => {
     const isKnown = names.includes(key);
-    const help = `use ${listOr(names)}`;
-    if (!isKnown)
-      context.scope.findings.warn(
-        value.place,
-        `${context.path}: the option ${quote(key)} has no effect`,
-        help,
-      );
+    if (!isKnown) warnAt(value, context, `the option ${quote(key)} has no effect`, `use ${listOr(names)}`);
     return isKnown;
   });
   return mapping(supported, options.place);
@@ -163,7 +158,7 @@ const logging: KeyHandler = (value, context) => {
   const names = logOptionNames(name);
   if (names === undefined) {
     const help = `use ${listOr(LOG_DRIVER_NAMES)}; the node stores the logs`;
-    context.scope.findings.warn(value.place, `${context.path}: unknown log driver ${quote(name)}`, help);
+    warnAt(value, context, `unknown log driver ${quote(name)}`, help);
     return [];
   }
   const steps = [
@@ -214,11 +209,11 @@ const pullPolicy: KeyHandler = (value, context) => {
   const policy = POLICIES[textOf(value) ?? ''];
   if (policy !== undefined)
     return valueHandler(inContainer(containerFields.imagePolicy), () => policy)(value, context);
-  const help = 'use always, missing or if_not_present';
-  context.scope.findings.warn(
-    value.place,
-    `${context.path}: "${textOf(value)}" is not supported in a swarm`,
-    help,
+  warnAt(
+    value,
+    context,
+    `"${textOf(value)}" is not supported in a swarm`,
+    'use always, missing or if_not_present',
   );
   return [];
 };
@@ -230,11 +225,11 @@ function namespace(field: Field<ContainerSpec, string>): KeyHandler {
     if (context.scope.isOneNode === true)
       return handler(scalar(sharedWith(context.scope, textOf(value) ?? ''), value.place), context);
     if (!/^(?:service|container):/.test(textOf(value) ?? '')) return handler(value, context);
-    const help = 'the other container is only on one node, and a task may run on any';
-    context.scope.findings.warn(
-      value.place,
-      `${context.path}: "${textOf(value)}" is not supported in a swarm`,
-      help,
+    warnAt(
+      value,
+      context,
+      `"${textOf(value)}" is not supported in a swarm`,
+      'the other container is only on one node, and a task may run on any',
     );
     return [];
   };

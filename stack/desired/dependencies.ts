@@ -35,32 +35,23 @@ interface Dependent {
   readonly dependsOn: readonly Dependency[];
 }
 
-class CycleSearch {
-  readonly closing = new Map<Dependency, readonly string[]>();
-  readonly #services: ReadonlyMap<string, Dependent>;
-  readonly #done = new Set<string>();
-
-  constructor(services: readonly Dependent[]) {
-    this.#services = new Map(services.map((service) => [service.spec.name, service]));
-  }
-
-  visit(name: string, trail: readonly string[] = []): void {
-    if (this.#done.has(name)) return;
-    const path = [...trail, name];
-    for (const dependency of this.#services.get(name)?.dependsOn ?? []) {
-      const start = path.indexOf(dependency.service);
-      if (start >= 0) this.closing.set(dependency, [...path.slice(start), dependency.service]);
-      else this.visit(dependency.service, path);
-    }
-    this.#done.add(name);
-  }
-}
-
 /** Returns the dependencies that close a cycle, with the names along it. */
 export function cyclesOf(services: readonly Dependent[]): ReadonlyMap<Dependency, readonly string[]> {
-  const search = new CycleSearch(services);
-  for (const { spec } of services) search.visit(spec.name);
-  return search.closing;
+  const byName = new Map(services.map((service) => [service.spec.name, service]));
+  const closing = new Map<Dependency, readonly string[]>();
+  const done = new Set<string>();
+  const visit = (name: string, trail: readonly string[]): void => {
+    if (done.has(name)) return;
+    const path = [...trail, name];
+    for (const dependency of byName.get(name)?.dependsOn ?? []) {
+      const start = path.indexOf(dependency.service);
+      if (start >= 0) closing.set(dependency, [...path.slice(start), dependency.service]);
+      else visit(dependency.service, path);
+    }
+    done.add(name);
+  };
+  for (const { spec } of services) visit(spec.name, []);
+  return closing;
 }
 
 /** Removes the dependencies that close a cycle, with a warning for each. */

@@ -6,6 +6,7 @@ import { emptyMapping } from '../compose/schema.ts';
 import type { Position } from '../text/position.ts';
 import { entriesOf, textListOf, textOf, type Value, valueAt } from '../text/tree.ts';
 import type { KeyContext } from './key-handlers.ts';
+import { warnAt } from './key-handlers.ts';
 import { clusterName, nameOf } from './scope.ts';
 import type { Item, Step } from './steps.ts';
 
@@ -56,11 +57,11 @@ function networksOfMode(mode: Value, context: KeyContext): readonly Item[] | und
   const modeName = textOf(mode) ?? '';
   if (modeName === 'host') return [{ place: mode.place, value: { target: HOST_NETWORK_NAME, aliases: [] } }];
   if (modeName !== 'bridge' && modeName !== 'default' && !modeName.startsWith('service:')) {
-    const help = 'use host, service:NAME, or networks of the stack';
-    context.scope.findings.warn(
-      mode.place,
-      `${context.path}: ${quote(modeName)} is not supported in a swarm`,
-      help,
+    warnAt(
+      mode,
+      context,
+      `${quote(modeName)} is not supported in a swarm`,
+      'use host, service:NAME, or networks of the stack',
     );
   }
   return undefined;

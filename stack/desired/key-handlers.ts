@@ -38,6 +38,11 @@ export function attempt<Result>(
   }
 }
 
+/** Reports a warning about a value of the current key. */
+export function warnAt({ place }: Value, { scope, path }: KeyContext, problem: string, help: string): void {
+  scope.findings.warn(place, `${path}: ${problem}`, help);
+}
+
 function refusal(path: string, text: string): Refuse {
   return (why, help) =>
     invalid(path, why === '' ? `unsupported value ${quote(text)}` : `${quote(text)}: ${why}`, help);

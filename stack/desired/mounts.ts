@@ -9,7 +9,7 @@ import { parseTmpfs, RELABELS } from '../../lib/specification/mount.ts';
 import { quote } from '../../lib/validation/rule.ts';
 import { canBeDriver, LOCAL_DRIVER, volumeDriver } from '../../lib/validation/volume-driver.ts';
 import { isTrue, itemsOf, textMapOf, textOf, type Value, valueAt } from '../text/tree.ts';
-import { attempt, type KeyContext, type KeyHandler, listInContainer } from './key-handlers.ts';
+import { attempt, type KeyContext, type KeyHandler, listInContainer, warnAt } from './key-handlers.ts';
 import { nameOf, type Scope } from './scope.ts';
 import type { Item } from './steps.ts';
 
@@ -71,9 +71,10 @@ function bindMount(mount: Value, common: { target: string; readOnly: boolean }, 
   const recursive = textOf(valueAt(options, 'recursive'));
   const createHostPath = valueAt(options, 'create_host_path');
   if (createHostPath !== undefined && isTrue(createHostPath) && context.scope.isOneNode !== true) {
-    context.scope.findings.warn(
-      createHostPath.place,
-      `${context.path}: the directory is not created on the nodes`,
+    warnAt(
+      createHostPath,
+      context,
+      'the directory is not created on the nodes',
       'create it on every node, or use a volume',
     );
   }
@@ -106,11 +107,10 @@ function mountOf(mount: Value, context: KeyContext): Mount | undefined {
       ...(mode === undefined ? {} : { mode: Number(mode) }),
     };
   }
-  const help = 'use volume, bind or tmpfs';
   context.scope.findings.error(
     mount.place,
     `${context.path}: unsupported mount type ${quote(kind ?? '')}`,
-    help,
+    'use volume, bind or tmpfs',
   );
   return undefined;
 }

@@ -259,11 +259,10 @@ function commandOf(
   const entrypoint = valueAt(service, 'entrypoint');
   if (entrypoint === undefined || itemsOf(entrypoint).length > 0) return { command, args };
   if (args.length === 0) {
-    const help = 'add a command';
     scope.findings.warn(
       entrypoint.place,
       `${path}.entrypoint is empty: using the entrypoint of the image`,
-      help,
+      'add a command',
     );
   }
   return { command: args, args: [] };

@@ -25,7 +25,14 @@ import { dependencies } from './dependencies.ts';
 import { AUTOSCALE_HANDLERS, DEPLOY_HANDLERS, gpus, OLDER_LIMITS } from './deploy-keys.ts';
 import { fileReferences } from './files.ts';
 import { joinNetworks } from './joined-networks.ts';
-import { attempt, type KeyContext, type KeyHandler, listHandler, valueHandler } from './key-handlers.ts';
+import {
+  attempt,
+  type KeyContext,
+  type KeyHandler,
+  listHandler,
+  valueHandler,
+  warnAt,
+} from './key-handlers.ts';
 import { tmpfs, volumes } from './mounts.ts';
 import type { DesiredService } from './objects.ts';
 import type { Scope } from './scope.ts';
@@ -71,9 +78,10 @@ const ports: KeyHandler = (value, context) => {
   const texts = itemsOf(value).map((port) => {
     const address = textOf(valueAt(port, 'host_ip')) ?? '';
     if (!EVERY_ADDRESS.includes(address)) {
-      context.scope.findings.warn(
-        port.place,
-        `${context.path}: services publish on all addresses of a node, not only on ${address}`,
+      warnAt(
+        port,
+        context,
+        `services publish on all addresses of a node, not only on ${address}`,
         'restrict access with a firewall, or remove the port: services in the same network do not need it',
       );
     }
@@ -143,11 +151,10 @@ function warnOfUnused(service: Mapping, path: string, scope: Scope): void {
     entriesOf(labels).some(([key]) => key.startsWith('traefik.'));
   const labels = service.entries.get('labels');
   if (labels !== undefined && hasRoutes(labels.value) && !hasRoutes(valueAt(service, 'deploy', 'labels'))) {
-    const help = 'use deploy.labels';
     scope.findings.warn(
       labels.keyPlace,
       `${path}.labels: Traefik reads the labels of services, not of containers`,
-      help,
+      'use deploy.labels',
     );
   }
 }

@@ -22,11 +22,6 @@ export interface OciDescriptor {
   readonly annotations: JsonRecord;
 }
 
-export interface OciManifest {
-  readonly config: OciDescriptor;
-  readonly layers: readonly OciDescriptor[];
-}
-
 function readDescriptor(value: unknown, what: string): OciDescriptor {
   const record = asRecord(value, what);
   const digest = asText(record.digest, `digest of ${what}`);
@@ -60,7 +55,7 @@ export function parseOciIndex(bytes: Uint8Array, what: string): readonly OciDesc
 }
 
 /** Parses an image manifest (manifest.md). */
-export function parseOciManifest(bytes: Uint8Array, what: string): OciManifest {
+export function parseOciManifest(bytes: Uint8Array, what: string) {
   const record = asRecord(parseJson(bytes, what), what);
   return {
     config: readDescriptor(record.config, `config of ${what}`),

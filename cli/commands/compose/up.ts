@@ -48,9 +48,8 @@ function selectedServices(
 ): readonly ProjectService[] {
   const unknown = names.find((name) => !project.services.some((service) => service.name === name));
   if (unknown !== undefined) {
-    const help = `available services: ${project.services.map(({ name }) => name).join(', ')}`;
     throw notFound(`no such service in the project ${project.name}: ${unknown}`, {
-      help,
+      help: `available services: ${project.services.map(({ name }) => name).join(', ')}`,
     });
   }
   if (names.length === 0) return project.services;

@@ -111,13 +111,12 @@ export function deleteConnection(connection: TrackedConnection): NetlinkMessage 
         ? { type, value: { kind: 'nested', head: bytes, attributes: [] } }
         : bytesAttribute(type, bytes),
   );
-  const description = `delete connections answered by ${connection.replyAddress}`;
   return message(
     meshFamilyOf(connection.replyAddress),
     CTNL_DELETE,
     NLM_F_REQUEST | NLM_F_ACK,
     attributes,
-    description,
+    `delete connections answered by ${connection.replyAddress}`,
   );
 }
 
