@@ -9,7 +9,7 @@ import { quote } from '../lib/validation/rule.ts';
 import { type ComposedStack, type ComposeRequest, composeStack } from './compose/compose-stack.ts';
 import { readVariableFiles } from './compose/load-file.ts';
 import { resolveFrom } from './compose/paths.ts';
-import { type Contents, createSources, type WantedFile } from './compose/sources.ts';
+import { type Contents, createSources, type Sources, type WantedFile } from './compose/sources.ts';
 import { desiredBuild, inOrderOfBuilds } from './desired/build.ts';
 import { withoutCycles } from './desired/dependencies.ts';
 import { desiredFiles } from './desired/files.ts';
@@ -20,7 +20,7 @@ import type { DesiredProject } from './desired/project-objects.ts';
 import { desiredProject } from './desired/project-service.ts';
 import { clusterName, type Scope } from './desired/scope.ts';
 import { desiredService } from './desired/service.ts';
-import { createFindings, type Finding } from './text/findings.ts';
+import { createFindings, type Finding, type Findings } from './text/findings.ts';
 import { entriesOf, isTrue, textOf, type Value, valueAt } from './text/tree.ts';
 
 export interface StackAnswer<Result> {
@@ -34,10 +34,7 @@ export interface StackAnswer<Result> {
 
 function read<Result>(
   contents: Contents,
-  make: (
-    sources: ReturnType<typeof createSources>,
-    findings: ReturnType<typeof createFindings>,
-  ) => Result | undefined,
+  make: (sources: Sources, findings: Findings) => Result | undefined,
 ): StackAnswer<Result> {
   const findings = createFindings();
   const sources = createSources(contents, findings);
@@ -142,7 +139,7 @@ function backupOf(scope: Scope, key: string, volume: Value, backup: Value): Back
   const unknown = entriesOf(backup).find(([name]) => !BACKUP_KEYS.includes(name));
   if (unknown !== undefined) {
     const [name, value] = unknown;
-    findings.refuse(value.place, `${path}: unknown key ${quote(name)}`, `use ${BACKUP_KEYS.join(', ')}`);
+    findings.error(value.place, `${path}: unknown key ${quote(name)}`, `use ${BACKUP_KEYS.join(', ')}`);
     return undefined;
   }
   const text = (name: string): string => textOf(valueAt(backup, name)) ?? '';
@@ -152,13 +149,13 @@ function backupOf(scope: Scope, key: string, volume: Value, backup: Value): Back
     } catch (thrown) {
       if (!(thrown instanceof SkepError)) throw thrown;
       const { place } = valueAt(backup, name) ?? backup;
-      findings.refuse(place, `${path}.${name}: ${thrown.message}`, thrown.help);
+      findings.error(place, `${path}.${name}: ${thrown.message}`, thrown.help);
       return undefined;
     }
   };
   const timeZone = text('time-zone') || 'UTC';
   const [isPaused, isStopped] = ['pause', 'stop'].map((name) => isTrue(valueAt(backup, name)));
-  if (isPaused && isStopped) findings.refuse(backup.place, `${path}: choose either pause or stop`);
+  if (isPaused && isStopped) findings.error(backup.place, `${path}: choose either pause or stop`);
   const to = read('to', (address) => formatDestination(parseDestination(address)));
   const keep = read('keep', (numbers) => (numbers === '' ? KEEP_ALL : parseRetention(numbers)));
   // The time does not matter here: the check only rejects a schedule that is invalid or never due.

@@ -1,4 +1,5 @@
 import { closeSync, openSync, readFileSync, readSync } from 'node:fs';
+import { tryOr } from '../../lib/errors.ts';
 
 /** Longer files are truncated; the kernel's control group files have only a few KiB. */
 const BUFFER_BYTES = 64 * 1024;
@@ -8,16 +9,6 @@ const MAX_SHARE_OF_LIMIT = 1 / 4;
 /** A container's files are closed when none of them has been read for this long. */
 const IDLE_TIMEOUT_MS = 150_000;
 const MISSING = -1;
-
-/** Keeps small kernel files open, which makes reads three times as fast. Blocks, so use a dedicated thread. */
-interface HeldFiles {
-  /**
-   * Returns an empty string for a missing file. `owner` identifies one run of a container, because a later run reuses
-   * the same paths. File names must be unique per owner.
-   */
-  read(owner: string, folder: string, name: string): string;
-  closeUnused(nowMs: number): void;
-}
 
 interface OwnerFiles {
   /** Descriptors by name. */
@@ -30,27 +21,18 @@ function openFilesLimit(): number {
   return limit === undefined ? Number.POSITIVE_INFINITY : Number(limit);
 }
 
-export function createOpenFileCache(nowMs: () => number): HeldFiles {
+/** Keeps small kernel files open, which makes reads three times as fast. Blocks, so use a dedicated thread. */
+export function createOpenFileCache(nowMs: () => number) {
   const buffer = Buffer.allocUnsafeSlow(BUFFER_BYTES);
   const owners = new Map<string, OwnerFiles>();
   const maxOpen = Math.min(MAX_OPEN_FILES, openFilesLimit() * MAX_SHARE_OF_LIMIT);
   let openCount = 0;
 
-  const open = (path: string): number => {
-    try {
-      return openSync(path, 'r');
-    } catch {
-      return MISSING;
-    }
-  };
+  const open = (path: string): number => tryOr(() => openSync(path, 'r'), MISSING);
   const textOf = (file: number): string => {
     if (file === MISSING) return '';
-    try {
-      return buffer.toString('latin1', 0, readSync(file, buffer, 0, BUFFER_BYTES, 0));
-    } catch {
-      // The group was removed with its container.
-      return '';
-    }
+    // Reading fails when the group was removed with its container.
+    return tryOr(() => buffer.toString('latin1', 0, readSync(file, buffer, 0, BUFFER_BYTES, 0)), '');
   };
   const closeFiles = (owner: string, { files }: OwnerFiles): void => {
     for (const file of files.values()) if (file !== MISSING) closeSync(file);
@@ -59,7 +41,11 @@ export function createOpenFileCache(nowMs: () => number): HeldFiles {
   };
 
   return {
-    read(owner, folder, name) {
+    /**
+     * Returns an empty string for a missing file. `owner` identifies one run of a container, because a later run reuses
+     * the same paths. File names must be unique per owner.
+     */
+    read(owner: string, folder: string, name: string) {
       let entry = owners.get(owner);
       if (entry === undefined) {
         entry = { files: new Map(), readAtMs: 0 };
@@ -76,7 +62,7 @@ export function createOpenFileCache(nowMs: () => number): HeldFiles {
       } else if (file !== MISSING) closeSync(file);
       return text;
     },
-    closeUnused(now) {
+    closeUnused(now: number) {
       for (const [owner, entry] of owners)
         if (now - entry.readAtMs >= IDLE_TIMEOUT_MS) closeFiles(owner, entry);
     },

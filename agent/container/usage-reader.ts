@@ -2,7 +2,7 @@ import { dirname, extname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { Worker } from 'node:worker_threads';
 import type { Task } from '../../lib/domain/objects.ts';
-import { SkepError } from '../../lib/errors.ts';
+import { hasCode, SkepError } from '../../lib/errors.ts';
 import type { Clock } from '../../lib/seams.ts';
 import { pause } from '../../platform/system-clock.ts';
 import type {
@@ -11,7 +11,7 @@ import type {
   ContainerUsage,
   MemoryFigures,
 } from '../../proto/messages.ts';
-import { cpuRatio, type Measured, NO_USAGE, type UsageSample } from './core/usage.ts';
+import { cpuRatio, NO_USAGE, type UsageFigures, type UsageSample } from './core/usage.ts';
 import { everyContainer, type FoundContainer, findOnNode } from './find-container.ts';
 import type { LocalContext } from './local-context.ts';
 
@@ -109,7 +109,7 @@ export interface UsageRequest {
   readonly withMemory: boolean;
 }
 
-export interface UsageReading extends Measured {
+export interface UsageReading extends UsageFigures {
   readonly sampledAtMs: number;
   readonly oomKills: number;
   readonly memory?: MemoryFigures;
@@ -197,7 +197,7 @@ function containersOf(
       found.set(container.id, container);
     } catch (thrown) {
       // The container was removed since the last sample.
-      if (requireAll || !(thrown instanceof SkepError) || thrown.code !== 'NOT_FOUND') throw thrown;
+      if (requireAll || !hasCode(thrown, 'NOT_FOUND')) throw thrown;
     }
   }
   return [...found.values()];

@@ -1,8 +1,9 @@
 import { randomInt } from 'node:crypto';
-import { createSocket, type Socket as UdpSocket } from 'node:dgram';
-import { createServer, type Server, type Socket } from 'node:net';
+import { createSocket } from 'node:dgram';
+import { once } from 'node:events';
+import { createServer, type Socket } from 'node:net';
 import type { NetworkState } from '../../lib/domain/assignment.ts';
-import { describeError, SkepError } from '../../lib/errors.ts';
+import { describeError, failedPrecondition, SkepError } from '../../lib/errors.ts';
 import type { Clock, Log } from '../../lib/seams.ts';
 import { type Attempt, askResolver, lengthPrefix, takeFrame } from './ask-resolver.ts';
 import { cacheKey, createAnswerCache } from './core/answer-cache.ts';
@@ -43,14 +44,10 @@ export interface DnsServerOptions extends Omit<QueryHandlerOptions, 'index'> {
   readonly networkState: () => NetworkState;
 }
 
-export interface DnsServer {
-  /** Resolves with the port when both transports listen. Rejects with FAILED_PRECONDITION when they cannot. */
-  listen(): Promise<number>;
-  close(): Promise<void>;
-}
+export type DnsServer = ReturnType<typeof createDnsServer>;
 
 /** Answers from the network state, and forwards everything else. */
-export function createDnsServer(options: DnsServerOptions): DnsServer {
+export function createDnsServer(options: DnsServerOptions) {
   const udp = createSocket('udp4');
   const indexOf = createNetworkStateIndexer();
   const handle = createQueryHandler({ ...options, index: () => indexOf(options.networkState()) });
@@ -63,20 +60,21 @@ export function createDnsServer(options: DnsServerOptions): DnsServer {
     });
   });
   return {
-    listen: async () => {
+    /** Resolves with the port when both transports listen. Rejects with FAILED_PRECONDITION when they cannot. */
+    listen: async (): Promise<number> => {
       try {
-        const port = await bindUdp(udp, options.port, options.address);
-        await listenTcp(tcp, port, options.address);
+        await once(udp.bind(options.port, options.address), 'listening');
+        const { port } = udp.address();
+        await once(tcp.listen(port, options.address), 'listening');
         udp.on('error', (error) => {
           options.log('warn', 'The socket of the DNS server failed.', { error: describeError(error) });
         });
         return port;
       } catch (cause) {
-        throw new SkepError(
-          'FAILED_PRECONDITION',
-          `cannot listen for DNS on ${options.address}:${options.port}`,
-          { cause, help: 'stop other DNS servers that use this address' },
-        );
+        throw failedPrecondition(`cannot listen for DNS on ${options.address}:${options.port}`, {
+          cause,
+          help: 'stop other DNS servers that use this address',
+        });
       }
     },
     close: async () => {
@@ -124,26 +122,6 @@ function serveConnection(socket: Socket, client: string, handle: HandleQuery): v
   socket.on('data', (chunk: Buffer) => {
     received = Buffer.concat([received, chunk]);
     void next();
-  });
-}
-
-function bindUdp(socket: UdpSocket, port: number, address: string): Promise<number> {
-  return new Promise((resolve, reject) => {
-    socket.once('error', reject);
-    socket.bind(port, address, () => {
-      socket.removeListener('error', reject);
-      resolve(socket.address().port);
-    });
-  });
-}
-
-function listenTcp(server: Server, port: number, address: string): Promise<void> {
-  return new Promise((resolve, reject) => {
-    server.once('error', reject);
-    server.listen(port, address, () => {
-      server.removeListener('error', reject);
-      resolve();
-    });
   });
 }
 
@@ -215,24 +193,19 @@ function createForwarding(options: QueryHandlerOptions): Forward {
   };
 }
 
-interface InFlight {
-  /** Returns false when there are too many queries. */
-  enter(client: string): boolean;
-  leave(client: string): void;
-}
-
-function createInFlight(): InFlight {
+function createInFlight() {
   const counts = new Map<string, number>();
   let total = 0;
   return {
-    enter: (client) => {
+    /** Returns false when there are too many queries. */
+    enter: (client: string) => {
       const clientCount = counts.get(client) ?? 0;
       if (clientCount >= MAX_IN_FLIGHT_PER_CLIENT || total >= MAX_IN_FLIGHT) return false;
       counts.set(client, clientCount + 1);
       total++;
       return true;
     },
-    leave: (client) => {
+    leave: (client: string) => {
       const remaining = (counts.get(client) ?? 1) - 1;
       if (remaining === 0) counts.delete(client);
       else counts.set(client, remaining);
@@ -253,21 +226,17 @@ interface ForwardTiming {
   readonly totalMs: number;
 }
 
-interface Forwarder {
-  /**
-   * Returns the first answer, with the ID of the query. A refusal or failure is returned only when no resolver has a
-   * better answer. Rejects with UNAVAILABLE after a timeout.
-   */
-  ask(query: Query, transport: Transport, resolvers: readonly Resolver[]): Promise<Uint8Array>;
-}
-
 export function createForwarder(
   clock: Clock,
   timing: ForwardTiming = { stepMs: STEP_MS, totalMs: TOTAL_MS },
-): Forwarder {
+) {
   let avoided: Avoided = new Map();
   return {
-    ask: (query, transport, resolvers) => {
+    /**
+     * Returns the first answer, with the ID of the query. A refusal or failure is returned only when no resolver has a
+     * better answer. Rejects with UNAVAILABLE after a timeout.
+     */
+    ask: (query: Query, transport: Transport, resolvers: readonly Resolver[]): Promise<Uint8Array> => {
       const recordAttempt = (resolver: Resolver, hasAnswered: boolean): void => {
         avoided = afterAttempt(avoided, resolver, hasAnswered, clock.nowMs());
       };

@@ -1,8 +1,8 @@
 import { readdir, readFile, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import { describeError, SkepError } from '../../lib/errors.ts';
+import { describeError, invalidArgument, SkepError } from '../../lib/errors.ts';
 import { digestOf } from '../../lib/images/digest.ts';
-import { formatReference, parseReference } from '../../lib/images/image-reference.ts';
+import { formatReference, parseReferenceOrNull } from '../../lib/images/image-reference.ts';
 import type { Log } from '../../lib/seams.ts';
 import { asList, asRecord, parseJson, textOrEmpty } from '../../lib/text/json-fields.ts';
 import { createSerialQueue, createSlots } from '../../platform/slots.ts';
@@ -65,18 +65,18 @@ async function openCore({
   const { suspect, pending } = await findUnsynced(disk, boot);
   const { catalog, facts } = await readState(disk, suspect, log);
   await cleanDownloads(disk.downloads, nowMs());
-  const inTurn = createSerialQueue();
+  const runSerially = createSerialQueue();
   const layerStore = createLayerStore({
     disk,
     unpackBinaryPath,
     facts,
-    inTurn,
+    runSerially,
     boot,
     pending,
     lateSyncMs,
     log,
   });
-  return createStoreCore({ disk, layerStore, unpackBinaryPath, nowMs, log, inTurn, catalog });
+  return createStoreCore({ disk, layerStore, unpackBinaryPath, nowMs, log, runSerially, catalog });
 }
 
 /** Rejects with DATA_LOSS when the list of images on disk is damaged. */
@@ -125,7 +125,6 @@ export async function createImageStore(options: ImageStoreOptions): Promise<Imag
     },
     verify: createVerifier(core),
     diskUsage: (inUse) => imageDiskUsage(core, inUse),
-    used: core.use,
     resolve: (reference) => resolveImage(core, reference),
     onChange: core.onChange,
   };
@@ -308,20 +307,15 @@ const MAX_SAVED = 1_000;
 
 /** Returns the name by which an image was requested; null for an ID or a digest, which archives do not keep. */
 function savedName({ references }: Image, text: string): string | null {
-  try {
-    const name = formatReference({ ...parseReference(text), digest: null });
-    return references.includes(name) ? name : null;
-  } catch {
-    return null;
-  }
+  const reference = parseReferenceOrNull(text);
+  if (reference === null) return null;
+  const name = formatReference({ ...reference, digest: null });
+  return references.includes(name) ? name : null;
 }
 
 function chooseImages(core: StoreCore, texts: readonly string[]): ReadonlyMap<string, readonly string[]> {
   if (texts.length === 0 || texts.length > MAX_SAVED) {
-    throw new SkepError(
-      'INVALID_ARGUMENT',
-      `an archive can have 1 to ${MAX_SAVED} images, not ${texts.length}`,
-    );
+    throw invalidArgument(`an archive can have 1 to ${MAX_SAVED} images, not ${texts.length}`);
   }
   const selected = new Map<string, readonly string[]>();
   for (const text of texts) {

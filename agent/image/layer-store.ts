@@ -1,6 +1,6 @@
 import { mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { SkepError } from '../../lib/errors.ts';
+import { invalidArgument, notFound } from '../../lib/errors.ts';
 import type { Log } from '../../lib/seams.ts';
 import { createSlots } from '../../platform/slots.ts';
 import { unlessCancelled } from '../../registry/cancellation.ts';
@@ -33,12 +33,11 @@ export interface LayerStore {
   facts(diffId: string): StoredFacts | undefined;
   /** Protects a layer from removal until the returned function is called. The layer need not exist yet. */
   claim(diffId: string): () => void;
-  isClaimed(diffId: string): boolean;
   /** Adds and claims a layer. Concurrent calls for a layer unpack it once. INVALID_ARGUMENT for a wrong digest. */
   receive(arriving: ArrivingLayer): Promise<ReceivedLayer>;
   /** Syncs the layers to disk. With `mayDefer`, only records them for a later sync (see late-sync.ts). */
   sync(diffIds: readonly string[], mayDefer: boolean): Promise<void>;
-  /** Removes an unclaimed layer. Call only inside `inTurn`. */
+  /** Removes an unclaimed layer. Call only inside `runSerially`. */
   drop(diffId: string): Promise<void>;
   remember(diffId: string, blob: KnownBlob): Promise<void>;
   /** Returns the paths for reading a layer's tar. Throws NOT_FOUND. */
@@ -53,18 +52,12 @@ interface LayerStoreOptions {
   readonly unpackBinaryPath: string;
   /** The layers that are on disk at the start. */
   readonly facts: ReadonlyMap<string, StoredFacts>;
-  readonly inTurn: <Result>(work: () => Promise<Result>) => Promise<Result>;
+  readonly runSerially: <Result>(work: () => Promise<Result>) => Promise<Result>;
   readonly boot: string;
   /** Unsynced layers of an earlier daemon of this boot. */
   readonly pending: readonly string[];
   readonly lateSyncMs: number;
   readonly log: Log;
-}
-
-interface UnpackedLayer {
-  readonly temporary: string;
-  readonly diffId: string;
-  readonly facts: StoredFacts;
 }
 
 function requireDigests(wanted: ArrivingLayer, found: UnpackedBlob): void {
@@ -73,17 +66,11 @@ function requireDigests(wanted: ArrivingLayer, found: UnpackedBlob): void {
     ['uncompressed digest', wanted.diffId, found.diffId],
   ] as const) {
     if (expected === null || actual === expected) continue;
-    throw new SkepError(
-      'INVALID_ARGUMENT',
-      `the layer is damaged: its ${kind} is ${actual}, not ${expected}`,
-    );
+    throw invalidArgument(`the layer is damaged: its ${kind} is ${actual}, not ${expected}`);
   }
 }
 
-async function unpackToTemporary(
-  { disk, unpackBinaryPath }: LayerStoreOptions,
-  arriving: ArrivingLayer,
-): Promise<UnpackedLayer> {
+async function unpackToTemporary({ disk, unpackBinaryPath }: LayerStoreOptions, arriving: ArrivingLayer) {
   const temporary = await disk.newTemporary();
   try {
     const treeFolder = join(temporary, 'tree');
@@ -112,7 +99,7 @@ async function unpackToTemporary(
 }
 
 export function createLayerStore(options: LayerStoreOptions): LayerStore {
-  const { disk, unpackBinaryPath, inTurn } = options;
+  const { disk, unpackBinaryPath, runSerially } = options;
   const facts = new Map(options.facts);
   const claims = createHolds();
   /** Layers that are being unpacked, by digest. */
@@ -133,7 +120,7 @@ export function createLayerStore(options: LayerStoreOptions): LayerStore {
     pending: [...unsynced],
     sync: syncNow,
     delayMs,
-    inTurn,
+    runSerially,
     log,
   });
 
@@ -141,7 +128,7 @@ export function createLayerStore(options: LayerStoreOptions): LayerStore {
     const unpacked = await slots.run(() => unpackToTemporary(options, arriving), arriving.signal);
     const { diffId, temporary } = unpacked;
     try {
-      return await inTurn(async () => {
+      return await runSerially(async () => {
         if (!facts.has(diffId)) {
           await disk.adoptLayer(temporary, diffId);
           facts.set(diffId, unpacked.facts);
@@ -177,7 +164,6 @@ export function createLayerStore(options: LayerStoreOptions): LayerStore {
   return {
     facts: (diffId) => facts.get(diffId),
     claim: claims.take,
-    isClaimed: (diffId) => claims.has(diffId),
     receive,
     sync: async (diffIds, mayDefer) => {
       const waiting = diffIds.filter((diffId) => unsynced.has(diffId));
@@ -194,7 +180,7 @@ export function createLayerStore(options: LayerStoreOptions): LayerStore {
       await disk.dropLayer(diffId);
     },
     remember: (diffId, blob) =>
-      inTurn(async () => {
+      runSerially(async () => {
         const before = facts.get(diffId);
         if (before === undefined) return;
         const after = withBlob(before, blob);
@@ -203,7 +189,7 @@ export function createLayerStore(options: LayerStoreOptions): LayerStore {
         facts.set(diffId, after);
       }),
     recorded: (diffId) => {
-      if (!facts.has(diffId)) throw new SkepError('NOT_FOUND', `no layer ${diffId} on this node`);
+      if (!facts.has(diffId)) throw notFound(`no layer ${diffId} on this node`);
       const folder = disk.layerFolder(diffId);
       return { treeFolder: disk.layerTree(diffId), recordFolder: folder, binaryPath: unpackBinaryPath };
     },
@@ -211,16 +197,11 @@ export function createLayerStore(options: LayerStoreOptions): LayerStore {
 }
 
 /** Counts the users of each key. */
-interface Holds {
-  /** Adds a user until the returned function is called. */
-  take(key: string): () => void;
-  has(key: string): boolean;
-}
-
-export function createHolds(): Holds {
+export function createHolds() {
   const counts = new Map<string, number>();
   return {
-    take: (key) => {
+    /** Adds a user until the returned function is called. */
+    take: (key: string): (() => void) => {
       counts.set(key, (counts.get(key) ?? 0) + 1);
       let isReleased = false;
       return () => {
@@ -231,6 +212,6 @@ export function createHolds(): Holds {
         else counts.set(key, remaining);
       };
     },
-    has: (key) => counts.has(key),
+    has: (key: string) => counts.has(key),
   };
 }

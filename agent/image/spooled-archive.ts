@@ -1,25 +1,15 @@
 import { createHash } from 'node:crypto';
 import { type FileHandle, open } from 'node:fs/promises';
-import { SkepError } from '../../lib/errors.ts';
+import { invalidArgument, SkepError } from '../../lib/errors.ts';
 import { formatMemory } from '../../lib/text/units.ts';
 import { parsePaxRecords, parseTarHeader, TAR_BLOCK_BYTES, type TarHeader } from './core/tar-header.ts';
 import { decompressed } from './decompressed.ts';
-
-/** An image archive on disk. Members are read from the archive, and never extracted under their own names. */
-export interface SpooledArchive {
-  has(name: string): boolean;
-  /** Reads a small member; INVALID_ARGUMENT when it is missing, larger than `maxBytes`, or does not match `digest`. */
-  read(name: string, maxBytes: number, digest: string | null): Promise<Buffer>;
-  /** Streams a member of any size; with a `digest`, ends with INVALID_ARGUMENT when the bytes differ from it. */
-  stream(name: string, digest: string | null): AsyncIterable<Uint8Array>;
-  close(): Promise<void>;
-}
 
 const MAX_ARCHIVE_BYTES = 256 * 2 ** 30;
 const READ_BYTES = 256 * 1024;
 
 function mismatch(name: string, expected: string, actual: string): SkepError {
-  return new SkepError('INVALID_ARGUMENT', `${name} is damaged: its digest is ${actual}, not ${expected}`);
+  return invalidArgument(`${name} is damaged: its digest is ${actual}, not ${expected}`);
 }
 
 async function* readRange(
@@ -58,10 +48,7 @@ async function spool(
   for await (const chunk of decompressed(tar, helperPath)) {
     sizeBytes += chunk.length;
     if (sizeBytes > MAX_ARCHIVE_BYTES) {
-      throw new SkepError(
-        'INVALID_ARGUMENT',
-        `the archive is larger than ${formatMemory(MAX_ARCHIVE_BYTES)}`,
-      );
+      throw invalidArgument(`the archive is larger than ${formatMemory(MAX_ARCHIVE_BYTES)}`);
     }
     scanner.push(chunk);
     await file.writeFile(chunk);
@@ -69,12 +56,11 @@ async function spool(
   return scanner.finish();
 }
 
+/** An image archive on disk. Members are read from the archive, and never extracted under their own names. */
+export type SpooledArchive = Awaited<ReturnType<typeof spoolArchive>>;
+
 /** Writes a tar, compressed or not, to `path` and indexes its members. The caller removes the file. */
-export async function spoolArchive(
-  tar: AsyncIterable<Uint8Array>,
-  path: string,
-  helperPath: string,
-): Promise<SpooledArchive> {
+export async function spoolArchive(tar: AsyncIterable<Uint8Array>, path: string, helperPath: string) {
   const file = await open(path, 'wx+', 0o600);
   let members: ReadonlyMap<string, ArchiveMember>;
   try {
@@ -86,25 +72,25 @@ export async function spoolArchive(
   const find = (name: string): Extract<ArchiveMember, { kind: 'file' }> => {
     const member = findMember(members, name);
     if (member === null) {
-      throw new SkepError(
-        'INVALID_ARGUMENT',
-        `the archive has no file ${JSON.stringify(name.slice(0, 200))}`,
-      );
+      throw invalidArgument(`the archive has no file ${JSON.stringify(name.slice(0, 200))}`);
     }
     return member;
   };
   return {
-    has: (name) => findMember(members, name) !== null,
-    read: async (name, maxBytes, digest) => {
+    has: (name: string) => findMember(members, name) !== null,
+    /** Reads a small member; INVALID_ARGUMENT when it is missing, larger than `maxBytes`, or does not match `digest`. */
+    read: async (name: string, maxBytes: number, digest: string | null): Promise<Buffer> => {
       const member = find(name);
       if (member.sizeBytes > maxBytes) {
-        throw new SkepError('INVALID_ARGUMENT', `${name} is larger than ${maxBytes} bytes`);
+        throw invalidArgument(`${name} is larger than ${maxBytes} bytes`);
       }
       const chunks: Uint8Array[] = [];
       for await (const chunk of readRange(file, name, member, digest)) chunks.push(chunk);
       return Buffer.concat(chunks);
     },
-    stream: (name, digest) => readRange(file, name, find(name), digest),
+    /** Streams a member of any size; with a `digest`, ends with INVALID_ARGUMENT when the bytes differ from it. */
+    stream: (name: string, digest: string | null): AsyncIterable<Uint8Array> =>
+      readRange(file, name, find(name), digest),
     close: () => file.close(),
   };
 }
@@ -114,20 +100,13 @@ type ArchiveMember =
   | { readonly kind: 'file'; readonly offset: number; readonly sizeBytes: number }
   | { readonly kind: 'link'; readonly target: string };
 
-interface ArchiveScanner {
-  /** Adds the next bytes of the tar. Throws INVALID_ARGUMENT as soon as they are invalid. */
-  push(chunk: Uint8Array): void;
-  /** Returns the members by cleaned name. Throws INVALID_ARGUMENT when the tar is incomplete. */
-  finish(): ReadonlyMap<string, ArchiveMember>;
-}
-
 /** An image archive has a few members per layer. */
 const MAX_MEMBERS = 100_000;
 const MAX_EXTENSION_BYTES = 1 << 20;
 const MAX_LINKS_FOLLOWED = 8;
 
 function refuse(reason: string): never {
-  throw new SkepError('INVALID_ARGUMENT', reason);
+  throw invalidArgument(reason);
 }
 
 /** Normalizes a member's name to `a/b`, even an absolute one; null for a name that leaves the archive. */
@@ -278,7 +257,7 @@ function consume(state: ScanState, rest: Uint8Array): number {
 }
 
 /** Creates a scanner that takes a tar in pieces and indexes its members, with bounded memory. */
-export function createArchiveScanner(): ArchiveScanner {
+export function createArchiveScanner() {
   const state: ScanState = {
     members: new Map(),
     block: new Uint8Array(TAR_BLOCK_BYTES),
@@ -290,10 +269,12 @@ export function createArchiveScanner(): ArchiveScanner {
     ended: false,
   };
   return {
-    push: (chunk) => {
+    /** Adds the next bytes of the tar. Throws INVALID_ARGUMENT as soon as they are invalid. */
+    push: (chunk: Uint8Array) => {
       for (let at = 0; at < chunk.length; ) at += consume(state, chunk.subarray(at));
     },
-    finish: () => {
+    /** Returns the members by cleaned name. Throws INVALID_ARGUMENT when the tar is incomplete. */
+    finish: (): ReadonlyMap<string, ArchiveMember> => {
       if (state.offset === 0) refuse('the archive is empty');
       if (!state.ended) refuse(`the archive is truncated: it ends at byte ${state.offset}`);
       return state.members;

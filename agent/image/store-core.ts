@@ -1,3 +1,4 @@
+import { createListeners } from '../../lib/listeners.ts';
 import type { Log } from '../../lib/seams.ts';
 import {
   type ImageCatalog,
@@ -24,10 +25,10 @@ export interface StoreCore {
   isNeeded(diffId: string): boolean;
   show(id: string): Image;
   /** Runs one change of the store at a time, in order of arrival. */
-  inTurn<Result>(work: () => Promise<Result>): Promise<Result>;
-  /** Writes a catalog to disk, makes it current, and notifies the listeners. Call only inside `inTurn`. */
+  runSerially<Result>(work: () => Promise<Result>): Promise<Result>;
+  /** Writes a catalog to disk, makes it current, and notifies the listeners. Call only inside `runSerially`. */
   commit(after: ImageCatalog): Promise<void>;
-  /** Removes files that images of `before` needed and no image needs now. Call only inside `inTurn`. */
+  /** Removes files that images of `before` needed and no image needs now. Call only inside `runSerially`. */
   sweep(before: ImageCatalog): Promise<void>;
   /** Removes each of the layers that no image needs and nobody has claimed. */
   dropUnneeded(diffIds: readonly string[]): Promise<void>;
@@ -53,18 +54,18 @@ function withUses(catalog: ImageCatalog, usedAtMs: ReadonlyMap<string, number>):
 }
 
 interface Options
-  extends Pick<StoreCore, 'disk' | 'layerStore' | 'unpackBinaryPath' | 'nowMs' | 'log' | 'inTurn'> {
+  extends Pick<StoreCore, 'disk' | 'layerStore' | 'unpackBinaryPath' | 'nowMs' | 'log' | 'runSerially'> {
   readonly catalog: ImageCatalog;
 }
 
 export function createStoreCore(options: Options): StoreCore {
-  const { disk, layerStore, nowMs, log, inTurn } = options;
+  const { disk, layerStore, nowMs, log, runSerially } = options;
   let catalog = options.catalog;
   let needed = neededLayers(catalog);
   const usedAtMs = new Map<string, number>();
   let usesWrittenAtMs = nowMs();
   const holds = createHolds();
-  const listeners = new Set<() => void>();
+  const listeners = createListeners<[]>();
   const current = (): ImageCatalog => withUses(catalog, usedAtMs);
 
   const write = async (after: ImageCatalog): Promise<void> => {
@@ -79,7 +80,7 @@ export function createStoreCore(options: Options): StoreCore {
     }
   };
   const flushUses = (): Promise<void> =>
-    inTurn(async () => {
+    runSerially(async () => {
       if (usedAtMs.size > 0) await write(catalog);
     });
   return {
@@ -89,7 +90,7 @@ export function createStoreCore(options: Options): StoreCore {
     show: (id) => (catalog.images.has(id) ? showImage(current(), id) : noSuchImage(id)),
     commit: async (after) => {
       await write(after);
-      for (const listener of listeners) listener();
+      listeners.call();
     },
     sweep: async (before) => {
       for (const id of before.images.keys()) if (!catalog.images.has(id)) await disk.dropImage(id);
@@ -102,7 +103,7 @@ export function createStoreCore(options: Options): StoreCore {
       }
     },
     dropUnneeded: (diffIds) =>
-      inTurn(async () => {
+      runSerially(async () => {
         for (const diffId of diffIds) if (!needed.has(diffId)) await layerStore.drop(diffId);
       }),
     use: (imageId) => {
@@ -120,9 +121,6 @@ export function createStoreCore(options: Options): StoreCore {
       return holds.take(imageId);
     },
     isHeld: holds.has,
-    onChange: (listener) => {
-      listeners.add(listener);
-      return () => listeners.delete(listener);
-    },
+    onChange: listeners.add,
   };
 }

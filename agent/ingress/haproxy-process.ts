@@ -1,7 +1,9 @@
 import { spawn } from 'node:child_process';
+import { once } from 'node:events';
 import { type FileHandle, mkdir, open, readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { describeError, SkepError } from '../../lib/errors.ts';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { describeError, SkepError, tryOr } from '../../lib/errors.ts';
 import { readPids } from '../../platform/host-facts/port-holders.ts';
 import { runProgram, runUntilExit } from '../../platform/run-program.ts';
 import { askHaproxy } from './runtime-socket.ts';
@@ -32,10 +34,6 @@ export function masterSocketPath({ folder }: HaproxyPaths): string {
 
 function writerArgs({ accessLogPath }: HaproxyPaths): readonly string[] {
   return ['--write-log', accessLogPath, String(LOG_FILE_BYTES), String(LOG_FILES)];
-}
-
-function sleep(durationMs: number): Promise<void> {
-  return new Promise((resolve) => setTimeout(resolve, durationMs));
 }
 
 async function commandLineOf(pid: number): Promise<readonly string[]> {
@@ -81,11 +79,8 @@ async function startDetached(
     cwd,
     env: { PATH: '/usr/local/sbin:/usr/sbin:/sbin:/usr/local/bin:/usr/bin:/bin' },
   });
-  await new Promise<void>((resolve, reject) => {
-    child.once('spawn', resolve);
-    child.once('error', (cause) =>
-      reject(new SkepError('UNAVAILABLE', `cannot start ${program}`, { cause })),
-    );
+  await once(child, 'spawn').catch((cause: unknown) => {
+    throw new SkepError('UNAVAILABLE', `cannot start ${program}`, { cause });
   });
   child.unref();
 }
@@ -156,11 +151,7 @@ export async function checkConfiguration({ folder }: HaproxyPaths): Promise<stri
 
 /** Sends a signal; 0 only checks the process. Returns false when it has ended. */
 export function signalProcess(pid: number, signal: NodeJS.Signals | 0): boolean {
-  try {
-    return process.kill(pid, signal);
-  } catch {
-    return false;
-  }
+  return tryOr(() => process.kill(pid, signal), false);
 }
 
 /** Ends HAProxy with all its connections, and removes its folder. */

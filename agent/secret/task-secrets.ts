@@ -5,7 +5,7 @@ import { describeError, SkepError } from '../../lib/errors.ts';
 import type { Log } from '../../lib/seams.ts';
 import { filesOfTask, pathInContainer } from '../../lib/services/file-versions.ts';
 import { expandTemplate } from '../../lib/services/task-template.ts';
-import { lastName } from '../../lib/text/plain-path.ts';
+import { lastName } from '../../lib/text/normalize-path.ts';
 import { writePrivate } from '../../platform/files.ts';
 import { runProgram, runUntilExit } from '../../platform/run-program.ts';
 import type { TaskFileResponse } from '../../proto/messages.ts';
@@ -142,19 +142,13 @@ async function unmountMemory(path: string): Promise<void> {
   await rm(path, { recursive: true, force: true });
 }
 
-/**
- * Shares files between tasks that start at the same time, so that a hundred tasks need only one request to the leader.
- */
-interface SharedFiles {
-  pathFor(task: Task, reference: FileReference): Promise<string>;
-  /** Must be called only when no task needs the files. */
-  removeAll(): Promise<void>;
-}
-
 /** The path, or the text of a template that differs between tasks. */
 type FetchedFile = { readonly path: string } | { readonly template: string };
 
-function createSharedFiles(folder: string, hostname: string, contentOf: ContentOf): SharedFiles {
+/**
+ * Shares files between tasks that start at the same time, so that a hundred tasks need only one request to the leader.
+ */
+function createSharedFiles(folder: string, hostname: string, contentOf: ContentOf) {
   let fetchedFiles = new Map<string, Promise<FetchedFile>>();
   let paths: string[] = [];
   let fileCount = 0;
@@ -187,11 +181,12 @@ function createSharedFiles(folder: string, hostname: string, contentOf: ContentO
   };
 
   return {
-    async pathFor(task, reference) {
+    async pathFor(task: Task, reference: FileReference): Promise<string> {
       const file = await fetchOnce(task, reference);
       if ('path' in file) return file.path;
       return write(reference, expandTemplate(file.template, { task, nodeHostname: hostname }));
     },
+    /** Must be called only when no task needs the files. */
     async removeAll() {
       const old = paths;
       paths = [];

@@ -1,9 +1,16 @@
+import { once } from 'node:events';
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { createServer, type Server } from 'node:https';
 import type { AddressInfo, Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { TLSSocket } from 'node:tls';
-import { describeError, type ErrorCode, SkepError, toSkepError } from '../../lib/errors.ts';
+import {
+  describeError,
+  type ErrorCode,
+  failedPrecondition,
+  SkepError,
+  toSkepError,
+} from '../../lib/errors.ts';
 import type { Clock, Log } from '../../lib/seams.ts';
 import { pause } from '../../platform/system-clock.ts';
 import { tryPorts } from '../../platform/try-ports.ts';
@@ -57,14 +64,6 @@ export interface TransferServerOptions {
   readonly rateBytesPerSecond: number;
   readonly clock: Clock;
   readonly log: Log;
-}
-
-export interface TransferServer {
-  readonly port: number;
-  /** Returns the bytes of layers that were sent, after compression. */
-  sentBytes(): number;
-  /** Closes the server and all transfers. */
-  close(): Promise<void>;
 }
 
 interface ServerState extends TransferServerOptions {
@@ -253,29 +252,19 @@ function refuse(thrown: unknown, response: ServerResponse, log: Log): void {
   response.end(body);
 }
 
-function listen(server: Server, { host, port }: TransferServerOptions['listen']): Promise<void> {
-  return new Promise((resolve, reject) => {
-    const fail = (cause: Error) =>
-      reject(
-        new SkepError(
-          'FAILED_PRECONDITION',
-          `cannot listen on ${host}:${port} to send images to other nodes`,
-          {
-            help: 'if another program uses the port, choose another one with --transfer-port',
-            cause,
-          },
-        ),
-      );
-    server.once('error', fail);
-    server.listen(port, host, () => {
-      server.off('error', fail);
-      resolve();
+async function listen(server: Server, { host, port }: TransferServerOptions['listen']): Promise<void> {
+  await once(server.listen(port, host), 'listening').catch((cause: unknown) => {
+    throw failedPrecondition(`cannot listen on ${host}:${port} to send images to other nodes`, {
+      help: 'if another program uses the port, choose another one with --transfer-port',
+      cause,
     });
   });
 }
 
+export type TransferServer = Awaited<ReturnType<typeof startTransferServer>>;
+
 /** Uses TLS 1.3 with certificates on both sides. Throws FAILED_PRECONDITION when the port is unavailable. */
-export async function startTransferServer(options: TransferServerOptions): Promise<TransferServer> {
+export async function startTransferServer(options: TransferServerOptions) {
   const { exchange, clock, log } = options;
   const parts = createPartCache({ open: exchange.openParts, clock });
   const state: ServerState = {
@@ -324,7 +313,9 @@ export async function startTransferServer(options: TransferServerOptions): Promi
   const unwatch = options.onTlsChange(() => server.setSecureContext(secureOptions(options.tls())));
   return {
     port: (server.address() as AddressInfo).port,
+    /** Returns the bytes of layers that were sent, after compression. */
     sentBytes: () => state.sentBytes,
+    /** Closes the server and all transfers. */
     async close() {
       unwatch();
       const closed = new Promise<void>((resolve) => server.close(() => resolve()));

@@ -1,7 +1,8 @@
 import { CALLS, type CallName, type ClientMessage, type Role } from '../../dashboard/protocol.ts';
 import type { ServiceSpec } from '../../lib/domain/objects.ts';
-import { SkepError, toSkepError } from '../../lib/errors.ts';
+import { invalidArgument, SkepError, toSkepError, tryOr } from '../../lib/errors.ts';
 import type { Clock } from '../../lib/seams.ts';
+import { createWakeup } from '../../lib/time/timing.ts';
 import { rejectWhenAborted } from '../../platform/system-clock.ts';
 import type { Call, Handlers, Method } from '../../proto/method.ts';
 import { endSource } from '../../proto/send-requests.ts';
@@ -68,31 +69,24 @@ function findCall(services: PageServices, name: CallName): readonly [Method, Any
 }
 
 /** The queue of messages that the page has sent for a streaming call. */
-interface Input {
-  /** Throws RESOURCE_EXHAUSTED when too much is unread. */
-  add(message: unknown): void;
-  readonly messages: AsyncIterable<unknown>;
-}
+type Input = ReturnType<typeof createInput>;
 
-function createInput(first: unknown, signal: AbortSignal): Input {
+function createInput(first: unknown, signal: AbortSignal) {
   const waiting = [first];
-  let wake: () => void = () => undefined;
-  signal.addEventListener('abort', () => wake(), { once: true });
+  const wakeup = createWakeup(signal);
   async function* read(): AsyncGenerator<unknown> {
     while (!signal.aborted) {
       if (waiting.length > 0) yield waiting.shift();
-      else
-        await new Promise<void>((resolve) => {
-          wake = resolve;
-        });
+      else await wakeup.next();
     }
   }
   return {
-    add(message) {
+    /** Throws RESOURCE_EXHAUSTED when too much is unread. */
+    add(message: unknown) {
       if (waiting.length >= MAX_UNREAD_MESSAGES)
         throw new SkepError('RESOURCE_EXHAUSTED', 'the program does not read its input');
       waiting.push(message);
-      wake();
+      wakeup.wake();
     },
     messages: read(),
   };
@@ -129,15 +123,10 @@ export interface PageCalls {
 }
 
 function readClientMessage(text: string): ClientMessage {
-  let message: Partial<ClientMessage> | null = null;
-  try {
-    message = JSON.parse(text);
-  } catch {
-    // Handled below.
-  }
+  const message: Partial<ClientMessage> | null = tryOr(() => JSON.parse(text), null);
   const isKnown = message?.kind === 'call' || message?.kind === 'say' || message?.kind === 'cancel';
   if (isKnown && Number.isSafeInteger(message?.call)) return message as ClientMessage;
-  throw new SkepError('INVALID_ARGUMENT', 'invalid message: expected JSON with "kind" and the number "call"');
+  throw invalidArgument('invalid message: expected JSON with "kind" and the number "call"');
 }
 
 export function createPageCalls(options: PageCallsOptions): PageCalls {
@@ -186,8 +175,7 @@ export function createPageCalls(options: PageCallsOptions): PageCalls {
           )
         : () => undefined;
     const addInput = (value: unknown): void => {
-      if (method.kind !== 'bidi')
-        throw new SkepError('INVALID_ARGUMENT', `"${name}" accepts only one message`);
+      if (method.kind !== 'bidi') throw invalidArgument(`"${name}" accepts only one message`);
       input.add(readMessage(method.request, value));
     };
     running.set(call, { end, addInput });
@@ -205,7 +193,7 @@ export function createPageCalls(options: PageCallsOptions): PageCalls {
       const message = readClientMessage(text);
       const { call } = message;
       if (message.kind === 'call' && running.has(call))
-        throw new SkepError('INVALID_ARGUMENT', `call ${call} is still in progress`);
+        throw invalidArgument(`call ${call} is still in progress`);
       try {
         if (message.kind === 'call') startCall(call, String(message.method), message.request);
         else if (message.kind === 'cancel') running.get(call)?.end();

@@ -1,4 +1,4 @@
-import { SkepError } from '../../lib/errors.ts';
+import { failedPrecondition, type SkepError } from '../../lib/errors.ts';
 import {
   type ClusterLock,
   createManagerKeys,
@@ -86,7 +86,7 @@ interface StoredSecrets {
 }
 
 function createNodeSecrets({ dataRoot, keyFile }: SecretsPaths, state: StoredSecrets): NodeSecrets {
-  const inTurn = createSerialQueue();
+  const runSerially = createSerialQueue();
   const write = async (identity: NodeIdentity, sealingKey: Uint8Array | null): Promise<void> => {
     await saveIdentity(dataRoot, identity, sealingKey);
     state.identity = identity;
@@ -107,9 +107,9 @@ function createNodeSecrets({ dataRoot, keyFile }: SecretsPaths, state: StoredSec
 
   return {
     keys: () => state.keys,
-    save: (identity) => inTurn(() => write(identity, sealingKey())),
+    save: (identity) => runSerially(() => write(identity, sealingKey())),
     addKeys: (unlockKey) =>
-      inTurn(async () => {
+      runSerially(async () => {
         await saveUnencrypted();
         const keys = await createManagerKeys(keyFile, unlockKey);
         state.keys = keys;
@@ -117,12 +117,12 @@ function createNodeSecrets({ dataRoot, keyFile }: SecretsPaths, state: StoredSec
         return keys;
       }),
     dropKeys: () =>
-      inTurn(async () => {
+      runSerially(async () => {
         await saveUnencrypted();
         state.keys = null;
       }),
     follow: (lock) =>
-      inTurn(async () => {
+      runSerially(async () => {
         const { keys } = state;
         if (keys === null) return;
         if (!keys.isLocked() && lock.unlockKey !== null) await saveUnencrypted();
@@ -134,11 +134,7 @@ function createNodeSecrets({ dataRoot, keyFile }: SecretsPaths, state: StoredSec
 }
 
 export function managerIsLocked(): SkepError {
-  return new SkepError(
-    'FAILED_PRECONDITION',
-    'this manager is locked: it needs the unlock key after each start',
-    {
-      help: 'run skep swarm unlock; to get the key, run skep swarm unlock-key on an unlocked manager',
-    },
-  );
+  return failedPrecondition('this manager is locked: it needs the unlock key after each start', {
+    help: 'run skep swarm unlock; to get the key, run skep swarm unlock-key on an unlocked manager',
+  });
 }

@@ -15,7 +15,7 @@ import type { LocalContext } from '../../agent/container/local-context.ts';
 import { type MeasuredContainer, runningContainers } from '../../agent/container/usage-reader.ts';
 import type { NetworkState } from '../../lib/domain/assignment.ts';
 import type { TaskState } from '../../lib/domain/objects.ts';
-import { describeError, SkepError } from '../../lib/errors.ts';
+import { describeError, failedPrecondition } from '../../lib/errors.ts';
 import type { Log } from '../../lib/seams.ts';
 import { nameOfCertificate } from '../../manager/api/core/certificate-rules.ts';
 import { serviceStatus } from '../../manager/api/core/service-status.ts';
@@ -254,11 +254,6 @@ interface MetricsServerOptions {
   readonly log: Log;
 }
 
-interface MetricsServer {
-  readonly port: number;
-  close(): Promise<void>;
-}
-
 function sendError(response: ServerResponse, status: number, message: string): void {
   response.writeHead(status, {
     'content-type': PLAIN_TEXT,
@@ -309,7 +304,7 @@ function createListener({ access, gather, log }: MetricsServerOptions): RequestL
 }
 
 /** Throws FAILED_PRECONDITION when the address is unavailable. */
-export async function serveMetrics(options: MetricsServerOptions): Promise<MetricsServer> {
+export async function serveMetrics(options: MetricsServerOptions) {
   const { access, log } = options;
   const limits = {
     maxHeaderSize: MAX_HEADER_BYTES,
@@ -330,7 +325,7 @@ export async function serveMetrics(options: MetricsServerOptions): Promise<Metri
   server.on('error', (error) => log('warn', 'The port for metrics failed.', { error: describeError(error) }));
   return {
     port: (server.address() as AddressInfo).port,
-    close: () =>
+    close: (): Promise<void> =>
       new Promise((resolve) => {
         server.close(() => resolve());
         server.closeAllConnections();
@@ -364,8 +359,7 @@ function digest(text: string): Buffer {
 async function readToken(path: string): Promise<string> {
   const token = (await read('--metrics-token-file', path)).trim();
   if (token.length >= MIN_TOKEN_LENGTH) return token;
-  throw new SkepError(
-    'FAILED_PRECONDITION',
+  throw failedPrecondition(
     `the token of --metrics-token-file has ${token.length} characters, fewer than ${MIN_TOKEN_LENGTH}`,
     { help: 'create one with openssl rand -hex 32' },
   );

@@ -8,7 +8,7 @@ import { serviceFields } from '../../lib/specification/service-fields.ts';
 import { IMAGE_LABEL, STACK_LABEL } from '../../lib/text/labels.ts';
 import { listOr, quote } from '../../lib/validation/rule.ts';
 import { resolveFrom } from '../compose/paths.ts';
-import { EVERY_ADDRESS } from '../compose/port-shape.ts';
+import { EVERY_ADDRESS } from '../compose/port-schema.ts';
 import {
   type Entry,
   entriesOf,
@@ -25,7 +25,14 @@ import { dependencies } from './dependencies.ts';
 import { AUTOSCALE_HANDLERS, DEPLOY_HANDLERS, gpus, OLDER_LIMITS } from './deploy-keys.ts';
 import { fileReferences } from './files.ts';
 import { joinNetworks } from './joined-networks.ts';
-import { attempt, type KeyContext, type KeyHandler, listHandler, valueHandler } from './key-handlers.ts';
+import {
+  attempt,
+  type KeyContext,
+  type KeyHandler,
+  listHandler,
+  valueHandler,
+  warnAt,
+} from './key-handlers.ts';
 import { tmpfs, volumes } from './mounts.ts';
 import type { DesiredService } from './objects.ts';
 import type { Scope } from './scope.ts';
@@ -71,9 +78,10 @@ const ports: KeyHandler = (value, context) => {
   const texts = itemsOf(value).map((port) => {
     const address = textOf(valueAt(port, 'host_ip')) ?? '';
     if (!EVERY_ADDRESS.includes(address)) {
-      context.scope.findings.warn(
-        port.place,
-        `${context.path}: services publish on all addresses of a node, not only on ${address}`,
+      warnAt(
+        port,
+        context,
+        `services publish on all addresses of a node, not only on ${address}`,
         'restrict access with a firewall, or remove the port: services in the same network do not need it',
       );
     }
@@ -101,7 +109,7 @@ function modeOf(service: Value, path: string, scope: Scope): ServiceMode {
   const kind = MODES.find((known) => known === modeName);
   if (kind === 'global' || kind === 'global-job') return { kind };
   if (kind === undefined && value !== undefined) {
-    scope.findings.refuse(
+    scope.findings.error(
       value.place,
       `${path}.deploy.mode: unknown mode ${quote(modeName)}`,
       `use ${listOr(MODES)}`,
@@ -143,11 +151,10 @@ function warnOfUnused(service: Mapping, path: string, scope: Scope): void {
     entriesOf(labels).some(([key]) => key.startsWith('traefik.'));
   const labels = service.entries.get('labels');
   if (labels !== undefined && hasRoutes(labels.value) && !hasRoutes(valueAt(service, 'deploy', 'labels'))) {
-    const help = 'use deploy.labels';
     scope.findings.warn(
       labels.keyPlace,
       `${path}.labels: Traefik reads the labels of services, not of containers`,
-      help,
+      'use deploy.labels',
     );
   }
 }
@@ -159,7 +166,7 @@ export function imageOf(scope: Scope, name: string, { value: service, keyPlace }
   const built = valueAt(service, 'build') === undefined ? undefined : builtImage(scope.stack, name);
   const reference = textOf(image) ?? built;
   if (reference === undefined) {
-    scope.findings.refuse(keyPlace, `${path} needs an image`, 'add image: NAME:TAG, or build: DIRECTORY');
+    scope.findings.error(keyPlace, `${path} needs an image`, 'add image: NAME:TAG, or build: DIRECTORY');
     return undefined;
   }
   if (/^sha256:/.test(reference)) return reference;
@@ -229,10 +236,8 @@ function serviceWithoutSidecars(scope: Scope, name: string, entry: Entry): Desir
   const labels = { [STACK_LABEL]: scope.stack, [IMAGE_LABEL]: imageLabel };
   const container = { ...blank.task.container, labels: { [STACK_LABEL]: scope.stack } };
   const initial = { ...blank, labels, task: { ...blank.task, container } };
-  const built = buildSpec(initial, steps, keyPlace, scope.findings);
-  return built === undefined || image === undefined
-    ? undefined
-    : { ...built, ...references, place: keyPlace };
+  const spec = buildSpec(initial, steps, keyPlace, scope.findings);
+  return spec === undefined || image === undefined ? undefined : { spec, ...references, place: keyPlace };
 }
 
 /**

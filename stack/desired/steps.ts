@@ -1,15 +1,13 @@
 import type { ServiceSpec } from '../../lib/domain/objects.ts';
 import { SkepError } from '../../lib/errors.ts';
-import { isRecord } from '../../lib/text/json-fields.ts';
 import { validateServiceSpec } from '../../lib/validation/service-spec.ts';
 import { validateTemplates } from '../../lib/validation/templates.ts';
 import type { Findings } from '../text/findings.ts';
-import type { Place } from '../text/place.ts';
-import type { Places } from './objects.ts';
+import type { Position } from '../text/position.ts';
 
 /** A value in the file, with its position. */
 export interface Item {
-  readonly place: Place;
+  readonly place: Position;
   /** The parsed value: a list item or a name-value pair. Unused in steps that set a single field. */
   readonly value: unknown;
 }
@@ -81,13 +79,13 @@ function withoutItem(steps: readonly Step[], index: number): readonly Step[] {
 function reportErrors(
   blank: ServiceSpec,
   steps: readonly Step[],
-  subject: Place,
+  subject: Position,
   findings: Findings,
   check: Check,
 ): void {
   const blankError = errorOf(() => blank, check);
   if (blankError !== undefined) {
-    findings.refuse(subject, blankError.message, blankError.help);
+    findings.error(subject, blankError.message, blankError.help);
     return;
   }
   let remaining = steps;
@@ -97,7 +95,7 @@ function reportErrors(
     const lastError = errorWith(items.length);
     if (lastError === undefined) return;
     if (findings.errorCount() >= MAX_LOCATED_ERRORS) {
-      findings.refuse(subject, lastError.message, lastError.help);
+      findings.error(subject, lastError.message, lastError.help);
       return;
     }
     // The checks succeed with the first `valid` values, and fail with the first `invalid` ones.
@@ -108,69 +106,9 @@ function reportErrors(
       else invalid = middle;
     }
     const error = errorWith(invalid);
-    findings.refuse(items[invalid - 1]?.place ?? subject, error?.message ?? '', error?.help);
+    findings.error(items[invalid - 1]?.place ?? subject, error?.message ?? '', error?.help);
     remaining = withoutItem(remaining, invalid - 1);
   }
-}
-
-/** Returns the item that a value of the specification came from, matching by value or by name. */
-function itemFor(items: readonly Item[], value: unknown, key: string): Item | undefined {
-  if (items.length === 1) return items[0];
-  return items.find(
-    ({ value: itemValue }) =>
-      itemValue === value || (Array.isArray(itemValue) && itemValue.length === 2 && itemValue[0] === key),
-  );
-}
-
-/** Records the positions of everything that a step changed. Unchanged parts are the same objects. */
-function recordPlaces(
-  before: unknown,
-  after: unknown,
-  path: string,
-  step: Step,
-  record: (path: string, value: unknown, place: Place) => void,
-): void {
-  if (before === after) return;
-  if (isRecord(after) && !Array.isArray(after)) {
-    const old = isRecord(before) ? before : {};
-    for (const [key, value] of Object.entries(after)) {
-      recordPlaces(old[key], value, path === '' ? key : `${path}.${key}`, step, record);
-    }
-    return;
-  }
-  const [first] = step.items;
-  if (first === undefined) return;
-  const key = path.slice(path.lastIndexOf('.') + 1);
-  record(path, after, (itemFor(step.items, after, key) ?? first).place);
-}
-
-/** A specification with the positions of its values. */
-interface Built {
-  readonly spec: ServiceSpec;
-  readonly places: Places;
-}
-
-function buildWithPlaces(blank: ServiceSpec, steps: readonly Step[]): Built {
-  const places = new Map<string, Place>();
-  let spec = blank;
-  for (const step of steps) {
-    if (step.items.length === 0) continue;
-    const next = step.apply(
-      spec,
-      step.items.map(({ value }) => value),
-    );
-    const byValue = new Map(step.items.map(({ value, place }) => [value, place]));
-    recordPlaces(spec, next, '', step, (path, value, place) => {
-      places.set(path, place);
-      if (!Array.isArray(value)) return;
-      for (const [index, item] of value.entries()) {
-        const itemPlace = byValue.get(item);
-        if (itemPlace !== undefined) places.set(`${path}.${index}`, itemPlace);
-      }
-    });
-    spec = next;
-  }
-  return { spec, places };
 }
 
 /**
@@ -180,16 +118,16 @@ function buildWithPlaces(blank: ServiceSpec, steps: readonly Step[]): Built {
 export function buildSpec(
   blank: ServiceSpec,
   steps: readonly Step[],
-  subject: Place,
+  subject: Position,
   findings: Findings,
   check: Check = checkService,
-): Built | undefined {
-  let built: Built | undefined;
+): ServiceSpec | undefined {
+  let spec = blank;
   const error = errorOf(() => {
-    built = buildWithPlaces(blank, steps);
-    return built.spec;
+    spec = applySteps(blank, steps);
+    return spec;
   }, check);
-  if (error === undefined) return built;
+  if (error === undefined) return spec;
   reportErrors(blank, steps, subject, findings, check);
   return undefined;
 }

@@ -1,6 +1,7 @@
 import { SkepError } from '../../../lib/errors.ts';
+import { groupBy } from '../../../lib/lists.ts';
+import { folderOf, lastName } from '../../../lib/text/normalize-path.ts';
 import { type IgnorePatterns, isIgnored } from '../../../lib/text/path-pattern.ts';
-import { folderOf, lastName } from '../../../lib/text/plain-path.ts';
 import { changeMode, type ModeChange } from '../../dockerfile/mode-change.ts';
 import { encodeNames } from './file-name.ts';
 import type { SourceEntry, SourceMatch } from './source-tree.ts';
@@ -31,9 +32,8 @@ export interface CopySettings {
 
 export type CopyFilter = Pick<CopySettings, 'keepsParents' | 'exclude'>;
 
-function joinPath(folder: string, path: string): string {
-  const fullPath = path === '' ? folder : `${folder}/${path}`;
-  const plain = fullPath.replace(/\/+/g, '/');
+function withoutExtraSlashes(path: string): string {
+  const plain = path.replace(/\/+/g, '/');
   return plain.length > 1 && plain.endsWith('/') ? plain.slice(0, -1) : plain;
 }
 
@@ -68,7 +68,7 @@ function folderBatch(match: SourceMatch, settings: CopySettings): readonly CopyB
   const entries = includedEntries(match, settings)
     .filter(({ path }) => path !== match.path)
     .map((source) => ({ source, name: relativeTo(match.path, source.path), follows: false }));
-  return [{ folder: joinPath(settings.destination, ''), entries }];
+  return [{ folder: withoutExtraSlashes(settings.destination), entries }];
 }
 
 /** Plans a copy with `--parents`. All entries share one batch, because a monorepo can have many package folders. */
@@ -77,14 +77,14 @@ function batchWithParents(match: SourceMatch, settings: CopySettings): readonly 
   const entries = includedEntries(match, settings)
     .map((source) => ({ source, name: relativeTo(match.pivot ?? '', source.path), follows }))
     .filter(({ name }) => name !== '');
-  return entries.length === 0 ? [] : [{ folder: joinPath(settings.destination, ''), entries }];
+  return entries.length === 0 ? [] : [{ folder: withoutExtraSlashes(settings.destination), entries }];
 }
 
 function fileBatch(match: SourceMatch, settings: CopySettings, isOnlySource: boolean): readonly CopyBatch[] {
   const { destination, isFolder } = settings;
   const [source] = match.entries;
   if (source === undefined || isExcluded(match, match.path, settings)) return [];
-  const target = joinPath(destination, '');
+  const target = withoutExtraSlashes(destination);
   if (destination.endsWith('/') || isFolder || !isOnlySource)
     return [{ folder: target, entries: [{ source, name: lastName(match.path), follows: true }] }];
   return [{ folder: folderOf(target) || '/', entries: [{ source, name: lastName(target), follows: true }] }];
@@ -100,13 +100,7 @@ function batchesOf(match: SourceMatch, settings: CopySettings, isOnlySource: boo
 
 /** Returns a batch for each resulting mode, because a mode applies to a whole archive. */
 function splitByMode({ folder, entries }: CopyBatch, change: ModeChange): readonly CopyBatch[] {
-  const modes = new Map<number, GatheredEntry[]>();
-  for (const entry of entries) {
-    const mode = changeMode(change, entry.source.mode, entry.source.kind === 'folder');
-    const group = modes.get(mode) ?? [];
-    group.push(entry);
-    modes.set(mode, group);
-  }
+  const modes = groupBy(entries, ({ source }) => changeMode(change, source.mode, source.kind === 'folder'));
   if (modes.size === 0) return [{ folder, entries }];
   return [...modes].map(([mode, entriesOfMode]) => ({ folder, entries: entriesOfMode, mode }));
 }

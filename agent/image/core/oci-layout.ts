@@ -1,6 +1,6 @@
 import type { Platform } from '../../../lib/domain/image.ts';
-import { SkepError } from '../../../lib/errors.ts';
-import { isDigest, parseReference } from '../../../lib/images/image-reference.ts';
+import { invalidArgument } from '../../../lib/errors.ts';
+import { isDigest, parseReferenceOrNull } from '../../../lib/images/image-reference.ts';
 import { platformRank } from '../../../lib/images/platform.ts';
 import {
   asList,
@@ -22,17 +22,11 @@ export interface OciDescriptor {
   readonly annotations: JsonRecord;
 }
 
-export interface OciManifest {
-  readonly config: OciDescriptor;
-  readonly layers: readonly OciDescriptor[];
-}
-
 function readDescriptor(value: unknown, what: string): OciDescriptor {
   const record = asRecord(value, what);
   const digest = asText(record.digest, `digest of ${what}`);
   if (!isDigest(digest)) {
-    throw new SkepError(
-      'INVALID_ARGUMENT',
+    throw invalidArgument(
       `invalid digest ${JSON.stringify(digest.slice(0, 80))} of ${what}: expected sha256: and 64 digits`,
     );
   }
@@ -61,7 +55,7 @@ export function parseOciIndex(bytes: Uint8Array, what: string): readonly OciDesc
 }
 
 /** Parses an image manifest (manifest.md). */
-export function parseOciManifest(bytes: Uint8Array, what: string): OciManifest {
+export function parseOciManifest(bytes: Uint8Array, what: string) {
   const record = asRecord(parseJson(bytes, what), what);
   return {
     config: readDescriptor(record.config, `config of ${what}`),
@@ -101,15 +95,6 @@ export function runnableImages(
   return ranked.filter(({ name, rank }) => rank === best.get(name)).map(({ descriptor }) => descriptor);
 }
 
-function isReference(text: string): boolean {
-  try {
-    parseReference(text);
-    return true;
-  } catch {
-    return false;
-  }
-}
-
 /**
  * Returns the reference of an image in an index: containerd's complete name, or else the standard annotation if it is
  * more than a tag. A bare tag has no repository, and some tools write a path or a branch there: such an image gets no
@@ -119,7 +104,7 @@ export function referenceOfDescriptor(descriptor: OciDescriptor): string | null 
   const fullName = textOrEmpty(descriptor.annotations['io.containerd.image.name'], 'an image name');
   if (fullName !== '') return fullName;
   const name = textOrEmpty(descriptor.annotations['org.opencontainers.image.ref.name'], 'an image name');
-  return /[:/]/.test(name) && isReference(name) ? name : null;
+  return /[:/]/.test(name) && parseReferenceOrNull(name) !== null ? name : null;
 }
 
 interface DockerArchiveImage {
@@ -165,7 +150,7 @@ export function parseRepositories(bytes: Uint8Array): ReadonlyMap<string, readon
 
 function layerFolder(text: string): string {
   if (/^[0-9a-f]{64}$/.test(text)) return text;
-  throw new SkepError('INVALID_ARGUMENT', `${JSON.stringify(text.slice(0, 80))} is not the id of a layer`);
+  throw invalidArgument(`${JSON.stringify(text.slice(0, 80))} is not the id of a layer`);
 }
 
 /** A layer of an archive from before Docker 1.10: its document, and the digest of its tar. */

@@ -1,20 +1,20 @@
 import { constants } from 'node:fs';
 import { lstat, readlink, realpath, stat } from 'node:fs/promises';
 import { dirname, resolve } from 'node:path';
-import { SkepError } from '../../../lib/errors.ts';
-import { lastName, normalizePath } from '../../../lib/text/plain-path.ts';
+import { failedPrecondition, hasCode, notFound } from '../../../lib/errors.ts';
+import { lastName, normalizePath } from '../../../lib/text/normalize-path.ts';
 import { formatByteSize } from '../../../lib/text/units.ts';
 import { toByteString } from '../../../platform/archive/core/tar-codec.ts';
 import { exportArchive } from '../../../platform/archive/export-filter.ts';
-import type { CopyToRequest, PathStat } from '../../../proto/messages.ts';
+import { dataOf, uploadMessages } from '../../../proto/data-messages.ts';
+import type { PathStat } from '../../../proto/messages.ts';
 import { packTree } from '../../archive/pack-tree.ts';
 import { unpackTree } from '../../archive/unpack-tree.ts';
-import type { Context } from '../../context.ts';
-import { NO_TIMEOUT } from '../../context.ts';
+import { type Context, NO_TIMEOUT } from '../../context.ts';
 import { type Flags, textFlag } from '../../flag-values.ts';
 import { untilInterrupted } from '../../terminal.ts';
 import { FAILURE_EXIT_CODE, type SkepCommand, UsageError } from '../../usage.ts';
-import { checkOutput, dataOf, writeArchive } from '../image/archives.ts';
+import { checkOutput, writeArchive } from '../image/archives.ts';
 import {
   type CopyDestination,
   type CopySide,
@@ -26,7 +26,6 @@ import {
 
 /** The kernel's limit for following links. */
 const MAX_LINKS = 40;
-const NO_DATA = new Uint8Array();
 
 interface CopyFlags {
   readonly archive?: boolean;
@@ -55,7 +54,7 @@ async function statInContainer(
     try {
       status = await context.containers().statPath({ reference, path: current });
     } catch (thrown) {
-      if (!(thrown instanceof SkepError) || thrown.code !== 'NOT_FOUND') throw thrown;
+      if (!hasCode(thrown, 'NOT_FOUND')) throw thrown;
       // Requesting the root distinguishes a missing container from a missing path.
       if (current !== '/') await context.containers().statPath({ reference, path: '/' });
       return { path: current };
@@ -64,7 +63,7 @@ async function statInContainer(
     const target = status.linkTarget;
     current = normalizePath(target.startsWith('/') ? target : `${dirname(current)}/${target}`);
   }
-  throw new SkepError('FAILED_PRECONDITION', `too many symbolic links in ${reference}:${path}`);
+  throw failedPrecondition(`too many symbolic links in ${reference}:${path}`);
 }
 
 /** Resolves a local destination. A dangling link resolves to its missing target. */
@@ -78,7 +77,7 @@ async function statLocal(written: string): Promise<CopyDestination> {
     if (status === undefined) {
       const parent = await realpath(dirname(path)).catch(() => undefined);
       if (parent === undefined) {
-        throw new SkepError('NOT_FOUND', `the destination directory ${dirname(path)} does not exist`);
+        throw notFound(`the destination directory ${dirname(path)} does not exist`);
       }
       return { written, path: resolve(parent, lastName(path)), kind: 'missing' };
     }
@@ -87,7 +86,7 @@ async function statLocal(written: string): Promise<CopyDestination> {
     }
     path = resolve(dirname(path), await readlink(path));
   }
-  throw new SkepError('FAILED_PRECONDITION', `too many symbolic links in ${written}`);
+  throw failedPrecondition(`too many symbolic links in ${written}`);
 }
 
 async function* countBytes<Piece extends Uint8Array>(
@@ -117,7 +116,7 @@ async function copyOut(
   const follow = flags.followLink === true || meansFolder(source.path);
   const found = await statInContainer(context, source, follow);
   if (found.status === undefined) {
-    throw new SkepError('NOT_FOUND', `cannot find ${source.path} in ${source.reference}`);
+    throw notFound(`cannot find ${source.path} in ${source.reference}`);
   }
   let bytes = 0;
   const count = (pieceBytes: number) => {
@@ -161,7 +160,7 @@ async function localSource(
   const path = resolve(written);
   const follow = flags.followLink === true || meansFolder(written);
   const status = await (follow ? stat : lstat)(path).catch((cause: unknown) => {
-    throw new SkepError('NOT_FOUND', `cannot read ${written}`, { cause });
+    throw notFound(`cannot read ${written}`, { cause });
   });
   const { folder, rootName } = planCopy(
     { written, name: lastName(path), isFolder: status.isDirectory() },
@@ -169,14 +168,6 @@ async function localSource(
   );
   const archive = packTree(toByteString(path), toByteString(rootName), follow, reportSkipped(context));
   return { folder, archive };
-}
-
-async function* uploadOf(
-  header: NonNullable<CopyToRequest['header']>,
-  pieces: AsyncIterable<Uint8Array>,
-): AsyncGenerator<CopyToRequest> {
-  yield { header, data: NO_DATA };
-  for await (const data of pieces) yield { data };
 }
 
 async function copyIn(
@@ -190,7 +181,7 @@ async function copyIn(
   if (found.status !== undefined) kind = isFolder(found.status) ? 'folder' : 'other';
   const destination: CopyDestination = { written: target.path, path: found.path, kind };
   if (source.kind !== 'local' && kind !== 'folder') {
-    throw new SkepError('FAILED_PRECONDITION', `${target.path} in ${target.reference} is not a directory`, {
+    throw failedPrecondition(`${target.path} in ${target.reference} is not a directory`, {
       help: 'an archive can only be extracted to an existing directory',
     });
   }
@@ -206,7 +197,7 @@ async function copyIn(
     bytes += pieceBytes;
   });
   const header = { reference: target.reference, path: folder, keepOwner: flags.archive === true };
-  await context.containers().copyTo(uploadOf(header, pieces), NO_TIMEOUT);
+  await context.containers().copyTo(uploadMessages(header, pieces), NO_TIMEOUT);
   return bytes;
 }
 

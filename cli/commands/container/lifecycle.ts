@@ -1,8 +1,7 @@
-import { SkepError } from '../../../lib/errors.ts';
+import { hasCode } from '../../../lib/errors.ts';
 import { createSlots } from '../../../platform/slots.ts';
 import type { LocalContainerMessage } from '../../../proto/messages.ts';
-import type { ContainersClient, Context } from '../../context.ts';
-import { NO_TIMEOUT } from '../../context.ts';
+import { type ContainersClient, type Context, NO_TIMEOUT } from '../../context.ts';
 import { type Flags, integerFlag, listFlag, textFlag } from '../../flag-values.ts';
 import { filterRows } from '../../format/list.ts';
 import { applyFlags } from '../../specification/flag.ts';
@@ -93,7 +92,7 @@ function addRemove(parent: SkepCommand, context: Context): void {
       try {
         await context.containers().remove({ ...request, reference }, NO_TIMEOUT);
       } catch (thrown) {
-        if (!request.force || !(thrown instanceof SkepError) || thrown.code !== 'NOT_FOUND') throw thrown;
+        if (!request.force || !hasCode(thrown, 'NOT_FOUND')) throw thrown;
       }
       return reference;
     });

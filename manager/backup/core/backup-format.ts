@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto';
 import { crc32 } from 'node:zlib';
-import { SkepError } from '../../../lib/errors.ts';
+import { failedPrecondition, SkepError, tryOr } from '../../../lib/errors.ts';
 import { LOG_FORMAT } from '../../../proto/log-format.ts';
 
 /*
@@ -42,12 +42,7 @@ export interface BackupHeader {
 }
 
 function decodeHeader(text: string): BackupHeader | undefined {
-  let parsed: unknown;
-  try {
-    parsed = JSON.parse(text);
-  } catch {
-    return undefined;
-  }
+  const parsed: unknown = tryOr(() => JSON.parse(text), null);
   const { clusterId, createdAtMs, index, objects } = (parsed ?? {}) as Partial<BackupHeader>;
   if (typeof clusterId !== 'string' || clusterId === '') return undefined;
   if (!isCount(createdAtMs) || !isCount(index) || !isCount(objects)) return undefined;
@@ -71,31 +66,24 @@ function notABackup(): SkepError {
 }
 
 function newerBackup(version: number): SkepError {
-  return new SkepError(
-    'FAILED_PRECONDITION',
+  return failedPrecondition(
     `the backup was written by a newer version of Skep: it has format ${version}, this version supports ${LOG_FORMAT}`,
     { help: 'restore it with the version that wrote it, or a later one' },
   );
 }
 
 /** A queue that accepts and returns bytes in pieces of different sizes. */
-interface ByteQueue {
-  byteLength(): number;
-  push(bytes: Uint8Array): void;
-  /** Returns the first `count` bytes, which must be available; only copies if they are in several pieces. */
-  take(count: number): Buffer;
-}
-
-function createByteQueue(): ByteQueue {
+function createByteQueue() {
   let pieces: Uint8Array[] = [];
   let byteLength = 0;
   return {
     byteLength: () => byteLength,
-    push: (bytes) => {
+    push: (bytes: Uint8Array) => {
       if (bytes.byteLength > 0) pieces.push(bytes);
       byteLength += bytes.byteLength;
     },
-    take: (count) => {
+    /** Returns the first `count` bytes, which must be available; only copies if they are in several pieces. */
+    take: (count: number): Buffer => {
       let end = 0;
       let usedPieces = 0;
       while (end < count) end += pieces[usedPieces++]?.byteLength ?? Number.POSITIVE_INFINITY;

@@ -1,5 +1,5 @@
 import { crc32 } from 'node:zlib';
-import { SkepError } from '../../../lib/errors.ts';
+import { invalidArgument, SkepError, tryOr } from '../../../lib/errors.ts';
 import type { KeyValue, Operation, TransactionRequest } from './etcd-request.ts';
 
 /*
@@ -102,12 +102,8 @@ export function decodeReference(value: Uint8Array): SnapshotReference {
 }
 
 function parseObject(value: Uint8Array, what: string): Readonly<Record<string, unknown>> {
-  try {
-    const parsed: unknown = JSON.parse(Buffer.from(value).toString());
-    if (typeof parsed === 'object' && parsed !== null) return parsed as Readonly<Record<string, unknown>>;
-  } catch {
-    // Reported below.
-  }
+  const parsed: unknown = tryOr(() => JSON.parse(Buffer.from(value).toString()), null);
+  if (typeof parsed === 'object' && parsed !== null) return parsed as Readonly<Record<string, unknown>>;
   throw damaged(`${what} in etcd is invalid`);
 }
 
@@ -164,10 +160,7 @@ export interface KeyLayout {
 /** Throws INVALID_ARGUMENT unless `prefix` is a path like `/skep/v1`. */
 export function createKeyLayout(prefix: string): KeyLayout {
   if (!/^(?:\/[A-Za-z0-9._-]+)+$/.test(prefix)) {
-    throw new SkepError(
-      'INVALID_ARGUMENT',
-      `the key prefix "${prefix}" must be a path like ${DEFAULT_PREFIX}`,
-    );
+    throw invalidArgument(`the key prefix "${prefix}" must be a path like ${DEFAULT_PREFIX}`);
   }
   const logPrefix = `${prefix}/log/`;
   const snapshotPrefix = `${prefix}/snapshot/`;
@@ -228,11 +221,9 @@ export function parseStoreAddress(address: string): readonly string[] {
 function checkEndpoint(endpoint: string, address: string): void {
   if (endpoint === '') throw invalid(`the store address "${address}" has an empty endpoint`);
   if (endpoint.includes('@')) {
-    throw new SkepError(
-      'INVALID_ARGUMENT',
-      'the store address contains a user name, which other users could read',
-      { help: 'start skepd with --etcd-user and --etcd-password-file' },
-    );
+    throw invalidArgument('the store address contains a user name, which other users could read', {
+      help: 'start skepd with --etcd-user and --etcd-password-file',
+    });
   }
   if (endpoint.includes('/')) throw invalid(`the store address has a path in "${endpoint}"`);
   const colon = endpoint.lastIndexOf(':');
@@ -247,7 +238,7 @@ function checkEndpoint(endpoint: string, address: string): void {
 }
 
 function invalid(message: string): SkepError {
-  return new SkepError('INVALID_ARGUMENT', message, { help: EXAMPLE });
+  return invalidArgument(message, { help: EXAMPLE });
 }
 
 /** By default etcd accepts 128 operations per transaction, one of which writes the head. */
@@ -337,17 +328,9 @@ export function batchOutcome(found: readonly (KeyValue | undefined)[], batch: En
 }
 
 function isOfBatchTerm(entry: KeyValue, { first, term }: EntryBatch): boolean {
-  try {
-    return decodeEntry(entry.value, first).term === term;
-  } catch {
-    return false;
-  }
+  return tryOr(() => decodeEntry(entry.value, first).term === term, false);
 }
 
 function coversBatch(latest: KeyValue, { first }: EntryBatch): boolean {
-  try {
-    return decodeReference(latest.value).index >= first;
-  } catch {
-    return true;
-  }
+  return tryOr(() => decodeReference(latest.value).index >= first, true);
 }

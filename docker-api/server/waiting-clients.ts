@@ -1,49 +1,42 @@
 import { toCancellation } from '../../lib/errors.ts';
+import { addValue, removeValue } from '../../lib/lists.ts';
 
 /** Passed to a client that attached to a stopped container, once the start request arrives. */
-export interface Turn {
+export interface StartRequest {
   /** True when this client starts the container with its stream, so that no output is lost. */
   readonly starts: boolean;
   /** Called when the container runs with the stream attached, or failed to start. */
   done(failure?: unknown): void;
 }
 
+type Waiter = (startRequest: StartRequest) => void;
+
 /**
  * Docker clients attach to a container and then start it with a separate request. Skep attaches and starts in one call.
- * This interface pairs the two requests.
+ * This table pairs the two requests.
  */
-export interface FirstStreams {
-  /** Resolves when the container should be started. Throws CANCELLED when `signal` aborts. */
-  turnOf(containerId: string, signal: AbortSignal): Promise<Turn>;
-  /** Lets a waiting client start the container; returns false if none is waiting. Throws when the start fails. */
-  start(containerId: string): Promise<boolean>;
-}
+export type WaitingClients = ReturnType<typeof createWaitingClients>;
 
-type Waiter = (turn: Turn) => void;
-
-export function createFirstStreams(): FirstStreams {
+export function createWaitingClients() {
   const waiting = new Map<string, readonly Waiter[]>();
-  const removeWaiter = (id: string, waiter: Waiter) => {
-    const others = (waiting.get(id) ?? []).filter((other) => other !== waiter);
-    if (others.length === 0) waiting.delete(id);
-    else waiting.set(id, others);
-  };
   return {
-    turnOf: (id, signal) =>
+    /** Resolves when the container should be started. Throws CANCELLED when `signal` aborts. */
+    waitForStart: (id: string, signal: AbortSignal): Promise<StartRequest> =>
       new Promise((resolve, reject) => {
-        const waiter: Waiter = (turn) => {
+        const waiter: Waiter = (startRequest) => {
           signal.removeEventListener('abort', onAbort);
-          resolve(turn);
+          resolve(startRequest);
         };
         const onAbort = () => {
-          removeWaiter(id, waiter);
+          removeValue(waiting, id, waiter);
           reject(toCancellation(signal));
         };
         if (signal.aborted) return onAbort();
         signal.addEventListener('abort', onAbort, { once: true });
-        waiting.set(id, [...(waiting.get(id) ?? []), waiter]);
+        addValue(waiting, id, waiter);
       }),
-    start: async (id) => {
+    /** Lets a waiting client start the container; returns false if none is waiting. Throws when the start fails. */
+    start: async (id: string): Promise<boolean> => {
       const [first, ...others] = waiting.get(id) ?? [];
       if (first === undefined) return false;
       waiting.delete(id);
