@@ -5,10 +5,10 @@ import { describeError, SkepError } from '../../lib/errors.ts';
 import type { Clock, Log } from '../../lib/seams.ts';
 import { nextPauseMs, type RetryPauses } from '../../lib/time/timing.ts';
 import { pause } from '../../platform/system-clock.ts';
-import type { ManagerAddress, SessionMessage, SessionReference } from '../../proto/messages.ts';
+import type { ManagerAddress, SessionMessage } from '../../proto/messages.ts';
 import type { Connection } from '../../proto/rpc.ts';
 import type { dispatcherMethods } from '../../proto/services.ts';
-import { type ConnectionRates, createConnectionRates } from './connection-rates.ts';
+import { createConnectionRates } from './connection-rates.ts';
 import {
   type AssignmentState,
   applyAssignments,
@@ -20,7 +20,8 @@ import {
   withdrawnOf,
 } from './core/assignment-state.ts';
 import { findLeader, isNodeRefusal, managersToAsk, searchSlowdown } from './find-leader.ts';
-import { createLoadReports, type LoadReports, type ReadLoad } from './load-reports.ts';
+import { createNeededServices, heartbeats } from './heartbeats.ts';
+import { createLoadReports, type ReadLoad } from './load-reports.ts';
 import { retryWhileBusy, type StatusReporter } from './status-reporter.ts';
 
 const PAUSES: RetryPauses = { firstMs: 100, longestMs: 2_000 };
@@ -92,6 +93,7 @@ async function followAssignments(
 ): Promise<void> {
   const { worker, network, ingress } = dependencies;
   let state: AssignmentState | null = null;
+  let ingressState: IngressState | undefined;
   const applied = async () => void (await Promise.all([network.applied(), ingress.applied()]));
   const confirmer = createConfirmer(applied, async (sequence) => {
     // A failed call ends the session. The next session sends the confirmation again.
@@ -100,13 +102,14 @@ async function followAssignments(
   for await (const message of client.assignments({ sessionId }, { signal })) {
     state = applyAssignments(state, message);
     if (state === null) throw new SkepError('DATA_LOSS', 'the assignments stream has a gap; reopening it');
-    if (touchesNetwork(message)) {
+    if (ingressState === undefined || touchesNetwork(message)) {
       network.apply(networkStateOf(state));
-      ingress.apply(ingressStateOf(state));
+      ingressState = ingressStateOf(state);
+      ingress.apply(ingressState);
     }
     const tasks = tasksOf(state);
     network.resolvers.setTasks(tasks.values());
-    worker.assign({ tasks, withdrawn: withdrawnOf(state), webPorts: webPortsOf(state) });
+    worker.assign({ tasks, withdrawn: withdrawnOf(state), webPorts: webPortsOf(state, ingressState) });
     if (message.confirm === true) confirmer.add(message.resultsIn);
   }
   throw new SkepError('UNAVAILABLE', 'the manager ended the assignments stream');
@@ -126,6 +129,16 @@ async function followSessionMessages(
 interface OpenSession {
   readonly client: Client;
   readonly sessionId: string;
+}
+
+function heartbeatSources({ clock, managers, connectTo, network, readLoad }: SessionDependencies) {
+  return {
+    clock,
+    connectTo,
+    managers: () => managers().map((manager) => manager.address),
+    connections: createConnectionRates((ids) => network.serviceConnections(ids), clock),
+    loads: createLoadReports(readLoad, clock),
+  };
 }
 
 /** Asks a manager for the leader's address; null if that manager is the leader. Throws NOT_LEADER if it knows none. */
@@ -185,25 +198,11 @@ export function openSession(dependencies: SessionDependencies): Session {
       log('info', 'The session with a manager is open.', { address });
       const needed = createNeededServices();
       stopListening = dependencies.ingress.onNeeded(needed.add);
-      const beats = heartbeats(
-        {
-          client,
-          sessionId,
-          address,
-          clock,
-          periodMs: first.value.heartbeatPeriodMs,
-          slowdown,
-          managers: () => dependencies.managers().map((manager) => manager.address),
-          connectTo: dependencies.connectTo,
-          connections: createConnectionRates((ids) => dependencies.network.serviceConnections(ids), clock),
-          loads: createLoadReports(dependencies.readLoad, clock),
-          needed,
-        },
-        abort.signal,
-      );
+      const periodMs = first.value.heartbeatPeriodMs;
+      const session = { client, sessionId, address, periodMs, slowdown, needed };
       const newLeader = await Promise.race([
         followSessionMessages(messages, handle),
-        beats,
+        heartbeats({ ...session, ...heartbeatSources(dependencies) }, abort.signal),
         followAssignments(client, sessionId, dependencies, abort.signal),
         reporter.run((updates) => {
           const send = () => client.updateTaskStatus({ sessionId, updates }, { signal: abort.signal });
@@ -367,113 +366,4 @@ export function createDescriber(clock: Clock, send: () => Promise<void>): Descri
       await sent;
     },
   };
-}
-
-/** After this time without an answer to a heartbeat, another manager may be the leader. */
-const LATE_MS = 700;
-/** The interval and the timeout of requests to other managers for the leader's address. */
-const ASK_PERIOD_MS = 300;
-const ASK_TIMEOUT_MS = 1_000;
-
-type DispatcherConnection = Connection<typeof dispatcherMethods>;
-
-export interface HeartbeatOptions {
-  readonly client: DispatcherConnection['call'];
-  readonly sessionId: string;
-  readonly periodMs: number;
-  /** The result of `searchSlowdown`. */
-  readonly slowdown: number;
-  /** The manager of this session. */
-  readonly address: string;
-  readonly managers: () => readonly string[];
-  readonly connectTo: (address: string) => DispatcherConnection;
-  readonly connections: ConnectionRates;
-  readonly loads: LoadReports;
-  readonly needed: NeededServices;
-  readonly clock: Clock;
-}
-
-/** Services that have no task while web requests wait for them. Adding one sends the next heartbeat at once. */
-export interface NeededServices {
-  readonly add: (serviceId: string) => void;
-  /** Returns the services since the last call. */
-  take(): Pick<SessionReference, 'neededServices'>;
-  /** Resolves after a time, or as soon as a service is added. */
-  pause(clock: Clock, delayMs: number, signal: AbortSignal): Promise<void>;
-}
-
-export function createNeededServices(): NeededServices {
-  const ids = new Set<string>();
-  let wake = (): void => undefined;
-  return {
-    add: (serviceId) => {
-      ids.add(serviceId);
-      wake();
-    },
-    take() {
-      const neededServices = [...ids];
-      ids.clear();
-      return neededServices.length === 0 ? {} : { neededServices };
-    },
-    async pause(clock, delayMs, signal) {
-      if (ids.size > 0) return;
-      const added = new AbortController();
-      wake = () => added.abort();
-      await pause(clock, delayMs, AbortSignal.any([signal, added.signal]));
-    },
-  };
-}
-
-/**
- * Sends heartbeats until the signal aborts. Rejects if a heartbeat fails or gets no answer for two periods. While an
- * answer is late, asks the other managers for the leader, and returns the address of a new one. A leader that loses
- * power closes no connections, so its failure would otherwise be noticed much later.
- */
-export async function heartbeats(options: HeartbeatOptions, signal: AbortSignal): Promise<string | null> {
-  const { sessionId, connections, loads, needed } = options;
-  let { periodMs } = options;
-  let pauseMs = periodMs;
-  while (!signal.aborted) {
-    await needed.pause(options.clock, pauseMs, signal);
-    if (signal.aborted) return null;
-    const answered = new AbortController();
-    const answer = options.client.heartbeat(
-      { sessionId, serviceRates: connections.current(), ...loads.take(), ...needed.take() },
-      { timeoutMs: periodMs * 2, signal },
-    );
-    const result = await Promise.race([
-      answer.finally(() => answered.abort()),
-      watchForNewLeader(options, answered.signal),
-    ]);
-    if (typeof result === 'string') {
-      answer.catch(() => undefined);
-      return result;
-    }
-    periodMs = result.periodMs;
-    pauseMs = Math.min(periodMs, result.loadPeriodMs ?? periodMs);
-    connections.ask(result.countedServices ?? []);
-    loads.ask(result.measuredServices ?? [], pauseMs);
-  }
-  return null;
-}
-
-/** Resolves with the address of another leader if one is found while the heartbeat is pending; otherwise never. */
-async function watchForNewLeader(options: HeartbeatOptions, answered: AbortSignal): Promise<string> {
-  await pause(options.clock, LATE_MS * options.slowdown, answered);
-  while (!answered.aborted) {
-    const found = await otherLeader(options, answered);
-    if (found !== null && !answered.aborted) return found;
-    await pause(options.clock, ASK_PERIOD_MS * options.slowdown, answered);
-  }
-  return new Promise(() => undefined);
-}
-
-/** Returns the leader that the other managers name; null when it is the current one, or unknown. */
-function otherLeader(
-  { address, managers, connectTo, clock, slowdown }: HeartbeatOptions,
-  signal: AbortSignal,
-): Promise<string | null> {
-  const others = managers().filter((other) => other !== address);
-  const search = { managers: others, lost: address, connectTo, timeoutMs: ASK_TIMEOUT_MS * slowdown, clock };
-  return findLeader(search, signal).catch(() => null);
 }

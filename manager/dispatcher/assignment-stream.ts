@@ -1,7 +1,8 @@
 import type { AssignmentItem, AssignmentMessage } from '../../lib/domain/assignment.ts';
 import type { Task } from '../../lib/domain/objects.ts';
 import { SkepError } from '../../lib/errors.ts';
-import { createWakeup } from '../../lib/time/timing.ts';
+import type { Clock } from '../../lib/seams.ts';
+import { createWakeup, type Wakeup } from '../../lib/time/timing.ts';
 import type { Store, StoreView } from '../store/store.ts';
 import {
   type AssignmentDelta,
@@ -17,6 +18,7 @@ import {
 import type { NetworkStates } from './core/network-state.ts';
 import type { DrainTracker } from './drain-tracker.ts';
 import type { Caller, OpenSession } from './open-sessions.ts';
+import { createPacer } from './report-queue.ts';
 
 export interface AssignmentSources {
   readonly networkStates: NetworkStates;
@@ -138,4 +140,78 @@ function tooSlow(nodeId: string): SkepError {
   return new SkepError('UNAVAILABLE', `node ${nodeId} has fallen too far behind in reading its assignments`, {
     help: 'the agent opens another stream automatically',
   });
+}
+
+/** The number of streams woken in one turn, each of which encodes and sends a message. */
+const STREAMS_PER_TURN = 50;
+/** The minimum interval between updates to agents, so that related changes are sent together. */
+const MIN_GAP_MS = 20;
+const MAX_GAP_MS = 1_000;
+/**
+ * The interval grows by this time for each message of the last round. A message and the resulting report take the
+ * leader about 0.3 ms, so with many changes agents get fewer messages and the leader stays responsive.
+ */
+const GAP_PER_MESSAGE_MS = 1;
+/** While changes keep arriving, the interval grows up to this factor, because fewer rounds finish the work sooner. */
+const MAX_GAP_FACTOR = 3;
+/** A pause of this share of the interval counts as the end of the changes. */
+const QUIET_SHARE = 0.2;
+
+/** Returns the interval after a round of `messages`, when the last change came `lastChangeMs` after that round. */
+function roundGapMs(messages: number, lastChangeMs: number): number {
+  const usualMs = Math.min(MAX_GAP_MS, messages * GAP_PER_MESSAGE_MS);
+  const untilQuietMs = Math.min(lastChangeMs + usualMs * QUIET_SHARE, usualMs * MAX_GAP_FACTOR);
+  return Math.max(MIN_GAP_MS, usualMs, untilQuietMs);
+}
+
+/** Sends changes to agents in rounds, a few agents at a time. */
+export interface StreamRounds {
+  request(): void;
+  /** Called when a stream sends a message. */
+  noteMessage(): void;
+  stop(): void;
+}
+
+/** `begin` selects the streams for a new round. */
+export function createStreamRounds(clock: Clock, begin: () => Iterable<Wakeup>): StreamRounds {
+  /** In the order of their requests. */
+  const due = new Set<Wakeup>();
+  let messages = 0;
+  let startedAtMs = 0;
+  let requestedAtMs = 0;
+  let cancelTurn: (() => void) | undefined;
+
+  const wakeBatch = (): void => {
+    cancelTurn = undefined;
+    let woken = 0;
+    for (const stream of due) {
+      if (woken === STREAMS_PER_TURN) break;
+      due.delete(stream);
+      stream.wake();
+      woken += 1;
+    }
+    if (due.size > 0) cancelTurn = clock.schedule(0, wakeBatch);
+  };
+  const gapMs = (): number => roundGapMs(messages, requestedAtMs - startedAtMs);
+  const pacer = createPacer(clock, gapMs, () => {
+    messages = 0;
+    startedAtMs = clock.nowMs();
+    for (const stream of begin()) due.add(stream);
+    if (cancelTurn === undefined) wakeBatch();
+  });
+
+  return {
+    request() {
+      requestedAtMs = clock.nowMs();
+      pacer.request();
+    },
+    noteMessage: () => {
+      messages += 1;
+    },
+    stop() {
+      pacer.stop();
+      cancelTurn?.();
+      due.clear();
+    },
+  };
 }

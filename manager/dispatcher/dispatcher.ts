@@ -4,7 +4,6 @@ import type { Change } from '../../lib/domain/objects.ts';
 import { SkepError } from '../../lib/errors.ts';
 import { hostOfPeer } from '../../lib/network/ip-address.ts';
 import { isSameData } from '../../lib/same-data.ts';
-import type { Clock } from '../../lib/seams.ts';
 import { scaleFromZero } from '../../lib/services/autoscale.ts';
 import type { LoadWindows } from '../../lib/services/load-windows.ts';
 import { createWakeup, type Wakeup } from '../../lib/time/timing.ts';
@@ -27,7 +26,7 @@ import type { dispatcherMethods } from '../../proto/services.ts';
 import { type Bookmark, bookmark, changedSince } from '../store/core/journal.ts';
 import { commonFormat } from '../store/core/manager-formats.ts';
 import type { Store, StoreView } from '../store/store.ts';
-import { streamAssignments } from './assignment-stream.ts';
+import { createStreamRounds, streamAssignments } from './assignment-stream.ts';
 import { heartbeatPeriodMs, jitteredPeriodMs, unknownNodes } from './core/liveness.ts';
 import { createLoadRecorder, LOAD_PERIOD_MS } from './core/load-recorder.ts';
 import { createNetworkStates, type NetworkStates } from './core/network-state.ts';
@@ -56,7 +55,7 @@ import {
   startLivenessCheck,
   takeConfirmedVersion,
 } from './open-sessions.ts';
-import { createPacer, createReportQueue } from './report-queue.ts';
+import { createReportQueue } from './report-queue.ts';
 
 /** The interval between messages about a service's connections. */
 const CONNECTIONS_PERIOD_MS = 1_000;
@@ -336,63 +335,6 @@ function describeCompletely(
 ): readonly Change[] {
   if (commonFormat(view) < LOG_FORMAT || !view.nodes.has(nodeId)) return [];
   return describeNode(view, nodeId, description);
-}
-
-/** The number of streams woken in one turn, each of which encodes and sends a message. */
-const STREAMS_PER_TURN = 50;
-/** The minimum interval between updates to agents, so that related changes are sent together. */
-const MIN_GAP_MS = 20;
-const MAX_GAP_MS = 1_000;
-/**
- * The interval grows by this time for each message of the last round. A message and the resulting report take the
- * leader about 0.3 ms, so with many changes agents get fewer messages and the leader stays responsive.
- */
-const GAP_PER_MESSAGE_MS = 1;
-
-/** Sends changes to agents in rounds, a few agents at a time. */
-export interface StreamRounds {
-  request(): void;
-  /** Called when a stream sends a message. */
-  noteMessage(): void;
-  stop(): void;
-}
-
-/** `begin` selects the streams for a new round. */
-export function createStreamRounds(clock: Clock, begin: () => Iterable<Wakeup>): StreamRounds {
-  /** In the order of their requests. */
-  const due = new Set<Wakeup>();
-  let messages = 0;
-  let cancelTurn: (() => void) | undefined;
-
-  const wakeBatch = (): void => {
-    cancelTurn = undefined;
-    let woken = 0;
-    for (const stream of due) {
-      if (woken === STREAMS_PER_TURN) break;
-      due.delete(stream);
-      stream.wake();
-      woken += 1;
-    }
-    if (due.size > 0) cancelTurn = clock.schedule(0, wakeBatch);
-  };
-  const gapMs = (): number => Math.min(MAX_GAP_MS, Math.max(MIN_GAP_MS, messages * GAP_PER_MESSAGE_MS));
-  const pacer = createPacer(clock, gapMs, () => {
-    messages = 0;
-    for (const stream of begin()) due.add(stream);
-    if (cancelTurn === undefined) wakeBatch();
-  });
-
-  return {
-    request: pacer.request,
-    noteMessage: () => {
-      messages += 1;
-    },
-    stop() {
-      pacer.stop();
-      cancelTurn?.();
-      due.clear();
-    },
-  };
 }
 
 /** Registers the node and sends updates about itself and the managers until the session ends. */

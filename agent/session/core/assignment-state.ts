@@ -58,12 +58,15 @@ export function withdrawnOf(state: AssignmentState): ReadonlySet<string> {
 }
 
 /** Returns the ports that web requests arrive at, by the ID of the task. */
-export function webPortsOf(state: AssignmentState): ReadonlyMap<string, readonly number[]> {
+export function webPortsOf(
+  state: AssignmentState,
+  { balancers }: Pick<IngressState, 'balancers'>,
+): ReadonlyMap<string, readonly number[]> {
+  const routings = new Map(balancers.map(({ id, routing }) => [id, routing]));
   const ports = new Map<string, readonly number[]>();
   for (const { id, task } of state.tasks.values()) {
-    const balancer = state.network.get(keyOf({ kind: 'balancer', id: task.serviceId }));
-    if (balancer?.kind !== 'balancer' || balancer.routing === undefined) continue;
-    ports.set(id, [...new Set(balancer.routing.routes.map(({ port }) => port))]);
+    const routing = routings.get(task.serviceId);
+    if (routing !== undefined) ports.set(id, [...new Set(routing.routes.map(({ port }) => port))]);
   }
   return ports;
 }

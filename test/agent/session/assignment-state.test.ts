@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import {
   applyAssignments,
+  ingressStateOf,
   networkStateOf,
   tasksOf,
   touchesNetwork,
@@ -62,7 +63,7 @@ describe('the assignments of a node', () => {
     const updates = [{ ...balancer, routing: { routes, redirects: [] } }, ...tasks];
     const state = applyAssignments(null, { ...COMPLETE, updates });
     assert.ok(state !== null);
-    assert.deepEqual([...webPortsOf(state)], [['s-task', [80, 3_000]]]);
+    assert.deepEqual([...webPortsOf(state, ingressStateOf(state))], [['s-task', [80, 3_000]]]);
   });
 
   it('are refused if a message is missing', () => {

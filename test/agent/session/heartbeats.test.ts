@@ -1,8 +1,12 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { createConnectionRates } from '../../../agent/session/connection-rates.ts';
+import {
+  createNeededServices,
+  type HeartbeatOptions,
+  heartbeats,
+} from '../../../agent/session/heartbeats.ts';
 import { createLoadReports } from '../../../agent/session/load-reports.ts';
-import { createNeededServices, type HeartbeatOptions, heartbeats } from '../../../agent/session/session.ts';
 import { pause } from '../../../platform/system-clock.ts';
 import type { SessionReference } from '../../../proto/messages.ts';
 import { fastClock } from './fast-clock.ts';

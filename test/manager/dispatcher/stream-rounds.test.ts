@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { Wakeup } from '../../../lib/time/timing.ts';
-import { createStreamRounds, type StreamRounds } from '../../../manager/dispatcher/dispatcher.ts';
+import { createStreamRounds, type StreamRounds } from '../../../manager/dispatcher/assignment-stream.ts';
 import { createManualClock } from './cluster-fixture.ts';
 
 /** Returns streams that send a message in each round, or none if `hasNews` is false. */
@@ -79,6 +79,23 @@ describe('rounds of messages to agents', () => {
       assert.deepEqual(startedAtMs, [0, gapMs]);
     }
   });
+
+  for (const [count, changesEndMs, gapMs] of [
+    [5, 5_000, 20],
+    [1_000, 500, 1_000],
+    [1_000, 1_500, 1_700],
+    [1_000, 5_000, 3_000],
+  ] as const) {
+    it(`to ${count} streams have an interval of ${gapMs} ms if changes arrive for ${changesEndMs} ms`, async () => {
+      const { rounds, advance, startedAtMs } = startStreams(count);
+      for (let nowMs = 0; nowMs <= changesEndMs; nowMs += 10) {
+        rounds.request();
+        await advance(10);
+      }
+      await advance(5_000);
+      assert.deepEqual(startedAtMs.slice(0, 2), [0, gapMs]);
+    });
+  }
 
   it('have short intervals if the streams have no messages', async () => {
     const { rounds, advance, startedAtMs } = startStreams(5_000, false);
