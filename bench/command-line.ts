@@ -7,7 +7,7 @@ import { inOwnNetwork } from './own-network.ts';
 import { startSkepDaemon } from './skep-daemon.ts';
 import { median, summarize } from './statistics.ts';
 
-const ROUNDS = 21;
+const ROUNDS = 51;
 const SERVICES = ['one', 'two', 'three'];
 const SKEP = join(projectRoot(), 'bin/skep');
 const run = promisify(execFile);
@@ -50,8 +50,11 @@ async function compare(host: string): Promise<void> {
   // With this variable, Node.js would also read certificates.
   const { NODE_EXTRA_CA_CERTS: _, ...inherited } = process.env;
   const env = { ...inherited, SKEP_HOST: host };
+  const socket = JSON.stringify(host.replace('unix://', ''));
+  const connectOnly = `const socket = require('node:net').connect(${socket}, () => socket.destroy())`;
   const commands = [
     ['node -e 0', [process.execPath, '-e', '0']],
+    ['only a socket', [process.execPath, '-e', connectOnly]],
     ['skep --version', [SKEP, '--version']],
     ['skep service ls', [SKEP, 'service', 'ls']],
     ['skep ps', [SKEP, 'ps']],
@@ -70,7 +73,7 @@ async function compare(host: string): Promise<void> {
     const spent = figures[index] ?? [];
     const ratio = (median(spent) / baseline).toFixed(2);
     console.log(
-      `  ${name.padEnd(16)} ${summarize(spent, 0)}   ratio ${ratio}${index > 0 ? '   goal: 1.6' : ''}`,
+      `  ${name.padEnd(16)} ${summarize(spent, 0)}   ratio ${ratio}${name.startsWith('skep') ? '   goal: 1.6' : ''}`,
     );
   }
 }

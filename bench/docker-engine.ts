@@ -22,6 +22,8 @@ export interface DockerEngine {
   exec(id: string, argv: readonly string[]): Promise<void>;
   /** The resident memory of all shims. Each container has one. */
   shimBytes(): Promise<number>;
+  /** The resident memory of dockerd and its containerd. */
+  daemonBytes(): Promise<number>;
   close(): Promise<void>;
 }
 
@@ -77,7 +79,10 @@ export async function startDockerEngine(folder: string, rootfsTar: Uint8Array): 
       const { ExitCode: code } = JSON.parse(await call('GET', `/exec/${exec}/json`));
       if (code !== 0) throw new Error(`the program ended with ${code}`);
     },
-    shimBytes: () => shimBytes(execRoot),
+    shimBytes: () => bytesOfProcesses(['containerd-shim', execRoot]),
+    daemonBytes: async () =>
+      (await bytesOfProcesses(['dockerd', execRoot])) +
+      (await bytesOfProcesses(['containerd.toml', execRoot])),
     close: async () => {
       for (const id of started) await call('DELETE', `/containers/${id}?force=true`);
       await endChild(child);
@@ -86,9 +91,8 @@ export async function startDockerEngine(folder: string, rootfsTar: Uint8Array): 
   };
 }
 
-/** Finds the shims of this engine by the folder in their command line. */
-async function shimBytes(execRoot: string): Promise<number> {
-  const shims = await findProcesses(['containerd-shim', execRoot]);
-  const sizes = await Promise.all(shims.map(residentBytes));
+/** Adds up the resident memory of the processes with these words in their command line. */
+async function bytesOfProcesses(words: readonly string[]): Promise<number> {
+  const sizes = await Promise.all((await findProcesses(words)).map(residentBytes));
   return sizes.reduce((sum, bytes) => sum + bytes, 0);
 }

@@ -1,10 +1,12 @@
 // The memory of an idle node, and for each running container, compared with Docker's shims.
+import { spawn } from 'node:child_process';
 import { mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { startDockerEngine } from './docker-engine.ts';
 import { residentBytes } from './memory/processes.ts';
 import { inOwnNetwork } from './own-network.ts';
+import { endChild } from './peer-programs.ts';
 import { makeRootfs, packRootfs } from './rootfs.ts';
 import { startSkepNode } from './skep-node.ts';
 
@@ -26,7 +28,17 @@ export async function benchMemory(): Promise<void> {
     await Promise.all([mkdir(skepFolder), mkdir(dockerFolder)]);
     await measureNode(skepFolder, tar);
     await measureShims(dockerFolder, tar);
+    await measureEmptyProgram();
   });
+}
+
+/** Measures Node.js with the modules that a daemon needs, and nothing of Skep. */
+async function measureEmptyProgram(): Promise<void> {
+  const program = `require('node:http2').createSecureServer().listen(0, '127.0.0.1')`;
+  const child = spawn(process.execPath, ['-e', program], { stdio: 'ignore' });
+  await sleep(SETTLE_MS);
+  console.log(`  Node.js with only an HTTP/2 server: ${megabytes(await residentBytes(child.pid ?? 0))} MB`);
+  await endChild(child);
 }
 
 async function measureNode(folder: string, tar: Uint8Array): Promise<void> {
@@ -46,7 +58,7 @@ async function measureNode(folder: string, tar: Uint8Array): Promise<void> {
     const sum = (sizes: typeof idle) => megabytes(sizes.daemon + sizes.keeper);
     console.log('resident memory of a node without a swarm, MB: daemon + keeper');
     console.log(
-      `  idle                  ${megabytes(idle.daemon)} + ${megabytes(idle.keeper)} = ${sum(idle)}   goal: 100`,
+      `  idle                  ${megabytes(idle.daemon)} + ${megabytes(idle.keeper)} = ${sum(idle)}   goal: 60`,
     );
     console.log(
       `  ${CONTAINERS} containers        ${megabytes(full.daemon)} + ${megabytes(full.keeper)} = ${sum(full)}   goal: 150`,
@@ -64,6 +76,8 @@ async function measureShims(folder: string, tar: Uint8Array): Promise<void> {
   const docker = await startDockerEngine(folder, tar);
   if (docker === null) return console.log('docker.io is not installed: no comparison');
   try {
+    await sleep(SETTLE_MS);
+    console.log(`  idle dockerd and containerd: ${megabytes(await docker.daemonBytes())} MB`);
     for (let count = 0; count < DOCKER_CONTAINERS; count++) await docker.start(SLEEP);
     const bytes = await docker.shimBytes();
     console.log(

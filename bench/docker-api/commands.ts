@@ -61,9 +61,7 @@ async function compare(
   console.log(
     `  client  ${summarize(figures.client)}   (duration of the command line with a single request)`,
   );
-  console.log(
-    `  ratio   ${(median(figures.skep) / median(figures.docker)).toFixed(3)}   goal: ${goal.toFixed(1)}`,
-  );
+  console.log(`  ratio   ${(median(figures.skep) / median(figures.docker)).toFixed(3)}   goal: ${goal}`);
 }
 
 /** `folder` must be empty. */
@@ -81,7 +79,7 @@ export async function benchDockerCommands(folder: string): Promise<void> {
     if (docker === null) return;
     try {
       const sockets = { skep: join(skep.runRoot, 'docker.sock'), docker: join(dockerFolder, 'docker.sock') };
-      await compare('docker run --rm of true', 0.3, sockets, folder, ['run', '--rm', IMAGE, '/bin/true']);
+      await compare('docker run --rm of true', 0.12, sockets, folder, ['run', '--rm', IMAGE, '/bin/true']);
       await Promise.all([sockets.skep, sockets.docker].map(createMany));
       await compare(`docker ps --all, ${CONTAINERS} containers`, 1, sockets, folder, ['ps', '--all']);
     } finally {

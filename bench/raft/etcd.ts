@@ -13,6 +13,8 @@ const runFile = promisify(execFile);
 export interface EtcdCluster {
   /** Returns the client address of the leader, `host:port`. */
   leader(): Promise<string>;
+  /** The client address and the process of each member. */
+  readonly members: ReadonlyMap<string, ChildProcess>;
 }
 
 /** Returns the version of etcd, or undefined if etcd or its client package is not installed. */
@@ -61,7 +63,11 @@ export async function withEtcd<Result>(body: (cluster: EtcdCluster) => Promise<R
       return undefined;
     });
   try {
-    return await body({ leader });
+    const addresses = [...ports.values()].map(({ client }) => `127.0.0.1:${client}`);
+    return await body({
+      leader,
+      members: new Map(members.map((member, index) => [addresses[index] ?? '', member])),
+    });
   } finally {
     await Promise.all(members.map(endProcess));
     await rm(root, { recursive: true, force: true });

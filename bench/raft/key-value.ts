@@ -29,4 +29,6 @@ export const keyValueMethods = {
   put: unary('/skep.bench.KeyValue/Put', keyValueCodec, emptyCodec),
   /** Linearizable. The value in the request is ignored. */
   get: unary('/skep.bench.KeyValue/Get', keyValueCodec, keyValueCodec),
+  /** Answers at once, to measure gRPC without the consensus. */
+  ignore: unary('/skep.bench.KeyValue/Ignore', keyValueCodec, emptyCodec),
 } as const;

@@ -7,7 +7,8 @@ import { connectEtcd } from './etcd-client.ts';
 import { keyValueMethods } from './key-value.ts';
 
 export interface LoadSettings {
-  readonly side: 'skep' | 'etcd';
+  /** `grpc` calls a member of Skep, which answers without the consensus. */
+  readonly side: 'skep' | 'etcd' | 'grpc';
   /** The address of the leader, `host:port`. */
   readonly address: string;
 }
@@ -38,7 +39,7 @@ export interface LoadResult {
 type Call = (kind: LoadQuestion['kind'], key: string, value: Uint8Array) => Promise<unknown>;
 
 serveQuestions<LoadSettings>(async (settings) => {
-  const call = settings.side === 'skep' ? callSkep(settings.address) : await callEtcd(settings.address);
+  const call = settings.side === 'etcd' ? await callEtcd(settings.address) : callSkep(settings);
   const stop = { isRequested: false };
   return async (question) => {
     stop.isRequested = question === 'stop';
@@ -46,8 +47,9 @@ serveQuestions<LoadSettings>(async (settings) => {
   };
 });
 
-function callSkep(address: string): Call {
+function callSkep({ side, address }: LoadSettings): Call {
   const { call } = connect(keyValueMethods, address, ChannelCredentials.createInsecure());
+  if (side === 'grpc') return (_kind, key, value) => call.ignore({ key, value });
   const none = new Uint8Array(0);
   return (kind, key, value) => (kind === 'put' ? call.put({ key, value }) : call.get({ key, value: none }));
 }

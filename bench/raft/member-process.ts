@@ -52,6 +52,7 @@ serveQuestions<MemberSettings>(async ({ front, ...options }) => {
       await member.propose(keyValueCodec.encode(pair));
       return {};
     },
+    ignore: async () => ({}),
     get: async ({ key }) => {
       await member.readIndex();
       return { key, value: values.get(key) ?? new Uint8Array(0) };

@@ -8,17 +8,16 @@ import type { LoadQuestion, LoadResult } from './load-process.ts';
 const WRITERS = [1, 16, 64, 256];
 const READERS = 64;
 const ROUNDS = Number(process.env.SKEP_BENCH_ROUNDS ?? 5);
-const ROUND_MS = 4_000;
+const ROUND_MS = 3_000;
 const WARM_UP_MS = 1_000;
 /** Long enough for the JavaScript compiler to optimise the code, as in a manager that has run for a while. */
 const FIRST_WARM_UP_MS = 10_000;
 
-type Side = 'skep' | 'etcd';
+const SIDES = ['skep', 'etcd', 'grpc'] as const;
 
-interface Measured {
-  readonly skep: LoadResult[];
-  readonly etcd: LoadResult[];
-}
+type Side = (typeof SIDES)[number];
+type Loads = Partial<Record<Side, Child>>;
+type Measured = Readonly<Record<Side, LoadResult[]>>;
 
 /** Measures Skep and etcd with the same clients, or only Skep without etcd. */
 export async function compareThroughput(hasEtcd: boolean): Promise<void> {
@@ -27,24 +26,24 @@ export async function compareThroughput(hasEtcd: boolean): Promise<void> {
   );
   console.log('operations per second, median (least–most), and median latency in ms');
   await withCluster({ voters: [1, 2, 3] }, async (cluster) => {
-    const ours = await startChild('load-process', { side: 'skep', address: (await cluster.leader()).front });
-    try {
-      if (!hasEtcd) return await measureAll({ skep: ours });
-      return await withEtcd(async (etcd) => {
-        const theirs = await startChild('load-process', { side: 'etcd', address: await etcd.leader() });
-        try {
-          await measureAll({ skep: ours, etcd: theirs });
-        } finally {
-          await theirs.end();
-        }
-      });
-    } finally {
-      await ours.end();
-    }
+    const { front } = await cluster.leader();
+    if (!hasEtcd) return measureSides({ skep: front, grpc: front });
+    await withEtcd(async (etcd) => measureSides({ skep: front, etcd: await etcd.leader(), grpc: front }));
   });
 }
 
-type Loads = { readonly skep: Child; readonly etcd?: Child };
+async function measureSides(addresses: Partial<Record<Side, string>>): Promise<void> {
+  const loads: Loads = {};
+  try {
+    for (const side of SIDES) {
+      const address = addresses[side];
+      if (address !== undefined) loads[side] = await startChild('load-process', { side, address });
+    }
+    await measureAll(loads);
+  } finally {
+    await Promise.all(Object.values(loads).map((load) => load.end()));
+  }
+}
 
 async function measureAll(loads: Loads): Promise<void> {
   const questions: LoadQuestion[] = [
@@ -52,8 +51,8 @@ async function measureAll(loads: Loads): Promise<void> {
     { kind: 'get', clients: READERS, forMs: ROUND_MS },
   ];
   for (const clients of [64, 8]) {
-    for (const load of [loads.skep, loads.etcd]) {
-      await load?.ask({ kind: 'put', clients, forMs: FIRST_WARM_UP_MS } satisfies LoadQuestion);
+    for (const load of Object.values(loads)) {
+      await load.ask({ kind: 'put', clients, forMs: FIRST_WARM_UP_MS } satisfies LoadQuestion);
     }
   }
   for (const question of questions) {
@@ -64,8 +63,8 @@ async function measureAll(loads: Loads): Promise<void> {
 }
 
 async function measure(loads: Loads, question: LoadQuestion): Promise<Measured> {
-  const measured: Measured = { skep: [], etcd: [] };
-  const sides: Side[] = loads.etcd === undefined ? ['skep'] : ['skep', 'etcd'];
+  const measured: Measured = { skep: [], etcd: [], grpc: [] };
+  const sides = SIDES.filter((side) => side in loads);
   for (const side of sides) await loads[side]?.ask({ ...question, forMs: WARM_UP_MS });
   for (let round = 0; round < ROUNDS; round++) {
     // The order alternates, so that remaining disk writes of one side do not always affect the other.
@@ -77,7 +76,7 @@ async function measure(loads: Loads, question: LoadQuestion): Promise<Measured> 
   return measured;
 }
 
-function print(what: string, { skep, etcd }: Measured): void {
+function print(what: string, { skep, etcd, grpc }: Measured): void {
   const rate = (results: readonly LoadResult[]) => results.map(({ perSecond }) => perSecond);
   const describe = (name: string, results: readonly LoadResult[]): string => {
     const latency = median(results.map(({ medianMs }) => medianMs)).toFixed(2);
@@ -88,5 +87,6 @@ function print(what: string, { skep, etcd }: Measured): void {
   if (etcd.length > 0) {
     parts.push(describe('etcd', etcd), `ratio ${(median(rate(skep)) / median(rate(etcd))).toFixed(2)}`);
   }
+  parts.push(describe('only gRPC', grpc));
   console.log(`  ${what.padEnd(32)} ${parts.join('   ')}`);
 }
