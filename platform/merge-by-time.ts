@@ -28,31 +28,33 @@ function readMore<Line>(reader: Reader<Line>): void {
   reader.next.catch(() => undefined);
 }
 
-/** Takes lines in time order. Stops when a log has no buffered lines but could still produce an earlier one. */
+/** The position of a merge in the buffered lines of a log. */
+interface Head<Line> {
+  readonly reader: Reader<Line>;
+  at: number;
+}
+
+/** Takes the earliest line; undefined when a log has no buffered lines but could still produce an earlier one. */
+function takeEarliest<Line extends Timed>(heads: readonly Head<Line>[]): Line | undefined {
+  let earliest: Line | undefined;
+  let earliestHead: Head<Line> | undefined;
+  for (const head of heads) {
+    const { lines, isDone, isQuiet } = head.reader;
+    const line = lines[head.at];
+    if (line === undefined && !isDone && !isQuiet) return undefined;
+    if (line !== undefined && (earliest === undefined || line.timestampMs < earliest.timestampMs)) {
+      earliest = line;
+      earliestHead = head;
+    }
+  }
+  if (earliestHead !== undefined) earliestHead.at++;
+  return earliest;
+}
+
 function takeInOrder<Line extends Timed>(readers: readonly Reader<Line>[]): readonly Line[] {
   const taken: Line[] = [];
   const heads = readers.map((reader) => ({ reader, at: 0 }));
-  for (;;) {
-    let first: (typeof heads)[number] | undefined;
-    for (const head of heads) {
-      const line = head.reader.lines[head.at];
-      if (line === undefined) {
-        if (!head.reader.isDone && !head.reader.isQuiet) {
-          first = undefined;
-          break;
-        }
-      } else if (
-        first === undefined ||
-        line.timestampMs < (first.reader.lines[first.at]?.timestampMs ?? Number.POSITIVE_INFINITY)
-      ) {
-        first = head;
-      }
-    }
-    const line = first?.reader.lines[first.at];
-    if (first === undefined || line === undefined) break;
-    taken.push(line);
-    first.at++;
-  }
+  for (let line = takeEarliest(heads); line !== undefined; line = takeEarliest(heads)) taken.push(line);
   for (const { reader, at } of heads) reader.lines = reader.lines.slice(at);
   return taken;
 }

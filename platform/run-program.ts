@@ -38,25 +38,19 @@ export function runUntilExit(
   args: readonly string[],
   options: ProgramOptions = {},
 ): Promise<ProgramResult> {
-  const {
-    input = '',
-    timeoutMs,
-    maxCharacters = MAX_OUTPUT_CHARACTERS,
-    mayLeaveProcesses,
-    ...spawnOptions
-  } = options;
+  const { input = '', timeoutMs, maxCharacters, mayLeaveProcesses, ...spawnOptions } = options;
   return new Promise((resolve, reject) => {
     const child = spawn(path, args, {
       env: { PATH: process.env.PATH, LC_ALL: 'C' },
       ...spawnOptions,
       stdio: 'pipe',
-      ...(timeoutMs === undefined ? {} : { timeout: timeoutMs }),
+      timeout: timeoutMs,
       killSignal: 'SIGKILL',
     });
     const outputs = { stdout: '', stderr: '' };
     for (const name of ['stdout', 'stderr'] as const) {
       child[name].setEncoding('utf8').on('data', (text: string) => {
-        outputs[name] = (outputs[name] + text).slice(0, maxCharacters);
+        outputs[name] = (outputs[name] + text).slice(0, maxCharacters ?? MAX_OUTPUT_CHARACTERS);
       });
     }
     child.stdin.on('error', () => undefined).end(input);

@@ -52,7 +52,7 @@ export function createSlots(count: number, maxWaiting = MAX_WAITING): Slots {
 }
 
 /** Runs work one at a time, in order. */
-type RunSerially = <Result>(work: () => Promise<Result>) => Promise<Result>;
+export type RunSerially = <Result>(work: () => Promise<Result>) => Promise<Result>;
 
 /** Creates a queue for work that must not overlap; a failure does not affect later work. */
 export function createSerialQueue(): RunSerially {
@@ -72,5 +72,25 @@ export function singleFlight<Answer>(find: () => Promise<Answer>): () => Promise
       pending = undefined;
     });
     return pending;
+  };
+}
+
+/** Counts the users of each key. */
+export function createHolds() {
+  const counts = new Map<string, number>();
+  return {
+    /** Adds a user until the returned function is called. */
+    take: (key: string): (() => void) => {
+      counts.set(key, (counts.get(key) ?? 0) + 1);
+      let isReleased = false;
+      return () => {
+        if (isReleased) return;
+        isReleased = true;
+        const remaining = (counts.get(key) ?? 1) - 1;
+        if (remaining === 0) counts.delete(key);
+        else counts.set(key, remaining);
+      };
+    },
+    has: (key: string) => counts.has(key),
   };
 }

@@ -6,29 +6,18 @@ export function throwIfCancelled(signal: AbortSignal): void {
   if (signal.aborted) throw toCancellation(signal);
 }
 
-function rejectOnAbort(signal: AbortSignal): {
-  readonly aborted: Promise<never>;
-  readonly release: () => void;
-} {
-  let release = () => {};
-  const aborted = new Promise<never>((_, reject) => {
-    const onAbort = () => reject(toCancellation(signal));
-    if (signal.aborted) return onAbort();
-    signal.addEventListener('abort', onAbort, { once: true });
-    release = () => signal.removeEventListener('abort', onAbort);
-  });
-  // Prevents an unhandled rejection when nobody waits for it.
-  aborted.catch(() => undefined);
-  return { aborted, release };
-}
-
 /** Returns the result, or throws the signal's reason when it aborts. The work continues for other callers. */
 export async function unlessCancelled<Result>(work: Promise<Result>, signal: AbortSignal): Promise<Result> {
-  const { aborted, release } = rejectOnAbort(signal);
+  let onAbort = (): void => undefined;
+  const aborted = new Promise<never>((_, reject) => {
+    onAbort = () => reject(toCancellation(signal));
+  });
+  if (signal.aborted) onAbort();
+  else signal.addEventListener('abort', onAbort);
   try {
     return await Promise.race([work, aborted]);
   } finally {
-    release();
+    signal.removeEventListener('abort', onAbort);
   }
 }
 

@@ -4,7 +4,7 @@ import { release } from 'node:os';
 import { isAbsolute, join, resolve } from 'node:path';
 import { CAPABILITY_NAMES } from '../agent/executor/core/capabilities.ts';
 import { createFilterSource, parseKernelRelease } from '../agent/executor/seccomp/filter-source.ts';
-import { failedPrecondition, invalidArgument, notFound, SkepError } from '../lib/errors.ts';
+import { failedPrecondition, invalidArgument, notFound, SkepError, tryOr } from '../lib/errors.ts';
 import { createByteGatherer, decodeUserText } from '../lib/text/user-text.ts';
 import { hasSelinux, readLoadedProfiles } from '../platform/host-facts/security-facts.ts';
 import { prepareCpuset, readLayout, removeGroups, writeLimits } from './control-groups.ts';
@@ -155,13 +155,8 @@ function createOptions(options: ReadOptions, gated: boolean, wait: boolean): Cre
 
 async function followProgram(program: OneShotProgram): Promise<number> {
   for (const name of FORWARDED_SIGNALS) {
-    process.on(name, () => {
-      try {
-        process.kill(program.pid, name);
-      } catch {
-        // The program has just ended.
-      }
-    });
+    // The signal fails if the program has just ended.
+    process.on(name, () => tryOr(() => process.kill(program.pid, name), false));
   }
   return await program.ended;
 }
@@ -239,13 +234,17 @@ export const CREATE_COMMANDS: ReadonlyMap<string, Command> = new Map<string, Com
   ],
 ]);
 
-interface CreateOptions {
-  readonly bundlePath: string;
+interface ExecOptions {
   readonly consoleSocket: string | null;
   readonly pidFile: string | null;
+  /** True when the command waits for the end of the program. */
+  readonly wait: boolean;
+}
+
+interface CreateOptions extends ExecOptions {
+  readonly bundlePath: string;
   /** True when the program waits for `start`. */
   readonly gated: boolean;
-  readonly wait: boolean;
 }
 
 function filterOf(bundle: Bundle): Uint8Array | null {
@@ -288,10 +287,7 @@ function warnOfUnknownCapabilities(runtime: Runtime, { capabilities }: BundlePro
   if (names !== '') runtime.warn(`process.capabilities: ignored unknown capabilities: ${names}`);
 }
 
-function checkConsole(
-  program: BundleProcess,
-  options: { readonly consoleSocket: string | null; readonly wait: boolean },
-): void {
+function checkConsole(program: BundleProcess, options: ExecOptions): void {
   if (program.terminal && options.consoleSocket === null && !options.wait)
     throw invalidArgument('cannot allocate tty if runtime will detach without setting console socket');
   if (!program.terminal && options.consoleSocket !== null)
@@ -308,13 +304,8 @@ async function launch(
   const layout = await readLayout();
   const filter = filterOf(bundle);
   const cpuset = await prepareCpuset(layout, record.groupsPath);
-  const place = {
-    bundlePath: record.bundlePath,
-    rootFolder: record.rootFolder,
-    groupsPath: record.groupsPath,
-    stateFolder: join(runtime.root, record.id),
-  };
-  const plan = planBundle(bundle, place, { layout, cpuset }, filter, options.gated);
+  const paths = { ...record, stateFolder: join(runtime.root, record.id) };
+  const plan = planBundle(bundle, paths, { layout, cpuset }, filter, options.gated);
   await saveConfig(runtime.root, record.id, configText, filter);
   let hooksBegan = false;
   const runCreateHooks = (pid: number): Promise<void> => {
@@ -395,12 +386,6 @@ async function createContainer(
     await removeStateFolder(runtime.root, id);
     throw error;
   }
-}
-
-interface ExecOptions {
-  readonly consoleSocket: string | null;
-  readonly pidFile: string | null;
-  readonly wait: boolean;
 }
 
 /** Runs a program inside a running container. Throws FAILED_PRECONDITION when it is not running. */

@@ -15,7 +15,7 @@ export const MAX_CONTEXT_BYTES = 64 * 2 ** 30;
 export const MAX_CONTEXT_ENTRIES = 500_000;
 const HASHES_AT_ONCE = 8;
 const READ_BYTES = 1 << 20;
-const EMPTY_TAR = new Uint8Array(1_024);
+export const EMPTY_TAR = new Uint8Array(1_024);
 
 /** The build context. Its archive is requested from the client and unpacked only when a step needs the files. */
 export interface BuildContext {

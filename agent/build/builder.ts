@@ -14,7 +14,7 @@ import type { StageOptions } from '../dockerfile/plan-stage.ts';
 import type { Image } from '../image/image-store.ts';
 import { machinePlatform } from '../pull/machine-platform.ts';
 import { type BuildCache, openBuildCache, type PrunedCache } from './build-cache.ts';
-import { type BuildContext, receiveContext } from './build-context.ts';
+import { type BuildContext, EMPTY_TAR, receiveContext } from './build-context.ts';
 import type { BuildDependencies, BuilderTools, BuildSession } from './build-session.ts';
 import { builtDocument } from './built-document.ts';
 import { openCacheMounts } from './cache-mounts.ts';
@@ -80,7 +80,6 @@ function stageOptionsOf(header: BuildHeader): StageOptions {
   };
 }
 
-const EMPTY_TAR = new Uint8Array(1024);
 const EMPTY_LAYER = `sha256:${createHash('sha256').update(EMPTY_TAR).digest('hex')}`;
 
 /** Adds an empty layer to an image without files, such as one from `FROM scratch` and labels. */

@@ -1,6 +1,6 @@
-import { failedPrecondition, SkepError } from '../../lib/errors.ts';
+import { failedPrecondition } from '../../lib/errors.ts';
 import { asRecord, type JsonRecord, parseJson } from '../../lib/text/json-fields.ts';
-import { configRecord, MAX_DOCUMENT_BYTES, MAX_LAYERS } from '../image/image-config.ts';
+import { configRecord, encodeWithinLimit, MAX_LAYERS } from '../image/image-config.ts';
 import type { ImageDocument } from '../image/image-store.ts';
 
 export interface HistoryLine {
@@ -46,7 +46,7 @@ export function builtDocument(image: BuiltImage): Uint8Array {
   const baseDocument = image.base === null ? {} : asRecord(parseJson(image.base, 'the base'), 'the base');
   const history = Array.isArray(baseDocument.history) ? baseDocument.history : [];
   const author = image.author || (typeof baseDocument.author === 'string' ? baseDocument.author : '');
-  const document = {
+  return encodeWithinLimit({
     ...createdField(image.createdAtMs),
     ...(author === '' ? {} : { author }),
     architecture: image.architecture,
@@ -56,12 +56,5 @@ export function builtDocument(image: BuiltImage): Uint8Array {
     config: configRecord(image.config),
     rootfs: { type: 'layers', diff_ids: image.layers },
     history: [...history, ...image.history.map(historyRecord)],
-  };
-  const bytes = new TextEncoder().encode(JSON.stringify(document));
-  if (bytes.length <= MAX_DOCUMENT_BYTES) return bytes;
-  throw new SkepError(
-    'RESOURCE_EXHAUSTED',
-    `the configuration of the image has ${bytes.length} bytes, more than the ${MAX_DOCUMENT_BYTES} allowed`,
-    { help: 'use fewer or shorter labels, variables and instructions' },
-  );
+  });
 }

@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto';
 import { mkdir, readdir, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { createSlots, type Slots } from '../../platform/slots.ts';
+import { createHolds, createSlots, type Slots } from '../../platform/slots.ts';
 
 type Sharing = 'shared' | 'private' | 'locked';
 
@@ -28,7 +28,7 @@ export async function openCacheMounts(folder: string): Promise<CacheMounts> {
     if (name.endsWith('.new') || name.endsWith('.gone'))
       await rm(join(folder, name), { recursive: true, force: true });
   }
-  const users = new Map<string, number>();
+  const users = createHolds();
   const locks = new Map<string, Slots>();
   const creations = new Map<string, Promise<void>>();
 
@@ -46,16 +46,6 @@ export async function openCacheMounts(folder: string): Promise<CacheMounts> {
     await creation;
     return join(folder, name);
   };
-  const whileUsed = async <Result>(name: string, work: () => Promise<Result>): Promise<Result> => {
-    users.set(name, (users.get(name) ?? 0) + 1);
-    try {
-      return await work();
-    } finally {
-      const remaining = (users.get(name) ?? 1) - 1;
-      if (remaining === 0) users.delete(name);
-      else users.set(name, remaining);
-    }
-  };
   const freeName = (base: string): string => {
     for (let number = 0; ; number++) {
       const name = number === 0 ? base : `${base}-${number}`;
@@ -66,7 +56,10 @@ export async function openCacheMounts(folder: string): Promise<CacheMounts> {
     async use(id, sharing, { fill, signal }, work) {
       const base = createHash('sha256').update(id).digest('hex');
       const name = sharing === 'private' ? freeName(base) : base;
-      const start = () => whileUsed(name, async () => work(await prepare(name, fill)));
+      const start = () => {
+        const release = users.take(name);
+        return prepare(name, fill).then(work).finally(release);
+      };
       if (sharing !== 'locked') return start();
       const lock = locks.get(base) ?? createSlots(1);
       locks.set(base, lock);

@@ -7,7 +7,7 @@ import { findOwner, formatOwner, type Owner } from '../container/unpack-process.
 import type { BuildAction } from '../dockerfile/build-plan.ts';
 import { type RemoteSource, redactCredentials } from '../dockerfile/remote-source.ts';
 import { isTarStart } from '../image/core/tar-header.ts';
-import { readAll } from './build-context.ts';
+import { EMPTY_TAR, readAll } from './build-context.ts';
 import type { BuildSession } from './build-session.ts';
 import { type CopyBatch, type CopySettings, gatherList, planCopy } from './core/copy-plan.ts';
 import { encodeNames, pathArgument } from './core/file-name.ts';
@@ -41,7 +41,6 @@ interface EntryOptions {
   readonly parents: Owner;
 }
 
-const EMPTY_TAR = Buffer.alloc(1_024);
 /** Enough for the first block of any format: a bzip2 block has up to 900 KB. */
 const PEEKED_BYTES = 1_024 * 1_024;
 /** BuildKit's mode for downloaded files. */
@@ -107,10 +106,7 @@ async function isArchive({ session }: Target, path: Buffer | string, name: strin
   const { bytesRead } = await file.read(start, 0, PEEKED_BYTES, 0).finally(() => file.close());
   const bytes = start.subarray(0, bytesRead);
   const args = ['--folder', session.emptyFolder, 'peek'];
-  const block: Buffer[] = [];
-  for await (const piece of session.fileHelper.read(args, `read ${name}`, session.signal, bytes))
-    block.push(piece);
-  return isTarStart(Buffer.concat(block));
+  return isTarStart(await readAll(session.fileHelper.read(args, `read ${name}`, session.signal, bytes)));
 }
 
 async function unpackArchive(

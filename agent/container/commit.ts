@@ -1,7 +1,6 @@
-import { invalidArgument } from '../../lib/errors.ts';
+import { ignoreNotFound, invalidArgument } from '../../lib/errors.ts';
 import type { CommitContainerRequest } from '../../proto/messages.ts';
 import type { Executor } from '../executor/executor.ts';
-import { ignoreGone } from '../executor/executor-calls.ts';
 import type { ImageConfig, ImageStore } from '../image/image-store.ts';
 import type { ContainerOnNode } from './container-on-node.ts';
 import { mountPointsOf } from './core/unpack-arguments.ts';
@@ -44,7 +43,7 @@ async function* whilePaused(
   id: string,
   layer: AsyncGenerator<Uint8Array>,
 ): AsyncGenerator<Uint8Array> {
-  await executor.pause(id).catch(ignoreGone);
+  await executor.pause(id).catch(ignoreNotFound);
   try {
     yield* layer;
   } finally {

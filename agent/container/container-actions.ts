@@ -1,10 +1,9 @@
-import { failedPrecondition, type SkepError } from '../../lib/errors.ts';
+import { failedPrecondition, ignoreNotFound, type SkepError } from '../../lib/errors.ts';
 import type {
   KillContainerRequest,
   RemoveContainerRequest,
   StopContainerRequest,
 } from '../../proto/messages.ts';
-import { ignoreGone } from '../executor/executor-calls.ts';
 import {
   type ContainerStop,
   effectiveGraceMs,
@@ -136,11 +135,11 @@ export async function killContainer(
   if (!runs(record)) return context.drive(record);
   const { id } = record.stored;
   reportAction(context, record, 'kill', { signal: String(signal) });
-  await (signal === SIGNAL_KILL ? executor.kill(id) : executor.signal(id, signal)).catch(ignoreGone);
+  await (signal === SIGNAL_KILL ? executor.kill(id) : executor.signal(id, signal)).catch(ignoreNotFound);
   // As in Docker, if a container has no stop signal configured, any signal resumes it from a pause.
   if (record.isPaused && (endsContainer || !hasStopSignal(context, record.stored))) {
     record.isPaused = false;
-    await executor.unpause(id).catch(ignoreGone);
+    await executor.unpause(id).catch(ignoreNotFound);
     notify(record);
   }
   if (signal === SIGNAL_KILL) await untilTrue(record, () => record.isGone || record.exits > exitsBefore);

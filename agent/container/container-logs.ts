@@ -7,6 +7,7 @@ import type { LogRecord } from '../logs/log-files.ts';
 import { readLog } from '../logs/read-log.ts';
 import { findOnNode } from './find-container.ts';
 import { isAlive, type LocalContext, type LocalRecord, logPathOf } from './local-context.ts';
+import { isTaskRunning } from './task-actions.ts';
 
 function toLine(record: LogRecord): ContainerLogsMessage['lines'][number] {
   const { stream, timestampMs, text, time } = record;
@@ -46,10 +47,7 @@ export async function* containerLogs(
     found.kind === 'local' ? found.record.stored.spec.container : found.entry.task.spec.container;
   requireLog(context, found.name, logDriver);
   const path = found.kind === 'local' ? logPathOf(context, id) : context.taskLogPath(id);
-  const isLive = () =>
-    found.kind === 'local'
-      ? isWrittenTo(found.record)
-      : context.tasks().some(({ task, container }) => task.id === id && container.exit === null);
+  const isLive = () => (found.kind === 'local' ? isWrittenTo(found.record) : isTaskRunning(context, id));
   const { follow, tail, sinceMs, untilMs } = request;
   const options = {
     follow,

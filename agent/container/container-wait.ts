@@ -35,7 +35,10 @@ export function untilTrue(
   });
 }
 
-/** Only future exits satisfy a condition, even if a restart follows. Throws INVALID_ARGUMENT for an unknown one. */
+/**
+ * Returns the test for a condition of a wait. An exit after this call satisfies `not-running` and `next-exit`, even
+ * if a restart follows. Throws INVALID_ARGUMENT for an unknown condition.
+ */
 export function waitCondition(record: LocalRecord, condition: string): () => boolean {
   const { exits } = record;
   const hasExited = () => record.isGone || record.exits > exits;

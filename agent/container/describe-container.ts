@@ -120,7 +120,7 @@ export async function listContainers(
   { all, size }: { readonly all: boolean; readonly size: boolean },
 ): Promise<readonly LocalContainerMessage[]> {
   const standalone = [...context.records.values()]
-    .filter((record) => context.records.has(record.stored.id) && (all || isAlive(record)))
+    .filter((record) => all || isAlive(record))
     .map((record) => localMessage(context, record));
   const ofTasks = context
     .tasks()
@@ -159,9 +159,7 @@ function shownHealth(health: Health | null): string {
   return health === null || health.status === 'none' ? '' : health.status;
 }
 
-/**
- * Exit codes are unsigned in the protocol. A probe without an exit code, which Docker shows as -1, gets the code 1.
- */
+/** Exit codes are unsigned in the protocol. A probe without an exit code, which Docker shows as -1, gets the code 1. */
 function shownProbe(probe: HealthProbe): HealthProbeMessage {
   return { ...probe, exitCode: probe.exitCode < 0 ? 1 : probe.exitCode };
 }
@@ -175,14 +173,9 @@ function macOf(id: string, address = '', requested?: string): Pick<LocalContaine
   return address === '' ? {} : { macAddress: requested ?? taskMac(taskLinkName(id)) };
 }
 
-function shownNetwork({
-  networkId,
-  name,
-  address,
-  aliases,
-  ...others
-}: JoinedNetwork): ContainerAttachmentMessage {
-  const { address6, wantedAddress, wantedAddress6, links = [], driverOpts = {} } = others;
+function shownNetwork(joined: JoinedNetwork): ContainerAttachmentMessage {
+  const { networkId, name, address, address6, aliases } = joined;
+  const { wantedAddress, wantedAddress6, links = [], driverOpts = {} } = joined;
   return {
     networkId,
     network: name,

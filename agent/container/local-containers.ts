@@ -1,6 +1,13 @@
-import { describeError, exitCodeOfError, hasCode, SkepError, unreachable } from '../../lib/errors.ts';
+import {
+  describeError,
+  exitCodeOfError,
+  hasCode,
+  ignoreNotFound,
+  SkepError,
+  unreachable,
+} from '../../lib/errors.ts';
 import type { ContainerRequest, ContainerState } from '../executor/executor.ts';
-import { ignoreGone, startOrFind } from '../executor/executor-calls.ts';
+import { startOrFind } from '../executor/executor-calls.ts';
 import { SIGNAL_KILL } from '../supervisor/core/stop-step.ts';
 import { createSupervisor, type Supervisor } from '../supervisor/supervisor.ts';
 import { openContainerFiles } from './container-files.ts';
@@ -226,8 +233,7 @@ async function start(context: LocalContext, record: LocalRecord): Promise<void> 
 async function noteExit(context: LocalContext, record: LocalRecord): Promise<void> {
   const { container } = record;
   if (container === undefined || container.exit === null) return;
-  const { exitCode, oomKilled, finishedAtMs } = container.exit;
-  const run = { startedAtMs: container.startedAtMs, finishedAtMs, exitCode, oomKilled };
+  const run = { ...container.exit, startedAtMs: container.startedAtMs };
   await finishRun(context, record, afterExit(record.stored, run));
 }
 
@@ -235,7 +241,7 @@ async function noteExit(context: LocalContext, record: LocalRecord): Promise<voi
 async function unpauseIfPaused({ executor }: LocalContext, record: LocalRecord): Promise<void> {
   if (!record.isPaused) return;
   record.isPaused = false;
-  await executor.unpause(record.stored.id).catch(ignoreGone);
+  await executor.unpause(record.stored.id).catch(ignoreNotFound);
 }
 
 async function forget(context: LocalContext, record: LocalRecord): Promise<void> {
@@ -268,13 +274,13 @@ async function perform(context: LocalContext, record: LocalRecord, step: Perform
     case 'signal':
       if (record.stop !== null) record.stop = { ...record.stop, signalledAtMs: context.clock.nowMs() };
       reportAction(context, record, 'kill', { signal: String(step.signal) });
-      await context.executor.signal(id, step.signal).catch(ignoreGone);
+      await context.executor.signal(id, step.signal).catch(ignoreNotFound);
       return unpauseIfPaused(context, record);
     case 'kill':
       if (record.stop !== null) record.stop = { ...record.stop, killedAtMs: context.clock.nowMs() };
       await unpauseIfPaused(context, record);
       reportAction(context, record, 'kill', { signal: String(SIGNAL_KILL) });
-      return context.executor.kill(id).catch(ignoreGone);
+      return context.executor.kill(id).catch(ignoreNotFound);
     case 'noteExit':
       return noteExit(context, record);
     case 'noteLoss':

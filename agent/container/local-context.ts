@@ -61,13 +61,16 @@ export interface LocalRecord extends SupervisedRecord {
   isGone: boolean;
 }
 
+export interface NetworkLink {
+  /** The container's address on the default bridge; empty if it has none. */
+  readonly address: string;
+  readonly network: ContainerNetwork;
+}
+
 export interface LocalNetwork {
-  link(containerId: string): Promise<{ readonly address: string; readonly network: ContainerNetwork }>;
-  /** Returns a link to these networks, and the container's address on the default bridge (empty if it has none). */
-  memberLink(
-    containerId: string,
-    membership: LinkMembership,
-  ): Promise<{ readonly address: string; readonly network: ContainerNetwork }>;
+  /** Returns a link to the default bridge. */
+  link(containerId: string): Promise<NetworkLink>;
+  memberLink(containerId: string, membership: LinkMembership): Promise<NetworkLink>;
   change(containerId: string, before: LinkMembership, after: LinkMembership): Promise<void>;
   /** Takes over a running container after the start of the daemon. */
   adopt(containerId: string): void;
@@ -106,7 +109,7 @@ export interface ContainerAction {
 export interface LocalContext extends LocalDependencies {
   readonly files: ContainerFiles;
   readonly records: Map<string, LocalRecord>;
-  /** Names of containers that are being created or renamed. */
+  /** Names of containers that are being created. */
   readonly reservedNames: Set<string>;
   readonly supervisor: Supervisor<LocalRecord>;
   /** Runs the pending steps of a container, now or after the current step. */

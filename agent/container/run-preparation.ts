@@ -14,7 +14,14 @@ import { beginRun, type StoredContainer } from './core/container-record.ts';
 import { freePort, portInUseError, requireFree, type UsedPort, wantedBindings } from './core/host-ports.ts';
 import { hasOwnAddress, isOnBridge, isOnMacvlan, mainAddress } from './core/joined-networks.ts';
 import { findOnNode } from './find-container.ts';
-import { holdVolumes, type LocalContext, type LocalRecord, logPathOf, subjectOf } from './local-context.ts';
+import {
+  holdVolumes,
+  type LocalContext,
+  type LocalRecord,
+  logPathOf,
+  type NetworkLink,
+  subjectOf,
+} from './local-context.ts';
 
 const CONTAINER_PREFIX = 'container:';
 
@@ -44,11 +51,8 @@ function withContainerIds(context: LocalContext, spec: ContainerSpec): Container
   };
 }
 
-async function networkOf(
-  context: LocalContext,
-  id: string,
-  stored: StoredContainer,
-): Promise<{ readonly address: string; readonly network: ContainerNetwork }> {
+async function networkOf(context: LocalContext, stored: StoredContainer): Promise<NetworkLink> {
+  const { id } = stored;
   const { network } = stored.spec;
   if (network === 'host') return { address: '', network: { kind: 'host' } };
   if (network === 'none') return { address: '', network: { kind: 'none' } };
@@ -105,27 +109,24 @@ function placementOf(spec: LocalContainerSpec): Partial<ContainerRequest> {
 function requestOf(
   context: LocalContext,
   record: LocalRecord,
-  stored: StoredContainer,
-  parts: {
-    readonly image: ResolvedImage;
-    readonly network: ContainerNetwork;
-    readonly volumeFolders: ReadonlyMap<string, string>;
-  },
+  image: ResolvedImage,
+  network: ContainerNetwork,
+  volumeFolders: ReadonlyMap<string, string>,
 ): ContainerRequest {
+  const { stored } = record;
   const { id, spec } = stored;
   // Earlier releases did not store the node's host name for containers on the `host` network.
   const withHostname =
-    parts.network.kind === 'host' ? { hostname: context.facts.hostname, ...spec.container } : spec.container;
+    network.kind === 'host' ? { hostname: context.facts.hostname, ...spec.container } : spec.container;
   const container = withDnsServers(context, stored, withContainerIds(context, withHostname));
   const subject = subjectOf({ ...stored, spec: { ...spec, container } });
   const facts = {
     ...context.facts,
     logPath: logPathOf(context, id),
-    volumeFolders: parts.volumeFolders,
+    volumeFolders,
   };
-  const request = containerRequest(subject, parts.image, parts.network, facts);
   return {
-    ...request,
+    ...containerRequest(subject, image, network, facts),
     ...streamsOf(record),
     writableFolder: context.files.folderOf(id),
     writableIsVolatile: spec.autoRemove,
@@ -139,7 +140,7 @@ export async function prepareRun(context: LocalContext, record: LocalRecord): Pr
   const image = context.images.resolve(imageId);
   await joinNetworks(context, record);
   const [{ address: bridgeAddress, network }, volumeFolders] = await Promise.all([
-    networkOf(context, id, record.stored),
+    networkOf(context, record.stored),
     holdVolumes(context, record, image.layerFolders),
     spec.autoRemove && startedAtMs !== null ? context.files.removeWork(id) : undefined,
   ]);
@@ -157,7 +158,7 @@ export async function prepareRun(context: LocalContext, record: LocalRecord): Pr
   const keeper = context.keeperInstance();
   record.stored = beginRun(record.stored, { keeper, address, ports, ...onBridge });
   if (isInNetworkState(context, record.stored)) context.networks.changed();
-  const request = requestOf(context, record, record.stored, { image, network, volumeFolders });
+  const request = requestOf(context, record, image, network, volumeFolders);
   await Promise.all([
     context.files.save(record.stored),
     ports.length === 0 ? undefined : context.network.publish(localPorts(context.records.values())),

@@ -1,8 +1,7 @@
-import { failedPrecondition, type SkepError } from '../../lib/errors.ts';
+import { failedPrecondition, ignoreNotFound, type SkepError } from '../../lib/errors.ts';
 import { taskName } from '../../lib/identifiers.ts';
 import type { StopContainerRequest } from '../../proto/messages.ts';
 import type { ContainerState } from '../executor/executor.ts';
-import { ignoreGone } from '../executor/executor-calls.ts';
 import { effectiveGraceMs, parseSignal, SIGNAL_KILL } from '../supervisor/core/stop-step.ts';
 import type { TaskContainer } from '../worker/worker.ts';
 import type { LocalContext } from './local-context.ts';
@@ -49,13 +48,13 @@ export function endedWithin(
   });
 }
 
-function isTaskRunning({ tasks }: LocalContext, id: string): boolean {
+export function isTaskRunning({ tasks }: LocalContext, id: string): boolean {
   return tasks().some(({ task, container }) => task.id === id && container.exit === null);
 }
 
 async function endTask(context: LocalContext, id: string): Promise<void> {
   const ended = endedWithin(context, () => isTaskRunning(context, id), id, KILL_TIMEOUT_MS);
-  await context.executor.kill(id).catch(ignoreGone);
+  await context.executor.kill(id).catch(ignoreNotFound);
   await ended;
 }
 
@@ -72,8 +71,8 @@ export async function stopTask(
   const number = signal === '' ? stopSignal : parseSignal(signal);
   if (number !== SIGNAL_KILL) {
     const ended = endedWithin(context, () => isTaskRunning(context, task.id), task.id, limitMs);
-    await executor.signal(task.id, number).catch(ignoreGone);
-    if (container.paused === true) await executor.unpause(task.id).catch(ignoreGone);
+    await executor.signal(task.id, number).catch(ignoreNotFound);
+    if (container.paused === true) await executor.unpause(task.id).catch(ignoreNotFound);
     if (await ended) return;
   }
   await endTask(context, task.id);

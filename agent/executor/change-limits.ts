@@ -99,7 +99,8 @@ export async function changeLimits(
     const undo = planLimitChange(layout, joinPaths, { before: after, after: before }, blockNumbers);
     await writeLimits(undo.writes);
     for (const { folder } of joins) await rmdir(folder).catch(() => undefined);
-    const reason = REASONS[systemCodeOf(refused.thrown) ?? ''] ?? String(systemCodeOf(refused.thrown));
+    const code = systemCodeOf(refused.thrown);
+    const reason = REASONS[code] ?? code;
     throw new SkepError('FAILED_PRECONDITION', `cannot ${refused.write.name} on this node: ${reason}`, {
       cause: refused.thrown,
     });
@@ -116,7 +117,7 @@ function additionalGroups(layout: CgroupLayout, path: string): readonly JoinedGr
 }
 
 /**
- * Returns the join path of the cgroup v2 group that the container's main process is in now. `processGroups` is the text
+ * Returns the join paths of the cgroup v2 group that the container's main process is in now. `processGroups` is the text
  * of /proc/PID/cgroup. If systemd in the container has delegated controllers to subgroups, the kernel accepts no more
  * processes in the container's own group.
  */

@@ -146,21 +146,14 @@ interface Answer {
 function expectAnswer(operation: string, timeoutMs: number): Answer {
   let accept = (_fields: readonly Field[]): void => {};
   let refuse = (_failure: Error): void => {};
-  const promise = new Promise<readonly Field[]>((resolve, reject) => {
-    const timer = setTimeout(
-      () => reject(new SkepError('DEADLINE_EXCEEDED', `${operation}: no answer within ${timeoutMs} ms`)),
-      timeoutMs,
-    );
-    accept = (fields) => {
-      clearTimeout(timer);
-      resolve(fields);
-    };
-    refuse = (failure) => {
-      clearTimeout(timer);
-      reject(failure);
-    };
+  const answered = new Promise<readonly Field[]>((resolve, reject) => {
+    accept = resolve;
+    refuse = reject;
   });
-  return { promise, accept, refuse };
+  const timer = setTimeout(() => {
+    refuse(new SkepError('DEADLINE_EXCEEDED', `${operation}: no answer within ${timeoutMs} ms`));
+  }, timeoutMs);
+  return { promise: answered.finally(() => clearTimeout(timer)), accept, refuse };
 }
 
 /** Turns a connection into a stream. `answer` settles when the keeper has accepted or refused the request. */

@@ -1,12 +1,6 @@
 import { SkepError } from '../../lib/errors.ts';
 import type { ContainerRequest, ContainerState, Executor } from './executor.ts';
 
-/** Ignores NOT_FOUND for a container that ended before the call; its exit event follows. */
-export function ignoreGone(thrown: unknown): void {
-  if (thrown instanceof SkepError && thrown.code === 'NOT_FOUND') return;
-  throw thrown;
-}
-
 /** Starts a container, or finds it running when the keeper's answer was lost. */
 export async function startOrFind(
   executor: Pick<Executor, 'start' | 'list'>,

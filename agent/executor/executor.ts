@@ -239,7 +239,7 @@ export interface StreamedExec extends ProcessSettings {
 export interface Executor {
   /** Resolves after the exec of the program. Rejects with FAILED_PRECONDITION, with the name of the failed step. */
   start(request: ContainerRequest): Promise<ContainerState>;
-  /** Signals the container's first process; NOT_FOUND when it has ended. */
+  /** Signals the container's first process. Throws NOT_FOUND when it has ended; its exit event follows. */
   signal(id: string, signal: number): Promise<void>;
   kill(id: string): Promise<void>;
   /** Returns all containers that were not removed, running or ended. */

@@ -1,6 +1,6 @@
 import { connect, type Socket } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { ensureError, SkepError } from '../../lib/errors.ts';
+import { ensureError, SkepError, systemCodeOf } from '../../lib/errors.ts';
 import { joinBytes } from '../../lib/text/units.ts';
 import {
   decodeMessage,
@@ -13,12 +13,8 @@ import {
   splitFrames,
 } from './protocol.ts';
 
-/** A request that the keeper refused, with the reason in `failure`. The executor turns it into a SkepError. */
-export interface KeeperRefusal {
-  readonly refused: KeeperFailure;
-}
-
-export type KeeperReply = { readonly fields: readonly Field[] } | KeeperRefusal;
+/** The fields of the answer, or why the keeper refused the request. */
+export type KeeperReply = { readonly fields: readonly Field[] } | { readonly refused: KeeperFailure };
 
 /** A single connection to the keeper. It never reconnects; open a new one instead. */
 export interface KeeperClient {
@@ -63,8 +59,7 @@ function trySocket(path: string): Promise<Socket> {
 
 /** Reports whether the queue of new connections is full (net.core.somaxconn), which lasts only for a moment. */
 function isQueueFull(error: unknown): boolean {
-  const cause = error instanceof Error ? error.cause : undefined;
-  return cause instanceof Error && 'code' in cause && cause.code === 'EAGAIN';
+  return error instanceof Error && systemCodeOf(error.cause) === 'EAGAIN';
 }
 
 /** Rejects with UNAVAILABLE when no keeper answers. */

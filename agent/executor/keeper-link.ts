@@ -1,9 +1,10 @@
 import { execFile } from 'node:child_process';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { promisify } from 'node:util';
-import { describeError, SkepError } from '../../lib/errors.ts';
+import { describeError, hasCode, SkepError } from '../../lib/errors.ts';
 import type { Log } from '../../lib/seams.ts';
 import { nextPauseMs, type RetryPauses } from '../../lib/time/timing.ts';
+import { singleFlight } from '../../platform/slots.ts';
 import type { KeeperClient, KeeperReply } from './keeper-client.ts';
 import { ensureKeeper, type KeeperPaths, type RunningKeeper } from './keeper-process.ts';
 import {
@@ -42,7 +43,6 @@ export async function openKeeperLink(
   let closed = false;
   let instance = '';
   let current: RunningKeeper | null = null;
-  let connecting: Promise<RunningKeeper> | null = null;
 
   const request = async (
     kind: RequestKind,
@@ -50,19 +50,16 @@ export async function openKeeperLink(
     timeoutMs = REQUEST_TIMEOUT_MS,
   ) => {
     await upgrade.untilReady();
-    const keeper = current ?? (await connectOnce());
+    const keeper = current ?? (await connectUnlessClosed());
     return keeper.client.request(kind, fields, timeoutMs);
   };
 
-  const connectOnce = (): Promise<RunningKeeper> => {
+  const connectUnlessClosed = (): Promise<RunningKeeper> => {
     if (closed) throw new SkepError('UNAVAILABLE', 'the executor is closed');
-    connecting ??= connect().finally(() => {
-      connecting = null;
-    });
-    return connecting;
+    return connect();
   };
 
-  const connect = async (): Promise<RunningKeeper> => {
+  const connect = singleFlight(async (): Promise<RunningKeeper> => {
     const keeper = await ensureKeeper(paths, { onExit: events.onExit, onLost: handleLoss }, () => !closed);
     if (closed) {
       keeper.client.close();
@@ -70,18 +67,13 @@ export async function openKeeperLink(
     }
     try {
       await keeper.client.request('subscribe', [], REQUEST_TIMEOUT_MS);
-    } catch (error) {
-      keeper.client.close();
-      throw error;
-    }
-    if (instance !== '' && instance !== keeper.greeting.instance) {
-      log('error', 'The keeper was replaced and its containers are gone.', {
-        instance: keeper.greeting.instance,
-      });
-    }
-    instance = keeper.greeting.instance;
-    current = keeper;
-    try {
+      if (instance !== '' && instance !== keeper.greeting.instance) {
+        log('error', 'The keeper was replaced and its containers are gone.', {
+          instance: keeper.greeting.instance,
+        });
+      }
+      instance = keeper.greeting.instance;
+      current = keeper;
       await events.onConnected(link);
     } catch (error) {
       current = null;
@@ -90,7 +82,7 @@ export async function openKeeperLink(
     }
     upgrade.check(keeper);
     return keeper;
-  };
+  });
 
   const handleLoss = (reason: Error): void => {
     current = null;
@@ -102,18 +94,16 @@ export async function openKeeperLink(
   };
 
   const reconnect = async (): Promise<void> => {
-    for (
-      let pauseMs = RETRIES.firstMs;
-      !closed && current === null;
-      pauseMs = nextPauseMs(RETRIES, pauseMs)
-    ) {
+    let pauseMs = 0;
+    while (!closed && current === null) {
       try {
-        await connectOnce();
+        await connectUnlessClosed();
         return;
       } catch (error) {
         if (closed) return;
         log('warn', 'The keeper could not be reached.', { reason: describeError(error) });
       }
+      pauseMs = nextPauseMs(RETRIES, pauseMs);
       await sleep(pauseMs, undefined, { ref: false });
     }
   };
@@ -128,7 +118,7 @@ export async function openKeeperLink(
       current = null;
     },
   };
-  await connectOnce();
+  await connectUnlessClosed();
   return link;
 }
 
@@ -175,7 +165,7 @@ async function askToTakeOver(
     const reply = await client.request('takeOver', fields, TAKEOVER_TIMEOUT_MS);
     if ('refused' in reply) return { kind: 'refused', failure: reply.refused };
   } catch (error) {
-    if (error instanceof SkepError && error.code === 'UNAVAILABLE') return { kind: 'connection-ended' };
+    if (hasCode(error, 'UNAVAILABLE')) return { kind: 'connection-ended' };
     throw error;
   }
   throw new SkepError('DATA_LOSS', 'the keeper agreed to be replaced, but is still running');

@@ -2,7 +2,7 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { mkdir, open, readFile } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { SkepError } from '../../lib/errors.ts';
+import { hasCode, SkepError } from '../../lib/errors.ts';
 import { connectKeeper, type KeeperClient, type KeeperClientEvents } from './keeper-client.ts';
 import { FIELDS, fieldNumber, fieldText, KEEPER_VERSION } from './protocol.ts';
 
@@ -122,7 +122,7 @@ export async function ensureKeeper(
     try {
       return await connectAndGreet(paths, events);
     } catch (error) {
-      if (!(error instanceof SkepError) || error.code !== 'UNAVAILABLE') throw error;
+      if (!hasCode(error, 'UNAVAILABLE')) throw error;
       if (child !== null && (child.exitCode !== null || child.signalCode !== null)) {
         const ending = await describeEnd(paths, child);
         throw new SkepError('UNAVAILABLE', `the keeper exited during startup (${ending})`, { cause: error });

@@ -1,5 +1,6 @@
 import { sharedLabel } from '../../lib/containers/security-modules.ts';
 import { SkepError } from '../../lib/errors.ts';
+import { utf8 } from './core/field-writer.ts';
 import { MAX_OPTION_BYTES } from './core/mount-plan.ts';
 import { LABEL_IN_ROOT, LABEL_ONCE, LABEL_REAPER } from './core/step-flags.ts';
 import type { ContainerBind, ContainerRequest } from './executor.ts';
@@ -19,17 +20,13 @@ export interface SecurityLabels {
 
 export const NO_LABELS: SecurityLabels = {};
 
-function encode(text: string): Uint8Array {
-  return new TextEncoder().encode(text);
-}
-
 /** Sets the labels that the next exec applies. Runs while /proc still belongs to the node. */
 export function planEntry({ profile, program }: SecurityLabels): Step[] {
   const write = (name: string, path: string, text: string): Step => ({
     kind: 'write',
     name,
     path,
-    bytes: encode(text),
+    bytes: utf8(text),
   });
   return [
     ...(profile === undefined
@@ -76,7 +73,7 @@ function withContext(step: Step, label: string, defaultOptions?: string): Step {
   const options = step.text ?? defaultOptions;
   const context = `context="${label}"`;
   const text = options === undefined ? context : `${options},${context}`;
-  if (encode(text).length > MAX_OPTION_BYTES) {
+  if (utf8(text).length > MAX_OPTION_BYTES) {
     throw new SkepError('FAILED_PRECONDITION', 'the image has too many layers for a mount with a label', {
       help: 'build the image with fewer layers, or run it with --security-opt label=disable',
     });

@@ -1,6 +1,7 @@
 import { type FileHandle, open, readdir, readFile } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { isNamedDevice } from '../../lib/containers/device.ts';
+import type { DeviceMapping } from '../../lib/domain/container-spec.ts';
 import { describeError, SkepError } from '../../lib/errors.ts';
 import { nullIfMissing } from '../../platform/files.ts';
 import type { ContainerBind, ContainerRequest } from './executor.ts';
@@ -269,11 +270,7 @@ export function applyEdits(
     if (found !== undefined && !mounts.has(target)) bind(found.source, target, true);
   }
   const taken = new Set([...request.binds, ...request.tmpfs].map(({ target }) => target));
-  const nodes = edits
-    .flatMap((edit) => edit.nodes)
-    .map(({ path, hostPath, permissions }) => {
-      return { pathOnHost: hostPath, pathInContainer: path, permissions };
-    });
+  const nodes = edits.flatMap((edit) => edit.nodes);
   const env = edits.flatMap((edit) => edit.env);
   const names = new Set(env.map((entry) => entry.split('=')[0]));
   const remainingEnv = request.env.filter((entry) => !names.has(entry.split('=')[0]));
@@ -289,16 +286,8 @@ export function applyEdits(
 
 interface DeviceEdits {
   readonly env: readonly string[];
-  readonly nodes: readonly {
-    readonly path: string;
-    readonly hostPath: string;
-    readonly permissions: string;
-  }[];
-  readonly mounts: readonly {
-    readonly source: string;
-    readonly target: string;
-    readonly readOnly: boolean;
-  }[];
+  readonly nodes: readonly DeviceMapping[];
+  readonly mounts: readonly Pick<ContainerBind, 'source' | 'target' | 'readOnly'>[];
   /** Programs to run at the start of the container: path and arguments. */
   readonly hooks: readonly { readonly path: string; readonly args: readonly string[] }[];
   readonly groups: readonly number[];
@@ -337,7 +326,8 @@ function editsOf(value: unknown): DeviceEdits {
     nodes: listOf(edits.deviceNodes).map((item) => {
       const node = fieldsOf(item);
       const path = textOf(node.path);
-      return { path, hostPath: textOf(node.hostPath, path), permissions: textOf(node.permissions, 'rwm') };
+      const permissions = textOf(node.permissions, 'rwm');
+      return { pathOnHost: textOf(node.hostPath, path), pathInContainer: path, permissions };
     }),
     mounts: listOf(edits.mounts).map((item) => {
       const mount = fieldsOf(item);

@@ -1,3 +1,4 @@
+import type { BigIntStats } from 'node:fs';
 import { readdir, realpath, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { DeviceMapping } from '../../lib/domain/container-spec.ts';
@@ -27,15 +28,11 @@ function refuse(path: string, problem: string, cause?: unknown): SkepError {
   });
 }
 
-async function statOf(path: string) {
+function statOf(path: string): Promise<BigIntStats> {
   return stat(path, { bigint: true });
 }
 
-function nodeOf(
-  status: Awaited<ReturnType<typeof statOf>>,
-  pathInContainer: string,
-  permissions: string,
-): DeviceNode | null {
+function nodeOf(status: BigIntStats, pathInContainer: string, permissions: string): DeviceNode | null {
   const mode = Number(status.mode);
   const type = deviceType(mode);
   if (type === undefined) return null;

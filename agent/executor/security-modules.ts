@@ -63,13 +63,11 @@ export interface SecurityModules {
   restoreProfile(labels: SecurityLabels): Promise<void>;
 }
 
-interface Profiles {
-  /** Returns the profile name once loaded; undefined if the node has no AppArmor or cannot load Skep's profile. */
-  ensureLoaded(profile: string): Promise<string | undefined>;
-}
+/** Returns the profile name once loaded; undefined if the node has no AppArmor or cannot load Skep's profile. */
+type EnsureProfile = (profile: string) => Promise<string | undefined>;
 
 /** Loads this daemon's version of Skep's profile if AppArmor is enabled. Starts that need the profile wait. */
-function openProfiles(log: Log): Profiles {
+function openProfiles(log: Log): EnsureProfile {
   let loading: Promise<boolean> | null = null;
   let isReported = false;
 
@@ -113,7 +111,7 @@ function openProfiles(log: Log): Profiles {
 
   // Replaces the profile of an earlier version.
   void readLoadedProfiles().then((listing) => listing === null || loadOnce());
-  return { ensureLoaded };
+  return ensureLoaded;
 }
 
 function labelRequestOf(request: ContainerRequest, byId: ReadonlyMap<string, SecurityLabels>): LabelRequest {
@@ -139,7 +137,7 @@ async function readSelinuxFacts(log: Log): Promise<SelinuxFacts | null> {
 }
 
 export function openSecurityModules(log: Log, listLabels: ListLabels): SecurityModules {
-  const profiles = openProfiles(log);
+  const ensureProfile = openProfiles(log);
   const selinux = readSelinuxFacts(log);
   /** SELinux levels, by the ID of a container that is starting: the keeper does not list these containers yet. */
   const levels = new Map<string, string>();
@@ -165,7 +163,7 @@ export function openSecurityModules(log: Log, listLabels: ListLabels): SecurityM
 
   return {
     startWithLabels: async (request, start) => {
-      const profile = await profiles.ensureLoaded(wantedProfile(request));
+      const profile = await ensureProfile(wantedProfile(request));
       try {
         const labels = {
           ...(profile === undefined ? {} : { profile }),
@@ -178,7 +176,7 @@ export function openSecurityModules(log: Log, listLabels: ListLabels): SecurityM
       }
     },
     restoreProfile: async ({ profile }) => {
-      if (profile !== undefined) await profiles.ensureLoaded(profile);
+      if (profile !== undefined) await ensureProfile(profile);
     },
   };
 }

@@ -28,7 +28,7 @@ const GONE = '.gone';
 
 /** Creates `folder` for the layers, and finishes removals that an earlier daemon began. */
 export async function openWritableLayers(folder: string, log: Log): Promise<WritableLayers> {
-  const discarded: DiscardedFolders = await openDiscardedFolders(join(folder, GONE), log);
+  const discarded = await openDiscardedFolders(join(folder, GONE), log);
   await discarded.resume();
   const folderOf = (id: string): string => join(folder, id);
   return {
@@ -76,13 +76,7 @@ export async function openDiscardedFolders(folder: string, log: Log): Promise<Di
   return {
     async discard(path) {
       const newPath = join(folder, `${basename(path)}-${process.pid}-${count++}`);
-      try {
-        await rename(path, newPath);
-      } catch (thrown) {
-        if (systemCodeOf(thrown) === 'ENOENT') return;
-        throw thrown;
-      }
-      removeLater(newPath);
+      await nullIfMissing(rename(path, newPath).then(() => removeLater(newPath)));
     },
     async resume() {
       for (const name of await readdir(folder)) removeLater(join(folder, name));

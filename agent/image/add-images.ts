@@ -52,33 +52,24 @@ function prepareImage(core: StoreCore, received: ReceivedImage, nowMs: number): 
   };
 }
 
-/** Writes the documents that are not in the store yet. Returns a function that removes them again. */
+/** Writes the documents that are not in the store yet. Adds a step to `undo` for each, which removes it again. */
 async function writeDocuments(
   core: StoreCore,
   prepared: readonly PreparedImage[],
-): Promise<() => Promise<void>> {
+  undo: (() => Promise<void>)[],
+): Promise<void> {
   const { disk } = core;
   const before = core.catalog();
   const storedManifests = neededManifests(before);
-  const undo: (() => Promise<void>)[] = [];
-  const undoAll = async (): Promise<void> => {
-    for (const step of undo.reverse()) await step();
-  };
-  try {
-    for (const { image, documentBytes, manifestFiles } of prepared) {
-      for (const { digest, bytes } of manifestFiles) {
-        if (storedManifests.has(digest)) continue;
-        undo.push(() => disk.dropManifest(digest));
-        await disk.writeManifest(digest, bytes);
-      }
-      if (before.images.has(image.id)) continue;
-      undo.push(() => disk.dropImage(image.id));
-      await disk.writeImage(image.id, documentBytes);
+  for (const { image, documentBytes, manifestFiles } of prepared) {
+    for (const { digest, bytes } of manifestFiles) {
+      if (storedManifests.has(digest)) continue;
+      undo.push(() => disk.dropManifest(digest));
+      await disk.writeManifest(digest, bytes);
     }
-    return undoAll;
-  } catch (error) {
-    await undoAll();
-    throw error;
+    if (before.images.has(image.id)) continue;
+    undo.push(() => disk.dropImage(image.id));
+    await disk.writeImage(image.id, documentBytes);
   }
 }
 
@@ -92,12 +83,13 @@ export async function addImages(
 ): Promise<readonly Image[]> {
   const nowMs = core.nowMs();
   const prepared = received.map((image) => prepareImage(core, image, nowMs));
-  const undoAll = await writeDocuments(core, prepared);
   const before = core.catalog();
+  const undo: (() => Promise<void>)[] = [];
   try {
+    await writeDocuments(core, prepared, undo);
     await core.commit(prepared.reduce((catalog, added) => addImage(catalog, added, nowMs), before));
   } catch (error) {
-    await undoAll();
+    for (const step of undo.reverse()) await step();
     throw error;
   }
   // Remove manifests of earlier pulls that the new manifests have replaced.

@@ -5,10 +5,11 @@ import { digestOf } from '../../lib/images/digest.ts';
 import { formatReference, parseReferenceOrNull } from '../../lib/images/image-reference.ts';
 import type { Log } from '../../lib/seams.ts';
 import { asList, asRecord, parseJson, textOrEmpty } from '../../lib/text/json-fields.ts';
+import { paddingFor, TAR_END } from '../../platform/archive/core/tar-codec.ts';
 import { createSerialQueue, createSlots } from '../../platform/slots.ts';
 import type { ImageHistoryEntry, VerifyImagesMessage } from '../../proto/messages.ts';
 import { findImage, intermediateIds, listImages } from './core/image-catalog.ts';
-import { ARCHIVE_END, archiveHeader, archivePadding } from './core/oci-layout.ts';
+import { archiveHeader } from './core/oci-layout.ts';
 import { planSave, type SavedImage, type SavedMember } from './core/save-plan.ts';
 import { createExchange } from './exchange.ts';
 import type { ImageExchange } from './image-exchange.ts';
@@ -41,7 +42,7 @@ function tooMany(message: string): SkepError {
 }
 
 function resolveImage(core: StoreCore, reference: string): ResolvedImage {
-  const image = core.show(findImage(core.catalog(), reference));
+  const image = core.find(reference);
   core.use(image.id);
   // overlayfs ignores an opaque mark on the root of a layer, so the layers below it are left out here.
   const lowest = image.layers.findLastIndex((layer) => core.layerStore.facts(layer)?.opaqueRoot === true);
@@ -53,13 +54,8 @@ async function readBootId(): Promise<string> {
   return (await readFile('/proc/sys/kernel/random/boot_id', 'utf8')).trim();
 }
 
-async function openCore({
-  folder,
-  unpackBinaryPath,
-  nowMs,
-  lateSyncMs = LATE_SYNC_MS,
-  log,
-}: ImageStoreOptions): Promise<StoreCore> {
+async function openCore(options: ImageStoreOptions): Promise<StoreCore> {
+  const { folder, unpackBinaryPath, nowMs, lateSyncMs = LATE_SYNC_MS, log } = options;
   const disk = await openStoreFolder(folder);
   const boot = await readBootId();
   const { suspect, pending } = await findUnsynced(disk, boot);
@@ -100,7 +96,6 @@ export async function createImageStore(options: ImageStoreOptions): Promise<Imag
     intakeCount++;
     return openIntake(core, () => intakeCount--);
   };
-  const find = (reference: string) => core.show(findImage(core.catalog(), reference));
   return {
     ...createExchange(core, open),
     importRootfs: (tar, request) => whileReceiving(() => importRootfs(core, open, tar, request)),
@@ -108,7 +103,7 @@ export async function createImageStore(options: ImageStoreOptions): Promise<Imag
     load: (tar) => whileReceiving(() => loadArchive(core, open, tar)),
     list: () => listImages(core.catalog()),
     intermediates: () => intermediateIds(core.catalog()),
-    inspect: find,
+    inspect: core.find,
     remove: (reference, request) => removeImage(core, reference, request),
     tag: (source, target) => tagImage(core, source, target),
     prune: (request, inUse) => pruneImages(core, request, inUse),
@@ -119,7 +114,7 @@ export async function createImageStore(options: ImageStoreOptions): Promise<Imag
     cleanDownloads: () => cleanDownloads(core.disk.downloads, options.nowMs()),
     save: (references, signal) => saveImages(core, references, signal),
     history: async (reference) => {
-      const image = find(reference);
+      const image = core.find(reference);
       const bytes = await core.disk.readImage(image.id);
       return readHistory(image, bytes, (diffId) => core.layerStore.facts(diffId)?.contentBytes ?? 0);
     },
@@ -204,10 +199,11 @@ async function cleanDownloads(folder: string, nowMs: number): Promise<void> {
   }
 }
 
-/** A file or layer of the store with its digest. */
+/** The check of a document or layer against its digest. `check` returns the problem; empty = none. */
 interface StoredCheck {
   readonly digest: string;
-  readonly references: readonly string[];
+  /** The names of the images that contain the document or layer. */
+  readonly names: Set<string>;
   readonly check: (signal: AbortSignal) => Promise<string>;
 }
 
@@ -244,34 +240,24 @@ function displayNames({ id, references, digests }: Image): readonly string[] {
 }
 
 function listChecks(core: StoreCore, images: readonly Image[]): readonly StoredCheck[] {
-  const references = new Map<string, Set<string>>();
-  const addReferences = (digest: string, image: Image): void => {
-    const known = references.get(digest) ?? new Set();
-    for (const name of displayNames(image)) known.add(name);
-    references.set(digest, known);
+  const checks = new Map<string, StoredCheck>();
+  const add = (digest: string, image: Image, check: StoredCheck['check']): void => {
+    const names = checks.get(digest)?.names ?? new Set();
+    for (const name of displayNames(image)) names.add(name);
+    checks.set(digest, { digest, names, check });
   };
-  const checks = new Map<string, StoredCheck['check']>();
   const { records } = core.catalog();
   for (const image of images) {
     const { id } = image;
-    addReferences(id, image);
-    checks.set(id, () => checkFile(id, 'the configuration document', () => core.disk.readImage(id)));
+    add(id, image, () => checkFile(id, 'the configuration document', () => core.disk.readImage(id)));
     for (const digest of records.get(id)?.manifests ?? []) {
-      addReferences(digest, image);
-      checks.set(digest, () => checkFile(digest, 'the manifest', () => core.disk.readManifest(digest)));
+      add(digest, image, () => checkFile(digest, 'the manifest', () => core.disk.readManifest(digest)));
     }
   }
   for (const image of images) {
-    for (const diffId of image.layers) {
-      addReferences(diffId, image);
-      checks.set(diffId, (signal) => checkLayer(core, diffId, signal));
-    }
+    for (const diffId of image.layers) add(diffId, image, (signal) => checkLayer(core, diffId, signal));
   }
-  return [...checks].map(([digest, check]) => ({
-    digest,
-    check,
-    references: [...(references.get(digest) ?? [])].sort(),
-  }));
+  return [...checks.values()];
 }
 
 /** Returns a function that checks stored images against their digests, one document or layer at a time. */
@@ -288,11 +274,11 @@ function createVerifier(
     try {
       const checks = listChecks(core, selected);
       let done = 0;
-      for (const { digest, references: imageNames, check } of checks) {
+      for (const { digest, names, check } of checks) {
         const problem = await slots.run(() => check(signal), signal);
         done++;
         yield {
-          layer: { digest, ok: problem === '', problem, references: imageNames },
+          layer: { digest, ok: problem === '', problem, references: [...names].sort() },
           done,
           total: checks.length,
         };
@@ -319,7 +305,7 @@ function chooseImages(core: StoreCore, texts: readonly string[]): ReadonlyMap<st
   }
   const selected = new Map<string, readonly string[]>();
   for (const text of texts) {
-    const image = core.show(findImage(core.catalog(), text));
+    const image = core.find(text);
     const name = savedName(image, text);
     const before = selected.get(image.id) ?? [];
     selected.set(image.id, name === null || before.includes(name) ? before : [...before, name]);
@@ -372,12 +358,12 @@ async function* memberBytes(
     case 'bytes':
       yield archiveHeader(member.name, member.bytes.length);
       yield member.bytes;
-      yield archivePadding(member.bytes.length);
+      yield paddingFor(member.bytes.length);
       return;
     case 'layer':
       yield archiveHeader(member.name, member.sizeBytes);
       yield* layerBytes(core, member, signal);
-      yield archivePadding(member.sizeBytes);
+      yield paddingFor(member.sizeBytes);
   }
 }
 
@@ -397,7 +383,7 @@ async function* saveImages(
     for (const member of planSave(images, digestOf)) {
       for await (const chunk of memberBytes(core, member, signal)) if (chunk.length > 0) yield chunk;
     }
-    yield ARCHIVE_END;
+    yield TAR_END;
   } finally {
     for (const release of releases) release();
   }

@@ -1,7 +1,7 @@
 import { Readable } from 'node:stream';
 import { pipeline } from 'node:stream/promises';
 import { createGunzip } from 'node:zlib';
-import { ensureError, SkepError } from '../../lib/errors.ts';
+import { ensureError, SkepError, systemCodeOf } from '../../lib/errors.ts';
 import { startLayerProgram } from './layer-program.ts';
 
 const GUNZIP_CHUNK_BYTES = 256 * 1024;
@@ -29,8 +29,7 @@ async function* decompressGzip(source: AsyncIterable<Uint8Array>): AsyncGenerato
   try {
     for await (const chunk of gunzip) yield chunk;
   } catch (error) {
-    const code = error instanceof Error && 'code' in error ? String(error.code) : '';
-    if (!code.startsWith('Z_')) throw error;
+    if (!systemCodeOf(error).startsWith('Z_')) throw error;
     throw new SkepError('INVALID_ARGUMENT', 'the gzip data is damaged or truncated', { cause: error });
   } finally {
     gunzip.destroy();
@@ -53,7 +52,7 @@ async function* runDecoder(
   let sourceError: Error | null = null;
   const inputSent = pipeline(source, program.stdin).catch((thrown: unknown) => {
     // Ignore EPIPE: the program has ended. Other errors stop it, so that they do not look like the end of the input.
-    if ((thrown as NodeJS.ErrnoException).code === 'EPIPE') return;
+    if (systemCodeOf(thrown) === 'EPIPE') return;
     sourceError = ensureError(thrown);
     program.stop();
   });

@@ -2,7 +2,6 @@ import { open, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { SkepError } from '../../lib/errors.ts';
 import { createSerialQueue } from '../../platform/slots.ts';
-import { findImage } from './core/image-catalog.ts';
 import type {
   ImageDocuments,
   ImageExchange,
@@ -28,7 +27,7 @@ async function readStored(what: string, read: () => Promise<Uint8Array>): Promis
 
 async function readDocuments(core: StoreCore, reference: string): Promise<ImageDocuments> {
   const catalog = core.catalog();
-  const { id, layers, digests } = core.show(findImage(catalog, reference));
+  const { id, layers, digests } = core.find(reference);
   // The image must not be removed between two reads.
   const release = core.hold(id);
   try {
@@ -43,14 +42,16 @@ async function readDocuments(core: StoreCore, reference: string): Promise<ImageD
   }
 }
 
-function requireLayer(core: StoreCore, diffId: string): void {
+/** Protects a layer until `release`, which removes the layer if no image needs it any more. Throws NOT_FOUND. */
+function claimLayer(core: StoreCore, diffId: string) {
   if (!core.isNeeded(diffId)) throw new SkepError('NOT_FOUND', `no layer ${diffId} on this node`);
-}
-
-/** Ends the protection of a layer, and removes it if no image needs it any more. */
-async function releaseLayer(core: StoreCore, diffId: string, release: () => void): Promise<void> {
-  release();
-  if (!core.isNeeded(diffId)) await core.dropUnneeded([diffId]);
+  const layer = core.layerStore.recorded(diffId);
+  const endClaim = core.layerStore.claim(diffId);
+  const release = async (): Promise<void> => {
+    endClaim();
+    if (!core.isNeeded(diffId)) await core.dropUnneeded([diffId]);
+  };
+  return { layer, release };
 }
 
 async function openParts(
@@ -59,11 +60,9 @@ async function openParts(
   compression: PartCompression,
   signal: AbortSignal,
 ): Promise<LayerParts> {
-  requireLayer(core, diffId);
-  const layer = core.layerStore.recorded(diffId);
-  const release = core.layerStore.claim(diffId);
+  const { layer, release } = claimLayer(core, diffId);
   const folder = await core.disk.newTemporary().catch(async (error: unknown) => {
-    await releaseLayer(core, diffId, release);
+    await release();
     throw error;
   });
   try {
@@ -72,11 +71,11 @@ async function openParts(
       ...parts,
       close: async () => {
         await parts.close();
-        await releaseLayer(core, diffId, release);
+        await release();
       },
     };
   } catch (error) {
-    await releaseLayer(core, diffId, release);
+    await release();
     throw error;
   } finally {
     // The file of parts is already unlinked, so the folder is no longer needed.
@@ -96,13 +95,11 @@ export function createExchange(core: StoreCore, openIntake: () => OpenIntake): I
     },
     openParts: (diffId, compression, signal) => openParts(core, diffId, compression, signal),
     writeLayer: async (diffId, path, signal) => {
-      requireLayer(core, diffId);
-      const layer = layerStore.recorded(diffId);
-      const release = layerStore.claim(diffId);
+      const { layer, release } = claimLayer(core, diffId);
       try {
         return await assembleLayerToFile(layer, path, signal);
       } finally {
-        await releaseLayer(core, diffId, release);
+        await release();
       }
     },
     rememberBlob: (diffId, blob) => layerStore.remember(diffId, blob),

@@ -1,6 +1,6 @@
 import type { HealthCheck } from '../../lib/domain/container-spec.ts';
 import type { Labels } from '../../lib/domain/objects.ts';
-import { invalidArgument } from '../../lib/errors.ts';
+import { invalidArgument, SkepError } from '../../lib/errors.ts';
 import { isDigest } from '../../lib/images/image-reference.ts';
 import { parseAddress, parseAddress6 } from '../../lib/network/ip-address.ts';
 import { NO_HEALTH_CHECK } from '../../lib/services/health-check.ts';
@@ -163,6 +163,17 @@ export function configRecord(config: ImageConfig): JsonRecord {
     ...(config.onBuild === undefined || config.onBuild.length === 0 ? {} : { OnBuild: config.onBuild }),
     ...(config.shell === undefined || config.shell.length === 0 ? {} : { Shell: config.shell }),
   };
+}
+
+/** Throws RESOURCE_EXHAUSTED when the configuration document is too large. */
+export function encodeWithinLimit(document: JsonRecord): Uint8Array {
+  const bytes = new TextEncoder().encode(JSON.stringify(document));
+  if (bytes.length <= MAX_DOCUMENT_BYTES) return bytes;
+  throw new SkepError(
+    'RESOURCE_EXHAUSTED',
+    `the configuration of the image has ${bytes.length} bytes, more than the ${MAX_DOCUMENT_BYTES} allowed`,
+    { help: 'use fewer or shorter labels, variables and instructions' },
+  );
 }
 
 /** Returns the document of an imported root file system, without a time so that its ID is reproducible. */

@@ -1,6 +1,7 @@
 import { ensureError } from '../../lib/errors.ts';
 import type { Log } from '../../lib/seams.ts';
 import { asList, asRecord, asText, parseJson } from '../../lib/text/json-fields.ts';
+import type { RunSerially } from '../../platform/slots.ts';
 import type { StoreFolder } from './store-state.ts';
 
 interface UnsyncedLayers {
@@ -47,7 +48,7 @@ export function createLateSync(options: {
   readonly pending: readonly string[];
   readonly sync: () => Promise<void>;
   readonly delayMs: number;
-  readonly runSerially: <Result>(work: () => Promise<Result>) => Promise<Result>;
+  readonly runSerially: RunSerially;
   readonly log: Log;
 }) {
   const { disk, boot, sync, delayMs, runSerially, log } = options;

@@ -102,11 +102,6 @@ export interface LayerFacts {
   readonly opaqueRoot: boolean;
 }
 
-interface UnpackedLayer extends LayerFacts {
-  /** `sha256:…` of the uncompressed tar. */
-  readonly diffId: string;
-}
-
 /** Parses the output of skep-unpack, which is also the format on disk. */
 export function parseLayerFacts(bytes: Uint8Array): LayerFacts {
   const record = asRecord(parseJson(bytes, 'the facts of a layer'), 'the facts of a layer');
@@ -133,7 +128,9 @@ interface LayerUnpackRequest {
   readonly binaryPath: string;
 }
 
-export interface UnpackedBlob extends UnpackedLayer {
+export interface UnpackedBlob extends LayerFacts {
+  /** `sha256:…` of the uncompressed tar. */
+  readonly diffId: string;
   readonly tarBytes: number;
   readonly inputBytes: number;
   /** `sha256:…` of the input before decompression; null when not requested. */

@@ -2,7 +2,7 @@ import { mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { invalidArgument, notFound } from '../../lib/errors.ts';
 import type { Log } from '../../lib/seams.ts';
-import { createSlots } from '../../platform/slots.ts';
+import { createHolds, createSlots, type RunSerially } from '../../platform/slots.ts';
 import { unlessCancelled } from '../../registry/cancellation.ts';
 import type { KnownBlob } from './image-exchange.ts';
 import type { LayerBlob } from './image-intake.ts';
@@ -52,7 +52,7 @@ interface LayerStoreOptions {
   readonly unpackBinaryPath: string;
   /** The layers that are on disk at the start. */
   readonly facts: ReadonlyMap<string, StoredFacts>;
-  readonly runSerially: <Result>(work: () => Promise<Result>) => Promise<Result>;
+  readonly runSerially: RunSerially;
   readonly boot: string;
   /** Unsynced layers of an earlier daemon of this boot. */
   readonly pending: readonly string[];
@@ -112,17 +112,9 @@ export function createLayerStore(options: LayerStoreOptions): LayerStore {
     await syncFolder(disk.layers, unpackBinaryPath, new AbortController().signal);
     for (const diffId of synced) unsynced.delete(diffId);
   };
-  const { boot, pending, lateSyncMs: delayMs, log } = options;
-  for (const diffId of pending) if (facts.has(diffId)) unsynced.add(diffId);
-  const lateSync = createLateSync({
-    disk,
-    boot,
-    pending: [...unsynced],
-    sync: syncNow,
-    delayMs,
-    runSerially,
-    log,
-  });
+  for (const diffId of options.pending) if (facts.has(diffId)) unsynced.add(diffId);
+  const delayMs = options.lateSyncMs;
+  const lateSync = createLateSync({ ...options, pending: [...unsynced], sync: syncNow, delayMs });
 
   const unpackAndAdopt = async (arriving: ArrivingLayer) => {
     const unpacked = await slots.run(() => unpackToTemporary(options, arriving), arriving.signal);
@@ -193,25 +185,5 @@ export function createLayerStore(options: LayerStoreOptions): LayerStore {
       const folder = disk.layerFolder(diffId);
       return { treeFolder: disk.layerTree(diffId), recordFolder: folder, binaryPath: unpackBinaryPath };
     },
-  };
-}
-
-/** Counts the users of each key. */
-export function createHolds() {
-  const counts = new Map<string, number>();
-  return {
-    /** Adds a user until the returned function is called. */
-    take: (key: string): (() => void) => {
-      counts.set(key, (counts.get(key) ?? 0) + 1);
-      let isReleased = false;
-      return () => {
-        if (isReleased) return;
-        isReleased = true;
-        const remaining = (counts.get(key) ?? 1) - 1;
-        if (remaining === 0) counts.delete(key);
-        else counts.set(key, remaining);
-      };
-    },
-    has: (key: string) => counts.has(key),
   };
 }

@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto';
 import { join } from 'node:path';
-import { ensureError, failedPrecondition, invalidArgument, SkepError } from '../../lib/errors.ts';
+import { failedPrecondition, invalidArgument, SkepError } from '../../lib/errors.ts';
 import { digestOf } from '../../lib/images/digest.ts';
 import { formatReference, parseReference } from '../../lib/images/image-reference.ts';
 import { normalArchitecture } from '../../lib/images/platform.ts';
@@ -32,6 +32,7 @@ import {
   configRecord,
   EMPTY_IMAGE_CONFIG,
   encodeImageDocument,
+  encodeWithinLimit,
   MAX_DOCUMENT_BYTES,
   MAX_LAYERS,
   parseImageDocument,
@@ -122,11 +123,10 @@ export function deriveImage(
 function missingMembers(
   intake: OpenIntake,
   planned: readonly PlannedImage[],
-): ReadonlyMap<string, PlannedImage['layerMembers'][number]> {
-  const members = new Map<string, PlannedImage['layerMembers'][number]>();
+): ReadonlyMap<string, LayerMember> {
+  const members = new Map<string, LayerMember>();
   for (const { document, layerMembers } of planned) {
-    const { layers } = document;
-    for (const diffId of intake.missing(layers)) {
+    for (const diffId of intake.missing(document.layers)) {
       const member = layerMembers[document.layers.indexOf(diffId)];
       if (member !== undefined) members.set(diffId, member);
     }
@@ -152,13 +152,7 @@ async function addLayers(
     }
   });
   // Wait for all before closing the archive, and report the first failure.
-  const firstFailure = Promise.all(adding).then(
-    () => null,
-    (error: unknown) => ensureError(error),
-  );
-  await Promise.allSettled(adding);
-  const failure = await firstFailure;
-  if (failure !== null) throw failure;
+  await Promise.all(adding).finally(() => Promise.allSettled(adding));
 }
 
 /** Loads all images of an archive, or none. Returns the names in the archive. */
@@ -246,24 +240,20 @@ export function deriveDocument(base: Uint8Array, derivation: Derivation): Uint8A
   };
   const history = Array.isArray(document.history) ? document.history : [];
   const { author: _, ...rest } = document;
-  const bytes = new TextEncoder().encode(
-    JSON.stringify({
-      ...rest,
-      created,
-      ...(author === '' ? {} : { author }),
-      config: withConfig(recordOrEmpty(document.config, 'config'), config),
-      rootfs: { ...rootfs, diff_ids: [...layers, layer] },
-      history: [...history, line],
-    }),
-  );
-  if (bytes.length > MAX_DOCUMENT_BYTES) {
-    throw new SkepError(
-      'RESOURCE_EXHAUSTED',
-      `the configuration of the image has ${bytes.length} bytes, more than the ${MAX_DOCUMENT_BYTES} allowed`,
-      { help: 'use fewer or shorter labels, variables and instructions' },
-    );
-  }
-  return bytes;
+  return encodeWithinLimit({
+    ...rest,
+    created,
+    ...(author === '' ? {} : { author }),
+    config: withConfig(recordOrEmpty(document.config, 'config'), config),
+    rootfs: { ...rootfs, diff_ids: [...layers, layer] },
+    history: [...history, line],
+  });
+}
+
+interface LayerMember {
+  readonly name: string;
+  /** The digest of the member's bytes, if known. */
+  readonly digest: string | null;
 }
 
 /** An image of an archive with verified documents, before its layers are unpacked. */
@@ -272,8 +262,8 @@ interface PlannedImage {
   readonly documentBytes: Uint8Array;
   readonly document: ImageDocument;
   readonly references: readonly string[];
-  /** The archive member for each of `document.layers`, with the digest of the member's bytes if known. */
-  readonly layerMembers: readonly { readonly name: string; readonly digest: string | null }[];
+  /** The archive member for each of `document.layers`. */
+  readonly layerMembers: readonly LayerMember[];
   /** From an OCI layout: the manifest and the indexes above it, except `index.json`. */
   readonly manifests: readonly Uint8Array[];
 }
@@ -288,7 +278,7 @@ const MAX_INDEX_DEPTH = 3;
 
 function checkedImage(
   documentBytes: Uint8Array,
-  layerMembers: PlannedImage['layerMembers'],
+  layerMembers: readonly LayerMember[],
   references: readonly string[],
 ): PlannedImage {
   const document = parseImageDocument(documentBytes);

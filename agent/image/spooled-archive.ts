@@ -8,14 +8,10 @@ import { decompressed } from './decompressed.ts';
 const MAX_ARCHIVE_BYTES = 256 * 2 ** 30;
 const READ_BYTES = 256 * 1024;
 
-function mismatch(name: string, expected: string, actual: string): SkepError {
-  return invalidArgument(`${name} is damaged: its digest is ${actual}, not ${expected}`);
-}
-
 async function* readRange(
   file: FileHandle,
   name: string,
-  member: Extract<ArchiveMember, { kind: 'file' }>,
+  member: FileMember,
   digest: string | null,
 ): AsyncGenerator<Uint8Array> {
   const hash = createHash('sha256');
@@ -35,7 +31,7 @@ async function* readRange(
   }
   if (digest === null) return;
   const actual = `sha256:${hash.digest('hex')}`;
-  if (actual !== digest) throw mismatch(name, digest, actual);
+  if (actual !== digest) throw invalidArgument(`${name} is damaged: its digest is ${actual}, not ${digest}`);
 }
 
 async function spool(
@@ -69,7 +65,7 @@ export async function spoolArchive(tar: AsyncIterable<Uint8Array>, path: string,
     await file.close();
     throw error;
   }
-  const find = (name: string): Extract<ArchiveMember, { kind: 'file' }> => {
+  const find = (name: string): FileMember => {
     const member = findMember(members, name);
     if (member === null) {
       throw invalidArgument(`the archive has no file ${JSON.stringify(name.slice(0, 200))}`);
@@ -96,9 +92,8 @@ export async function spoolArchive(tar: AsyncIterable<Uint8Array>, path: string,
 }
 
 /** The position of an archive member. Links are followed only in this index, never on a disk. */
-type ArchiveMember =
-  | { readonly kind: 'file'; readonly offset: number; readonly sizeBytes: number }
-  | { readonly kind: 'link'; readonly target: string };
+type ArchiveMember = FileMember | { readonly kind: 'link'; readonly target: string };
+type FileMember = { readonly kind: 'file'; readonly offset: number; readonly sizeBytes: number };
 
 /** An image archive has a few members per layer. */
 const MAX_MEMBERS = 100_000;
@@ -121,10 +116,7 @@ function cleanMemberName(name: string): string | null {
 }
 
 /** Finds a file, following links between members; null when there is none. */
-export function findMember(
-  members: ReadonlyMap<string, ArchiveMember>,
-  name: string,
-): Extract<ArchiveMember, { kind: 'file' }> | null {
+export function findMember(members: ReadonlyMap<string, ArchiveMember>, name: string): FileMember | null {
   let current = cleanMemberName(name);
   for (let step = 0; step < MAX_LINKS_FOLLOWED && current !== null; step++) {
     const member = members.get(current);

@@ -1,6 +1,8 @@
 import { createListeners } from '../../lib/listeners.ts';
 import type { Log } from '../../lib/seams.ts';
+import { createHolds } from '../../platform/slots.ts';
 import {
+  findImage,
   type ImageCatalog,
   neededLayers,
   neededManifests,
@@ -9,7 +11,7 @@ import {
 } from './core/image-catalog.ts';
 import { encodeReferenceFile } from './core/reference-file.ts';
 import type { Image } from './image-store.ts';
-import { createHolds, type LayerStore } from './layer-store.ts';
+import type { LayerStore } from './layer-store.ts';
 import type { StoreFolder } from './store-state.ts';
 
 /** The shared state of the image store, and the only way to change it. */
@@ -24,6 +26,8 @@ export interface StoreCore {
   /** Reports whether an image needs the layer; images that are being added do not count. */
   isNeeded(diffId: string): boolean;
   show(id: string): Image;
+  /** Finds an image by reference, ID or unique ID prefix. Throws NOT_FOUND. */
+  find(reference: string): Image;
   /** Runs one change of the store at a time, in order of arrival. */
   runSerially<Result>(work: () => Promise<Result>): Promise<Result>;
   /** Writes a catalog to disk, makes it current, and notifies the listeners. Call only inside `runSerially`. */
@@ -87,7 +91,8 @@ export function createStoreCore(options: Options): StoreCore {
     ...options,
     catalog: current,
     isNeeded: (diffId) => needed.has(diffId),
-    show: (id) => (catalog.images.has(id) ? showImage(current(), id) : noSuchImage(id)),
+    show: (id) => showImage(current(), id),
+    find: (reference) => showImage(current(), findImage(catalog, reference)),
     commit: async (after) => {
       await write(after);
       listeners.call();

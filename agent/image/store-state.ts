@@ -157,33 +157,7 @@ export async function readState(
  *     references.json                the existing images and their names
  *     unsynced.json                  layers that may not be on disk yet
  */
-export interface StoreFolder {
-  newTemporary(): Promise<string>;
-  discard(path: string): Promise<void>;
-  /** Moves a complete layer folder (with `tree` and `layer.json`) into the store. It is on disk after a sync. */
-  adoptLayer(temporary: string, digest: string): Promise<void>;
-  dropLayer(digest: string): Promise<void>;
-  listLayers(): Promise<readonly string[]>;
-  readLayerFacts(digest: string): Promise<Uint8Array>;
-  replaceLayerFacts(digest: string, bytes: Uint8Array): Promise<void>;
-  /** Returns the absolute path of the folder that contains the layer's `tree` and `record`. */
-  layerFolder(digest: string): string;
-  layerTree(digest: string): string;
-  writeImage(id: string, document: Uint8Array): Promise<void>;
-  dropImage(id: string): Promise<void>;
-  listImages(): Promise<readonly string[]>;
-  readImage(id: string): Promise<Uint8Array>;
-  writeManifest(digest: string, bytes: Uint8Array): Promise<void>;
-  dropManifest(digest: string): Promise<void>;
-  listManifests(): Promise<readonly string[]>;
-  readManifest(digest: string): Promise<Uint8Array>;
-  readonly downloads: string;
-  readonly layers: string;
-  writeReferences(bytes: Uint8Array): Promise<void>;
-  readReferences(): Promise<Uint8Array | null>;
-  writeUnsynced(bytes: Uint8Array): Promise<void>;
-  readUnsynced(): Promise<Uint8Array | null>;
-}
+export type StoreFolder = Awaited<ReturnType<typeof openStoreFolder>>;
 
 /** Images contain devices and set-user-ID programs, so only root may enter. */
 const FOLDER_MODE = 0o700;
@@ -199,7 +173,7 @@ function digestOfFile(name: string): string {
 }
 
 /** Opens or creates the store's folder (absolute) and removes unfinished work of an earlier run. */
-export async function openStoreFolder(folder: string): Promise<StoreFolder> {
+export async function openStoreFolder(folder: string) {
   const temporary = join(folder, 'temporary');
   const layers = join(folder, 'layers', 'sha256');
   const images = join(folder, 'images', 'sha256');
@@ -219,41 +193,46 @@ export async function openStoreFolder(folder: string): Promise<StoreFolder> {
   const replace = (path: string, bytes: Uint8Array): Promise<void> =>
     replaceFile(path, bytes, { temporary: join(temporary, `${randomBytes(8).toString('hex')}.file`) });
   const discard = (path: string): Promise<void> => rm(path, REMOVE_OPTIONS);
+  /** Returns the absolute path of the folder that contains the layer's `tree` and `record`. */
+  const layerFolder = (digest: string): string => join(layers, hexOf(digest));
   const dropLayer = async (digest: string): Promise<void> => {
     // Move the layer away first, so that a crash cannot leave a partial layer in the store.
     const removed = await newTemporary();
-    await rename(join(layers, hexOf(digest)), join(removed, 'layer'));
+    await rename(layerFolder(digest), join(removed, 'layer'));
     await syncFolder(layers);
     await discard(removed);
   };
+  const imagePath = (id: string): string => join(images, `${hexOf(id)}.json`);
   const manifestPath = (digest: string): string => join(manifests, `${hexOf(digest)}.json`);
   return {
     newTemporary,
     discard,
     downloads,
     layers,
-    adoptLayer: async (path, digest) => {
+    /** Moves a complete layer folder (with `tree` and `layer.json`) into the store. It is on disk after a sync. */
+    adoptLayer: async (path: string, digest: string) => {
       // If the folder already exists, it is damaged or left over from a failed step.
-      if (await pathExists(join(layers, hexOf(digest)))) await dropLayer(digest);
-      await rename(path, join(layers, hexOf(digest)));
+      if (await pathExists(layerFolder(digest))) await dropLayer(digest);
+      await rename(path, layerFolder(digest));
     },
     dropLayer,
     listLayers: async () => (await readdir(layers)).map((name) => `sha256:${name}`),
-    readLayerFacts: (digest) => readFile(join(layers, hexOf(digest), 'layer.json')),
-    replaceLayerFacts: (digest, bytes) => replace(join(layers, hexOf(digest), 'layer.json'), bytes),
-    layerFolder: (digest) => join(layers, hexOf(digest)),
-    layerTree: (digest) => join(layers, hexOf(digest), 'tree'),
-    writeImage: (id, document) => replace(join(images, `${hexOf(id)}.json`), document),
-    dropImage: (id) => rm(join(images, `${hexOf(id)}.json`), { force: true }),
+    readLayerFacts: (digest: string) => readFile(join(layerFolder(digest), 'layer.json')),
+    replaceLayerFacts: (digest: string, bytes: Uint8Array) =>
+      replace(join(layerFolder(digest), 'layer.json'), bytes),
+    layerFolder,
+    layerTree: (digest: string) => join(layerFolder(digest), 'tree'),
+    writeImage: (id: string, document: Uint8Array) => replace(imagePath(id), document),
+    dropImage: (id: string) => rm(imagePath(id), { force: true }),
     listImages: async () => (await readdir(images)).map(digestOfFile),
-    readImage: (id) => readFile(join(images, `${hexOf(id)}.json`)),
-    writeManifest: (digest, bytes) => replace(manifestPath(digest), bytes),
-    dropManifest: (digest) => rm(manifestPath(digest), { force: true }),
+    readImage: (id: string) => readFile(imagePath(id)),
+    writeManifest: (digest: string, bytes: Uint8Array) => replace(manifestPath(digest), bytes),
+    dropManifest: (digest: string) => rm(manifestPath(digest), { force: true }),
     listManifests: async () => (await readdir(manifests)).map(digestOfFile),
-    readManifest: (digest) => readFile(manifestPath(digest)),
-    writeReferences: (bytes) => replace(join(folder, 'references.json'), bytes),
+    readManifest: (digest: string) => readFile(manifestPath(digest)),
+    writeReferences: (bytes: Uint8Array) => replace(join(folder, 'references.json'), bytes),
     readReferences: () => nullIfMissing(readFile(join(folder, 'references.json'))),
-    writeUnsynced: (bytes) => replace(join(folder, 'unsynced.json'), bytes),
+    writeUnsynced: (bytes: Uint8Array) => replace(join(folder, 'unsynced.json'), bytes),
     readUnsynced: () => nullIfMissing(readFile(join(folder, 'unsynced.json'))),
   };
 }

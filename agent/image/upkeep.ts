@@ -9,7 +9,7 @@ import {
   type DiskSpace,
   planCollection,
 } from './core/collection-plan.ts';
-import { addImage, findImage, type ImageCatalog, neededLayers } from './core/image-catalog.ts';
+import { addImage, type ImageCatalog, neededLayers } from './core/image-catalog.ts';
 import { planPrune, planRemoval, type Removal, removeImages, unusedLayers } from './core/removal-plan.ts';
 import type {
   Collection,
@@ -111,7 +111,7 @@ export function tagImage(core: StoreCore, source: string, target: string): Promi
   const name = completeName(target);
   return core.runSerially(async () => {
     const before = core.catalog();
-    const image = core.show(findImage(before, source));
+    const image = core.find(source);
     const added = { image, references: [name], digests: [], manifests: [], isIntermediate: false };
     await core.commit(addImage(before, { ...added, origin: 'local' }, core.nowMs()));
     core.log('info', 'Added a name to an image.', { id: image.id, reference: name });

@@ -6,6 +6,7 @@ import type { RegistryLogin } from '../../lib/domain/image.ts';
 import { describeError, hasCode, SkepError } from '../../lib/errors.ts';
 import type { ImageReference } from '../../lib/images/image-reference.ts';
 import type { Clock, Random } from '../../lib/seams.ts';
+import { writeFully } from '../../platform/files.ts';
 import { pauseUnlessCancelled, throwIfCancelled } from '../../registry/cancellation.ts';
 import { pauseMs } from '../../registry/core/retry-plan.ts';
 import type { BlobDescriptor, BlobDownload, RegistryClient } from '../../registry/registry-client.ts';
@@ -87,11 +88,7 @@ async function writeAll(file: FileHandle, pieces: readonly Uint8Array[], positio
   const length = pieces.reduce((sum, piece) => sum + piece.length, 0);
   if (bytesWritten === length) return;
   // Short writes are rare. The next write reports the reason.
-  const rest = Buffer.concat(pieces).subarray(bytesWritten);
-  for (let done = 0; done < rest.length; ) {
-    const written = await file.write(rest, done, rest.length - done, position + bytesWritten + done);
-    done += written.bytesWritten;
-  }
+  await writeFully(file, Buffer.concat(pieces).subarray(bytesWritten), position + bytesWritten);
 }
 
 /** Buffers pieces, and writes them while the next ones arrive, with one write at a time. */
@@ -137,22 +134,18 @@ async function writeContent(
   path: string,
 ): Promise<'ended' | 'tooMuch'> {
   const writer = createWriter(part, onPiece);
-  let outcome: 'ended' | 'tooMuch' = 'ended';
   try {
     for await (const piece of content) {
-      if (part.bytes + piece.length > blob.sizeBytes) {
-        outcome = 'tooMuch';
-        break;
-      }
+      if (part.bytes + piece.length > blob.sizeBytes) return 'tooMuch';
       await writer.add(piece);
       onBytes(part.bytes);
     }
+    return 'ended';
   } finally {
     await writer.end().catch((error: unknown) => {
       throw diskError(path, error);
     });
   }
-  return outcome;
 }
 
 /** Aborts connections that deliver almost nothing. */

@@ -171,19 +171,17 @@ async function pushLayers(
   const signal = AbortSignal.any([push.options.signal, stop.signal]);
   const cancellablePush: Push = { ...push, options: { ...push.options, signal } };
   const slots = createSlots(MAX_UPLOADS);
-  const sent = new Map<string, Promise<BlobDescriptor>>();
-  for (const [index, diffId] of diffIds.entries()) {
-    if (sent.has(diffId)) continue;
-    const work = slots.run(() => pushLayer(dependencies, diffId, original[index], cancellablePush), signal);
-    work.catch((error: unknown) => stop.abort(error));
-    sent.set(diffId, work);
-  }
-  await Promise.allSettled(sent.values());
+  const uploads = new Map<string, Promise<BlobDescriptor>>();
+  const blobs = diffIds.map((diffId, index) => {
+    const start = () => pushLayer(dependencies, diffId, original[index], cancellablePush);
+    const upload = uploads.get(diffId) ?? slots.run(start, signal);
+    uploads.set(diffId, upload);
+    return upload;
+  });
+  await Promise.all(blobs.map((blob) => blob.catch((error: unknown) => stop.abort(error))));
   throwIfCancelled(push.options.signal);
   if (stop.signal.aborted) throw stop.signal.reason;
-  const blobs = new Map<string, BlobDescriptor>();
-  for (const [diffId, work] of sent) blobs.set(diffId, await work);
-  return diffIds.flatMap((diffId) => blobs.get(diffId) ?? []);
+  return Promise.all(blobs);
 }
 
 async function* streamOf(bytes: Uint8Array): AsyncGenerator<Uint8Array> {

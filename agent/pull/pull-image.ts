@@ -1,6 +1,6 @@
 import { rm } from 'node:fs/promises';
 import { imageMessage, type LayerPhase, type Platform } from '../../lib/domain/image.ts';
-import { hasCode, invalidArgument, SkepError } from '../../lib/errors.ts';
+import { ignoreNotFound, invalidArgument, SkepError } from '../../lib/errors.ts';
 import { digestOf } from '../../lib/images/digest.ts';
 import { formatReference, type ImageReference } from '../../lib/images/image-reference.ts';
 import { createSlots } from '../../platform/slots.ts';
@@ -14,7 +14,7 @@ import {
 } from '../../registry/core/manifest.ts';
 import type { BlobDescriptor, FetchedManifest, RegistryClient } from '../../registry/registry-client.ts';
 import { MAX_DOCUMENT_BYTES, parseImageDocument } from '../image/image-config.ts';
-import type { ImageDocuments, ImageExchange } from '../image/image-exchange.ts';
+import type { ImageExchange } from '../image/image-exchange.ts';
 import type { ImageIntake } from '../image/image-intake.ts';
 import { checkPlatform, type LayerPair, layersToFetch, namesOf, pairLayers } from './core/pull-plan.ts';
 import type { PulledImage, PullRequest, TransferOptions } from './image-puller.ts';
@@ -88,7 +88,7 @@ async function readDocument(
   );
 }
 
-/** Returns the configuration document from this node, or else from the registry. */
+/** Downloads the configuration document. Retries go to the registry itself, not to its mirrors. */
 async function fetchDocument(
   { client }: PullDependencies,
   reference: ImageReference,
@@ -113,15 +113,6 @@ async function fetchDocument(
       const isTemporary = error instanceof SkepError && ['UNAVAILABLE', 'DATA_LOSS'].includes(error.code);
       if (!isTemporary || tries >= MAX_DOCUMENT_TRIES) throw error;
     }
-  }
-}
-
-async function storedDocuments(exchange: ImageExchange, id: string): Promise<ImageDocuments | null> {
-  try {
-    return await exchange.documents(id);
-  } catch (error) {
-    if (hasCode(error, 'NOT_FOUND')) return null;
-    throw error;
   }
 }
 
@@ -197,7 +188,7 @@ async function addImage(
   const { exchange, machine } = dependencies;
   const { reference, request, options } = pull;
   const what = formatReference(reference);
-  const stored = await storedDocuments(exchange, resolved.image.config.digest);
+  const stored = await exchange.documents(resolved.image.config.digest).catch(ignoreNotFound);
   const documentBytes =
     stored?.documentBytes ??
     (await fetchDocument(dependencies, reference, resolved.image.config, request, options));
@@ -214,7 +205,7 @@ async function addImage(
       progressReporter(pair, options.onProgress)('present', pair.blob.sizeBytes);
   }
   await fetchLayers(dependencies, intake, missing, pull);
-  const previous = await storedDocuments(exchange, what);
+  const previous = await exchange.documents(what).catch(ignoreNotFound);
   const image = await intake.finish({
     documentBytes,
     ...namesOf(reference, resolved.digest),

@@ -131,19 +131,14 @@ function bindsOf(
 }
 
 function tmpfsOf(task: ContainerSubject): ContainerTmpfs[] {
-  return task.spec.container.mounts.flatMap((mount) =>
-    mount.kind === 'tmpfs'
-      ? [
-          {
-            target: mount.target,
-            readOnly: mount.readOnly,
-            sizeBytes: mount.sizeBytes ?? null,
-            mode: mount.mode ?? DEFAULT_TMPFS_MODE,
-            ...(mount.options === undefined ? {} : { options: mount.options }),
-          },
-        ]
-      : [],
-  );
+  const mounts = task.spec.container.mounts.filter((mount) => mount.kind === 'tmpfs');
+  return mounts.map(({ target, readOnly, sizeBytes, mode, options }) => ({
+    target,
+    readOnly,
+    sizeBytes: sizeBytes ?? null,
+    mode: mode ?? DEFAULT_TMPFS_MODE,
+    ...(options === undefined ? {} : { options }),
+  }));
 }
 
 function hostsFile(task: ContainerSubject, hostname: string): string {
@@ -282,21 +277,16 @@ export function containerVolumes(
   image: ImageVolumes,
   nameOf: (source: string) => string = (source) => source,
 ): readonly WantedVolume[] {
-  const requested = mounts.flatMap((mount, index) =>
-    mount.kind === 'volume'
-      ? [
-          {
-            name: mount.source === '' ? `${id}-${index}` : nameOf(mount.source),
-            target: mount.target,
-            copiesImage: mount.noCopy !== true && mount.subpath === undefined,
-            anonymous: mount.source === '',
-            ...(mount.driver === undefined
-              ? {}
-              : { driver: mount.driver.name, options: mount.driver.options }),
-          },
-        ]
-      : [],
-  );
+  const requested = mounts.flatMap((mount, index) => {
+    if (mount.kind !== 'volume') return [];
+    return {
+      name: mount.source === '' ? `${id}-${index}` : nameOf(mount.source),
+      target: mount.target,
+      copiesImage: mount.noCopy !== true && mount.subpath === undefined,
+      anonymous: mount.source === '',
+      ...(mount.driver === undefined ? {} : { driver: mount.driver.name, options: mount.driver.options }),
+    };
+  });
   const declared = imageVolumeTargets(mounts, image).map((target, index) => ({
     name: `${id}-image-${index}`,
     target,

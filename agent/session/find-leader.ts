@@ -1,4 +1,4 @@
-import { SkepError } from '../../lib/errors.ts';
+import { hasCode, SkepError } from '../../lib/errors.ts';
 import type { Clock } from '../../lib/seams.ts';
 import type { SessionMessage } from '../../proto/messages.ts';
 import type { Connection } from '../../proto/rpc.ts';
@@ -84,6 +84,6 @@ export function isNodeRefusal(thrown: unknown): thrown is SkepError {
 
 /** Prefers a refusal of this node, then an election in progress, then an unreachable manager. */
 function mostInformative(errors: readonly unknown[]): unknown {
-  const isLeaderless = (error: unknown) => error instanceof SkepError && error.code === 'NOT_LEADER';
+  const isLeaderless = (error: unknown) => hasCode(error, 'NOT_LEADER');
   return errors.find(isNodeRefusal) ?? errors.find(isLeaderless) ?? errors[0];
 }

@@ -1,7 +1,7 @@
 import { setMaxListeners } from 'node:events';
 import type { IngressState, NetworkState } from '../../lib/domain/assignment.ts';
 import type { Node, NodeDescription, Task } from '../../lib/domain/objects.ts';
-import { describeError, SkepError } from '../../lib/errors.ts';
+import { describeError, hasCode, SkepError } from '../../lib/errors.ts';
 import type { Clock, Log } from '../../lib/seams.ts';
 import { nextPauseMs, type RetryPauses } from '../../lib/time/timing.ts';
 import { pause } from '../../platform/system-clock.ts';
@@ -95,7 +95,7 @@ async function followAssignments(
   let state: AssignmentState | null = null;
   let ingressState: IngressState | undefined;
   const applied = async () => void (await Promise.all([network.applied(), ingress.applied()]));
-  const confirmer = createConfirmer(applied, async (sequence) => {
+  const confirmWhenApplied = createConfirmer(applied, async (sequence) => {
     // A failed call ends the session. The next session sends the confirmation again.
     if (!signal.aborted) await client.confirm({ sessionId, sequence }, { signal }).catch(() => undefined);
   });
@@ -110,7 +110,7 @@ async function followAssignments(
     const tasks = tasksOf(state);
     network.resolvers.setTasks(tasks.values());
     worker.assign({ tasks, withdrawn: withdrawnOf(state), webPorts: webPortsOf(state, ingressState) });
-    if (message.confirm === true) confirmer.add(message.resultsIn);
+    if (message.confirm === true) confirmWhenApplied(message.resultsIn);
   }
   throw new SkepError('UNAVAILABLE', 'the manager ended the assignments stream');
 }
@@ -210,9 +210,9 @@ export function openSession(dependencies: SessionDependencies): Session {
         }, abort.signal),
         dependencies.whileOpen(address, sessionId, abort.signal),
       ]);
-      if (typeof newLeader === 'string')
-        log('info', 'Another manager is now the leader.', { address: newLeader });
-      return typeof newLeader === 'string' ? newLeader : null;
+      if (typeof newLeader !== 'string') return null;
+      log('info', 'Another manager is now the leader.', { address: newLeader });
+      return newLeader;
     } finally {
       open = null;
       stopListening();
@@ -231,7 +231,7 @@ export function openSession(dependencies: SessionDependencies): Session {
       return await findLeader({ managers, lost, connectTo, timeoutMs: searchTimeoutMs, clock }, stop.signal);
     } catch (thrown) {
       // Overloaded managers would otherwise only do handshakes for nodes that have already given up.
-      const isLate = thrown instanceof SkepError && thrown.code === 'DEADLINE_EXCEEDED';
+      const isLate = hasCode(thrown, 'DEADLINE_EXCEEDED');
       if (isLate && searchTimeoutMs < MAX_SEARCH_TIMEOUT_MS) searchTimeoutMs *= 2;
       throw thrown;
     }
@@ -252,9 +252,8 @@ export function openSession(dependencies: SessionDependencies): Session {
         if (leader !== null && !wasRedirected) continue;
       } catch (thrown) {
         if (stop.signal.aborted) return;
-        const code = thrown instanceof SkepError ? thrown.code : 'INTERNAL';
         if (isNodeRefusal(thrown)) dependencies.onRejected(thrown);
-        if (code === 'NOT_LEADER') pauses = LEADERLESS_PAUSES;
+        if (hasCode(thrown, 'NOT_LEADER')) pauses = LEADERLESS_PAUSES;
         const error = describeError(thrown);
         // Each error of a manager is logged once, because an outage may be long.
         if (lastErrors.get(address) !== error) {
@@ -294,19 +293,14 @@ export function openSession(dependencies: SessionDependencies): Session {
   };
 }
 
-/** Confirms to the managers which network state is in effect. Only the latest one is confirmed. */
-interface Confirmer {
-  add(sequence: string): void;
-}
-
 /**
- * Confirms each sequence number, or a later one, when the state of that number is in effect. There is one call at a
- * time. Neither function may reject.
+ * Returns a function that confirms a sequence number to the managers once its network state is in effect. Calls run
+ * one at a time, and only the latest waiting number is confirmed. `applied` and `confirm` must not reject.
  */
 export function createConfirmer(
   applied: () => Promise<void>,
   confirm: (sequence: string) => Promise<void>,
-): Confirmer {
+): (sequence: string) => void {
   let waiting: string | undefined;
   let isBusy = false;
 
@@ -322,11 +316,9 @@ export function createConfirmer(
     isBusy = false;
   }
 
-  return {
-    add(sequence) {
-      waiting = sequence;
-      if (!isBusy) void work();
-    },
+  return (sequence) => {
+    waiting = sequence;
+    if (!isBusy) void work();
   };
 }
 

@@ -1,7 +1,7 @@
 import type { TaskStatus } from '../../lib/domain/objects.ts';
-import { SkepError } from '../../lib/errors.ts';
+import { hasCode } from '../../lib/errors.ts';
 import type { Clock } from '../../lib/seams.ts';
-import { pauseAfterMs, type RetryPauses } from '../../lib/time/timing.ts';
+import { createWakeup, pauseAfterMs, type RetryPauses } from '../../lib/time/timing.ts';
 import { pause } from '../../platform/system-clock.ts';
 import type { TaskStatusUpdate } from '../../proto/messages.ts';
 
@@ -30,17 +30,6 @@ export function createStatusReporter(): StatusReporter {
     return batch;
   }
 
-  function untilWaiting(signal: AbortSignal): Promise<void> {
-    return new Promise((resolve) => {
-      const finish = () => {
-        signal.removeEventListener('abort', finish);
-        resolve();
-      };
-      wake = finish;
-      signal.addEventListener('abort', finish);
-    });
-  }
-
   return {
     waiting: nextBatch,
     add(taskId, status) {
@@ -48,8 +37,10 @@ export function createStatusReporter(): StatusReporter {
       wake();
     },
     async run(send, signal) {
+      const wakeup = createWakeup(signal);
+      wake = wakeup.wake;
       while (!signal.aborted) {
-        if (waiting.size === 0) await untilWaiting(signal);
+        if (waiting.size === 0) await wakeup.next();
         // Wait for other changes in the same turn of the event loop, to send them together.
         await new Promise<void>((resolve) => setImmediate(resolve));
         const batch = nextBatch();
@@ -78,7 +69,7 @@ export async function retryWhileBusy(
       await send();
       return;
     } catch (thrown) {
-      const isBusy = thrown instanceof SkepError && thrown.code === 'RESOURCE_EXHAUSTED';
+      const isBusy = hasCode(thrown, 'RESOURCE_EXHAUSTED');
       if (!isBusy || failures > MAX_BUSY_RETRIES || signal.aborted) throw thrown;
     }
     await pause(clock, pauseAfterMs(BUSY_PAUSES, failures), signal);

@@ -1,9 +1,8 @@
 import type { HealthCheck } from '../../lib/domain/container-spec.ts';
-import { describeError } from '../../lib/errors.ts';
+import { describeError, ignoreNotFound } from '../../lib/errors.ts';
 import type { Clock, Log, LogFields } from '../../lib/seams.ts';
 import { nextPauseMs, type RetryPauses, runPeriodically } from '../../lib/time/timing.ts';
 import type { ContainerState, Executor } from '../executor/executor.ts';
-import { ignoreGone } from '../executor/executor-calls.ts';
 import type { SupervisedRecord } from './core/supervised-record.ts';
 import { createHealthPump, type HealthPumpOptions } from './health-pump.ts';
 
@@ -73,9 +72,6 @@ interface Supervision extends SupervisorDependencies {
   >;
   /** Continues the steps of a container. */
   readonly wake: (containerId: string) => void;
-  closed: boolean;
-  stopComparing: () => void;
-  unsubscribe: () => void;
 }
 
 function isWait(step: { readonly kind: string }): step is Wait {
@@ -143,7 +139,7 @@ async function removeOrphan(
 ): Promise<void> {
   log('warn', `A container without a ${owner.recordNoun} is removed.`, { containerId });
   try {
-    if (exit === null) await executor.kill(containerId).catch(ignoreGone);
+    if (exit === null) await executor.kill(containerId).catch(ignoreNotFound);
     else await executor.remove(containerId);
   } catch (thrown) {
     const error = describeError(thrown);
@@ -196,68 +192,51 @@ async function compare(supervision: Supervision): Promise<void> {
   await removeOrphans(supervision, listed);
 }
 
-function compareRegularly(supervision: Supervision): void {
-  const { clock, log } = supervision;
-  supervision.stopComparing = runPeriodically(clock, COMPARE_PERIOD_MS, () =>
-    compare(supervision).catch((thrown: unknown) => {
-      log('warn', 'Cannot sync containers with the keeper.', { error: describeError(thrown) });
-    }),
-  );
-}
-
-async function restore(supervision: Supervision): Promise<void> {
-  const containers = await ownContainers(supervision);
-  await supervision.owner.load(containers);
-  await removeOrphans(supervision, containers);
-  supervision.unsubscribe = supervision.executor.onExit((state) => applyState(supervision, state));
-  // Handle containers that ended before the subscription to exits.
-  for (const state of (await ownContainers(supervision)).values()) {
-    if (state.exit !== null) applyState(supervision, state);
-  }
-}
-
-function close(supervision: Supervision): void {
-  supervision.closed = true;
-  supervision.stopComparing();
-  supervision.unsubscribe();
-  for (const record of supervision.owner.records.values()) {
-    record.cancelTimer();
-    record.cancelProbe();
-  }
-}
-
 /** The owner decides and performs each step; the supervisor calls it again after an event or at the returned time. */
 export function createSupervisor<Supervised extends SupervisedRecord, Step extends { readonly kind: string }>(
   dependencies: SupervisorDependencies,
   owner: Owner<Supervised, Step>,
 ): Supervisor<Supervised> {
   const { executor, clock, log } = dependencies;
-  const driver: Driver<Supervised, Step> = { ...owner, clock, log, isClosed: () => supervision.closed };
-  const supervision: Supervision = {
-    executor,
-    clock,
-    log,
-    owner,
-    wake: (containerId) => {
-      const record = owner.records.get(containerId);
-      if (record !== undefined) void drive(driver, record);
-    },
-    closed: false,
-    stopComparing: () => undefined,
-    unsubscribe: () => undefined,
+  let isClosed = false;
+  let stopComparing = (): void => undefined;
+  let unsubscribe = (): void => undefined;
+  const driver: Driver<Supervised, Step> = { ...owner, clock, log, isClosed: () => isClosed };
+  const wake = (containerId: string): void => {
+    const record = owner.records.get(containerId);
+    if (record !== undefined) void drive(driver, record);
   };
-  const healthPump = createHealthPump<Supervised>({
-    ...owner,
-    executor,
-    clock,
-    changed: owner.healthChanged,
-  });
+  const supervision: Supervision = { executor, clock, log, owner, wake };
+  const healthPump = createHealthPump({ ...owner, executor, clock, changed: owner.healthChanged });
   return {
-    restore: () => restore(supervision),
-    begin: () => compareRegularly(supervision),
+    async restore() {
+      const containers = await ownContainers(supervision);
+      await owner.load(containers);
+      await removeOrphans(supervision, containers);
+      unsubscribe = executor.onExit((state) => applyState(supervision, state));
+      // Handle containers that ended before the subscription to exits.
+      for (const state of (await ownContainers(supervision)).values()) {
+        if (state.exit !== null) applyState(supervision, state);
+      }
+    },
+    begin() {
+      stopComparing = runPeriodically(clock, COMPARE_PERIOD_MS, () =>
+        compare(supervision).catch((thrown: unknown) => {
+          log('warn', 'Cannot sync containers with the keeper.', { error: describeError(thrown) });
+        }),
+      );
+    },
     drive: (record) => drive(driver, record),
-    watchHealth: (record, check, wasHealthy) => healthPump.watch(record, check, wasHealthy),
-    isClosed: () => supervision.closed,
-    close: () => close(supervision),
+    watchHealth: healthPump.watch,
+    isClosed: driver.isClosed,
+    close() {
+      isClosed = true;
+      stopComparing();
+      unsubscribe();
+      for (const record of owner.records.values()) {
+        record.cancelTimer();
+        record.cancelProbe();
+      }
+    },
   };
 }

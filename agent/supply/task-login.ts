@@ -19,7 +19,7 @@ export function createLoginOf(broker: Pick<ImageBrokerLink, 'current'>, keyPem: 
       );
     }
     const { calls, sessionId } = session;
-    // A renewed certificate ends the session, and the next attempt asks again.
+    // Read the key first: if the certificate is renewed during the call, the session ends and the call fails.
     const key = keyPem();
     const { sealed } = await calls.taskLogin({ sessionId, taskId }, { signal, timeoutMs: LOGIN_TIMEOUT_MS });
     return sealed === undefined ? null : openLogin(sealed, taskId, key);

@@ -6,7 +6,7 @@ import {
   type PeerCertificate,
   type SecureContext,
 } from 'node:tls';
-import { SkepError } from '../../lib/errors.ts';
+import { ensureError, SkepError } from '../../lib/errors.ts';
 import { type Answer, type AnswerHead, type AnswerReader, createAnswerReader } from './core/wire.ts';
 import type { ImageSource } from './image-fetcher.ts';
 import type { TransferTls } from './transfer-server.ts';
@@ -268,7 +268,7 @@ function openPeerConnection(options: PeerConnectionOptions): PeerConnection {
       const answer = pending.reader.read(buffer.subarray(0, length));
       if (answer !== null) pending.finish(answer);
     } catch (thrown) {
-      fail(thrown instanceof Error ? thrown : new Error(String(thrown)));
+      fail(ensureError(thrown));
     }
     return failure === null;
   };

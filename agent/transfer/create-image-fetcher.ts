@@ -163,9 +163,6 @@ export function createImageFetcher(options: FetcherOptions): ClosableImageFetche
   const buffers = createPartBuffers();
   let isClosed = false;
   let cancelForget = (): void => undefined;
-  const forgetBuffersLater = (): void => {
-    if (!isClosed) cancelForget = options.clock.schedule(KEEP_BUFFERS_MS, buffers.forget);
-  };
   return {
     fetch: (request, fetchOptions) =>
       slots.run(async () => {
@@ -175,7 +172,8 @@ export function createImageFetcher(options: FetcherOptions): ClosableImageFetche
           return await fetchImage(options, buffers, request, fetchOptions);
         } finally {
           running--;
-          if (running === 0) forgetBuffersLater();
+          if (running === 0 && !isClosed)
+            cancelForget = options.clock.schedule(KEEP_BUFFERS_MS, buffers.forget);
         }
       }, fetchOptions.signal),
     close() {

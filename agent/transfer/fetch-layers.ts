@@ -16,6 +16,7 @@ import {
   fetchStateOf,
   finishRestart,
   giveUpSource,
+  hostnameOf,
   mergeSources,
   type OpenLayer,
   openRun,
@@ -126,10 +127,9 @@ function cancelRequests(run: FetchRun, isSelected: (request: ActiveRequest) => b
 
 function noSourceError(run: FetchRun): SkepError {
   const { job, missing, sources } = run;
-  const reasons = sources.map(({ nodeId, givenUpBecause }) => {
-    const hostname = run.peers.get(nodeId)?.hostname ?? nodeId;
-    return `${hostname}: ${givenUpBecause ?? 'it is busy'}`;
-  });
+  const reasons = sources.map(
+    ({ nodeId, givenUpBecause }) => `${hostnameOf(run, nodeId)}: ${givenUpBecause ?? 'it is busy'}`,
+  );
   if (sources.every(({ nodeId }) => missing.has(nodeId)))
     return new SkepError('NOT_FOUND', `no node has image ${job.imageId} anymore`);
   return new SkepError(
@@ -305,7 +305,7 @@ function handleRejectedLayer(run: FetchRun, layer: OpenLayer, thrown: unknown): 
     return;
   }
   const senders = [...layer.sentBy];
-  const from = senders.map((nodeId) => run.peers.get(nodeId)?.hostname ?? nodeId).join(', ');
+  const from = senders.map((nodeId) => hostnameOf(run, nodeId)).join(', ');
   run.job.log('warn', 'A layer from other nodes does not match its digest; downloading it again.', {
     layer: layer.diffId,
     from,

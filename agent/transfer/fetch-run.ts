@@ -136,6 +136,10 @@ export function mergeSources(run: FetchRun, found: readonly ImageSource[]): void
   }
 }
 
+export function hostnameOf({ peers }: FetchRun, nodeId: string): string {
+  return peers.get(nodeId)?.hostname ?? nodeId;
+}
+
 export function sourceOf(run: FetchRun, nodeId: string): SourceState | undefined {
   return run.sources.find((source) => source.nodeId === nodeId);
 }
@@ -156,9 +160,8 @@ export function updateSource(
     const changed = change(source);
     if (changed.givenUpBecause !== undefined) {
       run.lostAtMs = run.job.clock.nowMs();
-      const hostname = run.peers.get(nodeId)?.hostname ?? nodeId;
       run.job.log('warn', 'Stopped getting an image from a node.', {
-        node: hostname,
+        node: hostnameOf(run, nodeId),
         image: run.job.imageId,
         reason: changed.givenUpBecause,
       });

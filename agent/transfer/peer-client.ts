@@ -106,16 +106,21 @@ async function exchange(pool: ConnectionPool, request: BoundedRequest): Promise<
   }
 }
 
+/** Returns the body of a successful answer in a new buffer. A busy source counts as an error. */
+async function fetchBody(
+  pool: ConnectionPool,
+  request: Omit<BoundedRequest, 'buffers'>,
+): Promise<Uint8Array> {
+  const answer = await exchange(pool, { ...request, buffers: NEW_BUFFERS });
+  if ('body' in answer) return answer.body;
+  throw answer.reason;
+}
+
 export function createPeerClient(options: PeerClientOptions): PeerClient {
   const pool = createConnectionPool(options);
   return {
-    async image(source, reference, signal) {
-      const path = imagePath(reference);
-      const request = { source, path, maxBytes: MAX_DOCUMENT_BYTES, buffers: NEW_BUFFERS, signal };
-      const answer = await exchange(pool, request);
-      if ('body' in answer) return answer.body;
-      throw answer.reason;
-    },
+    image: async (source, reference, signal) =>
+      fetchBody(pool, { source, path: imagePath(reference), maxBytes: MAX_DOCUMENT_BYTES, signal }),
     async part(source, diffId, part, buffers, signal) {
       const wantedBytes = part.toByte - part.fromByte;
       const maxBytes = wantedBytes + wantedBytes / 64 + COMPRESSION_SLACK_BYTES;
@@ -129,16 +134,8 @@ export function createPeerClient(options: PeerClientOptions): PeerClient {
       await exchange(pool, { source, path: LEAVE_PATH, maxBytes: 0, buffers: NEW_BUFFERS, signal });
     },
     async reach(source, ports, signal) {
-      const request = {
-        source,
-        path: reachPath(ports),
-        maxBytes: MAX_ERROR_BYTES,
-        buffers: NEW_BUFFERS,
-        signal,
-      };
-      const answer = await exchange(pool, request);
-      if ('body' in answer) return readReachAnswer(answer.body);
-      throw answer.reason;
+      const request = { source, path: reachPath(ports), maxBytes: MAX_ERROR_BYTES, signal };
+      return readReachAnswer(await fetchBody(pool, request));
     },
     close: pool.close,
   };

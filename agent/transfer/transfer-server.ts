@@ -83,12 +83,14 @@ const STATUS: Partial<Record<ErrorCode, number>> = {
   RESOURCE_EXHAUSTED: 503,
 };
 
-function busy(): SkepError {
-  return new SkepError('RESOURCE_EXHAUSTED', 'the node is busy sending images to others');
-}
-
 function secureOptions({ rootCertificatePem, certificatePem, keyPem }: TransferTls) {
   return { ca: rootCertificatePem, cert: certificatePem, key: keyPem, minVersion: 'TLSv1.3' } as const;
+}
+
+function sendJson(response: ServerResponse, status: number, body: string | Uint8Array): void {
+  const headers = { 'content-type': 'application/json', 'content-length': Buffer.byteLength(body) };
+  response.writeHead(status, headers);
+  response.end(body);
 }
 
 async function sendImage(state: ServerState, reference: string, response: ServerResponse): Promise<void> {
@@ -100,10 +102,7 @@ async function sendImage(state: ServerState, reference: string, response: Server
       throw new SkepError('NOT_FOUND', `this node does not have layer ${diffId} of the image`);
     return { diffId, tarBytes: layer.tarBytes };
   });
-  const image = images.inspect(documents.id);
-  const body = writeAnswer(documents, layers, image);
-  response.writeHead(200, { 'content-type': 'application/json', 'content-length': body.byteLength });
-  response.end(body);
+  sendJson(response, 200, writeAnswer(documents, layers, images.inspect(documents.id)));
 }
 
 /**
@@ -153,7 +152,7 @@ async function sendPart(
   const layer = exchange.layer(diffId);
   if (layer === null) throw new SkepError('NOT_FOUND', `this node does not have layer ${diffId}`);
   const slots = beginUpload(state.slots, nodeId, clock.nowMs());
-  if (slots === null) throw busy();
+  if (slots === null) throw new SkepError('RESOURCE_EXHAUSTED', 'the node is busy sending images to others');
   state.slots = slots;
   try {
     // A client that expected a larger layer gets an empty part with the correct size, and asks again.
@@ -185,9 +184,7 @@ async function sendReach(
     ports: await tryPorts(caller.remoteAddress ?? '', ports),
     nowMs: clock.nowMs(),
   };
-  const body = JSON.stringify(answer);
-  response.writeHead(200, { 'content-type': 'application/json', 'content-length': Buffer.byteLength(body) });
-  response.end(body);
+  sendJson(response, 200, JSON.stringify(answer));
 }
 
 /** Returns the ID of the connected node. Its certificate is not parsed for each part, because that is slow. */
@@ -242,14 +239,9 @@ function refuse(thrown: unknown, response: ServerResponse, log: Log): void {
   if (status === 500 || status === 401) {
     log('warn', 'Refused to send an image to another node.', { error: describeError(error) });
   }
-  const body = writeError(error);
   if (error.code === 'RESOURCE_EXHAUSTED')
     response.setHeader('retry-after', 1).setHeader(RETRY_AFTER_HEADER, RETRY_AFTER_MS);
-  response.writeHead(status, {
-    'content-type': 'application/json',
-    'content-length': Buffer.byteLength(body),
-  });
-  response.end(body);
+  sendJson(response, status, writeError(error));
 }
 
 async function listen(server: Server, { host, port }: TransferServerOptions['listen']): Promise<void> {

@@ -19,7 +19,6 @@ export async function copyUp(
 ): Promise<void> {
   const overlay = join(folder, 'overlay');
   const { mountStep } = planOverlay(image.layerFolders, overlay);
-  if (mountStep.kind !== 'overlay') return;
   for (const path of [overlay, ...['upper', 'work', 'root'].map((name) => join(overlay, name))]) {
     await mkdir(path, { mode: 0o700 });
   }

@@ -13,15 +13,8 @@ export type CopyKind = 'everything' | 'changes';
 const IDLE_TIMEOUT_MS = 10 * 60_000;
 const CONNECT_TIMEOUT_MS = 10_000;
 const SYNC_TIMEOUT_MS = 5 * 60_000;
-/** Preserves owners, modes, times, hard links, holes, extended attributes and ACLs. */
-const TAR_OPTIONS = [
-  '--format=posix',
-  '--xattrs',
-  '--xattrs-include=*',
-  '--acls',
-  '--numeric-owner',
-  '--sparse',
-];
+/** Preserves owners, modes, times, hard links, extended attributes and ACLs. */
+const TAR_OPTIONS = ['--format=posix', '--xattrs', '--xattrs-include=*', '--acls', '--numeric-owner'];
 const RSYNC_OPTIONS = [
   ...'--archive --hard-links --acls --xattrs --numeric-ids --one-file-system'.split(' '),
   // Modification times are compared with their nanoseconds.
@@ -74,8 +67,8 @@ export async function sendVolume(folder: string, kind: CopyKind, socket: Duplex)
   socket.once('close', stop).on('error', stop);
   try {
     if (kind === 'everything') {
-      const args = ['--create', '--file=-', ...TAR_OPTIONS, '--one-file-system', '--directory', folder, '.'];
-      child = spawn('tar', args, { stdio: ['ignore', 'pipe', 'pipe'] });
+      const args = ['--create', '--file=-', ...TAR_OPTIONS, '--sparse', '--one-file-system'];
+      child = spawn('tar', [...args, '--directory', folder, '.'], { stdio: ['ignore', 'pipe', 'pipe'] });
     } else {
       const settings = [
         'use chroot = yes',
@@ -195,14 +188,7 @@ async function receive(
 
 /** Fills an empty folder. Files that change meanwhile are copied again later, so their warnings do not matter. */
 export async function copyEverything(copy: VolumeCopy): Promise<void> {
-  const args = [
-    '--extract',
-    '--file=-',
-    // All but `--sparse`, which is only for the creation of an archive.
-    ...TAR_OPTIONS.slice(0, -1),
-    '--preserve-permissions',
-    '--same-owner',
-  ];
+  const args = ['--extract', '--file=-', ...TAR_OPTIONS, '--preserve-permissions', '--same-owner'];
   const child = spawn('tar', [...args, '--directory', copy.folder], { stdio: ['pipe', 'ignore', 'pipe'] });
   const end = await receive(copy, 'everything', child, child.stdin);
   if (end.code !== 0) throw failure(end, 'tar');

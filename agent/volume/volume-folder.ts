@@ -32,7 +32,7 @@ export interface VolumeFolder {
   dataFolder(name: string): string;
   isEmpty(name: string): Promise<boolean>;
   /** Fills an empty volume atomically with the folder `data` that `make` creates in a temporary folder. */
-  fill(name: string, make: (temporary: string) => Promise<void>): Promise<void>;
+  fill(name: string, make: MakeContent): Promise<void>;
   /** Returns the disk usage of the content. */
   usedBytes(name: string): Promise<number>;
   /** Mounts the storage that the options describe. */
@@ -131,6 +131,14 @@ export async function openVolumeFolder(folder: string, log: Log): Promise<Volume
     await mkdir(path, { mode: FOLDER_MODE });
     return path;
   };
+  const withTemporary: VolumeFolder['withTemporary'] = async (work) => {
+    const temporary = await newTemporary();
+    try {
+      return await work(temporary);
+    } finally {
+      await removeTree(temporary);
+    }
+  };
   const dataFolder = (name: string) => join(folder, name, 'data');
   return {
     load: () => loadAll(folder, log),
@@ -139,14 +147,7 @@ export async function openVolumeFolder(folder: string, log: Log): Promise<Volume
       const path = dataFolder(name);
       return (await isMountPoint(path)) ? isStorageEmpty(path) : hasNoEntries(path);
     },
-    withTemporary: async (work) => {
-      const temporary = await newTemporary();
-      try {
-        return await work(temporary);
-      } finally {
-        await removeTree(temporary);
-      }
-    },
+    withTemporary,
     create: async (record, make = makeEmpty) => {
       const temporary = await newTemporary();
       try {
@@ -186,9 +187,8 @@ export async function openVolumeFolder(folder: string, log: Log): Promise<Volume
       }
     },
     unmount: (name) => unmountVolume(dataFolder(name)),
-    fill: async (name, make) => {
-      const temporary = await newTemporary();
-      try {
+    fill: (name, make) =>
+      withTemporary(async (temporary) => {
         await make(temporary);
         if (await isMountPoint(dataFolder(name))) {
           const args = ['--archive', '--', `${join(temporary, 'data')}/.`, dataFolder(name)];
@@ -198,10 +198,7 @@ export async function openVolumeFolder(folder: string, log: Log): Promise<Volume
         // rename(2) replaces a folder only if it is empty.
         await rename(join(temporary, 'data'), dataFolder(name));
         await syncFolder(join(folder, name));
-      } finally {
-        await removeTree(temporary);
-      }
-    },
+      }),
     usedBytes: async (name) => {
       const args = ['--summarize', '--one-file-system', '--block-size=1', '--', dataFolder(name)];
       const output = await runProgram('du', args, { timeoutMs: DISK_WORK_TIMEOUT_MS });

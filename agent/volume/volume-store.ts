@@ -108,7 +108,7 @@ interface StoreContext extends VolumeStoreOptions {
   readonly records: Map<string, VolumeRecord>;
   /** Users by volume, then by task. */
   readonly users: Map<string, Map<string, VolumeUser>>;
-  /** Operations by volume name, one at a time. */
+  /** The last queued operation of each volume, by name. */
   readonly turns: Map<string, Promise<unknown>>;
   readonly listeners: Listeners<Parameters<VolumeListener>>;
   /** Why a volume accepts no new users, by name. */
@@ -132,6 +132,10 @@ function runSerially<Result>(
 
 function usersOf(context: StoreContext, name: string): readonly VolumeUser[] {
   return [...(context.users.get(name)?.values() ?? [])];
+}
+
+function isUsed(context: StoreContext, name: string): boolean {
+  return context.users.has(name);
 }
 
 function userNames(context: StoreContext, name: string): readonly string[] {
@@ -218,12 +222,6 @@ function addUser(context: StoreContext, name: string, user: VolumeUser): void {
   context.users.set(name, users);
 }
 
-function removeUser(context: StoreContext, name: string, taskId: string): void {
-  const users = context.users.get(name);
-  users?.delete(taskId);
-  if (users?.size === 0) context.users.delete(name);
-}
-
 /** Prepares one volume for a task. A volume that another task may have mounted is never filled. */
 async function holdVolume(
   context: StoreContext,
@@ -282,7 +280,7 @@ function driverOf({
 
 async function unmountUnused(context: StoreContext, name: string): Promise<void> {
   const record = context.records.get(name);
-  if (record === undefined || !hasStorage(record) || usersOf(context, name).length > 0) return;
+  if (record === undefined || !hasStorage(record) || isUsed(context, name)) return;
   await context.storage.unmount(record).catch((thrown: unknown) => {
     const error = describeError(thrown);
     context.log('warn', 'The storage of a volume cannot be unmounted.', { volume: name, error });
@@ -291,8 +289,8 @@ async function unmountUnused(context: StoreContext, name: string): Promise<void>
 
 function release(context: StoreContext, taskId: string): void {
   for (const [name, users] of [...context.users]) {
-    if (!users.has(taskId)) continue;
-    removeUser(context, name, taskId);
+    if (!users.delete(taskId)) continue;
+    if (users.size === 0) context.users.delete(name);
     void runSerially(context, name, () => unmountUnused(context, name));
   }
 }
@@ -312,7 +310,7 @@ async function removeAnonymous(
     if (taskId === '') continue;
     await runSerially(context, name, async () => {
       // Another container may use it through --volumes-from.
-      if (!context.records.has(name) || usersOf(context, name).length > 0) return;
+      if (!context.records.has(name) || isUsed(context, name)) return;
       await removeVolume(context, name).catch((thrown: unknown) => {
         // A driver that fails must not hold up the end of the task.
         if (driver === undefined) throw thrown;
@@ -331,7 +329,7 @@ async function prune(
   for (const name of [...context.records.keys()]) {
     await runSerially(context, name, async () => {
       const record = context.records.get(name);
-      if (record === undefined || usersOf(context, name).length > 0) return;
+      if (record === undefined || isUsed(context, name)) return;
       if ((!all && !isAnonymous(record)) || !matches(show(context, record))) return;
       const bytes = await context.disk.usedBytes(name);
       await removeVolume(context, name);
@@ -387,10 +385,7 @@ function methods(context: StoreContext): VolumeStore {
       // An earlier daemon may have ended between the mount and its use.
       for (const name of context.records.keys())
         void runSerially(context, name, () => unmountUnused(context, name));
-      await removeAnonymous(
-        context,
-        ({ taskId, name }) => !isKnown(taskId) && usersOf(context, name).length === 0,
-      );
+      await removeAnonymous(context, ({ taskId, name }) => !isKnown(taskId) && !isUsed(context, name));
     },
     ...movesOf(context),
     onChange: context.listeners.add,
@@ -412,7 +407,7 @@ function movesOf(context: StoreContext): Moves {
     disk: context.disk,
     nowMs: context.nowMs,
     find: (name) => context.records.get(name),
-    isUsed: (name) => usersOf(context, name).length > 0,
+    isUsed: (name) => isUsed(context, name),
     runSerially: (name, work) => runSerially(context, name, work),
     create: async (record, make) => void (await createMissing(context, record, { make })),
     add: (record) => {
@@ -426,7 +421,7 @@ function movesOf(context: StoreContext): Moves {
     // Storage that is not mounted looks empty.
     const isEmpty = !hasStorage(existing) && (await context.disk.isEmpty(name));
     const isLeftover = isBeingReceived(existing) || isEmpty;
-    if (!isLeftover || usersOf(context, name).length > 0) {
+    if (!isLeftover || isUsed(context, name)) {
       throw new SkepError('ALREADY_EXISTS', `the node already has a volume ${name}`, {
         help: 'first remove or rename the existing volume',
       });
@@ -461,7 +456,7 @@ function movesOf(context: StoreContext): Moves {
     rename: (name, newName) =>
       runSerially(context, name, async () => {
         const record = find(context, name);
-        if (usersOf(context, name).length > 0) {
+        if (isUsed(context, name)) {
           throw new SkepError('FAILED_PRECONDITION', `cannot rename volume ${name}: it is in use`);
         }
         await replace(name, { ...record, name: newName });

@@ -1,13 +1,10 @@
 import { readFile } from 'node:fs/promises';
+import { nullIfMissing } from '../../platform/files.ts';
 
 async function readTable(pid: number, name: string): Promise<string> {
-  try {
-    return await readFile(`/proc/${pid}/net/${name}`, 'utf8');
-  } catch (thrown) {
-    // The kernel may lack IPv6 or SCTP.
-    if (name !== 'tcp' && thrown instanceof Error && 'code' in thrown && thrown.code === 'ENOENT') return '';
-    throw thrown;
-  }
+  const text = readFile(`/proc/${pid}/net/${name}`, 'utf8');
+  // The kernel may lack IPv6 or SCTP.
+  return name === 'tcp' ? text : ((await nullIfMissing(text)) ?? '');
 }
 
 /** If the sockets cannot be read, reports a connected client, so that the task gets its full drain time. */

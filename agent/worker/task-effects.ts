@@ -1,9 +1,9 @@
 import { mkdir, rm } from 'node:fs/promises';
 import type { ImageProgress } from '../../lib/domain/image.ts';
 import { isTerminal, type Task, type TaskStatus } from '../../lib/domain/objects.ts';
-import { describeError, SkepError, unreachable } from '../../lib/errors.ts';
+import { describeError, hasCode, ignoreNotFound, SkepError, unreachable } from '../../lib/errors.ts';
 import type { ContainerBind } from '../executor/executor.ts';
-import { ignoreGone, startOrFind } from '../executor/executor-calls.ts';
+import { startOrFind } from '../executor/executor-calls.ts';
 import type { ResolvedImage } from '../image/image-store.ts';
 import { containerRequest } from '../request/container-request.ts';
 import { changedFiles, signalsOf, versionsWanted } from '../secret/held-files.ts';
@@ -126,7 +126,7 @@ async function start(context: WorkerContext, record: TaskRecord): Promise<void> 
     watchHealth(context, record, false);
   } catch (thrown) {
     // The network or the keeper is unavailable, so the result is unknown.
-    if (thrown instanceof SkepError && thrown.code === 'UNAVAILABLE') throw thrown;
+    if (hasCode(thrown, 'UNAVAILABLE')) throw thrown;
     const error = `starting container failed: ${describeError(thrown)}`;
     const timestampMs = context.clock.nowMs();
     await setStatus(context, record, { state: 'FAILED', timestampMs, message: 'starting', error });
@@ -140,7 +140,7 @@ async function replaceFiles(context: WorkerContext, record: TaskRecord): Promise
   const changed = changedFiles(task, record.fileVersions);
   await secrets.lend(assignedTask(record), (files) => executor.replaceFiles(task.id, files), changed);
   for (const signal of signalsOf(changed)) {
-    await executor.signal(task.id, parseSignal(signal)).catch(ignoreGone);
+    await executor.signal(task.id, parseSignal(signal)).catch(ignoreNotFound);
   }
   record.fileVersions = versionsWanted(task);
   await save(context, record);
@@ -214,10 +214,10 @@ export async function perform(
       return checkConnections(context, record);
     case 'signal':
       if (record.stop !== null) record.stop = { ...record.stop, signalledAtMs: context.clock.nowMs() };
-      return context.executor.signal(id, step.signal).catch(ignoreGone);
+      return context.executor.signal(id, step.signal).catch(ignoreNotFound);
     case 'kill':
       if (record.stop !== null) record.stop = { ...record.stop, killedAtMs: context.clock.nowMs() };
-      return context.executor.kill(id).catch(ignoreGone);
+      return context.executor.kill(id).catch(ignoreNotFound);
     case 'removeContainer':
       await context.executor.remove(id);
       record.container = undefined;

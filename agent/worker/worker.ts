@@ -1,6 +1,6 @@
 import { join } from 'node:path';
 import { compareTaskStates, isTerminal, type Task, type TaskStatus } from '../../lib/domain/objects.ts';
-import { describeError } from '../../lib/errors.ts';
+import { describeError, tryOr } from '../../lib/errors.ts';
 import { isBuildContainerId } from '../build/core/build-id.ts';
 import { isLocalContainerId } from '../container/core/container-record.ts';
 import type { ContainerState } from '../executor/executor.ts';
@@ -104,46 +104,38 @@ function drive({ supervisor }: WorkerContext, record: TaskRecord): void {
   void supervisor.drive(record);
 }
 
-function applyTask(context: WorkerContext, task: Task): void {
-  const existing = context.records.get(task.id);
-  if (existing === undefined) {
-    const record = newRecord(task, task.status, false, stopSignalOf(context, { task, imageId: '' }));
-    context.records.set(task.id, record);
-    addSidecars(context, record);
-    drive(context, record);
-    return;
-  }
-  existing.removed = false;
+function addTask(context: WorkerContext, task: Task): TaskRecord {
+  const record = newRecord(task, task.status, false, stopSignalOf(context, { task, imageId: '' }));
+  context.records.set(task.id, record);
+  addSidecars(context, record);
+  drive(context, record);
+  return record;
+}
+
+function updateTask(context: WorkerContext, record: TaskRecord, task: Task): void {
+  record.removed = false;
   // A state that only managers set, such as ORPHANED, ends the task.
-  if (compareTaskStates(task.status.state, existing.status.state) > 0) existing.status = task.status;
-  if (existing.task.version === task.version) return;
-  existing.task = task;
-  cancelUnwantedImage(existing);
-  drive(context, existing);
-}
-
-function cancelUnwantedImage(record: TaskRecord): void {
+  if (compareTaskStates(task.status.state, record.status.state) > 0) record.status = task.status;
+  if (record.task.version === task.version) return;
+  record.task = task;
   if (!isWanted(record)) record.cancelImage?.();
-}
-
-function applyWithdrawal(context: WorkerContext, taskId: string, withdrawn: boolean): void {
-  const record = context.records.get(taskId);
-  if (record === undefined || record.withdrawn === withdrawn) return;
-  record.withdrawn = withdrawn;
   drive(context, record);
 }
 
 function assign(context: WorkerContext, { tasks, withdrawn, webPorts }: AssignedTasks): void {
   for (const task of tasks.values()) {
-    applyTask(context, task);
-    const record = context.records.get(task.id);
-    if (record !== undefined) record.webPorts = webPorts.get(task.id) ?? [];
-    applyWithdrawal(context, task.id, withdrawn.has(task.id));
+    const existing = context.records.get(task.id);
+    if (existing !== undefined) updateTask(context, existing, task);
+    const record = existing ?? addTask(context, task);
+    record.webPorts = webPorts.get(task.id) ?? [];
+    if (record.withdrawn === withdrawn.has(task.id)) continue;
+    record.withdrawn = withdrawn.has(task.id);
+    drive(context, record);
   }
   for (const record of context.records.values()) {
     if (tasks.has(record.task.id) || record.removed || record.sidecar !== undefined) continue;
     record.removed = true;
-    cancelUnwantedImage(record);
+    record.cancelImage?.();
     drive(context, record);
   }
 }
@@ -201,19 +193,10 @@ function taskContainers({ records }: WorkerContext): readonly TaskContainer[] {
   return [...records.values()].flatMap((record) => {
     const container = record.container ?? endedContainer(record);
     if (container === undefined) return [];
-    const { task, imageId, health, healthLog, stopSignal, volumeFolders } = record;
-    return [
-      {
-        task,
-        container,
-        imageId,
-        health,
-        healthLog,
-        stopSignal,
-        volumeFolders: volumeFolders ?? new Map(),
-        isGone: record.container === undefined,
-      },
-    ];
+    const { task, imageId, health, healthLog, stopSignal } = record;
+    const volumeFolders = record.volumeFolders ?? new Map();
+    const isGone = record.container === undefined;
+    return [{ task, container, imageId, health, healthLog, stopSignal, volumeFolders, isGone }];
   });
 }
 
@@ -247,11 +230,7 @@ function usesImage(record: TaskRecord, { images }: WorkerContext, imageId: strin
   if (record.container === undefined && isTerminal(record.status.state)) return false;
   const image = imageOf(record);
   if (image === imageId) return true;
-  try {
-    return record.imageId === '' && images.inspect(image).id === imageId;
-  } catch {
-    return false;
-  }
+  return record.imageId === '' && tryOr(() => images.inspect(image).id === imageId, false);
 }
 
 /** Finds the files and containers of an earlier agent, then performs one step after another for each task. */

@@ -153,10 +153,8 @@ export function choosePlatform(
     const rank = platform === null ? undefined : platformRank(wanted, platform);
     return rank === undefined ? [] : [{ descriptor, rank }];
   });
-  const [first, ...others] = ranked;
-  if (first !== undefined) {
-    return others.reduce((best, next) => (next.rank < best.rank ? next : best), first).descriptor;
-  }
+  const [best] = ranked.sort((left, right) => left.rank - right.rank);
+  if (best !== undefined) return best.descriptor;
   const unspecified = entries.filter((entry) => kindOfEntry(entry) === 'without platform');
   if (unspecified.length === 1 && unspecified[0] !== undefined) return unspecified[0].descriptor;
   const platforms = images.flatMap(({ platform }) => (platform === null ? [] : [formatPlatform(platform)]));
@@ -193,7 +191,7 @@ export const OCI_INDEX = 'application/vnd.oci.image.index.v1+json';
 export const OCI_CONFIG = 'application/vnd.oci.image.config.v1+json';
 export const OCI_LAYER_GZIP = 'application/vnd.oci.image.layer.v1.tar+gzip';
 export const OCI_LAYER_ZSTD = 'application/vnd.oci.image.layer.v1.tar+zstd';
-const OCI_LAYER = 'application/vnd.oci.image.layer.v1.tar';
+export const OCI_LAYER = 'application/vnd.oci.image.layer.v1.tar';
 const DOCKER_LAYER_PLAIN = 'application/vnd.docker.image.rootfs.diff.tar';
 const DOCKER_LAYER_ZSTD = 'application/vnd.docker.image.rootfs.diff.tar.zstd';
 /** Types of layers that are distributed outside registries, with their OCI names. */

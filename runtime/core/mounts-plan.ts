@@ -7,7 +7,14 @@ import {
   READ_ONLY,
   SEALED,
 } from '../../agent/executor/core/mount-flags.ts';
-import { DEFAULT_DEVICES, DEVICE_LINKS, MAX_BINDS, mount } from '../../agent/executor/core/mount-plan.ts';
+import {
+  DEFAULT_DEVICES,
+  DEVICE_LINKS,
+  MAX_BINDS,
+  maskSteps,
+  mount,
+  readOnlySteps,
+} from '../../agent/executor/core/mount-plan.ts';
 import {
   ATTRIBUTES_PROPAGATION,
   CONSOLE_PLACE,
@@ -103,26 +110,15 @@ interface MountSteps {
 }
 
 function attributeSteps(target: string, options: MountOptions): Step[] {
-  const name = `set the options of ${target}`;
+  const step = { kind: 'attributes', name: `set the options of ${target}`, path: target } as const;
+  const steps: Step[] = [];
   // Like runc, apply the options that clear flags only if another option sets a flag.
-  const thisMount: Step[] =
-    options.set === 0n
-      ? []
-      : [{ kind: 'attributes', name, path: target, flags: options.set, mode: options.clear & ATIME_MASK }];
-  const all: Step[] =
-    options.setAll === 0n && options.clearAll === 0n
-      ? []
-      : [
-          {
-            kind: 'attributes',
-            name,
-            path: target,
-            flags: options.setAll,
-            mode: options.clearAll,
-            number: 1n,
-          },
-        ];
-  return [...thisMount, ...all];
+  if (options.set !== 0n) steps.push({ ...step, flags: options.set, mode: options.clear & ATIME_MASK });
+  if (options.setAll !== 0n || options.clearAll !== 0n) {
+    // `number: 1` makes the step recursive.
+    steps.push({ ...step, flags: options.setAll, mode: options.clearAll, number: 1n });
+  }
+  return steps;
 }
 
 /** The keeper, Skep's native helper, holds the opened source in `slot` until it can be mounted below the root. */
@@ -168,18 +164,11 @@ function planFileSystem(
   // Like runc, keep the mode of the covered folder unless a mode is set.
   const keepsMode = type === 'tmpfs' && !/(?:^|,)mode=/.test(options.data);
   const isSystem = SYSTEM_FOLDERS.includes(target.split('/')[1] ?? '');
+  const linkFlags = isSystem ? MOUNT_REFUSE_LINKS : 0n;
+  const modeFlags = keepsMode ? MOUNT_KEEP_MODE : 0n;
+  const mountFlags = options.set | options.setAll | MOUNT_MAKE_TARGET | linkFlags | modeFlags;
   const step: Step = {
-    kind: 'mount',
-    name: `mount ${type} on ${target}`,
-    path: target,
-    other: type,
-    flags:
-      options.set |
-      options.setAll |
-      MOUNT_MAKE_TARGET |
-      (isSystem ? MOUNT_REFUSE_LINKS : 0n) |
-      (keepsMode ? MOUNT_KEEP_MODE : 0n),
-    ...(options.data === '' ? {} : { text: options.data }),
+    ...mount(type, target, mountFlags, options.data || undefined),
     ...(source === '' ? {} : { argv: [source] }),
   };
   if (options.propagation === null) return { openSteps: [], rootSteps: [step] };
@@ -283,6 +272,7 @@ export function planBundleMounts(
     const slot = mounts.reduce((sum, { openSteps }) => sum + openSteps.length, 0);
     mounts.push(planMount(mount, index, slot, bundlePath, inherited, view));
   }
+  const name = `make the root ${bundle.rootPropagation}`;
   return {
     openSteps: mounts.flatMap(({ openSteps }) => openSteps),
     bindStep: { kind: 'bindRoot', name: 'bind the root folder', path: rootFolder },
@@ -290,23 +280,12 @@ export function planBundleMounts(
       ...mounts.flatMap(({ rootSteps }) => rootSteps),
       ...planDevices(bundle),
       ...planConsole(bundle.program, CONSOLE_PLACE),
-      ...bundle.maskedPaths.map((path): Step => ({ kind: 'mask', name: `mask ${path}`, path })),
-      ...bundle.readOnlyPaths.map(
-        (path): Step => ({ kind: 'readOnly', name: `make ${path} read-only`, path }),
-      ),
+      ...maskSteps(bundle.maskedPaths),
+      ...readOnlySteps(bundle.readOnlyPaths),
       ...(bundle.rootReadOnly ? [{ kind: 'rootReadOnly' as const, name: 'make the root read-only' }] : []),
     ],
     // Last, because a pivot into a shared mount and a bind of an unbindable one would fail.
     lastSteps:
-      bundle.rootPropagation === ''
-        ? []
-        : [
-            {
-              kind: 'propagation',
-              name: `make the root ${bundle.rootPropagation}`,
-              path: '/',
-              flags: propagation,
-            },
-          ],
+      bundle.rootPropagation === '' ? [] : [{ kind: 'propagation', name, path: '/', flags: propagation }],
   };
 }

@@ -1,11 +1,10 @@
 import { capabilityMask } from '../../agent/executor/core/capabilities.ts';
 import { planConfinement } from '../../agent/executor/core/container-plan.ts';
-import { planLimit } from '../../agent/executor/core/process-plan.ts';
+import { DEFAULT_UMASK, planLimit } from '../../agent/executor/core/process-plan.ts';
 import { AWAIT_GATE, EXEC_OUTLIVES_KEEPER, USER_EXACT_GROUPS } from '../../agent/executor/core/step-flags.ts';
 import type { Step } from '../../agent/executor/protocol.ts';
 import type { BundleCapabilities, BundleProcess } from './process-reader.ts';
 
-const CONTAINER_UMASK = 0o022n;
 /** Three sets of 64 bits. */
 const SETS_BYTES = 24;
 /** RLIMIT_NOFILE of asm-generic/resource.h. */
@@ -98,11 +97,7 @@ export function planBundleProgram(program: BundleProcess, filter: Uint8Array | n
     },
     ...confinement.beforeUser,
     planUser(program),
-    {
-      kind: 'umask',
-      name: 'set umask',
-      mode: program.umask === null ? CONTAINER_UMASK : BigInt(program.umask),
-    },
+    { kind: 'umask', name: 'set umask', mode: BigInt(program.umask ?? DEFAULT_UMASK) },
     ...confinement.afterUser,
     planCapabilities(program.capabilities),
     ...(gated ? [planGate(program)] : []),

@@ -1,16 +1,15 @@
 import type { CgroupLayout } from '../../agent/executor/core/cgroup-plan.ts';
 import { loopbackUp, netlinkStep, planJoin } from '../../agent/executor/core/container-plan.ts';
 import { MS_REC, MS_SLAVE } from '../../agent/executor/core/mount-flags.ts';
+import { hostFolder } from '../../agent/executor/core/mount-plan.ts';
 import { CLONE_FLAGS } from '../../agent/executor/core/namespace-plan.ts';
-import { planOomScore, planSysctls } from '../../agent/executor/core/process-plan.ts';
+import { planHostname, planOomScore, planSysctls } from '../../agent/executor/core/process-plan.ts';
 import { ONLY_NULL_STREAMS, RETURN_TO_MOUNTS } from '../../agent/executor/core/step-flags.ts';
 import {
   mapDevices,
   mapEnteringUsers,
-  mapText,
-  outsideId,
+  planUserNamespace,
 } from '../../agent/executor/core/user-namespace-plan.ts';
-import type { IdMap } from '../../agent/executor/executor.ts';
 import { labelMounts, planEntry, type SecurityLabels } from '../../agent/executor/label-plan.ts';
 import type { Step } from '../../agent/executor/protocol.ts';
 import { invalidArgument } from '../../lib/errors.ts';
@@ -101,21 +100,6 @@ const RECEIVE_MOUNTS_ONLY: Step = {
   flags: MS_SLAVE | MS_REC,
 };
 
-function planUsers(bundle: Bundle, idMap: IdMap): Step[] {
-  return [
-    {
-      kind: 'userNamespace',
-      name: 'make a user namespace',
-      text: mapText(idMap.users),
-      other: mapText(idMap.groups),
-      number: BigInt(outsideId(idMap.users, 0) ?? 0),
-      mode: BigInt(outsideId(idMap.groups, 0) ?? 0),
-    },
-    // Only the node's root can raise limits.
-    ...planRlimits(bundle.program),
-  ];
-}
-
 export interface BundlePaths {
   readonly bundlePath: string;
   readonly rootFolder: string;
@@ -142,12 +126,13 @@ function planRoot(bundle: Bundle, mounts: BundleMountsPlan, paths: BundlePaths):
   }
   if (!isNew(bundle, 'mount'))
     throw unsupported('linux.namespaces: a user namespace without a new mount namespace');
-  const folder = `${paths.stateFolder}/devices`;
   const devices = mapDevices([...mounts.openSteps, ...mounts.rootSteps], paths.stateFolder);
   return [
-    { kind: 'hostFolder', name: `make ${folder}`, path: folder, mode: 0o700n },
+    hostFolder(`${paths.stateFolder}/devices`, 0o700n),
     ...joins,
-    ...planUsers(bundle, idMap),
+    planUserNamespace(idMap),
+    // Only the node's root can raise limits.
+    ...planRlimits(bundle.program),
     RECEIVE_MOUNTS_ONLY,
     mounts.bindStep,
     ...devices.open,
@@ -181,9 +166,7 @@ export function planBundle(
     ...(bundle.hooks.create.length === 0
       ? []
       : [{ kind: 'awaitStart' as const, name: 'wait for the hooks' }]),
-    ...(bundle.hostname === ''
-      ? []
-      : [{ kind: 'hostname' as const, name: `set hostname ${bundle.hostname}`, text: bundle.hostname }]),
+    ...planHostname(bundle.hostname),
     { kind: 'pivot', name: 'pivot into the root' },
     NULL_STREAMS,
     ...mounts.lastSteps,

@@ -4,6 +4,7 @@ import type {
   PortBinding,
 } from '../../../lib/domain/local-container.ts';
 import type { Labels } from '../../../lib/domain/objects.ts';
+import { nextPauseMs, type RetryPauses } from '../../../lib/time/timing.ts';
 import type { ContainerExit, ContainerState } from '../../executor/executor.ts';
 import {
   type ContainerStop,
@@ -12,7 +13,7 @@ import {
   type StopStep,
 } from '../../supervisor/core/stop-step.ts';
 
-/** `cycled`: the container stops and starts again, for a restart by the user. */
+/** The desired state. `cycled` means that the container stops and starts again, for a restart by the user. */
 export type ContainerGoal = 'created' | 'running' | 'stopped' | 'cycled' | 'removed';
 
 export interface JoinedNetwork {
@@ -69,8 +70,7 @@ export interface EndedRun extends Omit<ContainerExit, 'signal'> {
 
 /** The exit code of a run that ended while no keeper observed it, as in Docker. */
 const EXIT_CODE_UNKNOWN = 255;
-const FIRST_RESTART_DELAY_MS = 100;
-const MAX_RESTART_DELAY_MS = 60_000;
+const RESTARTS: RetryPauses = { firstMs: 100, longestMs: 60_000 };
 /** After a run of this length the next restart delay is the shortest again (moby, restartmanager). */
 const STEADY_RUN_MS = 10_000;
 
@@ -126,11 +126,6 @@ function shouldRestart({ spec: { restart }, restartCount }: StoredContainer, exi
   }
 }
 
-function nextDelayMs(delayMs: number, ranMs: number): number {
-  if (delayMs === 0 || ranMs >= STEADY_RUN_MS) return FIRST_RESTART_DELAY_MS;
-  return Math.min(delayMs * 2, MAX_RESTART_DELAY_MS);
-}
-
 /** Applies the end of a run: the restart policy, the user and `autoRemove` decide the next goal. */
 export function afterExit(stored: StoredContainer, run: EndedRun): StoredContainer {
   const { startedAtMs, finishedAtMs, exitCode, oomKilled } = run;
@@ -138,11 +133,9 @@ export function afterExit(stored: StoredContainer, run: EndedRun): StoredContain
   if (stored.goal === 'removed') return ended;
   if (stored.goal === 'cycled') return { ...ended, goal: 'running', restartDelayMs: 0 };
   if (stored.goal === 'running' && shouldRestart(stored, exitCode)) {
-    return {
-      ...ended,
-      restartCount: stored.restartCount + 1,
-      restartDelayMs: nextDelayMs(stored.restartDelayMs, finishedAtMs - startedAtMs),
-    };
+    const wasSteady = finishedAtMs - startedAtMs >= STEADY_RUN_MS;
+    const restartDelayMs = nextPauseMs(RESTARTS, wasSteady ? 0 : stored.restartDelayMs);
+    return { ...ended, restartCount: stored.restartCount + 1, restartDelayMs };
   }
   return withoutRestart(ended);
 }

@@ -2,6 +2,7 @@ import type { ControlGroupSettings, DeviceRate } from '../../../lib/domain/conta
 import { SkepError } from '../../../lib/errors.ts';
 import type { CgroupLimits } from '../executor.ts';
 import type { Step } from '../protocol.ts';
+import { utf8 } from './field-writer.ts';
 import { WRITE_OPTIONAL } from './step-flags.ts';
 
 /** The `major:minor` numbers of rate-limited block devices, by path on the node. */
@@ -27,17 +28,13 @@ const NO_SETTINGS: ControlGroupSettings = {
   writeOperationsPerSecond: [],
 };
 
-function encode(text: string): Uint8Array {
-  return new TextEncoder().encode(text);
-}
-
 /** Writes a control group file; with `optional`, a failure is ignored. */
 export function writeLimit(folder: string, file: string, value: string, optional = false): Step {
   const step: Step = {
     kind: 'hostWrite',
     name: `set ${file} to ${value}`,
     path: `${folder}/${file}`,
-    bytes: encode(value),
+    bytes: utf8(value),
   };
   return optional ? { ...step, flags: WRITE_OPTIONAL } : step;
 }
@@ -54,7 +51,7 @@ function requiredLimit(
     kind: 'limit',
     name: `set ${option} to ${value}`,
     path: `${folder}/${file}`,
-    bytes: encode(value),
+    bytes: utf8(value),
     ...(fallback === undefined ? {} : { other: `${folder}/${fallback.file}`, text: fallback.value }),
   };
 }

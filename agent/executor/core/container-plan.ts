@@ -1,4 +1,4 @@
-import { SkepError } from '../../../lib/errors.ts';
+import { SkepError, tryOr } from '../../../lib/errors.ts';
 import type { NetlinkMessage } from '../../network/netlink/netlink-message.ts';
 import type { ContainerBind, ContainerRequest, ProcessSettings, StreamedExec } from '../executor.ts';
 import {
@@ -13,6 +13,8 @@ import type { Step } from '../protocol.ts';
 import { CAPABILITY_NAMES, capabilityMask } from './capabilities.ts';
 import { CGROUP_PARENT_FILE, type CgroupLayout, planCgroups } from './cgroup-plan.ts';
 import { deviceRules, type FoundDevices, NO_DEVICES } from './device-plan.ts';
+import { utf8 } from './field-writer.ts';
+import { MS_PRIVATE, MS_REC } from './mount-flags.ts';
 import { planMounts, planOverlay, planReplacedBinds } from './mount-plan.ts';
 import {
   CLONE_FLAGS,
@@ -27,6 +29,7 @@ import {
 import {
   DEFAULT_UMASK,
   type ProcessOptions,
+  planHostname,
   planOomScore,
   planStandardInput,
   planSysctls,
@@ -51,7 +54,7 @@ export interface HostFacts {
   readonly hiddenPaths?: readonly string[];
 }
 
-/** Settings that the keeper stores with a container, so that an exec can use them even after the agent restarts. */
+/** A container's note: settings that the keeper stores, so that an exec can use them even after the agent restarts. */
 export interface ContainerMetadata extends ProcessOptions, NamespaceNote, SecurityLabels {
   readonly capabilities: readonly string[];
   /** Files to which a process writes `0` to join the container's control groups. */
@@ -73,7 +76,6 @@ export interface StartPlan {
 
 const OWNER_ONLY = 0o600n;
 const NO_NAMESPACE = 0xffff_ffff_ffff_ffffn;
-const NETLINK_ROUTE = 0n;
 const MAX_HOSTNAME_BYTES = 64;
 const GROUPS_FOLDER = '/sys/fs/cgroup';
 
@@ -97,14 +99,10 @@ function checkRequest(request: ContainerRequest): void {
   if (!request.workdir.startsWith('/') && request.workdir !== '') {
     throw invalid(request.id, `the working directory ${request.workdir} must be an absolute path`);
   }
-  if (new TextEncoder().encode(request.hostname).length > MAX_HOSTNAME_BYTES) {
+  if (utf8(request.hostname).length > MAX_HOSTNAME_BYTES) {
     throw invalid(request.id, `hostname is longer than ${MAX_HOSTNAME_BYTES} bytes`);
   }
   checkNamespaces(request);
-}
-
-function encode(text: string): Uint8Array {
-  return new TextEncoder().encode(text);
 }
 
 /** Returns an RTM_NEWLINK message that sets IFF_UP on link 1, which is `lo` in every new namespace (rtnetlink(7)). */
@@ -112,11 +110,11 @@ export function loopbackUp(): NetlinkMessage {
   const bytes = new Uint8Array(32);
   const view = new DataView(bytes.buffer);
   view.setUint32(0, bytes.length, true);
-  view.setUint16(4, 16, true);
-  view.setUint16(6, 0x5, true);
-  view.setInt32(20, 1, true);
-  view.setUint32(24, 1, true);
-  view.setUint32(28, 1, true);
+  view.setUint16(4, 16, true); // RTM_NEWLINK
+  view.setUint16(6, 0x5, true); // NLM_F_REQUEST | NLM_F_ACK
+  view.setInt32(20, 1, true); // ifi_index
+  view.setUint32(24, 1, true); // ifi_flags
+  view.setUint32(28, 1, true); // ifi_change
   return { protocol: 0, bytes, namespaceOffset: null, tolerated: [], description: 'bring lo up' };
 }
 
@@ -126,7 +124,7 @@ export function netlinkStep(kind: 'netlinkHost' | 'netlink', message: NetlinkMes
     kind,
     name: message.description,
     bytes: message.bytes,
-    number: NETLINK_ROUTE + BigInt(message.protocol),
+    number: BigInt(message.protocol),
     mode: message.namespaceOffset === null ? NO_NAMESPACE : BigInt(message.namespaceOffset),
     tolerated: message.tolerated,
   };
@@ -145,7 +143,7 @@ function planNetwork(request: ContainerRequest): { readonly before: Step[]; read
       kind: 'write',
       name: `set net.ipv4.${name}`,
       path: `/proc/sys/net/ipv4/${name}`,
-      bytes: encode(value),
+      bytes: utf8(value),
       flags: WRITE_OPTIONAL,
     }),
   );
@@ -163,7 +161,7 @@ function planNetwork(request: ContainerRequest): { readonly before: Step[]; read
 interface Program
   extends Pick<ContainerRequest, 'argv' | 'env' | 'workdir' | 'user' | 'capabilities' | 'init'>,
     Pick<ProcessOptions, 'groups' | 'ulimits' | 'umask'> {
-  /** True when the program enters a running container, which needs no setup. */
+  /** True for an exec in a running container, whose working directory must already exist. */
   readonly enters: boolean;
   readonly noNewPrivileges: boolean;
   /** A seccomp filter; null = none. */
@@ -236,7 +234,7 @@ function planProgram(program: Program): Step[] {
 
 /** Plans how a process joins the container's control groups, before anything else. */
 export function planJoin(paths: readonly string[]): Step[] {
-  return paths.map((path) => ({ kind: 'write', name: `join ${path}`, path, bytes: encode('0') }));
+  return paths.map((path) => ({ kind: 'write', name: `join ${path}`, path, bytes: utf8('0') }));
 }
 
 /** Returns the capabilities; a privileged container always has all of them (Docker, caps.TweakCapabilities). */
@@ -260,7 +258,7 @@ function planSavedFiles(request: ContainerRequest, host: HostFacts, filter: Uint
     steps.push(save('save the system call filter', filterPath(host.stateFolder, id), filter));
   if (cgroupParent !== undefined) {
     const path = `${host.stateFolder}/${id}/${CGROUP_PARENT_FILE}`;
-    steps.push(save('save the parent control group', path, encode(cgroupParent)));
+    steps.push(save('save the parent control group', path, utf8(cgroupParent)));
   }
   return steps;
 }
@@ -325,7 +323,6 @@ export function planContainer(
     umask: request.umask ?? DEFAULT_UMASK,
   };
   const mounts = planMounts(request, `${folder}/files`, cgroups.mountSteps, found, host.hiddenPaths);
-  const hostname = hostnameToSet(request);
   const entrySteps: Step[] = [
     ...overlay.folderSteps,
     ...planSavedFiles(request, host, filter),
@@ -340,12 +337,10 @@ export function planContainer(
     ...planGroupView(request),
     ...network.before,
     ...mounts.openSteps,
-    { kind: 'propagation', name: 'make all mounts private', path: '/', flags: mounts.rootPropagation },
+    { kind: 'propagation', name: 'make all mounts private', path: '/', flags: MS_REC | MS_PRIVATE },
     overlay.mountStep,
     ...mounts.rootSteps,
-    ...(hostname === ''
-      ? []
-      : [{ kind: 'hostname' as const, name: `set hostname ${hostname}`, text: hostname }]),
+    ...planHostname(hostnameToSet(request)),
     { kind: 'pivot', name: 'pivot into the root' },
     ...planStandardInput(request.tty === true || request.openStdin === true),
     ...network.after,
@@ -411,16 +406,12 @@ export function planExec(
 }
 
 export function encodeNote(note: ContainerMetadata): Uint8Array {
-  return encode(JSON.stringify(note));
+  return utf8(JSON.stringify(note));
 }
 
 /** Returns the labels in a note; none when the note is unreadable. */
 export function labelsOfNote(bytes: Uint8Array): SecurityLabels {
-  try {
-    return decodeNote(bytes);
-  } catch {
-    return NO_LABELS;
-  }
+  return tryOr(() => decodeNote(bytes), NO_LABELS);
 }
 
 /** Decodes a note, adding the default umask to notes of the first release. Throws DATA_LOSS for an invalid note. */

@@ -27,6 +27,10 @@ const MAX_BYTES_PER_UNIT = 3;
 
 const textEncoder = new TextEncoder();
 
+export function utf8(text: string): Uint8Array {
+  return textEncoder.encode(text);
+}
+
 function refuseNul(text: string): never {
   const shown = JSON.stringify(text.slice(0, 40));
   throw new SkepError(

@@ -2,10 +2,10 @@ import { SkepError } from '../../../lib/errors.ts';
 import type { ContainerBind, ContainerRequest, ContainerTmpfs } from '../executor.ts';
 import type { Step } from '../protocol.ts';
 import { type FoundDevices, NO_DEVICES, planDeviceNodes } from './device-plan.ts';
+import { utf8 } from './field-writer.ts';
 import {
   ATTRIBUTE_OPTIONS,
   MS_PRIVATE,
-  MS_REC,
   MS_SHARED,
   MS_SLAVE,
   NODEV,
@@ -32,8 +32,6 @@ export interface MountPlan {
   readonly fileSteps: readonly Step[];
   /** The container's first process opens the bind sources while it still sees the node's mounts. */
   readonly openSteps: readonly Step[];
-  /** MS_ flags for this process's copy of the node's mounts. */
-  readonly rootPropagation: bigint;
   readonly rootSteps: readonly Step[];
 }
 
@@ -65,15 +63,16 @@ const READ_ONLY_PATHS: readonly string[] = [
   '/proc/sysrq-trigger',
 ];
 
-function maskSteps(paths: readonly string[]): readonly Step[] {
+export function maskSteps(paths: readonly string[]): readonly Step[] {
   return paths.map((path): Step => ({ kind: 'mask', name: `mask ${path}`, path }));
 }
 
+export function readOnlySteps(paths: readonly string[]): readonly Step[] {
+  return paths.map((path): Step => ({ kind: 'readOnly', name: `make ${path} read-only`, path }));
+}
+
 /** Paths that are hidden or read-only in every container except privileged ones. */
-const PROTECTION: readonly Step[] = [
-  ...maskSteps(MASKED_PATHS),
-  ...READ_ONLY_PATHS.map((path): Step => ({ kind: 'readOnly', name: `make ${path} read-only`, path })),
-];
+const PROTECTION: readonly Step[] = [...maskSteps(MASKED_PATHS), ...readOnlySteps(READ_ONLY_PATHS)];
 
 export const DEFAULT_DEVICES: readonly (readonly [path: string, major: number, minor: number])[] = [
   ['/dev/null', 1, 3],
@@ -91,6 +90,10 @@ export const DEVICE_LINKS: readonly Step[] = [
   ['/dev/stderr', '/proc/self/fd/2'],
   ['/dev/ptmx', 'pts/ptmx'],
 ].map(([path = '', text = '']) => ({ kind: 'symlink', name: `make ${path}`, path, text }));
+
+export function hostFolder(path: string, mode: bigint): Step {
+  return { kind: 'hostFolder', name: `make ${path}`, path, mode };
+}
 
 export function mount(type: string, path: string, flags: bigint, options?: string): Step {
   const step: Step = { kind: 'mount', name: `mount ${type} on ${path}`, path, other: type, flags };
@@ -260,7 +263,7 @@ export function planMounts(
       kind: 'hostWrite',
       name: `write ${file.target}`,
       path: source,
-      bytes: new TextEncoder().encode(file.content),
+      bytes: utf8(file.content),
       flags: WRITE_CREATE,
       mode: 0o644n,
     });
@@ -274,9 +277,7 @@ export function planMounts(
       `container ${request.id}: too many bind mounts: ${binds.length}, the limit is ${MAX_BINDS}`,
     );
   }
-  if (fileSteps.length > 0) {
-    fileSteps.unshift({ kind: 'hostFolder', name: `make ${filesFolder}`, path: filesFolder, mode: 0o711n });
-  }
+  if (fileSteps.length > 0) fileSteps.unshift(hostFolder(filesFolder, 0o711n));
   const privileged = request.privileged === true;
   // A mount would hide earlier ones below its target, so targets near the root come first.
   const mounts = [
@@ -287,7 +288,6 @@ export function planMounts(
   return {
     fileSteps,
     openSteps: [...mounts.flatMap((userMount) => userMount.openSteps), ...shm.openSteps],
-    rootPropagation: MS_REC | MS_PRIVATE,
     rootSteps: [
       mount('proc', '/proc', NOSUID | NODEV | NOEXEC | MOUNT_MAKE_TARGET | MOUNT_REFUSE_LINKS),
       mount(
@@ -362,7 +362,7 @@ export function planOverlay(
   const lower = unique.map((layer) => layer.slice(prefixLength)).reverse();
   const folders = `lowerdir=${lower.join(':')},upperdir=${writable.path}/upper,workdir=${writable.path}/work`;
   const options = writable.isVolatile ? `${folders},volatile` : folders;
-  const length = new TextEncoder().encode(options).length;
+  const length = utf8(options).length;
   if (length > MAX_OPTION_BYTES) {
     throw new SkepError(
       'FAILED_PRECONDITION',
@@ -370,19 +370,13 @@ export function planOverlay(
       { help: 'build the image with fewer layers, or use a shorter path for the data folder' },
     );
   }
-  const makeFolder = (path: string, mode: bigint): Step => ({
-    kind: 'hostFolder',
-    name: `make ${path}`,
-    path,
-    mode,
-  });
   return {
     folderSteps: [
-      makeFolder(folder, 0o711n),
-      ...(writable.path === folder ? [] : [makeFolder(writable.path, 0o711n)]),
-      makeFolder(`${writable.path}/upper`, 0o755n),
-      makeFolder(`${writable.path}/work`, 0o755n),
-      makeFolder(`${folder}/root`, 0o755n),
+      hostFolder(folder, 0o711n),
+      ...(writable.path === folder ? [] : [hostFolder(writable.path, 0o711n)]),
+      hostFolder(`${writable.path}/upper`, 0o755n),
+      hostFolder(`${writable.path}/work`, 0o755n),
+      hostFolder(`${folder}/root`, 0o755n),
     ],
     mountStep: {
       kind: 'overlay',

@@ -3,6 +3,7 @@ import type { Ulimit } from '../../../lib/domain/container-spec.ts';
 import { SkepError } from '../../../lib/errors.ts';
 import type { ContainerRequest, TerminalSize } from '../executor.ts';
 import type { Step } from '../protocol.ts';
+import { utf8 } from './field-writer.ts';
 import { TERMINAL_CONSOLE, WRITE_OPTIONAL } from './step-flags.ts';
 
 /** Settings of every process of a container, whether started with it or later. */
@@ -48,7 +49,7 @@ export function planOomScore(oomScoreAdj: number): Step {
     kind: 'write',
     name: `set oom_score_adj ${oomScoreAdj}`,
     path: '/proc/self/oom_score_adj',
-    bytes: new TextEncoder().encode(String(oomScoreAdj)),
+    bytes: utf8(String(oomScoreAdj)),
     ...(oomScoreAdj === 0 ? { flags: WRITE_OPTIONAL } : {}),
   };
 }
@@ -59,8 +60,12 @@ export function planSysctls(sysctls: Readonly<Record<string, string>>): Step[] {
     kind: 'sysctl',
     name: `set sysctl ${name}`,
     path: name.replaceAll('.', '/'),
-    bytes: new TextEncoder().encode(value),
+    bytes: utf8(value),
   }));
+}
+
+export function planHostname(hostname: string): Step[] {
+  return hostname === '' ? [] : [{ kind: 'hostname', name: `set hostname ${hostname}`, text: hostname }];
 }
 
 const MAX_CELLS = 65_535;

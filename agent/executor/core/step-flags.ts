@@ -24,7 +24,9 @@ export const TREE_REPLACE = 1n << 36n;
 export const FILTER_WITH_KEPT_RIGHTS = 1n;
 /** For `joinNamespaces`: also join the user namespace. Its root is user `number` and group `mode` on the node. */
 export const JOIN_USERS = 1n;
+/** For `workdir`: do not create a missing folder. */
 export const WORKDIR_MUST_EXIST = 1n;
+/** For `exec`. */
 export const EXEC_INIT = 1n;
 export const EXEC_OUTLIVES_KEEPER = 2n;
 /** For `terminal`: also bound to /dev/console. */

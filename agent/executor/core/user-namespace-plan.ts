@@ -1,6 +1,7 @@
 import { SkepError } from '../../../lib/errors.ts';
 import type { IdMap, IdRange } from '../executor.ts';
 import type { Step, StepKind } from '../protocol.ts';
+import { hostFolder } from './mount-plan.ts';
 import { FOLDER_OWNED, JOIN_USERS } from './step-flags.ts';
 
 /** The keeper's slots for detached mounts. */
@@ -63,7 +64,7 @@ export function outsideId(ranges: readonly IdRange[], inside: number): number | 
   return range === undefined ? undefined : range.outside + inside - range.inside;
 }
 
-export function mapText(ranges: readonly IdRange[]): string {
+function mapText(ranges: readonly IdRange[]): string {
   return ranges.map(({ inside, outside, count }) => `${inside} ${outside} ${count}\n`).join('');
 }
 
@@ -87,8 +88,16 @@ function ownedFolder(path: string, root: Root): Step {
   };
 }
 
-function nodeFolder(path: string): Step {
-  return { kind: 'hostFolder', name: `make ${path}`, path, mode: 0o700n };
+export function planUserNamespace(idMap: IdMap): Step {
+  const root = rootOf(idMap);
+  return {
+    kind: 'userNamespace',
+    name: 'make a user namespace',
+    text: mapText(idMap.users),
+    other: mapText(idMap.groups),
+    number: BigInt(root.user),
+    mode: BigInt(root.group),
+  };
 }
 
 /** Mounts the layers with mapped IDs in a separate folder, which the overlay uses. */
@@ -143,7 +152,6 @@ export function mapUsers(
   folder: string,
 ): readonly Step[] {
   checkIdMap(idMap);
-  const root = rootOf(idMap);
   const steps = [...entrySteps, ...laterSteps];
   const overlay = steps.find(({ kind }) => kind === 'overlay');
   const upper = /(?:^|,)upperdir=([^,]*)/.exec(overlay?.text ?? '')?.[1];
@@ -154,18 +162,11 @@ export function mapUsers(
   const later = laterSteps.filter(({ kind }) => !KEEPER_STEPS.has(kind));
   return [
     ...steps.filter(({ kind }) => KEEPER_STEPS.has(kind)),
-    ownedFolder(upper, root),
-    nodeFolder(`${folder}/layers`),
-    nodeFolder(`${folder}/devices`),
+    ownedFolder(upper, rootOf(idMap)),
+    hostFolder(`${folder}/layers`, 0o700n),
+    hostFolder(`${folder}/devices`, 0o700n),
     ...entrySteps.filter(({ kind }) => !KEEPER_STEPS.has(kind)),
-    {
-      kind: 'userNamespace',
-      name: 'make a user namespace',
-      text: mapText(idMap.users),
-      other: mapText(idMap.groups),
-      number: BigInt(root.user),
-      mode: BigInt(root.group),
-    },
+    planUserNamespace(idMap),
     ...later.filter(({ kind }) => OUTSIDE_STEPS.has(kind)),
     ...mapOverlay(overlay, folder),
     ...devices.open,

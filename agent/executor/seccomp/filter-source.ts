@@ -13,7 +13,7 @@ import { SkepError } from '../../../lib/errors.ts';
 import { capabilityMask } from '../core/capabilities.ts';
 import { type CallRule, isSameAction, type ResolvedProfile, resolveProfile } from './resolve.ts';
 
-/** Compiles a profile to classic BPF: linux/filter.h, linux/seccomp.h, linux/audit.h. */
+// Constants of classic BPF and seccomp are from linux/filter.h, linux/seccomp.h and linux/audit.h.
 
 /** The kernel's limit (linux/bpf_common.h). */
 export const MAX_FILTER_INSTRUCTIONS = 4_096;
@@ -302,8 +302,6 @@ export function createFilterSource(kernel: NodeKernel): FilterSource {
   };
 }
 
-/** The default seccomp profile: the rules of Docker's default profile for x86_64. All other calls return EPERM. */
-
 /** Calls that are always allowed, without names that x86_64 does not have. */
 const ALLOWED = `
   read write open close stat fstat lstat poll lseek mmap mprotect munmap brk ioctl pread64 pwrite64 readv writev access
@@ -411,6 +409,7 @@ function firstArgument(
   return { conditions: [{ index: 0, operator, value, valueTwo: 0n }] };
 }
 
+/** The rules of Docker's default seccomp profile for x86_64. All other calls return EPERM. */
 export const DEFAULT_PROFILE: SeccompProfile = {
   defaultAction: { kind: 'errno', errno: EPERM },
   rules: [

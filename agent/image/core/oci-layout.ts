@@ -244,10 +244,3 @@ export function archiveHeader(name: string, sizeBytes: number): Uint8Array {
   writeText(header, `${sum.toString(8).padStart(6, '0')}\0 `, CHECKSUM);
   return header;
 }
-
-/** Returns the zeros between the end of a file and the next header. */
-export function archivePadding(sizeBytes: number): Uint8Array {
-  return new Uint8Array((TAR_BLOCK_BYTES - (sizeBytes % TAR_BLOCK_BYTES)) % TAR_BLOCK_BYTES);
-}
-
-export const ARCHIVE_END = new Uint8Array(2 * TAR_BLOCK_BYTES);

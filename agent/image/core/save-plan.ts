@@ -1,5 +1,6 @@
 import type { Platform } from '../../../lib/domain/image.ts';
 import { formatReference, parseReference } from '../../../lib/images/image-reference.ts';
+import { OCI_CONFIG, OCI_INDEX, OCI_LAYER, OCI_MANIFEST } from '../../../registry/core/manifest.ts';
 import { blobMember } from './oci-layout.ts';
 
 export interface SavedImage extends Platform {
@@ -16,11 +17,6 @@ export type SavedMember =
   | { readonly kind: 'layer'; readonly name: string; readonly diffId: string; readonly sizeBytes: number }
   | { readonly kind: 'folder'; readonly name: string };
 
-const MANIFEST_TYPE = 'application/vnd.oci.image.manifest.v1+json';
-const INDEX_TYPE = 'application/vnd.oci.image.index.v1+json';
-const CONFIG_TYPE = 'application/vnd.oci.image.config.v1+json';
-const LAYER_TYPE = 'application/vnd.oci.image.layer.v1.tar';
-
 function json(value: unknown): Uint8Array {
   return new TextEncoder().encode(JSON.stringify(value));
 }
@@ -28,9 +24,9 @@ function json(value: unknown): Uint8Array {
 function manifestOf({ id, documentBytes, layers }: SavedImage): Uint8Array {
   return json({
     schemaVersion: 2,
-    mediaType: MANIFEST_TYPE,
-    config: { mediaType: CONFIG_TYPE, digest: id, size: documentBytes.length },
-    layers: layers.map(({ diffId, tarBytes }) => ({ mediaType: LAYER_TYPE, digest: diffId, size: tarBytes })),
+    mediaType: OCI_MANIFEST,
+    config: { mediaType: OCI_CONFIG, digest: id, size: documentBytes.length },
+    layers: layers.map(({ diffId, tarBytes }) => ({ mediaType: OCI_LAYER, digest: diffId, size: tarBytes })),
   });
 }
 
@@ -48,7 +44,7 @@ function annotationsOf(reference: string): object {
 function indexEntries(image: SavedImage, manifest: Uint8Array, digest: string): readonly object[] {
   const { architecture, os, variant } = image;
   const descriptor = {
-    mediaType: MANIFEST_TYPE,
+    mediaType: OCI_MANIFEST,
     digest,
     size: manifest.length,
     platform: { architecture, os, ...(variant === '' ? {} : { variant }) },
@@ -75,18 +71,17 @@ export function planSave(
   digestOf: (bytes: Uint8Array) => string,
 ): readonly SavedMember[] {
   const blobs = new Map<string, SavedMember>();
+  const addDocument = (digest: string, bytes: Uint8Array): void => {
+    const name = blobMember(digest);
+    blobs.set(name, { kind: 'bytes', name, bytes });
+  };
   const entries: object[] = [];
   for (const image of images) {
     const manifest = manifestOf(image);
     const digest = digestOf(manifest);
     entries.push(...indexEntries(image, manifest, digest));
-    for (const [blobDigest, bytes] of [
-      [image.id, image.documentBytes],
-      [digest, manifest],
-    ] as const) {
-      const name = blobMember(blobDigest);
-      blobs.set(name, { kind: 'bytes', name, bytes });
-    }
+    addDocument(image.id, image.documentBytes);
+    addDocument(digest, manifest);
     for (const { diffId, tarBytes: sizeBytes } of image.layers) {
       const name = blobMember(diffId);
       blobs.set(name, { kind: 'layer', name, diffId, sizeBytes });
@@ -100,7 +95,7 @@ export function planSave(
     {
       kind: 'bytes',
       name: 'index.json',
-      bytes: json({ schemaVersion: 2, mediaType: INDEX_TYPE, manifests: entries }),
+      bytes: json({ schemaVersion: 2, mediaType: OCI_INDEX, manifests: entries }),
     },
     { kind: 'bytes', name: 'manifest.json', bytes: json(images.map(dockerEntry)) },
     { kind: 'bytes', name: 'oci-layout', bytes: json({ imageLayoutVersion: '1.0.0' }) },

@@ -1,16 +1,12 @@
 import type { ContainerSpec } from '../../../lib/domain/container-spec.ts';
-import { describeError } from '../../../lib/errors.ts';
+import { describeError, tryOr } from '../../../lib/errors.ts';
 import { EMPTY_IMAGE_CONFIG } from '../../image/image-config.ts';
 import type { ImageConfig, ImageStore } from '../../image/image-store.ts';
 import { parseSignal, SIGNAL_TERM } from './stop-step.ts';
 
 /** Returns the image's configuration; an empty one when the image was removed while its container exists. */
 export function configOf(images: ImageStore, image: string): ImageConfig {
-  try {
-    return images.inspect(image).config;
-  } catch {
-    return EMPTY_IMAGE_CONFIG;
-  }
+  return tryOr(() => images.inspect(image).config, EMPTY_IMAGE_CONFIG);
 }
 
 /**

@@ -68,12 +68,7 @@ export function splitLayer(tarBytes: number): readonly PartRange[] {
 
 /** Returns the indexes of layers that may be fetched now, lowest first. */
 export function activeLayers(layers: readonly LayerState[]): readonly number[] {
-  const active: number[] = [];
-  for (const [index, layer] of layers.entries()) {
-    if (active.length === LAYERS_AT_ONCE) break;
-    if (!layer.isDone) active.push(index);
-  }
-  return active;
+  return layers.flatMap(({ isDone }, index) => (isDone ? [] : [index])).slice(0, LAYERS_AT_ONCE);
 }
 
 interface MissingPart {

@@ -207,8 +207,7 @@ export function createAnswerReader(allocate: (head: AnswerHead) => Uint8Array) {
       const byte = bytes[end++];
       // A CR that does not match may start the next match.
       matched = byte === END_OF_HEAD[matched] ? matched + 1 : Number(byte === END_OF_HEAD[0]);
-      if (text.length + end > MAX_HEAD_BYTES)
-        throw new SkepError('UNAVAILABLE', 'invalid response: the headers are too long');
+      if (text.length + end > MAX_HEAD_BYTES) invalidHead('the headers are too long');
     }
     for (let index = 0; index < end; index++) text += String.fromCharCode(bytes[index] ?? 0);
     if (matched === END_OF_HEAD.length) {
@@ -243,7 +242,6 @@ const MAX_TAR_BYTES = 64 * 1024 ** 3;
 const MAX_LAYERS = 1_000;
 const MAX_MANIFESTS = 16;
 const MAX_DIGESTS = 256;
-const DIGEST = /^sha256:[0-9a-f]{64}$/;
 
 /** A layer as a source describes it. Its size cannot be verified in advance. */
 export type OfferedLayer = Omit<StoredLayer, 'blobs'>;
@@ -315,8 +313,7 @@ function readTimes(value: unknown): readonly number[] {
 
 function readLayer(value: unknown): OfferedLayer {
   const { diffId, tarBytes } = readFields(value, 'layer');
-  if (typeof diffId !== 'string' || !DIGEST.test(diffId))
-    return invalidAnswer('has a layer without a digest');
+  if (typeof diffId !== 'string' || !isDigest(diffId)) return invalidAnswer('has a layer without a digest');
   if (typeof tarBytes !== 'number' || !isTarSize(tarBytes))
     return invalidAnswer('has a layer without a size');
   return { diffId, tarBytes };
@@ -325,7 +322,7 @@ function readLayer(value: unknown): OfferedLayer {
 function diffIdsOf(document: Fields): readonly string[] {
   const { diff_ids } = readFields(document.rootfs, 'rootfs in its configuration');
   const layers = readTexts(diff_ids, 'layers', MAX_LAYERS);
-  return layers.every((layer) => DIGEST.test(layer)) ? layers : invalidAnswer('has layers without digests');
+  return layers.every(isDigest) ? layers : invalidAnswer('has layers without digests');
 }
 
 function referredDigests(manifest: Uint8Array): readonly unknown[] {
@@ -369,7 +366,7 @@ export function readAnswer(bytes: Uint8Array, wanted: string): OfferedImage {
       (text) => new Uint8Array(Buffer.from(text, 'base64')),
     ),
   );
-  if (DIGEST.test(wanted) && wanted !== id && !manifests.has(wanted))
+  if (isDigest(wanted) && wanted !== id && !manifests.has(wanted))
     invalidAnswer(`is for a different image, not ${wanted}`);
   const diffIds = diffIdsOf(readJson(documentBytes, 'configuration'));
   if (!Array.isArray(layers) || layers.length > MAX_LAYERS)

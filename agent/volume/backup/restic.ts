@@ -86,17 +86,9 @@ export async function runResticUnchecked(
   if (signal.aborted) throw toCancellation(signal);
   const { PATH, HOME = '/root', TMPDIR } = process.env;
   const child = spawn('restic', [...args, ...subcommand], {
-    env: {
-      PATH,
-      HOME,
-      LC_ALL: 'C',
-      RESTIC_PROGRESS_FPS: '1',
-      ...(TMPDIR === undefined ? {} : { TMPDIR }),
-      ...environment,
-      ...secrets,
-    },
+    env: { PATH, HOME, TMPDIR, LC_ALL: 'C', RESTIC_PROGRESS_FPS: '1', ...environment, ...secrets },
     stdio: ['ignore', 'pipe', 'pipe'],
-    ...(cwd === undefined ? {} : { cwd }),
+    cwd,
   });
   let errors = '';
   let isTimedOut = false;

@@ -50,23 +50,18 @@ function lastLine(text: string): string {
   return (lines.filter((line) => line !== '').at(-1) ?? '').slice(0, MAX_ERROR_LENGTH);
 }
 
-function parseAnswer(stdout: string): Readonly<Record<string, unknown>> | undefined {
-  return stdout.trim() === '' ? {} : (parseRecord(stdout) ?? undefined);
-}
-
 /** Reads what a driver wrote: nothing, `{"path": …}`, or `{"error": …}`. */
 export function readDriverAnswer(driverPath: string, end: DriverEnd, limitMs: number): DriverAnswer {
-  const answer = parseAnswer(end.stdout);
+  const answer = end.stdout.trim() === '' ? {} : parseRecord(end.stdout);
   const reason = typeof answer?.error === 'string' ? lastLine(answer.error) : '';
+  if (reason !== '') return { error: reason };
   if (end.exitCode !== 0) {
-    if (reason !== '') return { error: reason };
     if (end.exitCode !== null && TIMEOUT_EXIT_CODES.includes(end.exitCode)) {
       return { error: `it did not finish within ${limitMs / 1_000} s` };
     }
     return { error: lastLine(end.stderr) || `${lastName(driverPath)} ended with exit code ${end.exitCode}` };
   }
-  if (reason !== '') return { error: reason };
-  if (answer === undefined) return { error: 'its answer is not a JSON object' };
+  if (answer === null) return { error: 'its answer is not a JSON object' };
   const { path } = answer;
   if (path === undefined) return {};
   if (typeof path === 'string' && path.startsWith('/')) return { path };

@@ -24,7 +24,9 @@ const FOLDERS = ['/etc/cdi'];
 
 /** Returns the device files for the requested names. */
 function chosen(...names: string[]): readonly string[] {
-  return chooseDevices([gpus], names, FOLDERS).flatMap(({ nodes }) => nodes.map(({ path }) => path));
+  return chooseDevices([gpus], names, FOLDERS).flatMap(({ nodes }) =>
+    nodes.map(({ pathInContainer }) => pathInContainer),
+  );
 }
 
 describe('the --gpus option', () => {

@@ -9,8 +9,8 @@ describe('the confirmation of a network state', () => {
     const confirmed: string[] = [];
     const waits: (() => void)[] = [];
     const applied = () => new Promise<void>((resolve) => void waits.push(resolve));
-    const confirmer = createConfirmer(applied, async (sequence) => void confirmed.push(sequence));
-    for (const sequence of ['1', '2', '3']) confirmer.add(sequence);
+    const confirm = createConfirmer(applied, async (sequence) => void confirmed.push(sequence));
+    for (const sequence of ['1', '2', '3']) confirm(sequence);
     await settle();
     assert.deepEqual(confirmed, []);
     waits.shift()?.();
@@ -19,7 +19,7 @@ describe('the confirmation of a network state', () => {
     waits.shift()?.();
     await settle();
     assert.deepEqual(confirmed, ['1', '3']);
-    confirmer.add('4');
+    confirm('4');
     await settle();
     waits.shift()?.();
     await settle();
