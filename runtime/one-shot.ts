@@ -26,7 +26,7 @@ export interface OneShotRequest {
   readonly namespaces: number;
   /** The PID of the first process of the container to enter; 0 to create a new container. */
   readonly joinPid: number;
-  readonly birthFolder: string | null;
+  readonly cloneIntoCgroup: string | null;
   /** The FIFO at which the program waits for its start. */
   readonly gatePath: string | null;
   readonly consoleSocket: string | null;
@@ -45,11 +45,11 @@ export interface OneShotProgram {
 const REQUEST_NUMBER = 1;
 
 function encode(request: OneShotRequest): Uint8Array {
-  const { joinPid, birthFolder, gatePath, consoleSocket } = request;
+  const { joinPid, cloneIntoCgroup, gatePath, consoleSocket } = request;
   return encodeRequest(joinPid === 0 ? 'start' : 'exec', REQUEST_NUMBER, [
     numberField(FIELDS.namespaces, request.namespaces),
     ...(joinPid === 0 ? [] : [numberField(FIELDS.join, joinPid)]),
-    ...(birthFolder === null ? [] : [stringField(FIELDS.cgroup, birthFolder)]),
+    ...(cloneIntoCgroup === null ? [] : [stringField(FIELDS.cgroup, cloneIntoCgroup)]),
     ...(gatePath === null ? [] : [stringField(FIELDS.gate, gatePath)]),
     ...(consoleSocket === null ? [] : [stringField(FIELDS.consoleSocket, consoleSocket)]),
     ...(request.wait ? [numberField(FIELDS.wait, 1)] : []),

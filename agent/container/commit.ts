@@ -19,7 +19,7 @@ function variableName(line: string): string {
 }
 
 export function configOfContainer(image: ImageConfig, container: ContainerOnNode): ImageConfig {
-  const { spec, setting } = container;
+  const { spec, processSettings } = container;
   const replacesCommand = spec.command.length > 0;
   const imageArgs = replacesCommand ? [] : image.cmd;
   // An image must not contain the node's own variables, such as the host name.
@@ -29,7 +29,7 @@ export function configOfContainer(image: ImageConfig, container: ContainerOnNode
     ...image,
     entrypoint: replacesCommand ? spec.command : image.entrypoint,
     cmd: spec.args.length > 0 ? spec.args : imageArgs,
-    env: setting.env.filter((line) => knownNames.has(variableName(line))),
+    env: processSettings.env.filter((line) => knownNames.has(variableName(line))),
     workingDir: spec.workdir ?? image.workingDir,
     user: spec.user ?? image.user,
     labels: { ...image.labels, ...spec.labels },

@@ -185,7 +185,7 @@ export async function copyToContainer(
     );
   }
   const access = await prepareAccess(container, true);
-  const user = header.toUser === true ? container.setting.user : '';
+  const user = header.toUser === true ? container.processSettings.user : '';
   const owner = header.keepOwner ? 'keep' : formatOwner(await findOwner(fileHelper, access, user, signal));
   const command = ['place', path, owner];
   const operation = `copy to ${container.name}:${path}`;

@@ -82,7 +82,7 @@ export function attachedContainers({ records }: Pick<LocalContext, 'records'>): 
     .map(({ stored }) => stored.id);
 }
 
-function heldAddresses({ records }: LocalContext, networkId: string, except: string): readonly UsedAddress[] {
+function usedAddresses({ records }: LocalContext, networkId: string, except: string): readonly UsedAddress[] {
   return [...records.values()].flatMap(({ stored }) => {
     const joined = stored.joined?.find((network) => network.networkId === networkId);
     if (stored.id === except || joined === undefined || joined.address === '') return [];
@@ -110,8 +110,8 @@ export function joinLocalNetwork(context: LocalContext, id: string, joined: Join
     ...(wantedAddress === undefined ? {} : { address: wantedAddress }),
     ...(wantedAddress6 === undefined ? {} : { address6: wantedAddress6 }),
   };
-  const held = heldAddresses(context, network.id, id);
-  const chosen = chooseAddress(network, held, wanted, lastAddresses.get(network.id) ?? '');
+  const used = usedAddresses(context, network.id, id);
+  const chosen = chooseAddress(network, used, wanted, lastAddresses.get(network.id) ?? '');
   if (wantedAddress === undefined) lastAddresses.set(network.id, chosen.address);
   return { ...joined, ...chosen };
 }

@@ -23,7 +23,7 @@ export interface ContainerOnNode {
   /** Its control group below the mount point of each hierarchy: `/skep/<id>`. */
   readonly cgroupPath: string;
   readonly logPath: string;
-  readonly setting: ProcessSettings;
+  readonly processSettings: ProcessSettings;
   readonly volumeFolders: ReadonlyMap<string, string>;
   /** The node's files for `/etc/hosts` etc. of a stopped container, by target; absent = none. */
   readonly networkFiles?: ReadonlyMap<string, string>;

@@ -132,7 +132,7 @@ async function startProgram(
   onStart: () => void,
 ): Promise<ContainerStream> {
   requireAlive(found);
-  const { setting, state } = containerOnNode(context, header.reference);
+  const { processSettings, state } = containerOnNode(context, header.reference);
   if (state === 'paused') {
     throw new SkepError('FAILED_PRECONDITION', `container ${found.name} is paused`, {
       help: `resume it with skep unpause ${found.name}`,
@@ -142,9 +142,9 @@ async function startProgram(
   if (argv.length === 0) throw new SkepError('INVALID_ARGUMENT', 'missing command to run in the container');
   onStart();
   return context.executor.execStream(found.id, argv, {
-    env: mergeEnv(setting.env, tty ? ['TERM=xterm'] : [], env),
-    workdir: header.workdir === '' ? setting.workdir : header.workdir,
-    user: header.user === '' ? setting.user : header.user,
+    env: mergeEnv(processSettings.env, tty ? ['TERM=xterm'] : [], env),
+    workdir: header.workdir === '' ? processSettings.workdir : header.workdir,
+    user: header.user === '' ? processSettings.user : header.user,
     tty,
     stdin,
     privileged,

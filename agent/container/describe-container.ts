@@ -15,7 +15,7 @@ import type {
 import type { ContainerState } from '../executor/executor.ts';
 import type { ImageStore } from '../image/image-store.ts';
 import { taskLinkName, taskMac } from '../network/core/names.ts';
-import { argvOf, type ContainerSubject, programSetting } from '../request/container-request.ts';
+import { argvOf, type ContainerSubject, processSettingsOf } from '../request/container-request.ts';
 import type { Health } from '../supervisor/core/health.ts';
 import { configOf } from '../supervisor/core/image-defaults.ts';
 import type { HealthProbe } from '../supervisor/health-pump.ts';
@@ -70,7 +70,7 @@ export function containerOnNode(context: LocalContext, reference: string): Conta
     stateFolder: join(context.stateFolder, id),
     cgroupPath: cgroupPathOf(context, found),
     logPath: found.kind === 'local' ? logPathOf(context, id) : context.taskLogPath(id),
-    setting: programSetting(subject, configOf(context.images, image), context.facts.hostname),
+    processSettings: processSettingsOf(subject, configOf(context.images, image), context.facts.hostname),
     volumeFolders: new Map(Object.entries(volumeFolders)),
   };
 }

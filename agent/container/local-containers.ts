@@ -32,9 +32,9 @@ import {
   newRecord,
   nextStepOf,
   notify,
+  probeSettingsOf,
   reportAction,
   runs,
-  settingOf,
   stopSignalOf,
   volumesOf,
 } from './local-context.ts';
@@ -67,7 +67,7 @@ function superviseContainers(
       fields: { containerId: stored.id, goal: stored.goal },
     }),
     onWait: notify,
-    settingOf: ({ stored }) => settingOf(dependencies, stored),
+    probeSettingsOf: ({ stored }) => probeSettingsOf(dependencies, stored),
     healthChanged: notify,
     mustNotRun: ({ stored: { goal } }) => goal === 'stopped' || goal === 'created',
   });

@@ -16,7 +16,7 @@ import {
   containerVolumes,
   type LocalSubject,
   type NodeFacts,
-  programSetting,
+  processSettingsOf,
 } from '../request/container-request.ts';
 import { configOf, effectiveStopSignal } from '../supervisor/core/image-defaults.ts';
 import type { ContainerStop } from '../supervisor/core/stop-step.ts';
@@ -198,8 +198,11 @@ export function logPathOf({ folder }: Pick<LocalDependencies, 'folder'>, id: str
 }
 
 /** Returns the settings for health checks and other programs that are started inside the container. */
-export function settingOf({ images, facts }: LocalDependencies, stored: StoredContainer): ProcessSettings {
-  return programSetting(subjectOf(stored), configOf(images, stored.imageId), facts.hostname);
+export function probeSettingsOf(
+  { images, facts }: LocalDependencies,
+  stored: StoredContainer,
+): ProcessSettings {
+  return processSettingsOf(subjectOf(stored), configOf(images, stored.imageId), facts.hostname);
 }
 
 /** Returns the health check of the specification, or else of the image. */

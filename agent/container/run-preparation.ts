@@ -74,7 +74,7 @@ function withDnsServers(context: LocalContext, stored: StoredContainer, spec: Co
 }
 
 /** Returns the node's ports that are in use, ignoring those of the container with the ID `except`. */
-function heldPorts(context: LocalContext, except: string): readonly UsedPort[] {
+function usedPorts(context: LocalContext, except: string): readonly UsedPort[] {
   const containerPorts = [...context.records.values()].flatMap(({ stored }) =>
     stored.id === except
       ? []
@@ -149,10 +149,10 @@ export async function prepareRun(context: LocalContext, record: LocalRecord): Pr
     hasOwnAddress(spec) && !isOnMacvlan(record.stored)
       ? wantedBindings(spec.ports, spec.publishAll, exposed)
       : [];
-  const held = () => heldPorts(context, id);
-  const ports = wanted.length === 0 ? [] : await choosePorts(wanted, held, context.random);
+  const used = () => usedPorts(context, id);
+  const ports = wanted.length === 0 ? [] : await choosePorts(wanted, used, context.random);
   // Another start may have taken a port in the meantime. There is no `await` between this check and `beginRun`.
-  for (const port of ports) requireFree(port, held());
+  for (const port of ports) requireFree(port, used());
   const onBridge = bridgeAddress === '' ? {} : { bridgeAddress };
   const address = mainAddress({ ...record.stored, ...onBridge });
   const keeper = context.keeperInstance();
@@ -211,16 +211,16 @@ async function isAvailable(binding: PortBinding): Promise<boolean> {
 
 async function choosePort(
   binding: PortBinding,
-  held: readonly UsedPort[],
+  used: readonly UsedPort[],
   random: Random,
 ): Promise<PortBinding> {
   if (binding.hostPort !== 0) {
-    requireFree(binding, held);
+    requireFree(binding, used);
     if (await isAvailable(binding)) return binding;
     throw portInUseError(binding, 'a process on the node');
   }
   for (let attempt = 0; attempt < MAX_TRIES; attempt++) {
-    const hostPort = freePort(binding, held, random.fraction());
+    const hostPort = freePort(binding, used, random.fraction());
     if (hostPort === null) break;
     const chosen = { ...binding, hostPort };
     if (await isAvailable(chosen)) return chosen;
@@ -233,13 +233,13 @@ async function choosePort(
 /** Returns the bindings with free node ports. Throws ALREADY_EXISTS when a requested port is in use. */
 async function choosePorts(
   wanted: readonly PortBinding[],
-  held: () => readonly UsedPort[],
+  used: () => readonly UsedPort[],
   random: Random,
 ): Promise<readonly PortBinding[]> {
   const chosen: PortBinding[] = [];
   for (const binding of wanted) {
     const alreadyChosen = chosen.map((port) => ({ ...port, holder: 'the container itself' }));
-    chosen.push(await choosePort(binding, [...held(), ...alreadyChosen], random));
+    chosen.push(await choosePort(binding, [...used(), ...alreadyChosen], random));
   }
   return chosen;
 }

@@ -15,7 +15,7 @@ import {
   type UsageFolders,
   usageFolders,
 } from './core/usage.ts';
-import { createOpenFileCache } from './held-files.ts';
+import { createOpenFileCache } from './open-file-cache.ts';
 import type { ContainerToRead, UsageReading, UsageRequest, UsageResponse } from './usage-reader.ts';
 
 const FILES = {
@@ -42,7 +42,7 @@ const NO_BYTES: NetworkBytes = { receivedBytes: 0, sentBytes: 0 };
 assert(parentPort !== null, 'this file runs in a worker thread');
 const port = parentPort;
 const { nowMs } = systemClock;
-const heldFiles = createOpenFileCache(nowMs);
+const openFiles = createOpenFileCache(nowMs);
 
 function textOf(path: string): string {
   return tryOr(() => readFileSync(path, 'latin1'), '');
@@ -92,7 +92,7 @@ function readUsage(container: ContainerToRead, round: Round): UsageReading {
   // A restarted container has new groups with the same names.
   const owner = `${id} ${pid}`;
   const read = (root: string | undefined, name: string | null): string =>
-    root === undefined || name === null ? '' : heldFiles.read(owner, root + cgroupPath, name);
+    root === undefined || name === null ? '' : openFiles.read(owner, root + cgroupPath, name);
   const texts = {
     version,
     cpu: read(cpu, names.cpu),
@@ -126,5 +126,5 @@ port.on('message', ({ requestId, containers, withMemory }: UsageRequest) => {
     readings: containers.map((container) => readUsage(container, round)),
   };
   port.postMessage(response);
-  heldFiles.closeUnused(nowMs());
+  openFiles.closeUnused(nowMs());
 });

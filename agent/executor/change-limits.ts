@@ -144,6 +144,6 @@ export async function currentJoinPaths(
 }
 
 /** Removes the groups that a container at `path` got after its start, once its processes have ended. */
-export async function removeLaterGroups(layout: CgroupLayout, path: string): Promise<void> {
+export async function removeAdditionalGroups(layout: CgroupLayout, path: string): Promise<void> {
   for (const { folder } of additionalGroups(layout, path)) await rmdir(folder).catch(() => undefined);
 }

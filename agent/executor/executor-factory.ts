@@ -6,7 +6,12 @@ import type { Log } from '../../lib/seams.ts';
 import { textOrNull } from '../../platform/host-facts/text-or-null.ts';
 import type { NetlinkMessage } from '../network/netlink/netlink-message.ts';
 import { checkBinds } from './bind-sources.ts';
-import { changeLimits, currentJoinPaths, groupOfFirstProcess, removeLaterGroups } from './change-limits.ts';
+import {
+  changeLimits,
+  currentJoinPaths,
+  groupOfFirstProcess,
+  removeAdditionalGroups,
+} from './change-limits.ts';
 import { groupPathOf } from './change-plan.ts';
 import { openContainerStream } from './container-stream.ts';
 import { normalizeCgroupParent, readCgroupLayout } from './core/cgroup-plan.ts';
@@ -101,7 +106,7 @@ export function encodeStart(request: ContainerRequest, plan: StartPlan): Uint8Ar
     ...(request.openStdin === true ? [numberField(FIELDS.input, 1)] : []),
     ...(request.stdinOnce === true ? [numberField(FIELDS.inputOnce, 1)] : []),
     ...(request.holdOutput === true ? [numberField(FIELDS.holdOutput, 1)] : []),
-    ...(plan.birthFolder === null ? [] : [stringField(FIELDS.cgroup, plan.birthFolder)]),
+    ...(plan.cloneIntoCgroup === null ? [] : [stringField(FIELDS.cgroup, plan.cloneIntoCgroup)]),
     encodeSteps(plan.steps),
   ];
 }
@@ -268,7 +273,7 @@ function containerActions(
     return readFile(filterPath(host.stateFolder, id));
   };
   /** Group paths of containers whose limits were changed; the keeper may not know all of them. */
-  const laterGroups = new Map<string, string>();
+  const changedGroupPaths = new Map<string, string>();
   let pendingList: Promise<ReadonlyMap<string, Uint8Array>> | null = null;
   // Concurrent callers share one list request: after a restart, all containers run their first health check at once.
   const listNotesOnce = (): Promise<ReadonlyMap<string, Uint8Array>> => {
@@ -336,14 +341,14 @@ function containerActions(
     unpause: (id) => sendAction('unpause', id),
     remove: async (id) => {
       await sendAction('remove', id);
-      await removeLaterGroups(host.cgroups, laterGroups.get(id) ?? `${host.cgroupParent}/${id}`);
-      laterGroups.delete(id);
+      await removeAdditionalGroups(host.cgroups, changedGroupPaths.get(id) ?? `${host.cgroupParent}/${id}`);
+      changedGroupPaths.delete(id);
     },
     limit: async (id, change) => {
       const note = await noteOf(id);
       const joinPaths = await changeLimits(host.cgroups, id, note.joinPaths, change);
       exits.notes.set(id, { ...note, joinPaths });
-      laterGroups.set(id, groupPathOf(host.cgroups, joinPaths));
+      changedGroupPaths.set(id, groupPathOf(host.cgroups, joinPaths));
     },
     exec: async (id, argv, execOptions) => {
       const note = await noteForExec(id);

@@ -21,7 +21,7 @@ export interface SecurityLabels {
 export const NO_LABELS: SecurityLabels = {};
 
 /** Sets the labels that the next exec applies. Runs while /proc still belongs to the node. */
-export function planEntry({ profile, program }: SecurityLabels): Step[] {
+export function planExecLabels({ profile, program }: SecurityLabels): Step[] {
   const write = (name: string, path: string, text: string): Step => ({
     kind: 'write',
     name,

@@ -34,11 +34,11 @@ async function readFolders(folders: readonly string[]): Promise<readonly DeviceF
 }
 
 /** Returns links for libraries whose file name differs from the name that programs use, like ldconfig. */
-async function sharedNames(edits: readonly DeviceEdits[]): Promise<readonly LibraryLink[]> {
+async function sonameLinks(edits: readonly DeviceEdits[]): Promise<readonly LibraryLink[]> {
   const links: LibraryLink[] = [];
   for (const { source, target } of edits.flatMap(({ mounts }) => mounts)) {
     if (!/\.so\.[\d.]+$/.test(source)) continue;
-    const name = await sharedNameOf(source).catch(() => undefined);
+    const name = await readSoname(source).catch(() => undefined);
     if (name !== undefined && name !== basename(target))
       links.push({ source, target: join(dirname(target), name) });
   }
@@ -55,7 +55,7 @@ export async function withNamedDevices(
   const names = named.map(({ pathOnHost }) => pathOnHost);
   const edits = chooseDevices(await readFolders(folders), names, folders);
   const otherDevices = request.devices?.filter((device) => !named.includes(device));
-  return applyEdits(request, edits, await sharedNames(edits), otherDevices);
+  return applyEdits(request, edits, await sonameLinks(edits), otherDevices);
 }
 
 const GPU_CLASS = '/gpu';
@@ -80,7 +80,7 @@ function kindOf(files: readonly DeviceFile[], requested: string, folders: readon
 }
 
 /** Returns the first `count` devices for a request such as `gpus=2`. Uses only numeric names; the rest are aliases. */
-function firstOf(names: readonly string[], kind: string, count: number): readonly string[] {
+function firstDevices(names: readonly string[], kind: string, count: number): readonly string[] {
   const numbered = names
     .filter((name) => /^\d+$/.test(name))
     .sort((left, right) => Number(left) - Number(right));
@@ -103,7 +103,7 @@ export function chooseDevices(
       throw noDevice(`this node has no device ${text}: no file in ${folders.join(' or ')} describes ${kind}`);
     const available = [...new Set(ofKind.flatMap(({ devices }) => [...devices.keys()]))];
     let names: readonly string[] = [name];
-    if (requestedKind === 'gpus') names = firstOf(available, kind, Number(name));
+    if (requestedKind === 'gpus') names = firstDevices(available, kind, Number(name));
     // `all` selects all devices, unless the vendor defines a device with this name.
     else if (name === 'all' && !available.includes(name)) names = available;
     for (const device of names) {
@@ -167,16 +167,16 @@ async function segmentsOf(file: FileHandle): Promise<readonly Segment[]> {
 }
 
 /** Returns the name by which programs load a library (DT_SONAME in elf(5)): `libcuda.so.1`. */
-async function sharedNameOf(path: string): Promise<string | undefined> {
+async function readSoname(path: string): Promise<string | undefined> {
   const file = await open(path);
   try {
-    return await readName(file);
+    return await findSoname(file);
   } finally {
     await file.close();
   }
 }
 
-async function readName(file: FileHandle): Promise<string | undefined> {
+async function findSoname(file: FileHandle): Promise<string | undefined> {
   const segments = await segmentsOf(file);
   const dynamic = segments.find(({ type }) => type === PT_DYNAMIC);
   if (dynamic === undefined) return undefined;
@@ -251,11 +251,11 @@ function withLibraryFolders(env: readonly string[], folders: readonly string[]):
   return [...env.filter((entry) => !entry.startsWith(name)), `${name}${all.join(':')}`];
 }
 
-/** Applies CDI edits to a request. `sharedNames` are the names by which programs load the libraries. */
+/** Applies CDI edits to a request. `sonameLinks` are the names by which programs load the libraries. */
 export function applyEdits(
   request: ContainerRequest,
   edits: readonly DeviceEdits[],
-  sharedNames: readonly LibraryLink[],
+  sonameLinks: readonly LibraryLink[],
   otherDevices: ContainerRequest['devices'] = [],
 ): ContainerRequest {
   const mounts = new Map<string, ContainerBind>();
@@ -264,7 +264,7 @@ export function applyEdits(
   for (const { source, target, readOnly } of edits.flatMap((edit) => edit.mounts))
     bind(source, target, readOnly);
   const { links, folders } = readHooks(edits.flatMap(({ hooks }) => hooks));
-  for (const { source, target } of sharedNames) if (!mounts.has(target)) bind(source, target, true);
+  for (const { source, target } of sonameLinks) if (!mounts.has(target)) bind(source, target, true);
   for (const { source, target } of links) {
     const found = mounts.get(source);
     if (found !== undefined && !mounts.has(target)) bind(found.source, target, true);

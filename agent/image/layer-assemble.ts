@@ -91,7 +91,7 @@ export async function verifyLayer(layer: RecordedLayer, signal: AbortSignal): Pr
 }
 
 /** Syncs the file system of `folder` to disk: once per image, after its last layer. */
-export async function syncFolder(folder: string, binaryPath: string, signal: AbortSignal): Promise<void> {
+export async function syncFileSystem(folder: string, binaryPath: string, signal: AbortSignal): Promise<void> {
   await runLayerProgram(binaryPath, ['--sync', folder], 'sync the image to disk', signal);
 }
 
@@ -151,7 +151,7 @@ function parseUnpacked(line: string): UnpackedBlob {
 }
 
 /**
- * Unpacks a layer with skep-unpack, which reads files directly. The layer is on disk only after `syncFolder`. `onBytes`
+ * Unpacks a layer with skep-unpack, which reads files directly. The layer is on disk only after `syncFileSystem`. `onBytes`
  * regularly gets the number of input bytes read. Throws INVALID_ARGUMENT with the name of the invalid entry, and the
  * errors of the stream. After a failure the folders contain part of the layer. The caller compares the digests.
  */

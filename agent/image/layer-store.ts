@@ -7,7 +7,7 @@ import { unlessCancelled } from '../../registry/cancellation.ts';
 import type { KnownBlob } from './image-exchange.ts';
 import type { LayerBlob } from './image-intake.ts';
 import { createLateSync } from './late-sync.ts';
-import { type RecordedLayer, syncFolder, type UnpackedBlob, unpackBlob } from './layer-assemble.ts';
+import { type RecordedLayer, syncFileSystem, type UnpackedBlob, unpackBlob } from './layer-assemble.ts';
 import { encodeStoredFacts, type StoredFacts, type StoreFolder, withBlob } from './store-state.ts';
 
 export interface ArrivingLayer {
@@ -109,7 +109,7 @@ export function createLayerStore(options: LayerStoreOptions): LayerStore {
   const slots = createSlots(MAX_UNPACKING);
   const syncNow = async (): Promise<void> => {
     const synced = [...unsynced];
-    await syncFolder(disk.layers, unpackBinaryPath, new AbortController().signal);
+    await syncFileSystem(disk.layers, unpackBinaryPath, new AbortController().signal);
     for (const diffId of synced) unsynced.delete(diffId);
   };
   for (const diffId of options.pending) if (facts.has(diffId)) unsynced.add(diffId);

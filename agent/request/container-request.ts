@@ -190,7 +190,7 @@ function hostnameOf(task: ContainerSubject, nodeHostname: string): string {
   return hostname === undefined ? shortId(task.id) : expanderOf(task, nodeHostname)(hostname);
 }
 
-export function programSetting(
+export function processSettingsOf(
   task: ContainerSubject,
   config: Pick<ContainerImage['image']['config'], 'env' | 'workingDir' | 'user'>,
   nodeHostname: string,
@@ -233,7 +233,7 @@ export function containerRequest(
   const expand = expanderOf(task, facts.hostname);
   const hostname = hostnameOf(task, facts.hostname);
   return {
-    ...programSetting(task, image.image.config, facts.hostname),
+    ...processSettingsOf(task, image.image.config, facts.hostname),
     id: task.id,
     layers: image.layerFolders,
     argv: argvOf(task, image),

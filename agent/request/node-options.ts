@@ -28,8 +28,8 @@ type NodeOptionName =
   | 'nanoCpus'
   | 'pids';
 
-function genericDevicesOf(user: ResourceConsumer, available: readonly GenericDevices[]): DeviceMapping[] {
-  const assigned = user.assignedGeneric?.items ?? [];
+function genericDevicesOf(consumer: ResourceConsumer, available: readonly GenericDevices[]): DeviceMapping[] {
+  const assigned = consumer.assignedGeneric?.items ?? [];
   return available
     .filter((devices) => assigned.some(({ kind, name }) => kind === devices.kind && name === devices.name))
     .flatMap(({ paths }) =>
@@ -39,16 +39,16 @@ function genericDevicesOf(user: ResourceConsumer, available: readonly GenericDev
 
 /** Returns a task's limits, privileges and devices, including the devices of its generic resources. */
 export function nodeOptions(
-  user: ResourceConsumer,
+  consumer: ResourceConsumer,
   genericDevices: readonly GenericDevices[] = [],
 ): Pick<ContainerRequest, NodeOptionName> {
-  const { limits, container } = user.spec;
-  const devices = [...genericDevicesOf(user, genericDevices), ...(container.devices?.mappings ?? [])];
+  const { limits, container } = consumer.spec;
+  const devices = [...genericDevicesOf(consumer, genericDevices), ...(container.devices?.mappings ?? [])];
   return {
     nanoCpus: limits.nanoCpus ?? null,
     memoryBytes: limits.memoryBytes ?? null,
     pids: limits.pids ?? null,
-    memoryReservationBytes: mainReservations(user.spec).memoryBytes ?? null,
+    memoryReservationBytes: mainReservations(consumer.spec).memoryBytes ?? null,
     ...(container.controlGroup === undefined ? {} : { controlGroup: container.controlGroup }),
     ...(container.privileged === true ? { privileged: true } : {}),
     ...(devices.length === 0 ? {} : { devices }),

@@ -12,7 +12,7 @@ import type { TaskFileResponse } from '../../proto/messages.ts';
 import type { ContainerBind } from '../executor/executor.ts';
 import type { ImageBrokerLink } from '../transfer/image-broker-link.ts';
 import { isMountPoint } from '../volume/volume-mount.ts';
-import { type WantedFile, wantedFiles } from './held-files.ts';
+import { type WantedFile, wantedFiles } from './wanted-files.ts';
 
 /**
  * Provides secrets and configs to tasks. The files exist in an in-memory folder of the node only while a container

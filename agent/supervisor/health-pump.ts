@@ -32,16 +32,16 @@ export interface HealthProbe {
   readonly output: string;
 }
 
-export interface HealthPump<Record extends ProbedRecord> {
+export interface HealthPump<Probed extends ProbedRecord> {
   /** Starts checking a container. `alreadyHealthy` means that it was RUNNING before this agent started. */
-  watch(record: Record, check: HealthCheck | undefined, alreadyHealthy: boolean): void;
+  watch(record: Probed, check: HealthCheck | undefined, alreadyHealthy: boolean): void;
 }
 
-export interface HealthPumpOptions<Record extends ProbedRecord> {
+export interface HealthPumpOptions<Probed extends ProbedRecord> {
   readonly executor: Pick<Executor, 'exec' | 'list'>;
   readonly clock: Clock;
-  readonly settingOf: (record: Record) => ProcessSettings;
-  readonly changed: (record: Record) => void;
+  readonly probeSettingsOf: (record: Probed) => ProcessSettings;
+  readonly changed: (record: Probed) => void;
 }
 
 /** The number of results in `inspect`, as in Docker. */
@@ -54,10 +54,10 @@ async function runProbe(
   { executor, clock }: Pick<HealthPumpOptions<never>, 'executor' | 'clock'>,
   id: string,
   check: HealthCheck,
-  setting: ProcessSettings,
+  settings: ProcessSettings,
 ): Promise<HealthProbe> {
   const startedAtMs = clock.nowMs();
-  const result = await executor.exec(id, probeArgv(check), { ...setting, timeoutMs: check.timeoutMs }).then(
+  const result = await executor.exec(id, probeArgv(check), { ...settings, timeoutMs: check.timeoutMs }).then(
     ({ exitCode, timedOut, output }) =>
       timedOut
         ? { exitCode: -1, output: `health check exceeded its timeout of ${check.timeoutMs} ms` }
@@ -68,14 +68,14 @@ async function runProbe(
 }
 
 /** Runs health checks through the keeper, and applies the pure rules to the results. */
-export function createHealthPump<Record extends ProbedRecord>(
-  options: HealthPumpOptions<Record>,
-): HealthPump<Record> {
-  const { clock, settingOf, changed } = options;
+export function createHealthPump<Probed extends ProbedRecord>(
+  options: HealthPumpOptions<Probed>,
+): HealthPump<Probed> {
+  const { clock, probeSettingsOf, changed } = options;
   // No limit for waiting checks, because each container has at most one.
   const slots = createSlots(MAX_PROBES, Number.POSITIVE_INFINITY);
 
-  function schedule(record: Record, check: HealthCheck): void {
+  function schedule(record: Probed, check: HealthCheck): void {
     if (record.health === null) return;
     const delayMs = Math.max(0, record.health.nextProbeAtMs - clock.nowMs());
     let isCancelled = false;
@@ -94,16 +94,16 @@ export function createHealthPump<Record extends ProbedRecord>(
     return containers.some((container) => container.id === id && container.paused === true);
   }
 
-  function postpone(record: Record, check: HealthCheck, health: Health): void {
+  function postpone(record: Probed, check: HealthCheck, health: Health): void {
     record.health = { ...health, nextProbeAtMs: clock.nowMs() + check.intervalMs };
     schedule(record, check);
   }
 
-  async function probe(record: Record, check: HealthCheck): Promise<void> {
+  async function probe(record: Probed, check: HealthCheck): Promise<void> {
     const { container, health } = record;
     if (health === null || container === undefined || container.exit !== null) return;
     if (record.isPaused === true) return postpone(record, check, health);
-    const result = await runProbe(options, container.id, check, settingOf(record));
+    const result = await runProbe(options, container.id, check, probeSettingsOf(record));
     // A check fails in a paused container, and `record.isPaused` may be unset or outdated.
     const isPaused = result.exitCode !== 0 && (await isPausedNow(container.id));
     const before = record.health;

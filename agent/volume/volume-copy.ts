@@ -30,27 +30,27 @@ export async function syncVolume(folder: string): Promise<void> {
 
 interface ProgramResult {
   readonly code: number | null;
-  readonly errors: string;
+  readonly stderr: string;
 }
 
 /** Resolves when a program has ended and closed its outputs. */
 function endOf(child: ChildProcess, program: string): Promise<ProgramResult> {
-  let errors = '';
+  let stderr = '';
   child.stderr?.setEncoding('utf8').on('data', (text: string) => {
-    errors = (errors + text).slice(0, 4_096);
+    stderr = (stderr + text).slice(0, 4_096);
   });
   return new Promise((resolve, reject) => {
     child.once('error', (cause) => {
       const help = `install the package ${program} on both nodes`;
       reject(new SkepError('FAILED_PRECONDITION', `cannot start ${program}`, { help, cause }));
     });
-    child.once('close', (code) => resolve({ code, errors }));
+    child.once('close', (code) => resolve({ code, stderr }));
   });
 }
 
-function failure({ code, errors }: ProgramResult, program: string): SkepError {
-  const isFull = errors.includes('No space left on device');
-  const reason = errors.trim().split('\n')[0] || `${program} ended with exit code ${code}`;
+function failure({ code, stderr }: ProgramResult, program: string): SkepError {
+  const isFull = stderr.includes('No space left on device');
+  const reason = stderr.trim().split('\n')[0] || `${program} ended with exit code ${code}`;
   return isFull
     ? new SkepError('RESOURCE_EXHAUSTED', 'the disk of the new node is full', {
         help: 'free disk space on that node',

@@ -109,24 +109,24 @@ interface StoreContext extends VolumeStoreOptions {
   /** Users by volume, then by task. */
   readonly users: Map<string, Map<string, VolumeUser>>;
   /** The last queued operation of each volume, by name. */
-  readonly turns: Map<string, Promise<unknown>>;
+  readonly queues: Map<string, Promise<unknown>>;
   readonly listeners: Listeners<Parameters<VolumeListener>>;
   /** Why a volume accepts no new users, by name. */
   readonly locks: Map<string, string>;
 }
 
 function runSerially<Result>(
-  { turns }: StoreContext,
+  { queues }: StoreContext,
   name: string,
   work: () => Promise<Result>,
 ): Promise<Result> {
-  const result = (turns.get(name) ?? Promise.resolve()).then(work);
+  const result = (queues.get(name) ?? Promise.resolve()).then(work);
   const settled = result
     .catch(() => undefined)
     .finally(() => {
-      if (turns.get(name) === settled) turns.delete(name);
+      if (queues.get(name) === settled) queues.delete(name);
     });
-  turns.set(name, settled);
+  queues.set(name, settled);
   return result;
 }
 
@@ -247,15 +247,15 @@ async function holdVolume(
       help: 'use a volume with another name',
     });
   }
-  const arrives = isBeingReceived(record);
-  if (arrives && wanted.mayArrive !== true) {
+  const isArriving = isBeingReceived(record);
+  if (isArriving && wanted.mayArrive !== true) {
     throw new SkepError('FAILED_PRECONDITION', `volume ${name} is still being copied to this node`, {
       help: 'try again when the copy is complete',
     });
   }
   await context.storage.mount(record, user.secretOf);
   const isShared = usersOf(context, name).some((other) => other.taskId !== user.taskId);
-  if (wanted.copiesImage && !arrives && !isShared && (await context.disk.isEmpty(name))) {
+  if (wanted.copiesImage && !isArriving && !isShared && (await context.disk.isEmpty(name))) {
     await context.disk
       .fill(name, (temporary) => copyUp(context.copyBinaryPath, { layerFolders, target }, temporary))
       .catch((cause: unknown) => {
@@ -479,7 +479,7 @@ export async function createVolumeStore(options: VolumeStoreOptions): Promise<Vo
     storage: createVolumeStorage({ disk, drivers, save, log: options.log }),
     records,
     users: new Map(),
-    turns: new Map(),
+    queues: new Map(),
     listeners: createListeners(),
     locks: new Map(),
   };

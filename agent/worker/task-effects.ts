@@ -6,7 +6,7 @@ import type { ContainerBind } from '../executor/executor.ts';
 import { startOrFind } from '../executor/executor-calls.ts';
 import type { ResolvedImage } from '../image/image-store.ts';
 import { containerRequest } from '../request/container-request.ts';
-import { changedFiles, signalsOf, versionsWanted } from '../secret/held-files.ts';
+import { changedFiles, signalsOf, versionsWanted } from '../secret/wanted-files.ts';
 import { parseSignal } from '../supervisor/core/stop-step.ts';
 import { afterProgress, NO_PROGRESS, progressText } from '../supply/core/progress-text.ts';
 import { beginStop, MAX_WITHDRAWAL_WAIT_MS } from './core/drain-step.ts';

@@ -7,7 +7,7 @@ import type { Clock, Log } from '../../lib/seams.ts';
 import { readRecordFolder, recordPath, replaceFile } from '../../platform/files.ts';
 import type { ContainerNetwork, Executor, ProcessSettings } from '../executor/executor.ts';
 import type { ImageStore } from '../image/image-store.ts';
-import { type NodeFacts, programSetting } from '../request/container-request.ts';
+import { type NodeFacts, processSettingsOf } from '../request/container-request.ts';
 import type { TaskSecrets } from '../secret/task-secrets.ts';
 import { configOf, effectiveStopSignal } from '../supervisor/core/image-defaults.ts';
 import { createRecordWriter } from '../supervisor/record-files.ts';
@@ -55,11 +55,11 @@ export function healthCheckOf(images: ImageStore, prepared: PreparedTask): Healt
   return prepared.task.spec.container.health ?? configOf(images, imageOf(prepared)).health;
 }
 
-export function healthSetting(
+export function probeSettingsOf(
   { images, facts }: Pick<WorkerDependencies, 'images' | 'facts'>,
   prepared: PreparedTask,
 ): ProcessSettings {
-  return programSetting(prepared.task, configOf(images, imageOf(prepared)), facts.hostname);
+  return processSettingsOf(prepared.task, configOf(images, imageOf(prepared)), facts.hostname);
 }
 
 /** Returns the stop signal of the specification, or else of the image, or else SIGTERM. */

@@ -24,7 +24,7 @@ import { addSidecars, connectSidecars, driveRelated, restartAtMs } from './sidec
 import { type PerformedStep, perform, watchHealth } from './task-effects.ts';
 import {
   createTaskFiles,
-  healthSetting,
+  probeSettingsOf,
   stopSignalOf,
   taskLogPath,
   type WorkerContext,
@@ -92,7 +92,7 @@ function superviseTasks(
       message: 'A step of a task failed; retrying.',
       fields: { taskId: task.id, state: status.state },
     }),
-    settingOf: (record) => healthSetting(dependencies, record),
+    probeSettingsOf: (record) => probeSettingsOf(dependencies, record),
     healthChanged: (record) => void supervisor.drive(record),
     mustNotRun: ({ status }) => isTerminal(status.state),
   });

@@ -72,11 +72,14 @@ async function readConfiguration(main: string, folders: readonly string[]): Prom
 export async function readOtherPrograms(): Promise<OtherProgramFacts> {
   const names = await Promise.all((await readPids()).map((pid) => textOrNull(`/proc/${pid}/comm`)));
   const running = new Set(names.map((name) => name?.trim()));
-  const places = (name: string) => ['/usr/lib', '/run', '/etc'].map((root) => `${root}/${name}`);
-  const networkd = await readConfiguration('/etc/systemd/networkd.conf', places('systemd/networkd.conf.d'));
+  const dropInFolders = (name: string) => ['/usr/lib', '/run', '/etc'].map((root) => `${root}/${name}`);
+  const networkd = await readConfiguration(
+    '/etc/systemd/networkd.conf',
+    dropInFolders('systemd/networkd.conf.d'),
+  );
   const manager = await readConfiguration(
     '/etc/NetworkManager/NetworkManager.conf',
-    places('NetworkManager/conf.d'),
+    dropInFolders('NetworkManager/conf.d'),
   );
   return {
     docker: running.has('dockerd'),
@@ -105,12 +108,12 @@ export async function readHostFacts(dataRoot: string, ports: ChosenPorts): Promi
   };
 }
 
-const unpack = promisify(gunzip);
+const decompress = promisify(gunzip);
 
 /** Reads the kernel configuration from the kernel, or from Debian's file. */
 async function readConfig(name: string): Promise<string | null> {
   const packed = await readFile('/proc/config.gz').catch(() => null);
-  return packed === null ? textOrNull(`/boot/config-${name}`) : (await unpack(packed)).toString();
+  return packed === null ? textOrNull(`/boot/config-${name}`) : (await decompress(packed)).toString();
 }
 
 async function readKernelFacts(): Promise<KernelFacts> {

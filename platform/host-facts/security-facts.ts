@@ -57,14 +57,14 @@ async function queryPolicy(file: string, query: string): Promise<string | null> 
 
 /** Reports whether the policy allows an access. A permission that the policy does not define is allowed. */
 async function allows(source: string, target: string, kind: string, permission: string): Promise<boolean> {
-  const [index, place] = await Promise.all([
+  const [index, bitNumber] = await Promise.all([
     textOrNull(`${SELINUX}/class/${kind}/index`),
     textOrNull(`${SELINUX}/class/${kind}/perms/${permission}`),
   ]);
-  if (index === null || place === null) return true;
+  if (index === null || bitNumber === null) return true;
   const answer = await queryPolicy('access', `${source} ${target} ${index.trim()}`);
   const allowed = Number.parseInt(answer?.split(' ')[0] ?? '', 16);
-  return ((allowed >>> (Number(place) - 1)) & 1) === 1;
+  return ((allowed >>> (Number(bitNumber) - 1)) & 1) === 1;
 }
 
 /** Some policies name contexts for containers but do not define them. */

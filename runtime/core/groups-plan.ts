@@ -26,7 +26,7 @@ export interface GroupsPlan {
   /** Steps that create the groups and set their limits. */
   readonly keeperSteps: readonly Step[];
   /** The v2 group folder in which the first process is created; null when the process joins by itself. */
-  readonly birthFolder: string | null;
+  readonly cloneIntoCgroup: string | null;
   /** The files to which a process writes its PID to join the groups. */
   readonly joinPaths: readonly string[];
 }
@@ -276,7 +276,7 @@ export function planGroups(
       ...(allowed === null ? [] : [filterDevices(folder, allowed)]),
       ...limits,
     ];
-    return { folders, keeperSteps: steps, birthFolder: folder, joinPaths: [`${folder}/cgroup.procs`] };
+    return { folders, keeperSteps: steps, cloneIntoCgroup: folder, joinPaths: [`${folder}/cgroup.procs`] };
   }
   const start = layout.hierarchies.flatMap(({ mountPoint, controllers }) => [
     ...(controllers.includes('cpuset') ? copyCpuset(`${mountPoint}${path}`, parentCpuset) : []),
@@ -285,7 +285,7 @@ export function planGroups(
   return {
     folders,
     keeperSteps: [...make, ...start, ...limits],
-    birthFolder: null,
+    cloneIntoCgroup: null,
     joinPaths: folders.map((folder) => `${folder}/tasks`),
   };
 }

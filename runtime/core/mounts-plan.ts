@@ -197,7 +197,7 @@ function planCgroupMount(target: string, options: MountOptions, view: GroupsView
   }
   const parts = view.layout.hierarchies.map(({ mountPoint, controllers }, index): MountSteps => {
     const name = lastName(mountPoint);
-    const place = `${target}/${name}`;
+    const mountPath = `${target}/${name}`;
     const links = controllers
       .filter((controller) => controller !== name && name.includes(','))
       .map(
@@ -211,10 +211,10 @@ function planCgroupMount(target: string, options: MountOptions, view: GroupsView
     if (view.hasNamespace)
       return {
         openSteps: [],
-        rootSteps: [cgroupMount('cgroup', place, flags, controllers.join(',')), ...links],
+        rootSteps: [cgroupMount('cgroup', mountPath, flags, controllers.join(',')), ...links],
       };
-    const bind = planBind(`${mountPoint}${view.path}`, place, slot + index, false, MS_PRIVATE);
-    return { ...bind, rootSteps: [...bind.rootSteps, seal(place), ...links] };
+    const bind = planBind(`${mountPoint}${view.path}`, mountPath, slot + index, false, MS_PRIVATE);
+    return { ...bind, rootSteps: [...bind.rootSteps, seal(mountPath), ...links] };
   });
   const base = cgroupMount('tmpfs', target, SEALED & ~READ_ONLY, 'mode=755');
   const last: Step[] =

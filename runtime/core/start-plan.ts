@@ -10,7 +10,7 @@ import {
   mapEnteringUsers,
   planUserNamespace,
 } from '../../agent/executor/core/user-namespace-plan.ts';
-import { labelMounts, planEntry, type SecurityLabels } from '../../agent/executor/label-plan.ts';
+import { labelMounts, planExecLabels, type SecurityLabels } from '../../agent/executor/label-plan.ts';
 import type { Step } from '../../agent/executor/protocol.ts';
 import { invalidArgument } from '../../lib/errors.ts';
 import { isIpcSysctl, isNetworkSysctl } from '../../lib/validation/process-options.ts';
@@ -32,7 +32,7 @@ export interface BundleStart {
   readonly namespaces: number;
   readonly steps: readonly Step[];
   /** The control groups, as in `GroupsPlan`. */
-  readonly birthFolder: string | null;
+  readonly cloneIntoCgroup: string | null;
   readonly groupFolders: readonly string[];
   readonly joinPaths: readonly string[];
 }
@@ -158,9 +158,9 @@ export function planBundle(
   const program = bundle.idMap === null ? bundle.program : { ...bundle.program, rlimits: [] };
   const steps: Step[] = [
     ...groups.keeperSteps,
-    ...(groups.birthFolder === null ? planJoin(groups.joinPaths) : []),
+    ...(groups.cloneIntoCgroup === null ? planJoin(groups.joinPaths) : []),
     ...(oomScoreAdj === null ? [] : [planOomScore(oomScoreAdj)]),
-    ...planEntry(labelsOfProgram(bundle.program)),
+    ...planExecLabels(labelsOfProgram(bundle.program)),
     ...mounts.openSteps,
     ...planRoot(bundle, mounts, paths),
     ...(bundle.hooks.create.length === 0
@@ -177,7 +177,7 @@ export function planBundle(
   ];
   return {
     namespaces: bundle.idMap === null ? newNamespaces(bundle) : CLONE_FLAGS.mount,
-    birthFolder: groups.birthFolder,
+    cloneIntoCgroup: groups.cloneIntoCgroup,
     steps: labelMounts(steps, bundle.mountLabel || undefined),
     groupFolders: groups.folders,
     joinPaths: groups.joinPaths,
@@ -195,7 +195,7 @@ export function planBundleExec(
   const steps: Step[] = [
     ...planJoin(joinPaths),
     ...(program.oomScoreAdj === null ? [] : [planOomScore(program.oomScoreAdj)]),
-    ...planEntry(labelsOfProgram(program)),
+    ...planExecLabels(labelsOfProgram(program)),
     isNew(bundle, 'mount') ? join : { ...join, path: `/proc/${pid}/root` },
     NULL_STREAMS,
     ...planConsole(program, 0n),

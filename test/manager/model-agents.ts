@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { versionsWanted } from '../../agent/secret/held-files.ts';
+import { versionsWanted } from '../../agent/secret/wanted-files.ts';
 import { beginStop } from '../../agent/worker/core/drain-step.ts';
 import { newRecord, observe, type TaskRecord } from '../../agent/worker/core/task-record.ts';
 import { nextStep, type TaskStep } from '../../agent/worker/core/task-step.ts';

@@ -53,8 +53,8 @@ export function wantedBindings(
 }
 
 /** Throws ALREADY_EXISTS if the port is in use; the error names the container or service that uses it. */
-export function requireFree(wanted: HostPort, held: readonly UsedPort[]): void {
-  const taken = held.find((port) => collide(port, wanted));
+export function requireFree(wanted: HostPort, used: readonly UsedPort[]): void {
+  const taken = used.find((port) => collide(port, wanted));
   if (taken !== undefined) throw portInUseError(wanted, taken.holder);
 }
 
@@ -68,12 +68,12 @@ export function portInUseError({ hostAddress, hostPort, protocol }: HostPort, ho
 /** Returns the first free port, or null if there is none. `start` (0 to 1) is where in the range to begin. */
 export function freePort(
   wanted: Pick<HostPort, 'protocol' | 'hostAddress'>,
-  held: readonly UsedPort[],
+  used: readonly UsedPort[],
   start: number,
 ): number | null {
   const count = LAST_FREE_PORT - FIRST_FREE_PORT + 1;
   const taken = new Set(
-    held
+    used
       .filter((port) => collide({ ...wanted, hostPort: port.hostPort }, port))
       .map(({ hostPort }) => hostPort),
   );

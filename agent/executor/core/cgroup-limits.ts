@@ -126,7 +126,7 @@ function weightsOf({ deviceWeights }: ControlGroupSettings): readonly DeviceRate
   return deviceWeights?.items ?? [];
 }
 
-function numberOf(numbers: BlockNumbers, option: string, { path }: DeviceRate): string {
+function deviceNumberOf(numbers: BlockNumbers, option: string, { path }: DeviceRate): string {
   const number = numbers.get(path);
   if (number === undefined) throw unsupportedLimit(`${option} ${path}`, 'not a block device');
   return number;
@@ -214,13 +214,15 @@ function blockLimits(folder: string, settings: ControlGroupSettings, numbers: Bl
   }
   for (const weight of weightsOf(settings)) {
     const option = '--blkio-weight-device';
-    const value = `${numberOf(numbers, option, weight)} ${weight.rate}`;
+    const value = `${deviceNumberOf(numbers, option, weight)} ${weight.rate}`;
     const fallback = { file: 'blkio.bfq.weight_device', value };
     steps.push(requiredLimit(option, folder, 'blkio.weight_device', value, fallback));
   }
   for (const { option, rates, file } of rateFiles(settings)) {
     for (const rate of rates)
-      steps.push(requiredLimit(option, folder, file, `${numberOf(numbers, option, rate)} ${rate.rate}`));
+      steps.push(
+        requiredLimit(option, folder, file, `${deviceNumberOf(numbers, option, rate)} ${rate.rate}`),
+      );
   }
   return steps;
 }
@@ -303,13 +305,13 @@ function version2Block(folder: string, settings: ControlGroupSettings, numbers: 
   }
   for (const weight of weightsOf(settings)) {
     const option = '--blkio-weight-device';
-    const number = numberOf(numbers, option, weight);
+    const number = deviceNumberOf(numbers, option, weight);
     const fallback = { file: 'io.weight', value: `${number} ${weightOfBlockWeight(weight.rate)}` };
     steps.push(requiredLimit(option, folder, 'io.bfq.weight', `${number} ${weight.rate}`, fallback));
   }
   for (const { option, rates, key } of rateFiles(settings)) {
     for (const rate of rates) {
-      const line = `${numberOf(numbers, option, rate)} ${key}=${rate.rate}`;
+      const line = `${deviceNumberOf(numbers, option, rate)} ${key}=${rate.rate}`;
       steps.push(requiredLimit(option, folder, 'io.max', line));
     }
   }

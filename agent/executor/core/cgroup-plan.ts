@@ -42,7 +42,7 @@ export interface CgroupPlan {
   /** Steps that the keeper runs before clone(2), to create the groups and set their limits. */
   readonly keeperSteps: readonly Step[];
   /** The v2 group folder in which the first process is created; null when the process joins by itself. */
-  readonly birthFolder: string | null;
+  readonly cloneIntoCgroup: string | null;
   /** Files to which a process writes `0` to join the container's groups. */
   readonly joinPaths: readonly string[];
   /** Mounts the container's view at /sys/fs/cgroup, which is read-only unless `writableGroups` is set. */
@@ -224,7 +224,7 @@ function planVersion1(
   }
   const memory = hierarchies.find((hierarchy) => hierarchy.controllers.includes('memory'));
   const oomPath = memory === undefined ? null : `${memory.mountPoint}${path}/memory.oom_control`;
-  return { keeperSteps, birthFolder: null, joinPaths, mountSteps, oomPath };
+  return { keeperSteps, cloneIntoCgroup: null, joinPaths, mountSteps, oomPath };
 }
 
 /** Delegates controllers one level at a time (Documentation/admin-guide/cgroup-v2, top-down constraint). */
@@ -288,7 +288,7 @@ function planVersion2(
   ];
   return {
     keeperSteps,
-    birthFolder: folder,
+    cloneIntoCgroup: folder,
     joinPaths: [`${folder}/cgroup.procs`],
     mountSteps: [
       {

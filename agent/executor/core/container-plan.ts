@@ -5,7 +5,7 @@ import {
   labelMounts,
   NO_LABELS,
   planBindLabels,
-  planEntry,
+  planExecLabels,
   planLabels,
   type SecurityLabels,
 } from '../label-plan.ts';
@@ -71,7 +71,7 @@ export interface StartPlan {
   readonly note: ContainerMetadata;
   readonly oomPath: string | null;
   /** The v2 control group in which the process is created. */
-  readonly birthFolder: string | null;
+  readonly cloneIntoCgroup: string | null;
 }
 
 const OWNER_ONLY = 0o600n;
@@ -328,9 +328,9 @@ export function planContainer(
     ...planSavedFiles(request, host, filter),
     ...mounts.fileSteps,
     ...cgroups.keeperSteps,
-    ...(cgroups.birthFolder === null ? planJoin(cgroups.joinPaths) : []),
+    ...(cgroups.cloneIntoCgroup === null ? planJoin(cgroups.joinPaths) : []),
     planOomScore(options.oomScoreAdj),
-    ...planEntry(labels),
+    ...planExecLabels(labels),
     ...planLabels(request, `${folder}/files`, labels),
   ];
   const laterSteps: Step[] = [
@@ -369,7 +369,7 @@ export function planContainer(
       ...namespaceNote(request, `${folder}/files`),
     },
     oomPath: cgroups.oomPath,
-    birthFolder: cgroups.birthFolder,
+    cloneIntoCgroup: cgroups.cloneIntoCgroup,
   };
 }
 
@@ -396,7 +396,7 @@ export function planExec(
   const steps: Step[] = [
     ...planJoin(note.joinPaths),
     planOomScore(note.oomScoreAdj),
-    ...planEntry(note),
+    ...planExecLabels(note),
     { kind: 'joinNamespaces', name: 'join the namespaces' },
     ...(options.tty === true ? [planTerminal(options.size, false)] : []),
     ...planStandardInput(options.tty === true || options.stdin === true),

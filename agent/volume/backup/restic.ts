@@ -32,7 +32,7 @@ export interface ResticRun {
 
 export interface ResticEnd {
   readonly code: number | null;
-  readonly errors: string;
+  readonly stderr: string;
   readonly isTimedOut: boolean;
 }
 
@@ -90,7 +90,7 @@ export async function runResticUnchecked(
     stdio: ['ignore', 'pipe', 'pipe'],
     cwd,
   });
-  let errors = '';
+  let stderr = '';
   let isTimedOut = false;
   const stop = (): void => interrupt(child);
   const giveUp = (): void => {
@@ -98,7 +98,7 @@ export async function runResticUnchecked(
     stop();
   };
   child.stderr.setEncoding('utf8').on('data', (text: string) => {
-    errors = (errors + text).slice(-MAX_STDERR_CHARACTERS);
+    stderr = (stderr + text).slice(-MAX_STDERR_CHARACTERS);
   });
   if (onMessage === undefined) child.stdout.resume();
   else readMessages(child, onMessage);
@@ -110,7 +110,7 @@ export async function runResticUnchecked(
       child.once('error', (cause) => reject(missingProgram(cause))).once('close', resolve);
     });
     if (signal.aborted) throw toCancellation(signal);
-    return { code, errors, isTimedOut };
+    return { code, stderr, isTimedOut };
   } finally {
     clearTimeout(timer);
     unwatch();
@@ -136,8 +136,8 @@ export async function runRestic(
   if (end.code !== 0 || end.isTimedOut) throw failureOf(end, repository);
 }
 
-export function failureOf({ errors, isTimedOut }: ResticEnd, { to }: Repository): SkepError {
-  if (!isTimedOut) return resticError(errors, to);
+export function failureOf({ stderr, isTimedOut }: ResticEnd, { to }: Repository): SkepError {
+  if (!isTimedOut) return resticError(stderr, to);
   return new SkepError('DEADLINE_EXCEEDED', `the backup storage ${to} does not respond`, {
     help: 'check that the node that has the volume can reach this address',
   });
@@ -151,7 +151,7 @@ export async function openRepository(
   const run = { signal, timeoutMs: OPEN_TIMEOUT_MS };
   const end = await runResticUnchecked(repository, ['cat', 'config', '--no-lock'], run);
   if (end.code === 0) return;
-  const isNew = !end.isTimedOut && problemOf(end.errors) === 'missing';
+  const isNew = !end.isTimedOut && problemOf(end.stderr) === 'missing';
   if (!isNew || !create) throw failureOf(end, repository);
   await runRestic(repository, ['init'], run);
 }

@@ -8,7 +8,7 @@ import {
 import { taskName } from '../../../lib/identifiers.ts';
 import { expandTemplate } from '../../../lib/services/task-template.ts';
 import { containerVolumes, type ImageVolumes } from '../../request/container-request.ts';
-import { changedFiles, versionsWanted } from '../../secret/held-files.ts';
+import { changedFiles, versionsWanted } from '../../secret/wanted-files.ts';
 import { taskHealthOf } from '../../supervisor/core/health.ts';
 import { type SupervisedRecord, supervisionOf } from '../../supervisor/core/supervised-record.ts';
 import type { VolumeUser, WantedVolume } from '../../volume/core/wanted-volume.ts';

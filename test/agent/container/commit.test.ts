@@ -21,7 +21,7 @@ const CONTAINER: ContainerOnNode = {
   stateFolder: folder,
   cgroupPath: '/skep/c1',
   logPath: '',
-  setting: { env: ['PATH=/bin', 'HOSTNAME=node', 'A=2', 'B=1'], workdir: '/', user: '' },
+  processSettings: { env: ['PATH=/bin', 'HOSTNAME=node', 'A=2', 'B=1'], workdir: '/', user: '' },
   volumeFolders: new Map(),
 };
 const CONFIG = {

@@ -15,7 +15,7 @@ import { gunzipSync, gzipSync } from 'node:zlib';
 import {
   assembleLayer,
   assembleLayerToFile,
-  syncFolder,
+  syncFileSystem,
   unpackBlob,
   verifyLayer,
 } from '../../../agent/image/layer-assemble.ts';
@@ -302,7 +302,7 @@ describe('verifyLayer', { skip }, () => {
       differenceCount: 0,
       differences: [],
     });
-    await syncFolder(layer.treeFolder, UNPACK_BINARY, NEVER);
+    await syncFileSystem(layer.treeFolder, UNPACK_BINARY, NEVER);
   });
 
   it('reports changes of mode, owner, time, attributes, link target and type, and additional files', async (test) => {

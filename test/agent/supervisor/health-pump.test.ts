@@ -26,7 +26,7 @@ function createPump() {
         }),
     },
     clock,
-    settingOf: () => ({ env: [], workdir: '/', user: '' }),
+    probeSettingsOf: () => ({ env: [], workdir: '/', user: '' }),
     changed: () => {},
   });
   return {

@@ -59,7 +59,7 @@ function setUp(...containers: readonly ContainerState[]) {
         notes.push(`${id} ${what}`);
       },
       describe: () => ({ message: 'A step failed.', fields: {} }),
-      settingOf: () => ({ env: [], workdir: '/', user: '' }),
+      probeSettingsOf: () => ({ env: [], workdir: '/', user: '' }),
       healthChanged: () => undefined,
       mustNotRun: ({ id }) => over.has(id),
     },

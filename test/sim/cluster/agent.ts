@@ -1,4 +1,4 @@
-import { versionsWanted } from '../../../agent/secret/held-files.ts';
+import { versionsWanted } from '../../../agent/secret/wanted-files.ts';
 import {
   type AssignedTasks,
   openSession,

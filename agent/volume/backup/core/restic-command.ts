@@ -54,13 +54,13 @@ const PROBLEMS: readonly (readonly [RegExp, 'missing' | 'key' | 'full' | 'locked
 
 export type ResticProblem = 'missing' | 'key' | 'full' | 'locked' | 'other';
 
-export function problemOf(errors: string): ResticProblem {
-  return PROBLEMS.find(([pattern]) => pattern.test(errors))?.[1] ?? 'other';
+export function problemOf(stderr: string): ResticProblem {
+  return PROBLEMS.find(([pattern]) => pattern.test(stderr))?.[1] ?? 'other';
 }
 
 /** Returns the most informative line of restic's messages. */
-export function reasonOf(errors: string): string {
-  const lines = errors
+export function reasonOf(stderr: string): string {
+  const lines = stderr
     .split('\n')
     .map((line) => line.trim())
     .filter((line) => line !== '');
@@ -75,8 +75,8 @@ export function reasonOf(errors: string): string {
 }
 
 /** Returns the error for a failed run, for people who know Skep but not restic. */
-export function resticError(errors: string, to: string): SkepError {
-  switch (problemOf(errors)) {
+export function resticError(stderr: string, to: string): SkepError {
+  switch (problemOf(stderr)) {
     case 'missing':
       return new SkepError('NOT_FOUND', `${to} has no backup of this volume`, {
         help: 'skep volume backup ls shows where backups are; a local folder must be on the node that has the volume',
@@ -98,7 +98,7 @@ export function resticError(errors: string, to: string): SkepError {
         help: 'try again when it has ended',
       });
     case 'other':
-      return new SkepError('FAILED_PRECONDITION', `the backup storage ${to} failed: ${reasonOf(errors)}`, {
+      return new SkepError('FAILED_PRECONDITION', `the backup storage ${to} failed: ${reasonOf(stderr)}`, {
         help: 'check that the address and the credentials work on the node that has the volume',
       });
   }

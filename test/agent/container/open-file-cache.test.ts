@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { readdirSync, readlinkSync, renameSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, it } from 'node:test';
-import { createOpenFileCache } from '../../../agent/container/held-files.ts';
+import { createOpenFileCache } from '../../../agent/container/open-file-cache.ts';
 import { makeFolder } from '../../harness/folder.ts';
 
 /** Returns how many files below the folder this process has open. */

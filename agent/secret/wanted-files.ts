@@ -17,12 +17,12 @@ export function versionsWanted(task: Pick<Task, 'spec' | 'files'>): readonly str
   return wantedFiles(task).map(({ reference }) => reference.id ?? '');
 }
 
-/** Returns the files whose version differs from the one that the container has mounted (`held`). */
+/** Returns the files whose version differs from the version that the container has `mounted`. */
 export function changedFiles(
   task: Pick<Task, 'spec' | 'files'>,
-  held: readonly string[],
+  mounted: readonly string[],
 ): readonly WantedFile[] {
-  return wantedFiles(task).filter(({ reference }, index) => reference.id !== held[index]);
+  return wantedFiles(task).filter(({ reference }, index) => reference.id !== mounted[index]);
 }
 
 export function signalsOf(changed: readonly WantedFile[]): readonly string[] {
