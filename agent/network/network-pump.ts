@@ -124,11 +124,14 @@ export function createNetworkPump(pumpOptions: PumpOptions) {
     waiters: [],
     cancelRetry: () => {},
   };
+  const refresh = () => {
+    state.generation++;
+    startIfNeeded(options, state);
+  };
   /** Requests a full comparison with the kernel. */
   const compare = () => {
-    state.generation++;
     state.fullWanted = true;
-    startIfNeeded(options, state);
+    refresh();
   };
   const stopComparing = runPeriodically(clock, FULL_COMPARE_MS, async () => compare());
   const stopChecking = runPeriodically(clock, QUICK_CHECK_MS, async () => {
@@ -145,14 +148,10 @@ export function createNetworkPump(pumpOptions: PumpOptions) {
         log('warn', 'A network is left out of the overlay.', { problem });
       }
       state.latest = networkState;
-      state.generation++;
-      startIfNeeded(options, state);
+      refresh();
     },
     /** Must be called when `facts` or `localPorts` have changed. */
-    refresh: () => {
-      state.generation++;
-      startIfNeeded(options, state);
-    },
+    refresh,
     compare,
     /** Resolves when the latest network state and all requested comparisons are done. */
     applied: (): Promise<void> =>
@@ -280,11 +279,8 @@ async function applyDifference(options: PumpContext, known: Applied, inputs: Net
     before: planMesh(before, known.facts, known.localPorts),
     after: planMesh(after, inputs.facts, inputs.localPorts),
   };
-  await applyChangesInOrder(
-    options,
-    changes,
-    meshChange(plans.before, plans.after, await meshFamilies(options)),
-  );
+  const mesh = meshChange(plans.before, plans.after, await meshFamilies(options));
+  await applyChangesInOrder(options, changes, mesh);
   await options.firewall.follow(inputs.networkState, inputs.facts);
   const ended = endedAddresses(before, after);
   const closed = closedAddresses(known.localPorts, inputs.localPorts);
@@ -360,11 +356,11 @@ export function createNetworkStateNarrower(): (
   return (before, after) => {
     const change = { before, after };
     if (!sameItems(before.peers, after.peers) || !sameItems(before.networks, after.networks)) return change;
-    applyChanges(index, changesBetween(known, before));
+    updateIndex(index, changesBetween(known, before));
     const changes = changesBetween(before, after);
     const changed = new Set([...changes.removed, ...changes.added].map(serviceOf));
     const narrowBefore = networkStateOfServices(index, before, changed);
-    applyChanges(index, changes);
+    updateIndex(index, changes);
     known = after;
     const narrowAfter = networkStateOfServices(index, after, changed);
     const shares = [narrowBefore, narrowAfter].some((networkState) =>
@@ -392,7 +388,7 @@ function serviceOf(item: ServiceItem): string {
 }
 
 /** Removed items come first, because a moved item is in both lists. */
-function applyChanges({ services, holders }: ServiceIndex, changes: ListDifference<ServiceItem>): void {
+function updateIndex({ services, holders }: ServiceIndex, changes: ListDifference<ServiceItem>): void {
   for (const item of changes.removed) {
     const items = services.get(serviceOf(item));
     items?.delete(item);
@@ -408,8 +404,8 @@ function applyChanges({ services, holders }: ServiceIndex, changes: ListDifferen
 }
 
 function keysOf(item: ServiceItem): ReadonlySet<string | number> {
-  const holders = item.kind === 'balancer' ? item.vips : item.attachments;
-  const addresses = holders.flatMap(({ address, address6 }) => [address, address6 ?? address]);
+  const endpoints = item.kind === 'balancer' ? item.vips : item.attachments;
+  const addresses = endpoints.flatMap(({ address, address6 }) => [address, address6 ?? address]);
   const ports = item.kind === 'balancer' ? item.ports.map(({ publishedPort }) => publishedPort) : [];
   return new Set([...addresses, ...ports]);
 }

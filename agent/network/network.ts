@@ -235,9 +235,9 @@ async function addRoutes(network: RunningNetwork): Promise<void> {
   await network.pump.applied();
   const { latest, needingRoutes } = network;
   network.needingRoutes = new Set();
-  for (const { id, attachments } of latest?.backends.filter((backend) => needingRoutes.has(backend.id)) ??
-    []) {
-    const addresses = allLinkAddresses(network, id, attachments, latest?.networks ?? []);
+  if (latest === null) return;
+  for (const { id, attachments } of latest.backends.filter((backend) => needingRoutes.has(backend.id))) {
+    const addresses = allLinkAddresses(network, id, attachments, latest.networks);
     await sendRoutes(network, id, addresses);
   }
 }

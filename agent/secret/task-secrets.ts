@@ -32,7 +32,7 @@ export interface TaskSecrets {
   read(task: Task, name: string): Promise<string>;
   /** Removes the files that a killed daemon left behind. Must be called before any other method. */
   clear(): Promise<void>;
-  /** Frees the memory when no file is in use. */
+  /** Unmounts the in-memory folder, now or when the last `lend` has ended. */
   close(): Promise<void>;
 }
 

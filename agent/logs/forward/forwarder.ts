@@ -51,12 +51,13 @@ interface ForwarderRun extends ForwarderDependencies {
   savedAtMs: number;
   retryMs: number;
   isDown: boolean;
-  /** The deadline; null while running. */
+  /** The time at which a stopping forwarder gives up; null until `stop` is called. */
   stopAtMs: number | null;
   connection: ReceiverConnection | null;
   wake: () => void;
 }
 
+/** Resolves after the delay, or earlier when the forwarder is stopped. */
 function pause(run: ForwarderRun, delayMs: number): Promise<void> {
   return new Promise((resolve) => {
     const cancel = run.clock.schedule(delayMs, resolve);
@@ -88,7 +89,7 @@ async function isAtMark(file: LogFile | undefined, { offset, mark }: Cursor): Pr
   return bytes.toString('latin1') === mark;
 }
 
-/** Returns the position to continue from, and counts missing data. */
+/** Returns the position to continue from, and counts the bytes that rotation has removed meanwhile. */
 async function findStart(run: ForwarderRun, files: readonly LogFile[]): Promise<LogPosition> {
   const { cursor } = run.state;
   const index = files.findIndex(({ key }) => key === cursor?.file);
@@ -160,7 +161,7 @@ function isOverdue(run: ForwarderRun): boolean {
   return run.stopAtMs !== null && run.clock.nowMs() >= run.stopAtMs;
 }
 
-/** Sends lines that do not end with a line feed. */
+/** Sends the last lines of a complete log, which do not end with a line feed. */
 async function sendUnfinished(
   run: ForwarderRun,
   reader: LineReader,
