@@ -1,7 +1,6 @@
-import { invalidArgument } from '../../lib/errors.ts';
+import { ignoreNotFound, invalidArgument } from '../../lib/errors.ts';
 import type { CommitContainerRequest } from '../../proto/messages.ts';
 import type { Executor } from '../executor/executor.ts';
-import { ignoreGone } from '../executor/executor-calls.ts';
 import type { ImageConfig, ImageStore } from '../image/image-store.ts';
 import type { ContainerOnNode } from './container-on-node.ts';
 import { mountPointsOf } from './core/unpack-arguments.ts';
@@ -20,7 +19,7 @@ function variableName(line: string): string {
 }
 
 export function configOfContainer(image: ImageConfig, container: ContainerOnNode): ImageConfig {
-  const { spec, setting } = container;
+  const { spec, processSettings } = container;
   const replacesCommand = spec.command.length > 0;
   const imageArgs = replacesCommand ? [] : image.cmd;
   // An image must not contain the node's own variables, such as the host name.
@@ -30,7 +29,7 @@ export function configOfContainer(image: ImageConfig, container: ContainerOnNode
     ...image,
     entrypoint: replacesCommand ? spec.command : image.entrypoint,
     cmd: spec.args.length > 0 ? spec.args : imageArgs,
-    env: setting.env.filter((line) => knownNames.has(variableName(line))),
+    env: processSettings.env.filter((line) => knownNames.has(variableName(line))),
     workingDir: spec.workdir ?? image.workingDir,
     user: spec.user ?? image.user,
     labels: { ...image.labels, ...spec.labels },
@@ -44,7 +43,7 @@ async function* whilePaused(
   id: string,
   layer: AsyncGenerator<Uint8Array>,
 ): AsyncGenerator<Uint8Array> {
-  await executor.pause(id).catch(ignoreGone);
+  await executor.pause(id).catch(ignoreNotFound);
   try {
     yield* layer;
   } finally {

@@ -14,7 +14,14 @@ import { beginRun, type StoredContainer } from './core/container-record.ts';
 import { freePort, portInUseError, requireFree, type UsedPort, wantedBindings } from './core/host-ports.ts';
 import { hasOwnAddress, isOnBridge, isOnMacvlan, mainAddress } from './core/joined-networks.ts';
 import { findOnNode } from './find-container.ts';
-import { holdVolumes, type LocalContext, type LocalRecord, logPathOf, subjectOf } from './local-context.ts';
+import {
+  holdVolumes,
+  type LocalContext,
+  type LocalRecord,
+  logPathOf,
+  type NetworkLink,
+  subjectOf,
+} from './local-context.ts';
 
 const CONTAINER_PREFIX = 'container:';
 
@@ -44,11 +51,8 @@ function withContainerIds(context: LocalContext, spec: ContainerSpec): Container
   };
 }
 
-async function networkOf(
-  context: LocalContext,
-  id: string,
-  stored: StoredContainer,
-): Promise<{ readonly address: string; readonly network: ContainerNetwork }> {
+async function networkOf(context: LocalContext, stored: StoredContainer): Promise<NetworkLink> {
+  const { id } = stored;
   const { network } = stored.spec;
   if (network === 'host') return { address: '', network: { kind: 'host' } };
   if (network === 'none') return { address: '', network: { kind: 'none' } };
@@ -70,7 +74,7 @@ function withDnsServers(context: LocalContext, stored: StoredContainer, spec: Co
 }
 
 /** Returns the node's ports that are in use, ignoring those of the container with the ID `except`. */
-function heldPorts(context: LocalContext, except: string): readonly UsedPort[] {
+function usedPorts(context: LocalContext, except: string): readonly UsedPort[] {
   const containerPorts = [...context.records.values()].flatMap(({ stored }) =>
     stored.id === except
       ? []
@@ -105,27 +109,24 @@ function placementOf(spec: LocalContainerSpec): Partial<ContainerRequest> {
 function requestOf(
   context: LocalContext,
   record: LocalRecord,
-  stored: StoredContainer,
-  parts: {
-    readonly image: ResolvedImage;
-    readonly network: ContainerNetwork;
-    readonly volumeFolders: ReadonlyMap<string, string>;
-  },
+  image: ResolvedImage,
+  network: ContainerNetwork,
+  volumeFolders: ReadonlyMap<string, string>,
 ): ContainerRequest {
+  const { stored } = record;
   const { id, spec } = stored;
   // Earlier releases did not store the node's host name for containers on the `host` network.
   const withHostname =
-    parts.network.kind === 'host' ? { hostname: context.facts.hostname, ...spec.container } : spec.container;
+    network.kind === 'host' ? { hostname: context.facts.hostname, ...spec.container } : spec.container;
   const container = withDnsServers(context, stored, withContainerIds(context, withHostname));
   const subject = subjectOf({ ...stored, spec: { ...spec, container } });
   const facts = {
     ...context.facts,
     logPath: logPathOf(context, id),
-    volumeFolders: parts.volumeFolders,
+    volumeFolders,
   };
-  const request = containerRequest(subject, parts.image, parts.network, facts);
   return {
-    ...request,
+    ...containerRequest(subject, image, network, facts),
     ...streamsOf(record),
     writableFolder: context.files.folderOf(id),
     writableIsVolatile: spec.autoRemove,
@@ -139,7 +140,7 @@ export async function prepareRun(context: LocalContext, record: LocalRecord): Pr
   const image = context.images.resolve(imageId);
   await joinNetworks(context, record);
   const [{ address: bridgeAddress, network }, volumeFolders] = await Promise.all([
-    networkOf(context, id, record.stored),
+    networkOf(context, record.stored),
     holdVolumes(context, record, image.layerFolders),
     spec.autoRemove && startedAtMs !== null ? context.files.removeWork(id) : undefined,
   ]);
@@ -148,16 +149,16 @@ export async function prepareRun(context: LocalContext, record: LocalRecord): Pr
     hasOwnAddress(spec) && !isOnMacvlan(record.stored)
       ? wantedBindings(spec.ports, spec.publishAll, exposed)
       : [];
-  const held = () => heldPorts(context, id);
-  const ports = wanted.length === 0 ? [] : await choosePorts(wanted, held, context.random);
+  const used = () => usedPorts(context, id);
+  const ports = wanted.length === 0 ? [] : await choosePorts(wanted, used, context.random);
   // Another start may have taken a port in the meantime. There is no `await` between this check and `beginRun`.
-  for (const port of ports) requireFree(port, held());
+  for (const port of ports) requireFree(port, used());
   const onBridge = bridgeAddress === '' ? {} : { bridgeAddress };
   const address = mainAddress({ ...record.stored, ...onBridge });
   const keeper = context.keeperInstance();
   record.stored = beginRun(record.stored, { keeper, address, ports, ...onBridge });
   if (isInNetworkState(context, record.stored)) context.networks.changed();
-  const request = requestOf(context, record, record.stored, { image, network, volumeFolders });
+  const request = requestOf(context, record, image, network, volumeFolders);
   await Promise.all([
     context.files.save(record.stored),
     ports.length === 0 ? undefined : context.network.publish(localPorts(context.records.values())),
@@ -210,16 +211,16 @@ async function isAvailable(binding: PortBinding): Promise<boolean> {
 
 async function choosePort(
   binding: PortBinding,
-  held: readonly UsedPort[],
+  used: readonly UsedPort[],
   random: Random,
 ): Promise<PortBinding> {
   if (binding.hostPort !== 0) {
-    requireFree(binding, held);
+    requireFree(binding, used);
     if (await isAvailable(binding)) return binding;
     throw portInUseError(binding, 'a process on the node');
   }
   for (let attempt = 0; attempt < MAX_TRIES; attempt++) {
-    const hostPort = freePort(binding, held, random.fraction());
+    const hostPort = freePort(binding, used, random.fraction());
     if (hostPort === null) break;
     const chosen = { ...binding, hostPort };
     if (await isAvailable(chosen)) return chosen;
@@ -232,13 +233,13 @@ async function choosePort(
 /** Returns the bindings with free node ports. Throws ALREADY_EXISTS when a requested port is in use. */
 async function choosePorts(
   wanted: readonly PortBinding[],
-  held: () => readonly UsedPort[],
+  used: () => readonly UsedPort[],
   random: Random,
 ): Promise<readonly PortBinding[]> {
   const chosen: PortBinding[] = [];
   for (const binding of wanted) {
     const alreadyChosen = chosen.map((port) => ({ ...port, holder: 'the container itself' }));
-    chosen.push(await choosePort(binding, [...held(), ...alreadyChosen], random));
+    chosen.push(await choosePort(binding, [...used(), ...alreadyChosen], random));
   }
   return chosen;
 }

@@ -91,7 +91,7 @@ export async function verifyLayer(layer: RecordedLayer, signal: AbortSignal): Pr
 }
 
 /** Syncs the file system of `folder` to disk: once per image, after its last layer. */
-export async function syncFolder(folder: string, binaryPath: string, signal: AbortSignal): Promise<void> {
+export async function syncFileSystem(folder: string, binaryPath: string, signal: AbortSignal): Promise<void> {
   await runLayerProgram(binaryPath, ['--sync', folder], 'sync the image to disk', signal);
 }
 
@@ -100,11 +100,6 @@ export interface LayerFacts {
   readonly contentBytes: number;
   /** True when the layer hides everything below it. */
   readonly opaqueRoot: boolean;
-}
-
-interface UnpackedLayer extends LayerFacts {
-  /** `sha256:…` of the uncompressed tar. */
-  readonly diffId: string;
 }
 
 /** Parses the output of skep-unpack, which is also the format on disk. */
@@ -133,7 +128,9 @@ interface LayerUnpackRequest {
   readonly binaryPath: string;
 }
 
-export interface UnpackedBlob extends UnpackedLayer {
+export interface UnpackedBlob extends LayerFacts {
+  /** `sha256:…` of the uncompressed tar. */
+  readonly diffId: string;
   readonly tarBytes: number;
   readonly inputBytes: number;
   /** `sha256:…` of the input before decompression; null when not requested. */
@@ -154,7 +151,7 @@ function parseUnpacked(line: string): UnpackedBlob {
 }
 
 /**
- * Unpacks a layer with skep-unpack, which reads files directly. The layer is on disk only after `syncFolder`. `onBytes`
+ * Unpacks a layer with skep-unpack, which reads files directly. The layer is on disk only after `syncFileSystem`. `onBytes`
  * regularly gets the number of input bytes read. Throws INVALID_ARGUMENT with the name of the invalid entry, and the
  * errors of the stream. After a failure the folders contain part of the layer. The caller compares the digests.
  */

@@ -12,7 +12,7 @@ import type { TaskFileResponse } from '../../proto/messages.ts';
 import type { ContainerBind } from '../executor/executor.ts';
 import type { ImageBrokerLink } from '../transfer/image-broker-link.ts';
 import { isMountPoint } from '../volume/volume-mount.ts';
-import { type WantedFile, wantedFiles } from './held-files.ts';
+import { type WantedFile, wantedFiles } from './wanted-files.ts';
 
 /**
  * Provides secrets and configs to tasks. The files exist in an in-memory folder of the node only while a container
@@ -32,7 +32,7 @@ export interface TaskSecrets {
   read(task: Task, name: string): Promise<string>;
   /** Removes the files that a killed daemon left behind. Must be called before any other method. */
   clear(): Promise<void>;
-  /** Frees the memory when no file is in use. */
+  /** Unmounts the in-memory folder, now or when the last `lend` has ended. */
   close(): Promise<void>;
 }
 

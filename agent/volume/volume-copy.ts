@@ -13,15 +13,8 @@ export type CopyKind = 'everything' | 'changes';
 const IDLE_TIMEOUT_MS = 10 * 60_000;
 const CONNECT_TIMEOUT_MS = 10_000;
 const SYNC_TIMEOUT_MS = 5 * 60_000;
-/** Preserves owners, modes, times, hard links, holes, extended attributes and ACLs. */
-const TAR_OPTIONS = [
-  '--format=posix',
-  '--xattrs',
-  '--xattrs-include=*',
-  '--acls',
-  '--numeric-owner',
-  '--sparse',
-];
+/** Preserves owners, modes, times, hard links, extended attributes and ACLs. */
+const TAR_OPTIONS = ['--format=posix', '--xattrs', '--xattrs-include=*', '--acls', '--numeric-owner'];
 const RSYNC_OPTIONS = [
   ...'--archive --hard-links --acls --xattrs --numeric-ids --one-file-system'.split(' '),
   // Modification times are compared with their nanoseconds.
@@ -37,27 +30,27 @@ export async function syncVolume(folder: string): Promise<void> {
 
 interface ProgramResult {
   readonly code: number | null;
-  readonly errors: string;
+  readonly stderr: string;
 }
 
 /** Resolves when a program has ended and closed its outputs. */
 function endOf(child: ChildProcess, program: string): Promise<ProgramResult> {
-  let errors = '';
+  let stderr = '';
   child.stderr?.setEncoding('utf8').on('data', (text: string) => {
-    errors = (errors + text).slice(0, 4_096);
+    stderr = (stderr + text).slice(0, 4_096);
   });
   return new Promise((resolve, reject) => {
     child.once('error', (cause) => {
       const help = `install the package ${program} on both nodes`;
       reject(new SkepError('FAILED_PRECONDITION', `cannot start ${program}`, { help, cause }));
     });
-    child.once('close', (code) => resolve({ code, errors }));
+    child.once('close', (code) => resolve({ code, stderr }));
   });
 }
 
-function failure({ code, errors }: ProgramResult, program: string): SkepError {
-  const isFull = errors.includes('No space left on device');
-  const reason = errors.trim().split('\n')[0] || `${program} ended with exit code ${code}`;
+function failure({ code, stderr }: ProgramResult, program: string): SkepError {
+  const isFull = stderr.includes('No space left on device');
+  const reason = stderr.trim().split('\n')[0] || `${program} ended with exit code ${code}`;
   return isFull
     ? new SkepError('RESOURCE_EXHAUSTED', 'the disk of the new node is full', {
         help: 'free disk space on that node',
@@ -74,8 +67,8 @@ export async function sendVolume(folder: string, kind: CopyKind, socket: Duplex)
   socket.once('close', stop).on('error', stop);
   try {
     if (kind === 'everything') {
-      const args = ['--create', '--file=-', ...TAR_OPTIONS, '--one-file-system', '--directory', folder, '.'];
-      child = spawn('tar', args, { stdio: ['ignore', 'pipe', 'pipe'] });
+      const args = ['--create', '--file=-', ...TAR_OPTIONS, '--sparse', '--one-file-system'];
+      child = spawn('tar', [...args, '--directory', folder, '.'], { stdio: ['ignore', 'pipe', 'pipe'] });
     } else {
       const settings = [
         'use chroot = yes',
@@ -195,14 +188,7 @@ async function receive(
 
 /** Fills an empty folder. Files that change meanwhile are copied again later, so their warnings do not matter. */
 export async function copyEverything(copy: VolumeCopy): Promise<void> {
-  const args = [
-    '--extract',
-    '--file=-',
-    // All but `--sparse`, which is only for the creation of an archive.
-    ...TAR_OPTIONS.slice(0, -1),
-    '--preserve-permissions',
-    '--same-owner',
-  ];
+  const args = ['--extract', '--file=-', ...TAR_OPTIONS, '--preserve-permissions', '--same-owner'];
   const child = spawn('tar', [...args, '--directory', copy.folder], { stdio: ['pipe', 'ignore', 'pipe'] });
   const end = await receive(copy, 'everything', child, child.stdin);
   if (end.code !== 0) throw failure(end, 'tar');

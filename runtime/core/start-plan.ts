@@ -1,17 +1,16 @@
 import type { CgroupLayout } from '../../agent/executor/core/cgroup-plan.ts';
 import { loopbackUp, netlinkStep, planJoin } from '../../agent/executor/core/container-plan.ts';
 import { MS_REC, MS_SLAVE } from '../../agent/executor/core/mount-flags.ts';
+import { hostFolder } from '../../agent/executor/core/mount-plan.ts';
 import { CLONE_FLAGS } from '../../agent/executor/core/namespace-plan.ts';
-import { planOomScore, planSysctls } from '../../agent/executor/core/process-plan.ts';
+import { planHostname, planOomScore, planSysctls } from '../../agent/executor/core/process-plan.ts';
 import { ONLY_NULL_STREAMS, RETURN_TO_MOUNTS } from '../../agent/executor/core/step-flags.ts';
 import {
   mapDevices,
   mapEnteringUsers,
-  mapText,
-  outsideId,
+  planUserNamespace,
 } from '../../agent/executor/core/user-namespace-plan.ts';
-import type { IdMap } from '../../agent/executor/executor.ts';
-import { labelMounts, planEntry, type SecurityLabels } from '../../agent/executor/label-plan.ts';
+import { labelMounts, planExecLabels, type SecurityLabels } from '../../agent/executor/label-plan.ts';
 import type { Step } from '../../agent/executor/protocol.ts';
 import { invalidArgument } from '../../lib/errors.ts';
 import { isIpcSysctl, isNetworkSysctl } from '../../lib/validation/process-options.ts';
@@ -33,7 +32,7 @@ export interface BundleStart {
   readonly namespaces: number;
   readonly steps: readonly Step[];
   /** The control groups, as in `GroupsPlan`. */
-  readonly birthFolder: string | null;
+  readonly cloneIntoCgroup: string | null;
   readonly groupFolders: readonly string[];
   readonly joinPaths: readonly string[];
 }
@@ -101,21 +100,6 @@ const RECEIVE_MOUNTS_ONLY: Step = {
   flags: MS_SLAVE | MS_REC,
 };
 
-function planUsers(bundle: Bundle, idMap: IdMap): Step[] {
-  return [
-    {
-      kind: 'userNamespace',
-      name: 'make a user namespace',
-      text: mapText(idMap.users),
-      other: mapText(idMap.groups),
-      number: BigInt(outsideId(idMap.users, 0) ?? 0),
-      mode: BigInt(outsideId(idMap.groups, 0) ?? 0),
-    },
-    // Only the node's root can raise limits.
-    ...planRlimits(bundle.program),
-  ];
-}
-
 export interface BundlePaths {
   readonly bundlePath: string;
   readonly rootFolder: string;
@@ -142,12 +126,13 @@ function planRoot(bundle: Bundle, mounts: BundleMountsPlan, paths: BundlePaths):
   }
   if (!isNew(bundle, 'mount'))
     throw unsupported('linux.namespaces: a user namespace without a new mount namespace');
-  const folder = `${paths.stateFolder}/devices`;
   const devices = mapDevices([...mounts.openSteps, ...mounts.rootSteps], paths.stateFolder);
   return [
-    { kind: 'hostFolder', name: `make ${folder}`, path: folder, mode: 0o700n },
+    hostFolder(`${paths.stateFolder}/devices`, 0o700n),
     ...joins,
-    ...planUsers(bundle, idMap),
+    planUserNamespace(idMap),
+    // Only the node's root can raise limits.
+    ...planRlimits(bundle.program),
     RECEIVE_MOUNTS_ONLY,
     mounts.bindStep,
     ...devices.open,
@@ -173,17 +158,15 @@ export function planBundle(
   const program = bundle.idMap === null ? bundle.program : { ...bundle.program, rlimits: [] };
   const steps: Step[] = [
     ...groups.keeperSteps,
-    ...(groups.birthFolder === null ? planJoin(groups.joinPaths) : []),
+    ...(groups.cloneIntoCgroup === null ? planJoin(groups.joinPaths) : []),
     ...(oomScoreAdj === null ? [] : [planOomScore(oomScoreAdj)]),
-    ...planEntry(labelsOfProgram(bundle.program)),
+    ...planExecLabels(labelsOfProgram(bundle.program)),
     ...mounts.openSteps,
     ...planRoot(bundle, mounts, paths),
     ...(bundle.hooks.create.length === 0
       ? []
       : [{ kind: 'awaitStart' as const, name: 'wait for the hooks' }]),
-    ...(bundle.hostname === ''
-      ? []
-      : [{ kind: 'hostname' as const, name: `set hostname ${bundle.hostname}`, text: bundle.hostname }]),
+    ...planHostname(bundle.hostname),
     { kind: 'pivot', name: 'pivot into the root' },
     NULL_STREAMS,
     ...mounts.lastSteps,
@@ -194,7 +177,7 @@ export function planBundle(
   ];
   return {
     namespaces: bundle.idMap === null ? newNamespaces(bundle) : CLONE_FLAGS.mount,
-    birthFolder: groups.birthFolder,
+    cloneIntoCgroup: groups.cloneIntoCgroup,
     steps: labelMounts(steps, bundle.mountLabel || undefined),
     groupFolders: groups.folders,
     joinPaths: groups.joinPaths,
@@ -212,7 +195,7 @@ export function planBundleExec(
   const steps: Step[] = [
     ...planJoin(joinPaths),
     ...(program.oomScoreAdj === null ? [] : [planOomScore(program.oomScoreAdj)]),
-    ...planEntry(labelsOfProgram(program)),
+    ...planExecLabels(labelsOfProgram(program)),
     isNew(bundle, 'mount') ? join : { ...join, path: `/proc/${pid}/root` },
     NULL_STREAMS,
     ...planConsole(program, 0n),

@@ -2,6 +2,7 @@ import type { ControlGroupSettings, DeviceRate } from '../../../lib/domain/conta
 import { SkepError } from '../../../lib/errors.ts';
 import type { CgroupLimits } from '../executor.ts';
 import type { Step } from '../protocol.ts';
+import { utf8 } from './field-writer.ts';
 import { WRITE_OPTIONAL } from './step-flags.ts';
 
 /** The `major:minor` numbers of rate-limited block devices, by path on the node. */
@@ -27,17 +28,13 @@ const NO_SETTINGS: ControlGroupSettings = {
   writeOperationsPerSecond: [],
 };
 
-function encode(text: string): Uint8Array {
-  return new TextEncoder().encode(text);
-}
-
 /** Writes a control group file; with `optional`, a failure is ignored. */
 export function writeLimit(folder: string, file: string, value: string, optional = false): Step {
   const step: Step = {
     kind: 'hostWrite',
     name: `set ${file} to ${value}`,
     path: `${folder}/${file}`,
-    bytes: encode(value),
+    bytes: utf8(value),
   };
   return optional ? { ...step, flags: WRITE_OPTIONAL } : step;
 }
@@ -54,7 +51,7 @@ function requiredLimit(
     kind: 'limit',
     name: `set ${option} to ${value}`,
     path: `${folder}/${file}`,
-    bytes: encode(value),
+    bytes: utf8(value),
     ...(fallback === undefined ? {} : { other: `${folder}/${fallback.file}`, text: fallback.value }),
   };
 }
@@ -129,7 +126,7 @@ function weightsOf({ deviceWeights }: ControlGroupSettings): readonly DeviceRate
   return deviceWeights?.items ?? [];
 }
 
-function numberOf(numbers: BlockNumbers, option: string, { path }: DeviceRate): string {
+function deviceNumberOf(numbers: BlockNumbers, option: string, { path }: DeviceRate): string {
   const number = numbers.get(path);
   if (number === undefined) throw unsupportedLimit(`${option} ${path}`, 'not a block device');
   return number;
@@ -217,13 +214,15 @@ function blockLimits(folder: string, settings: ControlGroupSettings, numbers: Bl
   }
   for (const weight of weightsOf(settings)) {
     const option = '--blkio-weight-device';
-    const value = `${numberOf(numbers, option, weight)} ${weight.rate}`;
+    const value = `${deviceNumberOf(numbers, option, weight)} ${weight.rate}`;
     const fallback = { file: 'blkio.bfq.weight_device', value };
     steps.push(requiredLimit(option, folder, 'blkio.weight_device', value, fallback));
   }
   for (const { option, rates, file } of rateFiles(settings)) {
     for (const rate of rates)
-      steps.push(requiredLimit(option, folder, file, `${numberOf(numbers, option, rate)} ${rate.rate}`));
+      steps.push(
+        requiredLimit(option, folder, file, `${deviceNumberOf(numbers, option, rate)} ${rate.rate}`),
+      );
   }
   return steps;
 }
@@ -306,13 +305,13 @@ function version2Block(folder: string, settings: ControlGroupSettings, numbers: 
   }
   for (const weight of weightsOf(settings)) {
     const option = '--blkio-weight-device';
-    const number = numberOf(numbers, option, weight);
+    const number = deviceNumberOf(numbers, option, weight);
     const fallback = { file: 'io.weight', value: `${number} ${weightOfBlockWeight(weight.rate)}` };
     steps.push(requiredLimit(option, folder, 'io.bfq.weight', `${number} ${weight.rate}`, fallback));
   }
   for (const { option, rates, key } of rateFiles(settings)) {
     for (const rate of rates) {
-      const line = `${numberOf(numbers, option, rate)} ${key}=${rate.rate}`;
+      const line = `${deviceNumberOf(numbers, option, rate)} ${key}=${rate.rate}`;
       steps.push(requiredLimit(option, folder, 'io.max', line));
     }
   }
