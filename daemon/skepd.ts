@@ -34,23 +34,23 @@ import { controlOnSocket } from './control/control-calls.ts';
 import { openDockerSockets } from './control/docker-sockets.ts';
 import { localHandlers } from './control/local-handlers.ts';
 import { findGroupId, listenOnSocket, requireUnusedSocket, USER_GROUP } from './control/local-socket.ts';
-import { holdingsOfNodes } from './dashboard/ask-node.ts';
+import { routeHoldings } from './dashboard/ask-node.ts';
 import { createDashboard } from './dashboard/dashboard.ts';
-import { holdingsOfNode } from './dashboard/node-holdings.ts';
+import { holdingsHandlers } from './dashboard/node-holdings.ts';
 import { type Engine, startEngine } from './engine.ts';
 import { followNode } from './events/node-events.ts';
 import { buildCacheOf, buildHandlers, openNodeBuilder } from './images/build-handlers.ts';
-import { findDistributions, findOwnImages } from './images/image-distribution.ts';
+import { createDistributionLookup, createLocalImageLookup } from './images/image-distribution.ts';
 import { imageHandlers } from './images/image-handlers.ts';
 import { registrySettings } from './images/image-options.ts';
 import { startImageUpkeep, type UpkeepDependencies } from './images/image-use.ts';
 import { pullHandlers } from './images/pull-handlers.ts';
 import { openMetrics } from './metrics/open-metrics.ts';
-import { networkHandlers, refuseNamesOfNode } from './networks/network-handlers.ts';
+import { networkHandlers, refuseLocalNetworkNames } from './networks/network-handlers.ts';
 import { openNodeNetworks } from './networks/node-networks.ts';
 import type { DaemonOptions } from './options.ts';
 
-type NodeAnswers = Handlers<typeof calledNodeMethods>;
+type NodeHandlers = Handlers<typeof calledNodeMethods>;
 
 export interface Daemon {
   /** Resolves when the node was asked to stop and all its containers have exited. */
@@ -73,11 +73,11 @@ async function serveNode(
   log: Log,
   onStopped: () => void,
 ): Promise<void> {
-  let answers: NodeAnswers | null = null;
+  let nodeHandlers: NodeHandlers | null = null;
   const membership = createMembership({
     options,
     engine,
-    answers: () => answers,
+    nodeHandlers: () => nodeHandlers,
     clock: systemClock,
     random: systemRandom,
     log,
@@ -93,7 +93,7 @@ async function serveNode(
   const events = followNode({ ...onThisNode, nowMs: systemClock.nowMs });
   cleanups.push(async () => events.close());
   const stop = createStop({ engine, membership, containers, clock: systemClock, log }, onStopped);
-  const control = refuseNamesOfNode(
+  const control = refuseLocalNetworkNames(
     controlOnSocket(membership.requireManager, async () => membership.active()?.agent.session.described()),
     networks,
   );
@@ -114,7 +114,7 @@ async function serveNode(
   server.serve(imageMethods, images);
   const networkCalls = networkHandlers({ engine, networks, containers: context });
   server.serve(nodeNetworksMethods, networkCalls);
-  const localHoldings = holdingsOfNode({
+  const localHoldings = holdingsHandlers({
     containers: localContainers,
     volumes: volumeHandlers(engine, membership),
     networks: networkCalls,
@@ -123,8 +123,8 @@ async function serveNode(
     layerFolders: [context.taskLayersFolder, context.folder],
     nowMs: systemClock.nowMs,
   });
-  answers = { ...localContainers, ...localHoldings };
-  const holdings = holdingsOfNodes({ control, own: localHoldings, remoteContainers });
+  nodeHandlers = { ...localContainers, ...localHoldings };
+  const holdings = routeHoldings({ control, local: localHoldings, remoteContainers });
   server.serve(holdingsMethods, holdings);
   const services = { control, containers: routedContainers, holdings };
   const dashboard = createDashboard({ options, membership, services, ...seams });
@@ -141,7 +141,7 @@ async function serveNode(
     server.close();
     await rm(socketPath, { force: true });
   });
-  const distribution = findDistributions({ engine, control });
+  const distribution = createDistributionLookup({ engine, control });
   const calls = {
     control,
     local,
@@ -149,7 +149,7 @@ async function serveNode(
     images,
     networks: networkCalls,
     taskOf: (taskId: string) => taskOnNode(membership, taskId),
-    localImageId: findOwnImages(engine.images),
+    localImageId: createLocalImageLookup(engine.images),
     registries: registrySettings(options),
     distribution,
     buildCache: builder.cachedSteps,

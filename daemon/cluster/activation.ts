@@ -156,7 +156,7 @@ export async function activate(
       state,
       identities,
       managers,
-      answers: context.answers,
+      nodeHandlers: context.nodeHandlers,
       clock,
       random,
       log,

@@ -60,7 +60,7 @@ export interface AgentDependencies extends NodeSeams {
   readonly identities: IdentityHolder;
   readonly managers: () => readonly ManagerAddress[];
   /** Returns the handlers for requests from managers to this node; null while the daemon is starting. */
-  readonly answers: () => Handlers<typeof calledNodeMethods> | null;
+  readonly nodeHandlers: () => Handlers<typeof calledNodeMethods> | null;
   readonly onSession: (message: SessionMessage) => void;
   readonly onRejected: (error: SkepError) => void;
 }
@@ -235,13 +235,13 @@ function openTaskSecrets({ options, log }: AgentDependencies, { broker }: NodeTr
 function openVolumeCopies({
   options,
   engine,
-  answers,
+  nodeHandlers,
   clock,
   log,
 }: AgentDependencies): Promise<VolumeCopies> {
   const { dataRoot, runRoot, hostname } = options;
   const containers = () => {
-    const handlers = answers();
+    const handlers = nodeHandlers();
     if (handlers === null) throw new SkepError('UNAVAILABLE', 'the node is starting');
     return handlers;
   };
@@ -361,13 +361,13 @@ async function serveLogs(
 
 /** Serves requests to this node's containers on a separate connection, so that their data does not delay heartbeats. */
 async function serveContainers(
-  { identities, answers }: AgentDependencies,
+  { identities, nodeHandlers }: AgentDependencies,
   { moves, copies }: { readonly moves: VolumeMoves; readonly copies: VolumeCopies },
   address: string,
   sessionId: string,
   signal: AbortSignal,
 ): Promise<void> {
-  const handlers = answers();
+  const handlers = nodeHandlers();
   if (handlers === null) return new Promise(() => undefined);
   const table = { ...calledNodeMethods, ...volumeMovesMethods, ...volumeCopiesMethods };
   const service = { table, handlers: { ...handlers, ...moves.handlers, ...copies } };

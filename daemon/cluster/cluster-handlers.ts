@@ -66,7 +66,7 @@ export function tunnelHandlers(
 }
 
 /** Returns the handlers of the certificate authority. Signing requests are forwarded to the leader. */
-export function certificateAuthorityCalls(
+export function forwardSigningToLeader(
   authority: Handlers<typeof certificateAuthorityMethods>,
   toLeader: ToLeader,
 ): Handlers<typeof certificateAuthorityMethods> {
@@ -82,7 +82,7 @@ export function certificateAuthorityCalls(
   };
 }
 
-export function managersCalls(
+export function managersHandlers(
   toLeader: ToLeader,
   authorize: CallAuthorizer,
 ): Handlers<typeof managersMethods> {

@@ -66,9 +66,9 @@ import { backupControl } from '../volumes/backup-control.ts';
 import { volumeControl } from '../volumes/volume-control.ts';
 import type { HostPort } from './addresses.ts';
 import {
-  certificateAuthorityCalls,
+  forwardSigningToLeader,
   logBrokerHandlers,
-  managersCalls,
+  managersHandlers,
   tunnelAgentHandlers,
   tunnelHandlers,
 } from './cluster-handlers.ts';
@@ -256,7 +256,7 @@ function createClusterServer(options: ClusterServerOptions): Server {
     // Nobody reads these statistics, and they cost time in each call.
     'grpc.enable_channelz': 0,
   });
-  serve(server, certificateAuthorityMethods, certificateAuthorityCalls(authority, toLeader));
+  serve(server, certificateAuthorityMethods, forwardSigningToLeader(authority, toLeader));
   serve(server, dispatcherMethods, dispatcherHandlers(toLeader, authorize.node));
   serve(server, logBrokerMethods, logBrokerHandlers(toLeader, authorize));
   serve(server, imageBrokerMethods, imageBrokerHandlers(toLeader, authorize, { store, random }));
@@ -267,7 +267,7 @@ function createClusterServer(options: ClusterServerOptions): Server {
   );
   serve(server, tunnelAgentMethods, tunnelAgentHandlers(toLeader, authorize));
   serve(server, tunnelMethods, tunnelHandlers(toLeader, authorize));
-  serve(server, managersMethods, managersCalls(toLeader, authorize));
+  serve(server, managersMethods, managersHandlers(toLeader, authorize));
   serve(server, controlMethods, controlOnClusterPort(answerControl, authorize));
   return server;
 }
@@ -304,8 +304,8 @@ export async function startManager(dependencies: ManagerDependencies): Promise<M
   const logBroker = () => toLeader.requireLeading().logBroker;
   const dispatcher = () => toLeader.requireLeading().dispatcher;
   const root = createRootControl({ store, nowMs: clock.nowMs, random, log });
-  const ownRoots = () => identities.current().rootCertificatePem;
-  const authorize = createCallAuthorizer({ store, ownRoots, nowMs: clock.nowMs, log });
+  const localRoots = () => identities.current().rootCertificatePem;
+  const authorize = createCallAuthorizer({ store, localRoots, nowMs: clock.nowMs, log });
   const authorOf = (call: Call): string => {
     // Callers on the node's own socket have no certificate.
     const id = call.peerCertificate === null ? nodeId : authorize.manager(call, 'Control').nodeId;

@@ -11,7 +11,7 @@ import type { NodeState } from './node-state.ts';
 
 export interface MembershipDependencies extends NodeSeams {
   /** Returns the handlers for requests from managers to this node; null while the daemon is starting. */
-  readonly answers: () => Handlers<typeof calledNodeMethods> | null;
+  readonly nodeHandlers: () => Handlers<typeof calledNodeMethods> | null;
 }
 
 /** The running components of a node that is in a cluster. */

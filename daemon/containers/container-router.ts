@@ -93,7 +93,7 @@ function route(router: Router, name: MethodName, method: Method): unknown {
       return async (requests: AsyncIterable<unknown>, call: Call) => {
         const { location, locatedRequests } = await locateForStream(router, requests, call);
         if (location.kind === 'local') return callLocal(locatedRequests, call);
-        return lastOf(callOtherNode(location, name, locatedRequests, call.signal));
+        return singleResponse(callOtherNode(location, name, locatedRequests, call.signal));
       };
     case 'bidi':
       return async function* (requests: AsyncIterable<unknown>, call: Call) {
@@ -122,7 +122,7 @@ async function handleUnary(
     const location = await locateAfterError(router, request.reference, thrown, call);
     const locatedRequest = { ...request, reference: location.reference };
     if (location.kind === 'local') return callLocal(locatedRequest, call);
-    return lastOf(callOtherNode(location, name, only(locatedRequest), call.signal));
+    return singleResponse(callOtherNode(location, name, streamOf(locatedRequest), call.signal));
   }
 }
 
@@ -134,7 +134,7 @@ async function* handleServerStream(
 ): AsyncGenerator<unknown> {
   const location = await locate(router, request.reference, call);
   const locatedRequest = { ...request, reference: location.reference };
-  if (location.kind === 'remote') yield* callOtherNode(location, name, only(locatedRequest), call.signal);
+  if (location.kind === 'remote') yield* callOtherNode(location, name, streamOf(locatedRequest), call.signal);
   else yield* (router.local[name] as AnyCall)(locatedRequest, call) as AsyncIterable<unknown>;
 }
 
@@ -230,12 +230,12 @@ async function* callOtherNode(
 }
 
 /** Wraps a single request in a stream. */
-export async function* only<Request>(request: Request): AsyncGenerator<Request> {
+export async function* streamOf<Request>(request: Request): AsyncGenerator<Request> {
   yield request;
 }
 
 /** Returns the single response of a call. Reads the stream to its end, so that the sender is not interrupted. */
-export async function lastOf<Answer>(answers: AsyncIterable<Answer>): Promise<Answer> {
+export async function singleResponse<Answer>(answers: AsyncIterable<Answer>): Promise<Answer> {
   let last: { readonly answer: Answer } | undefined;
   for await (const answer of answers) last = { answer };
   if (last === undefined) throw new SkepError('INTERNAL', 'the node did not answer');
@@ -260,7 +260,7 @@ async function* stats(router: Router, request: ContainerStatsRequest, call: Call
   const sources = [...groups.values()].map(({ location, references: ofNode }) => {
     const groupRequest: ContainerStatsRequest = { references: ofNode, ...statsOptions };
     if (location.kind === 'local') return router.local.stats(groupRequest, call);
-    return callOtherNode(location, 'stats', only(groupRequest), call.signal) as ReturnType<
+    return callOtherNode(location, 'stats', streamOf(groupRequest), call.signal) as ReturnType<
       Containers['stats']
     >;
   });

@@ -1,6 +1,4 @@
-import type { StoreObject } from '../../lib/domain/objects.ts';
 import { SkepError, toCancellation } from '../../lib/errors.ts';
-import { objectEvent } from '../../lib/events/object-event.ts';
 import { newId } from '../../lib/identifiers.ts';
 import type { ControlApi } from '../../manager/api/control-api.ts';
 import { updateNodeRule } from '../../manager/api/core/node-rules.ts';
@@ -36,7 +34,8 @@ import type {
 import { type Call, type CallSettings, DEFAULT_CALL_TIMEOUT_MS, type Handlers } from '../../proto/rpc.ts';
 import { controlMethods } from '../../proto/services.ts';
 import type { CertificateControl } from '../certificates/certificate-control.ts';
-import { createEventLog, type EventLog, messagesOf } from '../events/event-log.ts';
+import { followObjects } from '../events/cluster-events.ts';
+import { messagesOf } from '../events/event-log.ts';
 import {
   answerForRequest,
   answersForStack,
@@ -355,27 +354,4 @@ async function ruleOf(
     });
   }
   throw new SkepError('INVALID_ARGUMENT', 'the request has no change to plan');
-}
-
-/** Returns the events of the cluster's objects, from the changes that this manager applies. */
-export function followObjects(store: Pick<Store, 'view' | 'watch'>): EventLog['read'] {
-  const log = createEventLog();
-  // The last seen version of each object, because the store no longer has it when a change is reported.
-  const previousVersions = new Map<string, StoreObject>();
-  const { services, tasks, nodes, networks, secrets, configs, repositories } = store.view();
-  for (const table of [services, tasks, nodes, networks, secrets, configs, repositories]) {
-    for (const object of table.values()) previousVersions.set(object.id, object);
-  }
-  store.watch((changes, _index, decidedAtMs) => {
-    const events = changes.flatMap((change) => {
-      const id = change.kind === 'put' ? change.object.id : change.id;
-      const before = previousVersions.get(id);
-      const after = change.kind === 'put' ? change.object : undefined;
-      if (after === undefined) previousVersions.delete(id);
-      else previousVersions.set(id, after);
-      return objectEvent(before, after, decidedAtMs) ?? [];
-    });
-    log.add(events);
-  });
-  return log.read;
 }

@@ -2,7 +2,7 @@ import { hasCode, SkepError } from '../../lib/errors.ts';
 import type { NodeReference } from '../../proto/messages.ts';
 import type { Call, Handlers, Method } from '../../proto/method.ts';
 import { type controlMethods, holdingsMethods } from '../../proto/services.ts';
-import { lastOf, only, type RemoteContainers } from '../containers/container-router.ts';
+import { type RemoteContainers, singleResponse, streamOf } from '../containers/container-router.ts';
 
 /** The handlers for what a node holds: containers, volumes, networks and disk usage. */
 export type Holdings = Handlers<typeof holdingsMethods>;
@@ -10,7 +10,7 @@ export type Holdings = Handlers<typeof holdingsMethods>;
 export interface AskNodeDependencies {
   readonly control: Pick<Handlers<typeof controlMethods>, 'getNode'>;
   /** The handlers that report on this node. */
-  readonly own: Holdings;
+  readonly local: Holdings;
   readonly remoteContainers: () => RemoteContainers;
 }
 
@@ -18,7 +18,7 @@ type MethodName = keyof typeof holdingsMethods;
 type Ask = (request: NodeReference, call: Call) => Promise<unknown>;
 
 async function ask(
-  { control, own, remoteContainers }: AskNodeDependencies,
+  { control, local, remoteContainers }: AskNodeDependencies,
   name: MethodName,
   nodeRequest: NodeReference,
   call: Call,
@@ -29,12 +29,12 @@ async function ask(
     throw new SkepError('UNAVAILABLE', 'this node cannot reach other nodes', { help: remote.help });
   }
   const request = { ...nodeRequest, reference: node.id };
-  if (node.id === remote.nodeId) return (own[name] as Ask)(request, call);
+  if (node.id === remote.nodeId) return (local[name] as Ask)(request, call);
   const method: Method = holdingsMethods[name];
   const target = { nodeId: node.id, method: method.path };
   try {
-    const answers = remote.callNode(target, only(method.request.encode(request)), call.signal);
-    return method.response.decode(await lastOf(answers));
+    const answers = remote.callNode(target, streamOf(method.request.encode(request)), call.signal);
+    return method.response.decode(await singleResponse(answers));
   } catch (thrown) {
     if (!hasCode(thrown, 'UNIMPLEMENTED')) throw thrown;
     const { hostname = node.id, engineVersion = '' } = node.description ?? {};
@@ -47,7 +47,7 @@ async function ask(
 }
 
 /** Returns handlers that forward each request to the node that it names. */
-export function holdingsOfNodes(dependencies: AskNodeDependencies): Holdings {
+export function routeHoldings(dependencies: AskNodeDependencies): Holdings {
   const names = Object.keys(holdingsMethods) as MethodName[];
   const handlers = names.map((name): [MethodName, Ask] => [
     name,

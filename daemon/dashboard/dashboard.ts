@@ -15,7 +15,7 @@ import { createGate, newToken } from './gate.ts';
 import type { PageServices } from './page-calls.ts';
 import { createPageConnections, type LocalManager } from './page-connections.ts';
 import { createPageServer, type PageFile, readPageFiles } from './page-server.ts';
-import { openTeamServer } from './team-server.ts';
+import { openTlsServer } from './tls-server.ts';
 
 const LOOPBACK = '127.0.0.1';
 /** If this port is in use, another one is chosen. */
@@ -90,7 +90,7 @@ export function createDashboard(dependencies: DashboardDependencies): Dashboard 
     files ??= readPageFiles(join(PROJECT_ROOT, 'dist', 'dashboard'));
     return files;
   };
-  let teamServer: { close(): void } | undefined;
+  let tlsServer: { close(): void } | undefined;
   let listening: Promise<LoopbackServer> | undefined;
 
   const startLoopbackServer = async (): Promise<LoopbackServer> => {
@@ -119,7 +119,7 @@ export function createDashboard(dependencies: DashboardDependencies): Dashboard 
   return {
     async open() {
       if (settings.address !== '')
-        teamServer = await openTeamServer({
+        tlsServer = await openTlsServer({
           ...dependencies,
           settings,
           hostname,
@@ -142,7 +142,7 @@ export function createDashboard(dependencies: DashboardDependencies): Dashboard 
     },
     async close() {
       pageConnections.close();
-      teamServer?.close();
+      tlsServer?.close();
       await stopLoopbackServer();
     },
   };

@@ -146,7 +146,7 @@ async function measureDisk(sources: HoldingsSources): Promise<HeldDisk> {
 }
 
 /** Returns the handlers that show the dashboard what this node holds: containers, volumes, networks and disk usage. */
-export function holdingsOfNode(sources: HoldingsSources): Handlers<typeof holdingsMethods> {
+export function holdingsHandlers(sources: HoldingsSources): Handlers<typeof holdingsMethods> {
   const volumes = singleFlight(async () => {
     const all = (await sources.volumes.listVolumes({}, INTERNAL_CALL)).volumes;
     return { volumes: await measureVolumes(all.slice(0, MAX_ENTRIES), sources.nowMs), total: all.length };

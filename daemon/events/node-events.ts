@@ -22,7 +22,7 @@ import { createEventLog, messagesOf } from './event-log.ts';
 export interface NodeEventsDependencies {
   readonly engine: Pick<Engine, 'images' | 'volumes'>;
   readonly membership: Pick<Membership, 'active' | 'requireManager'>;
-  readonly networks: Pick<NodeNetworks, 'own' | 'onChange'>;
+  readonly networks: Pick<NodeNetworks, 'local' | 'onChange'>;
   readonly containers: LocalContext;
   readonly nowMs: () => number;
 }
@@ -57,7 +57,7 @@ function usesOf(
       network(
         networkId,
         name,
-        kind === 'cluster' ? 'overlay' : (networks.own.get(networkId)?.spec.driver ?? 'bridge'),
+        kind === 'cluster' ? 'overlay' : (networks.local.get(networkId)?.spec.driver ?? 'bridge'),
       ),
     ),
     ...volumes,
@@ -127,7 +127,7 @@ function otherObjects({ engine, networks, membership }: NodeEventsDependencies):
         references.map((name) => ({ type: 'image' as const, id, attributes: { name }, ...NO_STATE })),
       ),
     ...engine.volumes.list().map(({ name }) => volumeObject(name)),
-    ...networks.own.list().map(networkObject),
+    ...networks.local.list().map(networkObject),
   ];
 }
 

@@ -25,7 +25,7 @@ export interface DistributionDependencies {
 }
 
 /** See {@link NodeCalls}. Throws INVALID_ARGUMENT for an invalid reference. */
-export function findOwnImages(images: Pick<Engine['images'], 'list'>): NodeCalls['localImageId'] {
+export function createLocalImageLookup(images: Pick<Engine['images'], 'list'>): NodeCalls['localImageId'] {
   return (reference) => {
     const name = formatReference(parseReference(reference));
     return images.list().find(({ localReferences }) => localReferences.includes(name))?.id;
@@ -71,7 +71,7 @@ async function platformOf(
  * Returns a function that looks up an image in its registry. The function throws NOT_FOUND for the name of a local
  * image of any node, because services use the local image instead.
  */
-export function findDistributions(dependencies: DistributionDependencies): NodeCalls['distribution'] {
+export function createDistributionLookup(dependencies: DistributionDependencies): NodeCalls['distribution'] {
   return async (reference, login, call): Promise<ImageDistribution> => {
     const parsed = parseReference(reference);
     const name = formatReference(parsed);

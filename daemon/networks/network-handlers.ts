@@ -94,7 +94,7 @@ function clusterMembers(
 
 /** Returns the networks of this node. A network that overlaps a swarm network is disabled, and gets a `problem`. */
 function localNetworks(networks: NodeNetworks, networkState: NetworkState): readonly Network[] {
-  const local = networks.own.list();
+  const local = networks.local.list();
   const overlapped = new Set(
     overlappedNetworks(local, { ...networkState, networks: networks.cluster() }).map(({ id }) => id),
   );
@@ -138,7 +138,7 @@ function find(all: readonly NodeNetworkMessage[], reference: string): NodeNetwor
 function requireRemovable(options: NetworkHandlersOptions, reference: string): Network {
   const { network } = find(allNetworks(options), reference);
   const { name } = network.spec;
-  const local = options.networks.own.get(network.id);
+  const local = options.networks.local.get(network.id);
   if (local !== undefined) return local;
   if (options.networks.cluster().some(({ id }) => id === network.id)) {
     throw failedPrecondition(`network ${name} belongs to the swarm`, {
@@ -161,18 +161,18 @@ function requireStandalone(containers: LocalContext, reference: string): LocalRe
 export function networkHandlers(options: NetworkHandlersOptions): Handlers<typeof nodeNetworksMethods> {
   const { networks, containers } = options;
   return {
-    create: async ({ spec }) => ({ network: await networks.own.create(spec), members: [] }),
+    create: async ({ spec }) => ({ network: await networks.local.create(spec), members: [] }),
     list: async () => ({ networks: allNetworks(options) }),
     inspect: async ({ reference }) => find(allNetworks(options), reference),
     remove: async ({ reference }) => {
-      await networks.own.remove(requireRemovable(options, reference));
+      await networks.local.remove(requireRemovable(options, reference));
       return {};
     },
     prune: async ({ labels, untilMs }) => {
       const matches = ({ spec, createdAtMs }: Network) =>
         (untilMs === undefined || createdAtMs < untilMs) &&
         labels.every((label) => passesLabelTest(spec.labels, label));
-      return { names: await networks.own.prune(matches) };
+      return { names: await networks.local.prune(matches) };
     },
     connect: async (request) => {
       await connectContainer(containers, requireStandalone(containers, request.container), request);
@@ -186,15 +186,15 @@ export function networkHandlers(options: NetworkHandlersOptions): Handlers<typeo
 }
 
 /** Wraps `createNetwork` to refuse a swarm network with the name of a local network, which would be ambiguous. */
-export function refuseNamesOfNode(
+export function refuseLocalNetworkNames(
   control: Handlers<typeof controlMethods>,
-  { own }: Pick<NodeNetworks, 'own'>,
+  { local }: Pick<NodeNetworks, 'local'>,
 ): Handlers<typeof controlMethods> {
   return {
     ...control,
     createNetwork: async (request, call) => {
       const name = request.spec?.name ?? '';
-      const taken = [...builtInNetworks(LOCAL_POOL), ...own.list()].find(({ spec }) =>
+      const taken = [...builtInNetworks(LOCAL_POOL), ...local.list()].find(({ spec }) =>
         isSameName(spec.name, name),
       );
       if (taken === undefined) return control.createNetwork(request, call);

@@ -39,7 +39,7 @@ export type NetworkListener = (network: Network, exists: boolean) => void;
 
 /** The networks of this node, and the information that its containers need about all networks. */
 export interface NodeNetworks {
-  readonly own: LocalNetworks;
+  readonly local: LocalNetworks;
   readonly named: NamedNetworks;
   cluster(): readonly NetworkItem[];
   /** Calls the listener for each created or removed network. */
@@ -134,8 +134,10 @@ export async function openNodeNetworks(dependencies: NodeNetworksDependencies): 
   const cluster = () =>
     network
       .networkState()
-      .networks.filter(({ local, name }) => local !== true && !BUILT_IN_NAMES.some((own) => own === name));
-  const own = await openLocalNetworks({
+      .networks.filter(
+        (item) => item.local !== true && !BUILT_IN_NAMES.some((builtIn) => builtIn === item.name),
+      );
+  const local = await openLocalNetworks({
     folder: join(options.dataRoot, 'networks'),
     cluster,
     hostRoutes: () => hostRoutesOf(engine),
@@ -155,8 +157,8 @@ export async function openNodeNetworks(dependencies: NodeNetworksDependencies): 
     log,
   });
   const named: NamedNetworks = {
-    find: (reference) => findJoinable(joinable(own.list(), cluster()), reference),
-    local: own.get,
+    find: (reference) => findJoinable(joinable(local.list(), cluster()), reference),
+    local: local.get,
     attach: async (request) => brokerOf(membership).attach(request),
     detach: async (containerId, networkId) => brokerOf(membership).detach(containerId, networkId),
     macvlanLink: async (of, address, mac) => macvlanLink(of, address, await linksOf(engine), mac),
@@ -164,14 +166,14 @@ export async function openNodeNetworks(dependencies: NodeNetworksDependencies): 
   };
   let stopKeeping: () => void = () => undefined;
   return {
-    own,
+    local,
     named,
     cluster,
     onChange: listeners.add,
     begin: (found) => {
       containers = found;
       network.addToNetworkState(() => ({
-        networks: own.list(),
+        networks: local.list(),
         containers: networkedContainers(found),
         isContainerId: isLocalContainerId,
       }));

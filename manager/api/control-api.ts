@@ -244,7 +244,7 @@ export function createControlApi(dependencies: ControlApiDependencies) {
     },
     planStack: async (request: DeployStackRequest, answers: StackAnswers): Promise<StackPlan> => {
       const steps = deployStackSteps(store.view(), context(), request, answers);
-      const { changes, result } = await takeInTurns(steps, defer);
+      const { changes, result } = await finishSteps(steps, defer);
       const services = changes.flatMap((change) =>
         change.kind === 'put' && change.object.kind === 'service' ? [change.object.spec] : [],
       );
@@ -386,7 +386,7 @@ function listStacks(view: StoreView): readonly StackSummary[] {
 }
 
 /** The number of steps per event loop turn. A step, such as one service of a stack, takes up to a millisecond. */
-const STEPS_IN_TURN = 20;
+const STEPS_PER_TURN = 20;
 /** After this many tries on a state that keeps changing, all steps run in a single turn. */
 const MAX_TRIES = 3;
 
@@ -397,14 +397,14 @@ async function commitInSteps<T>(
   defer: (callback: () => void) => void,
 ): Promise<T> {
   for (let tries = 1; ; tries++) {
-    const stepCount = tries < MAX_TRIES ? STEPS_IN_TURN : Number.POSITIVE_INFINITY;
+    const stepCount = tries < MAX_TRIES ? STEPS_PER_TURN : Number.POSITIVE_INFINITY;
     const started = await commit(store, (view) => {
       const steps = rule(view);
       const outcome = takeSteps(steps, stepCount);
       return { changes: outcome?.changes ?? [], result: { steps, outcome } };
     });
     if (started.outcome !== undefined) return started.outcome.result;
-    const outcome = await takeInTurns(started.steps, defer);
+    const outcome = await finishSteps(started.steps, defer);
     const isStored = await commit(store, (view) => {
       const isCurrent = outcome.isCurrent(view);
       return { changes: isCurrent ? outcome.changes : [], result: isCurrent };
@@ -414,10 +414,10 @@ async function commitInSteps<T>(
 }
 
 /** Runs all steps, a few in each turn of the event loop. */
-async function takeInTurns<T>(steps: Steps<T>, defer: (callback: () => void) => void): Promise<T> {
+async function finishSteps<T>(steps: Steps<T>, defer: (callback: () => void) => void): Promise<T> {
   for (;;) {
     await new Promise<void>((resolve) => defer(resolve));
-    const outcome = takeSteps(steps, STEPS_IN_TURN);
+    const outcome = takeSteps(steps, STEPS_PER_TURN);
     if (outcome !== undefined) return outcome;
   }
 }

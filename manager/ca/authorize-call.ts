@@ -41,7 +41,7 @@ function createCertificateCache(): typeof readCertificate {
 export function createCallAuthorizer(options: {
   readonly store: Store;
   /** PEM of the roots that this node trusts, which may be newer than those in its store. */
-  readonly ownRoots?: () => string;
+  readonly localRoots?: () => string;
   readonly nowMs: () => number;
   readonly log: Log;
 }): CallAuthorizer {
@@ -49,7 +49,7 @@ export function createCallAuthorizer(options: {
   const read = createCertificateCache();
   const validRoots = (cluster: Cluster): string => {
     const roots = trustedRootsPem(cluster);
-    const localRoots = options.ownRoots?.() ?? roots;
+    const localRoots = options.localRoots?.() ?? roots;
     return localRoots === roots ? roots : roots + localRoots;
   };
   const authorize = (call: Call, method: string, isForManagers: boolean): AuthenticatedPeer => {

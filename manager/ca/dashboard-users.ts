@@ -119,7 +119,7 @@ async function hashPassword(password: string, random: Random): Promise<string> {
 }
 
 /** Reports whether the password matches the hash. The duration does not reveal how much of the password is correct. */
-export async function isPassword(password: string, hash: string): Promise<boolean> {
+export async function matchesPasswordHash(password: string, hash: string): Promise<boolean> {
   const [kind, N, r, p, salt = '', key = ''] = hash.split('$');
   if (kind !== KIND) return false;
   const options = { N: Number(N), r: Number(r), p: Number(p) };

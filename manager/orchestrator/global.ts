@@ -5,6 +5,7 @@ import { createOutdatedCheck } from '../store/core/outdated.ts';
 import { createPlacementCheck, type PlacementCheck } from '../store/core/placement-check.ts';
 import type { Decide } from '../store/store.ts';
 import { withDependents } from './dependents.ts';
+import { isOverdue, reportBudgetWait } from './leaving.ts';
 import {
   createPass,
   existingServices,
@@ -15,7 +16,6 @@ import {
   waitsForNode,
 } from './pass.ts';
 import { firstDesiredState } from './promotion.ts';
-import { isOverdue, reportBudgetWait } from './rebalance.ts';
 import { createTask, groupSlots, type Slot, shutDown, slotPhase, versionToStart } from './slots.ts';
 import { stopSurplus } from './surplus.ts';
 import { isPaused } from './update-progress.ts';

@@ -15,7 +15,7 @@ import { arrivingVolume, volumeElsewhere } from '../store/core/volume-places.ts'
 import type { Decide, StoreView } from '../store/store.ts';
 import { createDependencyCheck, type DependencyCheck, withDependents } from './dependents.ts';
 import { lanesOf } from './lanes.ts';
-import { constraintReason, type Departure, stoppedByManagers } from './leaving.ts';
+import { constraintReason, createMoves, type Departure, type Moves, stoppedByManagers } from './leaving.ts';
 import {
   createPass,
   existingServices,
@@ -27,7 +27,6 @@ import {
   wakeAt,
 } from './pass.ts';
 import { firstDesiredState, isPortOrAddressTaken, promotionAtMs } from './promotion.ts';
-import { createMoves, type Moves } from './rebalance.ts';
 import {
   createTask,
   groupSlots,

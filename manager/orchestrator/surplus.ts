@@ -1,8 +1,8 @@
 import type { Service, Task } from '../../lib/domain/objects.ts';
 import type { StopBudget } from '../../lib/services/disruption-budget.ts';
 import { waitsForPredecessor } from '../../lib/services/sibling-tasks.ts';
+import { reportBudgetWait } from './leaving.ts';
 import { type Pass, put } from './pass.ts';
-import { reportBudgetWait } from './rebalance.ts';
 import { isRunning, type Slot, shutDown } from './slots.ts';
 import { isPrepared, isSuccessorOf, type SuccessionRules } from './succession.ts';
 

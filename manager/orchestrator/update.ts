@@ -21,6 +21,7 @@ import type { Decide, StoreView } from '../store/store.ts';
 import { createDependencyCheck, type DependencyCheck, withDependents } from './dependents.ts';
 import { needsGlobalTask } from './global.ts';
 import { countLateStarts, replaceOldTasks } from './handover.ts';
+import { createTurns, isPaced, startingTasks } from './leaving.ts';
 import {
   addChanges,
   createPass,
@@ -33,7 +34,6 @@ import {
   wakeAt,
 } from './pass.ts';
 import { firstDesiredState } from './promotion.ts';
-import { createTurns, isPaced, startingTasks } from './rebalance.ts';
 import { beginRelease } from './releases.ts';
 import { createTask, groupSlots, isRunning, type Slot, slotKeyOf, slotPhase } from './slots.ts';
 import { startsBeside } from './succession.ts';

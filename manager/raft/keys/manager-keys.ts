@@ -76,7 +76,7 @@ function runningKeys(
 ): ManagerKeys {
   let envelope = initialEnvelope;
   let unlockKey = initialUnlockKey;
-  const inTurn = createSerialQueue();
+  const runSerially = createSerialQueue();
   const write = async (next: Envelope, nextUnlockKey: Uint8Array | null): Promise<void> => {
     await writeKeyFile(file, next, nextUnlockKey);
     envelope = next;
@@ -87,7 +87,7 @@ function runningKeys(
     current: () => envelope,
     isLocked: () => unlockKey !== null,
     follow: (lock) =>
-      inTurn(async () => {
+      runSerially(async () => {
         const change = lockChange({ unlockKey, version: envelope.unlockKeyVersion }, lock);
         if (change === 'none') return false;
         const nextEnvelope =
@@ -95,9 +95,9 @@ function runningKeys(
         await write({ ...nextEnvelope, unlockKeyVersion: lock.version }, lock.unlockKey);
         return true;
       }),
-    addDataKey: () => inTurn(() => write(withNewDataKey(envelope), unlockKey)),
+    addDataKey: () => runSerially(() => write(withNewDataKey(envelope), unlockKey)),
     dropOldDataKeys: (expected) =>
-      inTurn(async () => {
+      runSerially(async () => {
         const [newest, ...older] = envelope.dataKeys;
         if (older.length === 0 || !isSameKey(newest, expected)) return;
         await write({ ...envelope, dataKeys: [newest] }, unlockKey);

@@ -2,10 +2,10 @@ import assert from 'node:assert/strict';
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { describe, it } from 'node:test';
-import { holdingsOfNodes } from '../../../daemon/dashboard/ask-node.ts';
+import { routeHoldings } from '../../../daemon/dashboard/ask-node.ts';
 import {
   type HoldingsSources,
-  holdingsOfNode,
+  holdingsHandlers,
   MAX_ENTRIES,
   MAX_NAMES,
 } from '../../../daemon/dashboard/node-holdings.ts';
@@ -48,7 +48,7 @@ interface Resources {
 }
 
 function nodeWith(resources: Resources, fields: Partial<HoldingsSources> = {}) {
-  return holdingsOfNode({
+  return holdingsHandlers({
     containers: { list: async () => ({ containers: resources.containers ?? [] }) },
     volumes: {
       listVolumes: async () => ({ volumes: resources.volumes ?? [] }),
@@ -134,8 +134,9 @@ describe('a request for the resources of a node', () => {
       }) as Node,
   };
   const askThrough = (callNode: () => AsyncGenerator<Uint8Array>) =>
-    holdingsOfNodes({
-      ...{ control, own },
+    routeHoldings({
+      control,
+      local: own,
       remoteContainers: () => ({ kind: 'tasks', nodeId: 'id-of-h1', replica: {} as never, callNode }),
     });
   const namesOf = async (reference: string, callNode: () => AsyncGenerator<Uint8Array>) => {

@@ -19,7 +19,7 @@ import {
   NEW_READER,
   needsSnapshot,
 } from '../../../daemon/dashboard/page-connections.ts';
-import { beginAttempt, endAttempt, noAttempts } from '../../../daemon/dashboard/team-server.ts';
+import { beginAttempt, createLoginAttempts, endAttempt } from '../../../daemon/dashboard/tls-server.ts';
 import { MAX_FAILURES_PER_CALLER } from '../../../manager/ca/core/failure-limit.ts';
 
 describe('a link to the dashboard', () => {
@@ -65,7 +65,7 @@ describe('wrong passwords', () => {
   const guesser = { name: 'ada', address: '192.0.2.1' };
 
   it('block the same user and address for a minute, but no others', () => {
-    const attempts = noAttempts();
+    const attempts = createLoginAttempts();
     for (let count = 0; count < MAX_FAILURES_PER_CALLER; count++) {
       assert.equal(beginAttempt(attempts, guesser, 0), undefined);
       endAttempt(attempts, guesser, false, 0);
@@ -77,7 +77,7 @@ describe('wrong passwords', () => {
   });
 
   it('can be tried only a few times at once from one address', () => {
-    const attempts = noAttempts();
+    const attempts = createLoginAttempts();
     const names = ['a', 'b', 'c', 'd'];
     for (const name of names) assert.equal(beginAttempt(attempts, { ...guesser, name }, 0), undefined);
     assert.match(beginAttempt(attempts, guesser, 0) ?? '', /Too many logins/);

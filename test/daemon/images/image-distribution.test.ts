@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { after, before, describe, it } from 'node:test';
-import { findDistributions } from '../../../daemon/images/image-distribution.ts';
+import { createDistributionLookup } from '../../../daemon/images/image-distribution.ts';
 import { SkepError } from '../../../lib/errors.ts';
 import type { Call } from '../../../proto/method.ts';
 import { OCI_INDEX, OCI_MANIFEST } from '../../../registry/core/manifest.ts';
@@ -27,7 +27,7 @@ describe('the image information of a registry', { skip: reasonToSkip() }, () => 
   function find(name: string, ...localReferences: readonly string[]) {
     const engine = { registry, images: { list: () => [{ localReferences }] } };
     const listNodes = () => Promise.reject(new SkepError('FAILED_PRECONDITION', 'no manager'));
-    return findDistributions({ engine, control: { listNodes } })(`${server.host}/${name}`, null, call);
+    return createDistributionLookup({ engine, control: { listNodes } })(`${server.host}/${name}`, null, call);
   }
 
   it('contains the digest of an image', async () => {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { createDashboardUsers, isPassword } from '../../../manager/ca/dashboard-users.ts';
+import { createDashboardUsers, matchesPasswordHash } from '../../../manager/ca/dashboard-users.ts';
 import { formatOfObjects } from '../../../manager/store/core/indexes.ts';
 import { systemRandom } from '../../../platform/system-clock.ts';
 import { SECOND_FORMAT } from '../../../proto/log-format.ts';
@@ -34,8 +34,8 @@ describe('dashboard users', () => {
     assert.deepEqual(await users.addDashboardUser(ADA), shown);
     assert.equal(formatOfObjects(store.view()), SECOND_FORMAT);
     const [kept] = store.view().cluster?.dashboardAccess?.users ?? [];
-    assert.ok(await isPassword(ADA.password, kept?.passwordHash ?? ''));
-    assert.ok(!(await isPassword('correct house', kept?.passwordHash ?? '')));
+    assert.ok(await matchesPasswordHash(ADA.password, kept?.passwordHash ?? ''));
+    assert.ok(!(await matchesPasswordHash('correct house', kept?.passwordHash ?? '')));
     const listed = await users.listDashboardUsers();
     assert.deepEqual(listed.users, [shown]);
     assert.match(listed.authorityPem, /^-----BEGIN CERTIFICATE/);

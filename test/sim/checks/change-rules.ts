@@ -8,7 +8,7 @@ import {
 } from '../../../lib/domain/objects.ts';
 import { getsTraffic } from '../../../lib/services/release.ts';
 import { mayKeepGlobalTask } from '../../../manager/orchestrator/global.ts';
-import { isPaced } from '../../../manager/orchestrator/rebalance.ts';
+import { isPaced } from '../../../manager/orchestrator/leaving.ts';
 import { isRunning } from '../../../manager/orchestrator/slots.ts';
 import { createPlacementCheck } from '../../../manager/store/core/placement-check.ts';
 import { mayStart } from './dependencies.ts';

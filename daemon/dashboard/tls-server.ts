@@ -6,7 +6,7 @@ import { describeError, SkepError } from '../../lib/errors.ts';
 import type { Clock, Seams } from '../../lib/seams.ts';
 import { runPeriodically } from '../../lib/time/timing.ts';
 import { type FailureTable, isBlocked, recordFailure } from '../../manager/ca/core/failure-limit.ts';
-import { isPassword } from '../../manager/ca/dashboard-users.ts';
+import { matchesPasswordHash } from '../../manager/ca/dashboard-users.ts';
 import { splitHostPort } from '../cluster/addresses.ts';
 import type { Membership } from '../cluster/membership.ts';
 import { listenOnAddress } from '../control/local-socket.ts';
@@ -23,7 +23,7 @@ const CHECK_PERIOD_MS = 1_000;
 const HOOK_TIMEOUT_MS = 20_000;
 const ALL_ADDRESSES = '0.0.0.0';
 
-export interface TeamServerOptions extends Seams {
+export interface TlsServerOptions extends Seams {
   readonly settings: DashboardSettings;
   readonly hostname: string;
   readonly membership: Pick<Membership, 'active'>;
@@ -51,7 +51,7 @@ function createFileCertifier(server: Server, { certificateFile, keyFile }: Dashb
 }
 
 /** Returns `check`, which keeps the server's certificate up to date, and `knows`, which tests a host name. */
-function certificateOf(server: Server, options: TeamServerOptions) {
+function certificateOf(server: Server, options: TlsServerOptions) {
   const { settings, hostname, membership } = options;
   const hostNames = [hostname.toLowerCase(), ...settings.names.map((name) => name.toLowerCase())];
   if (settings.certificateFile !== '') {
@@ -76,7 +76,7 @@ function certificateOf(server: Server, options: TeamServerOptions) {
  * Serves the dashboard over TLS while this node is a manager. Throws FAILED_PRECONDITION when the address is in use, or
  * a file is unreadable.
  */
-export async function openTeamServer(options: TeamServerOptions): Promise<{ close(): void }> {
+export async function openTlsServer(options: TlsServerOptions): Promise<{ close(): void }> {
   const { settings, membership, pageConnections, files, clock, random, log } = options;
   const access = () => membership.active()?.manager?.replica.store.view().cluster?.dashboardAccess;
   const gate = createGate({
@@ -146,14 +146,14 @@ function createIdentification(
   access: () => DashboardAccess | undefined,
   clock: Clock,
 ): (name: string, password: string, address: string) => Promise<Visitor> {
-  const attempts = noAttempts();
+  const attempts = createLoginAttempts();
   let last: Promise<unknown> = Promise.resolve();
   return async (name, password, address) => {
     const attempt = { name, address };
     const refusal = beginAttempt(attempts, attempt, clock.nowMs());
     if (refusal !== undefined) throw new SkepError('RESOURCE_EXHAUSTED', refusal);
     const user = access()?.users.find((candidate) => candidate.name === name);
-    const checking = last.then(() => isPassword(password, user?.passwordHash ?? UNKNOWN_USER_HASH));
+    const checking = last.then(() => matchesPasswordHash(password, user?.passwordHash ?? UNKNOWN_USER_HASH));
     last = checking.catch(() => undefined);
     const isCorrect = await checking.then(
       (same) => same && user !== undefined,
@@ -188,7 +188,7 @@ function callerOf({ name, address }: Attempt): string {
   return `${address} ${name}`;
 }
 
-export function noAttempts(): LoginAttempts {
+export function createLoginAttempts(): LoginAttempts {
   return { failures: new Map(), waiting: new Map() };
 }
 

@@ -1,0 +1,27 @@
+import type { StoreObject } from '../../lib/domain/objects.ts';
+import { objectEvent } from '../../lib/events/object-event.ts';
+import type { Store } from '../../manager/store/store.ts';
+import { createEventLog, type EventLog } from './event-log.ts';
+
+/** Returns the events of the cluster's objects, from the changes that this manager applies. */
+export function followObjects(store: Pick<Store, 'view' | 'watch'>): EventLog['read'] {
+  const log = createEventLog();
+  // The last seen version of each object, because the store no longer has it when a change is reported.
+  const previousVersions = new Map<string, StoreObject>();
+  const { services, tasks, nodes, networks, secrets, configs, repositories } = store.view();
+  for (const table of [services, tasks, nodes, networks, secrets, configs, repositories]) {
+    for (const object of table.values()) previousVersions.set(object.id, object);
+  }
+  store.watch((changes, _index, decidedAtMs) => {
+    const events = changes.flatMap((change) => {
+      const id = change.kind === 'put' ? change.object.id : change.id;
+      const before = previousVersions.get(id);
+      const after = change.kind === 'put' ? change.object : undefined;
+      if (after === undefined) previousVersions.delete(id);
+      else previousVersions.set(id, after);
+      return objectEvent(before, after, decidedAtMs) ?? [];
+    });
+    log.add(events);
+  });
+  return log.read;
+}
