@@ -107,7 +107,7 @@ export async function startEngine(options: DaemonOptions, log: Log): Promise<Eng
     resolverAddress: RESOLVER_ADDRESS,
     // Read again for each container.
     get hostResolvConf() {
-      return network.hostResolvConf();
+      return network.resolvers.hostResolvConf();
     },
     genericDevices: options.genericDevices,
     logDriver: options.logDriver,

@@ -102,15 +102,9 @@ export function parseGenericDevices(
   });
 }
 
-interface GenericOptions {
-  readonly nodeGenericResource: readonly string[];
-  readonly genericDevice: readonly string[];
-}
-
-function genericOf(
-  command: Command,
-  { nodeGenericResource, genericDevice }: GenericOptions,
-): Pick<DaemonOptions, 'genericResources' | 'genericDevices'> {
+/** Exits when the options are invalid. */
+function genericOptionsOf(command: Command): Pick<DaemonOptions, 'genericResources' | 'genericDevices'> {
+  const { nodeGenericResource, genericDevice } = command.opts();
   try {
     const genericResources = parseNodeResources(nodeGenericResource);
     return { genericResources, genericDevices: parseGenericDevices(genericDevice, genericResources) };
@@ -195,10 +189,7 @@ export function parseDaemonOptions(argv: readonly string[]): DaemonOptions {
     labels: options.label,
     hostname: options.hostname,
     logLevel: options.logLevel,
-    ...genericOf(command, {
-      nodeGenericResource: options.nodeGenericResource,
-      genericDevice: options.genericDevice,
-    }),
+    ...genericOptionsOf(command),
     logDriver,
     // Commander treats a name with `no-` as the negation of the rest.
     noNewPrivileges: options.newPrivileges === false,

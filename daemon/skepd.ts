@@ -1,4 +1,4 @@
-import { link, mkdir, readFile, rm, writeFile } from 'node:fs/promises';
+import { link, mkdir, rm, writeFile } from 'node:fs/promises';
 import { release } from 'node:os';
 import { join } from 'node:path';
 import { runs, stopSignalOf } from '../agent/container/local-context.ts';
@@ -7,11 +7,13 @@ import { beginStop, nextDrainStep, type StopProgress, TRANSIT_MS } from '../agen
 import { readOpenSockets } from '../agent/worker/open-connections.ts';
 import type { TaskContainer } from '../agent/worker/worker.ts';
 import type { Task } from '../lib/domain/objects.ts';
-import { describeError, SkepError } from '../lib/errors.ts';
+import { describeError, SkepError, systemCodeOf } from '../lib/errors.ts';
 import { explainStartFailure, requireSupportedMachine } from '../lib/host-check/start-refusal.ts';
 import type { Clock, Log } from '../lib/seams.ts';
+import { readRecord } from '../platform/files.ts';
 import { readDiskFacts } from '../platform/host-facts/disk-facts.ts';
 import { readNftVersion } from '../platform/host-facts/read-host-facts.ts';
+import { textOrNull } from '../platform/host-facts/text-or-null.ts';
 import { pause, systemClock, systemRandom } from '../platform/system-clock.ts';
 import { createLocalServer } from '../proto/local/local-server.ts';
 import type { Handlers } from '../proto/rpc.ts';
@@ -25,7 +27,6 @@ import {
 } from '../proto/services.ts';
 import type { calledNodeMethods } from '../proto/tunnel-services.ts';
 import { createMembership, type Membership } from './cluster/membership.ts';
-import { containerFileHandlers } from './containers/container-file-handlers.ts';
 import { containerHandlers } from './containers/container-handlers.ts';
 import { remoteContainersOf, routeContainers } from './containers/container-router.ts';
 import { openNodeContainers } from './containers/node-containers.ts';
@@ -39,12 +40,11 @@ import { createDashboard } from './dashboard/dashboard.ts';
 import { holdingsHandlers } from './dashboard/node-holdings.ts';
 import { type Engine, startEngine } from './engine.ts';
 import { followNode } from './events/node-events.ts';
-import { buildCacheOf, buildHandlers, openNodeBuilder } from './images/build-handlers.ts';
+import { openNodeBuilder } from './images/build-handlers.ts';
 import { createDistributionLookup, createLocalImageLookup } from './images/image-distribution.ts';
 import { imageHandlers } from './images/image-handlers.ts';
 import { registrySettings } from './images/image-options.ts';
 import { startImageUpkeep, type UpkeepDependencies } from './images/image-use.ts';
-import { pullHandlers } from './images/pull-handlers.ts';
 import { openMetrics } from './metrics/open-metrics.ts';
 import { networkHandlers, refuseLocalNetworkNames } from './networks/network-handlers.ts';
 import { openNodeNetworks } from './networks/node-networks.ts';
@@ -74,16 +74,9 @@ async function serveNode(
   onStopped: () => void,
 ): Promise<void> {
   let nodeHandlers: NodeHandlers | null = null;
-  const membership = createMembership({
-    options,
-    engine,
-    nodeHandlers: () => nodeHandlers,
-    clock: systemClock,
-    random: systemRandom,
-    log,
-  });
-  cleanups.push(() => membership.close());
   const seams = { clock: systemClock, random: systemRandom, log };
+  const membership = createMembership({ options, engine, nodeHandlers: () => nodeHandlers, ...seams });
+  cleanups.push(() => membership.close());
   const networks = await openNodeNetworks({ options, engine, membership, ...seams });
   cleanups.push(async () => networks.close());
   const containers = await openNodeContainers({ options, engine, membership, networks, ...seams });
@@ -99,18 +92,12 @@ async function serveNode(
   );
   server.serve(controlMethods, control);
   const { context } = containers;
-  const localContainers = containerHandlers({
-    context,
-    fileHandlers: containerFileHandlers(engine, context),
-  });
+  const localContainers = containerHandlers(engine, context);
   const remoteContainers = () => remoteContainersOf(membership);
   const routedContainers = routeContainers(localContainers, remoteContainers);
   server.serve(containerMethods, routedContainers);
   const builder = await openNodeBuilder({ options, engine, ...seams });
-  const buildCache = buildCacheOf(builder);
-  const pulling = pullHandlers({ engine, clock: systemClock });
-  const transferHandlers = { ...pulling, ...buildHandlers(builder) };
-  const images = imageHandlers({ engine, membership, containers, buildCache }, transferHandlers);
+  const images = imageHandlers({ engine, membership, containers, builder, clock: systemClock });
   server.serve(imageMethods, images);
   const networkCalls = networkHandlers({ engine, networks, containers: context });
   server.serve(nodeNetworksMethods, networkCalls);
@@ -141,7 +128,6 @@ async function serveNode(
     server.close();
     await rm(socketPath, { force: true });
   });
-  const distribution = createDistributionLookup({ engine, control });
   const calls = {
     control,
     local,
@@ -151,7 +137,7 @@ async function serveNode(
     taskOf: (taskId: string) => taskOnNode(membership, taskId),
     localImageId: createLocalImageLookup(engine.images),
     registries: registrySettings(options),
-    distribution,
+    distribution: createDistributionLookup({ engine, control }),
     buildCache: builder.cachedSteps,
     volumeBytes: engine.volumes.usedBytes,
   };
@@ -203,15 +189,12 @@ const LOCK_ATTEMPTS = 3;
 
 /** Returns a process's start in clock ticks since boot (proc(5), field 22 of stat); null when it has ended. */
 async function startTimeOf(pid: number): Promise<string | null> {
-  try {
-    const stat = await readFile(`/proc/${pid}/stat`, 'utf8');
-    // The command in field 2 may contain spaces; count the fields after its closing parenthesis.
-    const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
-    // A zombie has ended, but its parent has not read the exit code yet.
-    return fields[0] === 'Z' ? null : (fields[19] ?? null);
-  } catch {
-    return null;
-  }
+  const stat = await textOrNull(`/proc/${pid}/stat`);
+  if (stat === null) return null;
+  // The command in field 2 may contain spaces; count the fields after its closing parenthesis.
+  const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
+  // A zombie has ended, but its parent has not read the exit code yet.
+  return fields[0] === 'Z' ? null : (fields[19] ?? null);
 }
 
 /**
@@ -232,9 +215,9 @@ export async function lockDataRoot(dataRoot: string): Promise<() => Promise<void
         await link(temporaryPath, path);
         return () => rm(path, { force: true });
       } catch (thrown) {
-        if ((thrown as NodeJS.ErrnoException).code !== 'EEXIST') throw thrown;
+        if (systemCodeOf(thrown) !== 'EEXIST') throw thrown;
       }
-      const holder = await readHolder(path);
+      const holder = await readRecord<{ pid: number; startTime: string }>(path, () => undefined);
       if (holder !== null && holder.startTime === (await startTimeOf(holder.pid))) {
         throw new SkepError(
           'FAILED_PRECONDITION',
@@ -248,14 +231,6 @@ export async function lockDataRoot(dataRoot: string): Promise<() => Promise<void
     await rm(temporaryPath, { force: true });
   }
   throw new SkepError('UNAVAILABLE', `cannot lock data root ${dataRoot}: other processes keep locking it`);
-}
-
-async function readHolder(path: string): Promise<{ pid: number; startTime: string } | null> {
-  try {
-    return JSON.parse(await readFile(path, 'utf8')) as { pid: number; startTime: string };
-  } catch {
-    return null;
-  }
 }
 
 /** How long a shutdown waits for the managers to take this node's tasks out of load balancing. */

@@ -17,22 +17,14 @@ import type { CertificateSummary } from '../../proto/messages.ts';
 import type { Handlers } from '../../proto/rpc.ts';
 import type { controlMethods } from '../../proto/services.ts';
 
-export type CertificateControl = Pick<
-  Handlers<typeof controlMethods>,
-  'listCertificates' | 'getCertificate' | 'addCertificate' | 'removeCertificate' | 'renewCertificate'
->;
+export type CertificateControl = ReturnType<typeof certificateControl>;
 
 function issuerOf({ chainPem }: SiteCertificate): string {
   return chainPem === '' ? '' : commonNameOf(new X509Certificate(chainPem).issuer);
 }
 
 /** Returns the control API handlers for site certificates. Responses never contain private keys. */
-export function certificateControl({
-  store,
-  clock,
-  random,
-  log,
-}: Seams & { readonly store: Store }): CertificateControl {
+export function certificateControl({ store, clock, random, log }: Seams & { readonly store: Store }) {
   const context = () => ({ nowMs: clock.nowMs(), newId: () => newId(random) });
   const summarize = (certificate: SiteCertificate): CertificateSummary => {
     const stored = store.view().certificates.get(certificate.id) ?? certificate;
@@ -63,5 +55,5 @@ export function certificateControl({
     },
     renewCertificate: async ({ reference }) =>
       summarize(await commit(store, (view) => renewCertificateRule(view, context(), reference))),
-  };
+  } satisfies Partial<Handlers<typeof controlMethods>>;
 }

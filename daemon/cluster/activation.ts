@@ -14,7 +14,7 @@ import { startRenewal } from '../identity/renewal.ts';
 import { splitHostPort } from './addresses.ts';
 import { startAgent } from './agent-role.ts';
 import { type ManagerRole, startManager } from './manager-role.ts';
-import { type MembershipContext, runSerially } from './membership-context.ts';
+import type { MembershipContext } from './membership-context.ts';
 import { type NodeState, saveNodeState } from './node-state.ts';
 
 /** The pause before a manager that failed is restarted. */
@@ -81,10 +81,10 @@ function restartManager(context: MembershipContext, error: SkepError): void {
   context.log('error', 'The manager of this node failed; restarting it.', {
     error: describeError(error),
   });
-  void runSerially(context, async () => {
+  void context.runSerially(async () => {
     const { active } = context;
-    const { manager } = active ?? {};
-    if (!active || !manager) return;
+    if (active === null || active.manager === null) return;
+    const { manager } = active;
     active.manager = null;
     active.managerFailure = describeError(error);
     await manager.close();
@@ -163,7 +163,7 @@ export async function activate(
       onSession: ({ managers: known, roots }) => {
         context.rejection = '';
         if (roots !== undefined) renewal.follow(roots);
-        void runSerially(context, () => rememberManagers(context, known));
+        void context.runSerially(() => rememberManagers(context, known));
         context.checkRole();
       },
       onRejected: (error) => {

@@ -82,7 +82,7 @@ export function workerFolder(dataRoot: string): string {
   return join(dataRoot, 'worker');
 }
 
-/** A task without an address on its networks uses the host's network. */
+/** A task that names a network but has no address is on the network `host`. */
 function networkFor(network: NodeNetwork, task: Task): ContainerNetwork {
   if (task.attachments.length === 0 && task.spec.networks.length > 0) return { kind: 'host' };
   return network.linkFor(task);
@@ -232,13 +232,8 @@ function openTaskSecrets({ options, log }: AgentDependencies, { broker }: NodeTr
   return createTaskSecrets({ folder: join(runRoot, 'secrets'), hostname, contentOf, log });
 }
 
-function openVolumeCopies({
-  options,
-  engine,
-  nodeHandlers,
-  clock,
-  log,
-}: AgentDependencies): Promise<VolumeCopies> {
+function openVolumeCopies(dependencies: AgentDependencies): Promise<VolumeCopies> {
+  const { options, engine, nodeHandlers, clock, log } = dependencies;
   const { dataRoot, runRoot, hostname } = options;
   const containers = () => {
     const handlers = nodeHandlers();
@@ -389,13 +384,10 @@ async function untilTasksEnded(worker: Worker, clock: Clock): Promise<void> {
 /** How often the host's routes are read. Routes change rarely, and no operation waits for a change. */
 const ROUTE_CHECK_PERIOD_MS = 60_000;
 
-/** Returns an empty string for a missing file: a kernel without IPv6 has no IPv6 route table. */
-async function readRouteTable(path: string): Promise<string> {
-  return readFile(path, 'utf8').catch(() => '');
-}
-
 async function readRoutes(): Promise<readonly string[]> {
-  return hostRoutesOf(await readRouteTable('/proc/net/route'), await readRouteTable('/proc/net/ipv6_route'));
+  // A kernel without IPv6 has no IPv6 route table.
+  const readTable = (path: string) => readFile(path, 'utf8').catch(() => '');
+  return hostRoutesOf(await readTable('/proc/net/route'), await readTable('/proc/net/ipv6_route'));
 }
 
 /** Polls the subnets that this node reaches without Skep. Resolves once they have been read for the first time. */

@@ -23,20 +23,14 @@ export function addEtcdOptions(command: Command): Command {
 
 /** Reads the etcd options. Exits if an option is set without another option that it needs. */
 export function etcdFilesOf(command: Command): EtcdFiles {
-  const {
-    etcdCa: ca,
-    etcdCert: certificate,
-    etcdKey: key,
-    etcdUser: user,
-    etcdPasswordFile,
-  } = command.opts();
-  if ((certificate === '') !== (key === ''))
+  const { etcdCa, etcdCert, etcdKey, etcdUser, etcdPasswordFile } = command.opts();
+  if ((etcdCert === '') !== (etcdKey === ''))
     command.error('--etcd-cert and --etcd-key must be used together');
-  if (certificate !== '' && ca === '') command.error('--etcd-cert needs --etcd-ca, which enables TLS');
-  if ((user === '') !== (etcdPasswordFile === '')) {
+  if (etcdCert !== '' && etcdCa === '') command.error('--etcd-cert needs --etcd-ca, which enables TLS');
+  if ((etcdUser === '') !== (etcdPasswordFile === '')) {
     command.error('--etcd-user and --etcd-password-file must be used together');
   }
-  return { ca, certificate, key, user, passwordFile: etcdPasswordFile };
+  return { ca: etcdCa, certificate: etcdCert, key: etcdKey, user: etcdUser, passwordFile: etcdPasswordFile };
 }
 
 const HELP = 'every manager needs this file while etcd stores the state: provide it, then restart skepd';
@@ -48,22 +42,16 @@ const read = (option: string, path: string): Promise<string> => readOptionFile(o
  * FAILED_PRECONDITION, naming the file that cannot be read.
  */
 export async function readEtcdAccess(files: EtcdFiles): Promise<EtcdAccess> {
-  const { ca, certificate, key, user, passwordFile } = files;
-  const own =
-    certificate === ''
-      ? {}
-      : {
-          own: {
-            certificatePem: await read('--etcd-cert', certificate),
-            keyPem: await read('--etcd-key', key),
-          },
-        };
-  return {
-    ...(ca === '' ? {} : { tls: { rootCertificatePem: await read('--etcd-ca', ca), ...own } }),
-    ...(user === ''
-      ? {}
-      : {
-          login: { user, password: (await read('--etcd-password-file', passwordFile)).replace(/\r?\n$/, '') },
-        }),
-  };
+  const { ca, user, passwordFile } = files;
+  const tls = ca === '' ? {} : { tls: await readTls(files) };
+  if (user === '') return tls;
+  const password = await read('--etcd-password-file', passwordFile);
+  return { ...tls, login: { user, password: password.replace(/\r?\n$/, '') } };
+}
+
+async function readTls({ ca, certificate, key }: EtcdFiles): Promise<NonNullable<EtcdAccess['tls']>> {
+  if (certificate === '') return { rootCertificatePem: await read('--etcd-ca', ca) };
+  const certificatePem = await read('--etcd-cert', certificate);
+  const keyPem = await read('--etcd-key', key);
+  return { rootCertificatePem: await read('--etcd-ca', ca), own: { certificatePem, keyPem } };
 }

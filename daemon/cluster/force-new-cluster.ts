@@ -1,13 +1,12 @@
 import { networkInterfaces } from 'node:os';
-import type { Change } from '../../lib/domain/objects.ts';
-import { failedPrecondition, SkepError } from '../../lib/errors.ts';
+import { failedPrecondition } from '../../lib/errors.ts';
 import { changesForOnlyManager } from '../../manager/backup/core/only-manager.ts';
 import { createKeyRing } from '../../manager/raft/keys/key-ring.ts';
 import { forceSingleVoter } from '../../manager/raft/member/member-rescue.ts';
 import type { SwarmInitRequest, SwarmInitResponse } from '../../proto/messages.ts';
 import { raftAddressOf, startManagerOf } from './activation.ts';
 import { resolveNodeAddresses } from './addresses.ts';
-import { dataKeysOf, raftFolder, untilLeading } from './manager-role.ts';
+import { dataKeysOf, type ManagerRole, raftFolder, untilLeading } from './manager-role.ts';
 import type { ActiveMember, MembershipContext } from './membership-context.ts';
 import { type NodeState, saveNodeState } from './node-state.ts';
 
@@ -54,7 +53,7 @@ export async function forceNewCluster(
   await saveNodeState(options.dataRoot, state);
   active.state = state;
   active.manager = await startManagerOf(context, state, active, { first: null, peers: [] });
-  return becomeOnlyManager(context, active);
+  return becomeOnlyManager(context, active, active.manager);
 }
 
 function withAddresses(
@@ -74,11 +73,10 @@ function withAddresses(
 /** Waits for leadership, then records this node in the store as the only manager. Safe to repeat. */
 async function becomeOnlyManager(
   { clock }: MembershipContext,
-  { state, identities, manager }: ActiveMember,
+  { state, identities }: ActiveMember,
+  { replica }: ManagerRole,
 ): Promise<SwarmInitResponse> {
-  if (manager === null) throw new SkepError('INTERNAL', 'the manager of this node is not running');
   const { nodeId, raftId, advertiseAddress } = state;
-  const { replica } = manager;
   await untilLeading(replica, clock);
   const { store } = replica;
   const changes = changesForOnlyManager(store.view(), {
@@ -88,8 +86,7 @@ async function becomeOnlyManager(
     certificateExpiresAtMs: identities.current().expiresAtMs,
   });
   for (let offset = 0; offset < changes.length; offset += CHANGES_PER_TRANSACTION) {
-    const batch: readonly Change[] = changes.slice(offset, offset + CHANGES_PER_TRANSACTION);
-    await store.update(() => batch);
+    await store.update(() => changes.slice(offset, offset + CHANGES_PER_TRANSACTION));
   }
   const { cluster } = store.view();
   return {

@@ -7,7 +7,7 @@ import { RAFT_PORT_OFFSET } from '../../lib/defaults.ts';
 import type { StoreObject } from '../../lib/domain/objects.ts';
 import { assert, describeError, SkepError } from '../../lib/errors.ts';
 import { newId } from '../../lib/identifiers.ts';
-import type { Clock, Log, Random, Seams } from '../../lib/seams.ts';
+import type { Clock, Log, Seams } from '../../lib/seams.ts';
 import { createDelayedRun } from '../../lib/time/timing.ts';
 import { createControlApi } from '../../manager/api/control-api.ts';
 import { type CallAuthorizer, createCallAuthorizer } from '../../manager/ca/authorize-call.ts';
@@ -79,7 +79,7 @@ import { until } from './until.ts';
 /** How long the only manager of a cluster may take to become the leader. Normally it does so immediately. */
 const FIRST_LEAD_TIMEOUT_MS = 15_000;
 
-export interface ManagerDependencies {
+export interface ManagerDependencies extends Seams {
   readonly dataRoot: string;
   readonly runRoot: string;
   readonly nodeId: string;
@@ -105,9 +105,6 @@ export interface ManagerDependencies {
   /** Resolves image tags to digests. */
   readonly registry: RegistryClient;
   readonly askAuthority: AskAuthority;
-  readonly clock: Clock;
-  readonly random: Random;
-  readonly log: Log;
 }
 
 export interface ManagerRole {
@@ -212,13 +209,10 @@ async function openReplica(dependencies: ManagerDependencies): Promise<OpenRepli
 }
 
 /** Resolves when this manager becomes the leader, which a sole manager does at once. Throws UNAVAILABLE on timeout. */
-export function untilLeading(replica: Replica, clock: Clock): Promise<void> {
-  return until(clock, FIRST_LEAD_TIMEOUT_MS, {
-    condition: () => replica.leadership().isLeader,
-    watch: (check) => replica.onLeadership(check),
-    error: () =>
-      new SkepError('UNAVAILABLE', 'the only manager of the cluster did not become the leader in time'),
-  });
+export async function untilLeading(replica: Replica, clock: Clock): Promise<void> {
+  const isLeader = () => replica.leadership().isLeader;
+  if (await until(clock, isLeader, { watch: replica.onLeadership, timeoutMs: FIRST_LEAD_TIMEOUT_MS })) return;
+  throw new SkepError('UNAVAILABLE', 'the only manager of the cluster did not become the leader in time');
 }
 
 function listenOn(server: Server, { host, port }: HostPort, identities: IdentityHolder): Promise<void> {
@@ -259,12 +253,8 @@ function createClusterServer(options: ClusterServerOptions): Server {
   serve(server, certificateAuthorityMethods, forwardSigningToLeader(authority, toLeader));
   serve(server, dispatcherMethods, dispatcherHandlers(toLeader, authorize.node));
   serve(server, logBrokerMethods, logBrokerHandlers(toLeader, authorize));
-  serve(server, imageBrokerMethods, imageBrokerHandlers(toLeader, authorize, { store, random }));
-  serve(
-    server,
-    networkBrokerMethods,
-    networkBrokerHandlers(toLeader, authorize, { store, clock, random, log }),
-  );
+  serve(server, imageBrokerMethods, imageBrokerHandlers(toLeader, authorize, options));
+  serve(server, networkBrokerMethods, networkBrokerHandlers(toLeader, authorize, options));
   serve(server, tunnelAgentMethods, tunnelAgentHandlers(toLeader, authorize));
   serve(server, tunnelMethods, tunnelHandlers(toLeader, authorize));
   serve(server, managersMethods, managersHandlers(toLeader, authorize));
@@ -292,18 +282,14 @@ export async function startManager(dependencies: ManagerDependencies): Promise<M
   await copies.clear();
   const leading = followLeadership({ ...dependencies, replica, quorum, resolve, copies });
   const toLeader = createToLeader({ replica, identities, leading: leading.current, clock });
-  const nextId = () => newId(random);
   const api = createControlApi({
     store,
     nowMs: clock.nowMs,
-    newId: nextId,
+    newId: () => newId(random),
     newJoinToken: (rootCertificatePem) => createJoinToken(rootCertificatePem, random),
     newUnlockKey: () => newUnlockKey(random),
     log,
   });
-  const logBroker = () => toLeader.requireLeading().logBroker;
-  const dispatcher = () => toLeader.requireLeading().dispatcher;
-  const root = createRootControl({ store, nowMs: clock.nowMs, random, log });
   const localRoots = () => identities.current().rootCertificatePem;
   const authorize = createCallAuthorizer({ store, localRoots, nowMs: clock.nowMs, log });
   const authorOf = (call: Call): string => {
@@ -313,18 +299,15 @@ export async function startManager(dependencies: ManagerDependencies): Promise<M
     return node === undefined ? id : nodeName(node);
   };
   const leader = { store, leading: toLeader.requireLeading, clock, random, log };
-  const volumes = { ...volumeControl(leader), ...backupControl(leader) };
-  const certificates = certificateControl(leader);
-  const repositories = repositoryControl(leader);
   const handlers = controlHandlers({
     api,
-    root,
-    volumes,
-    certificates,
-    repositories,
+    root: createRootControl({ store, nowMs: clock.nowMs, random, log }),
+    volumes: { ...volumeControl(leader), ...backupControl(leader) },
+    certificates: certificateControl(leader),
+    repositories: repositoryControl(leader),
     store,
-    logBroker,
-    dispatcher,
+    logBroker: () => toLeader.requireLeading().logBroker,
+    dispatcher: () => toLeader.requireLeading().dispatcher,
     resolve,
     authorOf,
   });
@@ -400,14 +383,10 @@ function formatFilePath(folder: string): string {
   return join(folder, 'format');
 }
 
-async function readStoredFormat(folder: string): Promise<number> {
-  const text = await nullIfMissing(readFile(formatFilePath(folder), 'utf8'));
-  return Number(text ?? 0) || 0;
-}
-
 /** Throws FAILED_PRECONDITION when a newer version of Skep has written the data. */
 async function requireKnownFormat(folder: string): Promise<void> {
-  const format = await readStoredFormat(folder);
+  const text = await nullIfMissing(readFile(formatFilePath(folder), 'utf8'));
+  const format = Number(text) || 0;
   if (format <= LOG_FORMAT) return;
   throw new SkepError(
     'FAILED_PRECONDITION',
@@ -479,14 +458,8 @@ function announceWhenMoved(dependencies: AnnounceDependencies): () => void {
 }
 
 /** Sends the new addresses to the leader through any manager, because a moved manager may not know the leader. */
-async function announce({
-  nodeId,
-  address,
-  raftAddress,
-  replica,
-  toLeader,
-  identities,
-}: AnnounceDependencies): Promise<void> {
+async function announce(dependencies: AnnounceDependencies): Promise<void> {
+  const { nodeId, address, raftAddress, replica, toLeader, identities } = dependencies;
   const request = { address, raftAddress };
   if (toLeader.isLeading()) return toLeader.requireLeading().managers.announce(nodeId, request);
   const others = [...replica.store.view().nodes.values()].flatMap(({ id, manager }) =>

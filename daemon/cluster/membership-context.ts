@@ -34,17 +34,10 @@ export interface MembershipContext extends MembershipDependencies {
   isLocked: boolean;
   /** Why the managers refuse this node; empty when they do not. */
   rejection: string;
-  /** Transitions run one at a time. */
-  queue: Promise<unknown>;
+  /** Runs a transition after all earlier transitions have finished. */
+  readonly runSerially: <T>(transition: () => Promise<T>) => Promise<T>;
   readonly checkRole: () => void;
   cancelRoleCheck: () => void;
-}
-
-/** Runs a transition after all earlier transitions have finished. */
-export function runSerially<T>(context: MembershipContext, transition: () => Promise<T>): Promise<T> {
-  const result = context.queue.then(transition, transition);
-  context.queue = result.catch(() => undefined);
-  return result;
 }
 
 /** Throws FAILED_PRECONDITION or UNAVAILABLE with the reason when this node has no manager. */
@@ -58,18 +51,16 @@ export function requireManager({
       help: 'create a swarm with skep swarm init, or join one with skep swarm join',
     });
   }
-  if (active.manager === null && active.state.role === 'manager') {
+  if (active.manager !== null) return active.manager;
+  if (active.state.role === 'manager') {
     const reason =
       active.managerFailure === '' ? 'it is still joining the other managers' : active.managerFailure;
     throw new SkepError('UNAVAILABLE', `the manager of this node is not running: ${reason}`, {
       help: 'this node keeps trying; use another manager until then',
     });
   }
-  if (active.manager === null) {
-    const managers = active.state.managers.map(({ address }) => address).join(', ');
-    throw failedPrecondition('this node is not a swarm manager: it is a worker', {
-      help: `workers cannot view or change the cluster; run the command on a manager: ${managers}`,
-    });
-  }
-  return active.manager;
+  const managers = active.state.managers.map(({ address }) => address).join(', ');
+  throw failedPrecondition('this node is not a swarm manager: it is a worker', {
+    help: `workers cannot view or change the cluster; run the command on a manager: ${managers}`,
+  });
 }

@@ -13,6 +13,7 @@ import { createRootAuthority } from '../../manager/ca/root-authority.ts';
 import { createKeyRing } from '../../manager/raft/keys/key-ring.ts';
 import { seedMember } from '../../manager/raft/member/member-rescue.ts';
 import { encodeParts } from '../../manager/store/replica.ts';
+import { createSerialQueue } from '../../platform/slots.ts';
 import { pause } from '../../platform/system-clock.ts';
 import type {
   SwarmInitRequest,
@@ -41,7 +42,6 @@ import {
   type MembershipContext,
   type MembershipDependencies,
   requireManager,
-  runSerially,
 } from './membership-context.ts';
 import { FIRST_RAFT_ID, firstObjects } from './new-cluster.ts';
 import { loadNodeState, type NodeState, removeNodeState, saveNodeState } from './node-state.ts';
@@ -86,7 +86,6 @@ async function init(context: MembershipContext, request: SwarmInitRequest): Prom
   validateClusterSpec(request.spec);
   const { options, clock, random } = context;
   const addresses = resolveNodeAddresses(options, request, networkInterfaces());
-  const { advertiseAddress: advertise } = addresses;
   const nowMs = clock.nowMs();
   const authority = await createRootAuthority({ nowMs, random });
   const clusterId = newId(random);
@@ -101,14 +100,14 @@ async function init(context: MembershipContext, request: SwarmInitRequest): Prom
     storeAddress: request.storeAddress,
     ...addresses,
     dataPathPort,
-    managers: [{ nodeId, address: advertise }],
+    managers: [{ nodeId, address: addresses.advertiseAddress }],
   };
   const { cluster, objects } = firstObjects({
     request,
     authority,
     clusterId,
     nodeId,
-    advertiseAddress: advertise,
+    advertiseAddress: state.advertiseAddress,
     raftId: state.raftId,
     raftAddress: raftAddressOf(state),
     unlockKey: request.spec.autolockManagers ? newUnlockKey(random) : '',
@@ -176,18 +175,18 @@ async function enterQuorum(context: MembershipContext): Promise<void> {
 async function leave(context: MembershipContext, force: boolean): Promise<void> {
   const { active } = context;
   if (context.isLocked) return leaveLocked(context, force);
-  if (active === null) {
-    throw failedPrecondition('this node is not part of a swarm');
-  }
+  if (active === null) throw failedPrecondition('this node is not part of a swarm');
   if (active.manager === null && isAdmittedManager(active.state) && !force) {
     throw failedPrecondition(
       'this node may have the only copy of the cluster state, but its manager is not running',
       { help: 'see the reason with skep info, or use --force to leave anyway and delete this copy' },
     );
   }
-  const managers = active.manager === null ? 0 : countManagers(active);
-  if (managers > 0 && !force) throw managerLeaveError(managers);
-  if (managers > 1) await leaveQuorum(context, active);
+  if (active.manager !== null) {
+    const managers = countManagers(active.manager);
+    if (!force) throw managerLeaveError(managers);
+    if (managers > 1) await leaveQuorum(context, active.manager);
+  }
   context.cancelRoleCheck();
   active.renewal.stop();
   await active.agent.leave();
@@ -206,16 +205,14 @@ async function leaveLocked(context: MembershipContext, force: boolean): Promise<
 }
 
 /** Removes this manager from the quorum. A failure is only logged, because the other managers may be unreachable. */
-async function leaveQuorum({ clock, log }: MembershipContext, { manager }: ActiveMember): Promise<void> {
+async function leaveQuorum({ clock, log }: MembershipContext, manager: ManagerRole): Promise<void> {
   const deadlineMs = clock.nowMs() + LEAVE_QUORUM_TIMEOUT_MS;
   for (;;) {
     try {
-      await manager?.leaveQuorum();
-      return;
+      return await manager.leaveQuorum();
     } catch (thrown) {
       // A leader transfers leadership first, and the new leader then removes this manager.
-      const mayRetry = hasCode(thrown, 'UNAVAILABLE');
-      if (mayRetry && clock.nowMs() < deadlineMs) {
+      if (hasCode(thrown, 'UNAVAILABLE') && clock.nowMs() < deadlineMs) {
         await pause(clock, LEAVE_QUORUM_RETRY_MS);
         continue;
       }
@@ -227,8 +224,8 @@ async function leaveQuorum({ clock, log }: MembershipContext, { manager }: Activ
   }
 }
 
-function countManagers({ manager }: ActiveMember): number {
-  const nodes = [...(manager?.replica.store.view().nodes.values() ?? [])];
+function countManagers({ replica }: ManagerRole): number {
+  const nodes = [...replica.store.view().nodes.values()];
   return Math.max(1, nodes.filter((node) => node.manager !== undefined).length);
 }
 
@@ -303,11 +300,11 @@ function withCurrentAddress({ options, log }: MembershipContext, state: NodeStat
   if (isLocalAddress && options.advertiseAddress === '') return state;
   try {
     const found = advertiseAddress(options.advertiseAddress, `0.0.0.0:${port}`, interfaces);
-    const advertise = `${found.host}:${found.port}`;
-    if (advertise === state.advertiseAddress) return state;
-    log('info', 'The address of this node has changed.', { address: advertise });
+    const current = `${found.host}:${found.port}`;
+    if (current === state.advertiseAddress) return state;
+    log('info', 'The address of this node has changed.', { address: current });
     const dataPathAddress = state.dataPathAddress === host ? found.host : state.dataPathAddress;
-    return { ...state, advertiseAddress: advertise, dataPathAddress };
+    return { ...state, advertiseAddress: current, dataPathAddress };
   } catch (thrown) {
     // Behind NAT, the stored address may be correct although no interface has it.
     log('debug', 'Keeping the advertised address of this node.', { reason: describeError(thrown) });
@@ -326,12 +323,13 @@ async function close(context: MembershipContext): Promise<void> {
 }
 
 export function createMembership(dependencies: MembershipDependencies): Membership {
+  const runSerially = createSerialQueue();
   const context: MembershipContext = {
     ...dependencies,
     active: null,
     rejection: '',
     isLocked: false,
-    queue: Promise.resolve(),
+    runSerially,
     checkRole: () => checkRole(context),
     cancelRoleCheck: () => undefined,
   };
@@ -339,18 +337,18 @@ export function createMembership(dependencies: MembershipDependencies): Membersh
     active: () => context.active,
     requireManager: () => requireManager(context),
     rejection: () => context.rejection,
-    init: (request) => runSerially(context, () => init(context, request)),
-    join: (request) => runSerially(context, () => join(context, request)),
-    leave: (force) => runSerially(context, () => leave(context, force)),
+    init: (request) => runSerially(() => init(context, request)),
+    join: (request) => runSerially(() => join(context, request)),
+    leave: (force) => runSerially(() => leave(context, force)),
     isLocked: () => context.isLocked,
-    unlock: (unlockKey) => runSerially(context, () => unlock(context, unlockKey)),
+    unlock: (unlockKey) => runSerially(() => unlock(context, unlockKey)),
     restore: (request, backup) =>
-      runSerially(context, async () => {
+      runSerially(async () => {
         requireInactive(context);
         return restoreBackup(context, request, backup);
       }),
-    resume: () => runSerially(context, () => resume(context, null)),
-    close: () => runSerially(context, () => close(context)),
+    resume: () => runSerially(() => resume(context, null)),
+    close: () => runSerially(() => close(context)),
   };
 }
 

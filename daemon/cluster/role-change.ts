@@ -7,7 +7,7 @@ import { managersMethods } from '../../proto/services.ts';
 import { withAnyManager } from '../identity/ask-managers.ts';
 import { isAdmittedManager, managersFor, raftAddressOf, startManagerOf } from './activation.ts';
 import { type ManagerRole, managerFolder } from './manager-role.ts';
-import { type ActiveMember, type MembershipContext, runSerially } from './membership-context.ts';
+import type { ActiveMember, MembershipContext } from './membership-context.ts';
 import { type NodeState, saveNodeState } from './node-state.ts';
 import { until } from './until.ts';
 
@@ -29,7 +29,7 @@ function hasDesiredRole(active: ActiveMember): boolean {
  */
 export function checkRole(context: MembershipContext): void {
   context.cancelRoleCheck();
-  void runSerially(context, async () => {
+  void context.runSerially(async () => {
     const { active, clock, log } = context;
     if (active === null || hasDesiredRole(active)) return;
     try {
@@ -52,15 +52,15 @@ async function setState(context: MembershipContext, active: ActiveMember, state:
   active.state = state;
 }
 
+/** Renews the node's certificate unless it already has this role. Throws UNAVAILABLE if it still has the other role. */
+async function obtainCertificate({ identities, renewal }: ActiveMember, role: NodeRole): Promise<void> {
+  if (identities.current().role !== role) await renewal.renewNow();
+  if (identities.current().role === role) return;
+  throw new SkepError('UNAVAILABLE', `the managers have not issued a ${role} certificate for this node yet`);
+}
+
 export async function becomeManager(context: MembershipContext, active: ActiveMember): Promise<void> {
-  const { identities, secrets, renewal } = active;
-  if (identities.current().role !== 'manager') await renewal.renewNow();
-  if (identities.current().role !== 'manager') {
-    throw new SkepError(
-      'UNAVAILABLE',
-      'the managers have not issued a manager certificate for this node yet',
-    );
-  }
+  await obtainCertificate(active, 'manager');
   let peers: JoinManagersResponse['peers'] = [];
   if (!isAdmittedManager(active.state)) {
     // If the node was a manager before, its old data does not match the new Raft ID.
@@ -69,13 +69,9 @@ export async function becomeManager(context: MembershipContext, active: ActiveMe
     peers = answer.peers;
     // Save the role before adding keys: at startup, only a manager reads the key file that decrypts the identity.
     await setState(context, active, { ...active.state, role: 'manager' });
-    await secrets.addKeys(answer.unlockKey === '' ? null : parseUnlockKey(answer.unlockKey));
-    await setState(context, active, {
-      ...active.state,
-      role: 'manager',
-      raftId: answer.raftId,
-      storeAddress: answer.storeAddress,
-    });
+    await active.secrets.addKeys(answer.unlockKey === '' ? null : parseUnlockKey(answer.unlockKey));
+    const { raftId, storeAddress } = answer;
+    await setState(context, active, { ...active.state, raftId, storeAddress });
   }
   active.manager = await startManagerOf(context, active.state, active, { first: null, peers });
   active.managerFailure = '';
@@ -92,31 +88,26 @@ async function requestAdmission({ state, identities }: ActiveMember): Promise<Jo
 
 /** Demotes this node. The managers issue a worker certificate only after the node has left the quorum. */
 async function becomeWorker(context: MembershipContext, active: ActiveMember): Promise<void> {
-  const { identities, secrets, renewal } = active;
-  if (identities.current().role !== 'worker') await renewal.renewNow();
-  if (identities.current().role !== 'worker') {
-    throw new SkepError('UNAVAILABLE', 'the managers have not issued a worker certificate for this node yet');
-  }
+  await obtainCertificate(active, 'worker');
   const { manager } = active;
   active.manager = null;
   await manager?.close();
   active.managerFailure = '';
-  await secrets.dropKeys();
+  await active.secrets.dropKeys();
   await setState(context, active, { ...active.state, role: 'worker', raftId: 0, storeAddress: '' });
   await rm(managerFolder(context.options.dataRoot), { recursive: true, force: true });
   context.log('info', 'This node is a worker now.');
 }
 
 /** Resolves when a new manager has the state. Throws UNAVAILABLE after a timeout. */
-export function untilCaughtUp({ clock }: MembershipContext, { replica }: ManagerRole): Promise<void> {
-  return until(clock, CATCH_UP_TIMEOUT_MS, {
-    condition: () => replica.store.view().cluster !== undefined,
-    watch: (check) => replica.store.watch(check),
-    error: () =>
-      new SkepError(
-        'UNAVAILABLE',
-        'this node is a manager, but has not received the state of the swarm yet',
-        { help: 'the node keeps trying; check that the other managers can reach its replication port' },
-      ),
-  });
+export async function untilCaughtUp({ clock }: MembershipContext, { replica }: ManagerRole): Promise<void> {
+  const hasState = () => replica.store.view().cluster !== undefined;
+  if (await until(clock, hasState, { watch: replica.store.watch, timeoutMs: CATCH_UP_TIMEOUT_MS })) return;
+  throw new SkepError(
+    'UNAVAILABLE',
+    'this node is a manager, but has not received the state of the swarm yet',
+    {
+      help: 'the node keeps trying; check that the other managers can reach its replication port',
+    },
+  );
 }

@@ -1,30 +1,25 @@
-import type { SkepError } from '../../lib/errors.ts';
 import type { Clock } from '../../lib/seams.ts';
+import { pause } from '../../platform/system-clock.ts';
 
-/** Resolves as soon as `condition` is true; `watch` triggers each new check. Rejects with `error` on timeout. */
-export function until(
+interface WaitOptions {
+  /** Registers a listener that is called when the condition may have changed. Returns a function that removes it. */
+  readonly watch: (listener: () => void) => () => void;
+  readonly timeoutMs: number;
+  readonly signal?: AbortSignal;
+}
+
+/** Resolves with true as soon as `condition` is true, or with false after the timeout or when the signal aborts. */
+export async function until(
   clock: Clock,
-  timeoutMs: number,
-  wait: {
-    readonly condition: () => boolean;
-    readonly watch: (check: () => void) => () => void;
-    readonly error: () => SkepError;
-  },
-): Promise<void> {
-  return new Promise((resolve, reject) => {
-    if (wait.condition()) return resolve();
-    const end = (): void => {
-      cancel();
-      unwatch();
-    };
-    const cancel = clock.schedule(timeoutMs, () => {
-      end();
-      reject(wait.error());
-    });
-    const unwatch = wait.watch(() => {
-      if (!wait.condition()) return;
-      end();
-      resolve();
-    });
+  condition: () => boolean,
+  { watch, timeoutMs, signal }: WaitOptions,
+): Promise<boolean> {
+  if (condition()) return true;
+  const met = new AbortController();
+  const unwatch = watch(() => {
+    if (condition()) met.abort();
   });
+  await pause(clock, timeoutMs, signal === undefined ? met.signal : AbortSignal.any([signal, met.signal]));
+  unwatch();
+  return met.signal.aborted;
 }

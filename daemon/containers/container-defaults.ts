@@ -2,7 +2,6 @@ import { createReadStream } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { type AccountFiles, remapOf, rootIdMap } from '../../agent/executor/core/subordinate-ids.ts';
 import { checkIdMap } from '../../agent/executor/core/user-namespace-plan.ts';
-import type { IdMap } from '../../agent/executor/executor.ts';
 import type { ContainerDefaults } from '../../agent/request/node-options.ts';
 import { parseSeccompProfile, UNCONFINED } from '../../lib/containers/seccomp-profile.ts';
 import { ensureError, SkepError } from '../../lib/errors.ts';
@@ -43,11 +42,6 @@ async function readAccounts(): Promise<AccountFiles> {
   return { subuid, subgid, passwd, group };
 }
 
-function validatedIdMap(idMap: IdMap): IdMap {
-  checkIdMap(idMap);
-  return idMap;
-}
-
 /**
  * Reads the daemon's security defaults for containers. Throws INVALID_ARGUMENT or FAILED_PRECONDITION if this node
  * cannot apply them, so that the daemon never starts without the requested restrictions.
@@ -60,9 +54,12 @@ export async function readContainerDefaults(options: DefaultOptions): Promise<Co
     ...(seccompProfile === undefined ? {} : { seccompProfile }),
   };
   if (options.usernsRemap !== '') {
-    const idMap = validatedIdMap(remapOf(options.usernsRemap, accounts));
+    const idMap = remapOf(options.usernsRemap, accounts);
+    checkIdMap(idMap);
     return { ...base, idMap, privateIdMap: idMap };
   }
   const privateIdMap = rootIdMap(accounts);
-  return privateIdMap === undefined ? base : { ...base, privateIdMap: validatedIdMap(privateIdMap) };
+  if (privateIdMap === undefined) return base;
+  checkIdMap(privateIdMap);
+  return { ...base, privateIdMap };
 }

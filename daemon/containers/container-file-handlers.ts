@@ -22,10 +22,9 @@ import { createFileHelper, type FileHelper, prepareWritable } from '../../agent/
 import { containerStats, findMeasured, runningContainers } from '../../agent/container/usage-reader.ts';
 import type { Labels } from '../../lib/domain/objects.ts';
 import type { FileChange } from '../../proto/messages.ts';
+import type { Handlers } from '../../proto/method.ts';
+import type { containerMethods } from '../../proto/services.ts';
 import { type Engine, UNPACK_BINARY } from '../engine.ts';
-import type { FileHandlers } from './container-handlers.ts';
-
-const DONE = {};
 
 async function diff(
   fileHelper: FileHelper,
@@ -51,10 +50,7 @@ function recordEvent(
   if (found.kind === 'local') reportAction(context, found.record, action, attributes);
 }
 
-export function containerFileHandlers(
-  { executor, images, usage }: Engine,
-  context: LocalContext,
-): FileHandlers {
+export function containerFileHandlers({ executor, images, usage }: Engine, context: LocalContext) {
   const { clock } = context;
   const fileHelper = createFileHelper(UNPACK_BINARY);
   const find = (reference: string) => containerOnNode(context, reference);
@@ -119,7 +115,7 @@ export function containerFileHandlers(
         copyToContainer(fileHelper, await prepare(id), header, iterator, signal),
       );
       recordEvent(context, id, 'extract-to-dir');
-      return DONE;
+      return {};
     },
-  };
+  } satisfies Partial<Handlers<typeof containerMethods>>;
 }

@@ -24,22 +24,13 @@ import {
 } from '../../agent/container/task-actions.ts';
 import { updateContainer } from '../../agent/container/update-container.ts';
 import type { TaskContainer } from '../../agent/worker/worker.ts';
-import type { StopContainerRequest } from '../../proto/messages.ts';
+import type { Empty, StopContainerRequest } from '../../proto/messages.ts';
 import type { Handlers } from '../../proto/rpc.ts';
 import type { containerMethods } from '../../proto/services.ts';
+import type { Engine } from '../engine.ts';
+import { containerFileHandlers } from './container-file-handlers.ts';
 
 type ContainerHandlers = Handlers<typeof containerMethods>;
-export type FileHandlers = Pick<
-  ContainerHandlers,
-  'diff' | 'top' | 'commit' | 'stats' | 'statPath' | 'copyFrom' | 'copyTo'
->;
-
-export interface ContainerHandlersDependencies {
-  readonly context: LocalContext;
-  readonly fileHandlers: FileHandlers;
-}
-
-const DONE = {};
 
 /** Returns a standalone container. Throws for a task's container, which only its service may change. */
 function requireStandalone(context: LocalContext, reference: string, verb: string): LocalRecord {
@@ -53,9 +44,9 @@ async function dispatchByKind(
   found: FoundContainer,
   onStandalone: (record: LocalRecord) => Promise<void>,
   onTask: (entry: TaskContainer) => Promise<void>,
-): Promise<typeof DONE> {
+): Promise<Empty> {
   await (found.kind === 'local' ? onStandalone(found.record) : onTask(found.entry));
-  return DONE;
+  return {};
 }
 
 function stopHandlers(
@@ -96,8 +87,11 @@ function stopHandlers(
   };
 }
 
-function waitHandlers(context: LocalContext): Pick<ContainerHandlers, 'wait'> {
+/** Returns the handlers for the containers of this node. They throw NOT_FOUND for an unknown container. */
+export function containerHandlers(engine: Engine, context: LocalContext): ContainerHandlers {
   return {
+    ...containerFileHandlers(engine, context),
+    ...stopHandlers(context),
     wait: async ({ reference, condition }, { signal }) => {
       const found = findOnNode(context, reference);
       if (found.kind === 'task') {
@@ -109,34 +103,22 @@ function waitHandlers(context: LocalContext): Pick<ContainerHandlers, 'wait'> {
       await untilTrue(record, waitCondition(record, condition), signal);
       return { exitCode: record.stored.exitCode, error: record.stored.error };
     },
-  };
-}
-
-/** Returns the handlers for the containers of this node. They throw NOT_FOUND for an unknown container. */
-export function containerHandlers({
-  context,
-  fileHandlers,
-}: ContainerHandlersDependencies): ContainerHandlers {
-  return {
-    ...fileHandlers,
-    ...stopHandlers(context),
-    ...waitHandlers(context),
     create: ({ spec }) => createContainer(context, spec),
     start: async ({ reference }) => {
       await startContainer(context, requireStandalone(context, reference, 'started'), null);
-      return DONE;
+      return {};
     },
     remove: async (request) => {
       await removeContainer(context, requireStandalone(context, request.reference, 'removed'), request);
-      return DONE;
+      return {};
     },
     rename: async ({ reference, name }) => {
       await renameContainer(context, requireStandalone(context, reference, 'renamed'), name);
-      return DONE;
+      return {};
     },
     update: async (request) => {
       await updateContainer(context, requireStandalone(context, request.reference, 'changed'), request);
-      return DONE;
+      return {};
     },
     list: async (request) => ({ containers: await listContainers(context, request) }),
     inspect: (request) => inspectContainer(context, request),

@@ -142,11 +142,10 @@ async function* handleServerStream(
 async function locateForStream(router: Router, requests: AsyncIterable<unknown>, call: Call) {
   const source = requests[Symbol.asyncIterator]();
   const first = await source.next();
-  const withFirst = (head: readonly unknown[]): AsyncIterable<unknown> =>
-    (async function* () {
-      yield* head;
-      yield* { [Symbol.asyncIterator]: () => source };
-    })();
+  async function* withFirst(head: readonly unknown[]): AsyncGenerator<unknown> {
+    yield* head;
+    yield* { [Symbol.asyncIterator]: () => source };
+  }
   const reference = first.done === true ? undefined : referenceOf(first.value as FirstRequest);
   // Without a reference, let the local handler report the error.
   if (first.done === true || reference === undefined) {
@@ -287,10 +286,10 @@ export async function* mergeStats(sources: readonly StatsStream[]): AsyncGenerat
     iterators.map((_, index) => [index, { latest: undefined, isFresh: false }]),
   );
   const readNext = (sourceIndex: number) => {
-    const taken = (async () => ({ sourceIndex, result: await iterators[sourceIndex]?.next() }))();
+    const reading = (async () => ({ sourceIndex, result: await iterators[sourceIndex]?.next() }))();
     // The promise may reject when nobody awaits it any more.
-    taken.catch(() => undefined);
-    return taken;
+    reading.catch(() => undefined);
+    return reading;
   };
   const pending = new Map(iterators.map((_, index) => [index, readNext(index)]));
   try {

@@ -14,11 +14,6 @@ import type { Engine } from '../engine.ts';
 /** The number of random bytes in a generated volume name, as in Docker. */
 const RANDOM_NAME_BYTES = 32;
 
-type VolumeHandlers = Pick<
-  Handlers<typeof localMethods>,
-  'createVolume' | 'listVolumes' | 'inspectVolume' | 'removeVolume' | 'pruneVolumes'
->;
-
 function toMessage(volume: Volume): VolumeMessage {
   const { taskId: _, begun: _begun, options = {}, driver = LOCAL_DRIVER, ...fields } = volume;
   return { ...fields, options, driver, scope: 'local', anonymous: isAnonymous(volume) };
@@ -42,7 +37,7 @@ export async function requireKnownUsers(
   );
 }
 
-export function volumeHandlers(engine: Engine, membership: Membership): VolumeHandlers {
+export function volumeHandlers(engine: Engine, membership: Membership) {
   const { volumes } = engine;
   return {
     createVolume: async ({ name, driver, labels, options }) => {
@@ -73,5 +68,5 @@ export function volumeHandlers(engine: Engine, membership: Membership): VolumeHa
       const matches = (volume: Volume) => labels.every((test) => passesLabelTest(volume.labels, test));
       return volumes.prune({ all, matches });
     },
-  };
+  } satisfies Partial<Handlers<typeof localMethods>>;
 }

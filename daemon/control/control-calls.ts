@@ -195,6 +195,7 @@ export interface ControlHandlersOptions {
 
 const POLL_INTERVAL_MS = 100;
 
+/** Waits while only tasks that are about to end use the network. */
 async function untilUnused(store: Store, networkId: string, signal: AbortSignal): Promise<void> {
   const deadlineMs = Date.now() + TASKS_END_TIMEOUT_MS;
   while (!signal.aborted && Date.now() < deadlineMs) {
@@ -206,25 +207,15 @@ async function untilUnused(store: Store, networkId: string, signal: AbortSignal)
 }
 
 /** Returns the handlers that `answerAtManager` runs: those of `api`, and those that need other parts of the manager. */
-export function controlHandlers({
-  api,
-  root,
-  volumes,
-  certificates,
-  repositories,
-  store,
-  logBroker,
-  dispatcher,
-  resolve,
-  authorOf,
-}: ControlHandlersOptions): Control {
+export function controlHandlers(options: ControlHandlersOptions): Control {
+  const { api, store, logBroker, dispatcher, resolve, authorOf } = options;
   const readEvents = followObjects(store);
   return {
     ...api,
-    ...root,
-    ...volumes,
-    ...certificates,
-    ...repositories,
+    ...options.root,
+    ...options.volumes,
+    ...options.certificates,
+    ...options.repositories,
     createService: async (request, call) => {
       const answer = await answerForRequest(store, resolve, request, call.signal);
       const { registryLogin, writtenForm } = request;
@@ -275,6 +266,7 @@ export function controlHandlers({
   };
 }
 
+/** The minimum time between two messages of `watch`. */
 const WATCH_PAUSE_MS = 20;
 
 /** Resolves at the next store change that affects one of the services, or when the signal aborts. */
@@ -308,7 +300,7 @@ async function* watch(
     const changed = nextChange(store, serviceIds, call.signal);
     yield { index: store.view().index };
     await changed;
-    await new Promise((resolve) => setTimeout(resolve, WATCH_PAUSE_MS));
+    await pause(systemClock, WATCH_PAUSE_MS);
   }
 }
 

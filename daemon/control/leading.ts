@@ -4,6 +4,7 @@ import { newId } from '../../lib/identifiers.ts';
 import { DEFAULT_TRANSFER_PORT } from '../../lib/network/ports.ts';
 import type { Clock, Log, Seams } from '../../lib/seams.ts';
 import { createDelayedRun } from '../../lib/time/timing.ts';
+import { commit } from '../../manager/api/control-api.ts';
 import { decideRotation, rootsForNodes } from '../../manager/ca/core/root-rotation.ts';
 import { createJoinToken } from '../../manager/ca/root-authority.ts';
 import type { AskAuthority } from '../../manager/ca/sites/acme-client.ts';
@@ -49,6 +50,7 @@ export interface LeadingDependencies extends Seams {
   readonly quorum: QuorumControl | null;
   readonly resolve: ImageResolver;
   readonly askAuthority: AskAuthority;
+  /** The git working copies of the repositories that stacks follow. */
   readonly copies: WorkingCopies;
 }
 
@@ -73,7 +75,7 @@ function followManagers(store: Store, nodeId: string) {
 }
 
 /** Returns the root certificates for agents, computed once for each state of the cluster. */
-function createRootsOf(store: Store): () => ClusterRoots | undefined {
+function cacheRoots(store: Store): () => ClusterRoots | undefined {
   let cachedFor: Cluster | undefined;
   let roots: ClusterRoots | undefined;
   return () => {
@@ -100,7 +102,7 @@ function beginLeading(dependencies: LeadingDependencies, onFailure: () => void):
       const port = description?.transferPort ?? DEFAULT_TRANSFER_PORT;
       return (await findPortState(status.address, port)) !== 'silent';
     },
-    roots: createRootsOf(store),
+    roots: cacheRoots(store),
   });
   const logBroker = createLogBroker({ store, clock, newId: nextId, log });
   const tunnels = createTunnelBroker({ store, clock, newId: nextId });
@@ -227,20 +229,12 @@ export function startRotationLoop({ store, newJoinToken, clock, log }: RotationL
     isDue = false;
     if (!isRunning()) return;
     try {
-      let hasDecided = false;
-      await store.update((view) => {
+      const hasChanged = await commit(store, (view) => {
         const changes = decideRotation(view, clock.nowMs(), newJoinToken);
-        hasDecided = changes.length > 0;
-        return changes;
+        return { changes, result: changes.length > 0 };
       });
-      if (hasDecided) {
-        log(
-          'info',
-          isRunning()
-            ? 'The new root now signs certificates.'
-            : 'Completed the rotation of the cluster root.',
-        );
-      }
+      if (hasChanged && isRunning()) log('info', 'The new root now signs certificates.');
+      else if (hasChanged) log('info', 'Completed the rotation of the cluster root.');
     } catch (thrown) {
       log('warn', 'A step of the root rotation failed; retrying.', {
         error: describeError(thrown),

@@ -69,12 +69,8 @@ function swarmStateOf(membership: Membership): NodeInfo['swarmState'] {
   return active.agent.session.node() === null ? 'pending' : 'active';
 }
 
-async function describeNode({
-  options,
-  engine,
-  membership,
-  containers,
-}: LocalDependencies): Promise<NodeInfo> {
+async function describeNode(dependencies: LocalDependencies): Promise<NodeInfo> {
+  const { options, engine, membership, containers } = dependencies;
   const active = membership.active();
   const quorum = await active?.manager?.quorumInfo().catch(() => undefined);
   return {

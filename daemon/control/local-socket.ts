@@ -1,3 +1,4 @@
+import { once } from 'node:events';
 import { chmod, chown, mkdtemp, readFile, rename, rm } from 'node:fs/promises';
 import { connect as connectSocket, type Server } from 'node:net';
 import { dirname, join } from 'node:path';
@@ -45,7 +46,7 @@ export interface SocketAccess {
 export async function listenOnSocket(
   server: Server,
   path: string,
-  { groupId }: SocketAccess = { groupId: null },
+  { groupId }: SocketAccess,
   help?: string,
 ): Promise<void> {
   await requireUnusedSocket(path, help);
@@ -53,13 +54,7 @@ export async function listenOnSocket(
   const folder = await mkdtemp(`${dirname(path)}/.`);
   try {
     const temporaryPath = join(folder, 's');
-    await new Promise<void>((resolve, reject) => {
-      server.once('error', reject);
-      server.listen(temporaryPath, () => {
-        server.off('error', reject);
-        resolve();
-      });
-    });
+    await once(server.listen(temporaryPath), 'listening');
     if (groupId !== null) await chown(temporaryPath, 0, groupId);
     await chmod(temporaryPath, groupId === null ? 0o600 : 0o660);
     await rename(temporaryPath, path);
@@ -69,14 +64,8 @@ export async function listenOnSocket(
 }
 
 /** Listens on a socket that the supervisor opened, and that outlives this process. */
-export function listenOnPassed(server: Server, descriptor: number): Promise<void> {
-  return new Promise((resolve, reject) => {
-    server.once('error', reject);
-    server.listen({ fd: descriptor }, () => {
-      server.off('error', reject);
-      resolve();
-    });
-  });
+export async function listenOnPassed(server: Server, descriptor: number): Promise<void> {
+  await once(server.listen({ fd: descriptor }), 'listening');
 }
 
 /** Throws FAILED_PRECONDITION with `subject` and `help` when listening fails. */

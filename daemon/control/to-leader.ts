@@ -1,5 +1,5 @@
-import { nodeName } from '../../lib/cluster/nodes.ts';
-import { SkepError } from '../../lib/errors.ts';
+import { nodeName, quorumOf } from '../../lib/cluster/nodes.ts';
+import { hasCode, SkepError } from '../../lib/errors.ts';
 import type { Clock } from '../../lib/seams.ts';
 import { notLeading, type Replica } from '../../manager/store/replica.ts';
 import { type Call, type CallSettings, type Connection, connect, type RpcClient } from '../../proto/rpc.ts';
@@ -172,7 +172,7 @@ function withUnknownOutcome(thrown: unknown): unknown {
 
 /** Explains an UNIMPLEMENTED error: during an upgrade, the leader may be older than this manager. */
 function withUpgradeHint(thrown: unknown, { store, leadership }: Replica): unknown {
-  if (!(thrown instanceof SkepError) || thrown.code !== 'UNIMPLEMENTED') return thrown;
+  if (!hasCode(thrown, 'UNIMPLEMENTED')) return thrown;
   const leader = store.view().nodes.get(leadership().leaderId ?? '');
   const name = leader === undefined ? '' : ` "${nodeName(leader)}"`;
   return new SkepError(
@@ -185,7 +185,7 @@ function withUpgradeHint(thrown: unknown, { store, leadership }: Replica): unkno
 /** Reports whether a request can safely be repeated. */
 function changedNothing(thrown: unknown): thrown is SkepError {
   if (thrown instanceof ConnectionError) return !thrown.wasSent;
-  return thrown instanceof SkepError && thrown.code === 'NOT_LEADER';
+  return hasCode(thrown, 'NOT_LEADER');
 }
 
 /** Resolves when the leader changes, or after a short time. */
@@ -213,10 +213,9 @@ function noLeaderError({ store, leadership }: Replica, lastError: SkepError | un
     );
   }
   const managers = [...store.view().nodes.values()].filter(({ manager }) => manager !== undefined).length;
-  const quorum = Math.floor(managers / 2) + 1;
   return new SkepError(
     'NOT_LEADER',
-    `the swarm has no leader; nothing was changed: ${quorum} of its ${managers} managers must be running and connected`,
+    `the swarm has no leader; nothing was changed: ${quorumOf(managers)} of its ${managers} managers must be running and connected`,
     {
       help: 'skep info shows the state of this manager; if managers are lost permanently, see docs/managers.md',
     },

@@ -41,9 +41,13 @@ export interface HoldingsSources {
   readonly nowMs: () => number;
 }
 
-function toContainer({ spec, ...container }: LocalContainerMessage): HeldContainer {
-  const { id, name, state, createdAtMs, startedAtMs, finishedAtMs, exitCode, health, error, ports } =
-    container;
+function toContainer({
+  spec,
+  startedAtMs,
+  finishedAtMs,
+  ...container
+}: LocalContainerMessage): HeldContainer {
+  const { id, name, state, createdAtMs, exitCode, health, error, ports } = container;
   return {
     id,
     name,
@@ -63,13 +67,13 @@ function toVolume({ name, driver, anonymous, createdAtMs, users }: VolumeMessage
   return { name, driver, anonymous, createdAtMs, users: users.slice(0, MAX_NAMES) };
 }
 
-function toNetwork({ network, members }: NodeNetworkMessage, ofCluster: boolean): HeldNetwork {
+function toNetwork({ network, members }: NodeNetworkMessage): HeldNetwork {
   const { id, spec, subnet, subnet6 = '', moreSubnets = [], problem = '' } = network;
   return {
     id,
     name: spec.name,
     driver: spec.driver,
-    ofCluster,
+    ofCluster: spec.driver === 'overlay',
     problem,
     subnets: [subnet, ...moreSubnets, subnet6].filter((block) => block !== ''),
     members: members.slice(0, MAX_NAMES),
@@ -118,6 +122,11 @@ async function measureDisk(sources: HoldingsSources): Promise<HeldDisk> {
     measure(volumes.map(({ mountpoint }) => mountpoint)),
   ]);
   const used = (usedBytes: number | undefined) => (usedBytes === undefined ? {} : { usedBytes });
+  // The folders of standalone containers also contain their logs.
+  const containerBytes =
+    layers === undefined || standaloneLogs === undefined ? undefined : Math.max(0, layers - standaloneLogs);
+  const logBytes =
+    standaloneLogs === undefined || taskLogs === undefined ? undefined : standaloneLogs + taskLogs;
   const { layersBytes, reclaimableBytes, buildCacheBytes } = images;
   return {
     folder: dataRoot,
@@ -126,20 +135,8 @@ async function measureDisk(sources: HoldingsSources): Promise<HeldDisk> {
     shares: [
       { kind: 'images', usedBytes: layersBytes, reclaimableBytes },
       { kind: 'volumes', ...used(data) },
-      {
-        kind: 'containers',
-        ...used(
-          layers === undefined || standaloneLogs === undefined
-            ? undefined
-            : Math.max(0, layers - standaloneLogs),
-        ),
-      },
-      {
-        kind: 'logs',
-        ...used(
-          standaloneLogs === undefined || taskLogs === undefined ? undefined : standaloneLogs + taskLogs,
-        ),
-      },
+      { kind: 'containers', ...used(containerBytes) },
+      { kind: 'logs', ...used(logBytes) },
       { kind: 'build-cache', usedBytes: buildCacheBytes, reclaimableBytes: buildCacheBytes },
     ],
   };
@@ -161,12 +158,7 @@ export function holdingsHandlers(sources: HoldingsSources): Handlers<typeof hold
     nodeVolumes: volumes,
     nodeNetworks: async (_, call) => {
       const { networks } = await sources.networks.list({}, call);
-      return {
-        networks: networks
-          .slice(0, MAX_ENTRIES)
-          .map((entry) => toNetwork(entry, entry.network.spec.driver === 'overlay')),
-        total: networks.length,
-      };
+      return { networks: networks.slice(0, MAX_ENTRIES).map(toNetwork), total: networks.length };
     },
     nodeDisk: disk,
     nodeLoad: async () => ({ loadAverage: loadavg()[0] ?? 0 }),

@@ -9,7 +9,7 @@ import { brotliCompress, constants, gzip } from 'node:zlib';
 import { type WebSocket, WebSocketServer } from 'ws';
 import { describeError, type ErrorCode, SkepError, toSkepError } from '../../lib/errors.ts';
 import type { Log } from '../../lib/seams.ts';
-import { findRoute, type PageAddress, type RequestHead, type Route } from './core/request-rules.ts';
+import { findRoute, type PageAddress, type RequestHead } from './core/request-rules.ts';
 
 const REQUEST_TIMEOUT_MS = 30_000;
 const MAX_CONNECTIONS = 1_000;
@@ -129,11 +129,11 @@ async function readForm(request: IncomingMessage): Promise<URLSearchParams> {
 const HOME = { Location: '/' };
 
 async function answer(
-  { gate, files, onHook }: PageServerOptions,
-  route: Route,
+  { pageAddress, gate, files, onHook }: PageServerOptions,
   request: IncomingMessage,
   response: ServerResponse,
 ): Promise<void> {
+  const route = findRoute(headOf(request, false), pageAddress);
   const { cookie } = request.headers;
   switch (route.kind) {
     case 'link': {
@@ -173,14 +173,9 @@ function sendError({ gate, log }: PageServerOptions, response: ServerResponse, t
   const status = STATUS[error.code] ?? 500;
   if (status === 500) log('warn', 'A request to the dashboard failed.', { error: describeError(error) });
   const mayLogIn = gate.logIn !== undefined && (status === 401 || status === 429);
+  const text = mayLogIn ? loginPage(error.message) : refusalPage(error.message, error.help);
   // Closes the connection, because the rest of the body is not read.
-  const extraHeaders = { Connection: 'close' };
-  sendPlain(
-    response,
-    status,
-    mayLogIn ? loginPage(error.message) : refusalPage(error.message, error.help),
-    extraHeaders,
-  );
+  sendPlain(response, status, text, { Connection: 'close' });
 }
 
 function refuseUpgrade(socket: Socket, thrown: unknown): void {
@@ -207,10 +202,7 @@ function serveOn(server: Server | SecureServer, options: PageServerOptions): voi
     // The client is gone, so nobody needs an answer.
     request.on('error', () => undefined);
     response.on('error', () => undefined);
-    void (async () =>
-      answer(options, findRoute(headOf(request, false), pageAddress), request, response))().catch(
-      (thrown: unknown) => sendError(options, response, thrown),
-    );
+    answer(options, request, response).catch((thrown: unknown) => sendError(options, response, thrown));
   });
   server.on('upgrade', (request: IncomingMessage, socket: Socket, head: Buffer) => {
     socket.on('error', () => undefined);
@@ -273,20 +265,12 @@ const NO_PAGE = `<!doctype html><html lang="en"><meta charset="utf-8"><title>Ske
 <h1>Skep</h1><p>This build of Skep has no page. <code>npm run build</code> makes one.</p></html>
 `;
 
-function brotli(bytes: Buffer): Promise<Buffer> {
-  return new Promise((resolve, reject) => {
-    brotliCompress(bytes, BROTLI, (error, compressed) =>
-      error === null ? resolve(compressed) : reject(error),
-    );
-  });
-}
-
 async function prepare(name: string, identity: Buffer): Promise<PageFile> {
   const extension = extname(name);
   const tag = `"${createHash('sha256').update(identity).digest('base64url').slice(0, 22)}"`;
   const compressed = COMPRESSED_EXTENSIONS.includes(extension)
     ? {}
-    : { br: await brotli(identity), gzip: await promisify(gzip)(identity) };
+    : { br: await promisify(brotliCompress)(identity, BROTLI), gzip: await promisify(gzip)(identity) };
   return { type: TYPES[extension] ?? '', tag, bodies: { ...compressed, identity } };
 }
 
@@ -302,8 +286,8 @@ export async function readPageFiles(folder: string): Promise<ReadonlyMap<string,
 }
 
 /** Returns the smallest encoding that the browser accepts. */
-function chooseBody({ bodies }: PageFile, acceptEncoding: string | undefined): readonly [Encoding, Buffer] {
-  const accepted = (acceptEncoding ?? '').split(',').map((entry) => entry.trim().split(';')[0]);
+function chooseBody({ bodies }: PageFile, acceptEncoding: string): readonly [Encoding, Buffer] {
+  const accepted = acceptEncoding.split(',').map((entry) => entry.trim().split(';')[0]);
   for (const encoding of ['br', 'gzip'] as const) {
     const body = bodies[encoding];
     if (body !== undefined && accepted.includes(encoding)) return [encoding, body];

@@ -7,6 +7,7 @@ import type { Clock, Seams } from '../../lib/seams.ts';
 import { runPeriodically } from '../../lib/time/timing.ts';
 import { type FailureTable, isBlocked, recordFailure } from '../../manager/ca/core/failure-limit.ts';
 import { matchesPasswordHash } from '../../manager/ca/dashboard-users.ts';
+import { createSerialQueue } from '../../platform/slots.ts';
 import { splitHostPort } from '../cluster/addresses.ts';
 import type { Membership } from '../cluster/membership.ts';
 import { listenOnAddress } from '../control/local-socket.ts';
@@ -147,20 +148,17 @@ function createIdentification(
   clock: Clock,
 ): (name: string, password: string, address: string) => Promise<Visitor> {
   const attempts = createLoginAttempts();
-  let last: Promise<unknown> = Promise.resolve();
+  const runSerially = createSerialQueue();
   return async (name, password, address) => {
     const attempt = { name, address };
     const refusal = beginAttempt(attempts, attempt, clock.nowMs());
     if (refusal !== undefined) throw new SkepError('RESOURCE_EXHAUSTED', refusal);
     const user = access()?.users.find((candidate) => candidate.name === name);
-    const checking = last.then(() => matchesPasswordHash(password, user?.passwordHash ?? UNKNOWN_USER_HASH));
-    last = checking.catch(() => undefined);
-    const isCorrect = await checking.then(
-      (same) => same && user !== undefined,
-      () => false,
-    );
+    const hash = user?.passwordHash ?? UNKNOWN_USER_HASH;
+    const matches = await runSerially(() => matchesPasswordHash(password, hash)).catch(() => false);
+    const isCorrect = matches && user !== undefined;
     endAttempt(attempts, attempt, isCorrect, clock.nowMs());
-    if (!isCorrect || user === undefined) throw new SkepError('UNAUTHENTICATED', 'Wrong name or password.');
+    if (!isCorrect) throw new SkepError('UNAUTHENTICATED', 'Wrong name or password.');
     return { user: name, role: user.role, passwordHash: user.passwordHash };
   };
 }

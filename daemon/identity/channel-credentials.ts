@@ -31,7 +31,7 @@ export function channelCredentials(identities: IdentityHolder): ChannelCredentia
   return new HandshakeCredentials(() => optionsOf(identities.current()));
 }
 
-/** Parsing the certificates and the key takes as long as a handshake. */
+/** A cache, because parsing the certificates and the key takes as long as a handshake. */
 const optionsByIdentity = new WeakMap<NodeIdentity, ConnectionOptions>();
 
 function optionsOf(identity: NodeIdentity): ConnectionOptions {

@@ -14,15 +14,14 @@ import {
   rootHashes,
 } from './node-identity.ts';
 
-/** Long enough for a slow quorum, but short enough for a waiting user. */
-const CALL_TIMEOUT_MS = 15_000;
+/** The timeout is long enough for a slow quorum, but short enough for a waiting user. */
+const CALL_SETTINGS: CallSettings = { timeoutMs: 15_000 };
 
 export interface JoinRequest {
   /** The `host:port` of any manager. */
   readonly address: string;
   readonly token: string;
   readonly availability?: NodeAvailability;
-  readonly signal?: AbortSignal;
 }
 
 /** The identity of a node that has just joined, with the cluster settings that it needs. */
@@ -39,11 +38,7 @@ export interface JoinedNode extends NodeIdentity {
 export async function joinCluster(request: JoinRequest): Promise<JoinedNode> {
   const { address, token } = request;
   const { rootHash } = parseJoinToken(token);
-  const settings: CallSettings = {
-    timeoutMs: CALL_TIMEOUT_MS,
-    ...(request.signal === undefined ? {} : { signal: request.signal }),
-  };
-  const rootCertificatePem = await fetchRoots(address, rootHash, settings);
+  const rootCertificatePem = await fetchRoots(address, rootHash);
   const { keyPem, signingRequestPem } = await createSigningRequest();
   const credentials = joiningCredentials(rootCertificatePem);
   return withManager(certificateAuthorityMethods, address, credentials, async (calls) => {
@@ -53,16 +48,16 @@ export async function joinCluster(request: JoinRequest): Promise<JoinedNode> {
       availability: request.availability ?? '',
       trustedRoots: rootHashes(rootCertificatePem),
     };
-    const { certificatePem, dataPathPort } = await calls.issueCertificate(certificateRequest, settings);
+    const { certificatePem, dataPathPort } = await calls.issueCertificate(certificateRequest, CALL_SETTINGS);
     return { ...readIdentity(rootCertificatePem, certificatePem, keyPem), dataPathPort };
   });
 }
 
 /** Returns the root certificate whose hash is in the token and, during a rotation, the roots that it has signed. */
-async function fetchRoots(address: string, rootHash: string, settings: CallSettings): Promise<string> {
+async function fetchRoots(address: string, rootHash: string): Promise<string> {
   const credentials = unverifiedCredentials();
   const answer = await withManager(certificateAuthorityMethods, address, credentials, (calls) =>
-    calls.getRootCertificate({}, settings),
+    calls.getRootCertificate({}, CALL_SETTINGS),
   );
   const { certificatePem, others = [], formerRoots = [] } = answer;
   if (rootCertificateHash(certificatePem) === rootHash) {
@@ -90,9 +85,7 @@ export async function renewIdentity(
       availability: '',
       trustedRoots: rootHashes(rootCertificatePem),
     };
-    const { certificatePem } = await calls.issueCertificate(certificateRequest, {
-      timeoutMs: CALL_TIMEOUT_MS,
-    });
+    const { certificatePem } = await calls.issueCertificate(certificateRequest, CALL_SETTINGS);
     return readIdentity(identities.current().rootCertificatePem, certificatePem, keyPem);
   });
 }

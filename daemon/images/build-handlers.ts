@@ -9,10 +9,7 @@ import { hasCode, SkepError } from '../../lib/errors.ts';
 import { parseReference } from '../../lib/images/image-reference.ts';
 import { normalArchitecture, parsePlatform, platformRank } from '../../lib/images/platform.ts';
 import type { BuildHeader, BuildInput, BuildMessage } from '../../proto/messages.ts';
-import type { Handlers } from '../../proto/rpc.ts';
-import type { imageMethods } from '../../proto/services.ts';
 import { type Engine, type NodeSeams, UNPACK_BINARY } from '../engine.ts';
-import type { ImageDependencies } from './image-handlers.ts';
 import { registrySettings } from './image-options.ts';
 
 /**
@@ -99,7 +96,8 @@ async function openInput(
 
 const EMPTY_MESSAGE: BuildMessage = { totalSteps: 0, progress: [], warnings: [] };
 
-async function* build(
+/** Builds an image. Yields the progress, then the result. */
+export async function* build(
   builder: Builder,
   inputs: AsyncIterable<BuildInput>,
   signal: AbortSignal,
@@ -125,21 +123,4 @@ async function* build(
   } finally {
     readerGone.abort();
   }
-}
-
-export function buildHandlers(builder: Builder): Pick<Handlers<typeof imageMethods>, 'build'> {
-  return { build: (inputs, { signal }) => build(builder, inputs, signal) };
-}
-
-export function buildCacheOf(builder: Builder): NonNullable<ImageDependencies['buildCache']> {
-  return {
-    async prune({ all, untilMs }) {
-      const { reclaimedBytes } = await builder.prune(all, untilMs);
-      return { untagged: [], deleted: [], reclaimedBytes };
-    },
-    async usage() {
-      const { bytes, entries } = builder.usage();
-      return { buildCacheBytes: bytes, buildCacheEntries: entries };
-    },
-  };
 }

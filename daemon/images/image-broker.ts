@@ -11,8 +11,8 @@ import type { imageBrokerMethods } from '../../proto/services.ts';
 import { requireSession } from '../cluster/cluster-handlers.ts';
 import type { ToLeader } from '../control/to-leader.ts';
 
-/** The range of the random number that spreads downloads over the nodes that have an image. */
-const TURNS = 2 ** 20;
+/** The list of nodes with an image is rotated by a random offset below this number, to spread the downloads. */
+const MAX_OFFSET = 2 ** 20;
 
 export interface ImageBrokerOptions {
   readonly store: Pick<Store, 'view'>;
@@ -27,8 +27,8 @@ export function imageBrokerHandlers(
   return {
     locate: async ({ sessionId, digest, reference }, call) => {
       const { nodeId } = requireSession(toLeader, authorize, sessionId, call, 'Locate');
-      const turn = Math.floor(random.fraction() * TURNS);
-      return { sources: locateImage(store.view(), { digest, reference }, nodeId, turn) };
+      const offset = Math.floor(random.fraction() * MAX_OFFSET);
+      return { sources: locateImage(store.view(), { digest, reference }, nodeId, offset) };
     },
     taskLogin: async ({ sessionId, taskId }, call) => {
       const { nodeId } = requireSession(toLeader, authorize, sessionId, call, 'TaskLogin');

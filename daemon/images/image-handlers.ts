@@ -1,31 +1,23 @@
+import type { Builder } from '../../agent/build/builder.ts';
 import type { LocalContainers } from '../../agent/container/local-containers.ts';
 import type { PrunedImages } from '../../agent/image/image-store.ts';
 import { invalidArgument } from '../../lib/errors.ts';
-import type { ImageChunk, ImageDiskUsage, PruneImagesRequest } from '../../proto/messages.ts';
+import type { ImageChunk, PruneImagesRequest } from '../../proto/messages.ts';
 import type { Handlers } from '../../proto/rpc.ts';
 import type { imageMethods } from '../../proto/services.ts';
 import type { Membership } from '../cluster/membership.ts';
 import { requireKnownUsers } from '../containers/volume-handlers.ts';
 import type { Engine } from '../engine.ts';
+import { build } from './build-handlers.ts';
 import { imageUsersOf } from './image-use.ts';
+import { type PullHandlerDependencies, pullHandlers } from './pull-handlers.ts';
 
-export interface ImageDependencies {
-  readonly engine: Pick<Engine, 'images' | 'executor'>;
+export interface ImageDependencies extends PullHandlerDependencies {
+  readonly engine: Engine;
   readonly membership: Pick<Membership, 'active'>;
   readonly containers: Pick<LocalContainers, 'usesImage'>;
-  /** The build cache; absent when this node does not build. */
-  readonly buildCache?: {
-    prune(request: PruneImagesRequest): Promise<PrunedImages>;
-    usage(): Promise<Pick<ImageDiskUsage, 'buildCacheBytes' | 'buildCacheEntries'>>;
-  };
+  readonly builder: Builder;
 }
-
-export type OtherImageHandlers = Pick<
-  Handlers<typeof imageMethods>,
-  'pull' | 'push' | 'search' | 'checkLogin' | 'build'
->;
-
-type ImageHandlers = Handlers<typeof imageMethods>;
 
 /** The accepted values of `format`. Both select Docker's archive format. */
 const ARCHIVE_FORMATS: readonly string[] = ['', 'docker-archive'];
@@ -41,23 +33,22 @@ async function* chunks(bytes: AsyncIterable<Uint8Array>): AsyncGenerator<ImageCh
 }
 
 async function prune(dependencies: ImageDependencies, request: PruneImagesRequest): Promise<PrunedImages> {
-  const { engine, membership, buildCache } = dependencies;
+  const { engine, membership, builder } = dependencies;
   await requireKnownUsers(engine, membership, 'image');
   // The build cache is cleaned first, because it may be the only user of a layer.
-  const cache = request.buildCache ? await buildCache?.prune(request) : undefined;
-  const parts = [cache ?? NOTHING_PRUNED];
-  if (request.images) parts.push(await engine.images.prune(request, imageUsersOf(dependencies)));
-  return {
-    untagged: parts.flatMap(({ untagged }) => untagged),
-    deleted: parts.flatMap(({ deleted }) => deleted),
-    reclaimedBytes: parts.reduce((sum, { reclaimedBytes }) => sum + reclaimedBytes, 0),
-  };
+  const cache = request.buildCache ? await builder.prune(request.all, request.untilMs) : NOTHING_PRUNED;
+  const pruned = request.images
+    ? await engine.images.prune(request, imageUsersOf(dependencies))
+    : NOTHING_PRUNED;
+  return { ...pruned, reclaimedBytes: cache.reclaimedBytes + pruned.reclaimedBytes };
 }
 
-export function imageHandlers(dependencies: ImageDependencies, others: OtherImageHandlers): ImageHandlers {
-  const { images } = dependencies.engine;
+export function imageHandlers(dependencies: ImageDependencies): Handlers<typeof imageMethods> {
+  const { engine, builder } = dependencies;
+  const { images } = engine;
   return {
-    ...others,
+    ...pullHandlers(dependencies),
+    build: (inputs, { signal }) => build(builder, inputs, signal),
     tag: async ({ source, target }) => {
       await images.tag(source, target);
       return {};
@@ -73,9 +64,9 @@ export function imageHandlers(dependencies: ImageDependencies, others: OtherImag
     history: async ({ reference }) => ({ entries: await images.history(reference) }),
     prune: (request) => prune(dependencies, request),
     verify: ({ references }, { signal }) => images.verify(references, signal),
-    diskUsage: async () => ({
-      ...images.diskUsage(imageUsersOf(dependencies)),
-      ...((await dependencies.buildCache?.usage()) ?? { buildCacheBytes: 0, buildCacheEntries: 0 }),
-    }),
+    diskUsage: async () => {
+      const { bytes: buildCacheBytes, entries: buildCacheEntries } = builder.usage();
+      return { ...images.diskUsage(imageUsersOf(dependencies)), buildCacheBytes, buildCacheEntries };
+    },
   };
 }

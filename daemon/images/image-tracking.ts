@@ -1,5 +1,6 @@
 import { describeError } from '../../lib/errors.ts';
 import type { Clock, Log } from '../../lib/seams.ts';
+import { commit } from '../../manager/api/control-api.ts';
 import { trackImageRule } from '../../manager/api/core/image-pinning.ts';
 import { dueLookups, type TagLookup } from '../../manager/images/tracking.ts';
 import type { Store } from '../../manager/store/store.ts';
@@ -27,12 +28,9 @@ export function startImageTracking(dependencies: TrackingDependencies): () => vo
     const answer = await resolve(reference, login, stop.signal);
     if (stop.signal.aborted) return;
     for (const serviceId of serviceIds) {
-      let isUpdated = false;
-      await store.update((view) => {
-        const outcome = trackImageRule(view, { nowMs: clock.nowMs() }, serviceId, answer);
-        isUpdated = outcome.result.isUpdated;
-        return outcome.changes;
-      });
+      const { isUpdated } = await commit(store, (view) =>
+        trackImageRule(view, { nowMs: clock.nowMs() }, serviceId, answer),
+      );
       if (isUpdated) log('info', 'A service follows its tag to another image.', { serviceId, reference });
     }
   }

@@ -54,15 +54,8 @@ function listenHost({ listenAddress, dataPathAddress }: NodeState): string {
 }
 
 /** Starts the transfer server. Returns null if it is disabled or fails to start, because a node can run without it. */
-async function startServer({
-  options,
-  state,
-  images,
-  identities,
-  sendVolume,
-  clock,
-  log,
-}: NodeTransferOptions): Promise<TransferServer | null> {
+async function startServer(dependencies: NodeTransferOptions): Promise<TransferServer | null> {
+  const { options, state, images, identities, sendVolume, clock, log } = dependencies;
   if (options.transferPort === 0) return null;
   const { clusterId } = identities.current();
   try {

@@ -5,13 +5,15 @@ import { parseReference } from '../../lib/images/image-reference.ts';
 import type { Clock } from '../../lib/seams.ts';
 import { MS_PER_SECOND } from '../../lib/text/units.ts';
 import type { RegistryAnswer } from '../../manager/api/core/image-pinning.ts';
+import { isOnAnyNode } from '../../manager/api/core/image-pinning.ts';
 import { findService } from '../../manager/api/core/references.ts';
 import { imageToLookUp } from '../../manager/api/core/service-rules.ts';
 import { imagesToLookUp, type StackAnswers } from '../../manager/api/core/stack-services.ts';
-import type { Store, StoreView } from '../../manager/store/store.ts';
-import { rejectWhenAborted } from '../../platform/system-clock.ts';
+import type { Store } from '../../manager/store/store.ts';
+import { pause, rejectWhenAborted, systemClock } from '../../platform/system-clock.ts';
 import type { CreateServiceRequest, DeployStackRequest, UpdateServiceRequest } from '../../proto/messages.ts';
 import type { RegistryClient } from '../../registry/registry-client.ts';
+import { until } from '../cluster/until.ts';
 
 /** The longest time that a node takes to report a new image to the managers. */
 const NODE_REPORT_MS = 400;
@@ -23,34 +25,10 @@ export type ImageResolver = (
   signal?: AbortSignal,
 ) => Promise<RegistryAnswer>;
 
-/** Resolves when `isTrue` returns true, or at the latest after NODE_REPORT_MS. */
-function untilTrue(store: Store, isTrue: () => boolean, signal: AbortSignal): Promise<void> {
-  return new Promise((resolve) => {
-    const end = (): void => {
-      unwatch();
-      clearTimeout(timer);
-      signal.removeEventListener('abort', end);
-      resolve();
-    };
-    const unwatch = store.watch(() => {
-      if (isTrue()) end();
-    });
-    const timer = setTimeout(end, NODE_REPORT_MS);
-    signal.addEventListener('abort', end);
-    if (signal.aborted || isTrue()) end();
-  });
-}
-
 /** Returns the image ID that a request specifies besides the image name; undefined if the ID is unchanged. */
 function changedImageId({ task }: ServiceSpec, before: Service | undefined): string | undefined {
   const imageId = task?.container?.imageId;
   return imageId === before?.spec.task.container.imageId ? undefined : imageId;
-}
-
-function isOnAnyNode({ nodes }: StoreView, wanted: string): boolean {
-  return [...nodes.values()].some(({ description }) =>
-    description?.images.some(({ imageId }) => imageId === wanted),
-  );
 }
 
 /** Returns the registry's answer for a service's image; undefined when it is not needed. */
@@ -64,15 +42,15 @@ export async function answerForRequest(
   if (spec === undefined) return undefined;
   const before = 'reference' in request ? findService(store.view(), request.reference) : undefined;
   // A node may have received the image just now, and not have reported it yet.
+  const forReport = { watch: store.watch, timeoutMs: NODE_REPORT_MS, signal };
   const imageId = changedImageId(spec, before);
-  if (imageId !== undefined) await untilTrue(store, () => isOnAnyNode(store.view(), imageId), signal);
+  if (imageId !== undefined) await until(systemClock, () => isOnAnyNode(store.view(), imageId), forReport);
   if (noResolveImage === true) return undefined;
   const referenceToResolve = () => imageToLookUp(store.view(), spec, before);
-  if (referenceToResolve() === null) return undefined;
-  await untilTrue(store, () => referenceToResolve() === null, signal);
-  const question = referenceToResolve();
-  if (question === null) return undefined;
-  return resolve(question, registryLogin ?? before?.registryLogin ?? null, signal);
+  await until(systemClock, () => referenceToResolve() === null, forReport);
+  const reference = referenceToResolve();
+  if (reference === null) return undefined;
+  return resolve(reference, registryLogin ?? before?.registryLogin ?? null, signal);
 }
 
 export async function answersForStack(
@@ -83,7 +61,7 @@ export async function answersForStack(
 ): Promise<StackAnswers> {
   // Nodes may have received images just now, and not have reported them yet.
   if (imagesToLookUp(store.view(), request).some(({ isRefresh }) => !isRefresh)) {
-    await new Promise((resume) => setTimeout(resume, NODE_REPORT_MS));
+    await pause(systemClock, NODE_REPORT_MS);
   }
   const lookups = new Map<string, Promise<RegistryAnswer>>();
   const answers = imagesToLookUp(store.view(), request).map(async ({ key, reference, login }) => {

@@ -66,13 +66,8 @@ async function readVersion(): Promise<string | undefined> {
 }
 
 /** Looks for HAProxy, then creates the ingress. */
-export async function createNodeIngress({
-  options,
-  keeperBinaryPath,
-  clock,
-  random,
-  log,
-}: NodeIngressOptions): Promise<NodeIngress> {
+export async function createNodeIngress(dependencies: NodeIngressOptions): Promise<NodeIngress> {
+  const { options, keeperBinaryPath, clock, random, log } = dependencies;
   const accessLogPath = join(options.dataRoot, 'web', 'access.log');
   const place = { folder: join(options.runRoot, 'web'), accessLogPath, keeperBinaryPath };
   const [hasIpv6, users, limits, firstVersion, accessLog] = await Promise.all([
@@ -98,7 +93,6 @@ export async function createNodeIngress({
     return `${keyPem.trim()}\n${certificatePem}`;
   };
   const neededServices = createListeners<[serviceId: string]>();
-  const onNeeded = neededServices.call;
   let version = firstVersion;
   const open = () =>
     createIngress({
@@ -106,7 +100,7 @@ export async function createNodeIngress({
       facts,
       version: () => version ?? '',
       createNodeCertificate,
-      onNeeded,
+      onNeeded: neededServices.call,
       clock,
       log,
     });

@@ -9,11 +9,8 @@ const BUCKET_SECONDS = [0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30, 60, 300, 1_800];
 /** Counters of a manager that are not stored elsewhere. */
 export type ManagerCounts = ReturnType<typeof countAtManager>;
 
-export function countAtManager({
-  store,
-  leadership,
-  onLeadership,
-}: Pick<Replica, 'store' | 'leadership' | 'onLeadership'>) {
+export function countAtManager(replica: Pick<Replica, 'store' | 'leadership' | 'onLeadership'>) {
+  const { store, leadership, onLeadership } = replica;
   const schedulingSeconds = createHistogram(BUCKET_SECONDS);
   const startSeconds = createHistogram(BUCKET_SECONDS);
   /** Assigned tasks that are not running yet. The set ensures that each task is counted once. */
@@ -50,8 +47,9 @@ export function countAtManager({
   ];
   return {
     leaderChanges: () => leaderChanges,
-    /** Returns how long tasks took from creation to ASSIGNED, and `startSeconds` to RUNNING, while this manager led. */
+    /** Returns how long tasks took from creation to ASSIGNED while this manager was the leader. */
     schedulingSeconds: schedulingSeconds.read,
+    /** Like `schedulingSeconds`, from creation to RUNNING. */
     startSeconds: startSeconds.read,
     close() {
       for (const stop of unwatch) stop();

@@ -45,12 +45,8 @@ function hostOf(command: Command, address: string): string {
 
 /** Reads the metrics options. Exits if other machines could read the metrics without TLS and a token. */
 export function metricsOptionsOf(command: Command): MetricsOptions {
-  const {
-    metrics: address,
-    metricsCert: certificate,
-    metricsKey: key,
-    metricsTokenFile: tokenFile,
-  } = command.opts();
+  const flags = command.opts();
+  const { metrics: address, metricsCert: certificate, metricsKey: key, metricsTokenFile: tokenFile } = flags;
   const isExplicit = command.getOptionValueSource('metrics') !== 'default';
   if ((certificate === '') !== (key === ''))
     command.error('--metrics-cert and --metrics-key must be used together');

@@ -366,11 +366,8 @@ async function readToken(path: string): Promise<string> {
 }
 
 /** Reads the TLS files and the token. Throws FAILED_PRECONDITION, naming the file that is invalid. */
-export async function readScrapeAccess({
-  certificate,
-  key,
-  tokenFile,
-}: MetricsOptions): Promise<ScrapeAccess> {
+export async function readScrapeAccess(options: MetricsOptions): Promise<ScrapeAccess> {
+  const { certificate, key, tokenFile } = options;
   const tls =
     certificate === ''
       ? null

@@ -31,20 +31,17 @@ async function withAddress(
   attachment: Attachment,
 ): Promise<Attachment> {
   const { id, nodeId, containerId, networkId, containerName } = attachment;
-  const currentAttachment = () => store.view().attachments.get(id);
+  const isDecided = (): boolean => {
+    const current = store.view().attachments.get(id);
+    return current === undefined || current.address !== '' || current.problem !== undefined;
+  };
   try {
-    await until(clock, ADDRESS_WAIT_MS, {
-      condition: () =>
-        currentAttachment() === undefined ||
-        currentAttachment()?.address !== '' ||
-        currentAttachment()?.problem !== undefined,
-      watch: (check) => store.watch(check),
-      error: () =>
-        new SkepError('UNAVAILABLE', `container "${containerName}" did not get an address in time`, {
-          help: 'try again in a moment',
-        }),
-    });
-    const current = currentAttachment();
+    if (!(await until(clock, isDecided, { watch: store.watch, timeoutMs: ADDRESS_WAIT_MS }))) {
+      throw new SkepError('UNAVAILABLE', `container "${containerName}" did not get an address in time`, {
+        help: 'try again in a moment',
+      });
+    }
+    const current = store.view().attachments.get(id);
     if (current !== undefined && current.address !== '') return current;
     const reason = current?.problem ?? 'it was disconnected from the network in the meantime';
     throw new SkepError('FAILED_PRECONDITION', `container "${containerName}": ${reason}`);

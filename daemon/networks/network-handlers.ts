@@ -73,13 +73,14 @@ function clusterNetwork(item: NetworkItem): Network {
   };
 }
 
+/** Returns the containers of this node in a network of the swarm. */
 function clusterMembers(
   { backends }: NetworkState,
   networkId: string,
-  nodeIds: ReadonlySet<string>,
+  localNodeId: string,
 ): readonly NetworkMember[] {
   return backends.flatMap(({ id, taskName, nodeId, attachments }) => {
-    if (!nodeIds.has(nodeId)) return [];
+    if (nodeId !== localNodeId) return [];
     return attachments
       .filter((attachment) => attachment.networkId === networkId)
       .map(({ address, address6 }) => ({
@@ -98,23 +99,16 @@ function localNetworks(networks: NodeNetworks, networkState: NetworkState): read
   const overlapped = new Set(
     overlappedNetworks(local, { ...networkState, networks: networks.cluster() }).map(({ id }) => id),
   );
-  return local.map((network) =>
-    overlapped.has(network.id)
-      ? {
-          ...network,
-          problem: `a network of the swarm overlaps the subnet ${network.subnet} and has priority`,
-        }
-      : network,
-  );
+  return local.map((network) => {
+    if (!overlapped.has(network.id)) return network;
+    const problem = `a network of the swarm overlaps the subnet ${network.subnet} and has priority`;
+    return { ...network, problem };
+  });
 }
 
-function allNetworks({
-  engine,
-  networks,
-  containers,
-}: NetworkHandlersOptions): readonly NodeNetworkMessage[] {
+function allNetworks(options: NetworkHandlersOptions): readonly NodeNetworkMessage[] {
+  const { engine, networks, containers } = options;
   const networkState = engine.network.networkState();
-  const localNodeIds = new Set([engine.network.nodeId()]);
   return [
     ...builtInNetworks(LOCAL_POOL).map((network) => ({
       network,
@@ -126,7 +120,7 @@ function allNetworks({
     })),
     ...networks.cluster().map((item) => ({
       network: clusterNetwork(item),
-      members: clusterMembers(networkState, item.id, localNodeIds),
+      members: clusterMembers(networkState, item.id, engine.network.nodeId()),
     })),
   ];
 }

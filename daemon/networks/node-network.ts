@@ -62,12 +62,10 @@ export interface NodeNetwork {
   /** Returns the component that encrypts the overlay traffic of this node; null outside a swarm. */
   encryption(): Encryption | null;
   networkState(): NetworkState;
-  /** See `Network`; empty while the node has no network. */
+  /** Returns the number of connections to each service; empty while the node has no network. */
   serviceConnections: Network['serviceConnections'];
-  /** Returns an empty text outside a swarm. */
+  /** Returns an empty string outside a swarm. */
   nodeId(): string;
-  /** Returns the last known resolv.conf, which may change with the host network. */
-  hostResolvConf(): string;
   /** Looks up the upstream name servers of each container. */
   readonly resolvers: ContainerResolvers;
   /** Stops applying changes. The configuration stays in the kernel. */
@@ -256,7 +254,6 @@ export async function createNodeNetwork(options: NodeNetworkOptions): Promise<No
     ports: [],
   };
   return {
-    hostResolvConf: resolvers.hostResolvConf,
     resolvers,
     join: (facts) => {
       state.facts = facts;

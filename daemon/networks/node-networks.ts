@@ -161,7 +161,7 @@ export async function openNodeNetworks(dependencies: NodeNetworksDependencies): 
     local: local.get,
     attach: async (request) => brokerOf(membership).attach(request),
     detach: async (containerId, networkId) => brokerOf(membership).detach(containerId, networkId),
-    macvlanLink: async (of, address, mac) => macvlanLink(of, address, await linksOf(engine), mac),
+    macvlanLink: async (joined, address, mac) => macvlanLink(joined, address, await linksOf(engine), mac),
     changed: network.refresh,
   };
   let stopKeeping: () => void = () => undefined;
@@ -170,15 +170,15 @@ export async function openNodeNetworks(dependencies: NodeNetworksDependencies): 
     named,
     cluster,
     onChange: listeners.add,
-    begin: (found) => {
-      containers = found;
+    begin: (loaded) => {
+      containers = loaded;
       network.addToNetworkState(() => ({
         networks: local.list(),
-        containers: networkedContainers(found),
+        containers: networkedContainers(loaded),
         isContainerId: isLocalContainerId,
       }));
       network.refresh();
-      stopKeeping = keepAttachments(dependencies, () => attachedContainers(found));
+      stopKeeping = keepAttachments(dependencies, () => attachedContainers(loaded));
     },
     close: () => stopKeeping(),
   };

@@ -13,15 +13,7 @@ import type { Handlers } from '../../proto/rpc.ts';
 import type { controlMethods } from '../../proto/services.ts';
 import type { Leading } from '../control/leading.ts';
 
-export type RepositoryControl = Pick<
-  Handlers<typeof controlMethods>,
-  | 'followRepository'
-  | 'listRepositories'
-  | 'removeRepository'
-  | 'suspendRepository'
-  | 'syncRepository'
-  | 'checkRepository'
->;
+export type RepositoryControl = ReturnType<typeof repositoryControl>;
 
 export interface RepositoryControlOptions extends Seams {
   readonly store: Store;
@@ -29,13 +21,7 @@ export interface RepositoryControlOptions extends Seams {
   readonly leading: () => Pick<Leading, 'repositories'>;
 }
 
-export function repositoryControl({
-  store,
-  leading,
-  clock,
-  random,
-  log,
-}: RepositoryControlOptions): RepositoryControl {
+export function repositoryControl({ store, leading, clock, random, log }: RepositoryControlOptions) {
   const context = () => ({ nowMs: clock.nowMs(), newId: () => newId(random) });
   return {
     async followRepository(spec) {
@@ -62,5 +48,5 @@ export function repositoryControl({
       return {};
     },
     syncRepository: ({ reference }) => commit(store, (view) => syncRepositoryRule(view, reference)),
-  };
+  } satisfies Partial<Handlers<typeof controlMethods>>;
 }

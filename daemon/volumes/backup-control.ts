@@ -1,6 +1,6 @@
 import { parseDestination } from '../../lib/backups/destination.ts';
 import type { Backup, Node } from '../../lib/domain/objects.ts';
-import { SkepError } from '../../lib/errors.ts';
+import { hasCode, SkepError } from '../../lib/errors.ts';
 import { newId } from '../../lib/identifiers.ts';
 import { timeStamp } from '../../lib/time/stamp.ts';
 import { requireVolumeName } from '../../lib/validation/name.ts';
@@ -21,19 +21,7 @@ import { type controlMethods, volumeCopiesMethods } from '../../proto/services.t
 import { askNode, callNode } from './call-node.ts';
 import type { VolumeControlOptions } from './volume-control.ts';
 
-export type BackupControl = Pick<
-  Handlers<typeof controlMethods>,
-  | 'backUpVolume'
-  | 'listBackups'
-  | 'removeBackup'
-  | 'listStoredBackups'
-  | 'removeStoredBackups'
-  | 'restoreBackup'
-  | 'backupKey'
-  | 'snapshotVolume'
-  | 'listSnapshots'
-  | 'restoreSnapshot'
->;
+export type BackupControl = ReturnType<typeof backupControl>;
 
 /** Returns what users see of a backup: everything but the credentials. */
 function stateOf({ id, spec, nextAtMs, run, last, lastGood }: Backup): BackupState {
@@ -62,7 +50,7 @@ function readerOf(view: StoreView, volume: string, to: string, reference = ''): 
     return requireNodeOfVolume(view, volume);
   } catch (thrown) {
     if (last?.status.state === 'ready') return last;
-    if (thrown instanceof SkepError && thrown.code === 'NOT_FOUND') {
+    if (hasCode(thrown, 'NOT_FOUND')) {
       throw new SkepError('NOT_FOUND', `no node has volume ${volume}`, {
         help: 'choose the node that restores it with --node',
         cause: thrown,
@@ -82,7 +70,7 @@ function requireUnused(view: StoreView, volume: string): void {
 }
 
 /** Returns the calls for snapshots and backups, which run on the leader. */
-export function backupControl(options: VolumeControlOptions): BackupControl {
+export function backupControl(options: VolumeControlOptions) {
   const { store, leading, clock, random, log } = options;
   const context = () => ({ nowMs: clock.nowMs(), newId: () => newId(random) });
 
@@ -133,6 +121,7 @@ export function backupControl(options: VolumeControlOptions): BackupControl {
 
   return {
     async backUpVolume(request) {
+      // Throws unless this manager is the leader.
       leading();
       const { backup, newKey } = await commit(store, (view) => backUpVolumeRule(view, context(), request));
       log('info', 'Stored the settings of a backup.', { volume: backup.spec.volume, to: backup.spec.to });
@@ -209,7 +198,7 @@ export function backupControl(options: VolumeControlOptions): BackupControl {
       const node = requireNodeOfVolume(store.view(), snapshot);
       yield* restore(node, { volume, into, verify: false, backupId: '', snapshot }, stop, signal);
     },
-  };
+  } satisfies Partial<Handlers<typeof controlMethods>>;
 }
 
 const NO_CREDENTIALS = { secret: '', environment: {} };

@@ -1,5 +1,5 @@
 import type { Backup, BackupResult } from '../../lib/domain/objects.ts';
-import { describeError, SkepError, toSkepError } from '../../lib/errors.ts';
+import { describeError, hasCode, SkepError } from '../../lib/errors.ts';
 import { storageOf } from '../../manager/api/core/backup-rules.ts';
 import { endBackupRun } from '../../manager/orchestrator/volume-backups.ts';
 import {
@@ -145,8 +145,7 @@ async function callCopies<Request>(
       }
       throw new SkepError('UNAVAILABLE', 'the node ended the copy before it was complete');
     } catch (thrown) {
-      if (toSkepError(thrown).code !== 'UNAVAILABLE' || signal.aborted || attempt >= MAX_ATTEMPTS)
-        throw thrown;
+      if (!hasCode(thrown, 'UNAVAILABLE') || signal.aborted || attempt >= MAX_ATTEMPTS) throw thrown;
       await pause(clock, RETRY_MS, signal);
     }
   }
@@ -197,7 +196,7 @@ async function makeBackup(runner: Runner, { id, spec }: Backup, runId: string): 
   } catch (thrown) {
     if (signal.aborted) throw thrown;
     // Free the space that the incomplete backup occupies.
-    if (toSkepError(thrown).code === 'RESOURCE_EXHAUSTED') {
+    if (hasCode(thrown, 'RESOURCE_EXHAUSTED')) {
       await call(removeBackups, removal, 'cleaning up').catch(() => undefined);
     }
     return failedOutcome(thrown, node.id);

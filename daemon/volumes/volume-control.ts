@@ -15,10 +15,7 @@ import { type controlMethods, holdingsMethods } from '../../proto/services.ts';
 import type { Leading } from '../control/leading.ts';
 import { askNode } from './call-node.ts';
 
-export type VolumeControl = Pick<
-  Handlers<typeof controlMethods>,
-  'listClusterVolumes' | 'createClusterVolume' | 'removeClusterVolume' | 'moveVolume'
->;
+export type VolumeControl = ReturnType<typeof volumeControl>;
 
 export interface VolumeControlOptions extends Seams {
   readonly store: Store;
@@ -26,7 +23,7 @@ export interface VolumeControlOptions extends Seams {
   readonly leading: () => Pick<Leading, 'tunnels' | 'volumeMover' | 'volumeBackups'>;
 }
 
-export function volumeControl({ store, leading, clock, random, log }: VolumeControlOptions): VolumeControl {
+export function volumeControl({ store, leading, clock, random, log }: VolumeControlOptions) {
   const context = () => ({ nowMs: clock.nowMs(), newId: () => newId(random) });
   return {
     async listClusterVolumes() {
@@ -96,5 +93,5 @@ export function volumeControl({ store, leading, clock, random, log }: VolumeCont
       log('info', 'Moving a volume.', { name: request.name, toNodeId: volume.move?.toNodeId });
       return store.view().volumes.get(volume.id) ?? volume;
     },
-  };
+  } satisfies Partial<Handlers<typeof controlMethods>>;
 }

@@ -1,5 +1,5 @@
 import type { Volume } from '../../lib/domain/objects.ts';
-import { describeError, SkepError, toSkepError } from '../../lib/errors.ts';
+import { describeError, hasCode, SkepError, toSkepError } from '../../lib/errors.ts';
 import type { Clock, Log } from '../../lib/seams.ts';
 import { addressOf } from '../../manager/images/locate-image.ts';
 import {
@@ -54,14 +54,13 @@ export function startVolumeMover(options: VolumeMoverOptions) {
     for (const { move } of store.view().volumes.values()) {
       if (move === undefined || running.has(move.id) || abort.signal.aborted) continue;
       running.add(move.id);
-      const runningMove: Move = { ...options, id: move.id, signal: abort.signal, progress };
-      runMove(runningMove)
+      runMove({ ...options, id: move.id, signal: abort.signal, progress })
         .catch((thrown: unknown) => {
           log('warn', 'This manager stopped moving a volume.', { error: describeError(thrown) });
           return pause(options.clock, RETRY_MS, abort.signal);
         })
         .finally(() => {
-          running.delete(runningMove.id);
+          running.delete(move.id);
           if (!abort.signal.aborted) setImmediate(check);
         });
     }
@@ -87,7 +86,6 @@ async function nextChange({ store, clock, signal }: Move, untilMs: number): Prom
 
 async function runMove(move: Move): Promise<void> {
   const { store, clock, id, signal, log } = move;
-  const nowMs = clock.nowMs;
   const names = volumesOfMove(store.view(), id).map(({ spec }) => spec.name);
   while (!signal.aborted) {
     const volumes = volumesOfMove(store.view(), id);
@@ -97,10 +95,10 @@ async function runMove(move: Move): Promise<void> {
       return { kind: 'fail', problem: toSkepError(thrown).message };
     });
     if (step.kind === 'wait') await nextChange(move, step.untilMs);
-    else if (step.kind === 'copy') await store.update((view) => beginSwitch(view, id, nowMs()));
+    else if (step.kind === 'copy') await store.update((view) => beginSwitch(view, id, clock.nowMs()));
     else {
       const problem = step.kind === 'fail' ? step.problem : undefined;
-      await store.update((view) => endMove(view, id, nowMs(), problem));
+      await store.update((view) => endMove(view, id, clock.nowMs(), problem));
       log(problem === undefined ? 'info' : 'warn', 'The move of volumes has ended.', {
         volumes: names.join(', '),
         problem,
@@ -131,7 +129,7 @@ async function copy(move: Move, volume: Volume, isFinal: boolean): Promise<void>
     try {
       return await copyOnce(move, volume, isFinal);
     } catch (thrown) {
-      const isLost = toSkepError(thrown).code === 'UNAVAILABLE' && !move.signal.aborted;
+      const isLost = hasCode(thrown, 'UNAVAILABLE') && !move.signal.aborted;
       if (!isLost || attempt >= MAX_ATTEMPTS) throw thrown;
       const view = move.store.view();
       const step = nextMoveStep(view, volumesOfMove(view, move.id), move.clock.nowMs());

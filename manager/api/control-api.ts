@@ -9,6 +9,7 @@ import {
 import { failedPrecondition, SkepError } from '../../lib/errors.ts';
 import type { Log } from '../../lib/seams.ts';
 import { stackOf } from '../../lib/text/labels.ts';
+import { counted } from '../../lib/text/units.ts';
 import type {
   DeployStackRequest,
   ListTasksRequest,
@@ -342,7 +343,7 @@ function removalObstacle(
     const node = view.nodes.get(first.nodeId);
     const where =
       node?.status.state === 'down' ? `, one on a node that is down, ${node.description?.hostname}` : '';
-    return `${tasks.length} ${tasks.length === 1 ? 'task' : 'tasks'} still to end${where}`;
+    return `${counted(tasks.length, 'task')} still to end${where}`;
   }
   for (const id of leavingNetworks) {
     const network = view.networks.get(id);

@@ -5,7 +5,7 @@ import { minAvailableOf } from '../../lib/services/disruption-budget.ts';
 import { isPerNode, replicasOf } from '../../lib/services/service-mode.ts';
 import type { StoreView } from '../store/store.ts';
 
-export function strategyWarnings(_view: StoreView, { task }: ServiceSpec): readonly string[] {
+export function strategyWarnings({ task }: ServiceSpec): readonly string[] {
   const { nanoCpus = 0, memoryBytes = 0 } = task.reservations;
   if (task.placement.strategy !== 'binpack' || nanoCpus > 0 || memoryBytes > 0) return [];
   return ['binpack needs reservations, and these tasks have none: they are spread across the nodes instead'];

@@ -1,4 +1,5 @@
 import type { Cluster } from '../../lib/domain/objects.ts';
+import { ensureError } from '../../lib/errors.ts';
 import type { Log } from '../../lib/seams.ts';
 import type { Call } from '../../proto/rpc.ts';
 import { requireCluster, type Store } from '../store/store.ts';
@@ -20,7 +21,7 @@ export interface CallAuthorizer {
   manager(call: Call, method: string): AuthenticatedPeer;
 }
 
-/** The limit of cached certificates: more than the nodes of a cluster have, including renewed ones. */
+/** The maximum number of cached certificates: more than the nodes of a cluster have, including renewed ones. */
 const MAX_CERTIFICATES = 10_000;
 
 /** Caches parsed certificates, because a node sends the same certificate with every call. */
@@ -62,8 +63,11 @@ export function createCallAuthorizer(options: {
       else requireNode(view, peer);
       return peer;
     } catch (thrown) {
-      const reason = thrown instanceof Error ? thrown.message : String(thrown);
-      log('warn', 'Refused a call.', { method, caller: call.peerAddress, reason });
+      log('warn', 'Refused a call.', {
+        method,
+        caller: call.peerAddress,
+        reason: ensureError(thrown).message,
+      });
       throw thrown;
     }
   };

@@ -9,7 +9,7 @@ const MIN_GAP_MS = 15;
 const MAX_GAP_MS = 1_000;
 /** The gap between writes grows by this much per call in the previous write, so agents report less under load. */
 const GAP_PER_CALL_MS = 1;
-/** The limit of reports that wait while earlier ones are written. */
+/** The maximum number of reports that wait while earlier ones are written. */
 const MAX_REPORTS_WAITING = 20_000;
 
 export interface ReportQueue {

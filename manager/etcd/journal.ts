@@ -5,7 +5,7 @@ import type { Restoration } from '../store/replica.ts';
 import { stopping, tooMany } from './core/etcd-request.ts';
 import type { LogEntry, SnapshotReference } from './core/records.ts';
 
-/** The limit of callers that wait for an entry. */
+/** The maximum number of callers that wait for an entry. */
 const MAX_WAITING = 4_096;
 
 /**

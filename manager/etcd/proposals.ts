@@ -13,7 +13,7 @@ import {
 } from './core/records.ts';
 import type { LeaderTerm } from './leader-term.ts';
 
-/** The limit of waiting proposals; more are refused instead of held in memory. */
+/** The maximum number of waiting proposals; more are refused instead of held in memory. */
 const MAX_WAITING = 4_096;
 /** The time limit for writing a batch or determining its result. */
 const OUTCOME_TIMEOUT_MS = 15_000;

@@ -3,7 +3,7 @@ import { formatReference, parseReference } from '../../lib/images/image-referenc
 import type { ImageSourceMessage } from '../../proto/messages.ts';
 import type { StoreView } from '../store/store.ts';
 
-/** The limit of nodes in a response, which is enough to spread the load. Later responses list other nodes. */
+/** The maximum number of nodes in a response, which is enough to spread the load. Later responses list other nodes. */
 const MAX_SOURCES = 16;
 
 /** Caches the image names of each node description. Descriptions are never modified. */
@@ -35,14 +35,14 @@ export function addressOf({ status, description }: Node): string | undefined {
 
 /**
  * Returns the available nodes that have an image, except the caller. The image is identified by its ID, the digest of a
- * manifest or index, or its name. `turn`, any non-negative integer, rotates the list to spread the load. Throws
+ * manifest or index, or its name. `offset`, any non-negative integer, rotates the list to spread the load. Throws
  * INVALID_ARGUMENT for an invalid name.
  */
 export function locateImage(
   { nodes }: Pick<StoreView, 'nodes'>,
   wanted: { readonly digest: string; readonly reference: string },
   callerId: string,
-  turn: number,
+  offset: number,
 ): readonly ImageSourceMessage[] {
   const name = wanted.digest || formatReference(parseReference(wanted.reference));
   const sources: ImageSourceMessage[] = [];
@@ -52,6 +52,6 @@ export function locateImage(
     const address = addressOf(node);
     if (address !== undefined) sources.push({ nodeId: id, hostname: description.hostname, address });
   }
-  const first = sources.length === 0 ? 0 : turn % sources.length;
+  const first = sources.length === 0 ? 0 : offset % sources.length;
   return [...sources.slice(first), ...sources.slice(0, first)].slice(0, MAX_SOURCES);
 }

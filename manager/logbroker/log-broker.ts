@@ -30,7 +30,7 @@ import {
   warn,
 } from './log-request.ts';
 
-/** The limit of concurrent requests, each of which holds a bounded number of lines. */
+/** The maximum number of concurrent requests, each of which holds a bounded number of lines. */
 const MAX_REQUESTS = 64;
 const MAX_LINES_PER_MESSAGE = 256;
 /** The interval at which a request checks for unresponsive nodes. */
@@ -74,7 +74,10 @@ export function createLogBroker(options: LogBrokerOptions): LogBroker {
       return {};
     },
     logs: (request, signal) => streamLogs(state, request, signal),
-    stop: () => stopBroker(state, new SkepError('UNAVAILABLE', 'this manager is no longer the leader')),
+    stop() {
+      stopNodeStreams(state, new SkepError('UNAVAILABLE', 'this manager is no longer the leader'));
+      wakeQueries(state);
+    },
   };
 }
 
@@ -110,7 +113,7 @@ async function* streamLogs(
   } finally {
     cancelCheck();
     unwatch();
-    closeRequest(state, query);
+    closeQuery(state, query);
   }
 }
 
@@ -126,7 +129,7 @@ function nextMessage(state: BrokerState, query: LogQuery): LogsMessage | undefin
   return { lines, warning: '' };
 }
 
-/** The limit of buffered lines per node and query. Above the limit, the broker stops reading from the node. */
+/** The maximum number of buffered lines per node and query. Above the limit, the broker stops reading from the node. */
 const MAX_LINES_WAITING = 1_024;
 const MAX_BYTES_WAITING = 4 * 1024 * 1024;
 
@@ -198,12 +201,6 @@ type Listener = NodeListener<LogSubscription>;
 interface BrokerState extends LogBrokerOptions, NodeStreams<LogSubscription> {
   readonly queries: Set<LogQuery>;
   readonly parts: Map<string, { readonly query: LogQuery; readonly part: LogPart }>;
-}
-
-/** Ends every stream and prevents new ones. */
-function stopBroker(state: BrokerState, reason: SkepError): void {
-  stopNodeStreams(state, reason);
-  wakeQueries(state);
 }
 
 /** Makes every query check again for nodes that can respond. */
@@ -291,8 +288,8 @@ function isComplete(state: BrokerState, query: LogQuery): boolean {
   return selectTasks(view, selector).every((task) => query.covered.has(task.id));
 }
 
-/** Removes a request and tells its nodes to stop. */
-function closeRequest(state: BrokerState, query: LogQuery): void {
+/** Removes a query and tells its nodes to stop. */
+function closeQuery(state: BrokerState, query: LogQuery): void {
   state.queries.delete(query);
   for (const part of query.parts.values()) {
     state.parts.delete(part.id);

@@ -53,7 +53,10 @@ export function resumePublishers(part: LogPart): void {
   for (const resume of [...part.waiting]) resume();
 }
 
-/** Returns the log options for one node. Tasks that have already sent lines continue after their newest line. */
+/**
+ * Returns the log options for one node. Tasks that have already sent lines continue after their newest line. `tail`
+ * applies only at the start of the query (`isFirst`): tasks that appear later send all their lines.
+ */
 export function partOptions(query: LogQuery, taskIds: readonly string[], isFirst: boolean): LogOptions {
   const { options } = query.request;
   const seen = taskIds.flatMap((id) => query.newestMs.get(id) ?? []);

@@ -1,7 +1,7 @@
 import { SkepError } from '../../lib/errors.ts';
 import { createWakeup, type Wakeup } from '../../lib/time/timing.ts';
 
-/** The limit of waiting messages to a node; above it, the node is disconnected. */
+/** The maximum number of waiting messages to a node; above it, the node is disconnected. */
 const MAX_OUTBOX = 1_000;
 
 export interface CallingNode {

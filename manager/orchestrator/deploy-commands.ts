@@ -133,7 +133,7 @@ function startCommand(
   });
 }
 
-/** Returns the task of an ended job. It keeps its mounts while they are in use, or tell on which node a new volume is. */
+/** Returns the task of an ended job. Its mounts stay while they are in use, or while a new volume has no node yet. */
 function withoutUnusedMounts(view: StoreView, { id, spec: { task } }: Service): TaskSpec {
   if (view.tasksOfService(id).some(({ status }) => !isTerminal(status.state))) return task;
   if (oneNodeVolumes(view, task).some(({ nodeId }) => nodeId === '')) return task;

@@ -68,8 +68,7 @@ function keepOnNodes(scope: ServicePass, placement: PlacementCheck): void {
     }
     const isDrained = node?.spec.availability === 'drain';
     for (const task of slot.wanted) {
-      if (!isDrained || isOverdue({ pass, view, context }, task) || budget.take(task))
-        put(pass, shutDown(task));
+      if (!isDrained || isOverdue(scope, task) || budget.take(task)) put(pass, shutDown(task));
       else reportBudgetWait(pass, service, task);
     }
   }

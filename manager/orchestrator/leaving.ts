@@ -16,7 +16,7 @@ import type { PlacementCheck } from '../store/core/placement-check.ts';
 import { volumeElsewhere } from '../store/core/volume-places.ts';
 import type { StoreView } from '../store/store.ts';
 import type { DependencyCheck } from './dependents.ts';
-import { type Pass, put, type ServicePass, wakeAt } from './pass.ts';
+import { type Pass, put, type ServicePass, waitsUntil } from './pass.ts';
 import { isRunning, type Slot, shutDown } from './slots.ts';
 import { canStart, isPrepared, startsBeside } from './succession.ts';
 
@@ -92,7 +92,7 @@ export interface Moves {
   readonly mayBegin: () => boolean;
 }
 
-interface MovesContext extends ServicePass {
+export interface MovesContext extends ServicePass {
   readonly placement: PlacementCheck;
   readonly dependencies: DependencyCheck;
 }
@@ -177,14 +177,9 @@ export function createTurns(scope: ServicePass, parallelism: number): Turns {
 }
 
 /** Reports whether the drain deadline of the task's node has passed. */
-export function isOverdue(
-  { pass, view, context }: Pick<MovesContext, 'pass' | 'view' | 'context'>,
-  task: Task,
-) {
-  const untilMs = view.nodes.get(task.nodeId)?.drainUntilMs;
-  if (untilMs === undefined) return false;
-  if (context.nowMs < untilMs) wakeAt(pass, untilMs);
-  return context.nowMs >= untilMs;
+export function isOverdue(scope: ServicePass, task: Task): boolean {
+  const untilMs = scope.view.nodes.get(task.nodeId)?.drainUntilMs;
+  return untilMs !== undefined && !waitsUntil(scope, untilMs);
 }
 
 /**
@@ -206,9 +201,7 @@ function shouldStopNow(
   if (successor === undefined) return false;
   if (isReady) return true;
   if (!hasReached(successor.status.state, 'ASSIGNED') && successor.status.error !== undefined) return true;
-  const untilMs = successor.createdAtMs + MAX_DRAIN_WAIT_MS;
-  if (context.nowMs < untilMs) wakeAt(pass, untilMs);
-  return context.nowMs >= untilMs;
+  return !waitsUntil({ pass, context }, successor.createdAtMs + MAX_DRAIN_WAIT_MS);
 }
 
 /**
@@ -256,18 +249,11 @@ export function isPaced({ spec: { minAvailable, update } }: Service): boolean {
 }
 
 /** Returns the tasks that will run soon. After a time limit, a task no longer counts. */
-export function startingTasks({
-  pass,
-  view,
-  context,
-  service,
-}: Pick<MovesContext, 'pass' | 'view' | 'context' | 'service'>): readonly Task[] {
-  return view.tasksOfService(service.id).filter((task) => {
-    const untilMs = task.createdAtMs + MAX_DRAIN_WAIT_MS;
-    if (!isStartingSoon(task) || context.nowMs >= untilMs) return false;
-    wakeAt(pass, untilMs);
-    return true;
-  });
+export function startingTasks(scope: ServicePass): readonly Task[] {
+  const tasks = scope.view.tasksOfService(scope.service.id);
+  return tasks.filter(
+    (task) => isStartingSoon(task) && waitsUntil(scope, task.createdAtMs + MAX_DRAIN_WAIT_MS),
+  );
 }
 
 /** Reports whether a task will run soon. A failed or unplaceable task does not delay others. */

@@ -55,6 +55,13 @@ export function wakeAt(pass: Pass, atMs: number): void {
   if (current === undefined || atMs < current) pass.wakes.set(pass.currentId, atMs);
 }
 
+/** Reports whether `atMs` is still in the future. If so, requests another pass at that time. */
+export function waitsUntil({ pass, context }: Pick<ServicePass, 'pass' | 'context'>, atMs: number): boolean {
+  if (context.nowMs >= atMs) return false;
+  wakeAt(pass, atMs);
+  return true;
+}
+
 /** Reports whether the rest must wait for the next pass. */
 export function isFull(pass: Pass): boolean {
   return isBudgetSpent(pass.budget);

@@ -11,7 +11,7 @@ import {
 import { activeJobVersions } from '../../lib/schedules/runs.ts';
 import { jobOf } from '../../lib/schedules/schedule.ts';
 import { isPerNode } from '../../lib/services/service-mode.ts';
-import type { Decide, DecisionContext, StoreView } from '../store/store.ts';
+import type { Decide, StoreView } from '../store/store.ts';
 import {
   createPass,
   isFull,
@@ -19,6 +19,7 @@ import {
   type Pass,
   put,
   remove,
+  type ServicePass,
   servicesToCheck,
   toDecision,
   waitsForNode,
@@ -111,7 +112,7 @@ export const decideOrphans: Decide = (view, context, focus) => {
     for (const task of view.tasksOfNode(nodeId)) {
       if (isFull(pass)) break;
       if (isTerminal(task.status.state) || !hasReached(task.status.state, 'ASSIGNED')) continue;
-      if (node !== undefined && isKeptForReturn(pass, view, context, task, node)) continue;
+      if (node !== undefined && isKeptForReturn({ pass, view, context }, task, node)) continue;
       if (nowMs >= orphanedAtMs) put(pass, orphaned(task, nowMs, reason));
       else wakeAt(pass, orphanedAtMs);
     }
@@ -120,15 +121,9 @@ export const decideOrphans: Decide = (view, context, focus) => {
 };
 
 /** Reports whether the service keeps the task until the node returns, even after more than a day. */
-function isKeptForReturn(
-  pass: Pass,
-  view: StoreView,
-  context: DecisionContext,
-  task: Task,
-  node: Node,
-): boolean {
-  const service = view.services.get(task.serviceId);
-  return service !== undefined && isWanted(task) && waitsForNode({ pass, view, context, service }, node);
+function isKeptForReturn(scope: Omit<ServicePass, 'service'>, task: Task, node: Node): boolean {
+  const service = scope.view.services.get(task.serviceId);
+  return service !== undefined && isWanted(task) && waitsForNode({ ...scope, service }, node);
 }
 
 function orphaned(task: Task, nowMs: number, reason: string): Task {

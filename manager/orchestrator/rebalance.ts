@@ -4,11 +4,11 @@ import { wholeFocus } from '../store/core/draft.ts';
 import { createPlacementCheck, type PlacementCheck } from '../store/core/placement-check.ts';
 import type { Decide, DecisionContext, Focus, StoreView } from '../store/store.ts';
 import { type Departure, departuresOf, isStartingSoon, MAX_DRAIN_WAIT_MS } from './leaving.ts';
-import { createPass, existingServices, type Pass, put, toDecision, wakeAt } from './pass.ts';
+import { createPass, existingServices, type Pass, put, toDecision, waitsUntil, wakeAt } from './pass.ts';
 import { isRunning } from './slots.ts';
 import { isPaused, isUpdating } from './update-progress.ts';
 
-/** The limit of concurrent moves when the service has no update parallelism. */
+/** The maximum number of concurrent moves when the service has no update parallelism. */
 const MAX_MOVES = 100;
 
 /** Asks the scheduler for up to `limit` running tasks to move, so that nodes have similar numbers of tasks. */
@@ -78,13 +78,10 @@ function rebalance(scope: RebalanceContext, service: Service): boolean {
     );
   });
   if (last !== undefined && remaining.length > 0) {
-    const untilMs = last.startedAtMs + MAX_DRAIN_WAIT_MS;
-    if (context.nowMs >= untilMs)
+    if (!waitsUntil(scope, last.startedAtMs + MAX_DRAIN_WAIT_MS)) {
       endRebalancing(scope, service, 0, 'stopped: a task did not start on its new node');
-    else {
-      wakeAt(pass, untilMs);
-      if (remaining.length < moving.length)
-        put(pass, withMoves(service, last, moving, remaining, last.startedAtMs));
+    } else if (remaining.length < moving.length) {
+      put(pass, withMoves(service, last, moving, remaining, last.startedAtMs));
     }
     return false;
   }

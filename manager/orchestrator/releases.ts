@@ -50,6 +50,7 @@ import {
   put,
   type ServicePass,
   toDecision,
+  waitsUntil,
   wakeAt,
 } from './pass.ts';
 import { endedWithin, isRunning, slotKeyOf } from './slots.ts';
@@ -201,10 +202,7 @@ function isServing(task: Task): boolean {
 /** Reports whether the tasks of this step should run by now. */
 function isOverdue({ pass, context, service, release }: ReleasePass): boolean {
   const { deadlineMs = DEFAULT_UPDATE_DEADLINE_MS } = service.spec.update;
-  if (deadlineMs === 0) return false;
-  const untilMs = release.sinceMs + deadlineMs;
-  if (context.nowMs < untilMs) wakeAt(pass, untilMs);
-  return context.nowMs >= untilMs;
+  return deadlineMs !== 0 && !waitsUntil({ pass, context }, release.sinceMs + deadlineMs);
 }
 
 /** Returns to the old version, whose tasks still run. */
@@ -268,15 +266,12 @@ function completeSince({ nodes }: StoreView, { completeSinceMs, silentNodes, sam
 
 /** Begins the next step once the pause of the current step is over and the statistics of a full window are good. */
 function awaitPromotion(scope: ReleasePass, isGood: boolean): Release {
-  const { pass, context, service, release } = scope;
+  const { context, service, release } = scope;
   const { policy, numbers, share, sinceMs } = release;
   if (policy.promote === 'manual') return release;
   const pauseMs = share === 0 ? monitorMs(service.spec.update) : (policy.pauseMs ?? DEFAULT_PAUSE_MS);
   const windowMs = Math.min(pauseMs, LONGEST_WINDOW_MS);
-  if (context.nowMs < sinceMs + pauseMs) {
-    wakeAt(pass, sinceMs + pauseMs);
-    return release;
-  }
+  if (waitsUntil(scope, sinceMs + pauseMs)) return release;
   const measuredMs = numbers === undefined ? 0 : numbers.untilMs - numbers.sinceMs;
   const hasFullWindow = !isMeasuringRequests(scope) || !isMeasured(policy) || measuredMs >= windowMs;
   return isGood && hasFullWindow ? withNextStep(release, context.nowMs) : release;
@@ -286,9 +281,7 @@ function awaitPromotion(scope: ReleasePass, isGood: boolean): Release {
 function awaitEnd({ pass, context, service, release }: ReleasePass): Release {
   const { kind, keepMs = DEFAULT_KEEP_MS } = release.policy;
   const untilMs = release.sinceMs + (kind === 'canary' ? monitorMs(service.spec.update) : keepMs);
-  if (context.nowMs >= untilMs) return withNextStep(release, context.nowMs);
-  wakeAt(pass, untilMs);
-  return release;
+  return waitsUntil({ pass, context }, untilMs) ? release : withNextStep(release, context.nowMs);
 }
 
 function stopOldTasks({ pass, context, service, release }: ReleasePass, tasks: readonly Task[]): Service {

@@ -15,7 +15,14 @@ import { arrivingVolume, volumeElsewhere } from '../store/core/volume-places.ts'
 import type { Decide, StoreView } from '../store/store.ts';
 import { createDependencyCheck, type DependencyCheck, withDependents } from './dependents.ts';
 import { lanesOf } from './lanes.ts';
-import { constraintReason, createMoves, type Departure, type Moves, stoppedByManagers } from './leaving.ts';
+import {
+  constraintReason,
+  createMoves,
+  type Departure,
+  type Moves,
+  type MovesContext,
+  stoppedByManagers,
+} from './leaving.ts';
 import {
   createPass,
   existingServices,
@@ -57,7 +64,7 @@ export const decideRestart: Decide = (view, context, focus) => {
   return dependencies.isWaiting() ? { ...toDecision(pass), waitsFor: 'anything' } : toDecision(pass);
 };
 
-function restartTasks(scope: Parameters<typeof createMoves>[0]): void {
+function restartTasks(scope: MovesContext): void {
   const { pass, view, context, service, placement, dependencies } = scope;
   const tasks = view.tasksOfService(service.id);
   const moves = createMoves(scope);

@@ -1,6 +1,6 @@
 import { nodeName, refuseManagerLoss } from '../../lib/cluster/nodes.ts';
 import type { ManagerStatus, Node } from '../../lib/domain/objects.ts';
-import { describeError, failedPrecondition, invalidArgument, SkepError } from '../../lib/errors.ts';
+import { describeError, failedPrecondition, hasCode, invalidArgument, SkepError } from '../../lib/errors.ts';
 import { highestRaftId } from '../../lib/identifiers.ts';
 import type { Clock, Log } from '../../lib/seams.ts';
 import { pause } from '../../platform/system-clock.ts';
@@ -178,10 +178,9 @@ async function addMember(
       await quorum.add(member);
       return;
     } catch (thrown) {
-      const code = thrown instanceof SkepError ? thrown.code : 'INTERNAL';
       // An earlier attempt without a response may have succeeded.
-      if (code === 'ALREADY_EXISTS') return;
-      if (code !== 'UNAVAILABLE' || attempt >= MAX_ATTEMPTS) throw thrown;
+      if (hasCode(thrown, 'ALREADY_EXISTS')) return;
+      if (!hasCode(thrown, 'UNAVAILABLE') || attempt >= MAX_ATTEMPTS) throw thrown;
     }
     await pause(clock, RETRY_MS);
   }

@@ -1,4 +1,4 @@
-import { describeError, hasCode, SkepError } from '../../lib/errors.ts';
+import { describeError, ignoreNotFound, SkepError } from '../../lib/errors.ts';
 import type { Clock, Log } from '../../lib/seams.ts';
 import { createDelayedRun } from '../../lib/time/timing.ts';
 import { mayAffect, type Store } from '../store/store.ts';
@@ -113,12 +113,11 @@ function createCheck({ store, quorum, nodeId, clock, log }: QuorumLoopDependenci
       await perform(quorum, action);
       retries.succeeded(keyOf(action), clock.nowMs());
       log('info', SUCCESS_MESSAGES[action.kind], { ...action });
-      return 'tried';
     } catch (thrown) {
       reportFailure(log, retries, keyOf(action), thrown, clock.nowMs());
-      // The step may have succeeded in spite of the error, so decide again before another step.
-      return 'tried';
     }
+    // Even a step that failed may have had an effect, so decide again before another step.
+    return 'tried';
   };
 }
 
@@ -151,11 +150,7 @@ async function perform(quorum: QuorumControl, action: QuorumAction): Promise<voi
 
 /** Removes a member, unless it is already removed. */
 export async function removeMember(quorum: QuorumControl, raftId: number): Promise<void> {
-  try {
-    await quorum.remove(raftId);
-  } catch (thrown) {
-    if (!hasCode(thrown, 'NOT_FOUND')) throw thrown;
-  }
+  await quorum.remove(raftId).catch(ignoreNotFound);
 }
 
 /** These errors are normal while the leader changes, or while another membership change is in progress. */

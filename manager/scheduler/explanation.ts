@@ -3,7 +3,7 @@ import type { Node, Task } from '../../lib/domain/objects.ts';
 import { nodeValue } from '../../lib/placement/node-value.ts';
 import { type Constraint, nodeMatches } from '../../lib/placement/placement.ts';
 import { createSiblingsOf, type SiblingsOf, waitsForPredecessor } from '../../lib/services/sibling-tasks.ts';
-import { formatMemory, NANO_PER_CPU } from '../../lib/text/units.ts';
+import { counted, formatMemory, NANO_PER_CPU } from '../../lib/text/units.ts';
 import type { FilterVerdict } from '../../proto/messages.ts';
 import type { StoreView } from '../store/store.ts';
 import { nodeOrderFor } from './candidates.ts';
@@ -125,8 +125,8 @@ function advantageOf(first: NodeRow, second: NodeRow, { rules, isPacked }: Deman
   }
   if (isPacked && first.freeShare !== second.freeShare)
     return `has less room left than ${other}, as binpack prefers`;
-  const fewest = (counted: string, taskCount: number, others: number): string =>
-    `has the fewest ${counted} (${taskCount}; ${other} has ${others})`;
+  const fewest = (things: string, taskCount: number, others: number): string =>
+    `has the fewest ${things} (${taskCount}; ${other} has ${others})`;
   if (first.taskCountOfService !== second.taskCountOfService) {
     return fewest('tasks of this service', first.taskCountOfService, second.taskCountOfService);
   }
@@ -139,7 +139,7 @@ function advantageOf(first: NodeRow, second: NodeRow, { rules, isPacked }: Deman
 /** Returns what must change for the refused nodes, of which there is at least one. */
 type Remedy = (demand: Demand, refused: readonly NodeRow[]) => string;
 
-/** The limit of label values or nodes in a message. */
+/** The maximum number of label values or nodes in a message. */
 const MAX_VALUES = 3;
 
 function largestFree(
@@ -153,10 +153,6 @@ function largestFree(
     if (amount > largest) [largest, name] = [amount, nodeName(row.node)];
   }
   return [Math.max(0, largest), name];
-}
-
-function countNodes(count: number): string {
-  return count === 1 ? '1 node' : `${count} nodes`;
 }
 
 const availability: Remedy = (_demand, refused) => {
@@ -205,7 +201,7 @@ function valuesOf([rule]: Constraint, nodes: readonly Node[]): string {
   const sorted = [...counts].sort((left, right) => right[1] - left[1]);
   const shown = sorted
     .slice(0, MAX_VALUES)
-    .map(([value, count]) => `${countNodes(count)} ${count === 1 ? 'has' : 'have'} ${value}`);
+    .map(([value, count]) => `${counted(count, 'node')} ${count === 1 ? 'has' : 'have'} ${value}`);
   return `${shown.join(', ')}${sorted.length > MAX_VALUES ? ', …' : ''}`;
 }
 
@@ -216,7 +212,7 @@ function constraintRemedy(text: string, constraint: Constraint, violating: reado
   if (!isLabel) return `${text}: ${valuesOf(constraint, violating)}`;
   const isMissing = violating.every((node) => nodeValue(rule, node) === undefined);
   const fact = isMissing
-    ? `${countNodes(violating.length)} without the label "${rule.label}"`
+    ? `${counted(violating.length, 'node')} without the label "${rule.label}"`
     : `label "${rule.label}": ${valuesOf(constraint, violating)}`;
   return `${fact}; skep node update --label-add ${rule.label}=${rule.value} NODE`;
 }

@@ -5,6 +5,7 @@ import { SkepError } from '../../lib/errors.ts';
 import { isDigest } from '../../lib/images/image-reference.ts';
 import { type Constraint, nodeMatches, parseConstraints } from '../../lib/placement/placement.ts';
 import { filesOfSpec } from '../../lib/services/file-versions.ts';
+import { counted } from '../../lib/text/units.ts';
 import { SECOND_FORMAT } from '../../proto/log-format.ts';
 import { formatOfNode } from '../store/core/manager-formats.ts';
 import { hostPortKeys } from '../store/core/node-use.ts';
@@ -143,7 +144,7 @@ const maxReplicas: Filter = {
   concerns: ({ maxReplicasPerNode }) => maxReplicasPerNode > 0,
   refusalOf: ({ maxReplicasPerNode: limit }, { taskCountOfService }) => {
     if (taskCountOfService < limit) return undefined;
-    return `limit of ${limit} ${limit === 1 ? 'replica' : 'replicas'} per node reached on {count}`;
+    return `limit of ${counted(limit, 'replica')} per node reached on {count}`;
   },
 };
 
@@ -230,7 +231,7 @@ export function explain(counts: ReadonlyMap<string, number>): string {
   if (counts.size === 0) return 'no suitable node (the cluster has no nodes)';
   const parts = [...counts]
     .sort(([leftReason, left], [rightReason, right]) => right - left || (leftReason < rightReason ? -1 : 1))
-    .map(([reason, count]) => reason.replace('{count}', `${count} ${count === 1 ? 'node' : 'nodes'}`));
+    .map(([reason, count]) => reason.replace('{count}', counted(count, 'node')));
   return `no suitable node (${parts.join('; ')})`;
 }
 

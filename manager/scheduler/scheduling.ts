@@ -82,7 +82,7 @@ function groupOf(pass: SchedulingPass, task: Task): Group {
   return group;
 }
 
-/** Must be called before a task is counted on the row. */
+/** Records that the pass changes this row, which the next pass must compute again. Call before counting a task. */
 function touch({ rows }: SchedulingPass, row: NodeRow): void {
   if (!row.isTouched) rows.touched.push(row);
   row.isTouched = true;

@@ -29,9 +29,9 @@ import {
 import { decodePart, encodeParts, notLeading, type Restoration } from './replica.ts';
 import { mayAffect, type Proposer, type Store, type StoreView } from './store.ts';
 
-/** The limit of proposed log entries that are not applied yet. More entries would only wait for the disk. */
+/** The maximum number of proposed log entries that are not applied yet. More entries would only wait for the disk. */
 const MAX_ENTRIES_IN_FLIGHT = 8;
-/** The limit of log entries that wait to be proposed. When it is reached, updates are refused. */
+/** The maximum number of log entries that wait to be proposed. When it is reached, updates are refused. */
 const MAX_ENTRIES_WAITING = 64;
 
 export interface StoreOptions {

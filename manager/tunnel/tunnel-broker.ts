@@ -179,7 +179,7 @@ function nextFrame(
   });
 }
 
-/** The limit of concurrent tunnels through this leader. */
+/** The maximum number of concurrent tunnels through this leader. */
 export const MAX_TUNNELS = 256;
 /** How long a tunnel waits for a node that may be reconnecting. */
 const CONNECT_TIMEOUT_MS = 3_000;

@@ -21,6 +21,16 @@ import type { StoreView } from '../../store/store.ts';
 import type { Outcome, RuleContext } from '../rule.ts';
 import { findNetwork } from './references.ts';
 
+function reservedAddress(subject: string, address: string, { spec }: Network, subnets: string): SkepError {
+  const problem = `the address ${address} of network "${spec.name}" is reserved`;
+  return invalid(subject, problem, `choose another address in ${subnets}`);
+}
+
+function outsideNetwork(subject: string, address: string, { spec }: Network, subnets: string): SkepError {
+  const problem = `the address ${address} is not in network "${spec.name}"`;
+  return invalid(subject, problem, `choose an address in ${subnets}`);
+}
+
 /** Throws INVALID_ARGUMENT unless the IPv4 address can be used in the network. */
 function requireUsableAddress(subject: string, network: Network, text: string): void {
   const { name, subnet: wanted } = network.spec;
@@ -36,17 +46,8 @@ function requireUsableAddress(subject: string, network: Network, text: string): 
   if (usable.some((part) => isAssignable(part, address))) return;
   const subnets = usable.map(({ block }) => `${formatAddress(block.first)}/${block.prefixLength}`).join(', ');
   const isReserved = usable.some(({ block }) => blockContains(block, address));
-  if (isReserved)
-    throw invalid(
-      subject,
-      `the address ${text} of network "${name}" is reserved`,
-      `choose another address in ${subnets}`,
-    );
-  throw invalid(
-    subject,
-    `the address ${text} is not in network "${name}"`,
-    `choose an address in ${subnets}`,
-  );
+  if (isReserved) throw reservedAddress(subject, text, network, subnets);
+  throw outsideNetwork(subject, text, network, subnets);
 }
 
 /**
@@ -67,27 +68,15 @@ function requireUsableAddress6(
   if (network.spec.ipv6 !== true) {
     throw invalid(subject, `network "${name}" has no IPv6 addresses`, 'create a network with --ipv6');
   }
-  const subnet = network.subnet6 ?? wanted;
-  const block = parseBlock6(subnet ?? '');
+  const subnet = network.subnet6 ?? wanted ?? '';
+  const block = parseBlock6(subnet);
   // The network has no subnet yet: the allocator will check the address.
   if (block === undefined) return formatAddress6(address);
-  if (!blockContains6(block, address)) {
-    throw invalid(
-      subject,
-      `the address ${text} is not in network "${name}"`,
-      `choose an address in ${subnet}`,
-    );
-  }
+  if (!blockContains6(block, address)) throw outsideNetwork(subject, text, network, subnet);
   const embedded = embeddedAddress(block, address);
   if (embedded === undefined) return formatAddress6(address);
   // This is the first address of the subnet.
-  if (embedded === 0) {
-    throw invalid(
-      subject,
-      `the address ${text} of network "${name}" is reserved`,
-      `choose another address in ${subnet}`,
-    );
-  }
+  if (embedded === 0) throw reservedAddress(subject, text, network, subnet);
   if (address4 !== undefined && parseAddress(address4) === embedded) return formatAddress6(address);
   if (!mayBeAssigned(network, view, embedded)) return formatAddress6(address);
   throw invalid(
@@ -134,7 +123,7 @@ export function requireFixedAddresses(
   return { ...attachment, ...canonical };
 }
 
-/** The limit of container attachments per node, because every manager keeps them in memory. */
+/** The maximum number of container attachments per node, because every manager keeps them in memory. */
 const MAX_ATTACHMENTS_PER_NODE = 4_096;
 /** Longer than any container ID or name. */
 const MAX_ID_LENGTH = 128;

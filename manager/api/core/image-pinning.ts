@@ -8,6 +8,7 @@ import {
   parseReference,
   repositoryOf,
 } from '../../../lib/images/image-reference.ts';
+import { counted } from '../../../lib/text/units.ts';
 import { replaceSpec, revisionChanges } from '../../store/core/service-revisions.ts';
 import type { StoreView } from '../../store/store.ts';
 import type { Outcome, RuleContext } from '../rule.ts';
@@ -47,10 +48,6 @@ type ImageLookup =
   | { readonly kind: 'local'; readonly named: readonly LocalName[] }
   | { readonly kind: 'registry'; readonly reference: string };
 
-function formatNodeCount(count: number): string {
-  return `${count} ${count === 1 ? 'node' : 'nodes'}`;
-}
-
 /** Counts the nodes by the value that `keyOf` returns for their images. */
 function countNodes(
   view: StoreView,
@@ -83,7 +80,7 @@ function relatedReferences(view: StoreView, reference: string): string[] {
   return [...related].sort();
 }
 
-function isOnAnyNode(view: StoreView, wanted: string): boolean {
+export function isOnAnyNode(view: StoreView, wanted: string): boolean {
   return [...view.nodes.values()].some(({ description }) =>
     description?.images.some(({ imageId }) => imageId === wanted),
   );
@@ -182,7 +179,7 @@ function pinLocal(container: ContainerSpec, counts: ReadonlyMap<string, number>)
   const pinned = { ...container, imageId };
   if (others.length === 0) return { container: pinned, warnings: [] };
   const verb = otherNodes === 1 ? 'has' : 'have';
-  const warning = `${container.image} is not the same image on all nodes: using the image found on ${formatNodeCount(count)}; ${formatNodeCount(otherNodes)} ${verb} a different image`;
+  const warning = `${container.image} is not the same image on all nodes: using the image found on ${counted(count, 'node')}; ${counted(otherNodes, 'node')} ${verb} a different image`;
   return { container: pinned, warnings: [warning] };
 }
 
@@ -214,7 +211,7 @@ function pinWithoutRegistry(
     const [digest, count] = known;
     return {
       container: { ...container, image: `${reference}@${digest}` },
-      warnings: [`${inaccessible}. Using the image that ${formatNodeCount(count)} pulled earlier`],
+      warnings: [`${inaccessible}. Using the image that ${counted(count, 'node')} pulled earlier`],
     };
   }
   const nodeImages = countNodes(
@@ -303,10 +300,9 @@ export function trackImageRule(
 ): Outcome<{ readonly isUpdated: boolean }> {
   const service = view.services.get(serviceId);
   const container = service?.spec.task.container;
-  if (service === undefined || container?.imagePolicy !== 'track')
-    return { changes: [], result: { isUpdated: false } };
-  if (imageWithoutDigest(container.image) !== answer.reference)
-    return { changes: [], result: { isUpdated: false } };
+  const isTracked =
+    container?.imagePolicy === 'track' && imageWithoutDigest(container.image) === answer.reference;
+  if (service === undefined || !isTracked) return { changes: [], result: { isUpdated: false } };
   const next = withRegistryAnswer(service, answer, context.nowMs);
   const authorship = { nowMs: context.nowMs, author: 'new image in the registry' };
   return {

@@ -102,7 +102,7 @@ export function removeNetworkRule(view: StoreView, reference: string): Outcome<N
   return { changes: [{ kind: 'remove', objectKind: 'network', id: network.id }], result: network };
 }
 
-/** The limit of listed tasks and containers; all are counted. */
+/** The maximum number of listed tasks and containers; all are counted. */
 const MAX_USERS_LISTED = 1_000;
 
 function usersOf(view: StoreView, networkId: string): readonly NetworkUser[] {
@@ -192,12 +192,8 @@ function requireEncryptionSupport(view: StoreView, spec: NetworkSpec): void {
     });
   }
   const nodesWithoutKeys = nodesWithoutEncryption(view);
-  const isReady = (node: Node) => node.status.state === 'ready';
-  if (
-    nodesWithoutKeys.length === 0 ||
-    nodesWithoutKeys.length < [...view.nodes.values()].filter(isReady).length
-  )
-    return;
+  const readyNodes = [...view.nodes.values()].filter(({ status }) => status.state === 'ready');
+  if (nodesWithoutKeys.length === 0 || nodesWithoutKeys.length < readyNodes.length) return;
   throw failedPrecondition(
     `${subject}: no node supports encryption: ${formatNodes(nodesWithoutKeys)} ${nodesWithoutKeys.length === 1 ? 'has' : 'have'} no WireGuard`,
     { help: 'load the kernel module: modprobe wireguard' },

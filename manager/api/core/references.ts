@@ -23,8 +23,8 @@ interface ObjectKind<T> {
   readonly noun: string;
   readonly objects: ReadonlyMap<string, T>;
   readonly nameOf: (object: T) => string | undefined;
-  /** The command that lists the objects. */
-  readonly help: string;
+  /** The hint that names the command that lists the objects; by default, `skep NOUN ls`. */
+  readonly help?: string;
 }
 
 function ambiguous(noun: string, reference: string, reason: string, ids: string): SkepError {
@@ -33,7 +33,7 @@ function ambiguous(noun: string, reference: string, reason: string, ids: string)
   });
 }
 
-/** The limit of IDs in an error. */
+/** The maximum number of IDs in an error. */
 const MAX_LISTED = 5;
 
 function listIds(objects: readonly { readonly id: string }[]): string {
@@ -42,7 +42,7 @@ function listIds(objects: readonly { readonly id: string }[]): string {
 }
 
 function find<T extends { readonly id: string }>(kind: ObjectKind<T>, reference: string): T {
-  const { noun, objects, nameOf, help } = kind;
+  const { noun, objects, nameOf, help = `skep ${noun} ls lists the ${noun}s` } = kind;
   if (reference === '') throw invalidArgument(`missing ${noun} ID or name`, { help });
   const exact = objects.get(reference);
   if (exact !== undefined) return exact;
@@ -64,29 +64,17 @@ function find<T extends { readonly id: string }>(kind: ObjectKind<T>, reference:
 
 /** Finds a service by ID, name (preferably in the same case) or unique ID prefix. Throws NOT_FOUND. */
 export function findService(view: StoreView, reference: string): Service {
-  const help = 'skep service ls lists the services';
-  return find(
-    { noun: 'service', objects: view.services, nameOf: (service) => service.spec.name, help },
-    reference,
-  );
+  return find({ noun: 'service', objects: view.services, nameOf: ({ spec }) => spec.name }, reference);
 }
 
 /** Finds a node by ID, hostname or unique ID prefix. Throws like {@link findService}. */
 export function findNode(view: StoreView, reference: string): Node {
-  const help = 'skep node ls lists the nodes';
-  return find(
-    { noun: 'node', objects: view.nodes, nameOf: (node) => node.description?.hostname, help },
-    reference,
-  );
+  return find({ noun: 'node', objects: view.nodes, nameOf: (node) => node.description?.hostname }, reference);
 }
 
 /** Finds a network by ID, name or unique ID prefix. Throws like {@link findService}. */
 export function findNetwork(view: StoreView, reference: string): Network {
-  const help = 'skep network ls lists the networks';
-  return find(
-    { noun: 'network', objects: view.networks, nameOf: (network) => network.spec.name, help },
-    reference,
-  );
+  return find({ noun: 'network', objects: view.networks, nameOf: ({ spec }) => spec.name }, reference);
 }
 
 /** Finds the newest version of a secret or config. Throws like {@link findService}. */
@@ -95,9 +83,8 @@ export function findFile(
   noun: FileKind,
   reference: string,
 ): Secret | Config {
-  const help = `skep ${noun} ls lists the ${noun}s`;
   const objects = new Map([...newestFiles(files)].map(([id, file]) => [id, { id, file }]));
-  return find({ noun, objects, nameOf: ({ file }) => file.spec.name, help }, reference).file;
+  return find({ noun, objects, nameOf: ({ file }) => file.spec.name }, reference).file;
 }
 
 /**
@@ -105,12 +92,11 @@ export function findFile(
  * findService}.
  */
 export function findCertificate({ certificates }: StoreView, reference: string): SiteCertificate {
-  const help = 'skep certificate ls lists the certificates';
   const nameOf = ({ name, names }: SiteCertificate) => name ?? names[0];
   const uploaded = [...certificates.values()].find(
     (certificate) => certificate.source === 'own' && nameOf(certificate) === reference,
   );
-  return uploaded ?? find({ noun: 'certificate', objects: certificates, nameOf, help }, reference);
+  return uploaded ?? find({ noun: 'certificate', objects: certificates, nameOf }, reference);
 }
 
 /** Finds a repository by ID, name of its stack or unique ID prefix. Throws like {@link findService}. */

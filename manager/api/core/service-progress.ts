@@ -8,6 +8,7 @@ import {
   type UpdateStatus,
 } from '../../../lib/domain/objects.ts';
 import { taskName } from '../../../lib/identifiers.ts';
+import { groupBy } from '../../../lib/lists.ts';
 import { nodeMatches, parseConstraints } from '../../../lib/placement/placement.ts';
 import { scheduleOf } from '../../../lib/schedules/schedule.ts';
 import { isReleasing, releaseText } from '../../../lib/services/release.ts';
@@ -62,15 +63,9 @@ function slotKey(task: Task): string {
 
 /** Groups tasks by slot, newest first, without those being removed. */
 function groupBySlot(tasks: readonly Task[]): ReadonlyMap<string, readonly Task[]> {
-  const groups = new Map<string, Task[]>();
   const remaining = tasks.filter(({ desiredState }) => desiredState !== 'REMOVE');
-  for (const task of remaining.sort((left, right) => right.createdAtMs - left.createdAtMs)) {
-    const key = slotKey(task);
-    const group = groups.get(key);
-    if (group === undefined) groups.set(key, [task]);
-    else group.push(task);
-  }
-  return groups;
+  remaining.sort((left, right) => right.createdAtMs - left.createdAtMs);
+  return groupBy(remaining, slotKey);
 }
 
 /**

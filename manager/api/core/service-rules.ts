@@ -167,7 +167,7 @@ function resolveSpec(
       ...pinned.warnings,
       ...constraintWarnings(view, spec),
       ...affinityWarnings(view, spec),
-      ...strategyWarnings(view, spec),
+      ...strategyWarnings(spec),
       ...genericWarnings(view, spec),
       ...encryptionWarnings(view, spec),
       ...aliasWarnings(view, spec),

@@ -1,7 +1,7 @@
 /** After this many failed attempts in `WINDOW_MS`, a caller must wait. */
 export const MAX_FAILURES_PER_CALLER = 20;
 const WINDOW_MS = 60_000;
-/** The limit of callers whose failures are recorded. Beyond it, the caller with the oldest failure is removed. */
+/** The maximum number of callers with recorded failures. Beyond it, the caller with the oldest failure is removed. */
 const MAX_CALLERS = 1_024;
 
 interface Failures {

@@ -18,7 +18,7 @@ import { describeProblem } from './core/order-step.ts';
 
 /** How often a request is tried with a new nonce. Nonces expire, and the test server Pebble refuses some on purpose. */
 const MAX_NONCE_TRIES = 12;
-/** The limit of pages read from the list of orders. */
+/** The maximum number of pages read from the list of orders. */
 const MAX_PAGES = 20;
 const MAX_RETRY_AFTER_MS = 7 * 24 * 3_600_000;
 const BAD_NONCE = 'urn:ietf:params:acme:error:badNonce';

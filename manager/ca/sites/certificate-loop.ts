@@ -24,7 +24,7 @@ import { beginOrder, type OrderOptions, removeRecords, runOrder } from './run-or
 const CLUSTER_SIGNED_EXPIRY_MS = 90 * DAY_MS;
 /** The length limit of a common name (RFC 5280, appendix A). */
 const MAX_COMMON_NAME_LENGTH = 64;
-/** The limit of certificates that are processed concurrently, because authorities limit the requests of an account. */
+/** The maximum number of certificates processed at once, because authorities limit the requests of an account. */
 const MAX_STEPS_AT_ONCE = 8;
 const RETRY_MS = 5_000;
 /** The maximum time between checks, because timers have a limit and clocks can be corrected. */

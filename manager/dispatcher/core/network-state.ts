@@ -10,9 +10,9 @@ import {
   networkItems,
 } from './assignment-set.ts';
 
-/** The limit of recorded changes for streams that have not sent them yet. */
+/** The maximum number of recorded changes for streams that have not sent them yet. */
 const MAX_CHANGES_KEPT = 200_000;
-/** The limit of cached deltas for streams that need the same one. */
+/** The maximum number of cached deltas for streams that need the same one. */
 const MAX_DELTAS_KEPT = 16;
 
 /** The part of the assignments that is the same for every node, computed once. */

@@ -75,13 +75,13 @@ export function forgetNode(table: SessionTable, nodeId: string): void {
   table.probes.delete(nodeId);
 }
 
-/** The limit of stored images per node, because each change rewrites the whole description. */
+/** The maximum number of stored images per node, because each change rewrites the whole description. */
 const MAX_IMAGES_KEPT = 2_000;
 
-/** The limit of stored WireGuard keys per node, because all of them are sent to every node. A node normally has two. */
+/** The maximum number of WireGuard keys stored per node, because every node gets all keys. A node normally has two. */
 const MAX_KEYS_KEPT = 4;
 
-/** The limit of stored trusted roots per node: more than can be valid at once, even after repeated rotations. */
+/** The maximum number of trusted roots stored per node: more than can be valid at once, even after many rotations. */
 const MAX_ROOTS_KEPT = 100;
 
 /** Release 0.2.0 reports the version 0.1.0, but also a log format, which release 0.1.0 does not have. */

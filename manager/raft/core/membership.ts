@@ -118,7 +118,7 @@ export function becomeLeader(state: RaftState): void {
   traceRole(state);
 }
 
-/** The limit of reads that wait for the quorum or the first commit of the term; callers should batch reads. */
+/** The maximum number of reads that wait for the quorum or the first commit of the term; callers should batch reads. */
 const MAX_WAITING_READS = 4_096;
 
 /**

@@ -14,7 +14,7 @@ import { createSealer, KEY_BYTES, newSalt } from '../seal.ts';
 const FORMAT = 'skep-manager-keys-1';
 const FORMAT_PATTERN = /^skep-manager-keys-\d+$/;
 
-/** The limit of data keys: one for new files, the others for older files. */
+/** The maximum number of data keys: one for new files, the others for older files. */
 export const MAX_DATA_KEYS = 8;
 /** Much larger than any key file. */
 export const MAX_KEY_FILE_BYTES = 64 * 1024;

@@ -2,7 +2,7 @@ import { SkepError } from '../../../lib/errors.ts';
 import { packProposals } from './core/committed-batch.ts';
 import type { ToConsensus } from './thread-messages.ts';
 
-/** The limit of waiting proposals; more are refused instead of held in memory. */
+/** The maximum number of waiting proposals; more are refused instead of held in memory. */
 const MAX_WAITING = 4_096;
 /** The limits of one message to the consensus thread. A larger entry is sent alone. */
 const MAX_BATCH_ENTRIES = 512;

@@ -17,7 +17,7 @@ import type { FromConsensus, MemberSettings, ToConsensus } from './thread-messag
 
 /** The longest time that the application encodes its state without a break for other work. */
 const SLICE_MS = 5;
-/** The limit of parts that were sent to the consensus thread and are not on disk yet. */
+/** The maximum number of parts that were sent to the consensus thread and are not on disk yet. */
 const MAX_UNWRITTEN_PARTS = 8;
 
 export interface StateExchangeOptions {
@@ -120,7 +120,7 @@ export function ownedBytes(bytes: Uint8Array): Uint8Array<ArrayBuffer> {
   return isWholeBuffer ? new Uint8Array(buffer) : new Uint8Array(bytes);
 }
 
-/** The limit of parts that were sent to the application and are not processed yet, because each needs memory. */
+/** The maximum number of parts that the application has received but not processed yet, because each needs memory. */
 const MAX_UNPROCESSED_PARTS = 2;
 
 type Post = (message: FromConsensus, transfer?: readonly ArrayBuffer[]) => void;

@@ -1,7 +1,7 @@
 import type { StoreObject, Task } from '../../../lib/domain/objects.ts';
 import { usesSameResources } from './node-use.ts';
 
-/** The limit of recorded IDs in each list. A reader that falls further behind must check everything. */
+/** The maximum number of recorded IDs in each list. A reader that falls further behind must check everything. */
 const MAX_IDS = 20_000;
 
 /** The IDs of changed objects, oldest change first. */

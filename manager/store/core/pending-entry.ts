@@ -48,7 +48,7 @@ export function createPendingState(base: MemoryState): PendingState {
   };
 }
 
-/** The limit of changes in a log entry. Further transactions begin a new entry. */
+/** The maximum number of changes in a log entry. Further transactions begin a new entry. */
 export const MAX_CHANGES_PER_ENTRY = 2_000;
 /** The size limit of a log entry. Writing and sending must take much less time than the interval of heartbeats. */
 export const MAX_ENTRY_BYTES = 1024 * 1024;

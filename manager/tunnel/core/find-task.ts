@@ -5,7 +5,7 @@ import { sidecarsOf, sidecarTask } from '../../../lib/services/sidecars.ts';
 import { findOneNamed } from '../../../lib/text/same-name.ts';
 import type { StoreView } from '../../store/store.ts';
 
-/** The limit of task names in an error message. */
+/** The maximum number of task names in an error message. */
 const MAX_NAMED = 8;
 
 /**
