@@ -106,8 +106,6 @@ export async function untilCaughtUp({ clock }: MembershipContext, { replica }: M
   throw new SkepError(
     'UNAVAILABLE',
     'this node is a manager, but has not received the state of the swarm yet',
-    {
-      help: 'the node keeps trying; check that the other managers can reach its replication port',
-    },
+    { help: 'the node keeps trying; check that the other managers can reach its replication port' },
   );
 }

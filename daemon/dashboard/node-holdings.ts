@@ -41,13 +41,9 @@ export interface HoldingsSources {
   readonly nowMs: () => number;
 }
 
-function toContainer({
-  spec,
-  startedAtMs,
-  finishedAtMs,
-  ...container
-}: LocalContainerMessage): HeldContainer {
-  const { id, name, state, createdAtMs, exitCode, health, error, ports } = container;
+function toContainer(container: LocalContainerMessage): HeldContainer {
+  const { id, name, spec, state, exitCode, health, error, ports } = container;
+  const { createdAtMs, startedAtMs, finishedAtMs } = container;
   return {
     id,
     name,

@@ -27,10 +27,9 @@ export interface Audit {
 export function startAudit(options: AuditOptions): Audit {
   const { clock, log, signal, everyMs } = options;
   const wakeup = createWakeup(signal);
-  let cancelTimer = (): void => undefined;
   const run = async (): Promise<void> => {
     while (!signal.aborted) {
-      cancelTimer = clock.schedule(everyMs, wakeup.wake);
+      const cancelTimer = clock.schedule(everyMs, wakeup.wake);
       await wakeup.next();
       cancelTimer();
       if (signal.aborted) return;

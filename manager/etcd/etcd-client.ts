@@ -100,8 +100,8 @@ export async function createEtcdClient(
     }
   };
   return {
-    transact: (request) => call((etcd) => transact(etcd, request, deadlineAfter(CALL_TIMEOUT_MS))),
-    range: (request) => call((etcd) => range(etcd, request, deadlineAfter(CALL_TIMEOUT_MS))),
+    transact: (request) => call((etcd) => transact(etcd, request)),
+    range: (request) => call((etcd) => range(etcd, request)),
     watch: (keys, revision, watcher) => openWatch(call, keys, revision, watcher),
     grantLease: (ttlSeconds) =>
       call(async ({ leaseClient }) => {
@@ -139,19 +139,7 @@ function clientOptions(host: string, { tls, login }: EtcdAccess, client: () => E
   };
   return {
     hosts: host,
-    ...(tls === undefined
-      ? {}
-      : {
-          credentials: {
-            rootCertificate: Buffer.from(tls.rootCertificatePem),
-            ...(tls.own === undefined
-              ? {}
-              : {
-                  certChain: Buffer.from(tls.own.certificatePem),
-                  privateKey: Buffer.from(tls.own.keyPem),
-                }),
-          },
-        }),
+    ...(tls === undefined ? {} : { credentials: credentialsOf(tls) }),
     faultHandling: { global: noPolicy, host: () => noPolicy },
     grpcOptions: {
       'grpc.max_receive_message_length': MAX_ANSWER_BYTES,
@@ -165,6 +153,12 @@ function clientOptions(host: string, { tls, login }: EtcdAccess, client: () => E
       ...(login === undefined ? {} : { interceptors: [createLogin(() => tokenOf(client(), login))] }),
     },
   };
+}
+
+function credentialsOf({ rootCertificatePem, own }: EtcdTls): NonNullable<IOptions['credentials']> {
+  const rootCertificate = Buffer.from(rootCertificatePem);
+  if (own === undefined) return { rootCertificate };
+  return { rootCertificate, certChain: Buffer.from(own.certificatePem), privateKey: Buffer.from(own.keyPem) };
 }
 
 function deadlineAfter(timeoutMs: number): { readonly deadline: number } {
@@ -194,18 +188,14 @@ function toCallError(error: Error, endpoint: string): SkepError {
   });
 }
 
-async function transact(
-  { kv }: Etcd3,
-  request: TransactionRequest,
-  options: { readonly deadline: number },
-): Promise<TransactionAnswer> {
+async function transact({ kv }: Etcd3, request: TransactionRequest): Promise<TransactionAnswer> {
   const answer = await kv.txn(
     {
       compare: request.conditions.map(toCompare),
       success: request.steps.map(toRequestOp),
       failure: (request.otherwise ?? []).map(toRequestOp),
     },
-    options,
+    deadlineAfter(CALL_TIMEOUT_MS),
   );
   return {
     succeeded: answer.succeeded,
@@ -256,11 +246,7 @@ function toKeyValue(found: IKeyValue): KeyValue {
   };
 }
 
-async function range(
-  { kv }: Etcd3,
-  request: RangeRequest,
-  options: { readonly deadline: number },
-): Promise<RangeAnswer> {
+async function range({ kv }: Etcd3, request: RangeRequest): Promise<RangeAnswer> {
   const answer = await kv.range(
     {
       key: Buffer.from(request.key),
@@ -269,7 +255,7 @@ async function range(
       ...(request.revision === undefined ? {} : { revision: request.revision }),
       keys_only: request.isKeysOnly ?? false,
     },
-    options,
+    deadlineAfter(CALL_TIMEOUT_MS),
   );
   return {
     revision: Number(answer.header.revision),

@@ -119,8 +119,8 @@ function watchUntilEnd(
 
 /** Applies the events of a watch; returns undefined when it can continue. */
 function applyEvents(options: FollowerOptions, events: readonly WatchEvent[]): WatchEndReason | undefined {
+  const { keys, onForeignChange } = options;
   for (const event of events) {
-    const { keys, onForeignChange } = options;
     try {
       if (applyEvent(options, event) !== 'gap') continue;
       return { kind: 'restart', isFullReload: false, because: 'entries are missing' };
@@ -132,7 +132,7 @@ function applyEvents(options: FollowerOptions, events: readonly WatchEvent[]): W
   return undefined;
 }
 
-function applyEvent(options: FollowerOptions, { kind, key }: WatchEvent): 'gap' | 'fine' {
+function applyEvent(options: FollowerOptions, { kind, key }: WatchEvent): 'gap' | 'ok' {
   const { keys, journal, onLeader, onForeignChange } = options;
   if (key.key === keys.leader) {
     onLeader(kind === 'put' ? key : undefined, key.modRevision);
@@ -143,7 +143,7 @@ function applyEvent(options: FollowerOptions, { kind, key }: WatchEvent): 'gap' 
   } else {
     return applyEntry(options, kind, key, keys.indexOf(key.key));
   }
-  return 'fine';
+  return 'ok';
 }
 
 function applyEntry(
@@ -151,17 +151,17 @@ function applyEntry(
   kind: WatchEvent['kind'],
   { key, value, modRevision, version }: KeyValue,
   index: number | undefined,
-): 'gap' | 'fine' {
+): 'gap' | 'ok' {
   if (index === undefined) {
     if (kind === 'put') onForeignChange(`${key} is not a key of a manager`);
   } else if (kind === 'delete') {
     if (index > journal.snapshotIndex()) onForeignChange(`log entry ${index} was deleted`);
   } else if (index > journal.index()) {
-    return journal.apply(decodeEntry(value, index), modRevision) === 'gap' ? 'gap' : 'fine';
+    return journal.apply(decodeEntry(value, index), modRevision) === 'gap' ? 'gap' : 'ok';
   } else if (version > 1) {
     onForeignChange(`log entry ${index} was overwritten`);
   }
-  return 'fine';
+  return 'ok';
 }
 
 /** Retries loading until it succeeds; undefined when the replica closes first. */

@@ -46,7 +46,7 @@ async function revokeLease(client: EtcdClient, id: string): Promise<void> {
   await client.revokeLease(id, REVOKE_TIMEOUT_MS).catch(() => undefined);
 }
 
-/** Starts a term that lasts as long as its lease is renewed, until `lose` is called. */
+/** Starts a term, which ends when its lease cannot be renewed or `lose` is called. */
 function beginLeaderTerm(options: EtcdContext, lease: Lease, term: number): LeaderTerm {
   const controller = new AbortController();
   const over = controller.signal;

@@ -154,10 +154,8 @@ async function readEntries(
   if (first > last) return entries;
   const range = keys.entries(first, last);
   let next = first;
-  for await (const { key, value, modRevision } of rangeOf(client, range, {
-    revision,
-    limit: ENTRIES_PER_PAGE,
-  })) {
+  const options = { revision, limit: ENTRIES_PER_PAGE };
+  for await (const { key, value, modRevision } of rangeOf(client, range, options)) {
     if (keys.indexOf(key) !== next) throw damaged(`log entry ${next} is missing in etcd`);
     entries.push({ entry: decodeEntry(value, next), modRevision });
     next++;

@@ -114,15 +114,12 @@ async function deleteReplaced(
   const { keys } = options;
   // Entries before the previous snapshot only exist if an earlier deletion was interrupted.
   let first = 0;
-  for (
-    let last = Math.min(previousIndex + ENTRIES_PER_DELETION, index);
-    ;
-    last = Math.min(last + ENTRIES_PER_DELETION, index)
-  ) {
+  let last = previousIndex;
+  do {
+    last = Math.min(last + ENTRIES_PER_DELETION, index);
     await writeAsLeader(options, leaderTerm, [{ kind: 'delete', ...keys.entries(first, last) }]);
-    if (last >= index) break;
     first = last + 1;
-  }
+  } while (last < index);
   await writeAsLeader(options, leaderTerm, [{ kind: 'delete', ...keys.snapshotsBefore(id) }]);
 }
 
@@ -141,8 +138,7 @@ async function writeAsLeader(
       if (!succeeded) throw leaderReplaced();
       return;
     } catch (thrown) {
-      const isTemporary = hasCode(thrown, 'UNAVAILABLE');
-      if (!isTemporary || attempt >= MAX_ATTEMPTS) throw thrown;
+      if (!hasCode(thrown, 'UNAVAILABLE') || attempt >= MAX_ATTEMPTS) throw thrown;
     }
     await pause(clock, RETRY_MS, leaderTerm.over);
   }

@@ -1,4 +1,5 @@
 import type { SkepError } from '../../lib/errors.ts';
+import { createListeners } from '../../lib/listeners.ts';
 import type { Clock, Log } from '../../lib/seams.ts';
 import { createStore } from '../store/memory-store.ts';
 import type { Replica, ReplicaLeadership } from '../store/replica.ts';
@@ -37,7 +38,7 @@ export interface RaftReplica extends Replica {
 export async function startRaftReplica(options: RaftReplicaOptions): Promise<RaftReplica> {
   const { folder, key, raftId, peers, isFirst, listen, tls, onFailure, clock, log } = options;
   const store = createStore({ nowMs: clock.nowMs, log });
-  const listeners = new Set<(leadership: ReplicaLeadership) => void>();
+  const listeners = createListeners<[leadership: ReplicaLeadership]>();
   const toReplicaLeadership = (leadership: Leadership): ReplicaLeadership => ({
     isLeader: leadership.isLeader,
     leaderId: leaderIdOf(store, options, leadership),
@@ -53,9 +54,7 @@ export async function startRaftReplica(options: RaftReplicaOptions): Promise<Raf
     apply: store.apply,
     snapshot: store.snapshot,
     restore: store.restore,
-    onLeadership: (leadership) => {
-      for (const listener of [...listeners]) listener(toReplicaLeadership(leadership));
-    },
+    onLeadership: (leadership) => listeners.call(toReplicaLeadership(leadership)),
     onFailure,
     log,
   });
@@ -64,10 +63,7 @@ export async function startRaftReplica(options: RaftReplicaOptions): Promise<Raf
     store,
     member,
     leadership: () => toReplicaLeadership(member.leadership()),
-    onLeadership: (listener) => {
-      listeners.add(listener);
-      return () => void listeners.delete(listener);
-    },
+    onLeadership: listeners.add,
     readBarrier: async () => {
       await member.readIndex();
     },

@@ -1,6 +1,6 @@
 import { X509Certificate as ParsedCertificate } from 'node:crypto';
 import type { Cluster, SiteCertificate } from '../../../lib/domain/objects.ts';
-import { describeError, toSkepError } from '../../../lib/errors.ts';
+import { describeError, hasCode } from '../../../lib/errors.ts';
 import type { Random } from '../../../lib/seams.ts';
 import { DAY_MS } from '../../../lib/text/units.ts';
 import { createDelayedRun } from '../../../lib/time/timing.ts';
@@ -58,7 +58,7 @@ export function startCertificateLoop(options: CertificateLoopOptions): () => voi
     busy.add(id);
     takeStep(runner, certificate, step)
       .catch((thrown: unknown) => {
-        if (abort.signal.aborted || toSkepError(thrown).code === 'CANCELLED') return;
+        if (abort.signal.aborted || hasCode(thrown, 'CANCELLED')) return;
         const [name = ''] = certificate.names;
         log('warn', 'A step for a certificate failed; retrying.', { name, error: describeError(thrown) });
         return pause(clock, RETRY_MS, abort.signal);
@@ -181,10 +181,8 @@ async function askAboutRenewal(
   try {
     const client = await openAccount({ store, acme, server, ask, nowMs: clock.nowMs, signal });
     const answer = await client.renewalInfo(renewalIdOf(chainPem));
-    askAtMs.set(
-      id,
-      clock.nowMs() + Math.min(DAY_MS, Math.max(RENEWAL_INFO_EVERY_MS, answer?.retryAfterMs ?? 0)),
-    );
+    const delayMs = Math.min(DAY_MS, Math.max(RENEWAL_INFO_EVERY_MS, answer?.retryAfterMs ?? 0));
+    askAtMs.set(id, clock.nowMs() + delayMs);
     if (answer === undefined) return;
     const { start, end } = answer.body.suggestedWindow;
     const window = { startMs: Date.parse(start), endMs: Date.parse(end) };

@@ -5,7 +5,7 @@ import type {
   CertificateOrder,
   SiteCertificate,
 } from '../../../lib/domain/objects.ts';
-import { describeError, SkepError, toSkepError } from '../../../lib/errors.ts';
+import { describeError, hasCode, SkepError } from '../../../lib/errors.ts';
 import type { Seams } from '../../../lib/seams.ts';
 import { pause } from '../../../platform/system-clock.ts';
 import type { Store, StoreView } from '../../store/store.ts';
@@ -23,11 +23,11 @@ import type { ChangeRecord } from './dns-provider.ts';
 import { renewalIdOf, requireIssued, signingRequestFor } from './issued-certificate.ts';
 
 /** An order that takes longer has failed. */
-const ORDER_LIMIT_MS = 30 * 60_000;
+const ORDER_TIMEOUT_MS = 30 * 60_000;
 /** How long requests are repeated while the authority does not respond. */
-const RETRY_LIMIT_MS = 2 * 60_000;
+const RETRY_TIMEOUT_MS = 2 * 60_000;
 /** How long to wait until all nodes can answer a challenge. A slower node is probably down, and gets no requests. */
-const CONFIRM_LIMIT_MS = 60_000;
+const CONFIRM_TIMEOUT_MS = 60_000;
 const CHECK_AGAIN_MS = 100;
 const POLL_MS = 500;
 const MAX_POLL_MS = 60_000;
@@ -119,7 +119,7 @@ export async function runOrder(
     );
     log('info', 'An authority signed a certificate.', { name, server });
   } catch (thrown) {
-    if (signal.aborted || toSkepError(thrown).code === 'CANCELLED') throw thrown;
+    if (signal.aborted || hasCode(thrown, 'CANCELLED')) throw thrown;
     const message = describeError(thrown);
     await removeRecords(run, currentOrder(run));
     const retryAfterMs = thrown instanceof AuthorityRefusal ? thrown.retryAfterMs : 0;
@@ -134,7 +134,7 @@ export async function runOrder(
 /** Repeats the work while the authority does not respond or does not know the account, for a limited time. */
 async function retryWhileUnavailable<Result>(run: OrderRun, work: () => Promise<Result>): Promise<Result> {
   const { clock, signal, store } = run;
-  const untilMs = clock.nowMs() + RETRY_LIMIT_MS;
+  const untilMs = clock.nowMs() + RETRY_TIMEOUT_MS;
   for (let pauseMs = POLL_MS; ; pauseMs *= 2) {
     try {
       return await work();
@@ -145,7 +145,7 @@ async function retryWhileUnavailable<Result>(run: OrderRun, work: () => Promise<
       if (type === UNKNOWN_ACCOUNT) {
         await forgetAccount(store, currentOrder(run).order.server);
         await updateOrder(run, { url: '' });
-      } else if (toSkepError(thrown).code !== 'UNAVAILABLE') throw thrown;
+      } else if (!hasCode(thrown, 'UNAVAILABLE')) throw thrown;
       await pause(clock, waitMs, signal);
     }
   }
@@ -174,7 +174,7 @@ async function completeOrder(run: OrderRun): Promise<Issued> {
   const client = await openAccount({ store, acme, server, ask, nowMs: clock.nowMs, signal });
   const url = await orderUrl(run, client);
   const type = acme.dnsProvider === undefined ? 'http-01' : 'dns-01';
-  while (clock.nowMs() < run.startedAtMs + ORDER_LIMIT_MS) {
+  while (clock.nowMs() < run.startedAtMs + ORDER_TIMEOUT_MS) {
     const { body, retryAfterMs } = await client.order(url);
     const isChecked = body.status === 'ready' || body.status === 'processing' || body.status === 'valid';
     const authorizations: Authorization[] = [];
@@ -248,7 +248,7 @@ async function waitUntilAnswered(
   { clock, isAnswered, signal, log }: OrderRun,
   { challenges = [] }: CertificateOrder,
 ): Promise<void> {
-  const untilMs = clock.nowMs() + CONFIRM_LIMIT_MS;
+  const untilMs = clock.nowMs() + CONFIRM_TIMEOUT_MS;
   while (!challenges.every(({ token }) => isAnswered(token))) {
     if (signal.aborted) return;
     if (clock.nowMs() >= untilMs) {

@@ -12,7 +12,7 @@ import { FRAMES_PROTOCOL, FROM_HEADER, receiveFrames, TO_HEADER } from './peer-s
 import { type ReceivedSnapshot, type ReceiveOptions, receiveChunks } from './snapshots.ts';
 import { checkSubject, contextOptions, splitAddress, type Transport } from './transport-settings.ts';
 
-/** The maximum number of snapshots received at once: one from the leader, and an unfinished one from its predecessor. */
+/** The maximum number of snapshots received at once: one from the leader, and one left from the previous leader. */
 const MAX_INCOMING_SNAPSHOTS = 2;
 /** The minimum interval between log messages about refused members, because these try again at once. */
 const REFUSAL_LOG_INTERVAL_MS = 10_000;
