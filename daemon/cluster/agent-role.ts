@@ -60,7 +60,7 @@ export interface AgentDependencies extends NodeSeams {
   readonly identities: IdentityHolder;
   readonly managers: () => readonly ManagerAddress[];
   /** Returns the handlers for requests from managers to this node; null while the daemon is starting. */
-  readonly answers: () => Handlers<typeof calledNodeMethods> | null;
+  readonly nodeHandlers: () => Handlers<typeof calledNodeMethods> | null;
   readonly onSession: (message: SessionMessage) => void;
   readonly onRejected: (error: SkepError) => void;
 }
@@ -82,7 +82,7 @@ export function workerFolder(dataRoot: string): string {
   return join(dataRoot, 'worker');
 }
 
-/** A task without an address on its networks uses the host's network. */
+/** A task that names a network but has no address is on the network `host`. */
 function networkFor(network: NodeNetwork, task: Task): ContainerNetwork {
   if (task.attachments.length === 0 && task.spec.networks.length > 0) return { kind: 'host' };
   return network.linkFor(task);
@@ -232,16 +232,11 @@ function openTaskSecrets({ options, log }: AgentDependencies, { broker }: NodeTr
   return createTaskSecrets({ folder: join(runRoot, 'secrets'), hostname, contentOf, log });
 }
 
-function openVolumeCopies({
-  options,
-  engine,
-  answers,
-  clock,
-  log,
-}: AgentDependencies): Promise<VolumeCopies> {
+function openVolumeCopies(dependencies: AgentDependencies): Promise<VolumeCopies> {
+  const { options, engine, nodeHandlers, clock, log } = dependencies;
   const { dataRoot, runRoot, hostname } = options;
   const containers = () => {
-    const handlers = answers();
+    const handlers = nodeHandlers();
     if (handlers === null) throw new SkepError('UNAVAILABLE', 'the node is starting');
     return handlers;
   };
@@ -361,13 +356,13 @@ async function serveLogs(
 
 /** Serves requests to this node's containers on a separate connection, so that their data does not delay heartbeats. */
 async function serveContainers(
-  { identities, answers }: AgentDependencies,
+  { identities, nodeHandlers }: AgentDependencies,
   { moves, copies }: { readonly moves: VolumeMoves; readonly copies: VolumeCopies },
   address: string,
   sessionId: string,
   signal: AbortSignal,
 ): Promise<void> {
-  const handlers = answers();
+  const handlers = nodeHandlers();
   if (handlers === null) return new Promise(() => undefined);
   const table = { ...calledNodeMethods, ...volumeMovesMethods, ...volumeCopiesMethods };
   const service = { table, handlers: { ...handlers, ...moves.handlers, ...copies } };
@@ -389,13 +384,10 @@ async function untilTasksEnded(worker: Worker, clock: Clock): Promise<void> {
 /** How often the host's routes are read. Routes change rarely, and no operation waits for a change. */
 const ROUTE_CHECK_PERIOD_MS = 60_000;
 
-/** Returns an empty string for a missing file: a kernel without IPv6 has no IPv6 route table. */
-async function readRouteTable(path: string): Promise<string> {
-  return readFile(path, 'utf8').catch(() => '');
-}
-
 async function readRoutes(): Promise<readonly string[]> {
-  return hostRoutesOf(await readRouteTable('/proc/net/route'), await readRouteTable('/proc/net/ipv6_route'));
+  // A kernel without IPv6 has no IPv6 route table.
+  const readTable = (path: string) => readFile(path, 'utf8').catch(() => '');
+  return hostRoutesOf(await readTable('/proc/net/route'), await readTable('/proc/net/ipv6_route'));
 }
 
 /** Polls the subnets that this node reaches without Skep. Resolves once they have been read for the first time. */

@@ -1,6 +1,4 @@
-import type { StoreObject } from '../../lib/domain/objects.ts';
 import { SkepError, toCancellation } from '../../lib/errors.ts';
-import { objectEvent } from '../../lib/events/object-event.ts';
 import { newId } from '../../lib/identifiers.ts';
 import type { ControlApi } from '../../manager/api/control-api.ts';
 import { updateNodeRule } from '../../manager/api/core/node-rules.ts';
@@ -36,7 +34,8 @@ import type {
 import { type Call, type CallSettings, DEFAULT_CALL_TIMEOUT_MS, type Handlers } from '../../proto/rpc.ts';
 import { controlMethods } from '../../proto/services.ts';
 import type { CertificateControl } from '../certificates/certificate-control.ts';
-import { createEventLog, type EventLog, messagesOf } from '../events/event-log.ts';
+import { followObjects } from '../events/cluster-events.ts';
+import { messagesOf } from '../events/event-log.ts';
 import {
   answerForRequest,
   answersForStack,
@@ -196,6 +195,7 @@ export interface ControlHandlersOptions {
 
 const POLL_INTERVAL_MS = 100;
 
+/** Waits while only tasks that are about to end use the network. */
 async function untilUnused(store: Store, networkId: string, signal: AbortSignal): Promise<void> {
   const deadlineMs = Date.now() + TASKS_END_TIMEOUT_MS;
   while (!signal.aborted && Date.now() < deadlineMs) {
@@ -207,25 +207,15 @@ async function untilUnused(store: Store, networkId: string, signal: AbortSignal)
 }
 
 /** Returns the handlers that `answerAtManager` runs: those of `api`, and those that need other parts of the manager. */
-export function controlHandlers({
-  api,
-  root,
-  volumes,
-  certificates,
-  repositories,
-  store,
-  logBroker,
-  dispatcher,
-  resolve,
-  authorOf,
-}: ControlHandlersOptions): Control {
+export function controlHandlers(options: ControlHandlersOptions): Control {
+  const { api, store, logBroker, dispatcher, resolve, authorOf } = options;
   const readEvents = followObjects(store);
   return {
     ...api,
-    ...root,
-    ...volumes,
-    ...certificates,
-    ...repositories,
+    ...options.root,
+    ...options.volumes,
+    ...options.certificates,
+    ...options.repositories,
     createService: async (request, call) => {
       const answer = await answerForRequest(store, resolve, request, call.signal);
       const { registryLogin, writtenForm } = request;
@@ -276,6 +266,7 @@ export function controlHandlers({
   };
 }
 
+/** The minimum time between two messages of `watch`. */
 const WATCH_PAUSE_MS = 20;
 
 /** Resolves at the next store change that affects one of the services, or when the signal aborts. */
@@ -309,7 +300,7 @@ async function* watch(
     const changed = nextChange(store, serviceIds, call.signal);
     yield { index: store.view().index };
     await changed;
-    await new Promise((resolve) => setTimeout(resolve, WATCH_PAUSE_MS));
+    await pause(systemClock, WATCH_PAUSE_MS);
   }
 }
 
@@ -355,27 +346,4 @@ async function ruleOf(
     });
   }
   throw new SkepError('INVALID_ARGUMENT', 'the request has no change to plan');
-}
-
-/** Returns the events of the cluster's objects, from the changes that this manager applies. */
-export function followObjects(store: Pick<Store, 'view' | 'watch'>): EventLog['read'] {
-  const log = createEventLog();
-  // The last seen version of each object, because the store no longer has it when a change is reported.
-  const previousVersions = new Map<string, StoreObject>();
-  const { services, tasks, nodes, networks, secrets, configs, repositories } = store.view();
-  for (const table of [services, tasks, nodes, networks, secrets, configs, repositories]) {
-    for (const object of table.values()) previousVersions.set(object.id, object);
-  }
-  store.watch((changes, _index, decidedAtMs) => {
-    const events = changes.flatMap((change) => {
-      const id = change.kind === 'put' ? change.object.id : change.id;
-      const before = previousVersions.get(id);
-      const after = change.kind === 'put' ? change.object : undefined;
-      if (after === undefined) previousVersions.delete(id);
-      else previousVersions.set(id, after);
-      return objectEvent(before, after, decidedAtMs) ?? [];
-    });
-    log.add(events);
-  });
-  return log.read;
 }

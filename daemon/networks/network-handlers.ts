@@ -73,13 +73,14 @@ function clusterNetwork(item: NetworkItem): Network {
   };
 }
 
+/** Returns the containers of this node in a network of the swarm. */
 function clusterMembers(
   { backends }: NetworkState,
   networkId: string,
-  nodeIds: ReadonlySet<string>,
+  localNodeId: string,
 ): readonly NetworkMember[] {
   return backends.flatMap(({ id, taskName, nodeId, attachments }) => {
-    if (!nodeIds.has(nodeId)) return [];
+    if (nodeId !== localNodeId) return [];
     return attachments
       .filter((attachment) => attachment.networkId === networkId)
       .map(({ address, address6 }) => ({
@@ -94,27 +95,20 @@ function clusterMembers(
 
 /** Returns the networks of this node. A network that overlaps a swarm network is disabled, and gets a `problem`. */
 function localNetworks(networks: NodeNetworks, networkState: NetworkState): readonly Network[] {
-  const local = networks.own.list();
+  const local = networks.local.list();
   const overlapped = new Set(
     overlappedNetworks(local, { ...networkState, networks: networks.cluster() }).map(({ id }) => id),
   );
-  return local.map((network) =>
-    overlapped.has(network.id)
-      ? {
-          ...network,
-          problem: `a network of the swarm overlaps the subnet ${network.subnet} and has priority`,
-        }
-      : network,
-  );
+  return local.map((network) => {
+    if (!overlapped.has(network.id)) return network;
+    const problem = `a network of the swarm overlaps the subnet ${network.subnet} and has priority`;
+    return { ...network, problem };
+  });
 }
 
-function allNetworks({
-  engine,
-  networks,
-  containers,
-}: NetworkHandlersOptions): readonly NodeNetworkMessage[] {
+function allNetworks(options: NetworkHandlersOptions): readonly NodeNetworkMessage[] {
+  const { engine, networks, containers } = options;
   const networkState = engine.network.networkState();
-  const localNodeIds = new Set([engine.network.nodeId()]);
   return [
     ...builtInNetworks(LOCAL_POOL).map((network) => ({
       network,
@@ -126,7 +120,7 @@ function allNetworks({
     })),
     ...networks.cluster().map((item) => ({
       network: clusterNetwork(item),
-      members: clusterMembers(networkState, item.id, localNodeIds),
+      members: clusterMembers(networkState, item.id, engine.network.nodeId()),
     })),
   ];
 }
@@ -138,7 +132,7 @@ function find(all: readonly NodeNetworkMessage[], reference: string): NodeNetwor
 function requireRemovable(options: NetworkHandlersOptions, reference: string): Network {
   const { network } = find(allNetworks(options), reference);
   const { name } = network.spec;
-  const local = options.networks.own.get(network.id);
+  const local = options.networks.local.get(network.id);
   if (local !== undefined) return local;
   if (options.networks.cluster().some(({ id }) => id === network.id)) {
     throw failedPrecondition(`network ${name} belongs to the swarm`, {
@@ -161,18 +155,18 @@ function requireStandalone(containers: LocalContext, reference: string): LocalRe
 export function networkHandlers(options: NetworkHandlersOptions): Handlers<typeof nodeNetworksMethods> {
   const { networks, containers } = options;
   return {
-    create: async ({ spec }) => ({ network: await networks.own.create(spec), members: [] }),
+    create: async ({ spec }) => ({ network: await networks.local.create(spec), members: [] }),
     list: async () => ({ networks: allNetworks(options) }),
     inspect: async ({ reference }) => find(allNetworks(options), reference),
     remove: async ({ reference }) => {
-      await networks.own.remove(requireRemovable(options, reference));
+      await networks.local.remove(requireRemovable(options, reference));
       return {};
     },
     prune: async ({ labels, untilMs }) => {
       const matches = ({ spec, createdAtMs }: Network) =>
         (untilMs === undefined || createdAtMs < untilMs) &&
         labels.every((label) => passesLabelTest(spec.labels, label));
-      return { names: await networks.own.prune(matches) };
+      return { names: await networks.local.prune(matches) };
     },
     connect: async (request) => {
       await connectContainer(containers, requireStandalone(containers, request.container), request);
@@ -186,15 +180,15 @@ export function networkHandlers(options: NetworkHandlersOptions): Handlers<typeo
 }
 
 /** Wraps `createNetwork` to refuse a swarm network with the name of a local network, which would be ambiguous. */
-export function refuseNamesOfNode(
+export function refuseLocalNetworkNames(
   control: Handlers<typeof controlMethods>,
-  { own }: Pick<NodeNetworks, 'own'>,
+  { local }: Pick<NodeNetworks, 'local'>,
 ): Handlers<typeof controlMethods> {
   return {
     ...control,
     createNetwork: async (request, call) => {
       const name = request.spec?.name ?? '';
-      const taken = [...builtInNetworks(LOCAL_POOL), ...own.list()].find(({ spec }) =>
+      const taken = [...builtInNetworks(LOCAL_POOL), ...local.list()].find(({ spec }) =>
         isSameName(spec.name, name),
       );
       if (taken === undefined) return control.createNetwork(request, call);
