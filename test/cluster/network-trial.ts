@@ -89,7 +89,7 @@ export interface TrialOptions {
 
 export interface Companion {
   /** Runs after each change, when all tasks are running again. */
-  afterChange(): Promise<void>;
+  afterChange(change: Change, event: TrialEvent): Promise<void>;
   /** Runs after the last change, and returns problems. */
   finish(): Promise<readonly string[]>;
   /** Also called after a failed trial. */
@@ -231,7 +231,7 @@ async function makeChanges(
         const event = await carryOut(trial, change);
         options.log(`${event.what}: ${((event.endMs - event.startMs) / 1_000).toFixed(1)} s`);
         events.push(event);
-        await companion?.afterChange();
+        await companion?.afterChange(change, event);
       } catch (thrown) {
         const why = `${change} at ${((changeMs - startMs) / 1_000).toFixed(1)} s: ${String(thrown)}`;
         const starved = starvationText(companion?.starvations() ?? [], changeMs, Date.now());

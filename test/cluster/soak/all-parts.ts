@@ -1,18 +1,27 @@
 import { once } from 'node:events';
-import { rm, writeFile } from 'node:fs/promises';
+import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { CLIENT_HOST } from '../../../cli/playground/core/names.ts';
 import { spawnInHost } from '../../../cli/playground/playground.ts';
-import type { ServiceRun } from '../../../lib/domain/generated/objects.ts';
-import type { TrialCluster } from '../network-changes.ts';
-import { awaitUp, eventually, requireSkep, serviceOf, skep } from '../test-cluster.ts';
+import { openRuns } from '../../../lib/schedules/runs.ts';
+import { placeOf } from '../counting-service.ts';
+import type { TrialEvent } from '../network-verdict.ts';
+import { awaitUp, eventually, requireSkep, serviceOf, type TestCluster } from '../test-cluster.ts';
+import { scheduleProblems } from './scheduled-runs.ts';
+import { missingLines, readLines, removeVolumes, WRITE_LINE } from './volume-writes.ts';
 
+/** Scales itself, and has a domain and a volume on each node. */
 const SHOP = 'shop';
 const DOMAIN = 'shop.internal';
+/** Has one task, which continuously writes to its volume. */
+const JOURNAL = 'journal';
+/** Runs every minute. */
 const REPORT = 'report';
 const MAX_REPLICAS = 4;
-const MINUTE_MS = 60_000;
-const RECORD_START = ['sh', '-c', 'echo started >>/data/starts; exec /bin/hello-web'];
+/** With these settings, the requests of the client need all replicas. */
+const SCALING = ['--max-replicas', String(MAX_REPLICAS), '--target-requests', '20/m'];
+/** The settings that leave one replica. The load only does so after five minutes without a fault. */
+const SCALE_DOWN = { load: ['--target-requests', '100/s'], limit: ['--max-replicas', '1'] };
 
 /** Sends requests to all nodes until the file `$1.stop` exists. Writes a log like test/cluster/traffic/load.c. */
 const SEND_REQUESTS = `log=$1; pause=$2; shift 2
@@ -26,44 +35,120 @@ while [ ! -e "$log.stop" ]; do
   sleep "$pause"
 done`;
 
+/** What has been checked, in all lifetimes of the services. */
+export function newPartCounts() {
+  return { writes: 0, lostWrites: 0, moves: 0, runs: 0, succeededRuns: 0, scaledDown: { load: 0, limit: 0 } };
+}
+type PartCounts = ReturnType<typeof newPartCounts>;
+
+export function formatPartCounts(counts: PartCounts): string {
+  const { writes, lostWrites, moves, runs, succeededRuns, scaledDown } = counts;
+  return [
+    `volumes: ${writes} acknowledged writes, ${lostWrites} lost; ${moves} moves`,
+    `schedule: ${runs} runs, ${succeededRuns} succeeded`,
+    `autoscaling: down and up again ${scaledDown.load} times for the load, ${scaledDown.limit} times for a limit`,
+  ].join('\n');
+}
+
 /** Services that use volumes, domains, schedules and autoscaling, and a client that sends requests to the domain. */
 export interface AllParts {
-  /** Removes the services and their volumes, and returns problems. */
-  remove(): Promise<readonly string[]>;
+  /** Moves the service with one task to the next host, while it writes. */
+  move(): Promise<void>;
+  /** Lets the autoscaled service shrink to one task and grow again, while it gets requests. */
+  scaleDownAndUp(cause: keyof typeof SCALE_DOWN): Promise<void>;
+  /** Checks and removes the services and their volumes, and returns problems. */
+  remove(faults: readonly TrialEvent[]): Promise<readonly string[]>;
   close(): void;
 }
 
+/** Tasks record what they have done in the folder `records`, which is outside of the hosts. */
+async function createServices(cluster: TestCluster, records: string): Promise<void> {
+  // Another network would cause a permanent bridge on each node.
+  const common = ['--detach', '--network', 'front', '--mount', `type=bind,source=${records},target=/records`];
+  const create = (name: string, flags: readonly string[], script: string) =>
+    requireSkep(
+      cluster,
+      'h1',
+      'service',
+      'create',
+      '--name',
+      name,
+      ...common,
+      ...flags,
+      'hello-web:1',
+      'sh',
+      '-c',
+      script,
+    );
+  const shop = [
+    ...SCALING,
+    ...['--mount', `source=${SHOP},target=/data`, '--env', 'ACKNOWLEDGED=/records/{{.Node.Hostname}}'],
+    ...['--health-cmd', 'wget -q -O /dev/null http://127.0.0.1:8080/', '--health-start-interval', '200ms'],
+    ...['--domain', `${DOMAIN}:8080`],
+  ];
+  const journal = [
+    ...['--mount', `source=${JOURNAL},target=/data`, '--env', `ACKNOWLEDGED=/records/${JOURNAL}`],
+    ...['--stop-signal', 'SIGKILL'],
+  ];
+  const report = ['--schedule', '* * * * *', '--schedule-history', '100'];
+  await create(SHOP, shop, `${WRITE_LINE}; exec /bin/hello-web`);
+  await create(JOURNAL, journal, `while :; do ${WRITE_LINE}; sleep 0.2; done`);
+  await create(REPORT, report, `date +%s >>/records/${REPORT}`);
+}
+
+async function checkVolumes(
+  cluster: TestCluster,
+  records: string,
+  counts: PartCounts,
+): Promise<readonly string[]> {
+  const volumes = [
+    { volume: JOURNAL, host: await placeOf(cluster, JOURNAL), record: JOURNAL },
+    ...cluster.hosts.map((host) => ({ volume: SHOP, host, record: host })),
+  ];
+  const problems: string[] = [];
+  for (const { volume, host, record } of volumes) {
+    const acknowledged = await readLines(join(records, record));
+    const { length: lost } = await missingLines(cluster, host, volume, acknowledged);
+    counts.writes += acknowledged.length;
+    counts.lostWrites += lost;
+    if (lost > 0) problems.push(`volume ${volume} on ${host} lost ${lost} of ${acknowledged.length} writes`);
+    if (volume === JOURNAL && acknowledged.length === 0) problems.push(`nothing was written to ${volume}`);
+  }
+  return problems;
+}
+
+async function checkRuns(
+  cluster: TestCluster,
+  records: string,
+  counts: PartCounts,
+  faults: readonly TrialEvent[],
+): Promise<readonly string[]> {
+  let service = await serviceOf(cluster, REPORT);
+  await eventually('the scheduled runs have ended', async () => {
+    service = await serviceOf(cluster, REPORT);
+    const { items = [], nextAtMs = 0 } = service.runs ?? {};
+    // Even a short trial needs one run that is not excused by a fault.
+    const hasSuccess = counts.succeededRuns > 0 || items.some(({ state }) => state === 'succeeded');
+    const isIdle = openRuns(service).length === 0 && nextAtMs > Date.now();
+    return hasSuccess && isIdle ? '' : `they are ${JSON.stringify(service.runs)}`;
+  });
+  const { createdAtMs, runs = { plannedBy: '', items: [] } } = service;
+  const executionsMs = (await readLines(join(records, REPORT))).map((seconds) => Number(seconds) * 1_000);
+  counts.runs += runs.items.length;
+  counts.succeededRuns += runs.items.filter(({ state }) => state === 'succeeded').length;
+  return scheduleProblems({ createdAtMs, runs, executionsMs, faults });
+}
+
 /** Creates the services, and waits until the load has scaled one of them. */
-export async function createAllParts({ cluster }: TrialCluster, pauseMs: number): Promise<AllParts> {
-  const create = (...words: readonly string[]) =>
-    // Another network would cause a permanent bridge on each node.
-    requireSkep(cluster, 'h1', 'service', 'create', '--detach', '--network', 'front', '--name', ...words);
-  const scaling = [
-    '--min-replicas',
-    '1',
-    '--max-replicas',
-    String(MAX_REPLICAS),
-    '--target-requests',
-    '20/m',
-  ];
-  const mount = ['--mount', `type=volume,source=${SHOP},target=/data`];
-  const health = [
-    '--health-cmd',
-    'wget -q -O /dev/null http://127.0.0.1:8080/',
-    '--health-start-interval',
-    '200ms',
-  ];
-  await create(
-    SHOP,
-    ...scaling,
-    ...mount,
-    ...health,
-    '--domain',
-    `${DOMAIN}:8080`,
-    'hello-web:1',
-    ...RECORD_START,
-  );
-  await create(REPORT, '--schedule', '* * * * *', 'hello-web:1', 'true');
+export async function createAllParts(
+  cluster: TestCluster,
+  pauseMs: number,
+  counts: PartCounts,
+): Promise<AllParts> {
+  const manage = (...words: readonly string[]) => requireSkep(cluster, 'h1', 'service', ...words);
+  const records = await mkdtemp(join(cluster.folder, 'records-'));
+  await createServices(cluster, records);
+  await awaitUp(cluster, JOURNAL, 1);
   await awaitUp(cluster, SHOP, 1);
   const nodes = cluster.state.hosts
     .filter(({ host }) => host !== CLIENT_HOST)
@@ -81,35 +166,32 @@ export async function createAllParts({ cluster }: TrialCluster, pauseMs: number)
   const ended = once(client, 'exit');
   await awaitUp(cluster, SHOP, MAX_REPLICAS);
   return {
-    remove: async () => {
+    move: async () => {
+      const { hosts } = cluster;
+      const next = hosts[(hosts.indexOf(await placeOf(cluster, JOURNAL)) + 1) % hosts.length] ?? '';
+      await manage('move', JOURNAL, '--to', next);
+      const host = await placeOf(cluster, JOURNAL);
+      if (host !== next) throw new Error(`${JOURNAL} runs on ${host} after its move to ${next}`);
+      counts.moves++;
+    },
+    scaleDownAndUp: async (cause) => {
+      await manage('update', '--detach', ...SCALE_DOWN[cause], SHOP);
+      await awaitUp(cluster, SHOP, 1);
+      await manage('update', '--detach', ...SCALING, SHOP);
+      await awaitUp(cluster, SHOP, MAX_REPLICAS);
+      counts.scaledDown[cause]++;
+    },
+    remove: async (faults) => {
       // Killing the client would leave its shell, which runs in the namespaces of the host.
       await writeFile(`${log}.stop`, '');
       await ended;
       await rm(`${log}.stop`);
-      const { runs } = await serviceOf(cluster, REPORT);
-      await requireSkep(cluster, 'h1', 'service', 'rm', SHOP, REPORT);
-      for (const host of cluster.hosts) {
-        // A volume is in use until its last task has ended.
-        await eventually(`the volume of ${host} is removed`, async () => {
-          const { exitCode, stderr } = await skep(cluster, host, 'volume', 'rm', '--force', SHOP);
-          // A manager without the volume lists the nodes that have it.
-          return exitCode === 0 || stderr.includes('several nodes have') ? '' : stderr;
-        });
-      }
-      return irregularRuns(runs?.items ?? []);
+      const wrongRuns = await checkRuns(cluster, records, counts, faults);
+      const lostWrites = await checkVolumes(cluster, records, counts);
+      await manage('rm', SHOP, JOURNAL, REPORT);
+      await removeVolumes(cluster, [SHOP, JOURNAL]);
+      return [...wrongRuns, ...lostWrites];
     },
     close: () => void client.kill(),
   };
-}
-
-/** Returns gaps in the schedule. There must be one run in each minute. */
-function irregularRuns(runs: readonly ServiceRun[]): readonly string[] {
-  const planned = runs.map(({ plannedAtMs }) => plannedAtMs);
-  return planned.flatMap((timeMs, place) => {
-    const sinceLastMs = timeMs - (planned[place - 1] ?? timeMs - MINUTE_MS);
-    const time = new Date(timeMs).toISOString();
-    return sinceLastMs === MINUTE_MS
-      ? []
-      : [`the run of ${time} is ${sinceLastMs / 1_000} s after the last one`];
-  });
 }

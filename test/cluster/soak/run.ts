@@ -1,6 +1,6 @@
 // The soak test: `npm run soak -- [--minutes 60] [--seed N] [--size 0.4] [--interval 2000] [--rest 8000] [--heartbeat
-// 3000] [--changes A,B]`. Exits with 0 if no acknowledged write was lost, no request failed without a reason, and no
-// resource grew.
+// 3000] [--changes A,B]`. Exits with 0 if no acknowledged write was lost, no request or scheduled run failed without
+// a reason, moves and autoscaling worked, and no resource grew.
 import { parseArgs } from 'node:util';
 import { CHANGES } from '../network-changes.ts';
 import { formatReport, runTrial } from '../network-trial.ts';
@@ -11,6 +11,10 @@ const STEADY_HOSTS = ['h1', 'h5'];
 /** The share of the duration before the first measurement: 5 minutes of an hour. */
 const WARM_UP_SHARE = 1 / 12;
 const ACCOUNT_SHARE = 1 / 6;
+/** Each measurement also checks the scheduled runs, of which a service keeps at most 100. */
+const MAX_ACCOUNT_MS = 60 * 60_000;
+/** Trials of this duration end with five more minutes without faults, which autoscaling needs to remove tasks. */
+const LONG_TRIAL_MS = 30 * 60_000;
 
 const { values } = parseArgs({
   options: {
@@ -47,7 +51,8 @@ const report = await runTrial({
   companion: (trial) =>
     createSoak(trial, {
       warmUpMs: durationMs * WARM_UP_SHARE,
-      accountEveryMs: durationMs * ACCOUNT_SHARE,
+      accountEveryMs: Math.min(durationMs * ACCOUNT_SHARE, MAX_ACCOUNT_MS),
+      awaitsScaleDown: durationMs >= LONG_TRIAL_MS,
       log,
     }),
   log,

@@ -1,11 +1,12 @@
-import { settle, type TrialCluster } from '../network-changes.ts';
+import { type Change, settle, type TrialCluster } from '../network-changes.ts';
 import type { Companion } from '../network-trial.ts';
+import type { TrialEvent } from '../network-verdict.ts';
 import { randomNumbers } from '../random-numbers.ts';
 import { ask, containersOf, eventually, pause, requireSkep } from '../test-cluster.ts';
 import { createWriteLedger } from '../write-ledger.ts';
 import { awaitAcknowledged, keepWriting, newTally } from '../writers.ts';
 import { takeAccounts } from './account.ts';
-import { type AllParts, createAllParts } from './all-parts.ts';
+import { type AllParts, createAllParts, formatPartCounts, newPartCounts } from './all-parts.ts';
 import { type Accounts, growth, growthTable } from './growth.ts';
 import { watchProcessorWaits } from './processor-waits.ts';
 
@@ -16,12 +17,17 @@ const DOMAIN_PAUSE_MS = 2_000;
 const CLEANUP_MS = 5_000;
 /** The attempts to find no growth, because a restarted daemon needs up to a minute to clean up. */
 const FINAL_ATTEMPTS = 15;
+const CHANGES_PER_MOVE = 3;
+/** These changes affect only their own service. All others can end or delay any task. */
+const HARMLESS_CHANGES: readonly Change[] = ['scale up', 'scale down', 'update'];
 
 export interface SoakOptions {
   /** When to take the first measurement, which the last one is compared with. */
   readonly warmUpMs: number;
   /** The interval between further measurements, which show the trend. */
   readonly accountEveryMs: number;
+  /** Whether to wait at the end until autoscaling removes tasks that the load does not need, which takes 5 minutes. */
+  readonly awaitsScaleDown: boolean;
   readonly log: (line: string) => void;
 }
 
@@ -38,8 +44,11 @@ export async function createSoak(trial: TrialCluster, options: SoakOptions): Pro
   const waits = watchProcessorWaits(cluster);
   const replicasAtFirst = services.map(({ replicas }) => replicas);
   const problems: string[] = [];
+  const faults: TrialEvent[] = [];
+  const counts = newPartCounts();
+  let changeCount = 0;
   let stopWriting = startWriting();
-  let allParts: AllParts | undefined = await createAllParts(trial, DOMAIN_PAUSE_MS);
+  let allParts: AllParts | undefined = await createAllParts(cluster, DOMAIN_PAUSE_MS, counts);
   let nextAccountMs = Date.now() + options.warmUpMs;
   let first: Accounts | undefined;
 
@@ -72,7 +81,7 @@ export async function createSoak(trial: TrialCluster, options: SoakOptions): Pro
   /** Restores the initial state of the cluster, so that measurements can be compared. */
   async function rest(): Promise<Accounts> {
     await settleWrites();
-    problems.push(...((await allParts?.remove()) ?? []));
+    problems.push(...((await allParts?.remove([...faults, ...waits.starvations()])) ?? []));
     allParts = undefined;
     for (const [place, service] of services.entries()) service.replicas = replicasAtFirst[place] ?? 0;
     await settle(trial);
@@ -86,6 +95,9 @@ export async function createSoak(trial: TrialCluster, options: SoakOptions): Pro
   }
 
   async function finish(): Promise<readonly string[]> {
+    await allParts
+      ?.scaleDownAndUp(options.awaitsScaleDown ? 'load' : 'limit')
+      .catch((thrown: unknown) => problems.push(`autoscaling: ${thrown}`));
     const before = first ?? (await rest());
     let last = await rest();
     // Resources of recently ended tasks may not be free yet.
@@ -96,6 +108,7 @@ export async function createSoak(trial: TrialCluster, options: SoakOptions): Pro
     log(
       `${ledger.acknowledgedCount()} acknowledged writes, none lost; longest silence ${tally.longestSilenceMs} ms`,
     );
+    log(`checked\n${formatPartCounts(counts)}`);
     log(`refused writes: ${JSON.stringify(Object.fromEntries(tally.refusals))}`);
     log(
       `resources of the hosts after the warm-up, and at the end (memory and data in KB):\n${growthTable(before, last)}`,
@@ -104,14 +117,17 @@ export async function createSoak(trial: TrialCluster, options: SoakOptions): Pro
   }
 
   return {
-    async afterChange() {
+    async afterChange(change, event) {
+      if (!HARMLESS_CHANGES.includes(change)) faults.push(event);
+      if (changeCount++ % CHANGES_PER_MOVE === 0) await allParts?.move();
       if (Date.now() < nextAccountMs) return;
+      await allParts?.scaleDownAndUp('limit');
       const accounts = await rest();
       first ??= accounts;
       log(`account\n${growthTable(first, accounts)}`);
       nextAccountMs = Date.now() + options.accountEveryMs;
       stopWriting = startWriting();
-      allParts = await createAllParts(trial, DOMAIN_PAUSE_MS);
+      allParts = await createAllParts(cluster, DOMAIN_PAUSE_MS, counts);
     },
     finish,
     starvations: waits.starvations,
