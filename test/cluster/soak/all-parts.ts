@@ -2,7 +2,7 @@ import { once } from 'node:events';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { CLIENT_HOST } from '../../../cli/playground/core/names.ts';
-import { spawnInHost } from '../../../cli/playground/playground.ts';
+import { execInHost, spawnInHost } from '../../../cli/playground/playground.ts';
 import { openRuns } from '../../../lib/schedules/runs.ts';
 import { placeOf } from '../counting-service.ts';
 import type { TrialEvent } from '../network-verdict.ts';
@@ -139,6 +139,17 @@ async function checkRuns(
   return scheduleProblems({ createdAtMs, runs, executionsMs, faults });
 }
 
+/** The first task can be running before HAProxy has started on all nodes. */
+async function awaitDomain(cluster: TestCluster): Promise<void> {
+  for (const { host, address } of cluster.state.hosts.filter(({ host }) => host !== CLIENT_HOST)) {
+    const curl = ['curl', '--silent', '--fail', '--insecure', '--resolve', `${DOMAIN}:443:${address}`];
+    await eventually(`${host} answers for ${DOMAIN}`, async () => {
+      const { exitCode } = await execInHost(cluster.name, CLIENT_HOST, [...curl, `https://${DOMAIN}/`]);
+      return exitCode === 0 ? '' : `curl ended with ${exitCode}`;
+    });
+  }
+}
+
 /** Creates the services, and waits until the load has scaled one of them. */
 export async function createAllParts(
   cluster: TestCluster,
@@ -150,6 +161,7 @@ export async function createAllParts(
   await createServices(cluster, records);
   await awaitUp(cluster, JOURNAL, 1);
   await awaitUp(cluster, SHOP, 1);
+  await awaitDomain(cluster);
   const nodes = cluster.state.hosts
     .filter(({ host }) => host !== CLIENT_HOST)
     .map(({ host, address }) => `${host}=${address}`);
