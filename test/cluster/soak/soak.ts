@@ -15,8 +15,11 @@ const WRITE_PAUSE_MS = 3_000;
 const DOMAIN_PAUSE_MS = 2_000;
 /** After this time, completed tasks are removed from the store and disks. */
 const CLEANUP_MS = 5_000;
-/** The attempts to find no growth, because a restarted daemon needs up to a minute to clean up. */
-const FINAL_ATTEMPTS = 15;
+/**
+ * The attempts to find no growth. A restarted daemon needs up to a minute to clean up, and the control group files that
+ * were read for autoscaling stay open for 150 s.
+ */
+const FINAL_ATTEMPTS = 40;
 const CHANGES_PER_MOVE = 3;
 /** These changes affect only their own service. All others can end or delay any task. */
 const HARMLESS_CHANGES: readonly Change[] = ['scale up', 'scale down', 'update'];
