@@ -41,7 +41,7 @@ interface PendingWrite {
 
 function loadRecord(folder: string, id: string, log: Log): Promise<StoredContainer | null> {
   return readRecord(join(folder, id, RECORD), async (path, thrown) => {
-    // The user never got the ID of a container without a record, so its files can be removed.
+    // There is no record, so the creation never finished and no user has this ID. The files are discarded.
     if (systemCodeOf(thrown) === 'ENOENT') await rename(join(folder, id), join(folder, GONE, id));
     else
       log('error', 'Cannot read the data of a container; it is ignored.', {
@@ -156,7 +156,7 @@ async function* dataOf(requests: AsyncIterator<CopyToRequest>): AsyncGenerator<U
 }
 
 /** Throws INVALID_ARGUMENT when the header is missing. */
-export async function copyToHeader(requests: AsyncIterator<CopyToRequest>): Promise<CopyToHeader> {
+export async function readCopyHeader(requests: AsyncIterator<CopyToRequest>): Promise<CopyToHeader> {
   const first = await requests.next();
   if (first.done === true || first.value.header === undefined) {
     throw new SkepError('INVALID_ARGUMENT', 'the first message of a copy must contain its header');

@@ -6,7 +6,7 @@ import { SkepError } from '../../lib/errors.ts';
 /** HAProxy answers within a millisecond, except while it loads a large configuration. */
 const TIMEOUT_MS = 10_000;
 
-/** Sends text to a socket of HAProxy, and returns the whole response. Rejects with UNAVAILABLE without one. */
+/** Sends text to a socket of HAProxy, and returns the whole response. Rejects with UNAVAILABLE if that fails. */
 export function askHaproxy(path: string, text: string): Promise<string> {
   return new Promise((resolve, reject) => {
     const pieces: Buffer[] = [];

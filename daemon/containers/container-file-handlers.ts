@@ -2,7 +2,7 @@ import { commitContainer } from '../../agent/container/commit.ts';
 import {
   copyFromContainer,
   copyToContainer,
-  copyToHeader,
+  readCopyHeader,
   statContainerPath,
 } from '../../agent/container/container-files.ts';
 import type { ContainerOnNode } from '../../agent/container/container-on-node.ts';
@@ -109,7 +109,7 @@ export function containerFileHandlers({ executor, images, usage }: Engine, conte
     },
     copyTo: async (requests, { signal }) => {
       const iterator = requests[Symbol.asyncIterator]();
-      const header = await copyToHeader(iterator);
+      const header = await readCopyHeader(iterator);
       const { id } = await prepare(header.reference);
       await whileStopped(context, id, async () =>
         copyToContainer(fileHelper, await prepare(id), header, iterator, signal),

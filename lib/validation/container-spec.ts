@@ -145,11 +145,11 @@ function validateSelinux(subject: string, { disabled: _, level, ...names }: Seli
     throw invalid(subject, `invalid SELinux level ${quote(level)}`, 'for example s0:c100,c200');
 }
 
-/** Validates a container. `allowContainer` is true for a standalone container, which may join others' namespaces. */
+/** Validates a container. Only a standalone container may join the namespaces of others. */
 export function validateContainerSpec(
   subject: string,
   container: ContainerSpec,
-  { allowContainer = false }: { readonly allowContainer?: boolean } = {},
+  { isStandalone = false }: { readonly isStandalone?: boolean } = {},
 ): void {
   if (container.image === '') throw invalid(subject, 'the image is missing');
   if (!isDigest(container.image)) parseReference(container.image);
@@ -165,7 +165,7 @@ export function validateContainerSpec(
   }
   requireTexts(subject, 'command', container.command);
   requireTexts(subject, 'args', container.args);
-  validateEnvironment(subject, container.env, allowContainer);
+  validateEnvironment(subject, container.env, isStandalone);
   requireLabels(subject, 'container labels', container.labels);
   const { workdir, user, stopSignal, health } = container;
   if (workdir !== undefined) {
@@ -176,7 +176,7 @@ export function validateContainerSpec(
     throw invalid(subject, `invalid user ${quote(user)}: expected name|uid[:group|gid]`);
   }
   validateMounts(subject, container.mounts);
-  if (allowContainer && (container.secrets ?? container.configs) !== undefined) {
+  if (isStandalone && (container.secrets ?? container.configs) !== undefined) {
     throw invalid(subject, 'secrets and configs work only with services');
   }
   validateFileReferences(subject, container);
@@ -192,7 +192,7 @@ export function validateContainerSpec(
   validateProcessOptions(subject, container);
   if (container.devices !== undefined) validateDevices(subject, container.devices);
   validateLogDriver(subject, container.logDriver);
-  validateNamespaces(subject, container, { allowContainer });
+  validateNamespaces(subject, container, { allowContainer: isStandalone });
 }
 
 const MAX_DEVICE_MAPPINGS = 128;

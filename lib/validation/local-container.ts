@@ -102,7 +102,7 @@ export function validateLocalContainer(spec: LocalContainerSpec): void {
   for (const name of ['container', 'limits', 'reservations', 'restart'] as const) {
     requirePresent(subject, name, spec[name]);
   }
-  validateContainerSpec(subject, spec.container, { allowContainer: true });
+  validateContainerSpec(subject, spec.container, { isStandalone: true });
   validateResources(subject, 'limit', spec.limits);
   validateResources(subject, 'reserve', spec.reservations);
   const { controlGroup } = spec.container;

@@ -94,7 +94,7 @@ function fillSlots(run: Run, replicas: number, maxConcurrent: number | undefined
   const free = (maxConcurrent ?? replicas) - active.length;
   const stopping = maxConcurrent === undefined ? [] : stoppingSlots(run, new Set(active));
   // A new task in a slot that is stopping waits for the old task, so reusing that slot does not raise the concurrency.
-  // After a lost node has returned, more slots than allowed may be stopping.
+  // If more slots are stopping than may start, as after a lost node has returned, none of them is reused.
   const highest = replicas + finished.length + active.length;
   const reused = (stopping.length > free ? [] : stopping)
     .filter((number) => number <= highest && !taken.has(number))

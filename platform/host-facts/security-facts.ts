@@ -100,7 +100,7 @@ async function canStart(context: SelinuxContext): Promise<boolean> {
   return answers.every((allowed) => allowed);
 }
 
-/** Without a policy, all processes have the same label. */
+/** Returns the security label of this process. Without an SELinux policy, it is not a full user:role:type. */
 async function readProcessLabel(): Promise<string> {
   return ((await textOrNull('/proc/self/attr/current')) ?? '').replace(/\0$/, '').trim();
 }

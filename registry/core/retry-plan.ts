@@ -44,7 +44,7 @@ export function afterStatus(
   return { kind: 'retry', delayMs: Math.max(requestedMs ?? 0, pauseMs(answer.attempt, answer.fraction)) };
 }
 
-/** Returns whether to retry after a failed connection. Unknown names and invalid certificates are not retried. */
+/** Decides whether to retry a failed connection. Unknown names, DNS timeouts (ETIMEOUT) and TLS errors are final. */
 export function afterFailure(
   failureCode: string,
   { attempt, fraction }: { readonly attempt: number; readonly fraction: number },

@@ -20,14 +20,15 @@ export const TREE_READ_ONLY_TOP = 1n << 34n;
 export const TREE_READ_ONLY_STRICT = 1n << 35n;
 /** Replaces the mount at the target. */
 export const TREE_REPLACE = 1n << 36n;
-/** For `filterSyscalls`. */
+/** For `filterSyscalls` after `keepRights` and the change of user: keeps CAP_SYS_ADMIN to load the filter. */
 export const FILTER_WITH_KEPT_RIGHTS = 1n;
 /** For `joinNamespaces`: also join the user namespace. Its root is user `number` and group `mode` on the node. */
 export const JOIN_USERS = 1n;
 /** For `workdir`: do not create a missing folder. */
 export const WORKDIR_MUST_EXIST = 1n;
-/** For `exec`. */
+/** For `exec`: runs the program under the keeper's init as PID 1. */
 export const EXEC_INIT = 1n;
+/** For `exec`: the program keeps running when the keeper exits. */
 export const EXEC_OUTLIVES_KEEPER = 2n;
 /** For `terminal`: also bound to /dev/console. */
 export const TERMINAL_CONSOLE = 1n;
@@ -37,7 +38,7 @@ export const TREE_OPEN_ALONE = 1n;
 export const USER_EXACT_GROUPS = 1n;
 /** For `stdinNull`: replaces only the descriptors from 0 to 2 that are the node's null device. */
 export const ONLY_NULL_STREAMS = 1n;
-/** For `awaitStart`. */
+/** For `awaitStart`: waits at the start FIFO, instead of waiting for the caller's hooks. */
 export const AWAIT_GATE = 1n;
 /** For `attributes`: the MS_ propagation bits start here, above the MOUNT_ATTR_ bits. */
 export const ATTRIBUTES_PROPAGATION = 32n;

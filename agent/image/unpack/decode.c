@@ -30,7 +30,7 @@ static size_t fail(struct decoder *decoder, const char *reason) {
 
 static size_t fail_to_read(struct decoder *decoder) {
   decoder->fault = DECODE_READ_FAILED;
-  decoder->number = errno;
+  decoder->read_errno = errno;
   return 0;
 }
 

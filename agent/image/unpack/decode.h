@@ -15,7 +15,7 @@ enum decode_fault {
   DECODE_OK,
   /* The input is invalid; `reason` explains it. */
   DECODE_BAD_INPUT,
-  /* Reading failed with the errno `number`. */
+  /* Reading failed with `read_errno`. */
   DECODE_READ_FAILED,
 };
 
@@ -23,7 +23,7 @@ struct decoder {
   int file;
   enum decode_fault fault;
   const char *reason;
-  int number;
+  int read_errno;
   /* The number of bytes read so far. Other threads may read it. */
   uint64_t input_bytes;
   uint64_t output_bytes;

@@ -43,7 +43,7 @@ static int decode(void) {
   while ((count = decode_some(&decoder, bytes, sizeof bytes)) > 0)
     write_all(STDOUT_FILENO, bytes, count, "write the decompressed data");
   if (decoder.fault == DECODE_BAD_INPUT) refuse("%s", decoder.reason);
-  errno = decoder.number;
+  errno = decoder.read_errno;
   if (decoder.fault == DECODE_READ_FAILED) fail_to("read the archive");
   return 0;
 }

@@ -16,7 +16,10 @@ struct known_path {
   uint64_t last_step;
 };
 
-/* The list of replacements is sorted by path and step after path_index_close. */
+/*
+ * A path that was replaced at `step` of the layer's record. `kept` is the number of the file that has its old content.
+ * The list of replacements is sorted by path and step after path_index_close.
+ */
 struct replacement {
   struct known_path key;
   uint64_t step, kept;

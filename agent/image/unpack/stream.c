@@ -105,7 +105,7 @@ int stream_next(const unsigned char **bytes, size_t *length) {
     return 1;
   }
   if (decoder.fault == DECODE_BAD_INPUT) refuse("%s", decoder.reason);
-  errno = decoder.number;
+  errno = decoder.read_errno;
   if (decoder.fault == DECODE_READ_FAILED) fail_to("read the layer");
   return 0;
 }

@@ -29,6 +29,7 @@ static const char *last_name(const char *path) {
   return slash == NULL ? path : slash + 1;
 }
 
+/* Writes the limit to `step->path`. If that file is missing, writes `step->text` to the file `step->other`. */
 int set_group_limit(const struct step *step, char *text, size_t size) {
   if (write_limit(step->path, step->bytes, step->byte_count) == 0) return 0;
   const char *path = step->path;
@@ -73,7 +74,7 @@ static int inherit_list(const char *parent, const char *folder, const char *name
   return write_limit(path, list, (size_t)length);
 }
 
-/* STEP_OTHER is the mount point of the hierarchy. Groups above it must not be changed. */
+/* Fills each empty cpuset from its parent, from the hierarchy's mount point `step->other` down to `step->path`. */
 int inherit_cpuset(const struct step *step, char *text, size_t size) {
   size_t top = strlen(step->other);
   bool below = strncmp(step->path, step->other, top) == 0 && step->path[top] == '/';

@@ -96,7 +96,10 @@ static void update_events(struct client *client) {
   if (!loop_change(&client->watch, events)) disconnect(client);
 }
 
-/* Counts unread bytes to detect progress, because the kernel accepts more data only when most of them were read. */
+/*
+ * Detects that the client is reading from a drop in the socket's unread bytes. Waiting for EPOLLOUT would miss a slow
+ * reader, because it fires only when most of the buffer is free.
+ */
 static void note_progress(struct client *client) {
   int unread = 0;
   (void)ioctl(client->watch.descriptor, SIOCOUTQ, &unread);

@@ -134,14 +134,17 @@ function cursorAfter(batch: LogBatch, reader: LogReader): Cursor {
   return { ...reader.position(), mark };
 }
 
-/** Marks batches as received, and saves the progress from time to time. */
+/**
+ * Counts a batch as received once the connection has stayed open for a while after it. Saves the progress periodically,
+ * and returns the unconfirmed batches.
+ */
 async function confirmReceived(
   run: ForwarderRun,
   reader: LogReader,
   sent: readonly SentBatch[],
 ): Promise<readonly SentBatch[]> {
   const nowMs = run.clock.nowMs();
-  const { cursor, open } = confirm(sent, nowMs);
+  const { cursor, open: unconfirmed } = confirm(sent, nowMs);
   if (cursor !== null) {
     run.state = advanced(run.state, cursor);
     run.retryMs = 0;
@@ -154,7 +157,7 @@ async function confirmReceived(
     run.state = { ...run.state, files: [...older, ...current] };
     await save(run);
   }
-  return open;
+  return unconfirmed;
 }
 
 function isOverdue(run: ForwarderRun): boolean {

@@ -3,7 +3,7 @@ import { runUntilExit } from '../../../platform/run-program.ts';
 
 /** The time limit for nft, because another program may hold a lock. */
 const NFT_TIMEOUT_MS = 60_000;
-/** The output limit, about 500,000 elements. A longer listing is truncated and counts as different. */
+/** The output limit, about 500,000 elements. A longer listing is truncated, so it never matches the plan. */
 const MAX_OUTPUT_CHARACTERS = 64 * 1024 * 1024;
 
 /** Resolves with the standard output. Rejects with INTERNAL and the error output. */

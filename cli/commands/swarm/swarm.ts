@@ -121,8 +121,11 @@ export function addSwarm(program: SkepCommand, context: Context): void {
   const updateCommand = swarm.command('update').description('Update the swarm');
   addClusterOptions(updateCommand);
   updateCommand
-    .option('--acme-key-id <id>', 'ID of your account key at the authority')
-    .option('--acme-key <file>', 'File with your account key at the authority');
+    .option(
+      '--acme-key-id <id>',
+      'Key ID for external account binding (EAB), from your certificate authority',
+    )
+    .option('--acme-key <file>', 'File with the EAB key from your certificate authority');
   updateCommand.action((flags: Flags) => update(context, flags));
   addCa(swarm, context);
   addUnlock(swarm, context);

@@ -130,7 +130,7 @@ export interface ResetLoss {
 
 function managerWarning({ quorum }: NonNullable<ResetLoss['info']>): string {
   if (quorum === undefined) {
-    return 'This node is a manager that is locked or stopped: the other managers count it until you remove it there.';
+    return 'This node is a manager that is locked or stopped. It counts towards the quorum until you demote it on another manager.';
   }
   if (quorum.storeAddress !== '')
     return `This node is a manager; the state of its swarm remains in ${quorum.storeAddress}.`;

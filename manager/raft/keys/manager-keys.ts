@@ -111,7 +111,7 @@ function withNewDataKey(envelope: Envelope): Envelope {
   }
   throw new SkepError(
     'RESOURCE_EXHAUSTED',
-    `this manager already uses ${envelope.dataKeys.length} data keys`,
+    `cannot add an encryption key for the Raft log: this manager already has the maximum of ${MAX_DATA_KEYS}`,
     { help: 'try again once its log is encrypted with the newest key' },
   );
 }

@@ -378,8 +378,8 @@ function applyCommitted(member: RunningMember, { entries, responses }: Message):
 function completeRequest(member: RunningMember, entry: Entry): number {
   const completed = member.pending.complete(entry);
   if (completed === undefined) return 0;
-  const { request, isApplied } = completed;
-  if (!isApplied) rejectRequests(member, [request], leaderReplaced());
+  const { request, isOwnEntry } = completed;
+  if (!isOwnEntry) rejectRequests(member, [request], leaderReplaced());
   else if (request.kind === 'proposal') return request.proposal;
   else member.requests.answer(request.requestId);
   return 0;

@@ -180,7 +180,7 @@ export type WaitingRequest =
 interface CompletedEntry {
   readonly request: WaitingRequest;
   /** False when a later leader committed another entry at this index, so the requested change was not made. */
-  readonly isApplied: boolean;
+  readonly isOwnEntry: boolean;
 }
 
 /**
@@ -205,7 +205,7 @@ export function createPendingEntries(): PendingEntries {
       const entry = pending.get(index);
       if (entry === undefined) return undefined;
       pending.delete(index);
-      return { request: entry.request, isApplied: entry.term === term };
+      return { request: entry.request, isOwnEntry: entry.term === term };
     },
     takeAll: () => {
       const all = [...pending.values()].map(({ request }) => request);

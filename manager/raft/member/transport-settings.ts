@@ -135,8 +135,12 @@ export function checkSubject(
   const { O: organization, OU: unit, CN: name } = subject;
   const isOfCluster = organization === tls.organization && unit === tls.organizationalUnit;
   if (isOfCluster && (commonName === undefined || name === commonName)) return undefined;
-  const expected = isOfCluster ? `that of ${commonName}` : 'that of a manager of this cluster';
-  return new SkepError('PERMISSION_DENIED', `the certificate of ${name} is not ${expected}`, {
-    help: 'check that the address belongs to the intended member',
-  });
+  const expected = isOfCluster ? commonName : 'a manager of this cluster';
+  return new SkepError(
+    'PERMISSION_DENIED',
+    `expected the certificate of ${expected}, but got one for ${name}`,
+    {
+      help: 'check that the address belongs to the intended member',
+    },
+  );
 }

@@ -8,8 +8,8 @@ import { refusal } from '../../harness/refusal.ts';
 
 const { container } = blankTaskSpec('web:1');
 
-function check(changes: Partial<ContainerSpec>, allowContainer: boolean): void {
-  validateContainerSpec('service "web"', { ...container, ...changes }, { allowContainer });
+function check(changes: Partial<ContainerSpec>, isStandalone: boolean): void {
+  validateContainerSpec('service "web"', { ...container, ...changes }, { isStandalone });
 }
 
 const ACCEPTED: readonly Partial<ContainerSpec>[] = [

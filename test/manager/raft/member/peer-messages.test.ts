@@ -197,7 +197,7 @@ describe('messages between members', () => {
       assert.deepEqual(receiver.indexes, [7, 8]);
       await assert.rejects(
         send(3),
-        refusal('PERMISSION_DENIED', /certificate of node-3 is not that of node-1/),
+        refusal('PERMISSION_DENIED', /certificate of node-1, but got one for node-3/),
       );
       assert.deepEqual(receiver.indexes, [7, 8]);
     } finally {
@@ -214,13 +214,13 @@ describe('messages between members', () => {
       {
         sends: other,
         receives: await managerTls(roots, 2),
-        why: /certificate of node-3 is not that of node-1/,
+        why: /certificate of node-1, but got one for node-3/,
       },
-      { sends: tls, receives: other, why: /certificate of node-3 is not that of node-2/ },
+      { sends: tls, receives: other, why: /certificate of node-2, but got one for node-3/ },
       {
         sends: tlsOf(roots, await roots.identity('node-1', 'worker')),
         receives: await managerTls(roots, 2),
-        why: /certificate of node-1 is not that of a manager/,
+        why: /certificate of a manager of this cluster, but got one for node-1/,
       },
       { sends: tls, receives: await managerTls(elsewhere, 2), why: /certificate/ },
       { sends: await managerTls(elsewhere, 1), receives: await managerTls(roots, 2), why: /certificate/ },
