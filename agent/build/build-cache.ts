@@ -24,9 +24,10 @@ export interface PrunedCache {
 
 /** Caches the results of build steps. Anything in it may be lost; then the step runs again. */
 export interface BuildCache {
-  /** Returns the record of a step if all of its layers are still in the store, or else null. */
+  /** Returns the record of a step that builds on `layers`; null if there is none, or its image is no longer stored. */
   find(key: string, layers: readonly string[]): CacheRecord | null;
   add(record: CacheRecord): Promise<void>;
+  /** Updates the last-used time of a record, in memory only. */
   use(key: string): void;
   /** Writes the last-used times of the records to disk. */
   flush(): Promise<void>;
@@ -111,14 +112,14 @@ export async function openBuildCache(options: BuildCacheOptions): Promise<BuildC
   };
   /** Removes records, except those whose image is in use. Several steps can share an image. */
   const dropRecords = async (dropped: readonly CacheRecord[]): Promise<PrunedCache> => {
-    const steps = new Set(images.intermediates());
+    const stepImages = new Set(images.intermediates());
     const users = new Map<string, number>();
     for (const { imageId } of records.values()) users.set(imageId, (users.get(imageId) ?? 0) + 1);
     let count = 0;
     let reclaimedBytes = 0;
     for (const { key, imageId, sizeBytes } of dropped) {
       const otherUsers = (users.get(imageId) ?? 1) - 1;
-      if (otherUsers === 0 && steps.has(imageId) && !(await removeImage(imageId))) continue;
+      if (otherUsers === 0 && stepImages.has(imageId) && !(await removeImage(imageId))) continue;
       users.set(imageId, otherUsers);
       records.delete(key);
       await rm(pathOf(key), { force: true });

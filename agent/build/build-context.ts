@@ -21,7 +21,7 @@ export const EMPTY_TAR = new Uint8Array(1_024);
 export interface BuildContext {
   entries(): Promise<readonly SourceEntry[]>;
   folder(): Promise<string>;
-  /** Returns the `<sha256>` of each file's content, in order. */
+  /** Returns the SHA-256 of each file's content in hexadecimal, in the order of `files`. */
   digests(files: readonly SourceEntry[]): Promise<readonly string[]>;
   /** Caches the file list and the digests for the next build. */
   remember(): Promise<void>;
@@ -39,6 +39,7 @@ export interface ContextTools {
   readonly helperPath: string;
 }
 
+/** Decompresses the archive into the file `path` and returns its SHA-256. */
 async function spool(source: AsyncIterable<Uint8Array>, path: string, helperPath: string): Promise<string> {
   const file = await open(path, 'wx', 0o600);
   const hash = createHash('sha256');
@@ -115,9 +116,9 @@ async function identify(
 
 /**
  * Receives a context: a tar archive, which may be compressed or empty. `work` is an empty folder. The archive is
- * unpacked only when a step needs its files, or a file list or digest that is not cached. If `key` is cached, the
- * archive is not even read before that; the late read throws CONFLICT if its content has changed. An empty `key` is
- * never cached.
+ * unpacked only when a step needs its files, or a file list or digest that is not cached. `key` is the client's
+ * fingerprint of the context; empty = none. If the cache knows the key, even reading the archive is deferred, and
+ * throws CONFLICT if the content differs from what was cached.
  */
 export async function receiveContext(
   source: AsyncIterable<Uint8Array>,

@@ -74,6 +74,7 @@ export interface StageFiles {
   readonly layers: readonly string[];
   /** ID of an image in the store with exactly these layers; empty without layers. */
   readonly image: string;
+  /** The cache key of the steps that produced these files. */
   readonly key: string;
 }
 

@@ -242,7 +242,7 @@ export async function createBuilder(dependencies: BuildDependencies): Promise<Bu
   await clearLeftovers(dependencies);
   const tools = await openTools(dependencies);
   let builds = 0;
-  const finish = async (): Promise<void> => {
+  const maintainCache = async (): Promise<void> => {
     await tools.cache.flush();
     await tools.cache.prune(false, 0);
     await tools.cache.sweep(() => builds === 0);
@@ -266,7 +266,7 @@ export async function createBuilder(dependencies: BuildDependencies): Promise<Bu
       } finally {
         builds--;
         await rm(work, { recursive: true, force: true });
-        void finish().catch((thrown: unknown) => {
+        void maintainCache().catch((thrown: unknown) => {
           log('warn', 'Cannot clean up the build cache.', { error: describeError(thrown) });
         });
       }
@@ -327,8 +327,8 @@ function withoutFiles(context: BuildContext, paths: readonly string[]): BuildCon
 }
 
 /**
- * Reads the Dockerfile at a path of the context; as in Docker, `dockerfile` also works. If `.dockerignore` excludes the
- * Dockerfile or itself, removes that file from the context; the client omits other excluded files. Throws NOT_FOUND.
+ * Reads the Dockerfile from the context. As in Docker, the default name falls back to `dockerfile`. The client sends
+ * the Dockerfile and `.dockerignore` even if they are excluded, so they are removed here. Throws NOT_FOUND.
  */
 async function readContextDockerfile(
   context: BuildContext,

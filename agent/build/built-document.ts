@@ -28,8 +28,8 @@ function historyRecord({ createdAtMs, createdBy, isEmpty }: HistoryLine): JsonRe
 }
 
 /**
- * Returns the configuration document (OCI image specification, config.md), the same bytes on every node. Throws
- * FAILED_PRECONDITION without layers or with too many; RESOURCE_EXHAUSTED when it is too large.
+ * Returns the image's OCI configuration document. The same input gives the same bytes on every node. Throws
+ * FAILED_PRECONDITION if the image has no layers or too many, and RESOURCE_EXHAUSTED if the document is too large.
  */
 export function builtDocument(image: BuiltImage): Uint8Array {
   const layerCount = image.layers.length;

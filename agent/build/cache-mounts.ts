@@ -17,6 +17,7 @@ export interface CacheMounts {
     options: { readonly fill: FillCache; readonly signal: AbortSignal },
     work: (folder: string) => Promise<Result>,
   ): Promise<Result>;
+  /** Removes the caches that are not in use and returns their number. */
   clear(): Promise<number>;
 }
 

@@ -41,7 +41,7 @@ interface EntryOptions {
   readonly parents: Owner;
 }
 
-/** Enough for the first block of any format: a bzip2 block has up to 900 KB. */
+/** How much of a file is read to detect an archive. It must hold one compressed block: up to 900 KB with bzip2. */
 const PEEKED_BYTES = 1_024 * 1_024;
 /** BuildKit's mode for downloaded files. */
 const FETCHED_FILE_MODE = 0o600;
@@ -222,7 +222,7 @@ async function putInline(
   await putMatches(target, { kind: 'folder', path: root }, matches, destination, options, selection);
 }
 
-/** Runs COPY or ADD; the changes are in the step's folder. */
+/** Runs COPY or ADD and writes the changes to the step's folder. */
 export async function copyFiles(target: Target, action: CopyAction, source: FileSource): Promise<void> {
   const { session, layers } = target;
   const exclude: IgnorePatterns = ignorePatterns(action.exclude);

@@ -24,7 +24,7 @@ function normalizePattern(pattern: string): string {
     .join('/');
 }
 
-/** Sets the pivot of a match: as many leading path elements as the pattern has before `/./`. */
+/** Sets the pivot, the prefix that `--parents` strips: as many path elements as the pattern has before `/./`. */
 function withPivot(match: SourceMatch, rawPattern: string): SourceMatch {
   const before = rawPattern.indexOf('/./');
   if (before < 0) return match;
@@ -88,7 +88,7 @@ export function folderSource(
   };
 }
 
-/** Returns the files of the context, which have no owners. */
+/** Returns the context as a source. Its digests ignore owners, because copied context files do not keep them. */
 export function contextSource({ context }: Pick<BuildSession, 'context'>): FileSource {
   const matches: FileSource['matches'] = async (patterns, isDeep) =>
     matchAll(await context.entries(), patterns, isDeep, CONTEXT_NAME);
@@ -205,8 +205,8 @@ export type FileView =
   | { readonly kind: 'folder'; readonly path: string }
   | { readonly kind: 'layers'; readonly folders: readonly string[] };
 
-/** `emptyFolder` is the mount point for reading. */
 interface ViewFolders {
+  /** Serves as the mount point, and as the only layer of a stage that has none. */
   readonly emptyFolder: string;
 }
 

@@ -41,7 +41,7 @@ async function writeLayer(
   return { tar, diffId: `sha256:${hash.digest('hex')}`, sizeBytes };
 }
 
-/** Stores the changes of a step as a layer. Omits `mountPoints` that are still empty, which the builder created. */
+/** Stores the changes of a step as a layer. The builder created `mountPoints`, so empty ones are omitted. */
 export async function storeLayer(
   session: BuildSession,
   before: StageFiles,
@@ -49,8 +49,8 @@ export async function storeLayer(
   folder: StepFolder,
   mountPoints: readonly string[],
 ): Promise<CacheRecord> {
-  const nowMs = session.epoch === null ? session.clock.nowMs() : session.epoch * 1_000;
-  const times = { createdAtMs: nowMs, lastUsedAtMs: session.clock.nowMs() };
+  const createdMs = session.epoch === null ? session.clock.nowMs() : session.epoch * 1_000;
+  const times = { createdAtMs: createdMs, lastUsedAtMs: session.clock.nowMs() };
   if ((await readdir(folder.upper)).length === 0) {
     return { key, diffId: null, imageId: before.image, ...times, sizeBytes: 0 };
   }

@@ -1,6 +1,6 @@
 const MAX_WAITING = 64;
 
-/** Once the reader has stopped, messages are dropped, and writers do not wait. */
+/** Creates a queue that makes writers wait while it is full. Once the reader has stopped, messages are dropped. */
 export function createMessageQueue<Message>() {
   let waiting: Message[] = [];
   let ended = false;

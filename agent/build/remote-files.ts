@@ -208,7 +208,7 @@ async function findCommit(source: GitSource, tools: GitTools, folder: string): P
   });
 }
 
-/** Checks out a commit with its submodules into an empty folder; `.git` stays. */
+/** Checks out a commit with its submodules into an empty folder, and leaves `.git` there. */
 async function checkOut(
   source: GitSource,
   { commit, name }: FoundCommit,
@@ -304,7 +304,7 @@ function unavailable(address: string, reason: string, cause?: unknown): SkepErro
   return new SkepError('UNAVAILABLE', `cannot fetch ${redactCredentials(address)}: ${reason}`, { cause });
 }
 
-/** Returns the credentials in a URL, which are sent only to its host. */
+/** Returns the authorization header for the user name and password in a URL; no header if it has neither. */
 function credentialsOf(url: URL): Readonly<Record<string, string>> {
   if (url.username === '' && url.password === '') return {};
   const pair = `${decodeURIComponent(url.username)}:${decodeURIComponent(url.password)}`;

@@ -237,7 +237,7 @@ function sourceNotFound(path: string): SkepError {
   return new SkepError('NOT_FOUND', `the source ${JSON.stringify(path)} of a mount does not exist`);
 }
 
-/** Copies a file or folder of a source to `into`. Returns true for a folder; a file gets the name `file`. */
+/** Copies a folder's content to `into`, or a single file to `<into>/file`. Returns true if `path` is a folder. */
 async function copySource(
   { session }: MountTools,
   source: FileSource,

@@ -15,7 +15,7 @@ export interface ReportedStep {
 
 const EMPTY_MESSAGE: Omit<BuildMessage, 'totalSteps'> = { progress: [], warnings: [] };
 
-/** Sends a message and resolves once the reader can accept more. Only the output of steps waits for that. */
+/** Sends a message and resolves once the reader can accept more. Only step output awaits the result. */
 export type Emit = (message: BuildMessage) => Promise<void>;
 
 export type StepReporter = ReturnType<typeof createStepReporter>;
@@ -33,7 +33,7 @@ export function createStepReporter(emit: Emit, clock: Clock) {
     void send({ step: { number, ...step, state, endedAtMs: clock.nowMs(), ...image } });
   };
   return {
-    /** Steps are numbered when they start. */
+    /** Reports the start of a step and gives it the next number. */
     start(name: string): ReportedStep {
       lastNumber++;
       const number = lastNumber;

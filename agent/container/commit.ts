@@ -22,7 +22,7 @@ export function configOfContainer(image: ImageConfig, container: ContainerOnNode
   const { spec, processSettings } = container;
   const replacesCommand = spec.command.length > 0;
   const imageArgs = replacesCommand ? [] : image.cmd;
-  // An image must not contain the node's own variables, such as the host name.
+  // Keep only variables from the image or the user, not those that the node adds, such as HOSTNAME.
   const knownNames = new Set([...image.env, ...spec.env].map(variableName));
   const health = spec.health ?? image.health;
   return {
@@ -52,7 +52,7 @@ async function* whilePaused(
   }
 }
 
-/** Throws FAILED_PRECONDITION when a layer cannot hold one of the files. */
+/** Creates an image from a container and returns its ID. Throws FAILED_PRECONDITION if a layer cannot hold a file. */
 export async function commitContainer(
   { fileHelper, images, executor }: CommitDependencies,
   container: ContainerOnNode,

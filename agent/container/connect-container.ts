@@ -42,7 +42,7 @@ function requireJoinable(record: LocalRecord, network: JoinableNetwork): void {
   }
 }
 
-/** Updates the container's link, network state and ports from its record. */
+/** Applies the record's networks to the container's network interface, the node's network state and the ports. */
 async function updateLink(
   context: LocalContext,
   record: LocalRecord,

@@ -60,7 +60,7 @@ export function isInNetworkState(
   return linksOf(stored).length > 0 || (targets.size > 0 && isLinkTarget(targets, stored));
 }
 
-/** Reports whether a container is running or starting; a stopped one does not use its networks. */
+/** Reports whether a container is running, starting or restarting; a stopped one does not use its networks. */
 function needsNetworks({ runBy, goal }: StoredContainer): boolean {
   return runBy !== '' || goal === 'running' || goal === 'cycled';
 }

@@ -25,6 +25,6 @@ export interface ContainerOnNode {
   readonly logPath: string;
   readonly processSettings: ProcessSettings;
   readonly volumeFolders: ReadonlyMap<string, string>;
-  /** The node's files for `/etc/hosts` etc. of a stopped container, by target; absent = none. */
+  /** For a stopped container: maps `/etc/hosts` and similar paths to the files on the node to mount there. */
   readonly networkFiles?: ReadonlyMap<string, string>;
 }

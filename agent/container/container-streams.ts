@@ -27,7 +27,7 @@ async function passInput(
   for (let next = await inputs.next(); next.done !== true; next = await inputs.next()) {
     const { data, end, size } = next.value;
     if (size !== undefined) stream.resize(size);
-    // A program that reads no input may have ended already, so nothing is sent to it.
+    // Without `stdin`, send nothing: the program expects no input and may have ended already.
     if (stdin && data.length > 0) await stream.write(data);
     if (stdin && end) stream.endInput();
   }

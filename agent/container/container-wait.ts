@@ -36,7 +36,7 @@ export function untilTrue(
 }
 
 /**
- * Returns the test for a condition of a wait. An exit after this call satisfies `not-running` and `next-exit`, even
+ * Returns a predicate for a wait condition. An exit after this call satisfies `not-running` and `next-exit`, even
  * if a restart follows. Throws INVALID_ARGUMENT for an unknown condition.
  */
 export function waitCondition(record: LocalRecord, condition: string): () => boolean {

@@ -46,7 +46,7 @@ export function requireFreeName(context: LocalContext, name: string): void {
   });
 }
 
-function requireNodeNetwork(context: LocalContext, { network, links = [] }: LocalContainerSpec): void {
+function requireOtherContainers(context: LocalContext, { network, links = [] }: LocalContainerSpec): void {
   // The other container must exist; the start checks that it is running.
   if (network.startsWith('container:')) findOnNode(context, network.slice('container:'.length));
   // In named networks, the target of a link may be created later.
@@ -75,7 +75,7 @@ export async function createContainer(
   spec: LocalContainerSpec,
 ): Promise<{ readonly id: string; readonly warnings: readonly string[] }> {
   validateLocalContainer(spec);
-  requireNodeNetwork(context, spec);
+  requireOtherContainers(context, spec);
   if (context.records.size + context.reservedNames.size >= MAX_LOCAL_CONTAINERS) {
     throw new SkepError(
       'RESOURCE_EXHAUSTED',

@@ -89,7 +89,7 @@ async function withSize(
 }
 
 /** Adds the security labels of the container's first process. */
-async function withLabels(message: LocalContainerMessage): Promise<LocalContainerMessage> {
+async function withSecurityLabels(message: LocalContainerMessage): Promise<LocalContainerMessage> {
   if (message.pid === 0) return message;
   const process = `/proc/${message.pid}`;
   const profile = await textOrNull(`${process}/attr/apparmor/current`);
@@ -110,7 +110,7 @@ export async function inspectContainer(
   { reference, size }: { readonly reference: string; readonly size: boolean },
 ): Promise<LocalContainerMessage> {
   const found = findOnNode(context, reference);
-  const message = await withLabels(messageOf(context, found));
+  const message = await withSecurityLabels(messageOf(context, found));
   return size ? withSize(context, found, message) : message;
 }
 
@@ -168,7 +168,7 @@ function pidOf(container: ContainerState | undefined): number {
   return container === undefined || container.exit !== null ? 0 : container.pid;
 }
 
-/** Returns no MAC address for a container without an IP address. */
+/** Returns the requested or derived MAC address, or nothing if the container has no IP address. */
 function macOf(id: string, address = '', requested?: string): Pick<LocalContainerMessage, 'macAddress'> {
   return address === '' ? {} : { macAddress: requested ?? taskMac(taskLinkName(id)) };
 }

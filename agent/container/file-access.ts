@@ -138,7 +138,7 @@ export async function whileStopped<Result>(
   const found = findOnNode(context, reference);
   if (found.kind === 'task' || runs(found.record)) return work();
   const { record } = found;
-  // A step usually ends in a moment, unless it waits for the network or a volume.
+  // Wait for the start or stop in progress. It is usually brief, unless it waits for the network or a volume.
   for (let wait = 0; record.busy; wait++) {
     if (wait === MAX_WAITS) {
       throw new SkepError('FAILED_PRECONDITION', `container ${found.name} is starting or stopping`, {

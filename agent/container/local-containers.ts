@@ -147,7 +147,7 @@ export async function createLocalContainers(dependencies: LocalDependencies): Pr
 /** The exit code when a start fails for a reason other than the container's command, as in Docker. */
 const EXIT_CODE_NOT_STARTED = 128;
 
-function resolveStartWaiters(record: LocalRecord, failure: unknown): void {
+function settleStartWaiters(record: LocalRecord, failure: unknown): void {
   const waiters = record.startWaiters;
   record.startWaiters = [];
   for (const { resolve, reject } of waiters) {
@@ -180,7 +180,7 @@ async function finishRun(context: LocalContext, record: LocalRecord, next: Store
   ]);
 }
 
-/** If closing the ports fails, the network retries in the background. */
+/** Closes the ports of ended containers. A failure is only logged, because the network retries in the background. */
 async function closePorts({ network, records, log }: LocalContext): Promise<void> {
   try {
     await network.publish(localPorts(records.values()));
@@ -199,7 +199,7 @@ async function failStart(context: LocalContext, record: LocalRecord, thrown: unk
   const failure = { exitCode, error, byUser, nowMs: context.clock.nowMs() };
   record.container = undefined;
   await finishRun(context, record, afterFailedStart(record.stored, failure));
-  resolveStartWaiters(record, thrown);
+  settleStartWaiters(record, thrown);
 }
 
 async function start(context: LocalContext, record: LocalRecord): Promise<void> {
@@ -220,13 +220,13 @@ async function start(context: LocalContext, record: LocalRecord): Promise<void> 
   } catch (thrown) {
     if (!hasCode(thrown, 'UNAVAILABLE')) return failStart(context, record, thrown);
     // The keeper cannot be reached, so it is unknown whether the container has started.
-    resolveStartWaiters(record, thrown);
+    settleStartWaiters(record, thrown);
     throw thrown;
   }
   record.streams = null;
   record.stored = { ...record.stored, startedAtMs: record.container.startedAtMs };
   context.supervisor.watchHealth(record, healthCheckOf(context, record.stored), false);
-  resolveStartWaiters(record, null);
+  settleStartWaiters(record, null);
   notify(record);
 }
 
@@ -253,7 +253,7 @@ async function forget(context: LocalContext, record: LocalRecord): Promise<void>
   if (record.container !== undefined) await context.executor.remove(id);
   context.records.delete(id);
   record.isGone = true;
-  resolveStartWaiters(record, new SkepError('NOT_FOUND', `container ${record.stored.spec.name} was removed`));
+  settleStartWaiters(record, new SkepError('NOT_FOUND', `container ${record.stored.spec.name} was removed`));
   notify(record);
 }
 

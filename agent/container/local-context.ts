@@ -46,10 +46,10 @@ export interface LocalRecord extends SupervisedRecord {
   stored: StoredContainer;
   isPaused: boolean;
   stop: ContainerStop | null;
-  /** For the next start only. */
+  /** The stream options for the next start; cleared once the container has started. */
   streams: AttachOnStart | null;
   volumeFolders: ReadonlyMap<string, string> | null;
-  /** True when the mount points of its volumes exist, created by a start or by reading its files. */
+  /** True once the mount points of the volumes exist. The first start or file access creates them. */
   hasMountPoints: boolean;
   startWaiters: readonly StartWaiter[];
   /** Called after every change. */
@@ -68,7 +68,7 @@ export interface NetworkLink {
 }
 
 export interface LocalNetwork {
-  /** Returns a link to the default bridge. */
+  /** Returns the network interface for a container that is only on the default bridge. */
   link(containerId: string): Promise<NetworkLink>;
   memberLink(containerId: string, membership: LinkMembership): Promise<NetworkLink>;
   change(containerId: string, before: LinkMembership, after: LinkMembership): Promise<void>;

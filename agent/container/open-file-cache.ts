@@ -21,7 +21,7 @@ function openFilesLimit(): number {
   return limit === undefined ? Number.POSITIVE_INFINITY : Number(limit);
 }
 
-/** Keeps small kernel files open, which makes reads three times as fast. Blocks, so use a dedicated thread. */
+/** Keeps small kernel files open, which makes reads three times as fast. Synchronous, so run it in its own thread. */
 export function createOpenFileCache(nowMs: () => number) {
   const buffer = Buffer.allocUnsafeSlow(BUFFER_BYTES);
   const owners = new Map<string, OwnerFiles>();
@@ -42,8 +42,8 @@ export function createOpenFileCache(nowMs: () => number) {
 
   return {
     /**
-     * Returns an empty string for a missing file. `owner` identifies one run of a container, because a later run reuses
-     * the same paths. File names must be unique per owner.
+     * Returns the text of a file; empty if it is missing. `owner` identifies one run of a container, because a later
+     * run has new files at the same paths. File names must be unique per owner.
      */
     read(owner: string, folder: string, name: string) {
       let entry = owners.get(owner);

@@ -63,7 +63,7 @@ async function networkOf(context: LocalContext, stored: StoredContainer): Promis
   const membership = membershipOf(stored);
   if (membership.attachments.length > 0 || membership.mac !== undefined)
     return context.network.memberLink(id, membership);
-  // A container that is not on the default bridge has left its last network, and has no connection.
+  // No named networks remain. Unless the container is on the default bridge, it gets no network at all.
   return isOnBridge(stored.spec) ? context.network.link(id) : { address: '', network: { kind: 'none' } };
 }
 
@@ -96,7 +96,7 @@ function streamsOf({ streams, stored: { spec } }: LocalRecord): Partial<Containe
   return { holdOutput, stdinOnce, ...(size === undefined ? {} : { terminalSize: size }) };
 }
 
-function placementOf(spec: LocalContainerSpec): Partial<ContainerRequest> {
+function runtimeOptionsOf(spec: LocalContainerSpec): Partial<ContainerRequest> {
   const { cgroupParent, cgroupnsMode, domainname, umask } = spec;
   return {
     ...(cgroupParent === undefined ? {} : { cgroupParent }),
@@ -130,7 +130,7 @@ function requestOf(
     ...streamsOf(record),
     writableFolder: context.files.folderOf(id),
     writableIsVolatile: spec.autoRemove,
-    ...placementOf(spec),
+    ...runtimeOptionsOf(spec),
   };
 }
 

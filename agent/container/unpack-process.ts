@@ -163,7 +163,7 @@ export function createFileHelper(binaryPath: string): FileHelper {
   };
 }
 
-/** Returns the IDs for `user[:group]`; empty = root. `helperArguments` give the helper access to the files. */
+/** Like `resolveOwner`, but reads /etc/passwd and /etc/group from the file system that `helperArguments` select. */
 export async function findOwner(
   fileHelper: FileHelper,
   helperArguments: readonly string[],

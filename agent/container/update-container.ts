@@ -31,7 +31,7 @@ export async function updateContainer(
     const change = { before: limitsOf(before), after: limitsOf(spec) };
     await context.executor.limit(record.stored.id, change);
   }
-  // The container may have been renamed meanwhile.
+  // Apply the update to the latest spec, because the container may have been renamed during the await.
   record.stored = { ...record.stored, spec: applyUpdate(record.stored.spec, request) };
   await context.files.save(record.stored);
   reportAction(context, record, 'update');

@@ -129,7 +129,7 @@ export interface MeasuredContainer {
   readonly pid: number;
   /** Its control group below the mount point of each hierarchy: `/skep/<id>`. */
   readonly cgroupPath: string;
-  /** Null for a local container. */
+  /** Null for a standalone container. */
   readonly task: Task | null;
 }
 
@@ -196,7 +196,7 @@ function containersOf(
       const container = typeof candidate === 'string' ? find(candidate) : candidate;
       found.set(container.id, container);
     } catch (thrown) {
-      // The container was removed since the last sample.
+      // Skip a container that was removed since the last sample.
       if (requireAll || !hasCode(thrown, 'NOT_FOUND')) throw thrown;
     }
   }

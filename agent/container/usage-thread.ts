@@ -76,9 +76,10 @@ function linkNameOf(id: string): string {
   return name;
 }
 
-/** The node's end of a link counts traffic in the opposite direction. A container on the node's network has no link. */
+/** Returns a container's traffic; zero if it uses the node's network. */
 function networkOf({ id, pid }: ContainerToRead, { links }: Round): NetworkBytes {
   const link = links.get(linkNameOf(id));
+  // These counters belong to the node's end of the link, so the directions are swapped.
   if (link !== undefined) return { receivedBytes: link.sentBytes, sentBytes: link.receivedBytes };
   const namespace = networkNamespaceOf(String(pid));
   if (namespace === '' || namespace === networkNamespaceOf('self')) return NO_BYTES;
@@ -89,7 +90,7 @@ function readUsage(container: ContainerToRead, round: Round): UsageReading {
   const { id, pid, cgroupPath } = container;
   const { version, cpu, memory, pids, blocks } = round.roots;
   const names = FILES[version];
-  // A restarted container has new groups with the same names.
+  // Include the PID: a restarted container has new control groups at the same paths, which must be reopened.
   const owner = `${id} ${pid}`;
   const read = (root: string | undefined, name: string | null): string =>
     root === undefined || name === null ? '' : openFiles.read(owner, root + cgroupPath, name);

@@ -11,11 +11,11 @@ const MAX_FRAME_BYTES = LENGTH_BYTES + 65_535;
 export interface Attempt {
   /** Rejects when the resolver cannot be reached or closes the connection. There is no timeout. */
   readonly response: Promise<Uint8Array>;
-  /** Ends the attempt. `response` never settles after that. */
+  /** Ends the attempt. A pending `response` then rejects (TCP) or never settles (UDP). */
   cancel(): void;
 }
 
-/** Ignores packets that do not answer the query, since anyone could have sent them (RFC 5452, 9.1). */
+/** Sends a query to one resolver. Packets that do not answer it may be forged, and are ignored (RFC 5452, 9.1). */
 export function askResolver(
   query: Query,
   bytes: Uint8Array,

@@ -140,7 +140,7 @@ interface QueryHandlerOptions {
   readonly timing?: ForwardTiming;
 }
 
-/** Null means no answer, because the message was not a query. Never rejects. */
+/** Resolves to the response, or to null if the message is not a query. Never rejects. */
 type HandleQuery = (bytes: Uint8Array, client: string, transport: Transport) => Promise<Uint8Array | null>;
 
 /** Answers from the network state, the cache, or the resolvers. */
@@ -257,7 +257,7 @@ interface RaceOptions {
 
 interface AttemptState {
   readonly resolver: Resolver;
-  /** True when the resolver did not answer for a whole step. */
+  /** True when the resolver has not answered by the time the next attempt is due. */
   isLate: boolean;
 }
 
@@ -346,7 +346,7 @@ function nextResolver(state: Race, resolvers: readonly Resolver[]): Resolver | n
   return null;
 }
 
-/** Reports whether another resolver may have a better answer. The resolver of libc also ignores these answers. */
+/** Reports whether a response is a failure or refusal, after which the next resolver is tried, as in libc. */
 function isRefusal(response: Uint8Array): boolean {
   return [SERVER_FAILURE, NOT_IMPLEMENTED, REFUSED].includes(uint16(response, 2) & 15);
 }

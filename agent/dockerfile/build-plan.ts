@@ -82,7 +82,7 @@ export type BuildAction =
       readonly kind: 'run';
       /** Includes the shell when the instruction has the shell form. */
       readonly argv: readonly string[];
-      /** `NAME=value` of the configuration, then of the build arguments. */
+      /** `NAME=value` lines: the image's variables first, then the build arguments. */
       readonly env: readonly string[];
       readonly workdir: string;
       readonly user: string;

@@ -15,7 +15,7 @@ export function baseKey(layers: readonly string[], sourceDateEpoch: number | nul
   return hash([KEY_VERSION, 'base', layers, sourceDateEpoch]);
 }
 
-/** Leaves out the number of the source stage: the content of its files is among the inputs. */
+/** Returns a mount's part of the key. The source stage is omitted: a bind mount's files are hashed in `inputs`. */
 function mountParts(mount: RunMount): readonly unknown[] {
   switch (mount.kind) {
     case 'bind':
@@ -38,7 +38,7 @@ function mountParts(mount: RunMount): readonly unknown[] {
   }
 }
 
-/** Leaves out the address, because the content is among the inputs. */
+/** Returns a remote source's part of the key. The address is omitted, because the content is hashed in `inputs`. */
 function remoteParts(remote: RemoteSource): readonly unknown[] {
   return remote.kind === 'file' ? ['file', remote.name, remote.unpacks] : ['git', remote.keepsGitFolder];
 }
@@ -46,7 +46,7 @@ function remoteParts(remote: RemoteSource): readonly unknown[] {
 function actionParts(action: Exclude<BuildAction, { kind: 'config' }>, ownEnv: ReadonlySet<string>): unknown {
   switch (action.kind) {
     case 'run': {
-      // Proxies describe this machine's network, unless ENV stores them in the image.
+      // Proxy variables depend on the build machine, so they are not part of the key unless ENV has set them.
       const env = action.env.filter(
         (line) => ownEnv.has(line) || !PROXY_ARGS.includes(line.split('=', 1)[0] ?? ''),
       );

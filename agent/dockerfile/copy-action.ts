@@ -96,16 +96,16 @@ function planOwner(scope: Scope, word: Word | null): string {
   return text;
 }
 
-function checkRemoteFlags(scope: Scope, body: CopyInstruction, count: number): void {
+function checkRemoteFlags(scope: Scope, body: CopyInstruction, remoteCount: number): void {
   const { checksum, keepsGitFolder, sources, destination } = body;
-  if (checksum !== null && (count !== 1 || sources.length !== 1)) {
+  if (checksum !== null && (remoteCount !== 1 || sources.length !== 1)) {
     throw problem(
       scope.syntax.file,
       checksum.position,
       'ADD --checksum: expected one address as the only source',
     );
   }
-  if (keepsGitFolder && count === 0) {
+  if (keepsGitFolder && remoteCount === 0) {
     throw problem(
       scope.syntax.file,
       destination.position,

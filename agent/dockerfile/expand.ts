@@ -121,7 +121,7 @@ export function expandDocument(scope: Scope, word: Word, limit: number): string 
   return joinParts(scope, word, readTemplate(word, scope.syntax, 'document'), limit);
 }
 
-/** Expands a word and splits it at unquoted blanks from variables. */
+/** Expands a word, and splits it where the value of an unquoted variable contains whitespace. */
 export function expandWords(scope: Scope, word: Word): readonly string[] {
   const pieces = evaluateParts(scope, word, readTemplate(word, scope.syntax, 'word'), MAX_VALUE_LENGTH);
   const words: string[] = [];
@@ -140,7 +140,7 @@ export function expandWords(scope: Scope, word: Word): readonly string[] {
   return words;
 }
 
-/** Throws errors that do not depend on the values of variables. */
+/** Checks the syntax of a word without expanding its variables. Throws if it is invalid. */
 export function checkWord(word: Word, syntax: Syntax, mode: TemplateMode = 'word'): void {
   readTemplate(word, syntax, mode);
 }
@@ -259,7 +259,7 @@ function replaceMatches(
       result += characters[at] ?? '';
       at++;
     }
-    // The caller limits the length of the result, but only after this loop.
+    // The caller checks the length only after this loop, so stop a huge result by exhausting the budget.
     if (result.length > 1 << 21) budget.stepsLeft = -1;
   }
   return result;

@@ -96,7 +96,7 @@ function checkFlag(flag: Flag, name: InstructionName, seen: ReadonlySet<string>,
   }
 }
 
-/** Returns the first word without quotes; `length` includes them. */
+/** Returns the first word with its quotes removed, and the `length` that the word has in the source. */
 function readFlagWord(
   source: SourceText,
   syntax: Syntax,

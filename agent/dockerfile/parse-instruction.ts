@@ -220,7 +220,7 @@ export function parseBody(
   }
 }
 
-/** Parses `1m30s` to milliseconds; null when it is invalid or too large for the field. */
+/** Parses `1m30s` to milliseconds; null if it is invalid, or too large to store in nanoseconds. */
 function readDurationMs(text: string): number | null {
   const durationMs = parseDurationMs(text);
   if (durationMs === undefined || durationMs > Number.MAX_SAFE_INTEGER / 1_000_000) return null;
@@ -271,11 +271,11 @@ function readHealthCheck(flags: Flags, syntax: Syntax): HealthCheck {
     }
     return { test: ['NONE'], ...times };
   }
-  const keyword = /^cmd(?:\s|$)/i.test(rest.text);
-  const text = trimSource(sliceSource(rest, keyword ? 3 : 0));
+  const hasCmd = /^cmd(?:\s|$)/i.test(rest.text);
+  const text = trimSource(sliceSource(rest, hasCmd ? 3 : 0));
   const command = readCommand(text, syntax);
   const isEmpty = command.kind === 'shell' ? command.line === '' : command.argv.length === 0;
-  if (!keyword || isEmpty) {
+  if (!hasCmd || isEmpty) {
     throw problem(syntax.file, positionAt(rest, 0), 'HEALTHCHECK: expected CMD and a command, or NONE');
   }
   const test = command.kind === 'shell' ? ['CMD-SHELL', command.line] : ['CMD', ...command.argv];

@@ -179,6 +179,7 @@ function takesDocuments(keyword: Keyword): boolean {
   return keyword.name === 'ONBUILD' && TAKES_DOCUMENTS.includes(inner.toUpperCase());
 }
 
+/** Adds an instruction to the draft. Returns the index of the line after the instruction and its here-documents. */
 function addLine(draft: Draft, lines: readonly string[], line: LogicalLine, syntax: Syntax): number {
   const source = trimSource(line.source);
   const keyword = readKeyword(source, syntax);
@@ -303,8 +304,8 @@ function requireDockerfileFrontend(file: string, line: number, setting: string, 
 }
 
 /**
- * Parses `# escape=`, `# syntax=` and `# check=`, and returns the escape character: a backslash or a backtick. Checks
- * are not run. `frontend` overrides `# syntax=`.
+ * Parses `# escape=`, `# syntax=` and `# check=`, and returns the escape character: a backslash or a backtick.
+ * `# check=` has no effect. `frontend` overrides `# syntax=`.
  */
 function readDirectives(lines: readonly string[], file: string, frontend: string): string {
   if (frontend !== '') requireDockerfileFrontend(file, 1, 'BUILDKIT_SYNTAX', frontend);

@@ -130,7 +130,7 @@ export function requireAllowed(body: InstructionBody, allow: PlanOptions['allow'
 
 const PROXY_NAMES = ['HTTP_PROXY', 'HTTPS_PROXY', 'FTP_PROXY', 'NO_PROXY', 'ALL_PROXY'];
 
-/** Allowed without ARG, and not part of the cache key, because they describe the builder's network. */
+/** The proxy arguments. They need no ARG and are not part of the cache key, as they describe the builder's network. */
 export const PROXY_ARGS: readonly string[] = PROXY_NAMES.flatMap((name) => [name, name.toLowerCase()]);
 
 /** Returns the user's proxy settings as `NAME=value`, in both lower and upper case, because programs read either. */
@@ -212,7 +212,7 @@ function checkReference(word: Word, file: string): void {
   }
 }
 
-/** Returns the last stage with this name above `index`, as in BuildKit; null when the name is an image. */
+/** Returns the index of the last stage before `index` that has this name, as in BuildKit; null if there is none. */
 export function findStageAbove(dockerfile: Dockerfile, text: string, index: number): number | null {
   const name = text.toLowerCase();
   const found = dockerfile.stages.findLast(

@@ -45,7 +45,7 @@ export interface PlannedStage {
   /** In order, beginning with the ONBUILD instructions of the base. */
   readonly operations: readonly BuildOperation[];
   readonly config: ImageConfig;
-  /** For stages based on this one. */
+  /** The build arguments that stages based on this one inherit. */
   readonly arguments: readonly StageArgument[];
   /** From MAINTAINER; usually empty. */
   readonly author: string;
@@ -110,13 +110,13 @@ function declare(state: PlanState, declaration: ArgumentDeclaration, syntax: Syn
   }
 }
 
-/** As in BuildKit, ONBUILD of an image may name stages of the current file. */
+/** Returns a resolver for `--from`. As in BuildKit, a base image's ONBUILD may name stages of the current file. */
 function sourceResolver({ dockerfile, stage }: PlanState, syntax: Syntax): (word: Word) => FileSource {
   const file = { ...dockerfile, name: syntax.file };
   return (word) => resolveSource(file, word, stage.index);
 }
 
-/** Returns the `NAME=value` environment of a program, those of the image first. */
+/** Returns the environment of a RUN as `NAME=value` lines: the image's variables first, then the build arguments. */
 function environmentOf({ config, args, variables }: PlanState): readonly string[] {
   const names = new Set(config.env.map((line) => line.split('=', 1)[0] ?? ''));
   for (const [name, value] of args) if (value !== null) names.add(name);

@@ -97,7 +97,7 @@ export function readPairs(source: SourceText, name: string, syntax: Syntax): rea
   return pairs;
 }
 
-/** Parses `a b=1`. */
+/** Parses the declarations of an ARG instruction, such as `a b=1`. */
 export function readDeclarations(source: SourceText, syntax: Syntax): readonly ArgumentDeclaration[] {
   const words = splitWords(source, syntax.escape);
   if (words.length === 0) {

@@ -57,7 +57,7 @@ export function wordOf(source: SourceText): Word {
   return { text: source.text, position: positionAt(source, 0) };
 }
 
-/** Splits at blanks and ignores quotes. */
+/** Splits at all whitespace, even inside quotes. */
 export function splitAtBlanks(source: SourceText): readonly Word[] {
   return [...source.text.matchAll(/\S+/g)].map((match) => ({
     text: match[0],
@@ -93,6 +93,7 @@ export interface Syntax {
 
 export interface LogicalLine {
   readonly source: SourceText;
+  /** The index of the first line after this logical line. */
   readonly next: number;
   /** The first empty line between continued ones; null = none. */
   readonly emptyLine: Position | null;
@@ -122,7 +123,7 @@ function isSkipped(line: string): boolean {
   return text === '' || text.startsWith('#');
 }
 
-/** Returns the next instruction at or after a line with its continued lines; null at the end of the file. */
+/** Returns the first instruction at or after line `start`, with continued lines joined; null at the end of the file. */
 export function readLogicalLine(lines: readonly string[], start: number, syntax: Syntax): LogicalLine | null {
   let first = start;
   while (first < lines.length && isSkipped(lines[first] ?? '')) first++;

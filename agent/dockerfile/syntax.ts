@@ -136,8 +136,9 @@ export interface PlanOptions {
   readonly buildArgs: Readonly<Record<string, string>>;
   /** Name or number of a stage; empty = the last. */
   readonly target: string;
-  /** Target and build platform, such as `linux/amd64`. */
+  /** The platform to build for, such as `linux/amd64`. */
   readonly platform: string;
+  /** The platform of the node that runs the build. */
   readonly hostPlatform: string;
   /** The entitlements granted with `--allow`. */
   readonly allow?: readonly string[];
@@ -154,7 +155,7 @@ export interface StageArgument {
   readonly value: string | null;
 }
 
-/** In characters. The longest known Dockerfiles have a few tens of thousands. */
+/** In characters; far more than the longest known Dockerfiles, which have a few tens of thousands. */
 export const MAX_DOCKERFILE_LENGTH = 1 << 20;
 /** In characters, with continued lines but without here-documents. */
 export const MAX_INSTRUCTION_LENGTH = 65_536;

@@ -6,7 +6,7 @@ import type { ContainerRequest } from './executor.ts';
 
 export async function createBindSource(path: string): Promise<void> {
   await mkdir(path, { recursive: true }).catch((thrown: unknown) => {
-    // The source can also be a file.
+    // EEXIST means that the path is a file, which is a valid source too.
     if (systemCodeOf(thrown) !== 'EEXIST') throw thrown;
   });
 }

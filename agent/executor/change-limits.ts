@@ -34,7 +34,7 @@ interface RefusedWrite {
   readonly thrown: unknown;
 }
 
-/** Writes all values and returns the refused writes. Retries, because order matters for some limits (memory, swap). */
+/** Writes the limits and returns the required ones that were refused. Retries, as order matters (memory, swap). */
 async function writeLimits(writes: readonly LimitWrite[]): Promise<readonly RefusedWrite[]> {
   let remaining = writes;
   for (;;) {

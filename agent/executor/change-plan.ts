@@ -24,6 +24,7 @@ export interface LimitWrite {
 export interface JoinedGroup {
   readonly mountPoint: string;
   readonly folder: string;
+  /** The file that a process writes to join the group. */
   readonly joinPath: string;
   /** True for a cpuset group, which needs the processors of its parent group first. */
   readonly isCpuset: boolean;
@@ -61,7 +62,7 @@ function writeOf({ name, path = '', bytes, other, text, flags }: Step): LimitWri
     path,
     value,
     ...(other === undefined ? {} : { fallback: { path: other, value: text ?? value } }),
-    // WRITE_OPTIONAL is the only flag of these steps.
+    // These steps can have no flag other than WRITE_OPTIONAL, so any flag means optional.
     isOptional: flags !== undefined,
   };
 }
@@ -83,7 +84,7 @@ function writesOf(
   return steps.filter(({ kind }) => kind === 'hostWrite' || kind === 'limit').map(writeOf);
 }
 
-/** Returns the path of a container's control groups below the mount points, derived from its join paths. */
+/** Returns the path of a container's control groups below the mount points, such as `/skep/<id>`. */
 export function groupPathOf(layout: CgroupLayout, joinPaths: readonly string[]): string {
   const [first = ''] = joinPaths;
   const mounts = layout.version === 2 ? [layout] : layout.hierarchies;

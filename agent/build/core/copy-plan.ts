@@ -48,7 +48,7 @@ function relativeTo(folder: string, path: string): string {
 
 /**
  * Reports whether `--exclude` matches a path. As in BuildKit, the patterns are relative to the copied folder, or with
- * `--parents` to the first kept folder; a source file is matched by its name.
+ * `--parents` to the part of the source before `/./`. Without `--parents`, a source file is matched by its name.
  */
 export function isExcluded(match: SourceMatch, path: string, { keepsParents, exclude }: CopyFilter): boolean {
   if (exclude.rules.length === 0) return false;
@@ -56,7 +56,7 @@ export function isExcluded(match: SourceMatch, path: string, { keepsParents, exc
   return isIgnored(exclude, relativeTo(keepsParents ? (match.pivot ?? '') : source, path));
 }
 
-/** Returns the entries of a match that are not excluded. The folder itself stays when only its content is copied. */
+/** Returns the entries of a match that are not excluded. Without `--parents`, a matched folder is never excluded. */
 export function includedEntries(match: SourceMatch, filter: CopyFilter): readonly SourceEntry[] {
   const isRoot = isFolderMatch(match) && !filter.keepsParents;
   return match.entries.filter(

@@ -19,7 +19,7 @@ function decodeInvalid(bytes: Buffer): string {
   return text;
 }
 
-/** Decodes file names. Names that are not UTF-8, as in old archives, survive `encodeNames` unchanged. */
+/** Decodes NUL-separated file names. `encodeNames` restores the exact bytes, even of names that are not UTF-8. */
 export function decodeNames(bytes: Buffer): string {
   if (isUtf8(bytes)) return bytes.toString('utf8');
   const names: string[] = [];

@@ -5,6 +5,7 @@ import { decodeNames } from './file-name.ts';
 export interface SourceEntry {
   /** Relative to the root of the source; empty for the root. */
   readonly path: string;
+  /** Where the file really is. Differs from `path` if the entry was reached through a symbolic link. */
   readonly realPath: string;
   readonly kind: 'file' | 'folder' | 'link' | 'other';
   /** The twelve bits of chmod. */
@@ -83,11 +84,11 @@ export interface SourceMatch {
   readonly path: string;
   /** The part of the path before `/./`, which `--parents` strips. Absent = none. */
   readonly pivot?: string;
-  /** The entry and its content, by path; a link that was named directly is replaced with its target. */
+  /** The entry at `path` and everything below it. If `path` is a link, these are the entries of its target. */
   readonly entries: readonly SourceEntry[];
 }
 
-/** Removes ignored entries; the patterns are relative to the root of the match. */
+/** Removes ignored entries; the patterns are relative to the root of the source. */
 export function withoutIgnored(match: SourceMatch, ignored: IgnorePatterns): SourceMatch {
   return { ...match, entries: match.entries.filter(({ path }) => !isIgnored(ignored, path)) };
 }

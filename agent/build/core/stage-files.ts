@@ -7,7 +7,7 @@ import type { BuiltImage } from '../built-document.ts';
 
 export interface StageState extends Omit<BuiltImage, 'layers'> {
   readonly files: StageFiles;
-  /** For stages based on this one. */
+  /** The build arguments that stages based on this one inherit. */
   readonly arguments: readonly StageArgument[];
 }
 

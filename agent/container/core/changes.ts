@@ -38,7 +38,7 @@ export function readChanges(bytes: Uint8Array, mountPoints: readonly string[]): 
   const parsed = parse(bytes);
   const mountPaths = new Set(mountPoints.map((path) => `/${path}`));
   const aboveMounts = new Set([...mountPaths].flatMap((path) => [...foldersAbove(path)]));
-  // Only empty files, new folders, and folders with a new time can be the result of a start.
+  // A start can only add empty files (E), add folders (F), and change the times of folders (T).
   const mayBeFromStart = ({ letter, path }: ReportedChange): boolean =>
     (mountPaths.has(path) && /[EFT]/.test(letter)) || (aboveMounts.has(path) && /[FT]/.test(letter));
   const realChanges = parsed.filter((change) => !mayBeFromStart(change));

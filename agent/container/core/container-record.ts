@@ -201,7 +201,7 @@ export function displayState(
 export const CONTAINER_ID_BYTES = 32;
 const ID_PATTERN = /^[0-9a-f]{64}$/;
 
-/** Reports whether a container of the keeper is a local container; task IDs have another length. */
+/** Reports whether an ID belongs to a standalone container. Task IDs have a different length. */
 export function isLocalContainerId(id: string): boolean {
   return ID_PATTERN.test(id);
 }
@@ -246,7 +246,7 @@ function stepRunning({ stored, stop, nowMs }: ContainerObservation): ContainerSt
   }
 }
 
-/** Returns when a container may be started. A clock that was set back causes no delay. */
+/** Returns when a container may start. If the last exit lies in the future (the clock was set back), that is now. */
 function startAtMs({ restartDelayMs, finishedAtMs }: StoredContainer, nowMs: number): number {
   return finishedAtMs === null || finishedAtMs > nowMs ? nowMs : finishedAtMs + restartDelayMs;
 }

@@ -17,7 +17,7 @@ export interface UsedPort {
 
 type HostPort = Pick<UsedPort, 'protocol' | 'hostAddress' | 'hostPort'>;
 
-/** Reports whether the same packet could match both. */
+/** Reports whether two ports conflict: they have the same protocol and number, and their addresses overlap. */
 function collide(left: HostPort, right: HostPort): boolean {
   return (
     left.protocol === right.protocol &&

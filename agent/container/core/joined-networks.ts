@@ -76,7 +76,7 @@ export function networksOfSpec(
   return joined;
 }
 
-/** Returns the named networks that use the container's link, so neither the default bridge nor macvlan networks. */
+/** Returns the named networks in which the container has an address, except macvlan networks. */
 export function attachmentsOf({ joined = [] }: Pick<StoredContainer, 'joined'>): readonly TaskAttachment[] {
   return joined
     .filter(({ kind, address }) => kind !== 'macvlan' && address !== '')
@@ -88,7 +88,7 @@ export function attachmentsOf({ joined = [] }: Pick<StoredContainer, 'joined'>):
     }));
 }
 
-/** Returns the links of a container to other containers, as `NAME:ALIAS`. */
+/** Returns the `--link` options of a container, as `NAME:ALIAS`. */
 export function linksOf({ spec, joined = [] }: Pick<StoredContainer, 'spec' | 'joined'>): readonly string[] {
   return [...(spec.links ?? []), ...joined.flatMap(({ links = [] }) => links)];
 }

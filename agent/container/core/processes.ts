@@ -107,7 +107,7 @@ function startTime({ startedAtMs }: Process, { nowMs, dateOf }: ProcessInputs): 
   return `${twoDigits(Math.floor(minutes / 60) % 24)}:${twoDigits(minutes % 60)}`;
 }
 
-/** Decodes the number as in linux/kdev_t.h: the bits of the minor number surround the major one. */
+/** Returns a name such as `pts/0`. In a device number, the minor bits surround the major bits (linux/kdev_t.h). */
 function terminalName({ terminal }: Process): string {
   const major = (terminal >> 8) & 0xfff;
   const minor = (terminal & 0xff) | ((terminal >> 12) & 0xfff00);
@@ -240,7 +240,7 @@ function refuse(argument: string): never {
   });
 }
 
-/** Parses `pid,cmd=WHAT`: a title extends to the end of the word, as in ps(1). */
+/** Parses a list such as `pid,cmd=TITLE`. As in ps(1), everything after `=` is the title of the last column. */
 function parseColumns(list: string): readonly Column[] {
   const equals = list.indexOf('=');
   const names = (equals < 0 ? list : list.slice(0, equals)).split(/[, ]+/).filter((name) => name !== '');

@@ -14,7 +14,7 @@ export interface ContainerPath {
   readonly path: string;
   /** The last path element; `.` for the root. */
   readonly name: string;
-  /** True when the path ended with a slash, which follows a link to its folder. */
+  /** True if the path ended with `/`, `.` or `..`. A symbolic link at the path is then followed. */
   readonly followsLink: boolean;
 }
 
@@ -104,7 +104,7 @@ export function changesArguments(container: ContainerOnNode): readonly string[] 
   const { writableFolder, pid } = container;
   const upper = `${writableFolder}/upper`;
   const [firstLayer = '', ...otherLayers] = lower.slice('lowerdir='.length).split(':');
-  // overlayfs does not accept a single read-only folder, which needs no mount.
+  // overlayfs cannot mount a single read-only layer, so the helper reads that layer's folder directly.
   const image = otherLayers.length > 0 ? [lower, layersFolder] : ['', `${layersFolder}/${firstLayer}`];
   return ['--changes', upper, ...image, writableFolder, String(pid)];
 }

@@ -175,7 +175,7 @@ export function parseMemory({ memory, memoryStat }: UsageTexts, maxUsage: string
 /** Returns the CPU usage between two samples, where 1 is one processor; undefined if it cannot be computed. */
 export function cpuRatio(before: UsageSample | undefined, now: UsageSample): number | undefined {
   if (before === undefined || now.sampledAtMs <= before.sampledAtMs) return undefined;
-  // The counter of a restarted container begins at zero.
+  // The CPU time went down, so the container has restarted and the samples cannot be compared.
   if (now.cpuTimeMs < before.cpuTimeMs) return undefined;
   return (now.cpuTimeMs - before.cpuTimeMs) / (now.sampledAtMs - before.sampledAtMs);
 }

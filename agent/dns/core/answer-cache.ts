@@ -22,7 +22,7 @@ export function createAnswerCache() {
   const entries = new Map<string, Entry>();
   return {
     /**
-     * Returns a cached response with the query's ID and spelling, and TTLs reduced by its age; null when none is fresh.
+     * Returns an unexpired response, or null. It gets the query's ID and letter case, and TTLs reduced by its age.
      */
     find: (key: string, query: Query, nowMs: number): Uint8Array | null => {
       const entry = entries.get(key);

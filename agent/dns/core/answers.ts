@@ -122,9 +122,9 @@ function isIsolated(index: NetworkStateIndex, client: string, attached: readonly
 }
 
 /**
- * Reports whether a name cannot exist outside the cluster. Its last label must be one of the client's networks (or a
- * service, after `tasks.`) and contain `_`: names in a stack do, and top-level domains never do. A network name without
- * `_`, such as `dev`, could also be a domain.
+ * Reports whether a name cannot exist outside the cluster: it is `tasks.<service>` or ends with one of the client's
+ * networks, and its last label contains `_`. Names in a stack contain `_`, and top-level domains never do. A network
+ * name without `_`, such as `dev`, could also be a domain.
  */
 function isClusterName(scope: Scope, name: string): boolean {
   const last = name.slice(name.lastIndexOf('.') + 1);
@@ -262,7 +262,7 @@ function inClientNetworks<T extends { readonly networkId: string }>(
   return scope.networks.flatMap(({ item }) => candidates.filter(({ networkId }) => networkId === item.id));
 }
 
-/** Overlay addresses without a task or service in the client's networks have no name, and are not forwarded. */
+/** Answers a reverse lookup. An address without a name is forwarded only if it is outside all known networks. */
 function answerReverse(scope: Scope, address: string, type: number): Answer {
   const target = nameOfAddress(scope, address);
   if (target === null) {

@@ -125,7 +125,7 @@ function readPlainName(bytes: Uint8Array, start: number): { text: string; end: n
   }
 }
 
-/** A compression pointer ends the name and is not followed, so pointers cannot form a loop. */
+/** Returns the offset after a name; null if it is malformed. Compression pointers are not followed, so cannot loop. */
 function skipName(bytes: Uint8Array, start: number): number | null {
   let offset = start;
   for (;;) {
@@ -144,18 +144,18 @@ function readRecords(bytes: Uint8Array, start: number): readonly WireRecord[] | 
   let offset = start;
   const sections = ['answer', 'authority', 'additional'] as const;
   for (const [index, section] of sections.entries()) {
-    // A count that is too large soon reaches the end of the message.
+    // A forged count is harmless: the loop stops at the end of the message.
     for (let remaining = uint16(bytes, 6 + 2 * index); remaining > 0; remaining--) {
-      const name = skipName(bytes, offset);
-      if (name === null || name + RECORD_TAIL_BYTES > bytes.length) return null;
-      const dataOffset = name + RECORD_TAIL_BYTES;
-      const end = dataOffset + uint16(bytes, name + 8);
+      const nameEnd = skipName(bytes, offset);
+      if (nameEnd === null || nameEnd + RECORD_TAIL_BYTES > bytes.length) return null;
+      const dataOffset = nameEnd + RECORD_TAIL_BYTES;
+      const end = dataOffset + uint16(bytes, nameEnd + 8);
       if (end > bytes.length) return null;
       records.push({
-        type: uint16(bytes, name),
-        class: uint16(bytes, name + 2),
-        ttl: uint32(bytes, name + 4),
-        ttlOffset: name + 4,
+        type: uint16(bytes, nameEnd),
+        class: uint16(bytes, nameEnd + 2),
+        ttl: uint32(bytes, nameEnd + 4),
+        ttlOffset: nameEnd + 4,
         dataOffset,
         end,
         section,
@@ -196,7 +196,7 @@ export function readResponse(bytes: Uint8Array): ResponseFacts | null {
   };
 }
 
-/** The minimum is the last field of an SOA record. */
+/** Returns the lower of an SOA record's TTL and its last field, MINIMUM. */
 function negativeTtl(bytes: Uint8Array, authority: WireRecord): number {
   if (authority.end - authority.dataOffset < 4) return 0;
   return Math.min(authority.ttl, uint32(bytes, authority.end - 4));

@@ -24,9 +24,9 @@ export interface NetworkStateIndex {
   readonly tasks: ReadonlyMap<string, ReadonlyMap<string, BackendItem>>;
   /** Backends by the name, ID and short ID of their task or container. */
   readonly backends: ReadonlyMap<string, readonly BackendItem[]>;
-  /** Service IDs for an alias, by `aliasKey`, with the number of tasks that have it. */
+  /** By `aliasKey`: the IDs of the services with that alias, each with the number of its tasks that have the alias. */
   readonly aliasServices: ReadonlyMap<string, ReadonlyMap<string, number>>;
-  /** Tasks and containers by host name, and standalone containers by alias, both by `aliasKey`. */
+  /** By `aliasKey`: the tasks and containers with that host name, and the standalone containers with that alias. */
   readonly singleContainers: ReadonlyMap<string, readonly BackendItem[]>;
   /** Owners by IPv4 or IPv6 address, as the network state writes it. */
   readonly owners: ReadonlyMap<string, readonly AddressOwner[]>;

@@ -5,7 +5,7 @@ export interface Resolver {
   readonly port: number;
 }
 
-/** resolv.conf(5) uses the first three. */
+/** The C library uses only the first three name servers (resolv.conf(5)). */
 const MAX_RESOLVERS = 3;
 const DNS_PORT = 53;
 
@@ -24,8 +24,8 @@ function namedServers(resolvConf: string): readonly string[] {
 
 /** Returns the name servers that a container can reach directly, so no loopback or link-local addresses. */
 export function externalServers(resolvConf: string, exclude: string): readonly string[] {
-  const isOuter = (address: string) => !/^127\.|^::1$|%/.test(address);
-  return resolversAt(namedServers(resolvConf).filter(isOuter), exclude).map(({ address }) => address);
+  const isExternal = (address: string) => !/^127\.|^::1$|%/.test(address);
+  return resolversAt(namedServers(resolvConf).filter(isExternal), exclude).map(({ address }) => address);
 }
 
 /** Returns at most three resolvers. Invalid addresses and `exclude` are left out. */

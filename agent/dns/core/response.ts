@@ -24,7 +24,7 @@ export type Transport = 'udp' | 'tcp';
 const PLAIN_UDP_BYTES = 512;
 const MAX_UDP_BYTES = 1_232;
 const MAX_MESSAGE_BYTES = 65_535;
-/** Short, because the name may exist a second later. */
+/** The TTL of negative answers. It is short, because the name may exist a second later. */
 const NEGATIVE_TTL_SECONDS = 1;
 
 const AUTHORITATIVE_FLAGS = 0x8400;
@@ -147,7 +147,7 @@ function ednsRecord(isBadVersion: boolean, wantsSignatures: boolean): Uint8Array
   return bytes;
 }
 
-/** Null when a label is too long for DNS. */
+/** Encodes a name; null if a label is empty, or if a label or the name is too long for DNS. */
 function nameData(name: string): Uint8Array | null {
   const labels = name.split('.').map((label) => Buffer.from(label, 'utf8'));
   if (labels.some(({ length }) => length === 0 || length > MAX_LABEL_BYTES)) return null;

@@ -93,7 +93,7 @@ export function applyCapabilities(add: readonly string[], drop: readonly string[
   return CAPABILITY_NAMES.filter(wanted);
 }
 
-/** Throws INVALID_ARGUMENT for an unknown name. */
+/** Returns the bit mask of the capabilities. Throws INVALID_ARGUMENT for an unknown name. */
 export function capabilityMask(names: readonly string[]): bigint {
   let mask = 0n;
   for (const name of names) {

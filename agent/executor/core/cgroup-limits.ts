@@ -243,7 +243,7 @@ export function version1Limits(
     case 'pids':
       return limits.pids === null ? [] : [writeLimit(folder, 'pids.max', String(limits.pids))];
     case 'cpuset':
-      // A new group has no processors, so nothing could run in it.
+      // A new cpuset group has no processors, so it must inherit them before anything can run in it.
       return [
         { kind: 'cpuset', name: `give ${folder} processors`, path: folder, other: mountPoint },
         ...processorSets(folder, settings),
@@ -318,7 +318,7 @@ function version2Block(folder: string, settings: ControlGroupSettings, numbers: 
   return steps;
 }
 
-/** Throws FAILED_PRECONDITION for unsupported limits. */
+/** Returns the steps that set the limits of a cgroup v2 group. Throws FAILED_PRECONDITION for unsupported limits. */
 export function version2Limits(folder: string, limits: CgroupLimits, numbers: BlockNumbers): Step[] {
   const settings = limits.controlGroup ?? NO_SETTINGS;
   return [

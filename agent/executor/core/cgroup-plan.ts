@@ -24,7 +24,7 @@ export type CgroupLayout =
 
 export interface CgroupHierarchy {
   readonly mountPoint: string;
-  /** `cpu`, `cpuacct`: several when they are mounted together. */
+  /** Usually one controller; several if they are mounted together, such as `cpu` and `cpuacct`. */
   readonly controllers: readonly string[];
 }
 
@@ -54,7 +54,7 @@ export interface CgroupPlan {
 /** A file in a container's state folder that holds its parent group, if that differs from the executor's default. */
 export const CGROUP_PARENT_FILE = 'cgroup-parent';
 
-/** Controllers that every limit needs; cpuacct, devices and freezer are used where they exist. */
+/** The controllers that every node must have. The other default controllers are used where they exist. */
 const REQUIRED_CONTROLLERS = ['cpu', 'memory', 'pids'] as const;
 const DEFAULT_CONTROLLERS: readonly string[] = ['cpu', 'cpuacct', 'memory', 'pids', 'devices', 'freezer'];
 /** Controllers with separate hierarchies that few containers need. Each additional group slows down every start. */

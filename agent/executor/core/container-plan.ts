@@ -242,12 +242,12 @@ export function capabilitiesOf(request: ContainerRequest): readonly string[] {
   return request.privileged === true ? CAPABILITY_NAMES : request.capabilities;
 }
 
-/** Returns the path of the filter from a request's own profile, for later programs of the container. */
+/** Returns where the filter of a custom seccomp profile is saved, so that an exec can load it too. */
 export function filterPath(stateFolder: string, id: string): string {
   return `${stateFolder}/${id}/syscall-filter`;
 }
 
-/** Saves the filter for later programs, and the parent group for a cleanup after a lost keeper. */
+/** Plans saving a custom seccomp filter for execs, and a custom parent group for cleanup if the keeper is lost. */
 function planSavedFiles(request: ContainerRequest, host: HostFacts, filter: Uint8Array | null): Step[] {
   const { id, seccompProfile, cgroupParent } = request;
   const save = (name: string, path: string, bytes: Uint8Array): Step => {

@@ -62,7 +62,7 @@ export function deviceNumbers(device: bigint): { readonly major: number; readonl
   };
 }
 
-/** Expands a rule for any type into one per type, because the kernel accepts no numbers with `a` in either version. */
+/** Splits a rule of type `a` (all) into a `b` and a `c` rule, because the kernel takes no device numbers with `a`. */
 function expandRule(rule: string): readonly string[] {
   return rule.startsWith('a ') ? [`b${rule.slice(1)}`, `c${rule.slice(1)}`] : [rule];
 }

@@ -1,8 +1,8 @@
 import { SkepError } from '../../../lib/errors.ts';
 
 /**
- * Writes fields of the keeper's protocol into one buffer. A start has hundreds of fields, and an array for each would
- * cost more than the rest of the request. A *field* is u16 tag, u32 length, bytes.
+ * Writes fields of the keeper's protocol into one buffer. A field is a u16 tag, a u32 length and the data. A request
+ * to start a container has hundreds of fields, and allocating an array for each would dominate its cost.
  */
 export interface FieldWriter {
   /** Begins a field that contains other fields or data; pass the result to `end`, which fills in the length. */

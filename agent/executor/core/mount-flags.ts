@@ -1,4 +1,4 @@
-/** Mount flags of the kernel, and their names in mount(8) and in the mounts of a bundle. */
+/** Mount flags of the kernel, and their names in mount(8) and in the mounts of an OCI bundle. */
 
 /** MOUNT_ATTR_… (mount_setattr(2)). */
 export const READ_ONLY = 0x1n;

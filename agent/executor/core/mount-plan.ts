@@ -331,7 +331,7 @@ function commonFolder(paths: readonly string[]): string {
 /** The folder for a container's changes when they outlive the container. */
 interface WritableFolder {
   readonly path: string;
-  /** False when the changes are flushed to disk at the end of each run. */
+  /** True to skip flushing the changes to disk at the end of each run. */
   readonly isVolatile: boolean;
 }
 

@@ -86,7 +86,7 @@ function refuse(request: ContainerRequest, problem: string, help = ''): SkepErro
 
 const UNMAPPED_HELP = 'run it with --userns host';
 
-function checkMapped(request: ContainerRequest): void {
+function checkUserMapping(request: ContainerRequest): void {
   if (request.privileged === true) {
     throw refuse(
       request,
@@ -122,7 +122,7 @@ function checkSysctls(
 
 /** Throws FAILED_PRECONDITION for namespaces that cannot be combined. */
 export function checkNamespaces(request: ContainerRequest): void {
-  if (request.idMap !== undefined) checkMapped(request);
+  if (request.idMap !== undefined) checkUserMapping(request);
   if (joinedIds(request).includes(request.id)) throw refuse(request, 'it cannot join its own namespaces');
   checkSysctls(request, { name: 'network', kind: request.network.kind }, isNetworkSysctl);
   checkSysctls(
@@ -147,7 +147,7 @@ export function namespaceNote(request: ContainerRequest, filesFolder: string): N
   return { ...base, idMap: request.idMap, usersOf: request.usersOf ?? request.id };
 }
 
-/** Returns the owner of the user namespace of the joined containers. Throws when it does not match the request. */
+/** Returns the `usersOf` that the joined containers share. Throws if their ID maps differ from the request's. */
 function userNamespaceOwner(request: ContainerRequest, notes: ReadonlyMap<string, NamespaceNote>): string {
   const owners = new Set([...notes.values()].map((note) => note.usersOf));
   if (owners.size > 1) {
