@@ -1,7 +1,7 @@
 import { SkepError } from '../../lib/errors.ts';
 import type { ContainerRequest, ContainerState, Executor } from './executor.ts';
 
-/** Starts a container, or finds it running when the keeper's answer was lost. */
+/** Starts a container. If it exists already, as after a lost answer from the keeper, returns its current state. */
 export async function startOrFind(
   executor: Pick<Executor, 'start' | 'list'>,
   request: ContainerRequest,

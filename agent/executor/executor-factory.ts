@@ -148,13 +148,13 @@ async function listKeeperContainers(link: KeeperLink): Promise<KeeperContainer[]
     .map((field) => decodeContainer(field.bytes));
 }
 
-/** Returns the labels with which each container was started; empty when its note is unreadable. */
+/** Returns each container's labels from its note (the metadata that the keeper stores for it); empty if unreadable. */
 async function listLabels(link: KeeperLink): Promise<ReadonlyMap<string, SecurityLabels>> {
   const containers = await listKeeperContainers(link);
   return new Map(containers.map(({ state, note }) => [state.id, labelsOfNote(note)]));
 }
 
-/** Returns the encoded `ContainerMetadata` of each container in the keeper, and caches those of running containers. */
+/** Returns the note of each container in the keeper, and caches the notes of running containers. */
 async function listNotes(link: KeeperLink, exits: ExitTracker): Promise<ReadonlyMap<string, Uint8Array>> {
   const notes = new Map<string, Uint8Array>();
   for (const { state, note } of await listKeeperContainers(link)) {
@@ -272,7 +272,7 @@ function containerActions(
     if (note.syscallFilter === 'default') return filterFor(undefined, note.capabilities);
     return readFile(filterPath(host.stateFolder, id));
   };
-  /** Group paths of containers whose limits were changed; the keeper may not know all of them. */
+  /** Cgroup paths of containers whose limits were changed. A change can add cgroups that `remove` must clean up. */
   const changedGroupPaths = new Map<string, string>();
   let pendingList: Promise<ReadonlyMap<string, Uint8Array>> | null = null;
   // Concurrent callers share one list request: after a restart, all containers run their first health check at once.
@@ -287,7 +287,7 @@ function containerActions(
     if (cached !== undefined) return cached;
     const mayBeOutdated = pendingList !== null;
     let bytes = (await listNotesOnce()).get(id);
-    // A list that was already requested may be older than the container.
+    // The shared request may have been sent before the container started, so ask once more.
     if (bytes === undefined && mayBeOutdated) bytes = (await listNotesOnce()).get(id);
     if (bytes === undefined) {
       throw new SkepError('NOT_FOUND', `exec in container ${id}: no such container`);

@@ -134,7 +134,7 @@ export interface ContainerRequest
   /** True if `writableFolder` need not survive a crash. Its `work` folder then cannot be mounted a second time. */
   readonly writableIsVolatile?: boolean;
   readonly terminalSize?: TerminalSize;
-  /** True when the program's input ends as soon as one attached stream ends it; absent = it stays open. */
+  /** True if the program's stdin is closed as soon as one attached stream ends its input; absent = it stays open. */
   readonly stdinOnce?: boolean;
   /** True when the program's output is not read until a stream is attached or ten seconds have passed. */
   readonly holdOutput?: boolean;
@@ -149,11 +149,11 @@ export interface ContainerRequest
   readonly utsNamespace?: NamespaceChoice;
   /** The IDs of the container's user namespace; absent = the node's users. */
   readonly idMap?: IdMap;
-  /** Whether others may join the container's IPC namespace; `none` = no, and without /dev/shm. Absent = `private`. */
+  /** `shareable` lets others join the IPC namespace; `none` is `private` without /dev/shm. Absent = `private`. */
   readonly ipcSharing?: 'private' | 'shareable' | 'none';
   /** The parent of the container's group, instead of the executor's: `/web`. It is not removed with the container. */
   readonly cgroupParent?: string;
-  /** True when the container sees all control groups of the node, if it sees any. */
+  /** True if the container's cgroup mount, where it has one, shows all control groups of the node. */
   readonly seesAllGroups?: boolean;
   readonly domainname?: string;
   /** Absent = 022. */
@@ -213,7 +213,7 @@ export interface ContainerStream {
   readonly output: AsyncIterable<OutputPiece>;
   /** Resolves once more can be written. Rejects with CANCELLED when the other side accepts no more input. */
   write(data: Uint8Array): Promise<void>;
-  /** Ends the input after earlier writes. The input of a terminal has no end. */
+  /** Closes the program's stdin once earlier writes are delivered. The input of a terminal cannot be closed. */
   endInput(): void;
   resize(size: TerminalSize): void;
   /** The program's exit code, once all output was received; null when the stream ended first. */
@@ -272,8 +272,8 @@ export interface Executor {
   replaceFiles(id: string, files: readonly ContainerBind[]): Promise<void>;
   /**
    * Sends netlink messages in the network namespace of the node or of a running container, with one answer for each.
-   * Inside a container, `namespaceOffset` is the position of the node's namespace in the message. NOT_FOUND when the
-   * container is not running, FAILED_PRECONDITION or INTERNAL when it has no network of its own.
+   * In a container, the keeper inserts a descriptor of the node's namespace at each `namespaceOffset`. Throws NOT_FOUND
+   * if the container is not running, FAILED_PRECONDITION or INTERNAL if it has no network of its own.
    */
   netlink(messages: readonly NetlinkMessage[], containerId?: string): Promise<readonly NetlinkAnswer[]>;
   onExit(listener: (state: ContainerState) => void): () => void;

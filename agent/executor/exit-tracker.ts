@@ -9,7 +9,7 @@ export interface ExitTracker {
   readonly listeners: Set<(state: ContainerState) => void>;
   readonly running: Map<string, ContainerState>;
   readonly notes: Map<string, ContainerMetadata>;
-  /** Calls the listeners, once for each container that was running. */
+  /** Calls the listeners if the container is in `running`, and removes it, so that each exit is reported once. */
   reportExit(state: ContainerState): void;
   /** Forgets a container whose start was refused; the caller of the start has the error already. */
   forget(id: string): void;

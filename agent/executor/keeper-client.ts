@@ -118,7 +118,7 @@ export async function connectKeeper(path: string, events: KeeperClientEvents): P
   const receive = (bytes: Uint8Array): void => {
     const message = decodeMessage(bytes);
     if (message.kind === 'exit') {
-      // Defer the event, so that a caller whose answer arrived before it can first store the container.
+      // Defer the event: the answer to the start may be in the same chunk, and its caller must see that first.
       setImmediate(events.onExit, message.container);
       return;
     }

@@ -26,7 +26,7 @@ function isExec({ stepName }: KeeperFailure): boolean {
 
 /**
  * Returns the exit code for a program that never ran: 127 = not found, 126 = not executable, 125 = the container failed.
- * If the program `enters` a running container, 126 also means an invalid working directory or user, as in Docker.
+ * `enters` is true for an exec in a running container. Then an invalid working directory or user gives 126 too.
  */
 export function exitCodeOfFailure(failure: KeeperFailure, enters = false): number {
   if (isExec(failure)) return failure.errno === ENOENT ? 127 : 126;

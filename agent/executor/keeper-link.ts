@@ -204,16 +204,16 @@ function createKeeperUpgrade(
   const replace = async (client: KeeperClient): Promise<void> => {
     const startedMs = performance.now();
     let force = false;
-    let isReported = false;
+    let hasLoggedBusy = false;
     while (!cancellation.signal.aborted) {
       const answer = await attempt(client, force);
       const step = nextUpgradeStep(answer, performance.now() - startedMs, timing);
       if (step.kind === 'done') return;
       if (step.kind === 'give-up') throw new SkepError('FAILED_PRECONDITION', step.reason);
-      if (!isReported && answer.kind === 'refused') {
+      if (!hasLoggedBusy && answer.kind === 'refused') {
         log('info', 'The keeper is busy; its new version takes over later.', { reason: answer.failure.text });
       }
-      isReported = true;
+      hasLoggedBusy = true;
       force = step.force;
       await sleep(step.afterMs, undefined, { ref: false, signal: cancellation.signal });
     }
@@ -251,7 +251,7 @@ function createKeeperUpgrade(
 
 export interface UpgradeTiming {
   readonly retryMs: number;
-  /** How long streams may delay a takeover before they are ended. */
+  /** How long open attach and exec streams may delay a takeover. After that, the keeper is told to end them. */
   readonly forceAfterMs: number;
 }
 

@@ -110,7 +110,7 @@ async function describeEnd(paths: KeeperPaths, child: ChildProcess): Promise<str
   return lastLine === '' ? ending : `${ending}: ${lastLine}`;
 }
 
-/** Connects to the keeper, starting it if needed. Rejects with UNAVAILABLE if it does not start or is not wanted. */
+/** Connects to the keeper, starting it if needed. Rejects with UNAVAILABLE if that fails or `isWanted` turns false. */
 export async function ensureKeeper(
   paths: KeeperPaths,
   events: KeeperClientEvents,

@@ -10,7 +10,7 @@ import type { Step } from './protocol.ts';
 export interface SecurityLabels {
   /** The AppArmor profile. */
   readonly profile?: string;
-  /** The SELinux label of the container's programs; absent also when they have the label of the keeper. */
+  /** The SELinux label of the container's programs. Also absent if they inherit the keeper's label. */
   readonly program?: string;
   /** The SELinux label of the files that only this container uses. */
   readonly file?: string;
@@ -60,6 +60,7 @@ export function planLabels(
   { file, layer }: SecurityLabels,
 ): Step[] {
   if (file === undefined || layer === undefined) return [];
+  // The reaper is the init process that runs as PID 1 with `init`.
   const reaper = { ...labelStep('the reaper', layer), flags: LABEL_REAPER };
   return [
     ...layers.map((path) => ({ ...labelStep(path, layer), flags: LABEL_ONCE })),
@@ -96,7 +97,7 @@ function labelMount(step: Step, file: string): readonly Step[] {
   return [step];
 }
 
-/** Returns the steps with `file` as the label of new file systems; unchanged without a label. */
+/** Adds the SELinux label `file` to the steps that mount file systems. Does nothing if `file` is undefined. */
 export function labelMounts(steps: readonly Step[], file: string | undefined): readonly Step[] {
   return file === undefined ? steps : steps.flatMap((step) => labelMount(step, file));
 }

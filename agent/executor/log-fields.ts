@@ -9,7 +9,7 @@ export const MIN_LOG_FILE_BYTES = 1_024;
 /** As in the keeper's log_file.h. */
 export const MAX_LOG_FILES = 1_000;
 
-/** Undefined means one file of unlimited size. Throws INVALID_ARGUMENT for invalid settings. */
+/** Returns the log fields of a start request; undefined = one unlimited file. Throws INVALID_ARGUMENT if invalid. */
 export function encodeLogSettings(log: ContainerLog | undefined): Uint8Array[] {
   if (log === undefined) return [];
   const kind = numberField(FIELDS.logKind, LOG_KINDS[log.kind]);

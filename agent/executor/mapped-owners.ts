@@ -11,7 +11,7 @@ export async function chownToMappedIds(
   for (const { source } of files) {
     const { uid, gid, mode } = await stat(source);
     await chown(source, outsideId(users, uid) ?? uid, outsideId(groups, gid) ?? gid);
-    // A change of the owner clears some of the mode bits.
+    // Restore the mode, because chown clears the set-user-ID and set-group-ID bits.
     await chmod(source, mode & PERMISSION_BITS);
   }
 }

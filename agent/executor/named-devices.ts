@@ -45,7 +45,7 @@ async function sonameLinks(edits: readonly DeviceEdits[]): Promise<readonly Libr
   return links;
 }
 
-/** Replaces named devices with their paths and other edits. Throws FAILED_PRECONDITION for unknown ones. */
+/** Resolves CDI names (`nvidia.com/gpu=0`) to devices, mounts and variables. FAILED_PRECONDITION if one is unknown. */
 export async function withNamedDevices(
   request: ContainerRequest,
   folders: readonly string[] = DEVICE_FOLDERS,

@@ -15,7 +15,7 @@ import {
 } from './core/device-plan.ts';
 import type { ContainerRequest } from './executor.ts';
 
-/** Folders of /dev that are separate for each container, or hidden in it (runc, devices.GetDevices). */
+/** Folders of /dev that are not passed on: a container has its own, or must not see them (runc, GetDevices). */
 const SKIPPED_FOLDERS: readonly string[] = ['pts', 'shm', 'fd', 'mqueue', '.lxc', '.lxd-mounts', '.udev'];
 const PER_CONTAINER_DEVICES: readonly string[] = ['console', 'ptmx'];
 /** Maximum depth below a mapped folder. */

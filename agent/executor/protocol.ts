@@ -137,7 +137,7 @@ export interface KeeperFailure {
   readonly stepIndex: number;
 }
 
-/** A container as reported by the keeper; `note` comes from the start request. */
+/** A container as reported by the keeper. `note` is opaque data from the start request, which the keeper stores. */
 export interface KeeperContainer {
   readonly state: ContainerState;
   readonly note: Uint8Array;
@@ -292,7 +292,7 @@ export function encodeSteps(steps: readonly Step[]): Uint8Array {
   });
 }
 
-/** The keeper inserts a descriptor of the node's network namespace at `namespaceOffset`; null = none. */
+/** Encodes a netlink message. At `namespaceOffset`, if set, the keeper inserts the node's network namespace fd. */
 export function encodeNetlink(
   protocol: number,
   message: Uint8Array,
@@ -428,7 +428,7 @@ export function decodeFailure(fields: readonly Field[]): KeeperFailure {
   };
 }
 
-/** Decodes a message: a frame without its length. Throws DATA_LOSS for an invalid one. */
+/** Decodes a frame without its length prefix. Throws DATA_LOSS if it is invalid. */
 export function decodeMessage(bytes: Uint8Array): KeeperMessage {
   if (bytes.length < MESSAGE_HEADER_BYTES) throw malformed('a message without a header');
   const view = viewOf(bytes);

@@ -66,7 +66,7 @@ export interface SecurityModules {
 /** Returns the profile name once loaded; undefined if the node has no AppArmor or cannot load Skep's profile. */
 type EnsureProfile = (profile: string) => Promise<string | undefined>;
 
-/** Loads this daemon's version of Skep's profile if AppArmor is enabled. Starts that need the profile wait. */
+/** Starts loading Skep's profile if AppArmor is enabled. The returned function waits until it is loaded. */
 function openProfiles(log: Log): EnsureProfile {
   let loading: Promise<boolean> | null = null;
   let isReported = false;
@@ -109,7 +109,7 @@ function openProfiles(log: Log): EnsureProfile {
     }
   };
 
-  // Replaces the profile of an earlier version.
+  // Load the profile even if it is there already, because that copy may be from an earlier version of Skep.
   void readLoadedProfiles().then((listing) => listing === null || loadOnce());
   return ensureLoaded;
 }

@@ -13,8 +13,8 @@ import {
 } from './core/cgroup-plan.ts';
 
 /**
- * The writable layers that are removed with their containers. They are on disk, because they can be large. All other
- * data of a run is in the state folder, which may be in memory.
+ * The writable layers that are removed with their containers. They can be large, so they have their own folder on disk
+ * instead of being in the executor's state folder, which may be in memory.
  */
 export interface WritableLayers {
   folderOf(id: string): string;
@@ -95,7 +95,7 @@ async function foldersIn(path: string): Promise<string[]> {
   return (entries ?? []).filter((entry) => entry.isDirectory()).map((entry) => entry.name);
 }
 
-/** Resumes the processes, because in version 1 SIGKILL does not end paused processes. The files may not exist. */
+/** Unfreezes a cgroup, because SIGKILL does not end frozen processes in cgroup v1. Tries the files of v1 and v2. */
 async function thaw(cgroup: string): Promise<void> {
   await writeFile(`${cgroup}/freezer.state`, 'THAWED', { flag: 'r+' }).catch(() => {});
   await writeFile(`${cgroup}/cgroup.freeze`, '0', { flag: 'r+' }).catch(() => {});

@@ -125,7 +125,7 @@ export async function createImageStore(options: ImageStoreOptions): Promise<Imag
   };
 }
 
-/** Returns the history, newest first (OCI config.md). Layers without a matching line are listed without text. */
+/** Returns the history, newest first (OCI config.md). A layer that the history omits gets an entry with only a size. */
 function readHistory(
   image: Pick<Image, 'id' | 'layers'>,
   documentBytes: Uint8Array,
@@ -172,7 +172,7 @@ interface Download {
   readonly touchedAtMs: number;
 }
 
-function planDownloads(downloads: readonly Download[], nowMs: number): readonly string[] {
+function downloadsToRemove(downloads: readonly Download[], nowMs: number): readonly string[] {
   const stale = downloads.filter(({ touchedAtMs }) => touchedAtMs < nowMs - MAX_IDLE_MS);
   const rest = downloads
     .filter((download) => !stale.includes(download))
@@ -194,7 +194,7 @@ async function cleanDownloads(folder: string, nowMs: number): Promise<void> {
     const facts = await stat(join(folder, name)).catch(() => null);
     if (facts !== null) downloads.push({ name, sizeBytes: facts.size, touchedAtMs: facts.mtimeMs });
   }
-  for (const name of planDownloads(downloads, nowMs)) {
+  for (const name of downloadsToRemove(downloads, nowMs)) {
     await rm(join(folder, name), { recursive: true, force: true });
   }
 }

@@ -78,7 +78,7 @@ async function openParts(
     await release();
     throw error;
   } finally {
-    // The file of parts is already unlinked, so the folder is no longer needed.
+    // `openLayerParts` has already unlinked its file, so the folder is no longer needed.
     await core.disk.discard(folder);
   }
 }
@@ -135,7 +135,7 @@ function createRequester(program: LayerProgram): (request: string) => Promise<st
     });
 }
 
-/** Writes the parts to a new file at the absolute `path`, and unlinks it at once. An abort stops skep-unpack. */
+/** Starts skep-unpack, which appends requested ranges of the layer's tar to an unlinked file, created at `path`. */
 export async function openLayerParts(
   layer: RecordedLayer,
   path: string,

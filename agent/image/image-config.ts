@@ -61,7 +61,7 @@ function readLabels(value: unknown): Labels {
   );
 }
 
-/** The maximum number of mounts of a container. */
+/** Each volume becomes a mount, so this equals the maximum number of mounts of a container. */
 export const MAX_IMAGE_VOLUMES = 64;
 
 function readVolumes(value: unknown): readonly string[] {
@@ -221,7 +221,7 @@ function isHostPart(text: string, containerPorts: PortRange): boolean {
   return hostPorts !== null && (count === 0 || hostPorts.last - hostPorts.first === count);
 }
 
-/** Reports whether a word is like `8080:80` in `--publish`, of which an image uses only the container port. */
+/** Reports whether a word includes a host port, as in `8080:80`. An image stores only the container port. */
 export function namesHostPort(word: string): boolean {
   return word.includes(':');
 }

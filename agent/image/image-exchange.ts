@@ -6,7 +6,7 @@ export interface ImageExchange {
   openIntake(): ImageIntake;
   /** Absolute folder of unfinished downloads, `<sha256 hex>.part`, kept for a day after the last write. */
   readonly downloadFolder: string;
-  /** Returns the unchanged documents of an image, by reference, digest or ID. Throws NOT_FOUND for a missing one. */
+  /** Returns an image's configuration and manifests, byte for byte, by reference, digest or ID. Throws NOT_FOUND. */
   documents(reference: string): Promise<ImageDocuments>;
   layer(diffId: string): StoredLayer | null;
   /**

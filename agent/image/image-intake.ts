@@ -32,7 +32,7 @@ export interface ReceivedImage {
   readonly origin: ImageOrigin;
   /** When a user tagged the image on another node; absent = now. */
   readonly namedAtMs?: number;
-  /** True when the image can be fetched again, so that a crash of the machine may lose it. */
+  /** True if the image can be fetched again. Its layers are then synced to disk later, and a crash may lose them. */
   readonly canBeFetchedAgain?: boolean;
   /**
    * True for an intermediate image of a build. Such an image can be found by ID, but is not listed, reported to

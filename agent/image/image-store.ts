@@ -101,7 +101,7 @@ export interface ImageStore {
   ): Promise<Image>;
   /** Creates an image from a base and a new layer (a plain tar). NOT_FOUND when the base was removed meanwhile. */
   derive(tar: AsyncIterable<Uint8Array>, request: DeriveRequest): Promise<Image>;
-  /** Loads a docker-archive or an OCI layout tar (optionally gzip). Returns only the names in the archive. */
+  /** Loads a docker-archive or an OCI layout tar (optionally gzip). Each image lists only its names in the archive. */
   load(tar: AsyncIterable<Uint8Array>): Promise<readonly Image[]>;
   list(): readonly Image[];
   /** Returns the IDs of images that are steps of builds, which `list` leaves out. */
@@ -132,7 +132,7 @@ export interface ImageStore {
   diskUsage(
     inUse: (imageId: string) => boolean,
   ): Omit<ImageDiskUsage, 'buildCacheBytes' | 'buildCacheEntries'>;
-  /** Throws NOT_FOUND when the image is not on this node. Counts as use. */
+  /** Returns an image with its layer folders, and updates its time of last use. Throws NOT_FOUND. */
   resolve(referenceOrId: string): ResolvedImage;
   onChange(listener: () => void): () => void;
 }

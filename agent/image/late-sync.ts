@@ -32,7 +32,7 @@ export async function findUnsynced(
     : { suspect: new Set(recorded.layers), pending: [] };
 }
 
-/** Lets containers of a new image start before the sync. Equal to the kernel's default writeback interval. */
+/** The delay before new layers are synced, so that containers start first. The kernel's default writeback interval. */
 export const LATE_SYNC_MS = 5_000;
 
 /**
@@ -83,7 +83,7 @@ export function createLateSync(options: {
   };
   if (unsynced.size > 0) void syncAll();
   return {
-    /** Resolves once a crash of the machine would be detected; the layers are synced a moment later. */
+    /** Lists the layers in `unsynced.json` and resolves. They are synced in the background a moment later. */
     syncLater: async (diffIds: readonly string[]) => {
       for (const diffId of diffIds) unsynced.add(diffId);
       await runSerially(write);

@@ -11,7 +11,7 @@ import {
 import type { LayerBlob } from './image-intake.ts';
 import { abortReason, resultOf, runLayerProgram, startLayerProgram } from './layer-program.ts';
 
-/** An unpacked layer with the record of its tar: see LayerUnpackRequest. */
+/** An unpacked layer: its files (the tree), and a record from which its tar can be rebuilt (unpack/record.h). */
 export interface RecordedLayer {
   readonly treeFolder: string;
   readonly recordFolder: string;
@@ -90,7 +90,7 @@ export async function verifyLayer(layer: RecordedLayer, signal: AbortSignal): Pr
   }
 }
 
-/** Syncs the file system of `folder` to disk: once per image, after its last layer. */
+/** Syncs the whole file system of `folder` to disk, so one call after an image's last layer is enough. */
 export async function syncFileSystem(folder: string, binaryPath: string, signal: AbortSignal): Promise<void> {
   await runLayerProgram(binaryPath, ['--sync', folder], 'sync the image to disk', signal);
 }

@@ -38,7 +38,7 @@ export function abortReason(signal: AbortSignal, task: string): SkepError {
   return new SkepError('CANCELLED', `cancelled: ${task}`, { cause: reason });
 }
 
-/** Starts skep-unpack; `task` is for errors ("unpack the layer"). An abort kills it, with the reason in `ended`. */
+/** Starts skep-unpack, and kills it when `signal` aborts. `task` names the work in errors: "unpack the layer". */
 export function startLayerProgram(
   binaryPath: string,
   args: readonly string[],

@@ -104,7 +104,7 @@ export function createLayerStore(options: LayerStoreOptions): LayerStore {
   const claims = createHolds();
   /** Layers that are being unpacked, by digest. */
   const unpackings = new Map<string, Promise<unknown>>();
-  /** Complete layers that may not be on disk yet. */
+  /** Layers that are fully unpacked, but not yet synced to disk. */
   const unsynced = new Set<string>();
   const slots = createSlots(MAX_UNPACKING);
   const syncNow = async (): Promise<void> => {

@@ -7,7 +7,7 @@ import type { ImageIntake, LayerBlob, ReceivedImage } from './image-intake.ts';
 import type { Image } from './image-store.ts';
 import type { StoreCore } from './store-core.ts';
 
-/** An intake that can add several images at once, or an image that is derived from a stored image. */
+/** An `ImageIntake` with the extra methods that importing, loading and deriving images need. */
 export interface OpenIntake extends ImageIntake {
   /** Like `add`, for a layer whose digest is unknown. Returns the digest. */
   addUnknown(bytes: AsyncIterable<Uint8Array>, signal: AbortSignal): Promise<string>;
@@ -23,7 +23,7 @@ async function discardContent(core: StoreCore, { content }: LayerBlob, error: un
       .catch(() => undefined);
     return;
   }
-  // After these errors the file is still valid, and should not be downloaded again.
+  // Keep a download after a cancellation or a full disk: it is still valid, and the next attempt can use it.
   const keepsFile =
     error instanceof SkepError &&
     ['CANCELLED', 'RESOURCE_EXHAUSTED'].includes(error.code) &&

@@ -99,7 +99,7 @@ export function importRootfs(
   });
 }
 
-/** Throws NOT_FOUND when the base was removed meanwhile. */
+/** Creates an image from a base image and one new layer. Throws NOT_FOUND if the base was removed meanwhile. */
 export function deriveImage(
   core: StoreCore,
   open: IntakeOpener,
@@ -155,7 +155,7 @@ async function addLayers(
   await Promise.all(adding).finally(() => Promise.allSettled(adding));
 }
 
-/** Loads all images of an archive, or none. Returns the names in the archive. */
+/** Loads all images of an archive, or none. Each returned image lists only the names that the archive gave it. */
 export async function loadArchive(
   core: StoreCore,
   open: IntakeOpener,

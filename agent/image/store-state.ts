@@ -110,7 +110,7 @@ async function removeLeftovers(disk: StoreFolder, catalog: ImageCatalog): Promis
   }
 }
 
-/** Reads the store and removes files that no image needs, which a crash can leave. `suspect` layers are not trusted. */
+/** Reads the store. Removes files that no image needs, and the `suspect` layers, which a crash may have damaged. */
 export async function readState(
   disk: StoreFolder,
   suspect: ReadonlySet<string>,
@@ -124,6 +124,7 @@ export async function readState(
     try {
       images.set(id, await readStoredImage(disk, id, addedAtMs, facts));
     } catch (error) {
+      // `readFacts` removed the suspect layers on purpose, so losing their images does not count as damage.
       if (await hasLayer(disk, id, suspect)) continue;
       isDamaged = true;
       log('error', 'An image on disk is damaged and cannot be used.', {
@@ -150,7 +151,7 @@ export async function readState(
  *     temporary/<random>/            work in progress, emptied at every start
  *     downloads/<hex>.part           an unfinished download
  *     layers/sha256/<hex>/tree/      one unpacked layer
- *     layers/sha256/<hex>/record     the parts of its tar that are not in the tree, with other content in kept/
+ *     layers/sha256/<hex>/record     its tar without the file content; kept/ has files that the tar overwrote
  *     layers/sha256/<hex>/layer.json its properties
  *     images/sha256/<hex>.json       one configuration document, byte for byte
  *     manifests/sha256/<hex>.json    one manifest or index, byte for byte

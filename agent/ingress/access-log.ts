@@ -8,7 +8,7 @@ import {
   type ServiceRequests,
 } from './core/access-counts.ts';
 
-/** How often the log is read. A busy node needs much longer to fill a log file. */
+/** How often the log is read. Even a busy node takes much longer to fill a file, so no rotation is missed. */
 const READ_INTERVAL_MS = 5_000;
 /** The number of bytes that are read in one turn of the event loop. */
 const PIECE_BYTES = 256 * 1024;
@@ -42,7 +42,7 @@ export async function followAccessLog(path: string, clock: Clock) {
       await catchUp();
       return reader.counts.read();
     },
-    /** Returns per-task requests by service name. A service is counted for as long as each call lists it. */
+    /** Returns per-task requests by service name. Counts only `services`; the counters of all others are dropped. */
     async requestsByTask(
       services: readonly string[],
       isLive: (taskId: string) => boolean,
@@ -62,27 +62,27 @@ export async function followAccessLog(path: string, clock: Clock) {
 
 /** Reads the rest of the open file, and continues with the new one after a rotation. */
 async function readNewRecords(reader: LogReader): Promise<void> {
-  await readFile(reader);
+  await readToEnd(reader);
   const [current, opened] = await Promise.all([
     stat(reader.path).catch(() => undefined),
     reader.file?.stat(),
   ]);
   if (current === undefined || current.ino === opened?.ino) return;
-  await readFile(reader);
+  await readToEnd(reader);
   await reader.file?.close();
   reader.file = await open(reader.path, 'r');
   reader.offset = 0;
   reader.partial = '';
-  await readFile(reader);
+  await readToEnd(reader);
 }
 
-async function readFile(reader: LogReader): Promise<void> {
+async function readToEnd(reader: LogReader): Promise<void> {
   const piece = Buffer.allocUnsafe(PIECE_BYTES);
   while (reader.file !== undefined) {
     const { bytesRead } = await reader.file.read(piece, 0, PIECE_BYTES, reader.offset);
     if (bytesRead === 0) return;
     reader.offset += bytesRead;
-    // The counted fields are ASCII.
+    // Latin-1 is enough, because the counted fields are ASCII.
     const text = reader.partial + piece.toString('latin1', 0, bytesRead);
     const end = text.lastIndexOf('\n') + 1;
     reader.partial = text.slice(end);

@@ -6,7 +6,7 @@ import type { Step } from '../protocol.ts';
 import { utf8 } from './field-writer.ts';
 import { TERMINAL_CONSOLE, WRITE_OPTIONAL } from './step-flags.ts';
 
-/** Settings of every process of a container, whether started with it or later. */
+/** Settings that apply to every process of a container: its main program and each exec. */
 export interface ProcessOptions {
   /** Additional groups: names inside the image, or numbers. */
   readonly groups: readonly string[];
@@ -21,7 +21,7 @@ export const DEFAULT_UMASK = 0o022;
 
 const RLIMIT_BYTES = 16;
 
-/** Plans a setrlimit call. It must precede the drop of capabilities, because raising a hard limit needs one of them. */
+/** Plans a setrlimit call. It must run before capabilities are dropped: raising a limit may need CAP_SYS_RESOURCE. */
 export function planLimit(name: string, resource: number, soft: bigint, hard: bigint): Step {
   const bytes = new Uint8Array(RLIMIT_BYTES);
   const view = new DataView(bytes.buffer);
@@ -41,8 +41,8 @@ export function planUlimits(ulimits: readonly Ulimit[]): Step[] {
 }
 
 /**
- * Sets the OOM score, before the first step that enters the container, so that the path is in the node's /proc. The
- * default is written too, because the keeper may have been started with another score.
+ * Sets the OOM score. This step must run before the process enters the container, while /proc is still the node's. Even
+ * the default of 0 is written, because the process inherits the keeper's score, which may be different.
  */
 export function planOomScore(oomScoreAdj: number): Step {
   return {
@@ -93,7 +93,7 @@ export function planConsole(request: Pick<ContainerRequest, 'tty' | 'terminalSiz
   return request.tty === true ? [planTerminal(request.terminalSize, true)] : [];
 }
 
-/** Sets standard input to the container's null device unless it is a pipe or a terminal (`isOpen`). */
+/** Connects standard input to the container's /dev/null, unless `isOpen` says that it is a pipe or a terminal. */
 export function planStandardInput(isOpen: boolean): Step[] {
   return isOpen ? [] : [{ kind: 'stdinNull', name: 'open /dev/null' }];
 }

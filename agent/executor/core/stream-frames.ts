@@ -13,7 +13,7 @@ import {
 } from '../protocol.ts';
 import { clampSize } from './process-plan.ts';
 
-/** Frames of a keeper connection that became a stream. Pure: bytes in, values out. */
+/** Encodes and decodes the frames of a keeper connection that carries a program's standard streams (attach, exec). */
 
 /** Maximum input in one frame; the keeper refuses longer ones. */
 export const MAX_INPUT_FRAME_BYTES = 64 * 1024;
@@ -70,7 +70,7 @@ function decodeDetached(fields: readonly Field[]): StreamMessage {
   return { kind: 'detached', reason, ...(kind === 'busy' ? { isTemporary: true } : {}) };
 }
 
-/** Decodes a message from the keeper, a frame without its length. Throws DATA_LOSS for an invalid one. */
+/** Decodes a frame from the keeper, without its length prefix. Throws DATA_LOSS if it is invalid. */
 export function decodeStreamMessage(bytes: Uint8Array): StreamMessage {
   if (bytes.length < MESSAGE_HEADER_BYTES) {
     throw new SkepError('DATA_LOSS', 'the keeper sent a message without a header');

@@ -57,7 +57,7 @@ function missingRange(file: string, name: string): SkepError {
 
 /**
  * Returns the ID map for `--userns-remap=USER[:GROUP]` or `default`. A container's root is the first ID of the first
- * range, and the ranges follow each other, as in Docker. Throws FAILED_PRECONDITION with help on what to add.
+ * range, and the ranges follow each other, as in Docker. Throws FAILED_PRECONDITION if an account or range is missing.
  */
 export function remapOf(option: string, files: AccountFiles): IdMap {
   const [user = '', group = user] = (option === 'default' ? DEFAULT_REMAP_USER : option).split(':');
@@ -66,7 +66,7 @@ export function remapOf(option: string, files: AccountFiles): IdMap {
     const help = `create a user without login: useradd --system --no-create-home --shell /usr/sbin/nologin ${user}`;
     throw new SkepError('FAILED_PRECONDITION', `--userns-remap: no user ${user} on this node`, { help });
   }
-  // The user's own group need not exist: subgid can contain user names.
+  // A group with the user's name need not exist, because /etc/subgid is then searched for the user.
   const groupAccount = findAccount(files.group, group);
   if (groupAccount === undefined && group !== user) {
     throw new SkepError('FAILED_PRECONDITION', `--userns-remap: no group ${group} on this node`);
@@ -78,7 +78,7 @@ export function remapOf(option: string, files: AccountFiles): IdMap {
   return { users, groups };
 }
 
-/** Returns root's ranges, if any, for containers that request mapped users when the daemon maps none. */
+/** Returns root's ID ranges, if any. Containers that request a user namespace use them without `--userns-remap`. */
 export function rootIdMap(files: AccountFiles): IdMap | undefined {
   const root: Account = { name: 'root', id: '0' };
   const users = rangesOf(files.subuid, root);

@@ -4,7 +4,7 @@ import type { Step, StepKind } from '../protocol.ts';
 import { hostFolder } from './mount-plan.ts';
 import { FOLDER_OWNED, JOIN_USERS } from './step-flags.ts';
 
-/** The keeper's slots for detached mounts. */
+/** How many detached mounts ("trees") the keeper can hold during a start. Each one occupies a numbered slot. */
 const MAX_TREE_SLOTS = 192;
 /** The kernel's maximum number of lines in a map (UID_GID_MAP_MAX_EXTENTS, user_namespaces(7)). */
 export const MAX_ID_RANGES = 340;
@@ -100,7 +100,7 @@ export function planUserNamespace(idMap: IdMap): Step {
   };
 }
 
-/** Mounts the layers with mapped IDs in a separate folder, which the overlay uses. */
+/** Mounts the layers with mapped IDs below `folder`, and makes the overlay step use that mount. */
 function mapOverlay(overlay: Step, folder: string): readonly Step[] {
   const source = overlay.other ?? '/';
   const target = `${folder}/layers`;
@@ -111,9 +111,9 @@ function mapOverlay(overlay: Step, folder: string): readonly Step[] {
 }
 
 export interface DevicePlan {
-  /** Create the devices outside of the container. */
+  /** The steps that create the devices outside the container. */
   readonly open: readonly Step[];
-  /** The mount for each step that would create a device. */
+  /** Maps each original `device` step to its replacement, which mounts the device in the container. */
   readonly place: ReadonlyMap<Step, Step>;
 }
 
@@ -179,7 +179,7 @@ export function mapUsers(
   ];
 }
 
-/** Changes the steps of a program that enters a container with mapped users: limits, then users, then the rest. */
+/** Adapts the steps of an exec to mapped users: sets the limits first, and then joins the user namespace too. */
 export function mapEnteringUsers(steps: readonly Step[], idMap: IdMap): readonly Step[] {
   const root = rootOf(idMap);
   const joinAt = steps.findIndex(({ kind }) => kind === 'joinNamespaces');

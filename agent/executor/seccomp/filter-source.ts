@@ -36,7 +36,7 @@ const ARGUMENTS_OFFSET = 16;
 const ARGUMENT_BYTES = 8;
 
 const AUDIT_ARCH_X86_64 = 0xc000003e;
-/** Marks calls of the x32 ABI, which would bypass every rule by number. */
+/** Set in the call numbers of the x32 ABI. These calls are refused, because no rule would match their numbers. */
 const X32_BIT = 0x4000_0000;
 
 interface Instruction {
@@ -302,7 +302,7 @@ export function createFilterSource(kernel: NodeKernel): FilterSource {
   };
 }
 
-/** Calls that are always allowed, without names that x86_64 does not have. */
+/** The system calls that the default profile always allows. Calls that x86_64 does not have are omitted. */
 const ALLOWED = `
   read write open close stat fstat lstat poll lseek mmap mprotect munmap brk ioctl pread64 pwrite64 readv writev access
   pipe select dup dup2 pause fcntl flock fsync fdatasync truncate ftruncate getdents getcwd chdir fchdir rename mkdir
@@ -344,7 +344,7 @@ const ALLOWED = `
   timer_delete clock_gettime clock_getres clock_nanosleep adjtimex clock_adjtime getrandom
 `;
 
-/** Calls that are allowed with a capability. The kernel requires it for the call itself or for a similar one. */
+/** System calls that are allowed only if the container has the capability. */
 const BY_CAPABILITY: Readonly<Record<string, string>> = {
   CAP_DAC_READ_SEARCH: 'open_by_handle_at',
   CAP_SYS_ADMIN: `bpf clone clone3 fanotify_init fsconfig fsmount fsopen fspick lookup_dcookie lsm_get_self_attr

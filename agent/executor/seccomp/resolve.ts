@@ -21,7 +21,7 @@ export interface CallRule {
   readonly action: SeccompAction;
 }
 
-/** A profile whose conditions on container and node are resolved. */
+/** A profile reduced to the rules that apply to one container on this node. */
 export interface ResolvedProfile {
   readonly defaultAction: SeccompAction;
   /** By number: the first matching rule decides, or else the default action. */
@@ -97,7 +97,7 @@ export function resolveProfile(profile: SeccompProfile, inputs: FilterInputs): R
 
 /**
  * The system calls of x86_64 by name (the kernel's asm/unistd_64.h; the last ones from later kernels' tables). Numbers
- * are assigned in order and never change, so two runs of names are the whole table.
+ * are assigned in order and never change, so two lists of names in numerical order make up the whole table.
  */
 
 /** Numbers from 0. */

@@ -31,6 +31,7 @@ export interface CollectionPlan {
   readonly remove: readonly string[];
 }
 
+/** For each layer digest, the number of images that contain the layer. */
 type LayerCounts = Map<string, { count: number; readonly sizeBytes: number }>;
 
 function countsOf(counts: LayerCounts, { layers }: CollectionCandidate) {
@@ -45,7 +46,7 @@ function countLayers(images: readonly CollectionCandidate[]): LayerCounts {
   return counts;
 }
 
-/** Returns the size of the layers that no other image has. */
+/** Decrements the counts of the image's layers. Returns the size of the layers whose count reaches zero. */
 function removeFromCounts(counts: LayerCounts, image: CollectionCandidate): number {
   let freedBytes = 0;
   for (const layer of countsOf(counts, image)) {
@@ -78,7 +79,7 @@ export function planCollection(
     freedBytes += removeFromCounts(counts, image);
     chosen.push(image);
   }
-  // Drop images from the selection, newest first, if the remaining images need all of their layers.
+  // Keep a chosen image after all if removing it would free no layer. Check the most recently used first.
   const remove: string[] = [];
   for (const image of chosen.reverse()) {
     const layers = [...countsOf(counts, image)];

@@ -11,14 +11,14 @@ import type { ImageRecord, NamedImage, ReferenceFile } from './reference-file.ts
 
 /** The content of the store as plain data: `references.json` and its images. */
 export interface ImageCatalog extends ReferenceFile {
-  /** By ID; the fields from `references.json` are added when an image is read. */
+  /** The images by ID, without their names, digests and time of use, which `showImage` adds. */
   readonly images: ReadonlyMap<string, Image>;
 }
 
 const MIN_PREFIX_LENGTH = 4;
-/** The limit per image; a new digest replaces the oldest. */
+/** Maximum number of digests per image. Beyond it, the oldest is dropped. */
 const MAX_DIGESTS = 64;
-/** Maximum per image: a manifest and an index for each of the last pulls. */
+/** Maximum number of manifests and indexes per image. A pull adds up to one of each. */
 export const MAX_MANIFESTS = 16;
 
 export function noSuchImage(text: string): never {
@@ -56,7 +56,7 @@ function byReference(
   return named === undefined ? null : { name, id: named.imageId };
 }
 
-/** Finds an image by reference (a digest wins), ID, manifest digest or unique ID prefix. Throws NOT_FOUND. */
+/** Returns the image ID for a reference, ID, manifest digest or unique ID prefix. Throws NOT_FOUND. */
 export function findImage(catalog: ImageCatalog, text: string): string {
   const found = byReference(catalog, text);
   if (found !== null) return found.id;

@@ -81,7 +81,7 @@ function rankForNode({ platform }: OciDescriptor, architecture: string): number 
   return platformRank({ os: 'linux', architecture, variant: '' }, platform);
 }
 
-/** Returns the best image for this node of each name. Leaves out signatures and attestations (platform `unknown`). */
+/** For each name, returns the image that suits this node best. Skips attestations (platform `unknown`). */
 export function runnableImages(
   descriptors: readonly OciDescriptor[],
   architecture: string,
@@ -96,9 +96,8 @@ export function runnableImages(
 }
 
 /**
- * Returns the reference of an image in an index: containerd's complete name, or else the standard annotation if it is
- * more than a tag. A bare tag has no repository, and some tools write a path or a branch there: such an image gets no
- * reference.
+ * Returns the reference of an image in an index, from containerd's annotation or else from the standard `ref.name`.
+ * Returns null if `ref.name` is not a full reference: some tools write only a tag, a path or a branch there.
  */
 export function referenceOfDescriptor(descriptor: OciDescriptor): string | null {
   const fullName = textOrEmpty(descriptor.annotations['io.containerd.image.name'], 'an image name');

@@ -30,7 +30,7 @@ export function unusedLayers(before: ImageCatalog, after: ImageCatalog): readonl
   return [...neededLayers(before)].filter((layer) => !needed.has(layer));
 }
 
-/** `deleted` lists the images and their removed layers. */
+/** Returns the catalog without these images. `removed.deleted` lists them and the layers that no other image needs. */
 export function removeImages(catalog: ImageCatalog, ids: readonly string[]): Removal {
   const after = withoutImages(catalog, new Set(ids));
   const untagged = ids.flatMap((id) => {

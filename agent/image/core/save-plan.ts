@@ -30,7 +30,7 @@ function manifestOf({ id, documentBytes, layers }: SavedImage): Uint8Array {
   });
 }
 
-/** Returns containerd's complete name and the standard annotation with the tag. */
+/** Returns the annotations that name an image: containerd's has the full reference, the standard one the tag. */
 function annotationsOf(reference: string): object {
   const { domain, path, tag } = parseReference(reference);
   return {

@@ -7,7 +7,7 @@ export interface TarHeader {
   readonly name: string;
   readonly linkName: string;
   readonly sizeBytes: number;
-  /** The type flag as a character; '0' for the old NUL. */
+  /** The type flag. Old archives mark regular files with NUL, which is reported as '0'. */
   readonly type: string;
 }
 

@@ -17,7 +17,7 @@
 #include "record.h"
 #include "refuse.h"
 
-/* A step of the record. record.h describes the letters. */
+/* A step of the record: R raw bytes, E entry, C content, G entry replaced, Z end. See record.h. */
 struct record_step {
   char letter;
   /* E and G: path with a final zero byte. */
@@ -119,7 +119,7 @@ static void record_read_open(int folder) {
   if (memcmp(magic, RECORD_MAGIC, sizeof magic) != 0) exit_damaged();
 }
 
-/* Returns the next step. Z is the last one. */
+/* Reads the next step into `step`. Z is the last one. */
 static void record_read(struct record_step *step) {
   read_bytes(&step->letter, 1);
   switch (step->letter) {

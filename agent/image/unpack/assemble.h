@@ -22,10 +22,10 @@ void assemble_select_range(uint64_t from, uint64_t to);
 /* Returns the next bytes of the tar, which are valid until the next call; 0 at the end. */
 int assemble_next(const unsigned char **bytes, size_t *length);
 
-/* If assemble_next has just returned the headers of an entry, this returns its path, otherwise NULL. */
+/* Returns the path of the entry whose headers assemble_next has just returned; NULL if it returned anything else. */
 const char *assemble_entry(void);
 
-/* Reports whether no later entry replaced the last entry that assemble_entry returned. */
+/* Reports whether the entry from assemble_entry is still in the tree, rather than replaced by a later entry. */
 int assemble_entry_is_final(void);
 
 int assemble_has_path(const char *path);

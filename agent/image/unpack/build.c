@@ -20,7 +20,7 @@
 #include "view.h"
 #include "walk.h"
 
-/* /etc/passwd has a few hundred kilobytes on machines with very many users. */
+/* The limit of `read`. It is enough for /etc/passwd, which has a few hundred kilobytes with very many users. */
 #define MAX_READ_BYTES (1 << 20)
 
 static struct walk walk = {.rooted = 1};
@@ -92,7 +92,7 @@ static void read_path(const char *path) {
   if (fwrite(bytes, 1, used, stdout) != used || fflush(stdout) != 0) fail_to("write the answer");
 }
 
-/* Writes nothing if the data cannot be decompressed, because then it is not an archive. */
+/* Writes the first decompressed block of stdin, to test for a tar header. Writes nothing if decompression fails. */
 static void peek(void) {
   static struct decoder decoder;
   static unsigned char block[BLOCK_BYTES];
@@ -108,7 +108,7 @@ static int digit_of(char character) {
   return found == NULL ? -1 : (int)(found - digits);
 }
 
-/* Arguments must be text, so bytes of a name that are not text are written as `%XX`. */
+/* Decodes `%XX` escapes in place. The caller escapes the bytes of a file name that are not valid text. */
 static const char *decode_path(char *word) {
   char *to = word;
   for (const char *from = word; *from != '\0'; from++) {

@@ -12,7 +12,7 @@
  *     peek                         writes the first decompressed block of stdin
  *     read PATH                    writes a file of at most 1 MiB; nothing when it is missing
  *
- * In the PATH of list, put and add, `%XX` stands for a byte, because arguments must be text and names need not be.
+ * In the PATH of list, put and add, `%XX` stands for a byte. This allows file names that are not valid text.
  */
 #ifndef SKEP_UNPACK_BUILD_H
 #define SKEP_UNPACK_BUILD_H

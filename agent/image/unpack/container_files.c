@@ -50,7 +50,7 @@ static int same_time(struct timespec first, struct timespec second) {
 
 /* Returns the letter of a change for list_changes; '\0' = the folder is unchanged. */
 static char kind_of_folder(const struct stat *upper, const struct stat *lower) {
-  /* Owners in the layers are the container's IDs. */
+  /* The layers store the container's IDs and the upper folder the node's, so convert before comparing. */
   int same_owner = user_inside(upper->st_uid) == lower->st_uid && group_inside(upper->st_gid) == lower->st_gid;
   if (upper->st_mode != lower->st_mode || !same_owner) return 'M';
   return same_time(upper->st_mtim, lower->st_mtim) ? '\0' : 'T';

@@ -12,7 +12,7 @@
  *     place PATH keep|USER:GROUP [open-end]  unpacks an archive from stdin
  *     nothing                                only creates the mount points of volumes, with --stopped and rw
  *
- * Further arguments, where PID is a process in the user namespace of the container, or 0:
+ * These forms take no WORK. PID is a process in the user namespace of the container, or 0:
  *
  *     --layer UPPER PID LEFT_OUT…                    writes the folder as a layer to stdout; see pack.h
  *     --layer-until SECONDS UPPER LEFT_OUT…          the same, with SECONDS (since 1970) as the latest time

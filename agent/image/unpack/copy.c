@@ -30,9 +30,9 @@ static char buffer[BUFFER_BYTES];
 /* The name of the current entry, relative to the copied folder. */
 static struct walk walk;
 
-static void copy_content(int from, int to, int depth);
+static void copy_children(int from, int to, int depth);
 
-/* Excludes attributes that are specific to the kernel or the machine, above all those of overlayfs. */
+/* Reports whether to copy an extended attribute. Those that belong to overlayfs or to this machine are left out. */
 static int may_copy(const char *name) {
   if (strncmp(name, "user.overlay.", 13) == 0) return 0;
   return strncmp(name, "user.", 5) == 0 || strcmp(name, "security.capability") == 0 ||
@@ -86,7 +86,7 @@ static void copy_file(int from, int to, const char *name) {
   if (close(copy) != 0) fail_to("close the file");
 }
 
-/* Creates a hard link if the same file was already copied. */
+/* Creates a hard link and returns 1 if the same file was already copied. */
 static int link_known_file(int to, const char *name, const struct stat *status) {
   const char *known = first_link_name(status, walk.text);
   if (known == NULL) return 0;
@@ -110,7 +110,7 @@ static void copy_folder(int from, int to, const char *name, int depth) {
   if (mkdirat(to, name, 0700) != 0) fail_to("create the folder");
   int copy = openat(to, name, O_RDONLY | O_DIRECTORY | O_NOFOLLOW | O_CLOEXEC);
   if (copy < 0) fail_to("open the new folder");
-  copy_content(source, copy, depth);
+  copy_children(source, copy, depth);
   close(source);
   close(copy);
 }
@@ -136,7 +136,7 @@ static void copy_entry(int from, int to, const char *name, int depth) {
 }
 
 /* Copies the content of a folder, and then its own attributes, because each new entry changes its time. */
-static void copy_content(int from, int to, int depth) {
+static void copy_children(int from, int to, int depth) {
   struct stat status;
   DIR *list = open_listing(from);
   if (fstat(from, &status) != 0) fail_to("read the attributes of the folder");
@@ -184,7 +184,7 @@ uint64_t copy_folder_of_image(const struct copy_request *request) {
     if (errno == ENOENT || errno == ENOTDIR || errno == ELOOP || errno == ENAMETOOLONG) return 0;
     fail_to("open the folder to copy");
   }
-  copy_content(source, destination_root, 0);
+  copy_children(source, destination_root, 0);
   if (syncfs(destination_root) != 0) fail_to("sync the copy to disk");
   return entries;
 }

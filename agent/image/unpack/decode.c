@@ -17,7 +17,7 @@
 #define SIGNATURE_BYTES 6
 /* A window of at most 128 MiB, which zstd accepts by default. */
 #define ZSTD_WINDOW_LOG 27
-/* The memory for xz -9 with four times its dictionary. */
+/* Enough for a dictionary of 256 MiB, four times that of xz -9. */
 #define XZ_MEMORY_BYTES (260ULL << 20)
 
 enum format { FORMAT_UNKNOWN, FORMAT_PLAIN, FORMAT_GZIP, FORMAT_ZSTD, FORMAT_BZIP2, FORMAT_XZ };
@@ -41,7 +41,7 @@ void decode_open(struct decoder *decoder, int file, int hashes_input) {
   digest_open(&decoder->input_digest);
 }
 
-/* The buffer must have free space. Returns 0 at the end of the file and after an error. */
+/* Reads more input into the buffer, which must have free space. Returns 0 at the end of the file or on an error. */
 static int read_more(struct decoder *decoder) {
   if (decoder->is_at_end) return 0;
   if (decoder->first == decoder->last) decoder->first = decoder->last = 0;
@@ -133,7 +133,7 @@ static size_t decode_plain(struct decoder *decoder, unsigned char *target, size_
   return count;
 }
 
-/* Only zeros may follow the last member, because archives are padded with zeros on tapes and in blocks. */
+/* Reports whether the rest of the input is all zeros. Some tools add such padding after the last member. */
 static int only_zeros_follow(struct decoder *decoder) {
   do {
     for (; decoder->first < decoder->last; decoder->first++) {
@@ -144,7 +144,7 @@ static int only_zeros_follow(struct decoder *decoder) {
 }
 
 /* Called at the end of a member. Returns 1 when another member follows. */
-static int next_member(struct decoder *decoder) {
+static int next_gzip_member(struct decoder *decoder) {
   struct inflate_state *state = decoder->state;
   if (decoder->first == decoder->last && !read_more(decoder)) return 0;
   if (decoder->buffer[decoder->first] != 0x1f) {
@@ -163,7 +163,7 @@ static size_t decode_gzip(struct decoder *decoder, unsigned char *target, size_t
   state->next_out = target;
   state->avail_out = (uint32_t)size;
   while (state->avail_out == size) {
-    if (decoder->at_member_end && !next_member(decoder)) return 0;
+    if (decoder->at_member_end && !next_gzip_member(decoder)) return 0;
     if (decoder->first == decoder->last) read_more(decoder);
     if (decoder->fault != DECODE_OK) return 0;
     size_t before = decoder->last - decoder->first;
@@ -197,7 +197,7 @@ static size_t decode_zstd(struct decoder *decoder, unsigned char *target, size_t
 }
 
 /* Called at the end of a stream. Returns 1 when another stream follows. */
-static int next_bzip2(struct decoder *decoder) {
+static int next_bzip2_member(struct decoder *decoder) {
   if (decoder->first == decoder->last && !read_more(decoder)) return 0;
   if (decoder->buffer[decoder->first] != 'B') {
     if (!only_zeros_follow(decoder) && decoder->fault == DECODE_OK)
@@ -218,7 +218,7 @@ static size_t decode_bzip2(struct decoder *decoder, unsigned char *target, size_
   state->next_out = (char *)target;
   state->avail_out = capacity;
   while (state->avail_out == capacity) {
-    if (decoder->at_member_end && !next_bzip2(decoder)) return 0;
+    if (decoder->at_member_end && !next_bzip2_member(decoder)) return 0;
     if (decoder->first == decoder->last) read_more(decoder);
     if (decoder->fault != DECODE_OK) return 0;
     size_t before = decoder->last - decoder->first;

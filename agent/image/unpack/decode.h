@@ -1,7 +1,7 @@
 /*
  * Decompresses a file or pipe with gzip (RFC 1952), zstd (RFC 8878), bzip2 or xz, which are detected by the first
  * bytes. The data may consist of several members (concatenated streams). Other files are returned as they are. After an
- * error the decoder only sets `fault`, because it can run in a separate thread.
+ * error the decoder sets `fault` instead of ending the program, because it may run in a separate thread.
  */
 #ifndef SKEP_UNPACK_DECODE_H
 #define SKEP_UNPACK_DECODE_H

@@ -1,4 +1,4 @@
-/* SHA-256 with the instructions of the processor, if it has them. */
+/* SHA-256 from OpenSSL, which uses the processor's SHA instructions where available. */
 #ifndef SKEP_UNPACK_DIGEST_H
 #define SKEP_UNPACK_DIGEST_H
 

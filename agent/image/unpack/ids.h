@@ -10,7 +10,7 @@
 /* Reads the map of a process; `process` is its opened folder in /proc. */
 void ids_of_process(int process);
 
-/* Returns the container's ID for an ID of the node; 65534 (nobody) = it has none. */
+/* Returns the container's ID for an ID of the node, or 65534 (nobody) if that ID is not mapped. */
 uid_t user_inside(uid_t outside);
 gid_t group_inside(gid_t outside);
 

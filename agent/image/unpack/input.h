@@ -15,7 +15,7 @@ void input_open_source(input_source *source);
 /* From now on, passes all bytes except file content to `listener`. */
 void input_listen(void (*listener)(const unsigned char *bytes, size_t length));
 
-/* Reads exactly `length` bytes. Returns 0 at the end of the input. Refuses an input that ends earlier. */
+/* Reads exactly `length` bytes. Returns 0 if the input has already ended; refuses it if it ends partway. */
 int input_exactly(void *target, size_t length);
 
 /* Returns 1 to `limit` bytes of file content. Refuses an input that has ended. */
@@ -28,7 +28,7 @@ void input_drain(void);
 
 int input_has_ended(void);
 
-/* Reports whether all data from the last call of the source was consumed. */
+/* Reports whether the buffer is empty, so that the next read calls the source again. */
 int input_is_drained(void);
 
 uint64_t input_offset(void);

@@ -43,7 +43,7 @@ static int next_with_digest(const unsigned char **bytes, size_t *length) {
   return 1;
 }
 
-/* Writes a sentence as a JSON string. Bytes outside of ASCII are escaped, because names need not be in UTF-8. */
+/* Prints a difference as a JSON string. Non-ASCII bytes are escaped, because names need not be UTF-8. */
 __attribute__((format(printf, 2, 3)))
 static void report_difference(const char *path, const char *format, ...) {
   char text[MAX_TEXT_BYTES];
@@ -128,7 +128,7 @@ static void compare_status(const char *path, const struct entry *entry, const st
   }
 }
 
-/* `name` is the name in the archive. A whiteout is stored under the name that it hides. */
+/* Reports whether a name in the archive is a whiteout. In the tree, a whiteout has the name that it hides. */
 static int is_whiteout_name(const char *name) {
   const char *slash = strrchr(name, '/');
   return strncmp(slash == NULL ? name : slash + 1, WHITEOUT_PREFIX, strlen(WHITEOUT_PREFIX)) == 0;

@@ -1,4 +1,4 @@
-/* The limits for a layer, because its author controls all of these values. */
+/* Limits for a layer. Layers are untrusted input, so every size and count is bounded. */
 #ifndef SKEP_UNPACK_LIMITS_H
 #define SKEP_UNPACK_LIMITS_H
 
@@ -6,9 +6,7 @@
 /* The largest public images have about 300 000 files in a layer. */
 #define MAX_ENTRIES 2000000ULL
 #define MAX_LAYER_BYTES (64ULL << 30)
-/*
- * The limit for the compression ratio, which applies to tars above RATIO_EXEMPT_BYTES. gzip compresses zeros by 1029:1.
- */
+/* The highest compression ratio for tars above RATIO_EXEMPT_BYTES; just below the 1029:1 of gzip for all zeros. */
 #define MAX_RATIO 1000
 #define RATIO_EXEMPT_BYTES (512ULL << 20)
 /* The limit for the data regions of one sparse file. */

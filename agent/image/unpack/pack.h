@@ -9,8 +9,8 @@
 void pack_path(const char *path, int no_follow, const char *name);
 
 /*
- * Writes the root as a layer. Devices and attributes of overlayfs become whiteouts (OCI image specification, layers).
- * `left_out` are paths of mount points without outer slashes, which are omitted while they are empty.
+ * Writes the root as a layer. The deletion markers of overlayfs become whiteouts (OCI image specification, layers).
+ * `left_out` lists mount points to omit if they are empty, as paths without a leading or trailing slash.
  */
 void pack_layer(char *const *left_out, size_t left_out_count);
 

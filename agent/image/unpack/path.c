@@ -9,8 +9,8 @@ static int any_name;
 void path_allow_any_name(void) { any_name = 1; }
 
 /*
- * The prefix `.wh.` is reserved for whiteouts, which are files (OCI image specification, layers). Only AUFS has folders
- * with this prefix, and their names begin with `.wh..wh.`.
+ * Reports whether a folder must not have this name. The prefix `.wh.` is reserved for whiteouts, which are files (OCI
+ * image specification, layers). The exception is `.wh..wh.`, the prefix of the folders of AUFS.
  */
 static int is_reserved(const char *component, size_t length) {
   return length >= 4 && memcmp(component, ".wh.", 4) == 0 && (length < 8 || memcmp(component + 4, ".wh.", 4) != 0);

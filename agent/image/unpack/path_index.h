@@ -1,4 +1,4 @@
-/* An index of the paths in the record of a layer, which tells where their content is now. */
+/* Tells whether an entry's content is in the tree, or was overwritten and moved to a "kept" file (record.h). */
 #ifndef SKEP_UNPACK_PATH_INDEX_H
 #define SKEP_UNPACK_PATH_INDEX_H
 

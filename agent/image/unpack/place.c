@@ -34,7 +34,7 @@ static int opaque_root;
 /* The parent folder of the previous entry, because archives list the files of a folder together. */
 static struct path cached_path;
 static int cached_parent = -1;
-/* The path of `cached_parent` with resolved links. Later entries cannot change it while the folder contains files. */
+/* The path of `cached_parent` with links resolved. It stays valid, because a non-empty folder is never replaced. */
 static char real_parent[MAX_PATH_BYTES + 1];
 
 uint64_t place_content_bytes(void) { return content_bytes; }
@@ -69,7 +69,7 @@ static _Noreturn void refuse_folder(const char *path) {
   fail_to("open its folder");
 }
 
-/* Sets real_parent. Symbolic links can turn short names into a path that is too long to be removed. */
+/* Sets real_parent. Refuses a folder that symbolic links have nested too deeply to be removed by its path later. */
 static void set_real_parent(int folder) {
   char real[MAX_PATH_BYTES + 1];
   if (fchdir(folder) != 0) fail_to("enter its folder");
@@ -278,7 +278,7 @@ static int is_aufs_metadata(const char *path) {
   return 0;
 }
 
-/* Hard links may refer to these files of AUFS, so they are kept until the end. */
+/* Reports whether an entry is a file in AUFS_LINKS. Hard links may refer to it, so it stays until place_finish. */
 static int is_aufs_link(const struct entry *entry, const char *path) {
   const char *leaf = path + strlen(AUFS_LINKS "/");
   return entry->kind == ENTRY_FILE && strncmp(path, AUFS_LINKS "/", strlen(AUFS_LINKS "/")) == 0 &&

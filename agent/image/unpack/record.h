@@ -5,7 +5,7 @@
  *     R length bytes            these bytes of the tar: headers, padding, and everything else except file content
  *     E length path size        an entry was created at this path (with resolved links); size is 0 for all but files
  *     C offset length           a part of the content of the last E
- *     G length path number      the entry at this path is replaced; with number > 0 its content is in `kept`, under that number
+ *     G length path number      a later entry replaces this path; if number > 0, the old file is now kept/<number>
  *     Z length digest           the end: the length of the tar and its SHA-256
  *
  * C refers to the file that was at the path at that time. If a later G of the same path has a number, the content is

@@ -10,7 +10,7 @@ char *first_link_name(const struct stat *status, const char *name);
 /* Stores the time of a folder, which is set at the end, because each new file in the folder changes it. */
 void remember_time(const char *folder, struct timespec modified);
 
-/* The last entry for a folder wins. Folders that `open_folder` does not find are ignored. */
+/* Sets the stored times; the last one for a folder wins. Skips folders that `open_folder` does not find. */
 void set_remembered_times(int (*open_folder)(const char *path));
 
 #endif

@@ -86,7 +86,7 @@ void sparse_record(struct sparse_records *records, const char *key, const char *
   }
 }
 
-/* Refuses parts that are not in order, overlap, lie outside the file, or do not add up to the length of the data. */
+/* Moves the parts to `entry`. They must be in order, disjoint, inside the file, and add up to the data's length. */
 static void take_parts(struct sparse_records *records, struct entry *entry) {
   uint64_t end = 0, total = 0;
   if (records->real_size > MAX_LAYER_BYTES) refuse("the file is larger than %llu GiB", MAX_LAYER_BYTES >> 30);
@@ -176,7 +176,7 @@ void sparse_old(struct entry *entry, const unsigned char header[BLOCK_BYTES]) {
     if (!input_exactly(block, sizeof block)) refuse("the archive is truncated in a sparse file's map");
     read_old_parts(&records, block, OLD_BLOCK_PARTS);
     has_more = block[OLD_BLOCK_MORE_OFFSET] != 0;
-    /* Refuses empty blocks, because there could be any number of them. */
+    /* Every block but the last must be full. Otherwise an endless series of empty blocks would be accepted. */
     if (has_more && records.part_count % OLD_BLOCK_PARTS != OLD_MAP_PARTS) refuse("a sparse file's map is malformed");
   }
   records.real_size = tar_number((const char *)header + OLD_SIZE_OFFSET, OLD_NUMBER_BYTES, "size");

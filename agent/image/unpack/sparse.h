@@ -16,10 +16,10 @@ struct sparse_records {
   int has_real_size, has_major, has_offset, is_sparse;
 };
 
-/* `key` is without the prefix `GNU.sparse.`. */
+/* Adds a PAX record to `records`. `key` is the part after `GNU.sparse.`. */
 void sparse_record(struct sparse_records *records, const char *key, const char *value, size_t length);
 
-/* Makes the entry sparse if it had such records, and frees them. In format 1.0 the data begin with the map. */
+/* Applies the records, if any, to the entry and frees them. For format 1.0, also reads the map from the input. */
 void sparse_finish(struct sparse_records *records, struct entry *entry);
 
 /* Reads the map of an old GNU header, which may continue in the blocks after it. */

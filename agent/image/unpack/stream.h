@@ -9,7 +9,7 @@
 
 void stream_open(int file, int hashes_input);
 
-/* Returns 0 at the end. The bytes are valid until the next call. Ends the program when the input is invalid. */
+/* Returns the next bytes of the tar, valid until the next call; 0 at the end. Ends the program on invalid input. */
 int stream_next(const unsigned char **bytes, size_t *length);
 
 uint64_t stream_input_bytes(void);

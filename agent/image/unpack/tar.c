@@ -327,7 +327,7 @@ int tar_next(struct entry *entry) {
     if (header.type == 'x') read_pax(&extension, entry, size);
     if (header.type == 'L') read_gnu_text(&extension.gnu_name, size, "name");
     if (header.type == 'K') read_gnu_text(&extension.gnu_link, size, "link");
-    /* A global header contains only comments (git archive). */
+    /* Skip global headers. In practice they contain only comments, such as that of git archive. */
     if (header.type == 'g') free(read_extension(size));
   }
   entry->name = first_text(&extension.pax_name, &extension.gnu_name, plain_name(&header));

@@ -77,7 +77,7 @@ static void add_time(struct timespec time) {
   long long seconds = (long long)time.tv_sec;
   long nanoseconds = time.tv_nsec;
   int is_negative = seconds < 0;
-  /* The fraction of a time before 1970 is negative, too. */
+  /* In PAX the minus sign also applies to the fraction, whereas tv_nsec is never negative. */
   if (is_negative && nanoseconds > 0) {
     seconds += 1;
     nanoseconds = 1000000000 - nanoseconds;

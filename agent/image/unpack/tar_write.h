@@ -4,7 +4,7 @@
 
 #include "tar.h"
 
-/* The data and the padding of the entry must follow. */
+/* Writes the headers of an entry. The caller must then write its data and padding. */
 void tar_write_entry(const struct entry *entry);
 void tar_write_data(const void *bytes, size_t length);
 /* Writes the padding after `size` bytes of data. */

@@ -105,7 +105,7 @@ void view_running(const char *pid, const char *cgroup) {
     refuse("invalid process or control group");
   }
   snprintf(path, sizeof path, "/proc/%s", pid);
-  /* The opened folder belongs to this process, even if its PID is reused later. */
+  /* The descriptor keeps referring to the same process, even if its PID is reused later. */
   int process = open(path, O_PATH | O_DIRECTORY | O_CLOEXEC);
   if (process < 0 || !is_in_cgroup(process, cgroup)) exit_with(EXIT_GONE, "the container is no longer running");
   int root = openat(process, "root", O_PATH | O_DIRECTORY | O_CLOEXEC);

@@ -23,7 +23,7 @@ struct stopped_view {
   const char *layers_folder;
   /* An existing folder as the mount point. Its content is hidden. */
   const char *mount_point;
-  /* When writable, missing mount points of volumes are created, as at the start of the container. */
+  /* If 0, missing mount points of volumes are created, as at the start of the container. */
   int is_read_only;
   const struct volume *volumes;
   size_t volume_count;
@@ -35,7 +35,7 @@ struct stopped_view {
  */
 void view_prepare(void);
 
-/* The process must be in this control group or below it, because its PID may have been reused. */
+/* Enters the root of a running container. `pid` must be in or below `cgroup`, which guards against a reused PID. */
 void view_running(const char *pid, const char *cgroup);
 /* Uses the ID map of a process in the container; 0 = no map. Must be called before view_folder. */
 void view_ids(const char *pid);

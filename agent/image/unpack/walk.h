@@ -15,7 +15,7 @@ struct walk {
   int rooted;
 };
 
-/* Appends `name` to the path. Returns the value that restores the old path. Refuses a path that becomes too long. */
+/* Appends `name` to the path. Returns the old length, for walk_leave. Refuses a path that becomes too long. */
 size_t walk_enter(struct walk *walk, const char *name);
 void walk_leave(struct walk *walk, size_t before);
 

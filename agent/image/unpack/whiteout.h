@@ -6,11 +6,11 @@
 
 #include "tar.h"
 
-/* In archives: a file with this prefix hides the rest of its name, and OPAQUE_NAME hides everything in its folder. */
+/* In archives: the file `.wh.NAME` hides NAME, and OPAQUE_NAME hides everything in its folder. */
 #define WHITEOUT_PREFIX ".wh."
 #define OPAQUE_NAME ".wh..wh..opq"
 
-/* On disk: a character device 0/0, or an attribute of the folder. */
+/* On disk: a whiteout is a character device 0/0, and an extended attribute marks a folder as opaque. */
 int is_whiteout(const struct stat *status);
 int is_opaque(int folder);
 void make_opaque(int folder);

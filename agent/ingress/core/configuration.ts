@@ -54,14 +54,14 @@ function globalSection(facts: WebServerFacts): string {
     `chroot ${EMPTY_FOLDER}`,
     `lua-load ${PASSWORD_SCRIPT_FILE}`,
     `lua-load ${WAITING_SCRIPT_FILE}`,
-    // A worker with open WebSockets survives this many reloads.
+    // An old worker that still has connections, such as WebSockets, is stopped after this many reloads.
     `mworker-max-reloads ${MAX_RELOADS}`,
     // With SO_REUSEPORT, another program could listen on the same ports and get some of the connections.
     'noreuseport',
     'ssl-default-bind-options ssl-min-ver TLSv1.2',
     `ssl-default-bind-ciphers ${CIPHERS}`,
     'tune.h2.max-concurrent-streams 100',
-    // Clients resume TLS sessions with tickets. Clearing a cache of the default size takes a third of a reload.
+    // A small cache is enough, as clients resume with tickets. The default size costs a third of the reload time.
     'tune.ssl.cachesize 1000',
     // HAProxy sends no requests of its own, and would read all certificate authorities at each reload.
     'httpclient.ssl.verify none',
@@ -173,8 +173,8 @@ const VERSION_COOKIE = 'skep-version';
 
 /**
  * Splits requests between two versions of a service. The route's value is `backend~release~percent~path`. The cookie
- * pins a visitor to the new version until the release ends, or to the old version until its next step. A visitor
- * without a valid cookie gets the new version if that version is below its share of the requests.
+ * pins a visitor to the new version until the release ends, or to the old version until the percentage changes. A
+ * visitor without a valid cookie gets the new version if that version is below its share of the requests.
  */
 function splitLines(): readonly string[] {
   const isSplit = '{ var(txn.release) -m found }';
@@ -281,7 +281,10 @@ function serverLines(backend: string, servers: PlannedServers): string {
     .join('');
 }
 
-/** Returns the whole configuration. HAProxy reports `mark` back, which shows which configuration it has loaded. */
+/**
+ * Returns the whole configuration. `frame` is the result of `sharedSections`. `mark` identifies this configuration:
+ * HAProxy reports it back once it has loaded it.
+ */
 export function configurationText(frame: string, plan: IngressPlan, mark: string): string {
   const services = [...plan.sections].map(([head, text]) => {
     const backend = head.replace(/^backend /, '');

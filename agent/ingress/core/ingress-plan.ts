@@ -161,7 +161,7 @@ function planService(
   const { id, name, split, sleeps = false } = balancer;
   const newTasks = tasks.filter(({ isNew }) => isNew);
   const oldTasks = tasks.filter(({ isNew }) => !isNew);
-  // With the tasks of only one version, there is nothing to divide.
+  // Requests are split only while both versions have ready tasks.
   const isSplit = split !== undefined && split.release !== '' && newTasks.length > 0 && oldTasks.length > 0;
   const routes = routing.routes.filter(isUsable);
   const backends = new Map<string, BackendOptions>();
@@ -212,7 +212,7 @@ function splitRoute(backend: string, { release, share }: TrafficSplit, path: str
   return [backend, release, share, COOKIE_PATH.test(path) ? path : '/'].join('~');
 }
 
-/** Names cannot contain slashes, so the path is escaped. */
+/** Returns `service:port[:path]`. The path is escaped, because HAProxy allows no slashes in names. */
 function backendName(service: string, port: number, stripped: string): string {
   const path = stripped.replaceAll(
     /[^A-Za-z0-9.-]/g,
