@@ -1,4 +1,5 @@
 import { createHash } from 'node:crypto';
+import { readdirSync, renameSync } from 'node:fs';
 import { mkdir, readdir, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { createHolds, createSlots, type Slots } from '../../platform/slots.ts';
@@ -21,13 +22,14 @@ export interface CacheMounts {
   clear(): Promise<number>;
 }
 
+const isTemporary = (name: string): boolean => name.endsWith('.new') || name.endsWith('.gone');
+
 /** Opens `folder`, which is created when missing; the names in it are hashes of cache IDs. */
 export async function openCacheMounts(folder: string): Promise<CacheMounts> {
   await mkdir(folder, { recursive: true, mode: 0o700 });
   // A killed daemon may have left folders that are partly filled or removed.
   for (const name of await readdir(folder)) {
-    if (name.endsWith('.new') || name.endsWith('.gone'))
-      await rm(join(folder, name), { recursive: true, force: true });
+    if (isTemporary(name)) await rm(join(folder, name), { recursive: true, force: true });
   }
   const users = createHolds();
   const locks = new Map<string, Slots>();
@@ -67,11 +69,10 @@ export async function openCacheMounts(folder: string): Promise<CacheMounts> {
       return lock.run(start, signal);
     },
     async clear() {
-      const idle = (await readdir(folder)).filter((name) => !users.has(name) && !creations.has(name));
-      for (const name of idle) {
-        await rename(join(folder, name), join(folder, `${name}.gone`));
-        await rm(join(folder, `${name}.gone`), { recursive: true, force: true });
-      }
+      // Synchronous, so that no build starts to use a cache between the check and the rename.
+      const idle = readdirSync(folder).filter((name) => !isTemporary(name) && !users.has(name));
+      for (const name of idle) renameSync(join(folder, name), join(folder, `${name}.gone`));
+      for (const name of idle) await rm(join(folder, `${name}.gone`), { recursive: true, force: true });
       return idle.length;
     },
   };
