@@ -69,10 +69,11 @@ async function readNewRecords(reader: LogReader): Promise<void> {
   ]);
   if (current === undefined || current.ino === opened?.ino) return;
   await readToEnd(reader);
-  await reader.file?.close();
+  const previous = reader.file;
   reader.file = await open(reader.path, 'r');
   reader.offset = 0;
   reader.partial = '';
+  await previous?.close();
   await readToEnd(reader);
 }
 
