@@ -30,7 +30,7 @@ import {
   RESOURCE_OPTION_NAMES,
   resourcesOfOptions,
 } from './core/start-plan.ts';
-import { deleteContainer, type Runtime, runHooks, runLateHooks } from './lifecycle.ts';
+import { deleteContainer, killAll, type Runtime, runHooks, runLateHooks } from './lifecycle.ts';
 import { type OneShotProgram, runOneShot } from './one-shot.ts';
 import {
   gatePath,
@@ -308,6 +308,7 @@ async function launch(
   const plan = planBundle(bundle, paths, { layout, cpuset }, filter, options.gated);
   await saveConfig(runtime.root, record.id, configText, filter);
   let hooksBegan = false;
+  let started: ContainerRecord | undefined;
   const runCreateHooks = (pid: number): Promise<void> => {
     hooksBegan = true;
     return runHooks('prestart', bundle.hooks.create, describeToHooks({ ...record, pid }, 'creating'));
@@ -324,7 +325,7 @@ async function launch(
       wait: options.wait,
       runHooks: runCreateHooks,
     });
-    const started = {
+    started = {
       ...record,
       pid: program.pid,
       startTicks: await startTicksOf(program.pid),
@@ -335,6 +336,7 @@ async function launch(
     if (options.pidFile !== null) await writeFile(options.pidFile, String(program.pid));
     return { program, record: started };
   } catch (error) {
+    if (started !== undefined) await killAll(started).catch(() => {});
     await removeGroups(plan.groupFolders).catch(() => {});
     if (hooksBegan)
       await runLateHooks('poststop', record.poststop, describeToHooks(record, 'stopped'), runtime.warn);
@@ -414,7 +416,12 @@ async function execInContainer(
     wait: options.wait,
     runHooks: () => Promise.resolve(),
   });
-  if (options.pidFile !== null) await writeFile(options.pidFile, String(program.pid));
+  try {
+    if (options.pidFile !== null) await writeFile(options.pidFile, String(program.pid));
+  } catch (error) {
+    tryOr(() => process.kill(program.pid, 'SIGKILL'), false);
+    throw error;
+  }
   return program;
 }
 

@@ -49,7 +49,7 @@ export async function signalContainer(
 }
 
 /** Kills until no process is left. Throws DEADLINE_EXCEEDED. */
-async function killAll(record: ContainerRecord): Promise<void> {
+export async function killAll(record: ContainerRecord): Promise<void> {
   const deadline = performance.now() + KILL_TIMEOUT_MS;
   for (;;) {
     const pids = await processesOf(record.groupFolders);

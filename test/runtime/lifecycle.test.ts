@@ -172,6 +172,25 @@ describe('a container of skep-runtime', { skip: skipReason }, () => {
     assert.equal((await state()).status, 'running');
   });
 
+  it('is killed if its PID file cannot be written', async () => {
+    bundle.write(['sleep', '600']);
+    for (const command of [['create'], ['run', '--detach'], ['run']]) {
+      const pidFile = outFile('missing/pid');
+      const failed = await bundle.call(...command, '--bundle', bundle.folder, '--pid-file', pidFile, 'c');
+      assert.match(failed.stderr, /missing\/pid/);
+      assert.deepEqual(bundle.groups(), []);
+    }
+  });
+
+  it('kills a program of exec whose PID file cannot be written', async () => {
+    await run(['sleep', '600']);
+    const { pid } = await state();
+    const pidFile = outFile('missing/pid');
+    const failed = await bundle.call('exec', '--detach', '--pid-file', pidFile, 'c', 'sleep', '600');
+    assert.match(failed.stderr, /missing\/pid/);
+    await until(async () => (await bundle.call('ps', '--format', 'json', 'c')).stdout.trim() === `[${pid}]`);
+  });
+
   it('is not started by the keeper after an invalid request', async () => {
     // The second frame has 6 bytes: kind 2, number 1, and no fields.
     const requests = [
