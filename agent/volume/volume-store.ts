@@ -111,8 +111,8 @@ interface StoreContext extends VolumeStoreOptions {
   /** The last queued operation of each volume, by name. */
   readonly queues: Map<string, Promise<unknown>>;
   readonly listeners: Listeners<Parameters<VolumeListener>>;
-  /** Why a volume accepts no new users, by name. */
-  readonly locks: Map<string, string>;
+  /** Why volumes accept no new users. A volume can have several locks. */
+  readonly locks: Set<{ readonly name: string; readonly reason: string }>;
 }
 
 function runSerially<Result>(
@@ -230,7 +230,7 @@ async function holdVolume(
   layerFolders: readonly string[],
 ): Promise<string> {
   const { name, target, anonymous } = wanted;
-  const lockReason = context.locks.get(name);
+  const lockReason = [...context.locks].find((lock) => lock.name === name)?.reason;
   if (lockReason !== undefined) {
     throw new SkepError('FAILED_PRECONDITION', `volume ${name} ${lockReason}`, {
       help: 'try again when the volume is free',
@@ -450,8 +450,9 @@ function movesOf(context: StoreContext): Moves {
       if (users.length > 0 && !usersContinue) {
         throw new SkepError('FAILED_PRECONDITION', `volume ${name} is in use by ${users.join(', ')}`);
       }
-      context.locks.set(name, reason);
-      return () => context.locks.delete(name);
+      const lock = { name, reason };
+      context.locks.add(lock);
+      return () => context.locks.delete(lock);
     },
     rename: (name, newName) =>
       runSerially(context, name, async () => {
@@ -481,7 +482,7 @@ export async function createVolumeStore(options: VolumeStoreOptions): Promise<Vo
     users: new Map(),
     queues: new Map(),
     listeners: createListeners(),
-    locks: new Map(),
+    locks: new Set(),
   };
   for (const { name } of [...records.values()].filter(isUnfinished)) {
     runSerially(context, name, () => removeVolume(context, name)).catch((cause: unknown) =>

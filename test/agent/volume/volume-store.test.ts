@@ -40,6 +40,18 @@ describe('the volumes of a node', { skip }, () => {
     assert.equal(store.list().length, 1);
   });
 
+  it('refuse new users until each of their locks is released', async (test) => {
+    const { store } = await openVolumes(test);
+    await store.create(plain('db'));
+    const hold = () => store.hold(user('t1'), [wanted('db', { copiesImage: false })], []);
+    const unlockFirst = store.lock('db', 'is being copied');
+    const unlockSecond = store.lock('db', 'is being copied');
+    unlockFirst();
+    await assert.rejects(hold(), /volume db is being copied/);
+    unlockSecond();
+    await hold();
+  });
+
   it('are refused with a name outside of their folder, or an unknown driver', async (test) => {
     const { place, store } = await openVolumes(test);
     const bad = [
