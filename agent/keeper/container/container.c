@@ -150,7 +150,8 @@ static void connect_and_continue(struct container *container) {
  */
 static void adopt_second_stage(struct container *container, pid_t pid) {
   bool expected = container->first_stage == 0 && !container->about_to_exec;
-  int pidfd = expected ? pidfd_open(pid, 0) : -1;
+  if (!expected) return fail_start(container, EPROTO, "the container reported an unexpected process");
+  int pidfd = pidfd_open(pid, 0);
   if (pidfd < 0) return fail_start(container, errno, "cannot track the container's process in its user namespace");
   close_descriptor(&container->pidfd);
   container->pidfd = pidfd;
@@ -231,17 +232,18 @@ static struct container *make_container(const struct start_request *start, struc
   containers = container;
   container_count++;
   starting_count++;
-  if (start->note.length > 0) {
-    container->note = malloc(start->note.length);
-    if (container->note == NULL) return container;
-    memcpy(container->note, start->note.bytes, start->note.length);
-    container->note_length = start->note.length;
-  }
-  if (start->oom_path != NULL) container->oom_path = strdup(start->oom_path);
   return container;
 }
 
 static void launch(struct container *container, const struct start_request *start) {
+  if (start->note.length > 0) {
+    container->note = malloc(start->note.length);
+    if (container->note == NULL) return fail_start(container, ENOMEM, "out of memory");
+    memcpy(container->note, start->note.bytes, start->note.length);
+    container->note_length = start->note.length;
+  }
+  if (start->oom_path != NULL) container->oom_path = strdup(start->oom_path);
+  if (start->oom_path != NULL && container->oom_path == NULL) return fail_start(container, ENOMEM, "out of memory");
   bool prepared = run_keeper_steps(&container->list, false, -1, &container->failure);
   if (!read_cgroups(container, prepared ? UINT32_MAX : container->failure.step))
     return fail_start(container, ENOMEM, "too many control groups");
