@@ -4,7 +4,7 @@ import { changesForOnlyManager } from '../../manager/backup/core/only-manager.ts
 import { createKeyRing } from '../../manager/raft/keys/key-ring.ts';
 import { forceSingleVoter } from '../../manager/raft/member/member-rescue.ts';
 import type { SwarmInitRequest, SwarmInitResponse } from '../../proto/messages.ts';
-import { raftAddressOf, startManagerOf } from './activation.ts';
+import { isAdmittedManager, raftAddressOf, startManagerOf } from './activation.ts';
 import { resolveNodeAddresses } from './addresses.ts';
 import { dataKeysOf, type ManagerRole, raftFolder, untilLeading } from './manager-role.ts';
 import type { ActiveMember, MembershipContext } from './membership-context.ts';
@@ -22,7 +22,7 @@ export async function forceNewCluster(
   request: SwarmInitRequest,
 ): Promise<SwarmInitResponse> {
   const { active } = context;
-  if (active === null || active.state.role !== 'manager' || active.state.raftId === 0) {
+  if (active === null || !isAdmittedManager(active.state)) {
     throw failedPrecondition('cannot create a new cluster from this node: it is not a manager', {
       help: 'run the command on a manager of the lost swarm, or restore a backup: skep swarm snapshot restore',
     });
