@@ -267,11 +267,6 @@ export async function startManager(dependencies: ManagerDependencies): Promise<M
   const { clock, random, log, nodeId, raftId, identities } = dependencies;
   const folder = managerFolder(dependencies.dataRoot);
   await requireKnownFormat(folder);
-  const { replica, member } = await openReplica(dependencies);
-  const { store } = replica;
-  const counts = countAtManager(replica);
-  const quorum = member === null ? null : quorumControlOf(member, raftId);
-  const resolve = createImageResolver(dependencies.registry, clock);
   const copies = createWorkingCopies({
     folder: join(folder, 'repositories'),
     keyFolder: join(dependencies.runRoot, 'repository-keys'),
@@ -280,6 +275,11 @@ export async function startManager(dependencies: ManagerDependencies): Promise<M
   });
   // Remove the git working copies that a killed daemon left behind: this manager may never lead again to clean up.
   await copies.clear();
+  const { replica, member } = await openReplica(dependencies);
+  const { store } = replica;
+  const counts = countAtManager(replica);
+  const quorum = member === null ? null : quorumControlOf(member, raftId);
+  const resolve = createImageResolver(dependencies.registry, clock);
   const leading = followLeadership({ ...dependencies, replica, quorum, resolve, copies });
   const toLeader = createToLeader({ replica, identities, leading: leading.current, clock });
   const api = createControlApi({

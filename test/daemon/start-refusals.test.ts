@@ -91,4 +91,19 @@ describe('a daemon that cannot start reports the reason in one line', {
     assert.match(newer ?? '', /was written by a newer version of Skep: it has format 99/);
     assert.deepEqual(more, []);
   });
+
+  /** Runs `swarm init` with an obstacle, and again after its repair. Lists the public TCP ports in between. */
+  const initTwice = (obstacle: string, repair: string): Promise<string> =>
+    onMachine(`
+      skepd > /dev/null & wait_for
+      init() { ${BIN}/skep -H unix://$PWD/run/skep.sock swarm init > /dev/null; echo "init: $?"; }
+      ${obstacle}; init
+      ss -Hltn | grep -v 127.0.0.1
+      ${repair}; init`);
+
+  it('and leaves no port open if its manager cannot remove old working copies', async () => {
+    const keys = 'run/repository-keys';
+    const output = await initTwice(`mkdir ${keys}; mount -t tmpfs tmpfs ${keys}`, `umount ${keys}`);
+    assert.match(output, /^init: [1-9]\d*\ninit: 0$/);
+  });
 });
