@@ -107,8 +107,8 @@ export async function startAgent(dependencies: AgentDependencies): Promise<Agent
   });
   // Load the existing encryption keys first. If the session reported no keys, other nodes would discard them.
   await engine.network.encryption()?.applied();
-  const moves = createVolumeMoves({ volumes: engine.volumes, identity: identities.current, clock, log });
   const copies = await openVolumeCopies(dependencies);
+  const moves = createVolumeMoves({ volumes: engine.volumes, identity: identities.current, clock, log });
   const transfer = await startNodeTransfer({
     ...dependencies,
     images: engine.images,
@@ -131,6 +131,11 @@ export async function startAgent(dependencies: AgentDependencies): Promise<Agent
     clock,
     log,
     report: reporter.add,
+  }).catch(async (thrown: unknown) => {
+    moves.close();
+    hostRoutes.close();
+    await transfer.close();
+    throw thrown;
   });
   for (const [taskId, status] of worker.statuses()) reporter.add(taskId, status);
   const session = openSession({

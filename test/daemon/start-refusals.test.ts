@@ -106,4 +106,9 @@ describe('a daemon that cannot start reports the reason in one line', {
     const output = await initTwice(`mkdir ${keys}; mount -t tmpfs tmpfs ${keys}`, `umount ${keys}`);
     assert.match(output, /^init: [1-9]\d*\ninit: 0$/);
   });
+
+  it('and leaves no port open if its agent cannot read its tasks', async () => {
+    const output = await initTwice('touch data/worker', 'rm -f data/worker');
+    assert.match(output, /^init: [1-9]\d*\ninit: 0$/);
+  });
 });
