@@ -95,6 +95,7 @@ export async function createEtcdReplica(options: EtcdReplicaOptions): Promise<Re
   const follower = startFollower(
     {
       ...context,
+      campaign,
       onLeader: campaign.noteLeader,
       onForeignChange: (what) => {
         log('error', 'Someone else writes below the prefix of this cluster in etcd.', { what });

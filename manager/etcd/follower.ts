@@ -4,6 +4,7 @@ import { pause } from '../../platform/system-clock.ts';
 import type { EtcdContext } from './context.ts';
 import type { KeyValue, WatchEnd, WatchEvent } from './core/etcd-request.ts';
 import { decodeEntry, decodeReference } from './core/records.ts';
+import type { Campaign } from './leader-term.ts';
 import { load, type Outline, readOutline } from './loader.ts';
 
 /** How often etcd is asked for the end of the log and the leader, in case the watch has missed changes. */
@@ -12,6 +13,7 @@ const MIN_RETRY_MS = 100;
 const MAX_RETRY_MS = 2_000;
 
 interface FollowerOptions extends EtcdContext {
+  readonly campaign: Pick<Campaign, 'knownRevision' | 'forgetRevisions'>;
   readonly onLeader: (key: KeyValue | undefined, revision: number) => void;
   /** Called when etcd has a change that no manager could have made. */
   readonly onForeignChange: (what: string) => void;
@@ -197,22 +199,24 @@ export async function loadNow(
 
 /** Regularly checks whether the watch has missed changes, because a watch can hang without an error. */
 async function poll(options: FollowerOptions, restart: (ending: WatchEndReason) => void): Promise<void> {
-  const { client, keys, journal, clock, signal, onLeader, onForeignChange } = options;
+  const { client, keys, journal, clock, signal, campaign, onLeader, onForeignChange } = options;
   let expectedIndex = 0;
-  let revision = 0;
   for (;;) {
     await pause(clock, POLL_EVERY_MS, signal);
     if (signal.aborted) return;
     try {
+      // Taken before the read, whose result can be older than events that arrive in the meantime.
+      const revision = campaign.knownRevision();
       const outline = await readOutline(client, keys);
       if (outline.revision < revision) {
+        campaign.forgetRevisions();
         onForeignChange('etcd went back to an older revision');
         restart({ kind: 'restart', isFullReload: false, because: 'etcd went back to an older revision' });
       } else if (journal.index() < expectedIndex) {
         restart({ kind: 'restart', isFullReload: false, because: 'the previous watch missed changes' });
       }
       onLeader(outline.leader, outline.revision);
-      ({ revision, lastIndex: expectedIndex } = outline);
+      expectedIndex = outline.lastIndex;
     } catch {
       // The next attempt follows soon, and the watch reports a lasting error.
     }

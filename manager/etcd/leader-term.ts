@@ -112,6 +112,10 @@ export interface Campaign {
   leaderTerm(): LeaderTerm | undefined;
   /** Records who held the key `leader` at a revision; undefined for nobody. */
   noteLeader(key: LeaderKey | undefined, revision: number): void;
+  /** Returns the highest revision that was recorded. */
+  knownRevision(): number;
+  /** Forgets all revisions and ends the term of this manager, because etcd went back to an older revision. */
+  forgetRevisions(): void;
   /** Resolves when `signal` was aborted, the term has ended, and the lease was revoked. */
   stopped(): Promise<void>;
 }
@@ -255,6 +259,12 @@ export function startCampaign(options: CampaignOptions): Campaign {
     },
     leaderTerm: () => leaderTerm,
     noteLeader,
+    knownRevision: () => knownRevision,
+    forgetRevisions: () => {
+      leaderTerm?.lose('etcd went back to an older revision');
+      knownRevision = -1;
+      lastTerm = 0;
+    },
     stopped: () => running,
   };
 }

@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import { cp, rename, rm } from 'node:fs/promises';
 import { describe, it } from 'node:test';
 import type { Change } from '../../../lib/domain/objects.ts';
 import { SkepError } from '../../../lib/errors.ts';
@@ -422,6 +423,38 @@ describe('replicas whose keys in etcd are changed by others', {
       async () => (await countKeys(server, KEYS.snapshots)) > 0 || undefined,
     );
   });
+
+  scenario(
+    'elect a leader and restore the state after etcd went back to an older copy',
+    async (server, replicas) => {
+      for (const nodeId of ['a', 'b']) await replicas.start(nodeId);
+      const first = await replicas.leader();
+      const copy = `${server.dataFolder}-copy`;
+      await server.kill();
+      await cp(server.dataFolder, copy, { recursive: true });
+      await server.start();
+      const ids = Array.from({ length: 10 }, (_, place) => `t${place}`);
+      await eventually(
+        'etcd is reachable',
+        async () => (await outcome(first.replica.readBarrier())) === undefined,
+      );
+      await writeMany(first, 't', ids.length);
+      await replicas.close(first);
+      const second = await replicas.leader();
+      await server.kill();
+      await rm(server.dataFolder, { recursive: true });
+      await rename(copy, server.dataFolder);
+      await server.start();
+      // The copy contains the key of the first leader, which would last as long as its lease.
+      await removeKeys(server, KEYS.leader);
+      await eventually(
+        'a write succeeds',
+        async () => typeof (await outcome(write(second, 'u'))) === 'number',
+      );
+      await replicas.start('c');
+      await assertSameState(replicas, [...ids, 'u']);
+    },
+  );
 
   damageTest('replace a snapshot with missing chunks', async (server, leader) => {
     await removeKeys(server, KEYS.entry(1));

@@ -21,6 +21,8 @@ export const SKIP_REASON: string | false = await promisify(execFile)('etcd', ['-
 export interface EtcdServer {
   /** `host:port`. */
   readonly endpoint: string;
+  /** Contains the data of etcd. */
+  readonly dataFolder: string;
   /** Reads and modifies keys for the test. */
   readonly client: EtcdClient;
   /** Ends etcd with SIGKILL, and waits for its end. */
@@ -39,6 +41,7 @@ export async function withEtcd(
   flags: readonly string[] = [],
 ): Promise<void> {
   const folder = await mkdtemp(path.join(os.tmpdir(), 'skep-etcd-test-'));
+  const dataFolder = path.join(folder, 'data');
   const endpoint = `127.0.0.1:${await freePort()}`;
   const peer = `http://127.0.0.1:${await freePort()}`;
   const client = await createEtcdClient({ endpoints: [endpoint], ...(tls === undefined ? {} : { tls }) });
@@ -58,7 +61,7 @@ export async function withEtcd(
         '--name',
         'one',
         '--data-dir',
-        path.join(folder, 'data'),
+        dataFolder,
         '--log-level',
         'error',
         '--logger',
@@ -95,6 +98,7 @@ export async function withEtcd(
     await start();
     await body({
       endpoint,
+      dataFolder,
       client,
       kill,
       start,
