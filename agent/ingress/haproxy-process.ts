@@ -41,7 +41,7 @@ async function commandLineOf(pid: number): Promise<readonly string[]> {
   return text.split('\0').slice(0, -1);
 }
 
-/** Finds processes with these arguments, because an earlier daemon may have started them. */
+/** Returns the PIDs of all processes with these arguments, including those that an earlier daemon started. */
 async function findProcesses(args: readonly string[]): Promise<readonly number[]> {
   const found: number[] = [];
   for (const pid of await readPids()) {

@@ -25,7 +25,7 @@ import { connectWorkers, type Workers } from './workers.ts';
 
 /** Changes within this time cause only one reload. */
 const RELOAD_DEBOUNCE_MS = 10;
-/** How often the process is checked. */
+/** How often to check that HAProxy is still running and still needed. */
 const CHECK_MS = 1_000;
 /** How often the workers' state is reread and compared with the plan, and disabled servers are deleted. */
 const COMPARE_MS = 300_000;
@@ -96,7 +96,7 @@ function isNeeded({ sections, maps }: IngressPlan): boolean {
   return sections.size > 0 || maps.challenges.size > 0;
 }
 
-/** Returns the frame with a mark that changes with every line that needs a reload, and with the version of HAProxy. */
+/** Returns the sections that all services share, and a digest of the whole configuration and the HAProxy version. */
 function markedFrame({ facts, version }: IngressOptions, plan: IngressPlan): MarkedFrame {
   const frame = sharedSections(facts, plan.hasSplits);
   return {
@@ -229,7 +229,7 @@ function releaseWaiters(state: State): void {
   state.waiters = state.waiters.filter((waiter) => waiter.generation > state.done);
 }
 
-/** Updates HAProxy, then reloads it if necessary: ended tasks must not get requests during a reload. */
+/** Applies a plan. Running workers are updated before any reload, so that ended tasks get no requests during it. */
 async function applyPlan(state: State, plan: IngressPlan): Promise<void> {
   const { workers, options } = state;
   const found = await processesOf(state);
@@ -254,7 +254,7 @@ async function applyPlan(state: State, plan: IngressPlan): Promise<void> {
   await updateAll(state, newest, current);
 }
 
-/** Returns undefined when HAProxy does not run. Its master does not answer for a moment during a reload. */
+/** Returns HAProxy's processes; undefined if it is not running. Retries while the master is busy with a reload. */
 async function processesOf(state: State): Promise<WorkerProcesses | undefined> {
   for (;;) {
     const found = await state.workers.processes();

@@ -28,6 +28,7 @@ import { askHaproxy } from './runtime-socket.ts';
 export interface Workers {
   /** Returns undefined when HAProxy does not run. */
   processes(): Promise<WorkerProcesses | undefined>;
+  /** Returns the digest of the configuration that a worker has loaded. */
   mark(pid: number): Promise<string>;
   /** Updates a worker to match the plan. Rejects with INTERNAL if it refuses a command. */
   update(pid: number, plan: IngressPlan, role: WorkerRole): Promise<void>;
@@ -98,18 +99,18 @@ export function connectWorkers(socketPath: string): Workers {
   }
 
   /**
-   * Returns the open requests (the column `scur`) on all workers, grouped by `keyOf`. `partsOf` returns arguments of
-   * `show stat`: a backend or -1 for all, a type (2 = backends, 4 = servers), and -1 for all servers.
+   * Returns the open requests (the column `scur`) on all workers, grouped by `keyOf`. `statArgsOf` returns the
+   * `show stat` arguments: a backend or -1 for all, a type (2 = backends, 4 = servers), and -1 for all servers.
    */
   async function sumOpen(
-    partsOf: (pid: number) => readonly string[],
+    statArgsOf: (pid: number) => readonly string[],
     keyOf: (row: StatisticsRow) => string,
   ): Promise<ReadonlyMap<string, number>> {
     const open = new Map<string, number>();
     const found = await processes();
     const pids = found === undefined ? [] : [found.current ?? 0, ...found.old].filter((pid) => pid > 0);
     for (const pid of pids) {
-      const answers = await ask(pid, ...partsOf(pid).map((part) => `show stat ${part}`));
+      const answers = await ask(pid, ...statArgsOf(pid).map((args) => `show stat ${args}`));
       for (const row of parseStatistics(answers)) {
         const key = keyOf(row);
         if (key !== '') open.set(key, (open.get(key) ?? 0) + Number(row.scur));

@@ -58,7 +58,7 @@ static void reap_children(void) {
     int status;
     pid_t ended = waitpid(-1, &status, WNOHANG);
     if (ended <= 0) return;
-    /* Most processes are health checks, and their list is the shortest. */
+    /* Executions are searched first: most ended processes are health checks, and that list is short. */
     if (execution_process_ended(ended, status)) continue;
     if (takeover_process_ended(ended, status)) continue;
     (void)container_process_ended(ended, status);

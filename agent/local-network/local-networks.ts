@@ -36,7 +36,7 @@ export async function openLocalNetworks(options: LocalNetworksOptions) {
   const files = openNetworkFiles(options.folder, log);
   const networks = new Map<string, Network>();
   for (const network of await files.load()) networks.set(network.id, network);
-  /** Sorted by age, without the built-in ones. */
+  /** Returns the networks, oldest first, without the built-in ones. */
   const list = () =>
     [...networks.values()].sort(
       (left, right) => left.createdAtMs - right.createdAtMs || (left.id < right.id ? -1 : 1),
@@ -94,7 +94,7 @@ function openNetworkFiles(folder: string, log: Log) {
       await rm(recordPath(folder, id), { force: true });
       await syncFolder(folder);
     },
-    /** Ignores unreadable files with a warning. */
+    /** Returns the saved networks. Unreadable files are logged and skipped. */
     load: (): Promise<readonly Network[]> =>
       readRecordFolder(folder, (path, thrown) =>
         log('error', 'Cannot read a network; it is ignored.', { path, error: describeError(thrown) }),

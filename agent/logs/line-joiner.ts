@@ -23,7 +23,7 @@ interface OpenLine {
   last: LogRecord;
 }
 
-/** Reports whether a file's line of this length may be a piece that continues. */
+/** Reports whether a record of this size in the file is large enough to be a piece of a split line. */
 export function mayHoldPiece(lineBytes: number): boolean {
   return lineBytes > MIN_PIECE_BYTES;
 }

@@ -58,7 +58,8 @@ function createLogReader(path: string, allFiles: readonly LogFile[], start: LogP
         const lastLine = bytes.subarray(end < 2 ? 0 : bytes.lastIndexOf(LINE_FEED, end - 2) + 1, end);
         return { records: parseLines(bytes.subarray(0, end)), bytes: end, lastLine };
       }
-      // No record fills a whole read, so skip it. Reread a shorter piece: the keeper may truncate a partial record.
+      // A full read without a line feed is too long for a record, and is skipped. A shorter one is a partial record.
+      // It is read again next time, because the keeper may complete or truncate it.
       if (bytes.length >= READ_BYTES) {
         offset += bytes.length;
         return { records: [], bytes: bytes.length, lastLine: new Uint8Array() };
@@ -95,7 +96,7 @@ function createLogReader(path: string, allFiles: readonly LogFile[], start: LogP
   };
 }
 
-/** Reads whole lines from any number of records. */
+/** A reader that joins the records of a split line, and returns whole lines. */
 export interface LineReader extends LogReader {
   /** Returns the unfinished lines. Called at the end, or when the next record does not continue them. */
   end(): readonly LogRecord[];

@@ -11,7 +11,7 @@ export interface LogFile {
   readonly key: string;
 }
 
-/** How often to try opening the files while they are being rotated, which takes microseconds. */
+/** The number of attempts to open the files during a rotation. A rotation takes only microseconds. */
 const MAX_ATTEMPTS = 20;
 
 interface FileIdentity {

@@ -64,8 +64,8 @@ async function* publishRequests(
 }
 
 /**
- * Answers the log requests of the leader. The leader limits the number of requests, but a request that follows a
- * service has a subscription for each group of tasks that started since.
+ * Answers the log requests of the leader. There is no limit on subscriptions here: the leader limits the requests, and
+ * one request that follows a service opens another subscription whenever new tasks start.
  */
 export async function publishLogs(
   client: Client,

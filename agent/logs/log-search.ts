@@ -33,7 +33,7 @@ async function linesBefore(handle: FileHandle, end: number): Promise<{ start: nu
   const bytes = await readBytes(handle, from, end);
   if (from === 0) return { start: 0, lines: bytes };
   const cut = bytes.indexOf(LINE_FEED) + 1;
-  // Longer lines are not records, and are skipped.
+  // A line that fills the whole read is too long for a record. It is returned cut, and fails to parse.
   const start = cut === 0 || cut === bytes.length ? from : from + cut;
   return { start, lines: bytes.subarray(start - from) };
 }
@@ -56,24 +56,25 @@ export async function earlierPieces(
   position: LogPosition,
 ): Promise<readonly LogRecord[]> {
   const pieces: LogRecord[] = [];
-  const bytesOf = new Map<LogRecord['stream'], number>([
+  // The bytes collected for each stream. A stream is removed once the start of its line is found.
+  const openLineBytes = new Map<LogRecord['stream'], number>([
     ['stdout', 0],
     ['stderr', 0],
   ]);
   let { index, offset } = position;
-  for (let gap = 0; bytesOf.size > 0 && gap < MAX_GAP_BYTES; ) {
+  for (let gap = 0; openLineBytes.size > 0 && gap < MAX_GAP_BYTES; ) {
     const file = files[index];
     if (file === undefined) break;
     const { start, lines } = await linesBefore(file.handle, offset);
     gap += offset - start;
     for (const record of parseLines(lines).toReversed()) {
-      const bytes = bytesOf.get(record.stream);
-      if (isBreak(record)) bytesOf.clear();
+      const bytes = openLineBytes.get(record.stream);
+      if (isBreak(record)) openLineBytes.clear();
       else if (bytes !== undefined && (!lineContinues(record) || bytes > MAX_LINE_BYTES))
-        bytesOf.delete(record.stream);
+        openLineBytes.delete(record.stream);
       else if (bytes !== undefined) {
         pieces.push(record);
-        bytesOf.set(record.stream, bytes + Buffer.byteLength(record.text));
+        openLineBytes.set(record.stream, bytes + Buffer.byteLength(record.text));
         gap = 0;
       }
     }

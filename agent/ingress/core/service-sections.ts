@@ -28,7 +28,7 @@ const LOGIN_EXPIRY = '1m';
 const LOGINS = '10k';
 /** HAProxy rejects numbers from 2^31 on, also for times in milliseconds. */
 const LARGEST_NUMBER = 2_000_000_000;
-/** A line has at most 64 words. */
+/** HAProxy allows at most 64 words in a line. */
 const ADDRESSES_PER_LINE = 50;
 const TOKEN = /^[A-Za-z0-9!#$&*+.^_`|~-]+$/;
 
@@ -202,7 +202,7 @@ function stripLines(stripped: string): readonly string[] {
   ];
 }
 
-/** HAProxy computes the cookie from the address of the task and the key, so all nodes use the same one. */
+/** HAProxy derives the cookie from the task's address and the service ID, so it is the same on all nodes. */
 function cookieLines(serviceId: string, { stickyCookie, plainHttp }: Ingress): readonly string[] {
   if (stickyCookie === undefined || !TOKEN.test(stickyCookie)) return [];
   const secure = plainHttp === true ? '' : ' secure';

@@ -12,7 +12,7 @@ import type { ActualServer, WorkerState } from './worker-state.ts';
 const NO_SERVERS: PlannedServers = new Map();
 const ENABLE_COOKIES = 'enable dynamic-cookie backend';
 
-/** Routes are only updated on the current worker, and only if its configuration has all backends. */
+/** Decides whether an HAProxy worker gets route updates: it must be current, and have all sections of the plan. */
 export interface WorkerRole {
   /** True when the worker accepts connections. */
   readonly isCurrent: boolean;

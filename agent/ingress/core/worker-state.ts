@@ -17,7 +17,7 @@ export interface WorkerState {
 /** The processes of HAProxy, as its master lists them. */
 export interface WorkerProcesses {
   readonly master: number;
-  /** Accepts connections; undefined while there is none. */
+  /** The PID of the worker that accepts connections; undefined while there is none. */
   readonly current: number | undefined;
   /** Workers from before a reload, until their last connection ends. */
   readonly old: readonly number[];
@@ -75,7 +75,7 @@ export function parseServers(backends: string, text: string): ActualServers {
   return servers;
 }
 
-/** Reads the answer to `show map FILE`: an address, a key and a value in each line. */
+/** Reads the answer to `show map FILE`: each line has a memory address, a key and a value. */
 export function parseMap(text: string): MapContent {
   const content = new Map<string, string>();
   for (const line of text.split('\n')) {

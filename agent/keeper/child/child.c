@@ -35,14 +35,14 @@
 
 static int send_status(char status) { return write(CHILD_STATUS, &status, 1) == 1 ? 0 : -1; }
 
-/* The caller runs its hooks while the child waits here. */
+/* Waits while the caller of a one-shot start runs its OCI hooks. */
 static int await_hooks(void) { return send_status(STATUS_WAITING) < 0 ? -1 : await_keeper(); }
 
 static void end_by_signal(int number) { _exit(128 + number); }
 
 /*
- * The kernel ignores signals without a handler for the first process of a PID namespace, so this sets handlers. The
- * exec removes them.
+ * The kernel ignores signals without a handler for the first process of a PID namespace, so this sets handlers
+ * that exit. The exec removes them.
  */
 static int exit_on_signals(void) {
   const int signals[] = {SIGHUP, SIGINT, SIGTERM};
@@ -76,7 +76,7 @@ static int await_start(struct child *child) {
 #define MAX_DEPTH 512
 #define ENTRIES_BYTES 4096
 
-/* Sets the label by the descriptor's path, because links, sockets and devices cannot be opened normally. */
+/* Labels are accessed through this path, because links, sockets and devices can only be opened with O_PATH. */
 static void format_descriptor_path(int file, char *path, size_t size) {
   (void)snprintf(path, size, "/proc/self/fd/%d", file);
 }

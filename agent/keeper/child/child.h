@@ -29,7 +29,7 @@
 #define TERMINAL_DESCRIPTORS 2
 /* Sent by the keeper when its own steps are done. */
 #define STATUS_GO 'G'
-/* Sent when the first stage has created the process that becomes the program, with its PID. */
+/* Sent by the first stage (see users.h) with the PID of the process that becomes the program. */
 struct stage_message {
   char kind[4];
   int32_t pid;
@@ -38,7 +38,7 @@ struct stage_message {
 
 /* Namespaces of other containers to join; -1 = none. */
 struct namespace_joins {
-  /* Pidfds. */
+  /* Pidfds of the containers whose PID, IPC and network namespaces are joined. */
   int pid;
   int ipc;
   int net;

@@ -132,7 +132,7 @@ static void read_interpreter(const struct head *head, char *out) {
   out[length] = 0;
 }
 
-/* Reports whether the interpreter exists, so that it must be checked too. */
+/* Returns true if the script's interpreter is executable. Otherwise sets the fault and returns false. */
 static bool examine_script(char *interpreter, const char *subject, struct exec_fault *fault) {
   size_t length = strlen(interpreter);
   if (length == 0) {
@@ -173,7 +173,7 @@ void predict_exec_fault(const char *path, struct exec_fault *fault) {
     struct head head;
     bool readable = read_head(path, &head);
     SCOPED_FD file = head.file;
-    /* A file that can be executed but not read is not a script. */
+    /* An unreadable file cannot be examined, so nothing is predicted. */
     if (!readable || file < 0) return;
     if (memcmp(head.bytes, ELFMAG, SELFMAG) == 0) return examine_binary(&head, subject, fault);
     if (memcmp(head.bytes, "#!", 2) != 0) return examine_text(&head, subject, fault);
@@ -196,8 +196,8 @@ int check_program(const char *path, struct exec_fault *fault) {
     return -1;
   }
   /*
-   * If the node itself runs under an old seccomp filter, faccessat2 may fail with EPERM, which the call itself never
-   * returns. In that case execve reports the real reason.
+   * If the node itself runs under an old seccomp filter, the filter may reject faccessat2 with EPERM. The file
+   * then counts as executable, and execve reports any real problem.
    */
   if (faccessat(AT_FDCWD, path, X_OK, AT_EACCESS) == 0 || errno == EPERM) return 0;
   int error = errno;

@@ -142,7 +142,7 @@ static bool lists_member(char *members, const char *name) {
   return false;
 }
 
-/* Reads /etc/group only once. Returns false when the named group is missing. */
+/* Sets the primary group to `name`, and returns false if it is missing. With NULL, adds the user's groups instead. */
 static bool find_groups(struct child *child, const char *name, struct identity *identity) {
   SCOPED_FD file = begin_accounts(child, "/etc/group");
   if (file < 0) return false;
@@ -267,8 +267,8 @@ int drop_bounding(struct child *child) {
 
 /*
  * Sets the permitted and effective capabilities to those in STEP_FLAGS that the process has, and clears the inheritable
- * and ambient ones (CVE-2022-24769). The capability to load a filter stays until the exec, which drops it because the
- * bounding set does not contain it.
+ * and ambient ones (CVE-2022-24769). If a seccomp filter needs CAP_SYS_ADMIN to be loaded, that capability is kept too.
+ * The exec drops it unless the bounding set contains it.
  */
 int set_capabilities(struct child *child) {
   uint64_t kept = filter_needs_sys_admin(child) ? 1ull << CAP_SYS_ADMIN : 0;

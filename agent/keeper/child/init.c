@@ -17,7 +17,7 @@
 
 static struct exec_fault predicted;
 
-/* Removes the explanation from the environment of the program, where it is the last variable. */
+/* If the last variable of `env` is INIT_FAULT, parses it into `predicted` and removes it. */
 static void take_predicted_fault(char **env) {
   char **last = env;
   while (*last != NULL && last[1] != NULL) last++;
@@ -41,7 +41,7 @@ static noreturn void report_and_exit(const char *program, int error) {
  * and forward them, so that they arrive twice. On a terminal the new group becomes the foreground group.
  */
 static noreturn void become_program(char **argv, char **env, const sigset_t *mask) {
-  /* A filter of the container may forbid the call. The program runs anyway. */
+  /* The container's seccomp filter may forbid the call. The program runs anyway. */
   (void)setpgid(0, 0);
   if (isatty(STDIN_FILENO) == 1) (void)tcsetpgrp(STDIN_FILENO, getpgrp());
   (void)sigprocmask(SIG_SETMASK, mask, NULL);

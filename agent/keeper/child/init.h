@@ -6,7 +6,7 @@
 
 #define INIT_NAME "skep-init"
 
-/* The variable with the expected problem of the program: `errno text`. It is not passed to the program. */
+/* An environment variable that tells the reaper why the exec may fail, as `errno text`. The reaper removes it. */
 #define INIT_FAULT "SKEP_INIT_FAULT="
 
 /* `argv` is skep-init, the path of the program, and its arguments. Exits with the program's exit code or signal. */

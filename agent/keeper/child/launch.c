@@ -111,9 +111,9 @@ static void execute_init(struct child *child, const char *path, const struct exe
 }
 
 /*
- * During an exec the process already belongs to its user namespace, but the old descriptors are still open. Root in a
- * joined container could access them through /proc. So they are closed first, except the status socket and, with
- * --init, the reaper's program, which contains no secrets.
+ * Closes descriptors before the exec. O_CLOEXEC is not enough: there is a moment during execve when root in a joined
+ * container could still reach them through /proc. Only the status socket stays open and, with --init, the reaper's
+ * program, which contains no secrets.
  */
 static void close_descriptors(struct child *child, bool is_init) {
   int *const owned[] = {&child->root, &child->users, &child->device_folder, &child->procfs, &child->mounts,

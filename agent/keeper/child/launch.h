@@ -7,7 +7,10 @@
 #include "child/child.h"
 
 int enter_workdir(struct child *child);
-/* Uses PATH of the step's environment. Returns -1 with an explanation. Must be called before a filter is loaded. */
+/*
+ * Looks up a program in the step's PATH, and writes its path to `out`. On failure, stores the reason in `child` and
+ * returns -1. Must be called before the seccomp filter is loaded.
+ */
 int find_program(struct child *child, const char *program, char *out, size_t size);
 int execute(struct child *child);
 

@@ -51,7 +51,7 @@ int mount_overlay(struct child *child) {
 
 /*
  * CVE-2019-16884, CVE-2023-27561: a link in the image must not lead a mount into /proc, where it would cover masked and
- * read-only paths. The descriptor shows the real path.
+ * read-only paths. The check uses the opened target, so all links are already resolved.
  */
 static int refuse_proc(struct child *child, int target) {
   struct statfs filesystem;
@@ -77,7 +77,7 @@ static int explain_filesystem(struct child *child, int filesystem) {
   return explain(child, "%s", message + 2);
 }
 
-/* Commas within quotes belong to the option, because SELinux labels contain them. The quotes are removed. */
+/* Returns the next comma-separated option without its quotes. Quoted commas, as in SELinux labels, do not split. */
 static char *next_option(char **rest) {
   char *option = *rest, *to = option;
   bool quoted = false;
@@ -133,7 +133,7 @@ static int open_mount_point(struct child *child) {
   return target;
 }
 
-/* Returns the options of the step, and adds the mode of the folder that the mount will cover, if this folder exists. */
+/* Returns the options of the step, plus `mode=` with the mode of the mount point if that folder already exists. */
 static const char *options_with_mode(struct child *child, char *buffer, size_t size) {
   const struct step *step = child->step;
   bool links = (step->flags & MOUNT_REFUSE_LINKS) == 0;

@@ -22,7 +22,7 @@ int open_namespace(pid_t pid, const char *kind) {
   return open(path, O_RDONLY | O_CLOEXEC);
 }
 
-/* The clone has already created the PID namespace. */
+/* The PID namespace is not joined here, because that must happen before the clone. */
 int join_early(struct child *child) {
   if (child->joins.ipc >= 0 && setns(child->joins.ipc, CLONE_NEWIPC) < 0)
     return explain(child, "cannot join the IPC namespace of the other container");
@@ -72,7 +72,10 @@ int open_shm_slot(struct child *child) {
   return tree < 0 ? explain(child, "cannot open /dev/shm of the other container") : 0;
 }
 
-/* Skips a PID namespace, which was joined before the clone, unless DO_ENTER_USERS will clone again. */
+/*
+ * Joins the namespace at the step's path. A PID namespace was already joined before the clone and is skipped, unless
+ * DO_ENTER_USERS will clone again.
+ */
 int join_path(struct child *child) {
   const struct step *step = child->step;
   if ((step->flags & CLONE_NEWPID) != 0 && !has_step(child->list, DO_ENTER_USERS)) return 0;

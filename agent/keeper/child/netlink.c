@@ -10,7 +10,7 @@
 
 /* The largest message that the kernel creates for a dump. */
 #define RECEIVE_BYTES 65536
-/* The limit of messages for one request, in case a dump never ends. */
+/* The limit of datagrams in the answer to one request, in case a dump never ends. */
 #define MAX_DATAGRAMS 65536
 
 static int open_socket(int protocol) {
@@ -95,7 +95,7 @@ int netlink_exchange(int protocol, const uint8_t *bytes, uint32_t length, struct
   if (sent < 0) return -1;
   static uint8_t datagram[RECEIVE_BYTES] __attribute__((aligned(8)));
   struct answer answer = {.messages = messages, .text = text, .text_size = text_size};
-  /* The kernel queues the answers before sendto returns, and the next part of a dump while the previous one is read. */
+  /* EAGAIN marks the end: the kernel queues answers during sendto, and each further part of a dump during recv. */
   for (int count = 0; count < MAX_DATAGRAMS; count++) {
     ssize_t received = recv(netlink, datagram, sizeof datagram, MSG_DONTWAIT | MSG_TRUNC);
     if (received < 0 && errno == EINTR) continue;

@@ -128,7 +128,7 @@ int make_host_folder(const char *path, mode_t mode) {
   }
 }
 
-/* The destination for folders that are nested too deep, and the number of folders moved there. */
+/* `top` is the folder being removed. Folders nested too deep are moved into it, and counted in `moved`. */
 struct removal {
   int top;
   unsigned int moved;

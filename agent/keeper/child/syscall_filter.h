@@ -8,7 +8,7 @@
 
 int keep_capabilities(void);
 int remember_filter(struct child *child);
-/* Reports whether a filter that needs CAP_SYS_ADMIN is still to be loaded. */
+/* Reports whether a filter is waiting to be loaded, and loading it needs CAP_SYS_ADMIN. */
 bool filter_needs_sys_admin(const struct child *child);
 /* Loads the filter, which applies from now on. Must be the last call before the exec. */
 int load_filter(struct child *child);

@@ -37,7 +37,7 @@ static int map_users(struct child *child, pid_t holder) {
   return child->users < 0 ? -1 : 0;
 }
 
-/* The descriptor keeps the namespace after the process that created it has ended. */
+/* A short-lived process creates the user namespace. The descriptor `child->users` then keeps the namespace alive. */
 int make_user_namespace(struct child *child) {
   child->root_user = (uid_t)child->step->number;
   child->root_group = (gid_t)child->step->mode;
@@ -61,7 +61,7 @@ int make_user_namespace(struct child *child) {
   return result;
 }
 
-/* `tree` is still detached, because the kernel does not map the IDs of attached mounts. */
+/* `tree` must be detached, because the kernel does not map the IDs of attached mounts. */
 int map_tree(struct child *child, int tree) {
   struct mount_attr mapped = {.attr_set = MOUNT_ATTR_IDMAP, .userns_fd = (uint64_t)child->users};
   if (mount_setattr(tree, "", AT_EMPTY_PATH, &mapped, sizeof mapped) == 0) return 0;
@@ -76,7 +76,7 @@ int mount_mapped_layers(struct child *child) {
   return move_mount(layers, "", AT_FDCWD, step->other, MOVE_MOUNT_F_EMPTY_PATH);
 }
 
-/* Mounts the folder outside the user namespace, because a file system from inside does not allow access to devices. */
+/* Mounts a tmpfs for device nodes. It must be mounted outside the user namespace, or its devices cannot be opened. */
 static int mount_device_folder(struct child *child) {
   SCOPED_FD filesystem = fsopen("tmpfs", FSOPEN_CLOEXEC);
   if (filesystem < 0) return -1;

@@ -27,7 +27,7 @@ struct captured {
   uint8_t bytes[MAX_CAPTURED_BYTES];
 };
 
-/* Reads output, and keeps only its start. Returns false at the end. */
+/* Reads output, and discards everything beyond MAX_CAPTURED_BYTES. Returns false at end of file or on an error. */
 static bool read_output(struct captured *program) {
   static uint8_t chunk[16384];
   ssize_t received = read(program->execution.watch.descriptor, chunk, sizeof chunk);
@@ -94,7 +94,7 @@ static void on_exit_status(struct execution *execution, int status) {
   struct captured *program = (struct captured *)execution;
   struct step_failure failure;
   bool failed = read_failure(program, &failure);
-  /* Reads at most one pipe buffer, without waiting for the end: a leftover process may keep the pipe open. */
+  /* Drains the pipe with a few reads, without waiting for end of file: a leftover process may keep it open. */
   for (int turn = 0; turn < 8 && execution->watch.descriptor >= 0; turn++)
     if (!read_output(program)) break;
   if (failed && !program->timed_out) execution_answer_failure(execution, &failure);

@@ -1,4 +1,4 @@
-/* The removal of a container's groups and folder after its end. */
+/* Removes a container's control groups and folder after it has ended. */
 #ifndef SKEP_CLEANUP_H
 #define SKEP_CLEANUP_H
 
@@ -8,7 +8,7 @@
 void set_state_folder(const char *folder);
 const char *state_folder(void);
 
-/* Kills the remaining processes first. This may take long, so a worker process calls it. Returns 0 or an errno. */
+/* Kills leftover processes, and removes the groups and the folder. Slow: run it in a worker. Returns 0 or an errno. */
 int clean_up(const char *id, char *const *cgroups, int count);
 
 /*
@@ -17,7 +17,7 @@ int clean_up(const char *id, char *const *cgroups, int count);
  */
 bool try_quick_clean_up(const char *id, char *const *cgroups, int count);
 
-/* Waits until no process is left, so a worker process calls it. Returns 0 or an errno. */
+/* Kills all processes in the groups, and blocks until they are gone. Returns 0 or an errno. */
 int kill_all_processes(char *const *cgroups, int count);
 
 /* Returns the counter `oom_kill` in memory.oom_control or memory.events; 0 when it cannot be read. */

@@ -310,7 +310,7 @@ bool container_is_running(const struct container *container) {
   return container->phase == CONTAINER_RUNNING && !container->exit_pending;
 }
 
-static void kill_container(struct container *container) {
+static void mark_killed(struct container *container) {
   container->killed = true;
   if (container->paused) thaw_groups(container->cgroups, container->cgroup_count);
   container->paused = false;
@@ -323,7 +323,7 @@ void container_signal(struct container *container, int number, struct reply_addr
   if (ended) return answer_error(reply, ERROR_NOT_FOUND, ESRCH, "the container has ended");
   int error = pidfd_send_signal(container->pidfd, number, NULL, 0) == 0 ? 0 : errno;
   if (number == SIGKILL && error == ESRCH) error = 0;
-  if (error == 0 && number == SIGKILL) kill_container(container);
+  if (error == 0 && number == SIGKILL) mark_killed(container);
   if (error == 0) return answer_ok(reply);
   answer_error(reply, error == ESRCH ? ERROR_NOT_FOUND : ERROR_SYSTEM, error, "cannot send the signal");
 }
@@ -410,7 +410,7 @@ static void program_ended(struct container *container) {
   finish_container(container);
 }
 
-/* Kills the remaining processes of a container without its own PID namespace. Returns false when that fails. */
+/* Starts a worker that kills the leftover processes of a container without a PID namespace. False on failure. */
 static bool begin_ending(struct container *container) {
   container->phase = CONTAINER_ENDING;
   container->cleaner = spawn_worker();
@@ -420,7 +420,7 @@ static bool begin_ending(struct container *container) {
 
 static void first_process_ended(struct container *container, int status) {
   if (container->phase == CONTAINER_STARTING) read_status(container);
-  /* While the first stage runs, it keeps the status socket open, so the keeper has not yet noticed the exec. */
+  /* The exec has happened, but went unnoticed because the first stage still holds the status socket. Finish now. */
   if (container->phase == CONTAINER_STARTING && container->about_to_exec && container->first_stage != 0) {
     finish_start(container, &container->terminal);
     close_terminal(&container->terminal);

@@ -38,7 +38,7 @@ struct container {
   enum container_phase phase;
   pid_t pid;
   int pidfd;
-  /* The first stage, which created `pid`; 0 when it has ended or there was none. */
+  /* The process that set up the user namespace and created `pid`; 0 when it has ended or there was none. */
   pid_t first_stage;
   /* True when the container has its own PID namespace, so that the kernel kills all processes with the first one. */
   bool has_pid_namespace;

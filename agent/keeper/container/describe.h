@@ -10,7 +10,7 @@ struct writer;
 
 bool container_id_is_valid(const char *id);
 void container_describe(const struct container *container, struct writer *writer, uint16_t tag);
-/* Sends the end of a container to all subscribers. */
+/* Tells all subscribers that a container has exited. */
 void push_exit_event(const struct container *container);
 
 #endif

@@ -51,7 +51,7 @@ void execution_start(const struct execution_kind *kind, struct reader reader, ui
 /* Allocates an execution with `size` bytes, and adds it to the list. Returns NULL when memory is exhausted. */
 struct execution *execution_create(const struct execution_kind *kind, size_t size, struct reply_address reply);
 void execution_free(struct execution *execution);
-/* Returns the next execution of this kind, or the first one after NULL; NULL at the end. */
+/* Returns the next execution of this kind, or NULL at the end. Pass NULL to get the first one. */
 struct execution *execution_next(const struct execution_kind *kind, const struct execution *execution);
 void execution_set_deadline(struct execution *execution, int64_t deadline_ms);
 /* Counts the executions of this kind with a deadline: all captured programs, or streamed programs that are starting. */

@@ -61,7 +61,7 @@ static noreturn void serve(int socket) {
   _exit(0);
 }
 
-/* Closes the streams of containers from an earlier keeper, because a copy here would keep them open. */
+/* Closes the descriptors that the forker does not need. After a takeover, they would keep container streams open. */
 static void close_others(int socket) {
   int highest = socket;
   for (int descriptor = FIRST_KEEPER_DESCRIPTOR; descriptor <= highest; descriptor++) {
@@ -82,7 +82,7 @@ static void rename_self(char **argv) {
 
 void forker_begin(char **argv) {
   int descriptors[2];
-  /* The socket must have higher descriptors than those in spawn_needs, because close_others closes all above it. */
+  /* close_others closes everything above this socket, so the descriptors of spawn_needs must be opened before it. */
   if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, descriptors) < 0) return perror("skep-keeper: forker");
   struct timeval timeout = {.tv_sec = FORKER_TIMEOUT_MS / 1000, .tv_usec = FORKER_TIMEOUT_MS % 1000 * 1000};
   (void)setsockopt(descriptors[0], SOL_SOCKET, SO_RCVTIMEO, &timeout, sizeof timeout);
@@ -104,7 +104,7 @@ static bool send_request(struct reader fields, const struct forked_descriptors *
   return send_with_descriptors(keeper_end, fields.at, (size_t)(fields.end - fields.at), passed, PASSED_COUNT) == 0;
 }
 
-/* Returns the PID, or -1: with errno 0 after a failed clone, otherwise because the forker does not answer. */
+/* Returns the child's PID, or -1. errno is then 0 if the clone failed, and nonzero if the forker did not answer. */
 static pid_t receive_answer(void) {
   int32_t pid = -1;
   ssize_t received;

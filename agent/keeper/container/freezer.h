@@ -4,7 +4,7 @@
 
 #include <stdbool.h>
 
-/* Waits up to 2 s. After a failure the processes are thawed, and an errno is returned. Called by a worker process. */
+/* Blocks for up to 2 s, so run it in a worker. Returns 0, or an errno after thawing the processes again. */
 int freeze_groups(char *const *cgroups, int count);
 /* Thaws the processes without waiting. */
 void thaw_groups(char *const *cgroups, int count);

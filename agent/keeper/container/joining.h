@@ -17,7 +17,7 @@ struct join_request {
   const char *net;
 };
 
-/* Reads a FIELD_JOIN_… field. Returns false for other fields and malformed fields. */
+/* Reads a FIELD_JOIN_* field. Returns false for other fields and malformed fields. */
 bool read_join(struct join_request *request, const struct field *field);
 /*
  * Finds the containers. Returns false, with the reason in `text`, if a container is not running. The pidfds in `out`

@@ -28,7 +28,7 @@
 #define INSTRUCTIONS_PER_RULE 8
 #define FRAME_INSTRUCTIONS 8
 
-/* Comparisons use signed 32-bit numbers, but device numbers have at most 20 bits. */
+/* Device numbers have at most 20 bits, so they fit into the signed 32-bit operand of a comparison. */
 #define MAX_DEVICE_NUMBER 0xfffffu
 
 struct program {
@@ -102,7 +102,7 @@ static int load_filter(const uint8_t *rules, uint32_t length) {
   return (int)bpf(BPF_PROG_LOAD, &attributes, sizeof attributes);
 }
 
-/* Reuses the last program, because most containers have the same rules. */
+/* Returns the BPF program for these rules. The last one is cached, because most containers have the same rules. */
 static int filter_of(const uint8_t *rules, uint32_t length) {
   static uint8_t cached_rules[MAX_DEVICE_RULES * DEVICE_RULE_BYTES];
   static uint32_t cached_length;

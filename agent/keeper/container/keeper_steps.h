@@ -6,7 +6,10 @@
 
 #include "protocol/steps.h"
 
-/* Returns false and fills `failure`. `container_net` is -1 before the clone. */
+/*
+ * Runs the steps that are due before the clone, or those due after it. If one fails, fills `failure` and returns false.
+ * `container_net` is the container's network namespace, or -1 before the clone.
+ */
 bool run_keeper_steps(const struct step_list *list, bool after_clone, int container_net,
                       struct step_failure *failure);
 

@@ -24,7 +24,7 @@ bool is_sealed(int program) {
   return seals >= 0 && (seals & SEALS) == SEALS;
 }
 
-/* Returns the 64-bit FNV-1a hash, which distinguishes builds but is not cryptographic. */
+/* Uses the 64-bit FNV-1a hash, which distinguishes builds but is not cryptographic. */
 bool hash_program(int program, char build[BUILD_BYTES]) {
   static uint8_t chunk[65536];
   uint64_t hash = 0xcbf29ce484222325u;

@@ -10,8 +10,8 @@
  */
 int open_sealed_program(int program);
 bool is_sealed(int program);
-/* Returns a hash of the program that identifies its build. */
 #define BUILD_BYTES 17
+/* Writes a hash that identifies the program's build to `build`. Returns false if the program cannot be read. */
 bool hash_program(int program, char build[BUILD_BYTES]);
 
 #endif

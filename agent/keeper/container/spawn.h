@@ -27,7 +27,7 @@ struct spawned {
 
 struct spawn_request {
   const struct step_list *list;
-  /* CLONE_NEW… flags. */
+  /* CLONE_NEW* flags. */
   uint64_t namespaces;
   /* The folder of the cgroup (v2) in which the process is created, or NULL. */
   const char *cgroup;
@@ -52,7 +52,7 @@ struct spawn_request {
 bool spawn_prepare(int program);
 /* Creates a child. Returns 0, or -1 with errno, and then nothing is left behind. */
 int spawn(const struct spawn_request *request, struct spawned *out);
-/* For a takeover: saves and loads the settings for children. The keeper has different settings for itself. */
+/* For a takeover: saves and loads the settings for children, such as the open file limit before it was raised. */
 void spawn_write_state(struct state_writer *state);
 bool spawn_read_state(const struct field *field);
 /* Called in the forker: creates a child of the keeper. Returns its PID, or -1 with errno. */

@@ -11,7 +11,7 @@
 #include "protocol/passing.h"
 #include "scope.h"
 
-/* A container could fake messages of the child only by tracing it. The message is checked anyway. */
+/* Checks that the descriptors form a terminal, in case a container traced the child and faked the message. */
 static bool is_terminal(const struct terminal *terminal) {
   unsigned int number;
   return ioctl(terminal->master, TIOCGPTN, &number) == 0 && isatty(terminal->slave) == 1 &&

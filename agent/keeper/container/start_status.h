@@ -15,7 +15,10 @@ struct terminal {
 
 enum start_status { START_PENDING, START_DONE, START_FAILED, START_DIED, START_NEXT_STAGE };
 
-/* Fills `failure`, `terminal` and `next`, which is the process that replaces the first stage. */
+/*
+ * Reads the child's pending messages. Sets `failure` for START_FAILED, `terminal` if the child sent one, and `next` for
+ * START_NEXT_STAGE: the PID of the process that replaces the child.
+ */
 enum start_status read_start_status(int socket, struct step_failure *failure, bool *about_to_exec,
                                     struct terminal *terminal, pid_t *next);
 void close_terminal(struct terminal *terminal);

@@ -10,7 +10,7 @@
 
 /* Readers ignore unknown tags. So this number changes only when a new tag must not be ignored. */
 #define STATE_FORMAT_NUMBER 1
-/* The exit code of `--can-resume FORMAT` for yes. Other programs are unlikely to use it. */
+/* `--can-resume FORMAT` exits with this code if it supports the format. An unrelated program is unlikely to use it. */
 #define CAN_RESUME_EXIT 73
 
 /* Numbers of removed tags must not be reused. */

@@ -43,7 +43,7 @@ static void kill_program(struct streamed *program) {
   if (program->execution.pid > 0) (void)pidfd_send_signal(program->execution.pidfd, SIGKILL, NULL, 0);
 }
 
-/* Tells the client once that the program does not run, and disconnects it. The process is reaped later. */
+/* Reports a failed start once, disconnects the client and kills the process. NULL `text` = report the failed step. */
 static void fail(struct streamed *program, int error, const char *text) {
   struct execution *execution = &program->execution;
   if (program->has_failed) return;

@@ -11,7 +11,7 @@ extern const struct execution_kind stream_exec;
 
 /*
  * For a takeover: running programs continue with the next keeper, but their clients are disconnected. Returns the next
- * program, or the first one after NULL.
+ * running program, or NULL at the end. Pass NULL to get the first one.
  */
 const struct execution *stream_exec_next(const struct execution *execution);
 void stream_exec_write_state(const struct execution *execution, struct state_writer *state);

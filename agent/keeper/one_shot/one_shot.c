@@ -231,7 +231,7 @@ static int move_to_high_number(int *from) {
   return moved;
 }
 
-/* Opens the gate for reading and writing, so that it neither blocks nor reports an end while the container waits. */
+/* Creates the gate, a FIFO on which the container waits for its start. O_RDWR avoids a blocking open and EOF. */
 static int open_gate(const char *path) {
   if (mkfifo(path, 0600) < 0) return -1;
   SCOPED_FD gate = open(path, O_RDWR | O_CLOEXEC | O_NOFOLLOW);
@@ -294,7 +294,7 @@ static enum progress take_next_stage(struct one_shot *shot, pid_t next) {
   while (waitpid(shot->pid, NULL, 0) < 0 && errno == EINTR) continue;
   shot->pid = next;
   char go = STATUS_GO;
-  /* If the process has already ended, the end of the connection shows it. */
+  /* Errors are ignored: if the process has already ended, the next read returns end of file. */
   (void)send(shot->status, &go, 1, MSG_NOSIGNAL);
   return PROGRESS_PENDING;
 }
@@ -305,7 +305,6 @@ static enum progress take_packet(struct one_shot *shot, struct step_failure *fai
   if (received < 0 && (errno == EINTR || errno == ECONNRESET)) return PROGRESS_PENDING;
   if (received == (ssize_t)sizeof *failure) {
     failure->text[sizeof failure->text - 1] = 0;
-    /* There is no reaper here, so a failure without a step does not come from the program. */
     return PROGRESS_FAILED;
   }
   if (received == (ssize_t)sizeof(struct stage_message)) {

@@ -22,7 +22,7 @@
 #define TREE_READ_ONLY_STRICT (1ull << 35)
 /* Replaces the mount at the target. */
 #define TREE_REPLACE (1ull << 36)
-/* For DO_FILTER_SYSCALLS. */
+/* For DO_FILTER_SYSCALLS: an earlier DO_KEEP_RIGHTS kept the capabilities across the change of user. */
 #define FILTER_WITH_KEPT_RIGHTS 1u
 /* For DO_JOIN_NAMESPACES: also joins the user namespace. STEP_NUMBER and STEP_MODE are its root's IDs on the node. */
 #define JOIN_USERS 1u
@@ -39,7 +39,7 @@
 #define USER_EXACT_GROUPS 1u
 /* For DO_STDIN_NULL: instead of standard input, replaces each standard stream that is the node's null device. */
 #define ONLY_NULL_STREAMS 1u
-/* For DO_AWAIT_START. */
+/* For DO_AWAIT_START: waits on the start FIFO instead of waiting for the caller's hooks. */
 #define AWAIT_GATE 1u
 /* For DO_ATTRIBUTES: the MS_ propagation bits start here, above the MOUNT_ATTR_ bits. */
 #define ATTRIBUTES_PROPAGATION 32u

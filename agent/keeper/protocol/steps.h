@@ -11,6 +11,7 @@
 /* The limit for steps in a request, more than any container needs. */
 #define MAX_STEPS 1024
 #define MAX_STRINGS 65536
+/* A slot holds a detached mount tree between the step that opens it and the step that attaches it. */
 #define MAX_TREE_SLOTS 192
 
 #define ALLOWED_NAMESPACES \
@@ -115,7 +116,7 @@ struct step_failure {
 bool read_step(struct step_list *list, const struct field *field);
 void free_steps(struct step_list *list);
 bool has_step(const struct step_list *list, enum step_kind kind);
-/* Returns an empty text for an invalid index. */
+/* Returns the name of a step; empty for an invalid index. */
 const char *step_name(const struct step_list *list, uint32_t index);
 bool step_tolerates(const struct step *step, int error);
 

@@ -76,7 +76,7 @@ enum field_tag {
   FIELD_WAITING = 34,
   /* The build of the keeper's program, in the answer to hello. */
   FIELD_BUILD = 35,
-  /* The numbers of activities that delay a takeover, in the answer of a busy keeper. */
+  /* In the answer of a busy keeper: how many activities of each kind delay the takeover. */
   FIELD_BUSY_STARTS = 36,
   FIELD_BUSY_CHANGES = 37,
   FIELD_BUSY_STREAMS = 38,

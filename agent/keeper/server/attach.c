@@ -11,7 +11,7 @@ struct attachment {
   uint64_t client;
   bool input;
   bool output;
-  /* True when the end of the client's input is the end of the program's input. */
+  /* True when the program's input is closed as soon as this client's input ends. */
   bool ends_input;
   /* True when the client got the message that the program accepts no more input. */
   bool knows_input_closed;

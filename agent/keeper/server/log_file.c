@@ -94,8 +94,8 @@ bool log_open(struct log_file *log, const char *path, const struct log_settings 
 }
 
 /*
- * Renames the current file to `<path>.1`, and gives each older file the next number. This ends at a missing number,
- * which a crash may have left, or replaces the oldest file.
+ * Renames the current file to `<path>.1`, and gives each older file the next number. Renaming stops at the first unused
+ * number, which a crash may have left. If all numbers are in use, the oldest file is overwritten.
  */
 static bool shift_files(const struct log_file *log) {
   char from[PATH_MAX], to[PATH_MAX];

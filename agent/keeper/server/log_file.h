@@ -14,7 +14,7 @@
 #define MAX_READ_PER_TURN 65536u
 /* The maximum number of files of one log, including the current one. */
 #define MAX_LOG_FILES 1000u
-/* A log that stopped on a full disk continues when this many bytes are free, and not for each single line. */
+/* After a full disk, logging resumes only when this many bytes are free, so that it does not stop again at once. */
 #define LOG_RESUME_BYTES 65536u
 
 enum log_kind { LOG_JSON_FILE = 0, LOG_NONE = 1 };

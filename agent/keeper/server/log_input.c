@@ -22,7 +22,10 @@ static bool read_number(const char *text, uint64_t maximum, uint64_t *number) {
   return errno == 0 && end != text && *end == 0 && *number > 0 && *number <= maximum;
 }
 
-/* Writes all complete lines at once. Moves the incomplete last line to the start of `input`, and returns its length. */
+/*
+ * Writes the complete lines that start with `{`, and drops the others. Moves the incomplete last line to the start of
+ * `input`, and returns its length.
+ */
 static size_t write_records(struct log_file *log, char *input, size_t length) {
   size_t kept = 0, start = 0;
   const char *newline;

@@ -5,7 +5,7 @@
 #define LOG_INPUT_OPTION "--write-log"
 
 /*
- * Appends the lines of standard input to PATH until the input ends. Files are rotated like the logs of containers.
+ * Appends the lines of standard input to `path` until the input ends. Files are rotated like the logs of containers.
  * Returns the exit code: 2 for invalid numbers, 1 when the file cannot be opened.
  */
 int run_log_input(const char *path, const char *max_bytes, const char *max_files);

@@ -15,7 +15,7 @@
 /* The records that are being written. One buffer is enough, because the keeper has a single thread. */
 static char batch[BATCH_BYTES];
 static size_t batch_length;
-/* The time of the current output in the records. */
+/* The timestamp that all records of the batch get. */
 static char batch_time[TIME_BYTES + 1];
 
 static void put(const char *bytes, size_t length) {
@@ -71,7 +71,7 @@ static size_t utf8_length(const unsigned char *at, size_t left) {
   return length;
 }
 
-/* Writes a character that must be escaped. Returns its length in the output. */
+/* Writes one character that is not plain ASCII, escaped if necessary. Returns the number of input bytes consumed. */
 static size_t put_special(const unsigned char *at, size_t left) {
   size_t taken = utf8_length(at, left);
   if (taken == 0) {

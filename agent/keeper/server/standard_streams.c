@@ -128,7 +128,7 @@ static void close_input(struct input_sink *sink) {
   sink->start = sink->length = 0;
 }
 
-/* The program accepts no more input. */
+/* Discards the waiting input, and tells the clients that the program accepts no more. */
 static void abort_input(struct input_sink *sink) {
   close_input(sink);
   attached_input_closed(sink->streams);
@@ -275,7 +275,7 @@ bool streams_read_state(struct standard_streams *streams, const struct field *fi
 
 bool streams_resume(struct standard_streams *streams) {
   struct input_sink *sink = &streams->input;
-  /* The takeover has disconnected the slow client. */
+  /* The takeover has disconnected the slow client, so reading can continue. */
   if (streams->flow == FLOW_SLOWED) streams->flow = FLOW_OPEN;
   if (streams->flow == FLOW_OPEN && !watch_outputs(streams)) return false;
   return sink->length == 0 || loop_resume(&sink->watch, EPOLLOUT);

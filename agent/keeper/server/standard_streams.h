@@ -38,6 +38,7 @@ struct input_sink {
   bool ending;
 };
 
+/* HELD: output is not read until a client attaches. SLOWED: reading is paused because a client is behind. */
 enum flow { FLOW_NOT_BEGUN, FLOW_HELD, FLOW_OPEN, FLOW_SLOWED };
 
 struct standard_streams {
@@ -52,7 +53,7 @@ struct standard_streams {
   bool is_terminal;
   /* True when the program's input ends with the input of the first client that can send input. */
   bool input_once;
-  /* True after this client has attached. */
+  /* True once a client that can send input has attached. */
   bool input_claimed;
   /* Called when a client has disconnected; NULL = never. */
   void (*client_lost)(struct standard_streams *streams);

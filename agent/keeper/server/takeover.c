@@ -75,8 +75,8 @@ static struct activity count_activity(void) {
   return count;
 }
 
-/* Reports whether the takeover must wait. If so, the client gets an answer with the reasons. */
-static bool is_busy(struct reply_address reply) {
+/* If any activity is in progress, sends the client ERROR_BUSY with the counts, and returns true. */
+static bool refuse_if_busy(struct reply_address reply) {
   struct activity count = count_activity();
   if (count.starts + count.changes + count.streams + count.execs == 0) return false;
   char text[200];
@@ -141,7 +141,7 @@ void takeover_request(struct reader reader, struct reply_address reply) {
   if (program < 0) return answer_error(reply, ERROR_SYSTEM, errno, "cannot read or run the new program");
   takeover.program = program;
   takeover.reply = reply;
-  if (force == 0 && is_busy(reply)) return reset_takeover();
+  if (force == 0 && refuse_if_busy(reply)) return reset_takeover();
   takeover.checker = fork();
   if (takeover.checker == 0) run_checker(program);
   if (takeover.checker < 0) return refuse(errno, "cannot run the new program to check its compatibility");
@@ -192,7 +192,7 @@ static void run_new_program(void) {
 
 void takeover_continue(int64_t now) {
   if (!takeover.ready) return;
-  if (is_busy(takeover.reply)) return reset_takeover();
+  if (refuse_if_busy(takeover.reply)) return reset_takeover();
   if (server_is_idle() || now >= takeover.quiet_deadline_ms) run_new_program();
 }
 

@@ -19,7 +19,7 @@
 /* Returns a hash of the running program; empty when it cannot be read. */
 const char *keeper_build(void);
 
-/* There is an answer only after a failure, because the new program starts without clients. */
+/* Begins a takeover. The client gets an answer only on failure: on success, its connection is closed. */
 void takeover_request(struct reader reader, struct reply_address reply);
 bool takeover_process_ended(pid_t pid, int status);
 int64_t takeover_next_deadline(void);

@@ -73,7 +73,7 @@ function freeAddress(network: Network, used: ReadonlyMap<string, string>, lastAs
   const size = blockLast(range) - range.first + 1;
   const last = parseAddress(lastAssigned);
   const start = last !== undefined && blockContains(range, last) ? last + 1 - range.first : 0;
-  // Only used and reserved addresses and both ends of the subnet are skipped, so more steps would find nothing.
+  // Only used and reserved addresses and the subnet's two ends are skipped, so this many steps find any free address.
   const steps = Math.min(size, used.size + reserved.size + 3);
   for (let step = 0; step < steps; step++) {
     const address = range.first + ((start + step) % size);

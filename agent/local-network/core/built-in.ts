@@ -15,7 +15,6 @@ const IDS: Readonly<Record<BuiltInName, string>> = {
 /** The ID of the default bridge, which has no name service: see docs/networks.md. */
 export const BRIDGE_ID = IDS.bridge;
 
-/** Docker shows the driver of the network `none` as null. */
 const DRIVERS: Readonly<Record<BuiltInName, NetworkDriver>> = {
   bridge: 'bridge',
   host: 'host',

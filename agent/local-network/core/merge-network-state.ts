@@ -42,7 +42,7 @@ function overlaps(network: Network, others: readonly NetworkItem[]): boolean {
   );
 }
 
-/** Returns the local networks that overlap a swarm network, which has priority because all nodes use it. */
+/** Returns the local networks that overlap a swarm network. The swarm network wins, because all nodes use it. */
 export function overlappedNetworks(
   networks: readonly Network[],
   networkState: NetworkState,

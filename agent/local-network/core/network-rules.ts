@@ -29,7 +29,7 @@ const ULA_PREFIX = 64;
 /** Modes of macvlan(8); the first is the default. */
 export const MACVLAN_MODES = ['bridge', 'private', 'vepa', 'passthru'] as const;
 const MACVLAN_OPTIONS = ['parent', 'macvlan_mode'];
-/** At most IFNAMSIZ minus the final zero, without characters that the kernel refuses. */
+/** A valid device name: at most 15 characters (IFNAMSIZ - 1), and none that the kernel refuses. */
 const DEVICE_PATTERN = /^[^/\s:]{1,15}$/;
 
 /** Docker's address pools for local networks, without its default bridge: /16 subnets, then /20. */

@@ -43,7 +43,7 @@ export function createConnectionCleanup(options: {
     addOrphans: () => {
       orphansWanted = true;
     },
-    /** Ends the connections to the added targets. After a failure, the run after `addOrphans` finds the rest. */
+    /** Ends the connections to the added targets. Failures are not retried; a later orphan scan catches up. */
     run: async (networkState: NetworkState) => {
       const targets = pending;
       const withOrphans = orphansWanted;

@@ -16,7 +16,7 @@ export interface KernelLink {
   readonly mac: string;
   readonly mtu: number;
   readonly up: boolean;
-  /** Null for other kinds of devices. */
+  /** Null unless this is a VXLAN device. */
   readonly vxlan: KernelVxlan | null;
   /** True when the device does not have the settings of `setLinkAddressing`. */
   readonly lacksAddressing?: true;

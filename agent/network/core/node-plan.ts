@@ -81,7 +81,7 @@ export function routerAddress(networkState: NetworkState, nodeId: string): strin
   return self === undefined || parseAddress(self.routerAddress) === undefined ? null : self.routerAddress;
 }
 
-/** The mark is also the number of the routing table that sends replies back to the peer. */
+/** Returns the packet mark of a peer. It is also the number of the routing table that sends replies to that peer. */
 export function peerMark(peerRouterAddress: string): number {
   return requireAddress(peerRouterAddress);
 }
@@ -239,7 +239,7 @@ function peerRoutes(
   return [{ ...direct, gateway: null, onlink: false, scopeLink: true }, replies];
 }
 
-/** Addresses on a local network belong to this node, even if a backend claims otherwise. */
+/** Returns the routes to tasks on other nodes. Local networks are skipped: their addresses are always on this node. */
 function backendRoutes(
   networkState: NetworkState,
   nodeId: string,

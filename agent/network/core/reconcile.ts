@@ -275,7 +275,7 @@ function taskRoutes(plan: NodePlan, state: KernelState): readonly KernelRoute[] 
   ];
 }
 
-/** A route over a task's link stays as long as the link, even if the network state lacks the task so far. */
+/** Reports whether a route uses a task's link. It is then kept: the network state may not list the task yet. */
 function isTaskRoute(route: KernelRoute, links: readonly KernelLink[]): boolean {
   if ((route.table !== MAIN_TABLE && route.type !== 'local') || route.linkIndex === null) return false;
   return links.some((link) => link.index === route.linkIndex && isTaskLink(link));

@@ -101,7 +101,7 @@ interface State {
   hasLoggedMissing: boolean;
 }
 
-/** The node gets keys even when there are no encrypted networks. */
+/** Starts managing the node's WireGuard devices. They get keys even when there are no encrypted networks. */
 export function createEncryption(options: EncryptionOptions): Encryption {
   const state: State = {
     options,
@@ -151,7 +151,7 @@ export function createEncryption(options: EncryptionOptions): Encryption {
   };
 }
 
-/** Most network states do not affect encryption, and need no comparison with the kernel. */
+/** Requests a comparison with the kernel only if the view has changed. Most network states do not change it. */
 function updateView(state: State): void {
   const view = state.networkState === null ? null : encryptionView(state.networkState, state.facts);
   if (JSON.stringify(view) === JSON.stringify(state.view)) return;

@@ -19,13 +19,13 @@ export interface FileSize {
 export interface ForwardState {
   /** Everything before this position counts as received; null if nothing has been received yet. */
   readonly cursor: Cursor | null;
-  /** The files from the cursor on at the last check, oldest first. */
+  /** The cursor's file and all newer files, as seen at the last check, oldest first. */
   readonly files: readonly FileSize[];
   /** A lower bound on the unsent bytes that rotation has removed since the last loss report to the receiver. */
   readonly lostBytes: number;
 }
 
-/** Data that was passed to the kernel, with its time. */
+/** A batch of records that was written to the socket. `end` is the position after its last record. */
 export interface SentBatch {
   readonly end: Cursor;
   readonly sentAtMs: number;
@@ -41,7 +41,7 @@ export const CONFIRM_MS = 5_000;
 export const SEND_TIMEOUT_MS = 30_000;
 export const RETRIES: RetryPauses = { firstMs: 100, longestMs: 30_000 };
 
-/** Divides the sent batches into received and unconfirmed ones. */
+/** Returns the position after the last batch that counts as received (or null), and the unconfirmed batches. */
 export function confirm(
   sent: readonly SentBatch[],
   nowMs: number,

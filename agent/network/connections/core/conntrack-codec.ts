@@ -158,7 +158,7 @@ function attributesOf(bytes: Uint8Array | undefined): ReadonlyMap<number, Uint8A
   return new Map(attributes.map((attribute) => [attribute.type, attribute.bytes]));
 }
 
-/** ICMP has no ports. */
+/** Returns 0 if the attribute is missing, as for ICMP. */
 function portOf(bytes: Uint8Array | undefined): number {
   return bytes === undefined ? 0 : ((bytes[0] ?? 0) << 8) | (bytes[1] ?? 0);
 }

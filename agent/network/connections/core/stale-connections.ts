@@ -27,8 +27,8 @@ export interface EndedAddresses {
 
 export interface StaleTargets extends EndedAddresses {
   /**
-   * UDP ports that now lead to tasks. A client that sent packets earlier has a connection tracking entry without a
-   * destination, which stays as long as the client sends.
+   * UDP ports that now lead to tasks. A client that sent packets earlier has a conntrack entry without address
+   * translation, and would never reach a task as long as it keeps sending.
    */
   readonly opened: ReadonlySet<number>;
   /**
@@ -73,7 +73,7 @@ export function stillStale(targets: StaleTargets, networkState: NetworkState): S
   return { ...targets, gone, unready };
 }
 
-/** Returns the UDP ports that lead to tasks or containers only after the change of plan. */
+/** Returns the UDP ports that lead to tasks or containers in `after`, but not in `before`. */
 export function openedPorts(before: MeshPlan | null, after: MeshPlan): ReadonlySet<number> {
   const open = new Set(before === null ? [] : MESH_FAMILIES.flatMap((family) => portKeys(before[family])));
   const opened = MESH_FAMILIES.flatMap((family) => portKeys(after[family])).filter((key) => !open.has(key));

@@ -11,7 +11,7 @@ export const DEVICE_IDS: readonly DeviceId[] = [0, 1];
 export const ENCRYPTED_LINK_PREFIX = 'skep-wg';
 /** The RTPROT number of routes to tasks on encrypted networks. `reconcile` leaves these routes alone. */
 export const ENCRYPTED_ROUTE_PROTOCOL = 84;
-/** Nodes send with a key for this time, and accept it for the same time afterwards. */
+/** Nodes send with a key for one period, and still accept it during the next one. */
 export const KEY_PERIOD_MS = 12 * 60 * 60_000;
 /** The time at the start of each period during which no node sends over the device whose key changes. */
 export const IDLE_PHASE_MS = 15 * 60_000;

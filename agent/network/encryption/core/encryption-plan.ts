@@ -29,7 +29,7 @@ import {
   type WireguardPeer,
 } from './wireguard-codec.ts';
 
-/** A device with its WireGuard state, which is null for other kinds of devices. */
+/** A link and its WireGuard state. `device` is null if the link is not a WireGuard device. */
 export interface EncryptedDevice {
   readonly link: EncryptedLink;
   readonly device: WireguardDevice | null;
@@ -79,7 +79,10 @@ type DeviceAction = 'keep' | 'renew' | 'create';
 
 const ALIAS_PREFIX = 'skep: key of period ';
 
-/** Existing routes leave a device before its key changes. New routes follow after the device knows their peers. */
+/**
+ * Plans the changes to devices, peers and routes. Existing routes are moved off a device before its key changes, and
+ * new routes are added after the device knows their peers.
+ */
 export function planEncryption(input: EncryptionInput): EncryptionPlan {
   const { state, schedule, family } = input;
   const view = input.view ?? EMPTY_VIEW;
@@ -296,7 +299,7 @@ export const DISCARD_KEY = 'CQAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA=';
 
 type PeerChanges = readonly PeerChange[];
 
-/** `startsHandshake` tells whether to contact a peer without traffic from tasks. */
+/** Returns a device's peer changes, grouped by message. A keepalive triggers the handshake if `startsHandshake`. */
 function planPeers(
   actual: readonly WireguardPeer[],
   view: readonly EncryptedPeer[],

@@ -39,7 +39,7 @@ export function encryptedNetworkIds(networks: readonly NetworkItem[]): ReadonlyS
   return new Set(networks.filter((network) => network.encrypted === true).map(({ id }) => id));
 }
 
-/** Equal views have equal JSON. */
+/** Returns the view for this node. All lists are sorted, so that views can be compared as JSON. */
 export function encryptionView(networkState: NetworkState, facts: LocalFacts): EncryptionView {
   const ids = encryptedNetworkIds(networkState.networks);
   if (ids.size === 0) return EMPTY_VIEW;

@@ -170,7 +170,7 @@ export function keyText(bytes: Uint8Array | undefined): string {
   return btoa(String.fromCharCode(...bytes));
 }
 
-/** Returns the bytes of a key in base64; null when it is invalid. */
+/** Decodes a base64 key; null when it is invalid. */
 export function keyBytes(text: string): Uint8Array | null {
   if (!/^[A-Za-z0-9+/]{43}=$/.test(text)) return null;
   const bytes = Uint8Array.from(atob(text), (letter) => letter.charCodeAt(0));
@@ -271,7 +271,7 @@ export function readSocketAddress(bytes: Uint8Array | undefined): string {
 
 const KIND = 'wireguard';
 
-/** A device with the name of a WireGuard device of Skep. */
+/** A network device that has one of the names that Skep uses for WireGuard. */
 export interface EncryptedLink {
   readonly index: number;
   readonly name: string;
