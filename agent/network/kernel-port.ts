@@ -39,7 +39,7 @@ export async function kernelHasIpv6(): Promise<boolean> {
   return pathExists('/proc/net/if_inet6');
 }
 
-/** Sends messages in batches. Rejects with INTERNAL and the first failures of a batch. */
+/** Sends messages in batches. If the kernel refuses a message, rejects with INTERNAL and sends no further batch. */
 export async function sendAll(
   send: SendNetlink,
   messages: readonly NetlinkMessage[],
@@ -78,7 +78,7 @@ export async function readKernelState(send: SendNetlink): Promise<KernelState> {
   };
 }
 
-/** Rejects when there are too many connections for one answer. */
+/** Returns the tracked connections that match the filters. Rejects when there are too many for one answer. */
 export async function readConnections(
   send: SendNetlink,
   filters: readonly ConnectionFilter[],

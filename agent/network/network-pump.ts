@@ -40,13 +40,13 @@ import { hasDrifted, QUICK_CHECK_MS } from './quick-check.ts';
 
 const FULL_COMPARE_MS = 60_000;
 const RETRIES: RetryPauses = { firstMs: 100, longestMs: 15_000 };
-/** While network states keep arriving, old connections are ended after this number of updates. */
+/** Stale connections are cleaned up when no update is pending, or at the latest after this number of updates. */
 const MAX_APPLIES_BEFORE_CLEANUP = 8;
 /** The number of repairs that a log message describes. */
 const MAX_NAMED_REPAIRS = 3;
 
 export interface PumpOptions {
-  /** Called for each update, like `localPorts`. */
+  /** `facts` and `localPorts` are called for each update. */
   readonly facts: () => NodeFacts;
   readonly localPorts: () => readonly LocalPort[];
   /** Returns the MTU of the overlay's device. */
@@ -138,7 +138,7 @@ export function createNetworkPump(pumpOptions: PumpOptions) {
     const { known, running } = state;
     if (known === null || running !== null) return;
     const drifted = await hasDrifted(options, known).catch(() => false);
-    // The difference may come from an update that was applied in the meantime.
+    // Ignore the result if an update was applied during the check, because the update may explain the difference.
     if (drifted && state.known === known && !state.closed) compare();
   });
   return {
@@ -334,7 +334,7 @@ type ServiceItem = BalancerItem | BackendItem;
 /** Network state items by service, and by the keys under which the kernel finds them. */
 interface ServiceIndex {
   readonly services: Map<string, Set<ServiceItem>>;
-  /** Keys are addresses and published port numbers of any protocol. */
+  /** The items that use each address or published port number, regardless of the protocol. */
   readonly holders: Multimap<string | number, ServiceItem>;
 }
 

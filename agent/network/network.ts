@@ -40,16 +40,17 @@ export interface Network {
   /** Compares everything with the kernel now, and repairs differences. This also happens every minute. */
   compare(): Promise<void>;
   /**
-   * A task without a network gets an address that is only valid on this node. Throws UNAVAILABLE before the first
-   * network state is in the kernel, and FAILED_PRECONDITION when a network of the task is not in the network state.
+   * Reserves a task's link, and returns the messages that create it. A task without a network gets an address that is
+   * only valid on this node. Throws UNAVAILABLE before the first network state is in the kernel, and
+   * FAILED_PRECONDITION when a network of the task is not in the network state.
    */
   linkFor(task: {
     readonly id: string;
     readonly attachments: readonly TaskAttachment[];
-    /** As in `LinkMembership`; absent = true for a task without networks. */
+    /** Whether the task gets an address from the node-local pool. By default, only a task without networks does. */
     readonly local?: boolean;
   }): ContainerNetwork;
-  /** `address` is the container's address in the node-local pool, or empty. Throws like `linkFor`. */
+  /** Like `linkFor`, for a standalone container. `address` is its address in the node-local pool, or empty. */
   memberLink(
     containerId: string,
     membership: LinkMembership,

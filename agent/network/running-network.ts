@@ -38,7 +38,7 @@ export function mtusOf({ inUse, facts, mtu }: RunningNetwork): PathMtu {
   return pathMtu(inUse.state, facts.dataPathAddress, mtu);
 }
 
-/** Throws FAILED_PRECONDITION for an unknown network. */
+/** Returns the link addresses for these attachments. Throws FAILED_PRECONDITION for an unknown network. */
 export function attachedIn(
   network: RunningNetwork,
   attachments: readonly TaskAttachment[],
@@ -73,7 +73,7 @@ const OVERLAY_BYTES = 50;
 const ENCRYPTION_BYTES = 80;
 /** The smallest MTU for IPv6 (RFC 8200, 5). On a smaller underlay, the outer packets are fragmented instead. */
 const MIN_MTU = 1_280;
-/** Underlying devices with a larger MTU, such as the loopback device, count as having jumbo frames. */
+/** The MTU of jumbo frames. A larger MTU of the underlying device, as on loopback, is reduced to this. */
 const MAX_UNDERLAY_MTU = 9_216;
 
 /**

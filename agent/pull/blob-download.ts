@@ -69,7 +69,7 @@ async function discardContent(part: Part): Promise<void> {
   part.bytes = 0;
 }
 
-/** Hashes the data of an earlier attempt, possibly of an earlier daemon. A file that is too long is discarded. */
+/** Hashes what an earlier attempt left in the file, so that the download can resume. Empties an oversized file. */
 async function hashExisting(part: Part, { blob, signal }: DownloadRequest): Promise<void> {
   const { size } = await part.file.stat();
   if (size > blob.sizeBytes) return discardContent(part);

@@ -6,7 +6,7 @@ export function machinePlatform(): Platform {
   const version = process.arch === 'arm' ? variables.arm_version : undefined;
   return {
     os: 'linux',
-    // Node supports only the little-endian variant, and does not say so in the name.
+    // Node.js reports `ppc64` for the architecture that images call `ppc64le`.
     architecture: process.arch === 'ppc64' ? 'ppc64le' : normalArchitecture(process.arch),
     variant: version === undefined ? '' : `v${String(version)}`,
   };

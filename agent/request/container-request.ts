@@ -299,7 +299,7 @@ export function containerVolumes(
 /** The DNS settings of a container; empty lists = as on the node. */
 interface ResolvConfSpec {
   readonly nameServers: readonly string[];
-  /** Only `.` = no search domains. */
+  /** A single `.` means no search domains. */
   readonly search: readonly string[];
   readonly options: readonly string[];
 }

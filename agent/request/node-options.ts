@@ -60,9 +60,9 @@ export interface ContainerDefaults {
   readonly noNewPrivileges: boolean;
   /** `unconfined`, or the text of a profile; absent = the built-in one. */
   readonly seccompProfile?: string;
-  /** Absent = the node's users. */
+  /** The default mapping of user and group IDs; absent = containers use the node's IDs. */
   readonly idMap?: IdMap;
-  /** For a container that asks for mapped users; absent = the node has no ID range. */
+  /** The mapping for containers with the userns mode `private`; absent = the node has no subordinate ID range. */
   readonly privateIdMap?: IdMap;
 }
 

@@ -37,7 +37,7 @@ export interface TaskSecrets {
 }
 
 export interface TaskSecretsOptions {
-  /** Mounted once, when the first file is needed, because mounting takes longer than starting a container. */
+  /** The in-memory folder. It is mounted at first use and stays mounted, because mounting is slow. */
   readonly folder: string;
   readonly hostname: string;
   readonly contentOf: ContentOf;
@@ -71,7 +71,7 @@ export function createTaskSecrets({ folder, hostname, contentOf, log }: TaskSecr
     return binds;
   };
 
-  /** A failure does not affect the started container. The next start of the daemon removes the files. */
+  /** Removes the files unless a `lend` is in progress. A failure is only logged, so that it fails no container. */
   const removeUnused = async (): Promise<void> => {
     if (useCount > 0) return;
     try {
@@ -169,9 +169,9 @@ function createSharedFiles(folder: string, hostname: string, contentOf: ContentO
 
   const fetchOnce = async (task: Task, reference: FileReference): Promise<FetchedFile> => {
     const { id, uid, gid, mode } = reference;
-    // With mapped users the file has other owners on the node.
+    // The userns mode is part of the key, because it changes which IDs own the file on the node.
     const key = [id, uid, gid, mode, task.spec.container.usernsMode].join(' ');
-    // A request that failed for one task may succeed for another.
+    // If the earlier request failed, ask again, because the request may succeed for this task.
     const earlier = fetchedFiles.get(key);
     const shared = earlier && (await earlier.catch(() => undefined));
     if (shared !== undefined) return shared;

@@ -34,7 +34,7 @@ export interface HeartbeatOptions {
 /** Services that have no task while web requests wait for them. Adding one sends the next heartbeat at once. */
 export interface NeededServices {
   readonly add: (serviceId: string) => void;
-  /** Returns the services since the last call. */
+  /** Returns the services that were added since the last call. */
   take(): Pick<SessionReference, 'neededServices'>;
   /** Resolves after a time, or as soon as a service is added. */
   pause(clock: Clock, delayMs: number, signal: AbortSignal): Promise<void>;

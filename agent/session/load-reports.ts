@@ -8,7 +8,7 @@ const READ_MS = 100;
 
 /** The load of services in the heartbeats of a session. Nothing is measured until the leader asks. */
 export interface LoadReports {
-  /** Returns the load for the next heartbeat, once. */
+  /** Returns the latest reading and clears it, so that only one heartbeat carries it. */
   take(): Pick<SessionReference, 'load'>;
   /**
    * Handles the leader's request for load, which arrives in a heartbeat response. The load is read shortly before the

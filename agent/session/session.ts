@@ -44,7 +44,7 @@ export interface AssignedTasks {
 }
 
 export interface SessionDependencies {
-  /** Manager addresses to try in turn. The managers send further ones. */
+  /** Returns the known manager addresses. The list changes as the managers report others. */
   readonly managers: () => readonly ManagerAddress[];
   readonly connectTo: (address: string) => Connection<typeof dispatcherMethods>;
   readonly describeNode: () => NodeDescription;
@@ -230,7 +230,7 @@ export function openSession(dependencies: SessionDependencies): Session {
     try {
       return await findLeader({ managers, lost, connectTo, timeoutMs: searchTimeoutMs, clock }, stop.signal);
     } catch (thrown) {
-      // Overloaded managers would otherwise only do handshakes for nodes that have already given up.
+      // Wait longer next time, or overloaded managers spend their time on handshakes with nodes that have given up.
       const isLate = hasCode(thrown, 'DEADLINE_EXCEEDED');
       if (isLate && searchTimeoutMs < MAX_SEARCH_TIMEOUT_MS) searchTimeoutMs *= 2;
       throw thrown;

@@ -14,7 +14,7 @@ export interface StoppedContainer {
 type StoppingExecutor = Pick<Executor, 'signal' | 'kill' | 'list'>;
 
 const CHECK_PERIOD_MS = 100;
-/** How long a container can take to end after a kill. A process that hangs in the kernel must not delay the others. */
+/** How long to wait for a killed container, so that a process that hangs in the kernel cannot block `stopAll`. */
 const KILL_TIMEOUT_MS = 15_000;
 
 async function isRunning(executor: StoppingExecutor, id: string): Promise<boolean> {

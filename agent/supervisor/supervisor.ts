@@ -179,7 +179,7 @@ async function compare(supervision: Supervision): Promise<void> {
     if (record.container !== container || record.busy) continue;
     const state = listed.get(id);
     if (container === undefined) {
-      // The start timed out, but succeeded later.
+      // The start timed out, but succeeded later. Record the container, so that its owner stops it.
       if (state !== undefined && owner.mustNotRun(record)) applyState(supervision, state);
     } else if (state === undefined) {
       log('warn', 'A container disappeared from the keeper without an exit event.', {

@@ -13,7 +13,7 @@ import type { ImagePuller } from '../pull/image-puller.ts';
 import type { ImageFetcher, ImageSource } from '../transfer/image-fetcher.ts';
 import { nameToResolve, planSupply, type SupplyRequest, type SupplyStep } from './core/supply-plan.ts';
 
-/** `digest` is the ID of the image, or the digest of its manifest or index. If it is empty, `reference` is used. */
+/** Returns the nodes that have an image, by `digest` (of the image, manifest or index) or else by `reference`. */
 export type Locate = (
   wanted: { readonly digest: string; readonly reference: string },
   signal: AbortSignal,
@@ -24,7 +24,7 @@ export type ResolveDigest = (
   login: RegistryLogin | null,
   signal: AbortSignal,
 ) => Promise<string>;
-/** Returns the login for a task at each attempt; null when its service has none. */
+/** Returns the registry login of a task's service; null when it has none. Called for each attempt. */
 export type LoginOf = (taskId: string, signal: AbortSignal) => Promise<RegistryLogin | null>;
 
 export interface SupplyDependencies {
@@ -123,7 +123,7 @@ async function fromRegistry(
   return (await puller.pull(request, { onProgress, signal: attempt.signal })).image;
 }
 
-/** Joins the reasons in one line. Errors of registries already contain their name. */
+/** Returns one error that lists why each attempt failed. */
 function supplyError(
   { reference, policy }: SupplyRequest,
   tried: readonly { readonly kind: SupplyStep['kind']; readonly error: SkepError }[],
@@ -212,7 +212,7 @@ export function createImageSupply(dependencies: SupplyDependencies): ImageSupply
         if (activeFetches.get(key) === activeFetch) activeFetches.delete(key);
       });
     const activeFetch: ActiveFetch = { result, listeners, abort };
-    // All callers may have cancelled before it fails.
+    // Prevent an unhandled rejection if all callers have cancelled.
     result.catch(() => undefined);
     activeFetches.set(key, activeFetch);
     return activeFetch;

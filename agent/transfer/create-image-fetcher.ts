@@ -12,7 +12,7 @@ import { createPartBuffers, type PartBuffers } from './part-cache.ts';
 import type { PeerClient } from './peer-client.ts';
 
 const FETCHES_AT_ONCE = 4;
-/** The longest pause before a node that is still preparing an image is asked again. */
+/** The pause before a node that is still preparing an image is asked again. */
 const RETRY_PAUSE_MS = 1_000;
 const MAX_PREPARE_WAIT_MS = 30 * 60_000;
 /** Unused buffers are kept this long for the next fetch. */
@@ -30,7 +30,7 @@ export interface FetcherOptions extends Seams {
 
 type FetchOptions = Parameters<ImageFetcher['fetch']>[1];
 
-/** The image as the first source that has it describes it, and all sources for its layers. */
+/** The description of an image, from the first source that has it, and the sources to fetch its layers from. */
 interface Offer {
   readonly image: OfferedImage;
   readonly sources: readonly ImageSource[];

@@ -77,7 +77,7 @@ function updateRequests(run: FetchRun, client: PeerClient): void {
 /** Asks the managers for sources periodically, and when no source is left. Fails the fetch if they know no more. */
 function findMoreSources(run: FetchRun, nowMs: number): void {
   const hasSource = usableSource(run) !== '';
-  // Another node may have received the image since the last source was given up.
+  // Before failing, ask the managers once more, because another node may have received the image by now.
   const mustLocate = !hasSource && run.locatedAtMs < run.lostAtMs;
   if (!hasSource && !mustLocate && run.requests.length === 0) run.failure ??= noSourceError(run);
   if (mustLocate || nowMs >= run.locateAtMs) locateAgain(run);
@@ -88,7 +88,7 @@ function hasArrived({ isDone, delivered, waiting, parts }: OpenLayer): boolean {
   return isDone || delivered + waiting.size === parts.length;
 }
 
-/** Tells the sources that the fetch is over, so that they can serve others before the timeout. */
+/** Tells the sources that the fetch is over, so that they free its upload slots at once. */
 function leaveSources(run: FetchRun, client: PeerClient): void {
   for (const nodeId of run.serving) {
     const peer = run.peers.get(nodeId);
@@ -221,7 +221,7 @@ function storePart(
       giveUpSource(run, nodeId, 'it reported different sizes for the same layer');
       return;
     }
-    // Digests do not prove sizes, so one of the two nodes is wrong. Fetch the whole layer from this node.
+    // Two sources disagree on the size, which cannot be verified yet. Fetch the whole layer from the latest one.
     layer.tarBytes = tarBytes;
     layer.sizeFrom = nodeId;
     layer.onlyFrom = nodeId;
@@ -263,7 +263,7 @@ function startDelivery(run: FetchRun, layer: OpenLayer): void {
       () => {
         layer.isDone = true;
         layer.waiting.clear();
-        // The store may have received the layer from another source.
+        // Requests may still be pending if the store got the layer elsewhere, for example from a concurrent pull.
         cancelRequests(run, (request) => run.layers[request.layer] === layer);
         reportProgress(run, layer, 'done');
       },

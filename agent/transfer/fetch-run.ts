@@ -50,7 +50,7 @@ export interface OpenLayer extends LayerState {
   attempt: AbortController;
   /** Wakes the delivery when a part arrives. */
   wakeup: Wakeup;
-  /** The layer restarts when the delivery has ended. */
+  /** True when the layer must be fetched again from its start, once the delivery has ended. */
   mustRestart: boolean;
 }
 
@@ -127,7 +127,7 @@ export function fetchStateOf({ layers, sources, requests }: FetchRun): FetchStat
   return { layers: fetchable, sources, requests };
 }
 
-/** Sources that were given up are not used again. */
+/** Adds the sources that are new. A source that was given up stays given up. */
 export function mergeSources(run: FetchRun, found: readonly ImageSource[]): void {
   for (const source of found) {
     if (run.peers.has(source.nodeId) || run.peers.size >= MAX_SOURCES) continue;

@@ -54,7 +54,7 @@ export function createPartCache(options: {
 
   function closeUnused(cacheFile: CacheFile): void {
     if (!cacheFile.isDropped || cacheFile.users > 0) return;
-    // Callers that waited for a part already have the error.
+    // Ignore errors: if the file failed to open, the callers that waited for a part have already been told.
     const closing = cacheFile.opened
       .then((parts) => parts.close())
       .catch(() => undefined)
@@ -148,7 +148,7 @@ export function createPartCache(options: {
   };
 }
 
-/** Sizes are rounded up, so that buffers fit other parts too. */
+/** Buffer sizes are rounded up to a multiple of this, so that a buffer fits other parts too. */
 const STEP_BYTES = 1024 * 1024;
 /** The number of unused buffers that are kept. */
 const MAX_FREE = 12;

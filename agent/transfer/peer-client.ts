@@ -32,7 +32,7 @@ export interface BusySource {
 
 export interface ReceivedPart {
   readonly kind: 'part';
-  /** Data in the buffers of the caller. */
+  /** The content, in a buffer taken from the caller's `PartBuffers`. */
   readonly bytes: Uint8Array;
   /** The size of the whole layer according to the source. */
   readonly tarBytes: number;

@@ -136,7 +136,7 @@ async function send(state: ServerState, part: CachedPart, response: ServerRespon
     state.sentBytes += chunk.byteLength;
   }
   response.end();
-  // After a failed write, the buffer may still be in use, so it is not reused.
+  // Reuse the buffer only after success, because a failed write may still refer to it.
   if (freeBuffers.length < MAX_FREE_BUFFERS) freeBuffers.push(buffer);
 }
 
@@ -187,7 +187,7 @@ async function sendReach(
   sendJson(response, 200, JSON.stringify(answer));
 }
 
-/** Returns the ID of the connected node. Its certificate is not parsed for each part, because that is slow. */
+/** Returns the ID of the connected node. The result is cached briefly, because parsing a certificate is slow. */
 function callerOf({ authenticate, callers, clock }: ServerState, socket: Socket): string {
   const nowMs = clock.nowMs();
   const known = callers.get(socket);
@@ -216,7 +216,7 @@ async function answer(state: ServerState, message: IncomingMessage, response: Se
   }
 }
 
-/** Sends a volume. The connection is then used for nothing else, in both directions. */
+/** Sends a volume over an upgraded connection, which no longer carries HTTP. */
 async function sendVolume(
   { authenticate, sendVolume: send }: TransferServerOptions,
   request: IncomingMessage,
@@ -298,7 +298,7 @@ export async function startTransferServer(options: TransferServerOptions) {
     });
   });
   await listen(server, options.listen);
-  // Errors of a listening socket concern single connections.
+  // Once the server listens, an error affects only one connection, so it is only logged.
   server.on('error', (error) =>
     log('warn', 'Cannot accept a connection for images.', { error: describeError(error) }),
   );

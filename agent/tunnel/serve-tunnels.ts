@@ -20,7 +20,7 @@ export interface TunnelService<Table extends MethodTable> {
 
 type Responder = (requests: AsyncIterable<Uint8Array>, call: Call) => AsyncIterable<Uint8Array>;
 
-/** Serves until the signal aborts. Throws when the leader ends the stream, after all calls have ended. */
+/** Answers the calls that the leader forwards, until the signal aborts. Throws if the leader ends the stream. */
 export async function serveTunnels<Table extends MethodTable>(
   client: Client,
   sessionId: string,
@@ -86,7 +86,7 @@ function refuse(): never {
   );
 }
 
-/** Errors are sent to the caller. */
+/** Serves one forwarded call over a stream of its own. Errors of the handler are sent to the caller. */
 async function serveCall(
   client: Client,
   id: string,

@@ -10,7 +10,7 @@ const COPY_TIMEOUT_MS = 30 * 60_000;
 /**
  * Copies the image's content at `target` into `folder`/data, with owners, modes, times, extended attributes and hard
  * links. If `target` is not a folder in the image, nothing is copied. A child process does the work inside the image,
- * so that links cannot lead out of it. `folder` must be empty; anything in it beside `data` can be discarded.
+ * so that links cannot lead out of it. `folder` must be empty. Afterwards, only `data` in it is needed.
  */
 export async function copyUp(
   copyBinaryPath: string,

@@ -10,7 +10,7 @@ interface ContentContext {
   readonly isUsed: (name: string) => boolean;
   readonly runSerially: <Result>(name: string, work: () => Promise<Result>) => Promise<Result>;
   readonly create: (record: Omit<VolumeRecord, 'createdAtMs'>, make: MakeContent) => Promise<void>;
-  /** Adds a volume that is on the disk. */
+  /** Registers a volume that already exists on disk. */
   readonly add: (record: VolumeRecord) => void;
 }
 
@@ -29,7 +29,7 @@ export function volumeContent(context: ContentContext) {
   return {
     /** Calls `work` with a folder on the disk of the volumes, which is removed afterwards. */
     withTemporary: disk.withTemporary,
-    /** Throws ALREADY_EXISTS. */
+    /** Creates a volume with the content that `make` writes. Throws ALREADY_EXISTS if the name is taken. */
     createWith: (name: string, labels: Labels, make: MakeContent) =>
       runSerially(name, async () => {
         requireFree(context, name);
@@ -53,7 +53,7 @@ export function volumeContent(context: ContentContext) {
         const formerRecord = { ...record, ...former, createdAtMs: nowMs() };
         await disk.withTemporary(async (temporary) => {
           await make(temporary);
-          // From here on, a crash leaves a record that says how to continue.
+          // Set `returnsTo` first, so that `finishRestores` can undo the rename after a crash.
           await disk.replace(name, { ...record, returnsTo: name });
           await disk.replace(name, { ...record, name: former.name, returnsTo: name });
           await disk.create(record, (folder) => disk.moveContent(temporary, folder));

@@ -9,7 +9,7 @@ import type { TransferTls } from '../transfer/transfer-server.ts';
 /** `everything` sends a tar into an empty folder, which is fastest for many small files. `changes` uses rsync. */
 export type CopyKind = 'everything' | 'changes';
 
-/** A connection without traffic for this long is broken. Comparing a large file takes a while. */
+/** A connection without traffic for this long is closed. The limit is high, because comparing files can be slow. */
 const IDLE_TIMEOUT_MS = 10 * 60_000;
 const CONNECT_TIMEOUT_MS = 10_000;
 const SYNC_TIMEOUT_MS = 5 * 60_000;

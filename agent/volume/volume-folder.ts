@@ -15,7 +15,7 @@ import { isMountPoint, mountVolume, unmountVolume } from './volume-mount.ts';
  * removed at every start. Volumes appear and disappear with one rename, so that a crash leaves a whole volume or none.
  */
 export interface VolumeFolder {
-  /** Unreadable volumes are logged and left alone. */
+  /** Returns the records of all volumes. Unreadable volumes are logged and left alone. */
   load(): Promise<readonly VolumeRecord[]>;
   /** Creates a volume durably: an empty one, or with the folder `data` that `make` creates in a temporary folder. */
   create(record: VolumeRecord, make?: MakeContent): Promise<void>;
@@ -27,7 +27,7 @@ export interface VolumeFolder {
   replace(name: string, record: VolumeRecord): Promise<void>;
   /** Moves the volume to a temporary folder, and returns that folder for `discard`. */
   detach(name: string): Promise<string>;
-  /** Deletes removed content. After a failure, the next start of the daemon deletes it. */
+  /** Deletes a folder that `detach` returned. After a failure, the next start of the daemon deletes it. */
   discard(path: string): Promise<void>;
   dataFolder(name: string): string;
   isEmpty(name: string): Promise<boolean>;

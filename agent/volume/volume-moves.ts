@@ -119,7 +119,7 @@ export function createVolumeMoves({ volumes, identity, clock, log }: VolumeMoves
     try {
       const sinceMs = clock.nowMs();
       if (!exclusive) await syncVolume(mountpoint);
-      // The space is only checked before the first copy, when containers still use the volume.
+      // The receiver needs the size only to check its free space for the first copy, which is not exclusive.
       const usedBytes = exclusive ? 0 : await volumes.usedBytes(name);
       offers.set(pathOf(name, moveId), { folder: mountpoint, toNodeId });
       yield { usedBytes, sinceMs, labels };
@@ -146,6 +146,7 @@ export function createVolumeMoves({ volumes, identity, clock, log }: VolumeMoves
       await requireSpace(name, folder, usedBytes);
       await copyEverything(volumeCopy);
     } else {
+      // With a time of 0, all files are marked, so that all are compared again.
       if (!wasComplete) await markRecentFilesStale(folder, 0);
       await copyChanges(volumeCopy);
     }
@@ -185,7 +186,7 @@ export function createVolumeMoves({ volumes, identity, clock, log }: VolumeMoves
       }
     } finally {
       end.abort();
-      // The folder may be removed next.
+      // Wait until the copy has stopped writing, because the folder may be removed next.
       await copying.catch(() => undefined);
       removeLater({ name, moveId });
     }

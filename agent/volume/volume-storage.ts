@@ -54,7 +54,7 @@ async function readSecrets(
         help: 'only tasks of services have secrets; let a service create and mount the volume',
       });
     }
-    // Editors and `echo` end a file with a line break.
+    // Remove the final line break that editors and `echo` add.
     const content = (await secretOf(secret)).replace(/\r?\n$/, '');
     if (/[,\p{Cc}]/u.test(content)) {
       throw failedPrecondition(
@@ -156,7 +156,7 @@ const TIMEOUT_MS = 2 * (DRIVER_TIMEOUT_MS + KILL_AFTER_S * 1_000);
 interface VolumeDrivers {
   /** Throws FAILED_PRECONDITION, with the path, when the node has no such driver. */
   require(volume: string, driver: string): Promise<void>;
-  /** A failure is in the answer, with its reason in one line. */
+  /** Runs the driver. If the driver fails, the answer's `error` has the reason. */
   call(driver: string, request: DriverRequest): Promise<DriverAnswer>;
 }
 

@@ -56,7 +56,7 @@ export interface VolumeStore extends VolumeContent {
     readonly all: boolean;
     readonly matches: (volume: Volume) => boolean;
   }): Promise<PrunedVolumes>;
-  /** The volumes count as in use until `releaseAndPrune`. Returns the data folder for each target. */
+  /** Creates and mounts the volumes, and marks them as used until they are released. Returns the folders by target. */
   hold(
     user: VolumeUser,
     wanted: readonly WantedVolume[],
@@ -198,7 +198,7 @@ function creationError(name: string, cause: unknown): SkepError {
   });
 }
 
-/** The next start of the daemon tries again. */
+/** Logs a failed removal. The next start of the daemon tries again. */
 function logLeftover({ log }: StoreContext, volume: string, thrown: unknown): void {
   log('warn', 'An unfinished volume cannot be removed.', { volume, error: describeError(thrown) });
 }
@@ -296,7 +296,7 @@ function release(context: StoreContext, taskId: string): void {
 }
 
 async function releaseAndPrune(context: StoreContext, taskId: string): Promise<void> {
-  // The anonymous volume of a removed container may have lost its last user.
+  // Also check the anonymous volumes of other containers that this one used, because it may be their last user.
   const used = new Set([...context.users].flatMap(([name, users]) => (users.has(taskId) ? [name] : [])));
   release(context, taskId);
   await removeAnonymous(context, (record) => record.taskId === taskId || used.has(record.name));

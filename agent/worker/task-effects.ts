@@ -34,12 +34,12 @@ function save(context: WorkerContext, record: TaskRecord): Promise<void> {
   return context.files.save({ task, status, startedBy, imageId, fileVersions });
 }
 
-/** Reports the status to the managers, which do not know sidecars. */
+/** Reports the status to the managers. Sidecars are skipped, because the managers do not track them. */
 function report(context: WorkerContext, { task, status, sidecar }: TaskRecord): void {
   if (sidecar === undefined) context.report(task.id, status);
 }
 
-/** Returns the task as the managers know it. */
+/** Returns the task with the ID that the managers know: for a sidecar, the ID of its main task. */
 function assignedTask({ task, sidecar }: TaskRecord): Task {
   return sidecar === undefined ? task : { ...task, id: sidecar.main.task.id };
 }
@@ -125,7 +125,7 @@ async function start(context: WorkerContext, record: TaskRecord): Promise<void> 
     await context.secrets.lend(assignedTask(record), (files) => startContainer(context, record, files));
     watchHealth(context, record, false);
   } catch (thrown) {
-    // The network or the keeper is unavailable, so the result is unknown.
+    // If the network or the keeper is unavailable, retry the step instead of failing the task.
     if (hasCode(thrown, 'UNAVAILABLE')) throw thrown;
     const error = `starting container failed: ${describeError(thrown)}`;
     const timestampMs = context.clock.nowMs();
@@ -157,7 +157,7 @@ async function forget(context: WorkerContext, record: TaskRecord): Promise<void>
   context.records.delete(id);
 }
 
-/** `wasHealthy` is the last result that an earlier agent saw. */
+/** Starts the health checks of a task. `wasHealthy` is true if an earlier agent found it healthy. */
 export function watchHealth(context: WorkerContext, record: TaskRecord, wasHealthy: boolean): void {
   const check = healthCheckOf(context.images, record);
   record.staysUnhealthy = check?.onUnhealthy === 'drop';

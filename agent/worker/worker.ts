@@ -204,7 +204,7 @@ function isLive(record: TaskRecord | undefined): boolean {
   return record !== undefined && (record.container?.exit === null || !isTerminal(record.status.state));
 }
 
-/** Reports whether a running container ended while no agent was watching, or with the node. */
+/** Reports whether a RUNNING task's container ended while no agent was watching, or was lost in a reboot. */
 function hasEndedUnobserved({ status, container }: TaskRecord): boolean {
   return status.state === 'RUNNING' && container?.exit !== null;
 }
@@ -213,7 +213,7 @@ function isRunning(record: TaskRecord): boolean {
   return record.container?.exit === null && !isTerminal(record.status.state);
 }
 
-/** Reports the task as unhealthy, but does not store this status, because the container will be gone. */
+/** Reports the task as unhealthy, so that it gets no traffic. The status is not saved, as the node is stopping. */
 function leaveTraffic({ clock, report }: WorkerContext, record: TaskRecord): void {
   if (record.status.state !== 'RUNNING' || record.sidecar !== undefined) return;
   record.status = {

@@ -55,7 +55,7 @@ function allowedTraffic(networkState: NetworkState, facts: NodeFacts): AllowedTr
 }
 
 export function createFirewall({ send, iptables, log }: FirewallOptions): Firewall {
-  /** The chains at the last check that found the rules correct; empty after a change. */
+  /** The chains as `isChanged` expects them. Empty after Skep changed them, so that they are checked once more. */
   let verifiedChains = '';
 
   async function change(
@@ -86,7 +86,7 @@ export function createFirewall({ send, iptables, log }: FirewallOptions): Firewa
         'Cannot update the firewall rules, which may drop packets of tasks. For details, run skep system check.',
         { error: describeError(thrown) },
       );
-      // The next attempt follows a full comparison, or a change by another program.
+      // Accept the chains as they are, so that `isChanged` does not cause a retry until another program changes them.
       verifiedChains = describeChains(chains);
     }
   }
@@ -165,9 +165,9 @@ const UFW_CHAIN = '-N ufw-user-input';
 
 interface AllowedTraffic {
   readonly peers: readonly string[];
-  /** TCP ports for other nodes. */
+  /** The TCP ports of this node that other nodes connect to. */
   readonly tcpPorts: readonly number[];
-  /** 0 outside a swarm. */
+  /** The UDP port of the overlay; 0 outside a swarm. */
   readonly dataPathPort: number;
 }
 
@@ -239,7 +239,7 @@ export function firewallRemoval(family: MeshFamily, listing: string): string | n
   return firewallScript(family, others.join('\n'), { peers: [], tcpPorts: [], dataPathPort: 0 });
 }
 
-/** The time to wait for the lock of iptables, which another program may hold. The next comparison tries again. */
+/** The time to wait for the lock of iptables, which another program may hold. After a timeout, Skep retries later. */
 const LOCK_SECONDS = '5';
 const TIMEOUT_MS = 20_000;
 const MAX_LISTING_CHARACTERS = 16 * 1024 * 1024;

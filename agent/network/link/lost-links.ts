@@ -29,7 +29,7 @@ export function recreationSteps(link: TaskLink, mtu: number): readonly LinkStep[
   ];
 }
 
-/** Steps for the container run in its network namespace. */
+/** Sends each step to the network namespace of its side: that of the node or that of the container. */
 export async function sendSteps(
   send: SendNetlink,
   containerId: string,
@@ -40,7 +40,7 @@ export async function sendSteps(
   }
 }
 
-/** Skips stopped containers, and links that exist by now. Never rejects; the next comparison tries again. */
+/** Recreates the links that running containers still lack. Logs failures and never rejects. */
 export async function recreateLostLinks(
   { send, log }: { readonly send: SendNetlink; readonly log: Log },
   lost: readonly LostLink[],

@@ -54,7 +54,7 @@ export function changeSize(change: MeshChange): number {
   }
 }
 
-/** Applies a change in one transaction. Rejects with INTERNAL, and then nothing was changed. */
+/** Applies a change in one transaction. On failure, rejects with INTERNAL and changes nothing. */
 export async function applyMeshChange({ send, runNft }: MeshPort, change: MeshChange): Promise<void> {
   if (change.kind === 'none') return;
   if (change.kind === 'script') {

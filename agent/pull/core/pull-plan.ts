@@ -44,7 +44,7 @@ export function checkPlatform(
     throw failedPrecondition(`${what} is for ${os}, but Skep only runs Linux images`);
   }
   if (architecture === '') return '';
-  // Many documents omit the variant that their index names.
+  // Many image configurations omit the variant, so assume the wanted one if the architecture matches.
   const isSame = normalArchitecture(architecture) === normalArchitecture(wanted.architecture);
   const variant = document.variant || (isSame ? wanted.variant : '');
   if (platformRank(wanted, { os: 'linux', architecture, variant }) !== undefined) return '';

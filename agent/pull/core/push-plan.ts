@@ -42,7 +42,7 @@ function readManifest(bytes: Uint8Array): { readonly manifest: Manifest; readonl
   }
 }
 
-/** Returns null for an image that was built here, or loaded without a manifest. */
+/** Returns the manifest that the image arrived with; null if it was built here, or loaded without a manifest. */
 export function originalManifest({ id, diffIds, manifests }: ImageDocuments): OriginalManifest | null {
   for (const bytes of manifests) {
     const read = readManifest(bytes);

@@ -10,7 +10,7 @@ export interface Health {
   readonly nextProbeAtMs: number;
   /** The pause before the next quick check of a container that was never healthy. */
   readonly quickDelayMs: number;
-  /** Only one failure for each interval counts, so that quick checks do not use up the retries. */
+  /** When a result last counted. At most one failure per interval counts, so quick checks do not use up `retries`. */
   readonly lastCountedAtMs: number;
   /** A value in [0, 1) that spreads checks over the interval. */
   readonly phase: number;

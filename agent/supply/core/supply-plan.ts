@@ -9,14 +9,14 @@ export interface SupplyRequest {
   /** The pinned image ID; absent when the reference must be resolved. */
   readonly imageId?: string;
   readonly policy: ImagePolicy;
-  /** The task whose service has the login; empty for none. */
+  /** The task whose service provides the registry login; empty to pull without a login. */
   readonly taskId: string;
 }
 
 /** One way to get an image. */
 export type SupplyStep =
   | { readonly kind: 'here'; readonly imageId: string }
-  /** From other nodes that have this image ID or digest. If `digest` is empty, they are searched by name. */
+  /** From other nodes that have this image ID or digest. If `digest` is empty, the image is looked up by name. */
   | { readonly kind: 'nodes'; readonly digest: string; readonly name: string }
   | { readonly kind: 'registry'; readonly reference: string; readonly server: string };
 

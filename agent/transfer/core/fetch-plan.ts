@@ -1,4 +1,4 @@
-/** The size of a part in the layer's tar. */
+/** A layer's tar is fetched in parts of this size. */
 export const PART_BYTES = 8 * 1024 * 1024;
 /** The number of layers fetched at once, so that the next layer arrives while another is unpacked. */
 export const LAYERS_AT_ONCE = 3;

@@ -220,7 +220,7 @@ export function createAnswerReader(allocate: (head: AnswerHead) => Uint8Array) {
   return {
     /**
      * Reads more bytes, which are copied. Returns the answer when it is complete. Throws UNAVAILABLE for invalid bytes
-     * and for bytes after the answer, and the errors of `allocate`. The reader is unusable afterwards.
+     * and for bytes after the answer, and the errors of `allocate`. After an error, the reader is unusable.
      */
     read(bytes: Uint8Array): Answer | null {
       const rest = head === null ? bytes.subarray(readHead(bytes)) : bytes;
@@ -333,7 +333,7 @@ function referredDigests(manifest: Uint8Array): readonly unknown[] {
   );
 }
 
-/** Returns the manifests and indexes that refer to the configuration, directly or through a manifest, by digest. */
+/** Returns the manifests that refer to the configuration `id`, and the indexes that list them, keyed by digest. */
 function manifestsOf(id: string, manifests: readonly Uint8Array[]): ReadonlyMap<string, Uint8Array> {
   const reached = new Set<unknown>([id]);
   const found = new Map<string, Uint8Array>();

@@ -76,8 +76,8 @@ async function save(
 }
 
 /**
- * Makes restic read the files again that changed since `sinceMs`. Such a file may have changed after restic read it,
- * within the same tick of the file system's clock.
+ * Makes restic reread the files that changed since `sinceMs`. Restic would miss a change that came right after it read
+ * the file, within the same tick of the file system's clock.
  */
 async function markChangedSince(folder: string, sinceMs: number): Promise<void> {
   const since = `@${Math.floor(sinceMs / 1_000) - 1}`;

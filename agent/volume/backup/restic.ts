@@ -3,12 +3,12 @@ import { readFile } from 'node:fs/promises';
 import { failedPrecondition, SkepError, systemCodeOf, toCancellation, tryOr } from '../../../lib/errors.ts';
 import { problemOf, type ResticCommand, resticError } from './core/restic-command.ts';
 
-/** Enough for a slow connection. Restic itself would retry for much longer. */
+/** The timeout for opening a repository, because restic itself would retry for much longer. */
 const OPEN_TIMEOUT_MS = 40_000;
 /** A run that reads and writes less than this in a period is stuck. */
 const MIN_IO_BYTES = 64 * 1024;
 const PROGRESS_PERIOD_MS = 3 * 60_000;
-/** The time to remove locks from the storage after an interruption. */
+/** How long restic gets after SIGINT to remove its locks, before it is killed. */
 const INTERRUPT_TIMEOUT_MS = 10_000;
 const MAX_STDERR_CHARACTERS = 16_384;
 

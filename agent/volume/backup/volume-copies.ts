@@ -30,7 +30,7 @@ export interface VolumeCopiesOptions extends Pick<CopyContext, 'volumes' | 'node
   readonly cacheFolder: string;
   /** A folder in memory on most machines, for private keys. */
   readonly keyFolder: string;
-  /** Remembers the containers that are paused. See `resumeLeftovers`. */
+  /** A folder that lists the paused containers, so that `resumeLeftovers` can unpause them after a crash. */
   readonly pausedFolder: string;
 }
 

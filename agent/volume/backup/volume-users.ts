@@ -41,7 +41,7 @@ export async function lockWhenReleased(
 export interface VolumeUsersOptions {
   readonly volumes: Pick<VolumeStore, 'inspect' | 'lock'>;
   readonly containers: () => ContainerCalls;
-  /** Remembers paused containers, so that they continue after a crash of the daemon. */
+  /** Contains a file for each paused container, so that it can be unpaused after a crash of the daemon. */
   readonly folder: string;
   readonly clock: Clock;
   readonly log: Log;
@@ -86,7 +86,7 @@ function callOf(signal: AbortSignal): Call {
 /** A call that must finish, even when the backup is canceled. */
 const UNCANCELED = callOf(new AbortController().signal);
 
-/** `errors` is the end of the command's standard error. */
+/** Runs a shell command in a container. Returns its exit code and the end of its standard error. */
 async function runWithShell(
   containers: ContainerCalls,
   reference: string,

@@ -15,7 +15,7 @@ export interface VolumeRecord {
   readonly driver?: string;
   /** The driver operation in progress: `create` or `delete` until it succeeds, `mount` until the unmount. */
   readonly begun?: 'create' | 'mount' | 'delete';
-  /** The move that brought the volume here. */
+  /** The ID of the move that brought the volume here from another node. */
   readonly moveId?: string;
   /** True once that move has copied everything. */
   readonly isComplete?: boolean;

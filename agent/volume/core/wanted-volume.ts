@@ -19,9 +19,9 @@ export interface WantedVolume {
   readonly anonymous: boolean;
   /** True when the volume may belong to another container, as with --volumes-from. */
   readonly mayBelongToAnother?: boolean;
-  /** True when the volume may still be copied from another node, because the container starts later. */
+  /** True to accept a volume that is still being copied from another node, because the container starts later. */
   readonly mayArrive?: boolean;
-  /** The driver of a missing volume, and its options. An existing volume keeps its driver, as in Docker. */
+  /** The driver and options to create the volume with. An existing volume keeps its driver, as in Docker. */
   readonly driver?: string;
   readonly options?: Labels;
 }

@@ -7,7 +7,7 @@ import type { TaskSpec } from '../../../lib/domain/objects.ts';
 export const MAX_WITHDRAWAL_WAIT_MS = 15_000;
 /** Connections that were in transit when the last node stopped sending arrive within this time. */
 export const TRANSIT_MS = 200;
-/** The time between a client's DNS query for the task's name and its connection. */
+/** A client that has just looked up the task's address may take this long to connect, so draining waits for it. */
 const CONNECT_AFTER_QUERY_MS = 1_000;
 const CONNECTIONS_POLL_MS = 250;
 /** How long after the drain time the program can still accept connections that wait in the kernel. */

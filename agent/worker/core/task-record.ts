@@ -58,7 +58,7 @@ export interface SidecarRun {
   readonly startsAfter: boolean;
   /** The task that the sidecar belongs to. */
   readonly main: TaskRecord;
-  /** The start of the latest run; 0 = before this daemon. */
+  /** When the latest run started; 0 if this daemon has not started the sidecar. */
   startedAtMs: number;
   restartDelayMs: number;
   /** Why the last run ended. */
@@ -118,7 +118,7 @@ export function observe(record: TaskRecord, nowMs: number): TaskObservation {
     hasNewFiles: changedFiles(record.task, record.fileVersions).length > 0,
     withdrawn: record.withdrawn,
     healthOutput: record.health?.output ?? '',
-    // A sidecar that starts afterwards may be the one that listens.
+    // Do not wait for the ports if a sidecar starts after the program, because that sidecar may be the listener.
     webPorts: record.sidecars.some(({ sidecar }) => sidecar?.startsAfter) ? [] : record.webPorts,
     portsCheck: record.portsCheck,
     sidecars: progressOfSidecars(

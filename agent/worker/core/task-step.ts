@@ -47,7 +47,7 @@ export interface TaskObservation {
   readonly webPorts: readonly number[];
   readonly portsCheck: PortsCheck | null;
   readonly sidecars: SidecarsProgress;
-  /** False for a sidecar, whose connections end with the program of the task. */
+  /** True when clients can connect, so that the task must be drained. False for sidecars and without networks. */
   readonly hasEndpoint: boolean;
   readonly stop: StopProgress | null;
   readonly stopSignal: number;
@@ -112,7 +112,7 @@ export function describeExit(container: ContainerState): string {
 }
 
 function stepDrain(observation: TaskObservation, stop: StopProgress): DrainStep {
-  // The managers no longer report on a task whose assignment was removed.
+  // A removed task counts as withdrawn, because the managers no longer report on it.
   const withdrawn = observation.withdrawn || observation.removed;
   return nextDrainStep({ spec: observation.task.spec, stop, withdrawn, nowMs: observation.nowMs });
 }

@@ -26,7 +26,7 @@ interface AssignedLink extends LinkEnd {
   readonly assignedAtRead: number;
 }
 
-/** A link that the kernel does not have stays reserved for this many reads, which happen once a minute. */
+/** An assigned link that is missing in the kernel stays reserved for this many reads of its state (one a minute). */
 const RESERVATION_READS = 3;
 
 export const NO_LINKS: LinksInUse = { assigned: new Map(), readCount: 0, state: null };

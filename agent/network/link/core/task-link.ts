@@ -151,7 +151,7 @@ export function taskRoute(address: string, linkIndex: number): KernelRoute {
 
 /** Makes the kernel accept replies to packets from ::1. For IPv4, the setting `route_localnet` does this. */
 export function loopbackRoute6(linkIndex: number): KernelRoute {
-  // Each device needs a different metric. All have a lower priority than the kernel's own route.
+  // Routes to the same destination need different metrics. The kernel's own route to ::1 keeps priority.
   const metric = linkIndex;
   return { ...PLAIN_ROUTE, table: LOCAL_TABLE, destination: '::1/128', metric, type: 'local', linkIndex };
 }
@@ -191,8 +191,8 @@ export function hostObjects(link: TaskLink): LinkObjects {
 
 /**
  * Returns the objects on the task's side: its addresses, a route for each subnet with a matching source, and a default
- * route. UDP servers rarely choose a source address, so the source of the default route is the address that published
- * ports lead to.
+ * route. The source of the default route is the address that published ports lead to, so that UDP servers, which rarely
+ * choose a source, reply from the address at which they were reached.
  */
 export function taskObjects(link: Pick<TaskLink, 'addresses'>): LinkObjects {
   const { addresses } = link;
@@ -303,7 +303,7 @@ export interface LinkStep {
   readonly messages: readonly NetlinkMessage[];
 }
 
-/** New addresses are added first, and addresses that stay are never removed. */
+/** Returns the steps that change the addresses of a link. Additions come first; unchanged addresses stay in place. */
 export function linkSteps(before: TaskLink, after: TaskLink): readonly LinkStep[] {
   const host = { before: hostObjects(before), after: hostObjects(after) };
   const container = { before: taskObjects(before), after: taskObjects(after) };

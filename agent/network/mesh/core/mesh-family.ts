@@ -48,6 +48,7 @@ export function canonicalAddress(family: MeshFamily, text: string | undefined): 
   return canonicalAddress6(text);
 }
 
+/** Converts a node's IPv4 address on the overlay to its address in this family. */
 export function routerIn(family: MeshFamily, router: string): string {
   return family === 'ip' ? router : routerAddress6(router);
 }

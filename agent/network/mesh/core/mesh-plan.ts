@@ -37,7 +37,7 @@ export const ELEMENT_NAMES = [
   'same_network', // Pairs of subnets or addresses that may communicate.
   'data_paths', // The addresses from which other nodes send VXLAN packets.
   'hairpin', // Pairs of addresses of the same task, which may connect to itself.
-  'turned_back', // Nodes that may connect to their own tasks through this node.
+  'turned_back', // The address pairs of other nodes, to detect a node that reaches its own task through this one.
   'idle_vips', // VIPs without a ready task.
   'idle_ports', // Published ports without a ready task.
   'entry_nodes', // The connection mark for each other node, by its MAC address.
@@ -278,7 +278,7 @@ function addPort(
   }
 }
 
-/** Includes the address pairs for containers that connect to themselves. */
+/** Adds the published ports of this node's containers, and lets each container reach itself through them. */
 function addLocalPorts({ family, elements }: FamilyView, ports: readonly LocalPort[]): void {
   for (const port of ports) {
     const address = canonicalAddress(family, family === 'ip' ? port.address : port.address6);
@@ -293,9 +293,9 @@ function addLocalPorts({ family, elements }: FamilyView, ports: readonly LocalPo
   }
 }
 
-/** Up to this many shares, new connections are distributed exactly by weight. */
+/** Up to this many shares, a table has one bucket for each, so that connections are distributed exactly by weight. */
 export const MAX_EXACT_SHARES = 32;
-/** With more shares, the addresses repeat in a table of one of these sizes; see `MIN_BUCKETS_PER_SHARE`. */
+/** With more shares, the addresses repeat in the smallest of these tables that has `MIN_BUCKETS_PER_SHARE` each. */
 export const TABLE_SIZES = [512, 1_024, 2_048, 4_096, 8_192, 16_384] as const;
 /** Table sizes for the policy `source-hash`. */
 export const HASH_SIZES = [512, 4_096, 16_384] as const;

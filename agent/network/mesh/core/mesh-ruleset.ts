@@ -49,7 +49,7 @@ function declarations(family: MeshFamily): Readonly<Record<ElementName, Declarat
   };
 }
 
-/** The revision changes with the router address and with the version of Skep. */
+/** Returns a hash of the table's rules and declarations, which shows whether the table in the kernel is outdated. */
 export function meshRevision(plan: FamilyPlan): string {
   const text = JSON.stringify([[...meshChains(plan)], declarations(plan.family)]);
   return String(fingerprint(text) & 0xffff_ffffn);
@@ -120,7 +120,7 @@ export function renderDifference(family: MeshFamily, { gone, added }: ElementDif
   return [...lines('delete', gone), ...lines('add', added)].join('');
 }
 
-/** The value is the initial count; empty = 0. */
+/** Returns the nft command that adds or deletes a counter. `value` is its initial count; empty = 0. */
 function renderCounter(
   verb: string,
   family: MeshFamily,
@@ -179,7 +179,7 @@ export function meshChains(plan: FamilyPlan): ReadonlyMap<string, Chain> {
 
 function rawChains({ family, dataPathPort, usesSingleZone }: FamilyPlan): Chains {
   const { gateway } = FAMILY_SYNTAX[family];
-  // Outside a swarm the port does not belong to Skep. Nodes send to each other only over IPv4.
+  // The rules for the VXLAN port are needed only in a swarm, and only for IPv4, over which nodes send to each other.
   const inOverlay = family === 'ip' && dataPathPort !== 0;
   const untracked = inOverlay ? [`udp dport ${dataPathPort} notrack`] : [];
   // A task may only send from addresses that are routed to its link. IPv6 packets with link-local or no source address
@@ -190,7 +190,7 @@ function rawChains({ family, dataPathPort, usesSingleZone }: FamilyPlan): Chains
   const rules = [
     ...(family === 'ip' ? [] : [routerRule]),
     `iifname ${TASK_LINKS} ${forwardable}fib saddr . iif oif missing drop`,
-    // The kernel drops packets to 127.0.0.0/8 on other devices, but these links accept them for published ports.
+    // These links have `route_localnet` for published ports, so the kernel would accept packets to 127.0.0.0/8.
     ...(family === 'ip'
       ? [`ip daddr 127.0.0.0/8 iifname ${TASK_LINKS} drop`, `ip daddr 127.0.0.0/8 iifname ${OVERLAY} drop`]
       : []),
@@ -218,7 +218,8 @@ function markChains(family: MeshFamily): Chains {
       {
         hook: 'type filter hook prerouting priority mangle;',
         rules: [
-          // Every packet sets the mark, because another node may reuse a task's address with the same ports.
+          // Mark the connection with the node that it came through, so that replies return the same way. Every packet
+          // sets the mark, because the same addresses and ports may later arrive through another node.
           `iifname ${OVERLAY} ct direction original ct mark set ether saddr map @entry_nodes`,
           `ct direction reply ct mark != 0 iifname ${TASK_LINKS} meta mark set ct mark`,
           `ct state new iifname ${TASK_LINKS} ${family} saddr . ${family} daddr @same_network ${family} daddr @idle_vips goto refuse`,
@@ -259,7 +260,7 @@ function translationChains({ family, router }: FamilyPlan): Chains {
     // A task would ignore packets from its own address.
     `${family} saddr . ${family} daddr @hairpin snat to ${gateway}`,
     `oifname ${TASK_LINKS} ${family} saddr ${loopback} snat to ${gateway}`,
-    // These source addresses are only valid on this node.
+    // These source addresses are only valid on this node, so replace them with the node's overlay address.
     ...(router === null
       ? []
       : [`oifname ${OVERLAY} ${family} saddr { ${loopback}, ${localAddresses} } snat to ${router}`]),

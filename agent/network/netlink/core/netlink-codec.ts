@@ -153,7 +153,7 @@ export interface VethPair {
   readonly mtu: number;
 }
 
-/** The peer is in the container's namespace (IFLA_NET_NS_FD). */
+/** Builds the request that creates a veth pair, with the peer in the container's namespace (IFLA_NET_NS_FD). */
 export function createVeth(pair: VethPair): NetlinkMessage {
   const peer = nestedAttribute(
     VETH_PEER,
@@ -204,7 +204,7 @@ export function findLink(name: string): NetlinkMessage {
   return build(RTM_GETLINK, CHANGE, linkHead(0, 0, 0), attributes, [ENODEV], `look for ${name}`);
 }
 
-/** `alias` is a text that the kernel stores with the device. */
+/** Builds the request that brings a device up. `alias` is a text that the kernel stores with the device. */
 export function setLinkUp(
   index: number,
   name: string,
@@ -244,7 +244,7 @@ export function deleteLink(name: string): NetlinkMessage {
   return build(RTM_DELLINK, CHANGE, linkHead(0, 0, 0), attributes, [ENODEV], `delete device ${name}`);
 }
 
-/** Succeeds when the address exists. The kernel never chooses an address with the scope `host` as a source. */
+/** Also succeeds if the address exists. With the scope `host`, the kernel never chooses it as a source address. */
 export function addAddress(address: KernelAddress, scope: 'universe' | 'host' = 'universe'): NetlinkMessage {
   const description = `add address ${address.address}/${address.prefixLength}`;
   return addressMessage(RTM_NEWADDR, REPLACE, address, scope, [EEXIST], description);
@@ -315,7 +315,7 @@ function forwardingMessage(
   return build(type, flags, head, attributes, tolerated, description);
 }
 
-/** Succeeds when the rule exists. */
+/** Also succeeds if the rule exists. */
 export function addRule(rule: KernelRule): NetlinkMessage {
   return ruleMessage(RTM_NEWRULE, CREATE, rule, [EEXIST], `add rule ${describeRule(rule)}`);
 }

@@ -71,11 +71,12 @@ export function parseLinks(messages: readonly Uint8Array[]): readonly KernelLink
   }));
 }
 
-/** The attribute contains all IPv4 settings ordered by their numbers, which start at 1. */
+/** Reports whether a device lacks the loose reverse path filter or `route_localnet` (see `setLinkAddressing`). */
 function lacksAddressing(familySettings: Uint8Array | undefined): boolean {
   const inet = attributeIn(familySettings, AF_INET);
   const settings = attributeIn(inet, INET_CONF);
   if (settings === undefined || settings.byteLength < DEVCONF_ROUTE_LOCALNET * 4) return false;
+  // The attribute is an array of all IPv4 settings, whose numbers start at 1.
   const settingOf = (setting: number) => readU32(settings, (setting - 1) * 4);
   return settingOf(DEVCONF_RP_FILTER) !== RP_FILTER_LOOSE || settingOf(DEVCONF_ROUTE_LOCALNET) !== 1;
 }
