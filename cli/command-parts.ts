@@ -1,7 +1,7 @@
 import type { Context } from './context.ts';
 import type { SkepCommand } from './usage.ts';
 
-/** Adds subcommands to `parent`. Only the subcommand named in `words`, the rest of the command line, is required. */
+/** Adds subcommands to `parent`. `words` is the rest of the command line; subcommands not in it may be omitted. */
 export type AddCommands = (
   parent: SkepCommand,
   context: Context,

@@ -23,11 +23,12 @@ const PERMISSIONS = 0o7777;
 /** The owner written to the archive: the owner of each file on disk, or root. */
 export type Ownership = 'as-found' | 'root';
 
+/** Converts a byte string (one character per byte, so that names need not be valid UTF-8) to a path for `fs`. */
 export function pathBuffer(path: string): Buffer {
   return Buffer.from(path, 'latin1');
 }
 
-/** Returns the header of a member. The name of a directory gets a slash. */
+/** Returns the tar header of a member. The tar types are 0 (file), 1 (hard link), 2 (symlink) and 5 (directory). */
 export function headerOf(
   name: string,
   status: Stats,

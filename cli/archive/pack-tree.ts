@@ -44,8 +44,8 @@ function* archiveParts(
 
 /**
  * Returns a file or directory as pieces of a tar archive. The names in the archive start with `rootName`; if it is
- * empty, only the content of the directory is packed. `path` and `rootName` are byte strings. Symbolic links are not
- * followed, except for `path` itself with `follow`. Special files are reported to `onSkip`.
+ * empty, only the content of the directory is packed. `path` and `rootName` have one character per byte (latin1).
+ * Symbolic links are not followed, except `path` itself if `follow` is set. Special files are reported to `onSkip`.
  */
 export function packTree(
   path: string,

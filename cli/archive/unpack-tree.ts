@@ -144,7 +144,7 @@ async function makeSymbolicLink(path: Buffer, member: TarMember, keepOwner: bool
 async function makeHardLink(options: UnpackOptions, name: string, member: TarMember): Promise<void> {
   const target = componentsOf(options.rename(member.linkName));
   const components = componentsOf(name);
-  // Each tree keeps only one directory open.
+  // Two trees are needed, because a tree keeps only one directory open at a time.
   const targetTree = await openTree(options.folder);
   const linkTree = await openTree(options.folder);
   try {
@@ -203,6 +203,7 @@ async function extractMember(
     folders.push({ components, member });
     return;
   }
+  // The tar types are 0 (file), 1 (hard link), 2 (symbolic link) and 5 (directory).
   if (!'012'.includes(member.type)) return options.onSkip(fromByteString(name));
   await removeExistingFile(parent, leaf, name);
   if (member.type === '0') await writeFile(pathInside(parent, leaf), part, options.keepOwner);

@@ -26,7 +26,7 @@ const settings: BuildOptions = {
   footer: { js: '})' },
 };
 
-/** The bundle name of each dynamically imported source file. */
+/** Each dynamically imported source file gets its own bundle, called a part. Maps the file to the name of its part. */
 const parts = new Map<string, string>();
 const separateParts: Plugin = {
   name: 'separate parts',
@@ -57,6 +57,7 @@ const sharedModules = (files: readonly string[]): Plugin => ({
 
 await rm(outdir, { recursive: true, force: true });
 const entry = 'cli/program.ts';
+// This build writes nothing. It only finds the modules of the main bundle, which are then exported for the parts.
 const { metafile } = await build({
   ...settings,
   entryPoints: [entry],

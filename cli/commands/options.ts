@@ -7,6 +7,7 @@ function appendValue(value: string, previous: readonly string[] | undefined): re
   return [...(previous ?? []), value];
 }
 
+/** Adds a flag that can be repeated. Its values are collected in a list. */
 export function addListOption(command: SkepCommand, flags: string, description: string): void {
   command.addOption(new Option(flags, description).argParser(appendValue));
 }
@@ -16,7 +17,7 @@ export function addSwitchOption(command: SkepCommand, flag: string, description:
   command.option(`${flag} [true|false]`, description);
 }
 
-/** Adds a flag that is on unless `--flag=false` is given; undefined when it is absent. */
+/** Adds a flag that is on unless `--flag=false` is given. Callers must treat its default, undefined, as on. */
 export function addDefaultOnOption(command: SkepCommand, flags: string, description: string): void {
   const option = new Option(flags, description);
   command.addOption(option);
@@ -34,7 +35,7 @@ export function addFlags(command: SkepCommand, texts: readonly FlagText[]): void
   }
 }
 
-/** Adds a known but unsupported flag, with or without a value. */
+/** Adds a hidden flag that throws UsageError with `message` when it is used, with or without a value. */
 export function addRefusedOption(command: SkepCommand, name: string, message: string, help = ''): void {
   const refuse = () => {
     throw new UsageError(message, help);
@@ -53,7 +54,7 @@ export function addRefusedOptions(command: SkepCommand, reasons: Readonly<Record
     addRefusedOption(command, name, `--${name} is not supported: ${reason}`);
 }
 
-/** Adds `--gpus`, which Docker supports only for single containers. */
+/** Rejects `--gpus` for services. As in Docker, the flag works only for single containers. */
 export function addGpusOption(command: SkepCommand): void {
   addRefusedOption(
     command,
@@ -69,6 +70,7 @@ export interface ListOptions {
   readonly quiet?: boolean;
 }
 
+/** Adds the flags of commands that list objects: `--filter`, `--format` and `--quiet`. */
 export function addListOptions(command: SkepCommand): SkepCommand {
   addListOption(command, '-f, --filter <key=value>', 'Filter output based on conditions provided');
   command.option(
@@ -120,14 +122,14 @@ export function parseSince(text: string, nowMs: number, flag = '--since'): numbe
   return timeMs;
 }
 
-/** Parses `--tail`: `all` or a number of lines; negative means all. */
+/** Parses `--tail`. Returns the number of lines, or -1 for `all`. */
 export function parseTail(text: string): number {
   if (text === 'all') return -1;
   if (/^\d{1,9}$/.test(text)) return Number(text);
   throw new UsageError(`invalid value "${text}" for --tail`, 'use a number of lines, or all');
 }
 
-/** Throws UsageError. */
+/** Converts the flags to the options of a log request. Throws UsageError. */
 export function logOptions({ follow, tail, since, until }: LogFlags, nowMs: number) {
   return {
     follow: follow === true,

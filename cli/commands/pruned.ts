@@ -21,7 +21,7 @@ export function printPruned(context: Context, kinds: readonly Pruned[]): void {
   context.terminal.writeOut(`${lists.join('')}Total reclaimed space: ${formatByteSize(bytes)}\n`);
 }
 
-/** Returns the tests for `until=`, `label=` and `label!=`; `read` returns the compared properties of an object. */
+/** Returns predicates for the filters `until=`, `label=` and `label!=`. `read` gets the fields that they test. */
 export function pruneTests<Item>(
   nowMs: number,
   read: (item: Item) => { readonly createdAtMs: number; readonly labels: Labels },

@@ -41,15 +41,15 @@ function refuseRemote(text: string): void {
   );
 }
 
-/** As in Docker, `dockerfile` is used when there is no `Dockerfile`. */
-function withLowerCase(paths: readonly string[]): readonly string[] {
+/** Appends a lowercase `dockerfile` for each `Dockerfile` in `paths`, because Docker accepts it as a fallback. */
+function withLowerCaseFallbacks(paths: readonly string[]): readonly string[] {
   const named = paths.filter((path) => basename(path) === 'Dockerfile');
   return [...paths, ...named.map((path) => join(dirname(path), 'dockerfile'))];
 }
 
 /** Reads the ignore file of the Dockerfile (`Dockerfile.dockerignore`), or else the `.dockerignore` of the context. */
 async function filterOf(folder: string, dockerfilePath: string | undefined): Promise<ContextFilter> {
-  // As in Docker, the ignore file of `dockerfile` can also be named after `Dockerfile`.
+  // As in Docker, `Dockerfile.dockerignore` also applies to a lowercase `dockerfile`.
   const dockerfiles = dockerfilePath === undefined ? [] : [dockerfilePath];
   if (dockerfiles[0]?.endsWith('/dockerfile')) dockerfiles.push(join(dirname(dockerfiles[0]), 'Dockerfile'));
   let text: string | undefined;
@@ -90,7 +90,7 @@ async function readFirst(
   file: string | undefined,
   error: string,
 ): Promise<Dockerfile> {
-  for (const path of withLowerCase(paths)) {
+  for (const path of withLowerCaseFallbacks(paths)) {
     const text = await readFileIfThere(path, file ?? path);
     if (text !== undefined) return { text, name: file ?? basename(path), path };
   }
@@ -146,7 +146,7 @@ async function inputSource(
   if (terminal.inputIsTerminal)
     throw new UsageError('refusing to read from a terminal', 'use a pipe or a file');
   const input = terminal.readInput()[Symbol.asyncIterator]();
-  const { kind, start } = await archiveKind(input);
+  const { kind, start } = await sniffInput(input);
   const allInput = prepend(start, input);
   if (kind === 'archive') return archiveSource(allInput, file, onSkip);
   if (file !== undefined)
@@ -156,6 +156,7 @@ async function inputSource(
   return { dockerfile: text, dockerfileName: 'Dockerfile', contextKey: '', content, discard: NO_DISCARD };
 }
 
+/** Yields an empty tar archive, which is two blocks of zeros. */
 async function* emptyContext(): AsyncGenerator<Uint8Array> {
   yield Buffer.alloc(1_024);
 }
@@ -214,7 +215,7 @@ function compressionOf(head: Buffer): Compression {
   return SIGNATURES.find(([, signature]) => hex.startsWith(signature))?.[0] ?? 'none';
 }
 
-async function archiveKind(
+async function sniffInput(
   input: AsyncIterator<Uint8Array>,
 ): Promise<{ readonly kind: 'archive' | 'text'; readonly start: Buffer }> {
   let start = Buffer.alloc(0);
@@ -276,7 +277,7 @@ async function unpackContext(
   onSkip: (path: string) => void,
 ): Promise<void> {
   const input = archive[Symbol.asyncIterator]();
-  const { start } = await archiveKind(input);
+  const { start } = await sniffInput(input);
   const tar = decompress(prepend(start, input), compressionOf(start));
   try {
     await unpackTree(tar as AsyncIterable<Buffer>, {

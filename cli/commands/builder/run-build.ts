@@ -41,12 +41,13 @@ async function* inputOf(
   contextRequested: Promise<void>,
 ): AsyncGenerator<BuildInput> {
   yield { header, data: NO_DATA, end: false };
+  // With a cache key, the daemon may not need the files, so they are sent only when it asks for them.
   if (header.contextKey !== '') await contextRequested;
   for await (const data of content) yield { data, end: false };
   yield { data: NO_DATA, end: true };
 }
 
-/** A build error may continue with a Dockerfile excerpt. Prints the excerpt, and returns the error without it. */
+/** Prints the Dockerfile excerpt that may follow the first line of a build error; returns the error without it. */
 function withoutExcerpt(context: Context, thrown: unknown): unknown {
   if (!(thrown instanceof SkepError)) return thrown;
   const [first = '', ...excerpt] = thrown.message.split('\n');

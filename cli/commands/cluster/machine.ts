@@ -107,7 +107,7 @@ async function inUpgradeOrder(cluster: Context, servers: readonly Server[]): Pro
       return { server, rank: Number(manager !== undefined) + Number(manager?.leader === true) };
     }),
   );
-  return ranked.toSorted((remaining, right) => remaining.rank - right.rank).map(({ server }) => server);
+  return ranked.toSorted((left, right) => left.rank - right.rank).map(({ server }) => server);
 }
 
 const READY_TIMEOUT_MS = 60_000;

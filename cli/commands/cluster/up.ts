@@ -24,9 +24,9 @@ const DAEMON_TIMEOUT_MS = 60_000;
 const POLL_MS = 200;
 
 /**
- * Returns a script that installs a package file. The package recommends HAProxy, which serves domains, and is installed
- * without it if the download fails. New servers often have no package list yet, and their first automatic updates may
- * hold the dpkg lock.
+ * Returns a script that installs a package file. On a new server, the script may first have to fetch the package list,
+ * and wait for automatic updates to release the dpkg lock. If the installation fails, it is retried without the
+ * recommended HAProxy, which is only needed to serve domains.
  */
 const installScript = (file: string) => `
 export DEBIAN_FRONTEND=noninteractive
@@ -261,7 +261,7 @@ export interface ClusterUp {
   readonly isNew: boolean;
 }
 
-/** Makes servers the nodes of one swarm. Existing nodes stay unchanged. `formerNodes` joined in earlier runs. */
+/** Joins servers into one swarm, keeping its existing nodes. `formerNodes` names the servers that joined earlier. */
 export async function setUpServers(
   context: Context,
   targets: readonly string[],
@@ -276,9 +276,9 @@ export async function setUpServers(
   );
   const isMember = (server: Server) =>
     running.some((each) => each.server === server && each.result.swarmState === 'active');
-  const isComplete = supported.every(isMember);
-  const addresses = isComplete ? new Map<Server, string>() : await findAddresses(context, supported, flags);
-  const reachable = isComplete ? supported : [...addresses.keys()];
+  const allJoined = supported.every(isMember);
+  const addresses = allJoined ? new Map<Server, string>() : await findAddresses(context, supported, flags);
+  const reachable = allJoined ? supported : [...addresses.keys()];
   const toInstall = reachable.filter(({ facts }) => facts.version === '');
   const installed = await installOnAll(context, toInstall, listFlag(flags, 'package'));
   const members: readonly RunningServer[] = [...running, ...installed]

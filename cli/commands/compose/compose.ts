@@ -232,7 +232,7 @@ export function addCompose(program: SkepCommand, context: Context): void {
   addExec(compose, context, mergeFlags);
 }
 
-/** Returns `--timeout SECONDS` as the grace period. */
+/** Returns the fields of a stop request: the default signal, and the grace period from `--timeout`. */
 function graceOf(flags: Flags): { readonly signal: string; readonly graceMs?: number } {
   const seconds = integerFlag(flags, 'timeout');
   return { signal: '', ...(seconds === undefined ? {} : { graceMs: seconds < 0 ? -1 : seconds * 1_000 }) };
@@ -320,7 +320,7 @@ function wordsOf(text: string | undefined, separator: string): readonly string[]
   return (text ?? '').split(separator).filter((word) => word !== '');
 }
 
-async function environmentOf(context: Context, flags: Flags): Promise<Omit<ComposeRequest, 'files'>> {
+async function baseRequestOf(context: Context, flags: Flags): Promise<Omit<ComposeRequest, 'files'>> {
   const { environment } = context.terminal;
   const environmentFiles = environmentFilesOf(context, flags);
   const profiles = listFlag(flags, 'profile');
@@ -337,7 +337,7 @@ async function environmentOf(context: Context, flags: Flags): Promise<Omit<Compo
   };
 }
 
-/** Throws UsageError when the project has no files. */
+/** Returns the Compose files: from `--file`, COMPOSE_FILE or the defaults. Throws UsageError if there are none. */
 async function filesOf(flags: Flags, environment: ComposeRequest['environment']): Promise<readonly string[]> {
   const named = listFlag(flags, 'file');
   const separator = ownEntry(environment, 'COMPOSE_PATH_SEPARATOR') || ':';
@@ -364,7 +364,7 @@ async function namedRequest(
   context: Context,
   flags: Flags,
 ): Promise<{ readonly name: string; readonly request: ComposeRequest }> {
-  const settings = await environmentOf(context, flags);
+  const settings = await baseRequestOf(context, flags);
   const request: ComposeRequest = { ...settings, files: await filesOf(flags, settings.environment) };
   const chosenName = requestedName(flags, settings.environment);
   const [first = '-'] = request.files;
@@ -383,7 +383,7 @@ async function namedRequest(
   return named(nameInFile === undefined ? folder : projectName(nameInFile));
 }
 
-/** Throws INVALID_ARGUMENT when the files of the project have errors. */
+/** Reads the project from its Compose files. Throws INVALID_ARGUMENT when they have errors. */
 async function openProject(context: Context, flags: Flags): Promise<DesiredProject> {
   const { name, request } = await namedRequest(context, flags);
   return readStackFiles(context, (contents) => readProject(name, request, contents));
@@ -393,7 +393,7 @@ async function openProject(context: Context, flags: Flags): Promise<DesiredProje
 async function projectNameOf(context: Context, flags: Flags): Promise<string> {
   const { environment } = textFlag(flags, 'projectName')
     ? context.terminal
-    : await environmentOf(context, flags);
+    : await baseRequestOf(context, flags);
   return requestedName(flags, environment) ?? (await namedRequest(context, flags)).name;
 }
 

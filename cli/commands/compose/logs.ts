@@ -39,7 +39,7 @@ async function* linesOf(
       yield newLines.map((line) => ({ ...line, name }));
     }
     if (!settings.follow || signal.aborted || !(await isActive(context, id))) return;
-    // `sinceMs` is less precise than the timestamps of lines, so the next response repeats lines up to `lastSeen`.
+    // `sinceMs` is less precise than the timestamps, so the next response repeats some lines. `lastSeen` skips them.
     lastSeen = newest;
     if (newest !== '') request = { ...request, tail: -1, sinceMs: Date.parse(newest) - 1 };
     await pause(systemClock, POLL_MS, signal);

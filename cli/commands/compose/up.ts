@@ -130,7 +130,7 @@ async function applyPlan(
   }
 }
 
-/** Creates and starts the containers of a project as configured; returns its services. */
+/** Creates and starts the containers of the selected services, and returns these services. */
 async function bringUp(
   context: Context,
   project: DesiredProject,

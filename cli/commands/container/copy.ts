@@ -42,7 +42,7 @@ function isFolder({ mode }: PathStat): boolean {
   return (mode & constants.S_IFMT) === constants.S_IFDIR;
 }
 
-/** Returns the status of a path in a container; undefined when it does not exist. Follows links with `follow`. */
+/** Returns a path in a container and its status, which is absent for a missing path. `follow` resolves links. */
 async function statInContainer(
   context: Context,
   { reference, path }: ContainerSide,
@@ -55,7 +55,7 @@ async function statInContainer(
       status = await context.containers().statPath({ reference, path: current });
     } catch (thrown) {
       if (!hasCode(thrown, 'NOT_FOUND')) throw thrown;
-      // Requesting the root distinguishes a missing container from a missing path.
+      // NOT_FOUND may also mean that the container is missing. In that case, this request for `/` throws.
       if (current !== '/') await context.containers().statPath({ reference, path: '/' });
       return { path: current };
     }
@@ -67,7 +67,7 @@ async function statInContainer(
 }
 
 /** Resolves a local destination. A dangling link resolves to its missing target. */
-async function statLocal(written: string): Promise<CopyDestination> {
+async function resolveLocalDestination(written: string): Promise<CopyDestination> {
   let path = resolve(written);
   for (let links = 0; links < MAX_LINKS; links++) {
     const status = await lstat(path).catch((thrown: NodeJS.ErrnoException) => {
@@ -139,7 +139,7 @@ async function copyOut(
       name: lastName(normalizePath(source.path)),
       isFolder: isFolder(found.status),
     },
-    await statLocal(target.path),
+    await resolveLocalDestination(target.path),
   );
   await unpackTree(archive, {
     folder: toByteString(plan.folder),

@@ -13,7 +13,7 @@ import { withImage } from './missing-image.ts';
 import { addContainerOptions } from './run-options.ts';
 
 async function nodePlatform(context: Context): Promise<Platform> {
-  // If the daemon does not answer, the next call reports why.
+  // An error is ignored here, because the request that creates the container reports it.
   const info = await context
     .local()
     .info({})
@@ -67,7 +67,7 @@ export async function withBindSources(
   return spec;
 }
 
-/** Creates missing directories for `--volume`, as Docker does; `--mount` rejects them. */
+/** Creates the missing source directories of `--volume`, as Docker does. With `--mount`, they must already exist. */
 async function makeVolumeSources(spec: LocalContainerSpec, flags: Flags): Promise<void> {
   const volumeFlags = listFlag(flags, 'volume');
   for (const mount of spec.container.mounts) {

@@ -115,7 +115,7 @@ async function imagesOf(
   return new Map(images.flatMap((image) => (image === undefined ? [] : [[image.id, image]])));
 }
 
-/** Returns no networks when they cannot be read, so that containers are still shown. */
+/** Returns the networks of this node, or an empty list on failure, so that the containers are still shown. */
 async function networksOf(context: Context): Promise<readonly Network[]> {
   const { networks } = await context
     .networks()

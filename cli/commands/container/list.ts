@@ -52,8 +52,8 @@ async function list(context: Context, options: ContainerListOptions, flags: Flag
   context.terminal.writeOut(formatContainers(listed, choices, context.terminal.nowMs()));
 }
 
-export function addList(created: SkepCommand, context: Context): void {
-  const command = addListOptions(created.description('List containers'));
+export function addList(listCommand: SkepCommand, context: Context): void {
+  const command = addListOptions(listCommand.description('List containers'));
   command
     .option('-a, --all', 'Show all containers (default shows just running)')
     .option('-n, --last <count>', 'Show the last created containers (includes all states)')

@@ -33,7 +33,7 @@ function withHelp(thrown: unknown, image: string): unknown {
   });
 }
 
-async function pullMissing(context: Context, image: string, flags: Flags): Promise<void> {
+async function pullWithProgress(context: Context, image: string, flags: Flags): Promise<void> {
   // Loads the code for pulling only when it is needed.
   const { progressOnError, pullImage } = await import('../image/transfer.ts');
   const choices = {
@@ -87,19 +87,19 @@ export async function withImage<Result>(
     });
   }
   if (policy === 'always' || local !== undefined) {
-    await pullMissing(context, image, flags);
+    await pullWithProgress(context, image, flags);
     return create();
   }
   try {
     return await create();
   } catch (thrown) {
     if (!isNotFound(thrown)) throw thrown;
-    // Either something else is missing and the call fails again, or another command has just pulled the image.
+    // If the image exists, retry: another command may have just pulled it. If something else is missing, this throws.
     if (!(await isMissingImage(context, image))) return create();
     const name = nameToPull(image);
     if (policy === 'never' || name === undefined) throw withHelp(thrown, image);
     if (flags.quiet !== true) context.terminal.writeError(`Unable to find image '${name}' locally\n`);
-    await pullMissing(context, image, flags);
+    await pullWithProgress(context, image, flags);
   }
   return create();
 }

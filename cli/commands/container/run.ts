@@ -56,6 +56,7 @@ async function run(context: Context, image: string, args: readonly string[], fla
   if (isDetached && listFlag(flags, 'attach').length > 0) {
     throw new UsageError('conflicting options: cannot specify both --attach and --detach');
   }
+  // Rejects invalid detach keys before the container is created.
   parseDetachKeys(textFlag(flags, 'detachKeys'));
   const isReading = !isDetached && attachedStreams(flags).includes('stdin');
   checkInputDevice(context.terminal, isReading, flags.tty === true);
@@ -147,8 +148,7 @@ export function addStart(parent: SkepCommand, context: Context): void {
   command.action((references: string[], flags: Flags) => start(context, references, flags));
 }
 
-/** The timeout for forwarding a signal. */
-const KILL_TIMEOUT_MS = 15_000;
+const SIGNAL_TIMEOUT_MS = 15_000;
 
 function addAttachOptions(command: SkepCommand): void {
   command.option('--detach-keys <keys>', 'Key sequence for detaching (default ctrl-p,ctrl-q)');
@@ -168,12 +168,12 @@ interface AttachRequest {
   readonly forwardsSignals: boolean;
 }
 
-/** Forwards a signal and ignores that the container may have ended. */
+/** Sends a signal to the container. Prints an error on failure, unless the container has already exited. */
 async function forwardSignal(context: Context, reference: string, name: NodeJS.Signals): Promise<void> {
   const request = { reference, signal: name.replace(/^SIG/, '') };
   await context
     .containers()
-    .kill(request, { timeoutMs: KILL_TIMEOUT_MS })
+    .kill(request, { timeoutMs: SIGNAL_TIMEOUT_MS })
     .catch((thrown: unknown) => {
       const hasEnded =
         thrown instanceof SkepError && ['NOT_FOUND', 'FAILED_PRECONDITION'].includes(thrown.code);

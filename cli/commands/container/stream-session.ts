@@ -16,7 +16,7 @@ const PROXIED_SIGNALS: readonly NodeJS.Signals[] = [
   'SIGUSR2',
   'SIGALRM',
 ];
-/** Signals that end the command line when they are not forwarded. */
+/** Signals that end the CLI when they are not forwarded. */
 const EXIT_SIGNALS: readonly NodeJS.Signals[] = ['SIGHUP', 'SIGINT', 'SIGQUIT', 'SIGTERM'];
 
 /** The maximum number of queued signals; more are dropped, as in the kernel. */
@@ -56,7 +56,7 @@ export function checkInputDevice(terminal: Terminal, stdin: boolean, tty: boolea
   }
 }
 
-function withSize(terminal: Terminal, request: StreamRequest): StreamInput {
+function firstMessage(terminal: Terminal, request: StreamRequest): StreamInput {
   const size = request.tty ? terminal.size() : undefined;
   const { attach, exec } = request.header;
   // Programs redraw only when the size changes. To force a redraw, send one extra row first and the real size later.
@@ -134,17 +134,17 @@ function watchSize(terminal: Terminal, request: StreamRequest, outbox: StreamOut
  */
 export async function runStream(terminal: Terminal, request: StreamRequest): Promise<StreamEnd> {
   const abort = new AbortController();
-  const outbox = createOutbox(withSize(terminal, request));
+  const outbox = createOutbox(firstMessage(terminal, request));
   let localEnd: StreamEnd | undefined;
-  let onOpened: () => void = () => undefined;
+  let resolveOpened: () => void = () => undefined;
   const cleanups: (() => void)[] = [];
   const endWith = (end: StreamEnd) => {
     localEnd = end;
     abort.abort();
   };
   const onOpen = () => {
-    onOpened();
-    // The terminal is restored first, so that later output is shown normally.
+    resolveOpened();
+    // `unshift` makes leaving raw mode the first cleanup, so that any later output is shown normally.
     if (request.stdin && request.tty) cleanups.unshift(terminal.enterRawMode());
     cleanups.push(watchSize(terminal, request, outbox));
     if (!request.stdin) return;
@@ -155,7 +155,7 @@ export async function runStream(terminal: Terminal, request: StreamRequest): Pro
     );
   };
   const opened = new Promise<void>((resolve) => {
-    onOpened = resolve;
+    resolveOpened = resolve;
   });
   cleanups.push(
     listenForSignals(terminal, request, opened, (signal) => endWith({ kind: 'interrupted', signal })),

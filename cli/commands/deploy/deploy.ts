@@ -132,7 +132,7 @@ async function rollOut(
 ): Promise<void> {
   if (before === undefined) {
     const serviceFlags = await withImagePorts(context, name, flags);
-    // Later deploys must not interrupt the service, even if they fail.
+    // This update policy keeps the service available during later deploys, even if they fail.
     const updatePolicy = { updateOrder: 'start-first', updateFailureAction: 'rollback' };
     await createService(context, name, [], { ...serviceFlags, name, ...updatePolicy, detach: true });
   } else {

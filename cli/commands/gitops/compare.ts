@@ -31,9 +31,9 @@ async function findStackFile(root: string, path: string): Promise<string> {
   });
 }
 
-/** Returns a hash of the stack that the files define. */
-function fingerprintOf(request: DeployStackRequest, builds: string): string {
-  const text = JSON.stringify([request, builds], (_, value: unknown) =>
+/** Returns a hash of the stack. `commit` is set if the stack builds images, because any commit may change them. */
+function fingerprintOf(request: DeployStackRequest, commit: string): string {
+  const text = JSON.stringify([request, commit], (_, value: unknown) =>
     value instanceof Uint8Array ? Buffer.from(value).toString('base64') : value,
   );
   return createHash('sha256').update(text).digest('hex');
@@ -43,13 +43,13 @@ async function compare(context: Context, name: string, flags: Flags): Promise<vo
   const root = resolve(textFlag(flags, 'root') ?? '.');
   const file = await findStackFile(root, textFlag(flags, 'path') ?? '');
   const { services } = await context.control().listServices({});
-  const shared = { composeFile: [file], resolveImage: 'changed' };
+  const stackFlags = { composeFile: [file], resolveImage: 'changed' };
   let fingerprint = '';
   let serviceCount = 0;
-  const { changes } = await compareStack(context, name, shared, async (stack) => {
+  const { changes } = await compareStack(context, name, stackFlags, async (stack) => {
     requireNoFolders(root, stack);
-    const builds = stack.builds.length === 0 ? '' : (textFlag(flags, 'commit') ?? '');
-    fingerprint = fingerprintOf(await stackRequest(context, shared, stack), builds);
+    const commit = stack.builds.length === 0 ? '' : (textFlag(flags, 'commit') ?? '');
+    fingerprint = fingerprintOf(await stackRequest(context, stackFlags, stack), commit);
     serviceCount = stack.services.length;
     // A comparison builds no images, so services with a build section are compared with their current image.
     const built = stack.builds.map(({ service }) => `${stack.name}_${service}`);

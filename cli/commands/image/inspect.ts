@@ -52,8 +52,8 @@ async function list(
   context.terminal.writeOut(formatImages(matching, choices, context.terminal.nowMs()));
 }
 
-export function addList(created: SkepCommand, context: Context): void {
-  const command = addListOptions(created.description('List images'));
+export function addList(listCommand: SkepCommand, context: Context): void {
+  const command = addListOptions(listCommand.description('List images'));
   command
     .argument('[repository[:tag]]')
     .option('-a, --all', 'No effect: there are no intermediate images')

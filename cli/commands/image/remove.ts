@@ -34,7 +34,7 @@ export function addRemove(
   command.action((references: string[], flags: Flags) => remove(context, references, flags));
 }
 
-/** The daemon measures and removes all data before it answers. */
+/** The timeout is long, because the daemon measures and removes all data before it answers. */
 export const PRUNE_TIMEOUT_MS = 30 * 60_000;
 
 /** Parses the filters of a prune; `dangling=false` means `--all`. Throws UsageError. */

@@ -123,7 +123,7 @@ export async function pullImage(
   }
 }
 
-/** Throws UsageError when the name also has a tag. */
+/** Reports whether `--all-tags` is set. Throws UsageError if it is combined with a tag or digest. */
 function allTagsFlag(text: string, flags: Flags): boolean {
   if (flags.allTags !== true) return false;
   if (isBareName(text)) return true;

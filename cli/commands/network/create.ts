@@ -14,7 +14,7 @@ function isIpv6(text: string): boolean {
   return text.includes(':');
 }
 
-/** Returns the value of a flag for IPv4 addresses; `why` is the reason why IPv6 is not supported. */
+/** Returns the value of a flag that accepts only IPv4. `why` completes the error message for an IPv6 value. */
 function ipv4Flag(flags: Flags, key: string, name: string, why: string): string | undefined {
   const values = listFlag(flags, key);
   const ipv6Value = values.find(isIpv6);
@@ -88,7 +88,7 @@ export function driverOf(flags: Flags, isInSwarm: boolean): NetworkDriver {
   return driver;
 }
 
-/** Throws UsageError. */
+/** Returns the specification for the flags of `network create`. Throws UsageError. */
 export function networkSpecOf(name: string, driver: NetworkDriver, flags: Flags): NetworkSpec {
   const gateway = ipv4Flag(flags, 'gateway', 'gateway', 'the IPv6 gateway is always fe80::1');
   const noRange = 'the IPv6 address of a container is derived from its IPv4 address';

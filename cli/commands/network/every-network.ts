@@ -6,7 +6,7 @@ import type { Context } from '../../context.ts';
 
 export type NetworkScope = 'local' | 'swarm';
 
-/** A network of the node or the swarm, with the containers on this node. */
+/** A network of the node or the swarm. `members` are the containers on this node that are connected to it. */
 export interface ListedNetwork {
   readonly network: Network;
   readonly scope: NetworkScope;

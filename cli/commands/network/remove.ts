@@ -10,14 +10,14 @@ import { addListOption, parseSince } from '../options.ts';
 import { pruneTests } from '../pruned.ts';
 import { everyNetwork, findListed, type ListedNetwork } from './every-network.ts';
 
-/** The managers wait until the last tasks of the network have ended. */
+/** The timeout is long, because the managers answer only after the last tasks on the network have ended. */
 const REMOVAL_CALL = { timeoutMs: 75_000 };
 
 async function removeOne(context: Context, all: readonly ListedNetwork[], reference: string): Promise<void> {
   const listed = findListed(all, reference);
   if (listed?.scope === 'swarm')
     await context.control().removeNetwork({ reference: listed.network.id }, REMOVAL_CALL);
-  // The node reports the error for an unknown network.
+  // An unknown name is also sent to the node, which answers with the error.
   else await context.networks().remove({ reference: listed?.network.id ?? reference });
 }
 
@@ -40,7 +40,7 @@ interface PruneFilters {
   readonly untilMs?: number;
 }
 
-function pruneFilters(filters: readonly string[], nowMs: number): PruneFilters {
+function parseFilters(filters: readonly string[], nowMs: number): PruneFilters {
   const labels: string[] = [];
   let untilMs: number | undefined;
   for (const filter of filters) {
@@ -74,14 +74,15 @@ export async function pruneNetworks(
   context: Context,
   filters: readonly string[],
 ): Promise<readonly string[]> {
-  const { names } = await context.networks().prune(pruneFilters(filters, context.terminal.nowMs()));
+  const { names } = await context.networks().prune(parseFilters(filters, context.terminal.nowMs()));
   return [...names, ...(await pruneSwarm(context, filters))];
 }
 
 async function prune(context: Context, flags: Flags): Promise<void> {
   const { terminal } = context;
   const filters = listFlag(flags, 'filter');
-  pruneFilters(filters, terminal.nowMs());
+  // Rejects invalid filters before asking for confirmation.
+  parseFilters(filters, terminal.nowMs());
   const warning = 'This will remove all custom networks not used by at least one container.';
   if (!(await confirmRemoval(terminal, flags, warning))) return;
   const removed = await pruneNetworks(context, filters);

@@ -105,7 +105,7 @@ async function inspect(
 /** The maximum number of attempts when the node is changed concurrently. */
 const MAX_ATTEMPTS = 5;
 
-/** Lets later commands over SSH go to the other managers. Must run first, because a worker cannot list the nodes. */
+/** Directs later SSH commands to the other managers. Must run before the demotion: a worker cannot list nodes. */
 async function preferOtherManagers(context: Context, demoted: Node): Promise<void> {
   const { nodes } = await context.control().listNodes({});
   const managerIds = nodes
@@ -142,7 +142,7 @@ function mergeLabels(existing: Labels, added: Labels, removed: readonly string[]
   return { ...Object.fromEntries(remaining), ...added };
 }
 
-/** Throws UsageError. */
+/** Applies the flags of `node update` to a specification. Throws UsageError. */
 export function applyNodeFlags(spec: NodeSpec, flags: Flags): NodeSpec {
   const requested: NodeAvailability | undefined = wordFlag(flags, 'availability', [
     'active',
@@ -155,7 +155,7 @@ export function applyNodeFlags(spec: NodeSpec, flags: Flags): NodeSpec {
   if (deadlineMs !== undefined && availability !== 'drain') {
     throw new UsageError('--deadline needs a drained node', 'add --availability drain');
   }
-  // A new drain gets a new deadline.
+  // Setting --availability clears the deadline of an earlier drain.
   const drainDeadlineMs = deadlineMs ?? (requested === undefined ? spec.drainDeadlineMs : undefined);
   return {
     role: role ?? spec.role,

@@ -18,5 +18,6 @@ async function list(context: Context, options: ListOptions): Promise<void> {
 export const addNode: AddCommands = async (program, context, [called]) => {
   const node = program.command('node').description('Manage swarm nodes');
   addListCommand(node, 'List nodes', (options) => list(context, options));
+  // `ls` starts faster without loading the other subcommands.
   if (called !== 'ls') (await import('./manage.ts')).addManageCommands(node, context);
 };

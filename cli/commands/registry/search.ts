@@ -14,7 +14,7 @@ import { addListOption } from '../options.ts';
 const DEFAULT_LIMIT = 25;
 const MAX_LIMIT = 100;
 const DESCRIPTION_LENGTH = 45;
-/** A large registry returns its repositories in many pages. */
+/** The timeout is long, because a large registry returns its repositories in many pages. */
 const SEARCH_TIMEOUT_MS = 60_000;
 
 function columnsOf(noTrunc: boolean): readonly Column<FoundRepository>[] {

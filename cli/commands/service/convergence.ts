@@ -75,14 +75,14 @@ async function notifyOnChanges(
   }
 }
 
-/** Redraws on a terminal, or prints one line per change. */
+/** Returns the progress display. It redraws in place on a terminal, and otherwise prints one line per change. */
 function createPainter(context: Context, { quiet, serviceName }: ServiceWait) {
   const { terminal } = context;
   let before: ServiceProgress | undefined;
   let drawnLines = 0;
   let drawn = '';
   let isHintPrinted = false;
-  /** The lines printed since the number of running tasks last changed. A task that keeps failing is reported once. */
+  /** The lines printed since the number of running tasks last changed. Repeats of them are not printed. */
   let printed = new Set<string>();
   return {
     /** `hint` tells the user how to stop waiting; it is empty while the service makes progress. */

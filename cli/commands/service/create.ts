@@ -33,9 +33,9 @@ export async function createService(
   context.terminal.writeOut(`${service.id}\n`);
   const isQuiet = booleanFlag(flags, 'quiet') === true;
   if (booleanFlag(flags, 'detach') === true) return;
-  const plan = scheduleSentence(service, context.terminal.nowMs());
-  if (plan !== undefined) {
-    if (!isQuiet) context.terminal.writeOut(`${plan}\n`);
+  const schedule = scheduleSentence(service, context.terminal.nowMs());
+  if (schedule !== undefined) {
+    if (!isQuiet) context.terminal.writeOut(`${schedule}\n`);
     return;
   }
   await awaitConvergence(context, {

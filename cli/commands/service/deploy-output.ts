@@ -39,7 +39,7 @@ async function printLastLines({ terminal }: Context, read: () => Promise<readonl
   }
 }
 
-/** A new service restarts failed tasks forever. After this number of failures, a deploy no longer waits for it. */
+/** A deploy stops waiting after this many failed tasks, because a new service would restart them forever. */
 const MAX_FAILURES = 3;
 /** The same timeout as the default of `stack deploy`. */
 const MAX_DEPLOY_MS = 10 * 60_000;

@@ -37,7 +37,7 @@ function createPrefixer(context: Context, flags: ServiceLogFlags) {
     for (const node of known) nodes.set(node.id, nodeName(node));
   };
   return async (line: LogLine): Promise<string> => {
-    // The lines of a removed service are printed with IDs.
+    // The refresh fails if the service was removed. The prefix then shows IDs instead of names.
     if (!tasks.has(line.taskId)) await refresh(line.serviceId).catch(() => undefined);
     const task = tasks.get(line.taskId);
     const id = flags.trunc ? shortId(line.taskId) : line.taskId;

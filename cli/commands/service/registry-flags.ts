@@ -6,13 +6,13 @@ import type { Context } from '../../context.ts';
 import { booleanFlag, type Flags } from '../../flag-values.ts';
 import { loginFor } from '../../registry/credentials.ts';
 
-/** The managers may wait up to 15 seconds for a registry, and forward the call to their leader. */
+/** The timeout is long, because the call is forwarded to the leader, and a registry may take 15 seconds to answer. */
 export const SERVICE_CALL: CallSettings = { timeoutMs: 60_000 };
 
 /** The delay after which a message tells the user that the registry is being queried. */
 const NOTICE_DELAY_MS = 700;
 
-/** Sends a request that may query a registry, and prints a message when this takes long. */
+/** Waits for a request that may query a registry, and prints a message if it is slow. */
 export async function withRegistryNotice<Answer>(
   { terminal }: Context,
   { spec, noResolveImage }: { readonly spec?: ServiceSpec; readonly noResolveImage?: boolean },

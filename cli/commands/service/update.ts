@@ -28,6 +28,7 @@ function waitOptions(flags: Flags): WaitOptions {
   return { detach: booleanFlag(flags, 'detach') === true, quiet: booleanFlag(flags, 'quiet') === true };
 }
 
+/** Waits for the service to converge, unless `detach` is set. Returns false if the user pressed Ctrl-C. */
 async function awaitUpdate(
   context: Context,
   before: Service,
@@ -81,7 +82,7 @@ async function rollBack(context: Context, reference: string, flags: Flags): Prom
 /** The flags that can be combined with `--rollback`, because they do not change the service. */
 const FLAGS_WITH_ROLLBACK: readonly string[] = ['rollback', 'detach', 'quiet', 'format'];
 
-/** Throws UsageError. */
+/** Returns the current service and the request that applies the flags to it. Throws UsageError. */
 export async function prepareUpdate(
   context: Context,
   reference: string,
@@ -281,14 +282,13 @@ export function addReleases(parent: SkepCommand, context: Context): void {
   );
 }
 
-/** Throws UsageError. */
 function parseRevision(text: string): number {
   const number = /^\d{1,9}$/.test(text) ? Number(text) : 0;
   if (number > 0) return number;
   throw new UsageError(`invalid revision "${text}"`, 'list the revisions with skep service history SERVICE');
 }
 
-/** Returns the numbers of the previous and the current revision. Throws FAILED_PRECONDITION without a previous one. */
+/** Returns the numbers of the previous and the current revision. Throws if there is only one revision. */
 async function lastTwo(context: Context, reference: string): Promise<readonly [number, number]> {
   const { revisions } = await context.control().listRevisions({ reference });
   const [previous, current] = revisions.slice(-2);

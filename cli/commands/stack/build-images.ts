@@ -144,7 +144,7 @@ export async function buildImages(
   return built;
 }
 
-/** A node usually reports a new image to the managers within a second. */
+/** How long to wait for this node to report a new image to the managers. It usually takes less than a second. */
 const REPORT_TIMEOUT_MS = 30_000;
 const POLL_MS = 200;
 
@@ -159,7 +159,8 @@ function withImage(container: ContainerSpec, imageId: string | undefined): Conta
 export function withImages(stack: DesiredStack, images: ReadonlyMap<string, string>): DesiredStack {
   const services = stack.services.map((service) => {
     const { spec } = service;
-    // Only the sidecars that start afterwards are services of the file. The others may have the name of any service.
+    // Only sidecars with `startsAfter` are services in the stack file, and so can have a build. The other sidecars
+    // are skipped, because their names may match an unrelated service.
     const task = withSidecarContainers(spec.task, ({ name, container, startsAfter }) =>
       withImage(container, startsAfter === true ? images.get(`${stack.name}_${name}`) : undefined),
     );
@@ -201,7 +202,7 @@ async function localImages(
 ): Promise<ReadonlyMap<string, string>> {
   const found = new Map<string, string>();
   for (const build of stack.builds) {
-    // An image named in the file may come from a registry.
+    // Skips services with an `image` key, because their image may come from a registry.
     const id = build.isNamed ? undefined : await localImageId(context, build.references[0] ?? '');
     if (id !== undefined) found.set(`${stack.name}_${build.service}`, id);
     else if (!build.isNamed) onMissing(build);

@@ -94,7 +94,7 @@ export function requireNoFolders(root: string, { services }: DesiredStack): void
   }
 }
 
-/** Deploys a stack, and waits until it runs. The flag `checkout` names a folder that is deleted after the deploy. */
+/** Deploys a stack, and waits until it runs. `flags.checkout` is the temporary git checkout of the stack, if any. */
 export async function deployStack(context: Context, name: string, flags: Flags): Promise<void> {
   const { terminal } = context;
   const checkout = textFlag(flags, 'checkout');
@@ -180,8 +180,8 @@ async function loginsFor(
 }
 
 /**
- * Returns the login for the first image of a service that has one, and warns about the others, because a service stores
- * only one login. Images that were built here come last: nodes do not get them from a registry.
+ * Chooses the one registry login that a service can store: the first that matches one of its images. Warns about other
+ * matching logins. Locally built images are considered last, because nodes do not pull them from a registry.
  */
 function loginOfService(
   { terminal }: LoginContext,

@@ -19,7 +19,7 @@ export const COMPOSE_FILE_NAMES = [
   'docker-compose.yml',
 ];
 
-/** Reads one byte more than allowed, which detects files that are too large or endless. */
+/** Reads a file; returns null if it is missing. Stops just past `maxBytes`, so the parser can tell it is too big. */
 async function readBytes(context: Context, { path, maxBytes }: WantedFile): Promise<Uint8Array | null> {
   const pieces = path === '-' ? context.terminal.readInput() : createReadStream(path, { end: maxBytes });
   const chunks: Uint8Array[] = [];
@@ -58,7 +58,7 @@ export function addFileOptions(command: SkepCommand): void {
   addListOption(command, '--profile <name>', 'Enable a profile (* = all)');
 }
 
-/** Returns the files that the flags select. Throws UsageError without any. */
+/** Returns the request for reading the Compose files of the flags. Throws UsageError if no file is given. */
 export function composeRequest(context: Context, flags: Flags): ComposeRequest {
   const files = listFlag(flags, 'composeFile');
   if (files.length === 0)

@@ -53,7 +53,7 @@ export async function awaitStack(
     pending: services.map(({ id, name, outcome }) => {
       const state = { stableSinceMs: undefined };
       if (outcome === 'created') return { serviceId: id, name, state, operation: 'create' };
-      // The earlier update of an unchanged service does not matter for this deploy.
+      // `earlierStatus` marks the last update of an unchanged service as old, so that it cannot fail this deploy.
       const earlierStatus = outcome === 'unchanged' ? existing.get(id)?.updateStatus : undefined;
       const question = { serviceId: id, operation: 'update' } as const;
       return { ...question, name, state, ...(earlierStatus === undefined ? {} : { earlierStatus }) };

@@ -48,7 +48,7 @@ async function fetchNetworks(context: Context): Promise<Pick<SwarmFacts, 'pools'
   }
 }
 
-/** Returns no certificates when the call fails, as it does with managers of earlier versions. */
+/** Returns the certificates of web sites, or none if the call fails, as it does with managers of earlier versions. */
 async function fetchCertificates(context: Context): Promise<readonly SiteFacts[]> {
   try {
     return (await context.control().listCertificates({}, { timeoutMs: MANAGERS_TIMEOUT_MS })).certificates;

@@ -161,7 +161,7 @@ export function addSystem(program: SkepCommand, context: Context): void {
   addEvents(system, context);
 }
 
-/** The daemon measures writable layers before it answers. */
+/** The timeout is long, because the daemon measures the writable layers before it answers. */
 const MEASURE_TIMEOUT_MS = 5 * 60_000;
 
 async function diskUsage(context: Context, format: string | undefined): Promise<void> {

@@ -50,6 +50,7 @@ function backupSpecOf(volume: string, flags: Flags, known: readonly BackupState[
   };
 }
 
+/** Waits for the current run of a backup. Returns the state after it, or undefined if the user pressed Ctrl-C. */
 async function awaitRun(context: Context, { id, run }: BackupState): Promise<BackupState | undefined> {
   let state: BackupState | undefined;
   const check = async (): Promise<OperationState> => {
@@ -126,7 +127,7 @@ function printNewKey({ terminal }: Context, key: string): void {
   );
 }
 
-/** Adds `key`. `--set` reads standard input, because other users can see the arguments of a program. */
+/** Adds `backup key`. With `--set`, the key is read from standard input, because other users can see arguments. */
 function addBackupKey(parent: SkepCommand, context: Context): void {
   const keyCommand = parent.command('key').description('Show the key that encrypts the backups');
   keyCommand.option('--set', 'Read the key of another cluster from standard input, to restore its backups');

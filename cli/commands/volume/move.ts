@@ -19,6 +19,7 @@ export function movingLine({ volume, name, copiedBytes = 0, totalBytes = 0 }: Cl
   return { line: `copying ${name}${amount}`, isDone: false };
 }
 
+/** Finds a cluster volume by name. If several nodes have a copy, prefers the node that the volume is assigned to. */
 async function findVolume(control: ControlClient, name: string): Promise<ClusterVolume> {
   const { volumes } = await control.listClusterVolumes({});
   const found = volumes.filter((row) => row.name === name && row.volume !== undefined);
@@ -69,7 +70,7 @@ export async function moveService(
       help: `to choose the node of its tasks, use a constraint: skep service update --constraint-add node.hostname==${toNode}`,
     });
   }
-  // Volumes that a task mounts together move together.
+  // Moving one volume is enough: the other volumes that its tasks mount move with it.
   await moveVolume(context, movable.name, toNode, flags);
 }
 

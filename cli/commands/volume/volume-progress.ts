@@ -5,7 +5,7 @@ import type { Context } from '../../context.ts';
 import type { Flags } from '../../flag-values.ts';
 import type { SkepCommand } from '../../usage.ts';
 
-/** Returns whether the containers of a volume are paused or stopped during a copy; undefined without these flags. */
+/** Returns what happens to the containers of a volume during a copy: `--pause`, `--stop`, or undefined for neither. */
 export function duringFlag({ pause, stop }: Flags): 'pause' | 'stop' | undefined {
   if (pause === true && stop === true) throw new UsageError('choose either --pause or --stop');
   if (pause === true) return 'pause';

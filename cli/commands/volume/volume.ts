@@ -36,7 +36,7 @@ import { addBackup } from './backup.ts';
 import { addMoveVolume } from './move.ts';
 import { addDuringOptions, duringFlag, printRestored, untilDone } from './volume-progress.ts';
 
-/** The daemon measures and removes all data before it answers. */
+/** The timeout is long, because the daemon measures and removes all data before it answers. */
 export const REMOVE_TIMEOUT_MS = 30 * 60_000;
 
 /** Creates a cluster volume, which the managers track: either on one node, or separately on each node. */
@@ -83,6 +83,7 @@ interface ClusterVolumes {
   readonly hostname: string;
 }
 
+/** Returns the volumes of all nodes; undefined when this node is not a manager or the request fails. */
 async function clusterVolumes(context: Context): Promise<ClusterVolumes | undefined> {
   const { swarmState, role, hostname } = await context.local().info({});
   if (swarmState !== 'active' || role !== 'manager') return undefined;
@@ -133,7 +134,7 @@ export function prunedVolumes({ deleted, reclaimedBytes }: PruneVolumesResponse)
   return { heading: 'Deleted Volumes', lines: deleted, reclaimedBytes };
 }
 
-/** Returns the tests for `label=` and `label!=`. Throws UsageError for other filters. */
+/** Converts `label=` and `label!=` filters to the form in a prune request. Throws UsageError for other filters. */
 export function volumeLabelTests(filters: readonly string[]): readonly string[] {
   return filters.map((filter) => {
     const [, not, label = ''] = /^label(!?)=(.+)$/s.exec(filter) ?? [];

@@ -99,7 +99,7 @@ function oneOf<Word extends string>(flag: string, word: string, words: readonly 
   throw new UsageError(`invalid value "${word}" for --${flag}`, `use ${words.join(', ')}`);
 }
 
-/** Throws UsageError. */
+/** Parses the flags of `build`. Throws UsageError for invalid values. */
 export function parseBuildFlags(
   flags: Flags,
   environment: Environment,

@@ -29,7 +29,7 @@ export function readPortStates(output: string): PortStates {
   return new Map(lines.map((line) => line.split(' ') as [string, PortState]));
 }
 
-/** A server, and whether it reaches the addresses of the others. */
+/** A server with the results of its port tests: `paths` tells which addresses of the other servers it can reach. */
 export interface Neighbor {
   readonly name: string;
   readonly facts: Pick<ServerFacts, 'addresses' | 'ufwIsActive'>;

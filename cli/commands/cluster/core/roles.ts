@@ -48,7 +48,7 @@ function refusalOf({ info, name }: Member, clusterId: string): Refusal | undefin
 
 /**
  * Decides how servers become one swarm. Existing nodes of the swarm stay, and may be promoted. Throws UNAVAILABLE
- * instead of starting a second swarm while one of `formerNodes` does not answer.
+ * instead of starting a second swarm while one of `formerNodes`, the servers that joined earlier, does not answer.
  */
 export function planSetUp<Server extends Member>(
   servers: readonly Server[],

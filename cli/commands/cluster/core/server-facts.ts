@@ -115,6 +115,7 @@ export function refusalOf(facts: ServerFacts): Refusal | undefined {
   if (major < OLDEST_KERNEL[0] || (major === OLDEST_KERNEL[0] && minor < OLDEST_KERNEL[1])) {
     return { reason: `its kernel ${facts.kernel} is older than 5.12`, help: 'upgrade the system' };
   }
+  // Ports and disk space are checked only before the first installation.
   if (facts.version !== '') return undefined;
   const holder = facts.holders.find(({ program }) => !ALLOWED_PROGRAMS.includes(program));
   if (holder !== undefined) {

@@ -23,11 +23,11 @@ export interface ExistingContainer {
 export interface WantedContainers {
   readonly service: string;
   readonly names: readonly string[];
-  /** The hash of the configuration without name and image. */
+  /** The hash of the configuration, excluding the container name and the image ID. */
   readonly hash: string;
   readonly imageId: string;
   readonly dependsOn: readonly string[];
-  /** Services whose namespaces or volumes these containers share: they are recreated together. */
+  /** Services whose namespaces or volumes these containers use. Starting one of them recreates these containers. */
   readonly joins: readonly string[];
 }
 
@@ -35,7 +35,7 @@ export interface UpSettings {
   readonly recreate: 'changed' | 'always' | 'never';
 }
 
-/** The actions for one service, in this order. */
+/** The actions for one service. They run in the order of the fields. */
 export interface ServicePlan {
   readonly service: string;
   readonly remove: readonly ExistingContainer[];

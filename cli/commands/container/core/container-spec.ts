@@ -148,7 +148,7 @@ function withAddressFlags(named: readonly LocalNetworkSpec[], flags: Flags): rea
   ];
 }
 
-/** Throws UsageError for invalid combinations. */
+/** Returns the network mode and the user-defined networks. Throws UsageError for invalid combinations of flags. */
 export function networksOf(flags: Flags): {
   readonly network: string;
   readonly networks: readonly LocalNetworkSpec[];

@@ -19,7 +19,7 @@ export function parseCopySide(text: string): CopySide {
   return { kind: 'container', reference: text.slice(0, colon), path };
 }
 
-/** Reports whether a path means the content of a directory: `/etc/.`. */
+/** Reports whether a path ends in `/.`, which selects the content of a directory instead of the directory itself. */
 export function meansContent(path: string): boolean {
   return path === '.' || path.endsWith('/.');
 }
@@ -66,16 +66,16 @@ export function planCopy(source: CopySource, destination: CopyDestination): Copy
   if (kind === 'folder') {
     return { folder: path, rootName: meansContent(source.written) ? '' : source.name };
   }
-  const inPlace = { folder: folderOf(path) || '/', rootName: lastName(path) };
+  const underDestinationName = { folder: folderOf(path) || '/', rootName: lastName(path) };
   if (source.isFolder) {
     if (kind === 'other')
       throw copyError(`cannot copy the directory ${source.written} to the file ${written}`);
-    return inPlace;
+    return underDestinationName;
   }
   if (meansFolder(written)) {
     throw copyError(`${written} is not a directory`, 'create it first, or omit the trailing slash');
   }
-  return inPlace;
+  return underDestinationName;
 }
 
 /**

@@ -176,7 +176,7 @@ export const RUN_FLAGS: RunFlags = [
   commandFlag('--pull <word>', 'Pull the image before running: missing, always or never (default missing)'),
   commandFlag('--platform <platform>', 'Platform of the image, such as linux/386 or amd64'),
   commandFlag('-q, --quiet', 'Suppress the pull output'),
-  // Docker's aliases.
+  // --net, --net-alias and --dns-opt are Docker's aliases. An empty description hides a flag from the help.
   commandFlag('--net <network>', '', 'repeated'),
   commandFlag('--net-alias <name>', '', 'repeated'),
   ...ofContainer(

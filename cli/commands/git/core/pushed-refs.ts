@@ -15,7 +15,7 @@ export interface PushPlan {
   readonly notes: readonly string[];
 }
 
-/** Git writes only zeros for a branch that does not exist before or after the push. */
+/** Reports whether a commit ID is all zeros, which is how git marks a ref that is new or deleted in a push. */
 export function isAbsent(commit: string): boolean {
   return /^0+$/.test(commit);
 }

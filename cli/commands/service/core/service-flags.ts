@@ -84,7 +84,7 @@ const DOMAINS: ServiceFlags = [
   itemsFlag('--domain-header <name:value>', 'header for all responses: "Name: value"', ingress.headers),
 ];
 
-/** List flags: a plain name in `create`, `-add` and `-rm` in `update`. */
+/** Flags with a list of values. For example, `--env` of `create` becomes `--env-add` and `--env-rm` in `update`. */
 const LISTS: ServiceFlags = [
   itemsFlag(
     '-p, --publish <port>',
