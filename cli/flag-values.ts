@@ -39,7 +39,7 @@ export function booleanFlag(flags: Flags, key: string): boolean | undefined {
   return typeof value === 'boolean' ? value : undefined;
 }
 
-/** Returns the value of a flag added with `addSwitchOption`; undefined without it. Throws UsageError. */
+/** Returns the value of a flag declared with `addSwitchOption`; undefined if it was not given. Throws UsageError. */
 export function switchFlag(flags: Flags, key: string): boolean | undefined {
   return readFlag(flags, key, readBoolean) ?? booleanFlag(flags, key);
 }

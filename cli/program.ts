@@ -52,6 +52,7 @@ function currentCluster(environment: Terminal['environment']): string | undefine
   return cluster === undefined ? undefined : addressOfCluster(cluster);
 }
 
+/** Returns the program with all commands loaded, without running any. */
 export async function wholeProgram(terminal: Terminal): Promise<SkepCommand> {
   const { program, context } = buildProgram(terminal, () => undefined);
   await addCommands(program, context, []);

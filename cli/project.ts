@@ -20,7 +20,7 @@ function findProject(): Project {
       const content: { name?: string; version?: string } = JSON.parse(
         readFileSync(join(folder, 'package.json'), 'utf8'),
       );
-      // The build has a copy of package.json, but not the launchers.
+      // dist also has a package.json, but only the real root has bin.
       if (content.name === 'skep' && existsSync(join(folder, 'bin')))
         return { root: folder, version: content.version ?? 'unknown' };
     } catch {

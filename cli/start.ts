@@ -1,6 +1,6 @@
 // Starts the CLI from the bundles that cli/bundle creates, because loading the modules one by one takes longer than
-// most commands. The code that V8 compiles for a bundle is cached after the first command that needs it. The cache of
-// Node 22 and later is not used, because it omits functions that are compiled on their first call.
+// most commands. The code that V8 compiles for a bundle is cached after the first command that needs it. Node's own
+// compile cache (22 and later) is not used, because it omits functions that are compiled on their first call.
 import { readFileSync, renameSync, writeFileSync } from 'node:fs';
 import { pathToFileURL } from 'node:url';
 import { Script } from 'node:vm';
@@ -46,7 +46,10 @@ interface CompiledFile {
   readonly cachePath: string;
 }
 
-/** Reads a bundle and its cache. V8 checks only the length of the source, so a new bundle needs its cache removed. */
+/**
+ * Reads a bundle and its cache. V8 matches a cache to its source by length only, so whoever replaces a bundle must
+ * delete its cache.
+ */
 function readCompiledFile(filename: string): CompiledFile {
   const cachePath = `${filename}.compiled`;
   let cachedData: Buffer | undefined;
@@ -55,7 +58,7 @@ function readCompiledFile(filename: string): CompiledFile {
   } catch {
     // The first command compiles the file.
   }
-  // The build writes ASCII. With an encoding for `readFileSync`, V8 would keep the text twice.
+  // Bundles are ASCII, so latin1 is safe. Passing the encoding to `readFileSync` would keep the text in memory twice.
   const source = readFileSync(filename).toString('latin1');
   const script = new Script(source, { filename, ...(cachedData === undefined ? {} : { cachedData }) });
   return { script, isCached: cachedData !== undefined && script.cachedDataRejected !== true, cachePath };

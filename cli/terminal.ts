@@ -84,7 +84,7 @@ function listen(names: readonly NodeJS.Signals[], callback: (name: NodeJS.Signal
   };
 }
 
-/** A closed reader (`skep service ls | head -1`) ends the command quietly, as usual. */
+/** Returns standard output. If its reader closes the pipe (`skep service ls | head -1`), the process exits quietly. */
 function openStandardOutput(): NodeJS.WriteStream {
   return process.stdout.on('error', (error: NodeJS.ErrnoException) => {
     process.exit(error.code === 'EPIPE' ? 0 : 1);
@@ -139,8 +139,8 @@ function overwriteLines(lines: readonly string[]): string {
 }
 
 /**
- * Shows lines at the bottom of a terminal that are redrawn, below lines that stay. Callers must keep lines shorter than
- * the width of the terminal, because a wrapped line breaks the redrawing.
+ * Creates an area below the normal output whose lines are redrawn in place. Callers must keep lines shorter than the
+ * width of the terminal, because a wrapped line breaks the redrawing.
  */
 export function createLiveDisplay(write: (text: string) => void, nowMs: () => number) {
   let drawn: readonly string[] = [];
@@ -183,8 +183,8 @@ export async function untilInterrupted<Result>(
 }
 
 /**
- * Writes text synchronously until the stream is requested, because loading Node's streams takes longer than most
- * commands.
+ * Returns a writer that writes directly to the file descriptor until its `stream` is first used. This avoids loading
+ * Node's streams, which takes longer than most commands.
  */
 export function startTextOutput(descriptor: number, openStream: () => NodeJS.WriteStream) {
   let opened: NodeJS.WriteStream | undefined;

@@ -45,8 +45,8 @@ function switchValue(name: string, value: string): boolean {
 
 /**
  * Rewrites `--flag=true` to `--flag` and `--flag=false` to `--no-flag` for flags without a value, because Docker
- * accepts these forms and commander does not. Accepts every boolean of {@link parseBoolean}. Stops at `--`, and at the
- * first operand with `stopsAtOperand`.
+ * accepts these forms and commander does not. Accepts every boolean of {@link parseBoolean}. Stops at `--` or, if
+ * `stopsAtOperand` is set, at the first operand.
  */
 export function normalizeBooleanFlags(
   options: readonly KnownOption[],
@@ -64,7 +64,7 @@ export function normalizeBooleanFlags(
     const option = options.find((candidate) => candidate.long === name || candidate.short === name);
     const value = word.slice(equals + 1);
     if (option?.flags?.endsWith('true|false]') === true && equals < 0) {
-      // The next word is an operand, never the value, as in Docker.
+      // Add the value, so that commander does not take the next word for it. Docker treats that word as an operand.
       result.push(`${word}=true`);
       continue;
     }

@@ -8,9 +8,9 @@ import { parseAnswer, type RequestResult, summarize } from './core/answers.ts';
 
 /** Slower requests count as failed. */
 const REQUEST_TIMEOUT_MS = 30_000;
-/** With more requests in flight, the cluster is too slow, and the next request fails without being sent. */
+/** While this many requests are in flight, further requests are not sent and count as failed. */
 const MAX_IN_FLIGHT = 2_000;
-/** The limit of a run without a count. */
+/** The maximum number of requests when COUNT is omitted. */
 const MAX_REQUESTS = 100_000;
 const MAX_BODY_LENGTH = 4_096;
 

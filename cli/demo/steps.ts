@@ -48,7 +48,7 @@ async function runQuietlyOn(stage: Stage, host: string, argv: readonly string[])
   return result.stdout;
 }
 
-/** Returns the running hosts with a daemon. */
+/** Returns the names of the hosts that have a daemon, except the host `without`. */
 function clusterHosts(stage: Stage, without = ''): readonly string[] {
   return stage.playground.hosts
     .filter(({ role, host }) => role !== 'client' && host !== without)
@@ -130,7 +130,7 @@ async function nodeIds(stage: Stage): Promise<Readonly<Record<string, string>>> 
   return Object.fromEntries(nodes.map((node) => [node.description?.hostname ?? node.id, node.id]));
 }
 
-/** Waits until `condition` returns true; returns the elapsed milliseconds. */
+/** Polls until `condition` is true, and returns the elapsed milliseconds. `what` begins the message of a timeout. */
 async function waitFor(
   stage: Stage,
   what: string,

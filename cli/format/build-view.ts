@@ -119,7 +119,7 @@ function fitRows(
   drawnSteps: readonly (readonly string[])[],
   rows: number,
 ): readonly string[] {
-  let lineCount = drawnSteps.reduce((summary, lines) => summary + lines.length, 0);
+  let lineCount = drawnSteps.reduce((total, lines) => total + lines.length, 0);
   const withoutEnded = drawnSteps.map((lines, index) => {
     if (lineCount <= rows || !hasEnded(steps[index]?.step ?? { state: 'started' })) return lines;
     lineCount -= lines.length;

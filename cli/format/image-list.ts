@@ -164,7 +164,7 @@ export function imageFilters(all: readonly ImageRow[]): FilterTests<ImageRow> {
   };
 }
 
-/** Returns the daemon's data for `image inspect`, with Docker's names added. */
+/** Returns an image for `image inspect`: Skep's fields, and some of them again under Docker's field names. */
 export function inspectedImage(image: ImageMessage) {
   return {
     ...image,
@@ -252,7 +252,7 @@ interface ClusterImageRow {
   readonly nodeCount: number;
 }
 
-/** With more nodes, only their number is shown. */
+/** The NODES column names at most this many nodes. */
 const MAX_NAMED = 5;
 
 /** Returns the images of all nodes: a row for each name and image, sorted by name. */

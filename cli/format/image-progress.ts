@@ -19,7 +19,7 @@ const MIN_COLUMNS = 20;
 const UNLOGGED: readonly LayerPhase[] = ['waiting', 'checking'];
 const ENDED: readonly LayerPhase[] = ['done', 'present'];
 
-/** Messages without a layer do not change the state. */
+/** Returns the state with the latest progress of each layer. Updates that name no layer are ignored. */
 export function applyProgress(state: TransferState, updates: readonly ImageProgress[]): TransferState {
   const next = new Map(state);
   for (const progress of updates) {

@@ -22,7 +22,7 @@ export interface Column<Row> {
   readonly labels?: (row: Row) => Labels;
 }
 
-/** Returns a column with an age, capitalized in templates. */
+/** Returns a column that shows how long ago a time was. Templates get the text with a capital first letter. */
 export function agoColumn<Row>(
   title: string,
   field: string,
@@ -54,12 +54,12 @@ export interface ListFormat {
   readonly format?: string | undefined;
 }
 
-/** Reports whether the output is the plain table; templates have more fields. */
+/** Reports whether `--format` selects the default table, rather than JSON or a template. */
 export function isTable({ format }: ListFormat): boolean {
   return format === undefined || format === '' || format === 'table';
 }
 
-/** The lines of `--format raw` for each row: a prefix and a field. */
+/** The lines that `--format raw` prints for each row, as a map from the label of a line to the field that it shows. */
 export type RawLines = Readonly<Record<string, string>>;
 
 /** The object that a template sees: either one row of the list, or the column headings. */
@@ -102,7 +102,7 @@ function templateRow<Row>(columns: readonly Column<Row>[], row: Row): TemplateRo
   return new TemplateRow(columns, ({ value, cell }) => (value ?? cell)(row), labelOf);
 }
 
-/** The heading of a label is the last word of its key, as in Docker. */
+/** Returns the row of column headings. As in Docker, the heading of a label is its key after the last dot. */
 function headings<Row>(columns: readonly Column<Row>[]): TemplateRow<Row> {
   const headingOf = (key: unknown) => (String(key).split('.').at(-1) ?? '').replaceAll(/[-_]/g, ' ');
   return new TemplateRow(columns, ({ title }) => title, headingOf);
@@ -194,7 +194,7 @@ export function filterRows<Row>(
 /** Longer templates are not repeated in errors. */
 const MAX_CONTEXT = 200;
 
-/** Scripts look for Docker's words "template parsing error". */
+/** Converts a template fault to a UsageError. The message starts as Docker's does, because scripts match on it. */
 function usageErrorOf(format: string, { message, at, help }: TemplateFault): UsageError {
   const context = format.length > MAX_CONTEXT ? '' : ` in ${JSON.stringify(format)}`;
   return new UsageError(`template parsing error: ${placeOf(format, at)}: ${message}${context}`, help);
@@ -217,7 +217,7 @@ function withControlCharacters(text: string): string {
 /** Renders a parsed template with the data of an object. */
 export type Filler = (data: unknown, functions?: Functions) => string;
 
-/** Parses `--format`. The returned function and the parser throw SkepError with the position. */
+/** Parses `--format`. Parsing and rendering both throw UsageError with the position of the fault in the template. */
 export function readFormat(format: string): Filler {
   const template = withUsageErrors(format, () =>
     parseTemplate(format, FUNCTION_NAMES, withControlCharacters),

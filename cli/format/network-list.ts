@@ -131,7 +131,7 @@ function servicesOf({ services, users, userCount }: NetworkUse) {
   };
 }
 
-/** Returns a network with the field names of Docker's `network inspect`; `use` is the managers' data. */
+/** Returns a network as Docker's `network inspect` shows it. `use` is its usage in the cluster, if known. */
 export function networkInspection(
   listed: ListedNetwork,
   use: NetworkUse | undefined,

@@ -12,7 +12,7 @@ function managerStatus(node: Node): string {
   return node.manager.leader ? 'Leader' : capitalize(node.manager.reachability);
 }
 
-/** The current node is marked with an asterisk. */
+/** Returns the columns of `node ls`. The node with the ID `selfId` is marked with an asterisk. */
 export function nodeColumns(selfId: string): readonly Column<Node>[] {
   return [
     {

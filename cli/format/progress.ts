@@ -6,7 +6,7 @@ import { mayRestart } from '../../lib/services/restart-rule.ts';
 import { taskReason } from '../../lib/services/task-reason.ts';
 import type { ProgressQuestion, ServiceProgress } from '../../proto/messages.ts';
 
-/** A service has converged when its state was stable for this long. */
+/** A service has converged once its outcome has been `settled` for this long. */
 export const STABILITY_MS = 1_000;
 
 const STATES_OF_RUNNING_UPDATE: readonly (UpdateStatus['state'] | undefined)[] = [
@@ -43,7 +43,7 @@ export function countProgress(
   if (isPaused) return { ...counted, outcome: 'failed', message: `service ${message}`, help: '' };
   const hasFailedForGood = (task: Task) =>
     task.status.state === 'FAILED' && isCurrent(task) && !mayRestart(task);
-  // An update handles its failures itself.
+  // During an update, the update's failure action decides what a failed task means.
   const failedTask = isUpdating ? undefined : tasks.find(hasFailedForGood);
   if (failedTask !== undefined) {
     const reason = `task ${taskName(failedTask)} failed: ${taskReason(failedTask)}`;

@@ -32,10 +32,10 @@ function reachabilityOf(member: QuorumMember, info: NodeInfo): string {
 }
 
 function memberLine(member: QuorumMember, info: NodeInfo, quorum: QuorumInfo): string {
-  // With an external store, managers have neither votes nor raft addresses.
   const vote = member.voter ? 'voter' : 'learner';
   const leads = member.nodeId !== '' && member.nodeId === quorum.leaderId;
   const details = [
+    // With an external store, managers do not vote.
     quorum.storeAddress === '' ? vote : '',
     leads ? 'leader' : '',
     reachabilityOf(member, info),

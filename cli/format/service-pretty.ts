@@ -80,7 +80,7 @@ function swapText(bytes: number | undefined): string | undefined {
   return bytes === -1 ? 'unlimited' : formatMemory(bytes);
 }
 
-/** Uses the names of the flags, because Docker does not print these settings. */
+/** Returns the cgroup settings. Docker does not print them, so the labels are based on the flags. */
 function controlGroupLines(settings: ControlGroupSettings | undefined): readonly Line[] {
   if (settings === undefined) return [];
   return [
@@ -188,7 +188,7 @@ function headLines({ id, spec, updateStatus }: Service): readonly string[] {
   ];
 }
 
-/** Includes domains from the labels of a Traefik router. */
+/** Returns the domains of a service and their settings, whether they come from its spec or from Traefik labels. */
 function domainLines(spec: ServiceSpec): readonly string[] {
   const ingress = ingressOf(spec);
   if (ingress === undefined) return [];
@@ -216,7 +216,7 @@ function domainLines(spec: ServiceSpec): readonly string[] {
   ];
 }
 
-/** Includes a schedule from the labels of swarm-cronjob. */
+/** Returns the schedule of a service, whether it comes from its spec or from swarm-cronjob labels. */
 function scheduleLines(service: Service, nowMs: number): readonly string[] {
   const schedule = scheduleOf(service.spec);
   const summary = scheduleSummary(service, nowMs);

@@ -107,7 +107,7 @@ function memoryCell({ memoryBytes, memoryLimitBytes }: TopRow): string {
   return memoryLimitBytes === undefined ? used : `${used} / ${formatMemory(memoryLimitBytes)}`;
 }
 
-/** Returns the columns of a view; templates and JSON get plain numbers. Narrow terminals omit the limits. */
+/** Returns the columns of a view. `hasLimits` adds the limits and a node's load. Templates and JSON get numbers. */
 export function topColumns(view: TopView, hasLimits = view !== 'services'): readonly Column<TopRow>[] {
   const name = { tasks: 'TASK', services: 'SERVICE', nodes: 'NODE' }[view];
   const nodeColumn: readonly Column<TopRow>[] = [{ title: 'NODE', field: 'Node', cell: ({ node }) => node }];
@@ -184,7 +184,7 @@ export interface TopState {
 }
 
 const ORDER_KEYS: Readonly<Record<string, TopOrder>> = { c: 'cpu', m: 'memory' };
-const END_KEYS = ['q', 'Q', '\x1b'];
+const QUIT_KEYS = ['q', 'Q', '\x1b'];
 
 /** Applies a key press; returns undefined to quit. The table has `rows` rows, of which `pageRows` are visible. */
 export function applyKey(
@@ -192,7 +192,7 @@ export function applyKey(
   key: string,
   { rows, pageRows }: { readonly rows: number; readonly pageRows: number },
 ): TopState | undefined {
-  if (END_KEYS.includes(key)) return undefined;
+  if (QUIT_KEYS.includes(key)) return undefined;
   const order = ORDER_KEYS[key];
   if (order !== undefined) return { order, scrolledRows: 0 };
   const steps: Readonly<Record<string, number>> = {

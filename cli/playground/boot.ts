@@ -214,7 +214,7 @@ export async function powerOff(hierarchies: readonly Hierarchy[], cgroup: string
   }
 }
 
-/** Sends a signal, and ignores that the process may have ended. */
+/** Sends a signal. Does nothing if the process has already ended. */
 export function signalQuietly(pid: number, signal: NodeJS.Signals): void {
   try {
     process.kill(pid, signal);
@@ -236,7 +236,7 @@ export function parseStatus(text: string): ProcessStatus {
   return { pids: pids.map(Number), state: /^State:\s+(\w)/m.exec(text)?.[1] ?? '' };
 }
 
-/** Reports whether a live process is directly below our PID namespace and has this PID there. */
+/** Reports whether the process is alive, runs in a direct child of our PID namespace, and has `pid` in that child. */
 export function isInside({ pids, state }: ProcessStatus, pid: number): boolean {
   return pids.length === 2 && pids[1] === pid && state !== 'Z' && state !== 'X';
 }

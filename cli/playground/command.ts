@@ -35,7 +35,7 @@ export function exitCodeOf(code: number | null, signal: string | null): number {
   return code ?? 128 + (SIGNAL_NUMBERS[signal ?? ''] ?? 0);
 }
 
-/** Resolves for every exit code; throws when the command cannot start. */
+/** Runs a command and returns its exit code and output. Rejects if it cannot start, but not for a non-zero code. */
 export function runCommand(argv: readonly string[], options: CommandOptions = {}): Promise<CommandResult> {
   const [program = '', ...args] = argv;
   return new Promise((resolve, reject) => {

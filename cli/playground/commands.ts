@@ -80,7 +80,7 @@ async function list(context: Context, flags: Flags): Promise<void> {
 }
 
 async function exec(context: Context, host: string, argv: readonly string[], flags: Flags): Promise<void> {
-  // `exec h1 -it -- sh`, as Docker users write it.
+  // Skip -i and -t after the host, because Docker users write `exec h1 -it -- sh`.
   const words = /^-(?:it?|ti?)$/.test(argv[0] ?? '') ? argv.slice(1) : argv;
   const command = words[0] === '--' ? words.slice(1) : words;
   if (command.length === 0) {

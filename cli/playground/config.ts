@@ -20,7 +20,7 @@ export interface PlaygroundConfig {
   readonly workers: number;
   /** The third byte of 172.30.x.0/24. */
   readonly subnet: number;
-  /** The command on every host but the client; `{host}` is replaced by its name. */
+  /** A command that the hosts run instead of skepd; empty for skepd. `{host}` is replaced by the host's name. */
   readonly daemon: readonly string[];
   /** The size of each host's data file system; absent = unlimited. */
   readonly dataLimitBytes?: number;
@@ -125,7 +125,7 @@ async function claim(subnet: number, name: string): Promise<boolean> {
     return true;
   } catch (thrown) {
     const { code } = thrown as NodeJS.ErrnoException;
-    // Removing the last playground deletes the directory, possibly between our two steps.
+    // A concurrent `down` removed the empty directory between mkdir and writeFile. Try again.
     if (code === 'ENOENT') return claim(subnet, name);
     if (code !== 'EEXIST') throw thrown;
     return (await readFile(path, 'utf8').catch(() => '')) === name;

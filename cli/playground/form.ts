@@ -60,7 +60,7 @@ async function fetchInfo(name: string, host: string): Promise<NodeInfo> {
 }
 
 /** Waits until the daemon of a test host answers and knows whether it is in a swarm. */
-async function awaitDaemon(name: string, host: string): Promise<NodeInfo> {
+async function awaitSwarmState(name: string, host: string): Promise<NodeInfo> {
   return poll(
     `the daemon of ${host} did not answer`,
     DAEMON_TIMEOUT_MS,
@@ -144,7 +144,7 @@ export interface Formation {
   readonly managers: number;
 }
 
-/** Waits until a new manager can vote; before that it does not increase fault tolerance. */
+/** Waits until a new manager is a Raft voter, because a learner adds no fault tolerance. */
 async function awaitVoter(name: string, viaHost: string, host: string): Promise<void> {
   const { nodeId } = await fetchInfo(name, host);
   await poll(
@@ -174,7 +174,7 @@ function findManager(hosts: readonly string[], infos: readonly NodeInfo[]): stri
 
 /** Adds the test hosts to a swarm if necessary, and waits until all are ready. */
 export async function formSwarm({ name, subnet, hosts, managers }: Formation): Promise<void> {
-  const infos = await Promise.all(hosts.map((host) => awaitDaemon(name, host)));
+  const infos = await Promise.all(hosts.map((host) => awaitSwarmState(name, host)));
   const [first = 'h1'] = hosts;
   const found = findManager(hosts, infos);
   const via = found ?? first;

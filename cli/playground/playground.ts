@@ -86,7 +86,7 @@ export interface PlaygroundState extends PlaygroundConfig {
   readonly hosts: readonly HostState[];
 }
 
-/** Returns the names of all playgrounds with remaining directories or groups. */
+/** Returns the names of all playgrounds, including those of which only directories or control groups are left. */
 export async function playgroundNames(): Promise<readonly string[]> {
   const hierarchies = await readHierarchies();
   const folders = await Promise.all([RUN_ROOT, DATA_ROOT].map((root) => readdir(root).catch(() => [])));
@@ -237,11 +237,11 @@ export async function down(name: string = DEFAULT_PLAYGROUND): Promise<void> {
   }
   if ((await playgroundNames()).length > 0) return;
   await removeEmptyGroup(hierarchies, CGROUP_ROOT);
-  // The last playground also removes the shared directories, and the mount point unless a real node uses it.
+  // No playground is left, so remove the shared directories. /var/lib/skep stays if a real node has data in it.
   for (const folder of [RUN_ROOT, DATA_ROOT, '/var/lib/skep']) await rmdir(folder).catch(() => undefined);
 }
 
-/** Unmounts file systems at or below a directory, because its content is deleted. Throws when this fails. */
+/** Unmounts the file systems at or below a directory, so that it can be deleted. Throws when this fails. */
 async function unmountBelow(folder: string): Promise<void> {
   const mountinfo = await readFile('/proc/self/mountinfo', 'utf8');
   const points = mountinfo.split('\n').map((line) => line.split(' ')[4] ?? '');
@@ -389,7 +389,7 @@ export async function releaseDaemon(name: string, host: string): Promise<void> {
   if (config.daemon.length === 0) await awaitAnswer(name, host);
 }
 
-/** Kills the daemon of a host until the host is started. Its containers keep running. */
+/** Kills the daemon of a host and keeps it down until {@link startHost} is called. Containers keep running. */
 export async function killHost(name: string, host: string): Promise<void> {
   await requireDaemon(name, host);
   await killDaemon(name, host, { hold: true });

@@ -129,7 +129,7 @@ export async function cutOneWay(
   await requireCommand(inSwitch(name, ['nft', '-f', '-']), { input: CUT_RULES + element });
 }
 
-/** Returns the rules that unblock a test host. They fail when the table does not exist, because nothing was blocked. */
+/** Returns nft commands that unblock a test host. They fail harmlessly if no cut has created the table yet. */
 function healRules(name: string, host: string): string {
   const port = `{ "${linkNames(name).portOf(host)}" }`;
   // Adds the elements first, because only existing ones can be deleted.

@@ -18,8 +18,8 @@ import {
 } from './core/docker-config.ts';
 
 /**
- * Returns the user's login for a registry from Docker's configuration and its helpers; null without one. `server` is
- * host and port as in references. Throws FAILED_PRECONDITION when the configuration or a helper fails.
+ * Returns the user's login for a registry from Docker's configuration or credential helpers; null if there is none.
+ * `server` is `host[:port]`. Throws FAILED_PRECONDITION if the configuration is unreadable or a helper fails.
  */
 export async function loginFor(server: string, environment: Environment): Promise<RegistryLogin | null> {
   const config = await readConfig(configPath(environment));
@@ -37,7 +37,8 @@ export async function loginFor(server: string, environment: Environment): Promis
 }
 
 /**
- * Stores a login in the credential helper, or else unencrypted in the configuration file, whose path it then returns.
+ * Stores a login in the credential helper, and returns undefined. If no helper is configured, stores the login
+ * unencrypted in the configuration file, and returns the path of that file.
  */
 export async function storeLogin(
   login: RegistryLogin,
@@ -58,7 +59,7 @@ export async function storeLogin(
   return undefined;
 }
 
-/** Removes a login; returns false without one. */
+/** Removes the login for a registry. Returns false if there was none. */
 export async function removeLogin(server: string, environment: Environment): Promise<boolean> {
   const path = configPath(environment);
   const config = await readConfig(path);
@@ -209,7 +210,7 @@ export async function readConfig(path: string): Promise<DockerConfig> {
   try {
     value = JSON.parse(text);
   } catch {
-    // The parser's message could contain a part of a password.
+    // Drop the parser's message, because it could quote part of a password.
     throw unreadable(path, new Error('invalid JSON'));
   }
   if (typeof value !== 'object' || value === null || Array.isArray(value)) {

@@ -69,7 +69,7 @@ export function addressOfCluster({ servers }: SavedCluster): string {
   return `ssh://${servers.join(',')}`;
 }
 
-/** Moves these nodes to the front of the saved cluster that has them, because most commands need a manager. */
+/** Moves the managers to the front of their cluster's server list, so that commands try them first. */
 export async function saveManagers(environment: Environment, managerIds: readonly string[]): Promise<void> {
   const saved = readSavedClusters(environment);
   for (const [name, cluster] of Object.entries(saved.clusters)) {

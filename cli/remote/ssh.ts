@@ -171,7 +171,7 @@ export async function connectSsh(target: SshTarget, options: SshOptions): Promis
   return {
     target,
     run(script, { timeoutMs, sudoPassword }) {
-      // sudo reads exactly one line, and only if it needs a password.
+      // sudo takes the first line of input as the password. -k makes it always ask, so the shell never gets that line.
       let command = 'sh -s';
       let input = script;
       if (sudoPassword === null) command = 'sudo -n sh -s';
@@ -195,7 +195,7 @@ export async function connectSsh(target: SshTarget, options: SshOptions): Promis
         });
       }
       const ended = once(child, 'close');
-      // When the connection is lost, ssh ends, and its output has no path.
+      // Write errors are ignored: a lost connection is detected below, because the output then has no path.
       const sent = pipeline(createReadStream(path), child.stdin).catch(() => undefined);
       await Promise.all([ended, sent]);
       const remotePath = /^skep:file=(.*)$/m.exec(outputs.stdout)?.[1];

@@ -122,7 +122,6 @@ export const CONTROL_GROUP_FLAGS: readonly Flag<ContainerSpec>[] = [
   ),
 ];
 
-/** GPUs of any vendor. */
 export const GPUS_FLAG: Flag<ContainerSpec> = repeatedFlag(
   '--gpus <gpus>',
   'GPU devices to add to the container: all, a number, or device=0',
@@ -135,7 +134,7 @@ export const BLOCK_WEIGHT_FLAG: Flag<ContainerSpec> = repeatedFlag(
   controlGroupFields.deviceWeights,
 );
 
-/** Returns `--cpu-shares`, which has a short name only for single containers. */
+/** Returns the flag `--cpu-shares`. `short` is the prefix for its short name, which services do not have. */
 export function cpuSharesFlag(short = ''): Flag<ContainerSpec> {
   return valueFlag(
     `${short}--cpu-shares <shares>`,

@@ -18,8 +18,9 @@ export interface FlagText {
 
 /** A flag and its effect on a specification. */
 export interface Flag<Spec> {
+  /** The declarations for the commands `create` and `run`. */
   readonly create: readonly FlagText[];
-  /** The declarations for `update`; `create` above has the declarations for `create` and `run`. */
+  /** The declarations for the command `update`. */
   readonly update: readonly FlagText[];
   /** Applies the flag; returns the specification unchanged when the flag is absent. Throws UsageError. */
   readonly apply: (spec: Spec, flags: Flags, inputs: Inputs) => Spec;

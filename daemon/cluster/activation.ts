@@ -110,7 +110,7 @@ async function requireFreeNodePorts(state: NodeState): Promise<void> {
   const { dataPathPort: dataPath } = state;
   // If a previous daemon created the overlay interface, that interface already holds the data path port.
   const hasOverlay = OVERLAY_LINK in networkInterfaces();
-  // The ports for images and encrypted networks are optional.
+  // The ports for image transfers and encrypted networks are not checked, because the node can start without them.
   const needed = nodePorts({ api, dataPath, transfer: 0 }).filter(({ port, ofManagers }) =>
     ofManagers ? isAdmittedManager(state) : port === dataPath && !hasOverlay,
   );

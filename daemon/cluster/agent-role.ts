@@ -82,7 +82,7 @@ export function workerFolder(dataRoot: string): string {
   return join(dataRoot, 'worker');
 }
 
-/** A task that names a network but has no address is on the network `host`. */
+/** Returns the network of a task's container. A task that names a network but has no attachment uses `host`. */
 function networkFor(network: NodeNetwork, task: Task): ContainerNetwork {
   if (task.attachments.length === 0 && task.spec.networks.length > 0) return { kind: 'host' };
   return network.linkFor(task);
@@ -196,7 +196,7 @@ export async function startAgent(dependencies: AgentDependencies): Promise<Agent
   };
 }
 
-/** Reopens the session after a renewal, because managers refuse connections with an expired certificate. */
+/** Reopens the session when the certificate is renewed, because managers refuse the old one once it expires. */
 function followIdentity(identities: IdentityHolder, session: Session): () => void {
   let previous = identities.current().certificatePem;
   return identities.watch(({ certificatePem }) => {

@@ -10,7 +10,7 @@ import { dataKeysOf, type ManagerRole, raftFolder, untilLeading } from './manage
 import type { ActiveMember, MembershipContext } from './membership-context.ts';
 import { type NodeState, saveNodeState } from './node-state.ts';
 
-/** A transaction of the store has at most 2,000 changes. */
+/** Stays well below the store's limit of 2,000 changes per transaction. */
 const CHANGES_PER_TRANSACTION = 1_000;
 
 /**

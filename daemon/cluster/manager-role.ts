@@ -122,12 +122,12 @@ export interface ManagerRole {
   close(): Promise<void>;
 }
 
-/** Returns the folder of the log, its keys and the snapshots. */
+/** Returns the folder of all manager data, including the Raft folder and the keys that encrypt it. */
 export function managerFolder(dataRoot: string): string {
   return join(dataRoot, 'manager');
 }
 
-/** Returns the folder of the log and the snapshots. */
+/** Returns the folder of the Raft log and snapshots. */
 export function raftFolder(dataRoot: string): string {
   return join(managerFolder(dataRoot), 'raft');
 }
@@ -278,7 +278,7 @@ export async function startManager(dependencies: ManagerDependencies): Promise<M
     program: [process.execPath, '--', join(PROJECT_ROOT, 'bin', 'skep')],
     socket: join(dependencies.runRoot, 'skep.sock'),
   });
-  // Remove the git working copies that a killed daemon left behind: this manager may never lead again to clean up.
+  // Remove git working copies left by a killed daemon now, because this manager may never become the leader again.
   await copies.clear();
   const leading = followLeadership({ ...dependencies, replica, quorum, resolve, copies });
   const toLeader = createToLeader({ replica, identities, leading: leading.current, clock });

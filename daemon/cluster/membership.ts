@@ -211,7 +211,7 @@ async function leaveQuorum({ clock, log }: MembershipContext, manager: ManagerRo
     try {
       return await manager.leaveQuorum();
     } catch (thrown) {
-      // A leader transfers leadership first, and the new leader then removes this manager.
+      // If this manager is the leader, it first hands over leadership. Retry, so that the new leader removes it.
       if (hasCode(thrown, 'UNAVAILABLE') && clock.nowMs() < deadlineMs) {
         await pause(clock, LEAVE_QUORUM_RETRY_MS);
         continue;

@@ -59,7 +59,7 @@ export function quorumControlOf(member: Member, raftId: number): QuorumControl {
   };
 }
 
-/** Returns the active follower with the longest log among the voters; 0 if there is none. */
+/** Returns the Raft ID of the recently active voter with the longest log, other than this member; 0 if none. */
 async function mostUpToDateVoter(member: Member): Promise<number> {
   const { id, confState, progress } = await member.status();
   let best = { id: 0, match: -1 };

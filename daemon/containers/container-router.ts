@@ -25,7 +25,7 @@ export type CallNode = (
   signal: AbortSignal,
 ) => AsyncIterable<Uint8Array>;
 
-/** How this node reaches containers on other nodes. Only a manager can, and only the containers of tasks. */
+/** What this node can reach on other nodes: a manager reaches the containers of tasks, and a worker nothing. */
 export type RemoteContainers =
   | { readonly kind: 'nothing'; readonly help: string }
   | {
@@ -138,7 +138,7 @@ async function* handleServerStream(
   else yield* (router.local[name] as AnyCall)(locatedRequest, call) as AsyncIterable<unknown>;
 }
 
-/** Locates the container named in the first request. Returns the requests with the reference that its node knows. */
+/** Locates the container that the first request names. For a task, rewrites that request to use the task's ID. */
 async function locateForStream(router: Router, requests: AsyncIterable<unknown>, call: Call) {
   const source = requests[Symbol.asyncIterator]();
   const first = await source.next();

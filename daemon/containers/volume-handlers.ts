@@ -29,7 +29,7 @@ export async function requireKnownUsers(
   kind: string,
 ): Promise<void> {
   if (membership.active() !== null) return;
-  // The node always knows what its standalone containers use.
+  // Standalone containers are no obstacle, because the node always knows what they use.
   if ((await executor.list()).every(({ id }) => isLocalContainerId(id))) return;
   throw failedPrecondition(
     `cannot remove ${kind}s yet: this node does not know which ${kind}s its running containers use`,

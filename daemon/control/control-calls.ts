@@ -53,7 +53,7 @@ type MethodName = keyof Control;
 /** Handles a call to the named control method. Resolves with a single response or a stream. */
 export type ControlAnswer = (name: MethodName, request: unknown, call: Call) => Promise<unknown>;
 
-/** Methods whose requests name images, which may have just been built on this node. */
+/** Methods that first wait until the managers know this node's images, because they may name one just built here. */
 const METHODS_WITH_IMAGES: ReadonlySet<MethodName> = new Set<MethodName>([
   'createService',
   'updateService',
@@ -195,7 +195,7 @@ export interface ControlHandlersOptions {
 
 const POLL_INTERVAL_MS = 100;
 
-/** Waits while only tasks that are about to end use the network. */
+/** If the only users of the network are tasks that are about to end, waits a limited time for them to end. */
 async function untilUnused(store: Store, networkId: string, signal: AbortSignal): Promise<void> {
   const deadlineMs = Date.now() + TASKS_END_TIMEOUT_MS;
   while (!signal.aborted && Date.now() < deadlineMs) {

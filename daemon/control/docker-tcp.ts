@@ -70,7 +70,7 @@ export async function openDockerTcp(options: DockerTcpOptions): Promise<{ close(
   const currentAccess = () => store()?.view().cluster?.dockerAccess;
   const currentRefusal = (socket: TLSSocket) =>
     refusalOfClient(currentAccess(), socket.getPeerX509Certificate(), clock.nowMs());
-  /** Connections whose certificate was valid at their last use. */
+  /** The open connections that were accepted, so that they can be closed when their client loses access. */
   const admitted = new Set<TLSSocket>();
   const server = createSecureDockerServer(options, (socket) => {
     const refusal = currentRefusal(socket);

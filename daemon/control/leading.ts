@@ -207,7 +207,7 @@ export function followLeadership(dependencies: LeadingDependencies): LeadershipW
   };
 }
 
-/** Changes of nodes within this time are handled together. */
+/** During a root rotation, store changes within this time trigger a single check. */
 const COALESCE_MS = 100;
 /** How often a rotation is checked without a store change: to retry errors, and to notice expired node certificates. */
 const CHECK_EVERY_MS = 30_000;
@@ -221,19 +221,19 @@ interface RotationLoopDependencies {
 
 /** Runs the steps of a root certificate rotation on the leader. Does nothing while no rotation is in progress. */
 export function startRotationLoop({ store, newJoinToken, clock, log }: RotationLoopDependencies): () => void {
-  const isRunning = () => store.view().cluster?.rootRotation !== undefined;
+  const isRotating = () => store.view().cluster?.rootRotation !== undefined;
   let isDue = false;
   const next = createDelayedRun(clock, check);
 
   async function check(): Promise<void> {
     isDue = false;
-    if (!isRunning()) return;
+    if (!isRotating()) return;
     try {
       const hasChanged = await commit(store, (view) => {
         const changes = decideRotation(view, clock.nowMs(), newJoinToken);
         return { changes, result: changes.length > 0 };
       });
-      if (hasChanged && isRunning()) log('info', 'The new root now signs certificates.');
+      if (hasChanged && isRotating()) log('info', 'The new root now signs certificates.');
       else if (hasChanged) log('info', 'Completed the rotation of the cluster root.');
     } catch (thrown) {
       log('warn', 'A step of the root rotation failed; retrying.', {
@@ -244,7 +244,7 @@ export function startRotationLoop({ store, newJoinToken, clock, log }: RotationL
   }
 
   const unwatch = store.watch(() => {
-    if (isDue || !isRunning()) return;
+    if (isDue || !isRotating()) return;
     isDue = true;
     next.in(COALESCE_MS);
   });

@@ -143,7 +143,7 @@ export function localHandlers(dependencies: LocalDependencies): Handlers<typeof 
 }
 
 const MAX_CONCURRENT_PEER_CHECKS = 16;
-/** The other node tests ports for a few seconds before it answers. */
+/** The timeout for asking a peer to test this node's ports, which takes the peer a few seconds. */
 const ANSWER_TIMEOUT_MS = 10_000;
 const PING_TIMEOUT_MS = 10_000;
 /** The size of the IPv4 and ICMP headers. */
@@ -162,7 +162,7 @@ interface PeerCheckContext {
   readonly active: ActiveMember;
   readonly clock: Clock;
   readonly transferPort: number;
-  /** The largest packet of the overlay. */
+  /** The size of the large test packet: the MTU of the overlay. */
   readonly largeBytes: number;
 }
 

@@ -133,7 +133,7 @@ export function createToLeader(options: ToLeaderOptions): ToLeader {
   };
 }
 
-/** Errors that are valid even if the state of this manager is stale. */
+/** Errors that cannot be caused by stale state, so that `whileLeading` rethrows them without a leadership check. */
 const STATE_INDEPENDENT_ERRORS: ReadonlySet<string> = new Set([
   'NOT_LEADER',
   'UNAVAILABLE',

@@ -36,7 +36,7 @@ export interface HoldingsSources {
   readonly networks: Pick<Handlers<typeof nodeNetworksMethods>, 'list'>;
   readonly images: Pick<Handlers<typeof imageMethods>, 'diskUsage'>;
   readonly dataRoot: string;
-  /** The folders with the writable layers of tasks and of standalone containers. The latter also contain the logs. */
+  /** The folders with the writable layers of tasks and of standalone containers. */
   readonly layerFolders: readonly string[];
   readonly nowMs: () => number;
 }
@@ -118,7 +118,7 @@ async function measureDisk(sources: HoldingsSources): Promise<HeldDisk> {
     measure(volumes.map(({ mountpoint }) => mountpoint)),
   ]);
   const used = (usedBytes: number | undefined) => (usedBytes === undefined ? {} : { usedBytes });
-  // The folders of standalone containers also contain their logs.
+  // Standalone containers keep their logs in the layer folders. Subtract the logs, so that they count only once.
   const containerBytes =
     layers === undefined || standaloneLogs === undefined ? undefined : Math.max(0, layers - standaloneLogs);
   const logBytes =
@@ -182,7 +182,7 @@ export async function folderBytes(
   const args = ['-n', '19', 'du', '-sx', '--block-size=1', '--null', '--files0-from=-'];
   const input = folders.join('\0');
   const maxCharacters = input.length + folders.length * LINE_CHARACTERS;
-  // `du` fails if files disappear meanwhile, but still prints a size.
+  // Ignore the exit code: `du` fails if files disappear while it runs, but still prints a size.
   const { signal, stdout } = await runUntilExit('nice', args, { input, timeoutMs, maxCharacters });
   if (signal !== null) return undefined;
   return stdout.split('\0').reduce((sum, line) => sum + (Number.parseInt(line, 10) || 0), 0);

@@ -16,7 +16,7 @@ const MAX_CALLS = 64;
 const ANSWER_TIMEOUT_MS = 60_000;
 const MAX_UNREAD_MESSAGES = 1_000;
 
-/** The handlers that also serve the node's socket. */
+/** The handlers that dashboard pages can call. The same handlers serve the node's socket. */
 export interface PageServices {
   readonly control: Handlers<typeof controlMethods>;
   readonly containers: Handlers<typeof containerMethods>;
@@ -147,7 +147,7 @@ export function createPageCalls(options: PageCallsOptions): PageCalls {
     const context: Call = { peerCertificate: null, peerAddress, signal, header: () => undefined };
     if (method.kind === 'unary') {
       const complete = await restorePasswords(services.control, name, request, context);
-      // The handler may continue for a while after the signal has aborted.
+      // Stop waiting as soon as the signal aborts, because the handler may take a while to notice.
       const value = await Promise.race([handler(complete, context), rejectWhenAborted(signal)]);
       await send(messageText({ kind: 'answer', call, value: withoutPasswords(value) }));
       return;

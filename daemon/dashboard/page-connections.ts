@@ -173,7 +173,7 @@ interface LiveState {
   isComplete: boolean;
   /** The number of dirty rows left in this pass. Rows that change in the meantime belong to the next pass. */
   remainingRows: number;
-  /** The message with the whole state, until a row changes. Pages that open at the same time share the message. */
+  /** The cached message with the whole state, shared by all pages that need it. Cleared when a row changes. */
   snapshot: Buffer | undefined;
   /** The snapshot that is being built. No rows are checked until it is complete. */
   parts: { readonly texts: Generator<string, void>; readonly done: Buffer[] } | undefined;
@@ -226,7 +226,7 @@ export function createPageHub(store: Pick<Store, 'view' | 'watch'>, clock: Clock
     state.parts = undefined;
   };
 
-  /** Returns true while there is more to do. */
+  /** Does one step: builds part of the snapshot, sends it to a page, or checks rows. Returns true if work remains. */
   const takeTurn = (state: LiveState): boolean => {
     // Send the snapshot to one page per turn, because copying it to many sockets would block the event loop.
     const waiting = [...readers].find(([, reader]) => needsSnapshot(reader))?.[0];
@@ -245,7 +245,7 @@ export function createPageHub(store: Pick<Store, 'view' | 'watch'>, clock: Clock
     return checkRows(state);
   };
 
-  /** Returns true while this pass is unfinished, or pages wait for its end. */
+  /** Checks the next dirty rows. Returns true if rows remain, or if the first pass just ended and snapshots are due. */
   const checkRows = (state: LiveState): boolean => {
     if (state.remainingRows === 0) state.remainingRows = countDirtyRows(state.tables);
     const limit = Math.min(state.remainingRows, ROWS_PER_TURN);
@@ -266,7 +266,7 @@ export function createPageHub(store: Pick<Store, 'view' | 'watch'>, clock: Clock
     const tables = emptyTables();
     markAllRows(tables, store.view());
     const unwatch = store.watch((changes) => {
-      // A snapshot replaced the whole state.
+      // An empty list of changes means that the whole content of the store was replaced.
       if (changes.length === 0) markAllRows(tables, store.view());
       else markChangedRows(tables, store.view(), changes);
       if (countDirtyRows(tables) === 0) return;
@@ -299,7 +299,7 @@ export const MAX_UNREAD_BYTES = 1024 ** 2;
 interface Reader {
   /** Bytes that were sent, but not yet accepted by the connection. */
   readonly unreadBytes: number;
-  /** Above this number of unread bytes, the page is behind. The limit includes a whole state that is being sent. */
+  /** With more unread bytes, the page is behind. Raised by the size of a snapshot while that is being sent. */
   readonly maxUnreadBytes: number;
   /** True when the page missed an update and needs the whole state. */
   readonly isBehind: boolean;

@@ -81,7 +81,7 @@ function sendPlain(
     'Content-Type': 'text/html; charset=utf-8',
     'Content-Length': Buffer.byteLength(text),
     'Content-Security-Policy': PLAIN_POLICY,
-    // Without a referrer, browsers would not send the origin of the login form.
+    // With `no-referrer`, browsers would post the login form with `Origin: null`, which is refused.
     'Referrer-Policy': 'same-origin',
     'Cache-Control': 'no-store',
     ...extraHeaders,
@@ -93,7 +93,7 @@ function sendFile(request: IncomingMessage, response: ServerResponse, file: Page
   const headers = {
     ...COMMON_HEADERS,
     'Content-Security-Policy': PAGE_POLICY,
-    // Without a referrer, browsers would not send the origin of the logout form.
+    // With `no-referrer`, browsers would post the logout form with `Origin: null`, which is refused.
     'Referrer-Policy': 'same-origin',
     // Browsers cache files, but check them each time, because another version of Skep has other files.
     'Cache-Control': 'private, no-cache',
@@ -315,7 +315,8 @@ function escapeText(text: string): string {
 }
 
 /**
- * The response to a login link. After an HTTP redirect from another site, the browser would not send the new cookie.
+ * The response to a login link. It uses a meta refresh instead of an HTTP redirect, because after a redirect that began
+ * on another site, the browser would not send the new SameSite cookie.
  */
 const CONTINUE_PAGE = page(
   '<meta http-equiv="refresh" content="0;url=/">',

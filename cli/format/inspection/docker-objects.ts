@@ -242,7 +242,7 @@ const VOLUME: Fields = {
   UsageData: pointer(struct({ RefCount: 'number', Size: 'number' })),
 };
 
-/** The configuration of a container, or the default one in an image. */
+/** The `Config` field of a container or an image (not a swarm config, which is a FILE). */
 const CONFIG: Fields = {
   ExposedPorts: map(),
   Env: list(),

@@ -106,7 +106,7 @@ function markObject(
       return;
     case 'node':
       dirty.nodes.add(id);
-      // Tasks on a lost node do not count as running.
+      // The task counts of services may change too, because tasks on a lost node do not count as running.
       for (const { serviceId } of view.tasksOfNode(id)) dirty.services.add(serviceId);
       return;
     case 'network':

@@ -6,7 +6,7 @@ function invalidField(path: string, reason: string): SkepError {
   return new SkepError('INVALID_ARGUMENT', `${path === '' ? 'the request' : path} ${reason}`);
 }
 
-/** Throws INVALID_ARGUMENT if a value of `input` is missing or different in `decoded`, the message made from it. */
+/** Compares the JSON `input` with the message decoded from it. Throws INVALID_ARGUMENT for a lost or changed value. */
 function rejectUnreadValues(input: unknown, decoded: unknown, path: string): void {
   if (input === null || input === undefined || input === decoded) return;
   if (decoded instanceof Uint8Array) {
