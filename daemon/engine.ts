@@ -28,7 +28,7 @@ export const VERSION = '0.3.0';
 
 export type NodeExecutor = Awaited<ReturnType<typeof createExecutor>>;
 
-/** The services of a node with or without a cluster: images, volumes and containers. */
+/** The components that a node runs whether or not it is in a cluster: images, volumes and containers. */
 export interface Engine {
   readonly executor: NodeExecutor;
   readonly images: ImageStore & ImageExchange;
@@ -105,7 +105,7 @@ export async function startEngine(options: DaemonOptions, log: Log): Promise<Eng
   const facts = {
     hostname: options.hostname,
     resolverAddress: RESOLVER_ADDRESS,
-    // Read again for each container.
+    // A getter, so that each new container gets the current content.
     get hostResolvConf() {
       return network.resolvers.hostResolvConf();
     },
@@ -140,7 +140,7 @@ export async function startEngine(options: DaemonOptions, log: Log): Promise<Eng
   };
 }
 
-/** The dependencies of most parts of the daemon: the options, the engine and the environment. */
+/** The dependencies of most parts of the daemon: the options, the engine, and the clock, randomness and log. */
 export interface NodeSeams extends Seams {
   readonly options: DaemonOptions;
   readonly engine: Engine;

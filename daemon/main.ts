@@ -9,8 +9,8 @@ const STOP_TIMEOUT_MS = 10_000;
 /** Tells the supervisor not to restart the daemon; also in docs/skepd.service. */
 const STOPPED_EXIT_CODE = 80;
 const RESPONSE_GRACE_MS = 200;
-const COLLECT_AFTER_MS = 10_000;
-const MAX_COLLECTED_BYTES = 64_000_000;
+const GC_DELAY_MS = 10_000;
+const MAX_HEAP_BYTES_FOR_GC = 64_000_000;
 const LEVEL_ORDER: Readonly<Record<LogLevel, number>> = { debug: 0, info: 1, warn: 2, error: 3 };
 
 /** Writes each message as a line to standard error: time, level, sentence, then `key=value` fields. */
@@ -53,10 +53,11 @@ function stopOnSignal(daemon: Daemon): void {
 }
 
 /**
- * Frees the garbage from startup, which an idle daemon would keep for hours. Skips a large heap, which takes too long.
+ * Frees the garbage from startup, which an idle daemon would keep for hours. Does nothing if the heap is large, because
+ * the collection would take too long.
  */
 function collectGarbage(): void {
-  if (process.memoryUsage().heapUsed < MAX_COLLECTED_BYTES) globalThis.gc?.();
+  if (process.memoryUsage().heapUsed < MAX_HEAP_BYTES_FOR_GC) globalThis.gc?.();
 }
 
 const options = parseDaemonOptions(process.argv);
@@ -77,7 +78,7 @@ if (process.getuid?.() !== 0) {
 startDaemon(options, log).then(
   (daemon) => {
     stopOnSignal(daemon);
-    setTimeout(collectGarbage, COLLECT_AFTER_MS).unref();
+    setTimeout(collectGarbage, GC_DELAY_MS).unref();
     releaseIdleMemory();
   },
   (thrown: unknown) => {

@@ -191,7 +191,7 @@ export function parseDaemonOptions(argv: readonly string[]): DaemonOptions {
     logLevel: options.logLevel,
     ...genericOptionsOf(command),
     logDriver,
-    // Commander treats a name with `no-` as the negation of the rest.
+    // Commander parses `--no-new-privileges` as `newPrivileges: false`.
     noNewPrivileges: options.newPrivileges === false,
     seccompProfile: options.seccompProfile,
     usernsRemap: options.usernsRemap,

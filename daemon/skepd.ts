@@ -187,7 +187,7 @@ async function start(options: DaemonOptions, log: Log): Promise<Daemon> {
 
 const LOCK_ATTEMPTS = 3;
 
-/** Returns a process's start in clock ticks since boot (proc(5), field 22 of stat); null when it has ended. */
+/** Returns a process's start time in clock ticks since boot (proc(5), field 22 of stat); null when it has ended. */
 async function startTimeOf(pid: number): Promise<string | null> {
   const stat = await textOrNull(`/proc/${pid}/stat`);
   if (stat === null) return null;
@@ -306,7 +306,7 @@ async function stopNode(node: StoppingNode): Promise<void> {
   });
 }
 
-/** Returns a function that stops the node only once; calls `onStopped` when nothing is running any more. */
+/** Returns a function that stops the node and then calls `onStopped`. Repeated calls share the first call's result. */
 function createStop(node: StoppingNode, onStopped: () => void): () => Promise<void> {
   let stopping: Promise<void> | null = null;
   return () => {

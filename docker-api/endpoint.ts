@@ -99,7 +99,7 @@ export type Answer =
       readonly talk: (input: AsyncIterable<Uint8Array>) => AsyncIterable<Uint8Array>;
     };
 
-/** Answers a request by calling the node. The rules are enforced by the node, not here. */
+/** Answers a request by translating it into calls to the node, whose handlers decide what is allowed. */
 export type Endpoint = (request: DockerRequest, node: NodeCalls) => Promise<Answer>;
 
 export interface Route {
@@ -109,7 +109,7 @@ export interface Route {
   readonly answer: Endpoint;
   /** Unsupported parts of Docker's endpoint; absent = none. */
   readonly missing?: string;
-  /** Error statuses that differ from refusal-text.ts. */
+  /** Overrides the default HTTP status (see refusal-text.ts) of these error codes. */
   readonly statuses?: Readonly<Partial<Record<ErrorCode, number>>>;
 }
 
@@ -117,7 +117,7 @@ export interface Route {
 export interface MissingRoute {
   readonly method: Route['method'];
   readonly path: string;
-  /** The alternative, without a full stop. */
+  /** What to use instead. Shown at the end of the error message; written without a full stop. */
   readonly instead: string;
 }
 

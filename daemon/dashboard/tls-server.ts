@@ -33,9 +33,7 @@ export interface TlsServerOptions extends Seams {
   readonly files: ReadonlyMap<string, PageFile>;
 }
 
-/**
- * Returns `check`, which reloads the user's certificate files if they changed, and `knows`, which tests a host name.
- */
+/** Serves the user's certificate. `check` reloads changed files; `knows` reports whether it covers a host name. */
 function createFileCertifier(server: Server, { certificateFile, keyFile }: DashboardSettings) {
   let loaded = '';
   let certificate: X509Certificate | undefined;
@@ -51,7 +49,7 @@ function createFileCertifier(server: Server, { certificateFile, keyFile }: Dashb
   };
 }
 
-/** Returns `check`, which keeps the server's certificate up to date, and `knows`, which tests a host name. */
+/** Returns `check`, which keeps the server's certificate up to date, and `knows`, which accepts its host names. */
 function certificateOf(server: Server, options: TlsServerOptions) {
   const { settings, hostname, membership } = options;
   const hostNames = [hostname.toLowerCase(), ...settings.names.map((name) => name.toLowerCase())];
@@ -137,6 +135,7 @@ const UNKNOWN_USER_HASH = `scrypt$32768$8$3$${'A'.repeat(22)}$${'A'.repeat(43)}`
 
 /** Reports whether the user still exists with the same role and password. */
 function isStillUser(access: DashboardAccess | undefined, visitor: Visitor): boolean {
+  // A visitor who logged in with a link has no user account to check.
   if (visitor.user === '') return true;
   const user = access?.users.find(({ name }) => name === visitor.user);
   return user?.passwordHash === visitor.passwordHash && user.role === visitor.role;

@@ -3,10 +3,10 @@ import { objectEvent } from '../../lib/events/object-event.ts';
 import type { Store } from '../../manager/store/store.ts';
 import { createEventLog, type EventLog } from './event-log.ts';
 
-/** Returns the events of the cluster's objects, from the changes that this manager applies. */
+/** Turns each change to this manager's store into an event. Returns the function that reads these events. */
 export function followObjects(store: Pick<Store, 'view' | 'watch'>): EventLog['read'] {
   const log = createEventLog();
-  // The last seen version of each object, because the store no longer has it when a change is reported.
+  // An event compares an object with its previous version, which the store has dropped when it reports the change.
   const previousVersions = new Map<string, StoreObject>();
   const { services, tasks, nodes, networks, secrets, configs, repositories } = store.view();
   for (const table of [services, tasks, nodes, networks, secrets, configs, repositories]) {

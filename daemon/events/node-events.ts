@@ -115,9 +115,7 @@ function networkObject({ id, spec }: Network): NodeObject {
   return { type: 'network', id, attributes: { name: spec.name, type: spec.driver }, ...NO_STATE };
 }
 
-/**
- * Returns the objects of the node other than standalone containers. Their events come from comparing two such lists.
- */
+/** Lists the node's objects except standalone containers. Events are derived by comparing successive lists. */
 function otherObjects({ engine, networks, membership }: NodeEventsDependencies): readonly NodeObject[] {
   return [
     ...taskObjects(membership),

@@ -11,7 +11,6 @@ import { UNIT_OF_ROLE } from '../../manager/ca/sign-certificate.ts';
 import { UNKNOWN_ROOT } from '../../proto/wire-error.ts';
 import type { IdentityHolder, NodeIdentity } from './node-identity.ts';
 
-/** A handshake takes two round trips. */
 const HANDSHAKE_TIMEOUT_MS = 5_000;
 
 /** OpenSSL's codes for a certificate of an unknown root. */

@@ -28,9 +28,9 @@ export interface ClusterLockOptions {
 }
 
 /**
- * Applies the cluster's autolock setting to this manager. Waits for the current state first, because the log may
- * contain old unlock keys. The key file and the identity change immediately; the data is re-encrypted in the
- * background.
+ * Applies the cluster's autolock setting to this manager. Waits for the store to catch up first, because replaying the
+ * Raft log may yield outdated unlock keys. The key file and the identity change immediately; the data is re-encrypted
+ * in the background.
  */
 export function followClusterLock(options: ClusterLockOptions) {
   const { secrets, replica, member, clock, log } = options;

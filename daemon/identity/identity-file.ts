@@ -47,7 +47,7 @@ export async function loadStoredIdentity(
   sealingKey: Uint8Array | null,
 ): Promise<StoredIdentity | undefined> {
   const path = join(dataRoot, FOLDER, FILE);
-  // A temporary file of a crashed write may have wider permissions.
+  // Remove the temporary file that a crash during a write may have left, because its permissions may be too wide.
   await rm(`${path}.new`, { force: true });
   let text: string;
   try {

@@ -23,7 +23,7 @@ export interface NodeIdentity {
   readonly rootCertificatePem: string;
   readonly certificatePem: string;
   readonly keyPem: string;
-  /** The validity of the certificate, which starts an hour before it was issued. */
+  /** The start of the certificate's validity, which is backdated by an hour. */
   readonly beginsAtMs: number;
   readonly expiresAtMs: number;
 }
@@ -72,7 +72,7 @@ export function issuingRoot({ certificatePem, rootCertificatePem }: NodeIdentity
   return signerOf(new X509Certificate(certificatePem), rootCertificatePem) ?? '';
 }
 
-/** Returns the hashes that a node reports to the managers: of its trusted roots, and of the root that signed it. */
+/** Returns the hashes that a node reports to the managers: of its trusted roots, and of its certificate's issuer. */
 export function describeRoots(identity: NodeIdentity): {
   readonly trustedRoots: readonly string[];
   readonly certificateRoot: string;

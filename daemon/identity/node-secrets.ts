@@ -95,7 +95,7 @@ function createNodeSecrets({ dataRoot, keyFile }: SecretsPaths, state: StoredSec
   };
   const sealingKey = (): Uint8Array | null =>
     state.keys?.isLocked() === true ? state.keys.current().identityKey : null;
-  /** Stores the identity unencrypted while its encryption key changes, so that a crash cannot make it unreadable. */
+  /** Called before the identity's encryption key changes, so that a crash midway cannot leave it unreadable. */
   const saveUnencrypted = async (): Promise<void> => {
     if (state.isSealed && state.identity !== null) await write(state.identity, null);
   };

@@ -11,7 +11,7 @@ import { describeRoots, type IdentityHolder, issuingRoot, type NodeIdentity } fr
  */
 const EARLIEST_FRACTION = 0.5;
 const LATEST_FRACTION = 0.8;
-/** Checks at least once a day, because timers are limited to 24 days and clocks change. */
+/** Longer waits are split into days, because timers are limited to 24 days and the clock may be adjusted. */
 const MAX_WAIT_MS = 24 * 3_600_000;
 const RETRIES: RetryPauses = { firstMs: 1_000, longestMs: 300_000 };
 /** The pause before another attempt to save the roots. */
@@ -49,7 +49,7 @@ export function startRenewal(options: RenewalOptions): Renewal {
     return renewAtMs(beginsAtMs + BACKDATE_MS, expiresAtMs, random.fraction());
   }
 
-  /** Replaces the identity, on disk first. */
+  /** Saves the identity that `decide` returns, and only then starts using it. */
   const updateIdentity = (decide: (current: NodeIdentity) => NodeIdentity): Promise<void> =>
     runSerially(async () => {
       const current = identities.current();
@@ -61,7 +61,7 @@ export function startRenewal(options: RenewalOptions): Renewal {
 
   async function renewOnce(): Promise<void> {
     const next = await options.renew();
-    // The roots may have changed during the request.
+    // Keep the current roots, because they may have changed during the request.
     await updateIdentity(({ rootCertificatePem }) => withRoots(next, rootCertificatePem));
     if (isStopped) return;
     failures = 0;

@@ -14,7 +14,7 @@ function contextOf(identity: NodeIdentity): SecureContextOptions {
     ca: identity.rootCertificatePem,
     cert: identity.certificatePem,
     key: identity.keyPem,
-    // The listener uses the lowest version of all contexts.
+    // Repeated in each context, because the listener accepts the lowest TLS version that any of them allows.
     minVersion: MIN_VERSION,
   };
 }

@@ -14,11 +14,11 @@ import { registrySettings } from './image-options.ts';
 
 /**
  * Reports whether an image on this node can be used for a platform. A merely compatible image, such as an older
- * variant, is used only if it is local, because a registry may have an exact match.
+ * variant, is used only if a user named it locally. For a pulled image, the registry may have an exact match.
  */
 function matchesPlatform({ os, architecture, variant, localReferences }: Image, wanted: Platform): boolean {
   const isSame = normalArchitecture(architecture) === normalArchitecture(wanted.architecture);
-  // Many images omit their variant.
+  // Many images omit their variant, so assume the wanted variant if the architecture matches.
   const rank = platformRank(wanted, { os, architecture, variant: variant || (isSame ? wanted.variant : '') });
   return rank === 0 || (rank !== undefined && localReferences.length > 0);
 }

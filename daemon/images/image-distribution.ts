@@ -42,7 +42,7 @@ async function imagesOfNodes(
     const { nodes } = await control.listNodes({}, call);
     return [...localImages, ...nodes.flatMap(({ description }) => description?.images ?? [])];
   } catch (thrown) {
-    // There may be no manager to ask.
+    // The call fails if no manager is available, for example on a worker.
     if (thrown instanceof SkepError) return localImages;
     throw thrown;
   }
@@ -68,8 +68,8 @@ async function platformOf(
 }
 
 /**
- * Returns a function that looks up an image in its registry. The function throws NOT_FOUND for the name of a local
- * image of any node, because services use the local image instead.
+ * Returns a function that looks up an image in its registry. The function throws NOT_FOUND if any node has a local
+ * (not pulled) image of that name, because services would use that image instead of the registry's.
  */
 export function createDistributionLookup(dependencies: DistributionDependencies): NodeCalls['distribution'] {
   return async (reference, login, call): Promise<ImageDistribution> => {

@@ -17,7 +17,10 @@ export interface TrackingDependencies {
   readonly log: Log;
 }
 
-/** Follows the tags of services with the image policy `track` while this manager leads. */
+/**
+ * Updates services with the image policy `track` when their tag points to a new image. Runs on the leader. Returns a
+ * function that stops the tracking.
+ */
 export function startImageTracking(dependencies: TrackingDependencies): () => void {
   const { store, resolve, clock, log } = dependencies;
   const pending = new Set<string>();

@@ -16,7 +16,7 @@ export interface ImageUse {
 
 interface TaskImage {
   readonly image: string;
-  /** The pinned image; absent when `image` must be looked up. */
+  /** The ID of the image that the task is pinned to. If absent, the image is looked up by its name, `image`. */
   readonly imageId?: string;
 }
 

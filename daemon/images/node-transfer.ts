@@ -42,7 +42,7 @@ export interface NodeTransfer {
   readonly reach: PeerClient['reach'];
   /** Returns the bytes of layers that were exchanged since the node joined. */
   exchangedBytes(): { readonly sent: number; readonly received: number };
-  /** Connects to the leader's image broker, which knows the nodes that have an image, until the signal aborts. */
+  /** Stays connected to the leader's image broker until the signal aborts. The broker knows where each image is. */
   whileOpen(address: string, sessionId: string, signal: AbortSignal): Promise<void>;
   close(): Promise<void>;
 }

@@ -18,14 +18,14 @@ import { until } from '../cluster/until.ts';
 /** The longest time that a node takes to report a new image to the managers. */
 const NODE_REPORT_MS = 400;
 
-/** Asks the registry for the current digest of a reference. Never throws; the answer has the reason of a failure. */
+/** Asks the registry for the current digest of a reference. Never throws: a failure is returned as an answer. */
 export type ImageResolver = (
   reference: string,
   login: RegistryLogin | null,
   signal?: AbortSignal,
 ) => Promise<RegistryAnswer>;
 
-/** Returns the image ID that a request specifies besides the image name; undefined if the ID is unchanged. */
+/** Returns the image ID in the new spec; undefined if it has none, or if the service already has that ID. */
 function changedImageId({ task }: ServiceSpec, before: Service | undefined): string | undefined {
   const imageId = task?.container?.imageId;
   return imageId === before?.spec.task.container.imageId ? undefined : imageId;
@@ -41,13 +41,13 @@ export async function answerForRequest(
   const { spec, registryLogin, noResolveImage } = request;
   if (spec === undefined) return undefined;
   const before = 'reference' in request ? findService(store.view(), request.reference) : undefined;
-  // A node may have received the image just now, and not have reported it yet.
-  const forReport = { watch: store.watch, timeoutMs: NODE_REPORT_MS, signal };
+  // Wait briefly for the image to appear in the store: a node may have just received it and not reported it yet.
+  const reportWait = { watch: store.watch, timeoutMs: NODE_REPORT_MS, signal };
   const imageId = changedImageId(spec, before);
-  if (imageId !== undefined) await until(systemClock, () => isOnAnyNode(store.view(), imageId), forReport);
+  if (imageId !== undefined) await until(systemClock, () => isOnAnyNode(store.view(), imageId), reportWait);
   if (noResolveImage === true) return undefined;
   const referenceToResolve = () => imageToLookUp(store.view(), spec, before);
-  await until(systemClock, () => referenceToResolve() === null, forReport);
+  await until(systemClock, () => referenceToResolve() === null, reportWait);
   const reference = referenceToResolve();
   if (reference === null) return undefined;
   return resolve(reference, registryLogin ?? before?.registryLogin ?? null, signal);
@@ -59,7 +59,7 @@ export async function answersForStack(
   request: DeployStackRequest,
   signal: AbortSignal,
 ): Promise<StackAnswers> {
-  // Nodes may have received images just now, and not have reported them yet.
+  // Wait briefly before looking up new images: a node may have just received one and not reported it yet.
   if (imagesToLookUp(store.view(), request).some(({ isRefresh }) => !isRefresh)) {
     await pause(systemClock, NODE_REPORT_MS);
   }

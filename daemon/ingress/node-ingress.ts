@@ -20,16 +20,14 @@ import type { DaemonOptions } from '../options.ts';
 /** How often to check whether HAProxy was installed, upgraded or removed. */
 const VERSION_PERIOD_MS = 30_000;
 
-/**
- * The web server (HAProxy) of this node, which routes requests to services. This object also exists outside a swarm.
- */
+/** Controls this node's web server (HAProxy), which routes requests to services. Exists even outside a swarm. */
 export interface NodeIngress {
   apply(state: IngressState): void;
   /** Resolves when the web server routes requests according to the latest state. */
   applied(): Promise<void>;
   /** Returns `HAProxy 2.6.12`; undefined when no usable version is installed. */
   webServer(): string | undefined;
-  /** Calls the listener when the web server has changed. */
+  /** Calls the listener when HAProxy was installed, upgraded or removed. */
   onChange(listener: () => void): () => void;
   facts(): Promise<readonly IngressFacts[]>;
   /**
@@ -53,7 +51,7 @@ export interface IngressLoad {
 
 export interface NodeIngressOptions extends Seams {
   readonly options: Pick<DaemonOptions, 'dataRoot' | 'runRoot' | 'web'>;
-  /** The keeper's program, which writes the access log. */
+  /** The keeper's executable, which is also used to write the access log. */
   readonly keeperBinaryPath: string;
 }
 

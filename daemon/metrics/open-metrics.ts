@@ -51,7 +51,7 @@ export interface OpenMetricsOptions extends MetricsSources {
   readonly log: Log;
 }
 
-/** Starts the metrics server. Throws FAILED_PRECONDITION if the address is unavailable, unless it is the default. */
+/** Serves the metrics. If it cannot listen, throws FAILED_PRECONDITION, or just warns if no address was set. */
 export async function openMetrics(sources: OpenMetricsOptions): Promise<{ close(): Promise<void> }> {
   const { options, log } = sources;
   const { address, isExplicit } = options.metrics;
@@ -83,7 +83,7 @@ function networkItems({ peers, networks, balancers, backends }: NetworkState): N
   return Object.entries(kinds).map(([kind, { length: count }]) => ({ kind, count }));
 }
 
-/** Returns the connections of each service. Omits services without any, or every node would list all services. */
+/** Returns the connections of each service. Omits idle services, so that not every node lists all of them. */
 async function serviceConnections(network: Engine['network']): Promise<NodeFacts['serviceConnections']> {
   const counted = await network.serviceConnections().catch(() => new Map<string, number>());
   return network.networkState().balancers.flatMap(({ id, name: service }) => {
@@ -209,7 +209,7 @@ export async function readClusterFacts(
   const taskStates = new Map<TaskState, number>();
   let objectsInTurn = 0;
   const view = store.view();
-  // Tasks outlive their service.
+  // Include removed services, because their tasks may still exist.
   for (const serviceId of new Set([...view.services.keys(), ...view.servicesWithTasks()])) {
     const latestView = store.view();
     const tasks = latestView.tasksOfService(serviceId);

@@ -18,7 +18,7 @@ import { withManager } from '../identity/ask-managers.ts';
 import { channelCredentials } from '../identity/channel-credentials.ts';
 import type { IdentityHolder } from '../identity/node-identity.ts';
 
-/** The allocator answers within milliseconds if the cluster has a quorum. */
+/** How long to wait for the allocator to assign an address. With a quorum, that takes milliseconds. */
 const ADDRESS_WAIT_MS = 5_000;
 
 export interface NetworkBrokerOptions extends Seams {
@@ -46,7 +46,7 @@ async function withAddress(
     const reason = current?.problem ?? 'it was disconnected from the network in the meantime';
     throw new SkepError('FAILED_PRECONDITION', `container "${containerName}": ${reason}`);
   } catch (thrown) {
-    // If this fails too, the node's next `keep` releases the address.
+    // If this fails too, the address is released when the node next lists its attached containers (`keep`).
     await store
       .update((view) => detachRule(view, nodeId, { containerId, networkId }).changes)
       .catch(() => undefined);

@@ -24,6 +24,7 @@ export interface NetworkHandlersOptions {
   readonly containers: LocalContext;
 }
 
+/** Returns the MAC address of a running container. A stopped container (empty `runBy`) has none. */
 function macAddressOf({ id, runBy, spec }: StoredContainer): Pick<NetworkMember, 'macAddress'> {
   return runBy === '' ? {} : { macAddress: spec.macAddress ?? taskMac(taskLinkName(id)) };
 }
@@ -44,12 +45,12 @@ function localMembers({ records }: LocalContext, networkId: string): readonly Ne
     if (joined === undefined) return [];
     const { address, address6 } = joined;
     const { id, spec } = stored;
-    const address6Of = address6 === undefined ? {} : { address6 };
-    return [{ containerId: id, name: spec.name, address, ...address6Of, ...macAddressOf(stored) }];
+    const optionalAddress6 = address6 === undefined ? {} : { address6 };
+    return [{ containerId: id, name: spec.name, address, ...optionalAddress6, ...macAddressOf(stored) }];
   });
 }
 
-/** Returns the node's information about a network of the swarm. */
+/** Builds a Network from the little that a node knows about a swarm network. Other fields get placeholders. */
 function clusterNetwork(item: NetworkItem): Network {
   const { id, name, subnet, subnet6, moreSubnets, internal, ingress, encrypted } = item;
   return {

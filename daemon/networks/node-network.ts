@@ -57,7 +57,7 @@ export interface NodeNetwork {
   /** Takes over a running container of an earlier daemon. */
   adopt(containerId: string): void;
   release(containerId: string): void;
-  /** Resolves when the ports work. */
+  /** Publishes the ports of standalone containers. Resolves when they are in the kernel. */
   publish(ports: readonly LocalPort[]): Promise<void>;
   /** Returns the component that encrypts the overlay traffic of this node; null outside a swarm. */
   encryption(): Encryption | null;
@@ -91,9 +91,9 @@ interface NodeNetworkState {
   readonly resolvers: ContainerResolvers;
   current: OpenNetwork | null;
   facts: NodeFacts;
-  /** The last applied state, without `localPart`. */
+  /** The last network state from the managers; empty outside a swarm. */
   managed: NetworkState;
-  /** The state with `localPart`. */
+  /** `managed`, merged with the node's local networks and containers from `localPart`. */
   networkState: NetworkState;
   localPart: (() => Omit<LocalPart, 'nodeId'>) | null;
   /** True when any network state was applied. */
@@ -136,8 +136,8 @@ function apply(state: NodeNetworkState, networkState: NetworkState): void {
 }
 
 /**
- * Configures the kernel for the first time. Without a network state, applies an empty state, unless the swarm's overlay
- * from a previous daemon exists: its tasks must keep working until the managers send their state.
+ * Configures the kernel for the first time. If no network state has arrived yet, applies an empty one. The exception is
+ * a swarm's overlay left by a previous daemon: it stays, so that its tasks keep working until a state arrives.
  */
 async function prepareFirstState(state: NodeNetworkState, { network, dns }: OpenNetwork): Promise<void> {
   const kernel = await network.readState();

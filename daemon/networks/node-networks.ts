@@ -44,7 +44,7 @@ export interface NodeNetworks {
   cluster(): readonly NetworkItem[];
   /** Calls the listener for each created or removed network. */
   onChange(listener: NetworkListener): () => void;
-  /** Called when the containers were loaded, which adds them to the network state. */
+  /** Adds the local networks and the containers to the network state. Call it once the containers are loaded. */
   begin(containers: Pick<LocalContext, 'records'>): void;
   close(): void;
 }
@@ -54,7 +54,7 @@ async function linksOf({ executor }: Engine): Promise<readonly KernelLink[]> {
   return parseLinks(answer?.messages ?? []);
 }
 
-/** Returns the node's routes outside Skep, which a new network must not hide. */
+/** Returns the host's routes that Skep did not create. The subnet of a new network must not shadow them. */
 async function hostRoutesOf({ executor }: Engine): Promise<readonly HostRoute[]> {
   const [links, routes] = await sendAll(executor.netlink, [dumpMessage('links'), dumpMessage('routes')]);
   const names = new Map(parseLinks(links?.messages ?? []).map(({ index, name }) => [index, name]));

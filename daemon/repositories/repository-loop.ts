@@ -9,12 +9,12 @@ import { createSlots } from '../../platform/slots.ts';
 import { afterDeploy, type Comparison, type Finding, nextCheckMs, nextStep } from './core/sync-step.ts';
 import type { WorkingCopies } from './working-copies.ts';
 
-/** Each check of a repository runs git and a comparison. */
+/** Limited because each check starts processes: git, and the comparison of the files with the running stack. */
 const MAX_CONCURRENT_CHECKS = 4;
 /** The shortest time between two checks that webhooks request. */
 const MIN_PAUSE_MS = 5_000;
 /** The maximum time between runs of the loop, because timers have a limit. */
-const CHECK_EVERY_MS = 3_600_000;
+const MAX_SLEEP_MS = 3_600_000;
 
 export interface RepositoryLoopOptions {
   readonly store: Store;
@@ -66,7 +66,7 @@ async function writeStatus(
   await store.update((view) => {
     const current = view.repositories.get(id);
     if (current === undefined) return [];
-    // A deploy that ends after a suspension still counts.
+    // Ignore `suspended` in the comparison, so that a deploy that ends after a suspension is still recorded.
     const { suspended } = current.spec;
     if (!isSameData(current.spec, { ...spec, suspended })) return [];
     const status = change(current);
@@ -121,7 +121,7 @@ export function startRepositoryLoop(options: RepositoryLoopOptions): RepositoryL
       () => readRepository(options, repository, signal),
       signal,
     );
-    // The settings may have changed meanwhile.
+    // The finding is discarded if the repository was removed or its settings changed in the meantime.
     const currentIfUnchanged = (): Repository | undefined => {
       const current = store.view().repositories.get(id);
       return current === undefined || !isSameData(current.spec, spec)
@@ -170,7 +170,7 @@ export function startRepositoryLoop(options: RepositoryLoopOptions): RepositoryL
         log('warn', 'Cannot remove the working copy of a repository.', { error: describeError(thrown) });
       });
     }
-    let wakeAtMs = clock.nowMs() + CHECK_EVERY_MS;
+    let wakeAtMs = clock.nowMs() + MAX_SLEEP_MS;
     for (const repository of repositories.values()) {
       if (busy.has(repository.id)) continue;
       const last = lastChecks.get(repository.id);

@@ -24,7 +24,7 @@ export interface WorkingCopiesOptions {
   readonly folder: string;
   /** Contains the SSH keys while git runs. */
   readonly keyFolder: string;
-  /** The command line of Skep: program and first arguments. */
+  /** How to run the `skep` command: the executable and its leading arguments. */
   readonly program: readonly [string, ...string[]];
   /** The socket of this node. */
   readonly socket: string;
@@ -58,15 +58,14 @@ export interface WorkingCopies {
   clear(): Promise<void>;
 }
 
-/** A stack file can have many errors. */
 const MAX_SHOWN_ERRORS = 3;
 
-/** Returns the errors of Skep's command line, with paths as in the repository. */
+/** Summarizes the errors that a failed `skep` command printed. Paths are made relative to the checkout, `files`. */
 function problemOf({ signal, stderr, code }: ProgramResult, files: string): string {
   if (signal !== null) return 'it took too long';
   const lines = stderr.replaceAll(`${files}/`, '').split('\n');
   const errors = lines.flatMap((line) => (line.startsWith('Error: ') ? line.slice('Error: '.length) : []));
-  // If there are several errors, the last line is only their number.
+  // If there are several errors, the last line only counts them, so it is dropped.
   const shown = errors.length > 1 ? errors.slice(0, -1) : errors;
   const more = shown.length > MAX_SHOWN_ERRORS ? `; and ${shown.length - MAX_SHOWN_ERRORS} more` : '';
   if (shown.length === 0) return `skep ended with exit code ${code}`;

@@ -35,7 +35,10 @@ function stateOf({ id, spec, nextAtMs, run, last, lastGood }: Backup): BackupSta
   };
 }
 
-/** Returns a node that can read the backups of a volume: the node that has the volume, or that made the last backup. */
+/**
+ * Returns a node that can read a volume's backups at the destination `to`. Unless `reference` names a node, this is the
+ * node that has the volume or the one that made the last backup.
+ */
 function readerOf(view: StoreView, volume: string, to: string, reference = ''): Node {
   if (reference !== '') return findNode(view, reference);
   const backup = [...view.backups.values()].find(
@@ -43,7 +46,7 @@ function readerOf(view: StoreView, volume: string, to: string, reference = ''): 
   );
   const lastId = backup?.lastGood?.nodeId ?? backup?.last?.nodeId ?? '';
   const last = view.nodes.get(lastId);
-  // Backups in a folder may exist only on the node that made them.
+  // Prefer the node that made the last backup if backups go to a folder, which other nodes may not have.
   const isFolder = backup !== undefined && parseDestination(backup.spec.to).kind === 'folder';
   if (isFolder && last?.status.state === 'ready') return last;
   try {

@@ -65,7 +65,8 @@ export function startVolumeBackups(options: VolumeMoverOptions): VolumeBackups {
   const progress = new Map<string, BackupProgress>();
   const abort = new AbortController();
 
-  const isHoldOver = (id: string): boolean =>
+  // A hold is a record in the store that keeps the services of a volume stopped.
+  const isHoldStale = (id: string): boolean =>
     !holds.has(id) && ![...store.view().backups.values()].some(({ run }) => run?.id === id);
 
   const stopServices: VolumeBackups['stopServices'] = async ({ volume, id, reason, signal }) => {
@@ -97,8 +98,8 @@ export function startVolumeBackups(options: VolumeMoverOptions): VolumeBackups {
   const check = (): void => {
     if (abort.signal.aborted) return;
     const view = store.view();
-    if (endHolds(view, isHoldOver).length > 0) {
-      store.update((newest) => endHolds(newest, isHoldOver)).catch(() => undefined);
+    if (endHolds(view, isHoldStale).length > 0) {
+      store.update((newest) => endHolds(newest, isHoldStale)).catch(() => undefined);
     }
     for (const backup of view.backups.values()) {
       const { run } = backup;
@@ -130,7 +131,7 @@ export function startVolumeBackups(options: VolumeMoverOptions): VolumeBackups {
 }
 
 /** Runs a long operation on a node, and returns its last message. */
-async function callCopies<Request>(
+async function callWithRetries<Request>(
   { tunnels, signal, clock }: Pick<Runner, 'tunnels' | 'signal' | 'clock'>,
   nodeId: string,
   method: ServerStreamMethod<Request, NodeProgress>,
@@ -170,7 +171,7 @@ async function makeBackup(runner: Runner, { id, spec }: Backup, runId: string): 
     doing: string,
   ): Promise<NodeProgress> => {
     reportProgress(doing)({ copiedBytes: 0, totalBytes: 0 });
-    return callCopies(runner, node.id, method, request, reportProgress(doing));
+    return callWithRetries(runner, node.id, method, request, reportProgress(doing));
   };
   const { prepareBackup, makeBackup: make, removeBackups } = volumeCopiesMethods;
   const removal = { storage, ids: [], keep, timeZone };

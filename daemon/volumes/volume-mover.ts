@@ -108,6 +108,7 @@ async function runMove(move: Move): Promise<void> {
   }
 }
 
+/** Decides the next step of a move and makes the copies that it needs. The caller records the step in the store. */
 async function takeStep(move: Move, volumes: readonly Volume[]): Promise<MoveStep> {
   const step = nextMoveStep(move.store.view(), volumes, move.clock.nowMs());
   if (step.kind === 'copy') for (const volume of volumes) await copyInUse(move, volume);
@@ -163,9 +164,9 @@ async function copyOnce(move: Move, volume: Volume, isFinal: boolean): Promise<v
     const offer: OfferedVolume | undefined = first.done === true ? undefined : first.value;
     // The old node keeps this stream open during the copy, so its end means that the connection was lost.
     offers.next().then(() => onConnectionLost(), onConnectionLost);
-    const received = { name, moveId: move.id, fromNodeId: volume.nodeId, fromAddress, final: isFinal };
+    const receiveRequest = { name, moveId: move.id, fromNodeId: volume.nodeId, fromAddress, final: isFinal };
     const copying = callNode(node(toNodeId), volumeMovesMethods.receiveVolume, {
-      ...received,
+      ...receiveRequest,
       ...(offer === undefined ? {} : { offer }),
     });
     for await (const { copiedBytes } of copying) {

@@ -146,8 +146,8 @@ function extraHosts(lines: readonly string[]): readonly string[] {
 }
 
 /**
- * Docker's defaults for fields that Skep does not support. Tools recreate containers from this data, so `create`
- * accepts all of these values.
+ * Docker's defaults for fields that Skep does not support. Tools pass the output of `inspect` to `create` to
+ * recreate a container, so `create` must accept all of these values.
  */
 const DEFAULTS = {
   ContainerIDFile: '',

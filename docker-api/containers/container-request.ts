@@ -51,7 +51,7 @@ function keysOf(body: Fields, name: string): readonly string[] {
     .map(([key]) => key);
 }
 
-/** Keeps entries without a value: a name alone unsets that variable of the image. */
+/** Copies `Env` as it is, including entries without `=`, which unset that variable of the image. */
 const envRow: Row<ContainerSpec> = (spec, body) => {
   const lines = body.texts('Env');
   return lines.length === 0 ? spec : { ...spec, env: lines };
@@ -143,7 +143,10 @@ export function endpointOf(name: string, endpoint: Fields): LocalNetworkSpec {
   };
 }
 
-/** Since API 1.44, clients set a MAC address per network, but a container has one interface for all networks. */
+/**
+ * Returns the requested MAC address. Since API 1.44, clients can set one per network. Different addresses are rejected,
+ * because a container has one interface for all networks.
+ */
 function macAddressOf(body: Fields): Pick<LocalContainerSpec, 'macAddress'> {
   const endpoints = body.fields('NetworkingConfig').fields('EndpointsConfig');
   const networkAddresses = endpoints.entries().map(([name]) => endpoints.fields(name).text('MacAddress'));
@@ -252,7 +255,7 @@ export function parseContainer(
   const spec = applyRows(applyRows(blank, CONFIG_ROWS, body), HOST_CONFIG_ROWS, host);
   const requested = host.list('Mounts').map((mount) => mountOf(mount, warn, true));
   const mounts = withoutReplacedVolumes([...spec.container.mounts, ...requested]);
-  // The driver only matters for volumes. The row is applied only to reject an unknown driver.
+  // If there are volumes, reject an unknown volume driver. Only the check is needed, so the result is discarded.
   if (mounts.some(({ kind }) => kind === 'volume'))
     valueRow('VolumeDriver', runFields.volumeDriver)(spec.container, host);
   return {

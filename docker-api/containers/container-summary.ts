@@ -19,7 +19,7 @@ export function containerLabels(container: LocalContainerMessage, { image, task 
   return { ...image?.config.labels, ...container.spec.container.labels, ...swarmLabels(container, task) };
 }
 
-function exposedPorts({ ports }: LocalContainerMessage, image: ImageMessage | undefined) {
+function unpublishedPorts({ ports }: LocalContainerMessage, image: ImageMessage | undefined) {
   const published = ports.map(({ containerPort, protocol }) => `${containerPort}/${protocol}`);
   return (image?.config.exposedPorts ?? []).flatMap((text) => {
     const [port = '', protocol = 'tcp'] = text.split('/');
@@ -37,7 +37,7 @@ function portsJson(container: LocalContainerMessage, image: ImageMessage | undef
     PublicPort: hostPort,
     Type: protocol,
   }));
-  return [...published, ...exposedPorts(container, image)];
+  return [...published, ...unpublishedPorts(container, image)];
 }
 
 /** Formats a command in one line, quoting words with spaces as Docker does. */

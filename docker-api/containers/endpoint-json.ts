@@ -10,7 +10,7 @@ function prefixLength(addressAndLength: string): number {
 /** The IPv6 gateway of every container. */
 const GATEWAY_6 = 'fe80::1';
 
-/** Returns the gateway of `bridge`, which all networks share. Empty for unknown, internal and macvlan networks. */
+/** Returns a network's gateway, which is always that of `bridge`. Unknown, internal and macvlan networks get ''. */
 function gatewayIn(network: Network | undefined, networks: readonly Network[]): string {
   if (network === undefined || network.spec.internal || network.spec.driver === 'macvlan') return '';
   return networks.find(({ spec }) => spec.name === 'bridge' && spec.driver === 'bridge')?.spec.gateway ?? '';
@@ -38,7 +38,7 @@ function endpointJson(
     DriverOpts: Object.keys(driverOpts).length === 0 ? null : driverOpts,
     NetworkID: networkId,
     EndpointID: '',
-    // A stopped container has no interface and no gateway.
+    // An empty MAC address means that the container is stopped, and so has no gateway.
     Gateway: macAddress === '' || address === '' ? '' : gatewayIn(network, networks),
     IPAddress: address,
     IPPrefixLen: network === undefined ? 0 : prefixLength(addressWithPrefix(address, network)),

@@ -30,7 +30,10 @@ function errorsFor(fields: Fields, name: string, text: string): Refuse {
   };
 }
 
-/** Where a flag takes a file name, a request holds the file's content, so the content serves as its own name. */
+/**
+ * Some flag parsers expect a file name, as in `seccomp=FILE`, where an API request has the content itself. Returns
+ * inputs in which looking up that content as a file name yields the content.
+ */
 function inputsFor(text: string): Inputs {
   const content = text.slice(text.indexOf('=') + 1);
   return { environment: {}, files: { [content]: content } };
@@ -98,7 +101,7 @@ export function applyRows<Spec>(spec: Spec, rows: readonly Row<Spec>[], fields: 
   return rows.reduce((changed, row) => row(changed, fields), spec);
 }
 
-/** Formats a duration for flags; zero means the image's default. */
+/** Formats a duration as a flag value. Returns undefined for zero, which selects the image's default. */
 export function durationText(fields: Fields, name: string): string | undefined {
   const durationMs = fields.durationMs(name) ?? 0;
   return durationMs === 0 ? undefined : `${durationMs}ms`;

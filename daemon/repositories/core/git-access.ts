@@ -42,7 +42,7 @@ export function gitAccess(url: string, secret: string, files: AccessFiles): GitA
   const [, origin, user] = /^(https?:\/\/)(?:([^/@]*)@)?/.exec(url) ?? [];
   if (secret === '' || isKey || origin === undefined) return { flags: FLAGS, environment };
   const host = new URL(url).host;
-  // Most servers accept any user with a token.
+  // The user name defaults to `git`, because most servers accept any name with a token.
   const [, name = 'git', token = secret.trim()] = /^([^:\s]+):(\S+)$/.exec(secret.trim()) ?? [];
   const userLine = user === undefined ? [`username=${name}`] : [];
   // Only the server of the repository gets the token, not a server that it redirects to.

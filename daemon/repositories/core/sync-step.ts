@@ -27,7 +27,10 @@ export type SyncStep =
 
 type State = Pick<RepositoryStatus, 'state' | 'message' | 'differences'>;
 
-/** Returns when to check a repository; undefined for never. `lastCheckMs` is undefined before the first check. */
+/**
+ * Returns when to check a repository; undefined for never. `lastCheckMs` is undefined before the first check.
+ * `syncRequests` counts the syncs that users requested, and `syncAnswers` those that were handled.
+ */
 export function nextCheckMs(
   { spec, status, syncRequests }: Repository,
   lastCheckMs: number | undefined,
@@ -81,7 +84,7 @@ export function nextStep(repository: Repository, finding: Finding, nowMs: number
   if (failure?.commit === commit && failure.retryAtMs > nowMs) {
     return report({ state: 'failed', message: failure.message, differences });
   }
-  // Another version of Skep may compute another fingerprint for the same commit.
+  // The commit must differ too, because an upgrade of Skep may change the fingerprint of the same commit.
   if (commit !== status.commit && fingerprint !== status.fingerprint)
     return { kind: 'deploy', because: 'commit' };
   const isDifferent = differences !== '' || (spec.prune && orphans.length > 0);

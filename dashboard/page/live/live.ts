@@ -40,7 +40,7 @@ const INITIAL: State = {
   mayAct: false,
 };
 
-/** The difference between the manager's clock and that of the browser. */
+/** How far the manager's clock is ahead of the browser's. */
 let clockAheadMs = 0;
 
 function withMessage(state: State, message: ServerMessage): State {
@@ -133,7 +133,7 @@ export function useFreshAnswer<Answer>(
   return result;
 }
 
-/** Stays below the manager's limit on concurrent calls per page. */
+/** The batch size of `askEach`. It is below the manager's limit on concurrent calls per page. */
 const MAX_CONCURRENT = 16;
 
 /** Makes one call for each subject, a few at a time. */

@@ -118,16 +118,16 @@ export function UsageCurves({
   const isLive = status.kind === 'live';
   useEffect(() => {
     if (!isLive || references === '') return;
-    // Samples of containers on different nodes arrive at different times.
+    // Samples from different nodes arrive at different times, so keep the latest of each and sum them every second.
     const latest = new Map<string, ContainerUsage>();
-    let isFresh = false;
+    let hasNewSamples = false;
     const streams = references.split(' ').map((reference) =>
       connection.stream(
         'stats',
         { references: [reference], stream: true },
         {
           item: ({ containers }) => {
-            isFresh = true;
+            hasNewSamples = true;
             for (const usage of containers) latest.set(reference, usage);
           },
           end: () => latest.delete(reference),
@@ -135,8 +135,8 @@ export function UsageCurves({
       ),
     );
     const timer = setInterval(() => {
-      if (isFresh) setCurves((current) => withUsages(current, [...latest.values()]));
-      isFresh = false;
+      if (hasNewSamples) setCurves((current) => withUsages(current, [...latest.values()]));
+      hasNewSamples = false;
     }, 1_000);
     return () => {
       clearInterval(timer);

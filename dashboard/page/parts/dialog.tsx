@@ -39,7 +39,7 @@ export function Dialog({
   );
 }
 
-/** A dialog that confirms a change and shows the equivalent command. `PlannedChange` adds a preview. */
+/** A dialog that confirms a change and shows the equivalent command. For one with a preview, see `PlannedChange`. */
 export function CallDialog({
   title,
   verb,

@@ -10,7 +10,7 @@ import { Empty, Refused } from './notices.tsx';
 const MAX_LINES = 2_000;
 const FIRST_LINES = 300;
 const RENDER_MS = 50;
-/** The log follows new lines while it is scrolled to its end, or at most this far above it. */
+/** The view scrolls along with new lines as long as it is within this distance of the bottom. */
 const FOLLOW_PX = 40;
 
 interface Line {
@@ -36,7 +36,7 @@ function linesOf({ lines, warning }: InJson<LogsMessage>): readonly Line[] {
   return [...rows, { key: ++lastKey, taskId: '', atMs: 0, isError: true, text: warning }];
 }
 
-/** Follows the logs while they are visible. */
+/** Streams the log lines of a service or task while the component is mounted. */
 function useLines(serviceId: string, taskId: string) {
   const { connection, status } = useLive();
   const [lines, setLines] = useState<readonly Line[]>([]);
@@ -89,13 +89,13 @@ export function Logs({
   }, [shown, isFollowing]);
   const width = useRef(0);
   const onScroll = () => {
-    const at = box.current;
-    if (at === null) return;
+    const element = box.current;
+    if (element === null) return;
     // A change of width rewraps the lines and fires a scroll event, which must not turn following off.
-    if (at.clientWidth === width.current) {
-      setFollowing(at.scrollHeight - at.scrollTop - at.clientHeight < FOLLOW_PX);
-    } else if (isFollowing) at.scrollTop = at.scrollHeight;
-    width.current = at.clientWidth;
+    if (element.clientWidth === width.current) {
+      setFollowing(element.scrollHeight - element.scrollTop - element.clientHeight < FOLLOW_PX);
+    } else if (isFollowing) element.scrollTop = element.scrollHeight;
+    width.current = element.clientWidth;
   };
   const nameOf = (id: string) => {
     const task = cluster.tasks.get(id);

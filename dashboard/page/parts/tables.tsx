@@ -60,7 +60,7 @@ export function RowAction({
   );
 }
 
-/** Titles that the style sheet shows before each cell on small screens. */
+/** Returns the column titles as CSS variables. On small screens, the style sheet shows them before each cell. */
 function headsForCells(titles: readonly string[]): Readonly<Record<string, string>> {
   return Object.fromEntries(titles.map((title, index) => [`--head-${index + 1}`, JSON.stringify(title)]));
 }

@@ -5,7 +5,7 @@ import type { TerminalSession } from '../terminal/terminal.ts';
 import { Dialog } from './dialog.tsx';
 import { Refused } from './notices.tsx';
 
-/** A shell in a task's container. The terminal is loaded when it is first opened. */
+/** A shell in a task's container. The terminal's code is downloaded on first use. */
 export function TerminalWindow({
   taskId,
   title,
@@ -20,11 +20,11 @@ export function TerminalWindow({
   const [refusal, setRefusal] = useState<Refusal>();
   const [exitCode, setExitCode] = useState<number>();
   useEffect(() => {
-    let isWanted = true;
+    let isMounted = true;
     let session: TerminalSession | undefined;
     const begin = async () => {
       const { openTerminal } = await import('../terminal/terminal.ts');
-      if (!isWanted || place.current === null) return;
+      if (!isMounted || place.current === null) return;
       session = openTerminal(place.current, connection, taskId, (end) => {
         if (end instanceof Refusal) setRefusal(end);
         else setExitCode(end);
@@ -32,7 +32,7 @@ export function TerminalWindow({
     };
     begin().catch((thrown: unknown) => setRefusal(refusalOf(thrown)));
     return () => {
-      isWanted = false;
+      isMounted = false;
       session?.close();
     };
   }, [taskId]);

@@ -4,14 +4,14 @@ import { hrefOf } from './route.ts';
 import type { TaskGroups } from './task-groups.ts';
 import { hasEnded, isDesired, newestFirst, slotKey, toneOf } from './task-view.ts';
 
-/** A problem for the list above the map, as a link and a sentence: `web` `the health check fails`. */
+/** A problem in the list above the cluster map. It is shown as a link (`about`) followed by `sentence`. */
 export interface Concern {
   readonly key: string;
   readonly tone: 'failed' | 'sick' | 'waiting';
   readonly about: string;
   readonly href: string;
   readonly sentence: string;
-  /** The start of the problem, if the sentence ends with its duration: `has been down for`. */
+  /** When the problem began. If set, its duration is appended to the sentence: `has been down for 2 hours`. */
   readonly sinceMs?: number;
   /** A note in brackets at the end. */
   readonly note?: string;
@@ -66,10 +66,10 @@ function taskConcerns(service: ServiceRow, tasks: readonly TaskRow[]): readonly 
   const active = tasks.filter((task) => isDesired(task) && !hasEnded(task));
   const waiting = active.filter((task) => toneOf(task) === 'waiting');
   const sick = active.filter((task) => toneOf(task) === 'sick');
-  const isShort = service.running < service.desired && !service.mode.endsWith('job');
+  const lacksTasks = service.running < service.desired && !service.mode.endsWith('job');
   // Only the last failure explains why a service does not start. Earlier ones are in its history.
   const replaced = new Set(active.filter(({ state }) => state === 'RUNNING').map(slotKey));
-  const failed = isShort
+  const failed = lacksTasks
     ? tasks.filter((task) => toneOf(task) === 'failed' && !replaced.has(slotKey(task))).sort(newestFirst)
     : [];
   return [

@@ -31,7 +31,7 @@ export function partsOfDisk({ shares, sizeBytes, freeBytes }: HeldDisk): readonl
   const plain = { reclaimableBytes: undefined, command: '' };
   return [
     ...known,
-    // The sum of the known parts may be larger than the used space, because some files may be on another disk.
+    // Clamped to zero: the known parts may exceed the used space if some of their files are on another disk.
     {
       kind: 'others',
       title: 'Other files',

@@ -3,7 +3,7 @@ import { updateWord } from './attention.ts';
 
 export const EVENT_TYPES = ['service', 'task', 'node', 'network', 'secret', 'config'] as const;
 
-/** Describes the changes, whose attributes are `NAME.old` and `NAME.new`. */
+/** Describes each field that an event changed. The values are in the attributes `FIELD.old` and `FIELD.new`. */
 function changesOf(attributes: Event['attributes']): readonly string[] {
   return Object.entries(attributes).flatMap(([name, value]) => {
     if (!name.endsWith('.new')) return [];

@@ -40,12 +40,12 @@ export function movesBetween(
 const COLUMN_PX = 168;
 const COLUMN_TITLE_PX = 60;
 const CELL_PX = 28;
-/** The height of the headings, and the width of the list of services, which is hidden in narrow windows. */
-const ABOVE_PX = 240;
-const BESIDE_PX = 360;
+const HEADINGS_HEIGHT_PX = 240;
+/** The list of services takes this width from the map, except in narrow windows. */
+const SIDEBAR_PX = 360;
 const NARROW_PX = 800;
 
-/** Reports whether the map fits in two window heights with task names. `tasks` is the count on the fullest node. */
+/** Reports whether a map that shows task names fits in two window heights. `tasks` is the most on any node. */
 export function hasRoomForNames({
   nodes,
   tasks,
@@ -57,7 +57,7 @@ export function hasRoomForNames({
   readonly width: number;
   readonly height: number;
 }): boolean {
-  const columns = Math.max(1, Math.floor((width - (width > NARROW_PX ? BESIDE_PX : 0)) / COLUMN_PX));
+  const columns = Math.max(1, Math.floor((width - (width > NARROW_PX ? SIDEBAR_PX : 0)) / COLUMN_PX));
   const rows = Math.ceil(nodes / columns);
-  return rows * (tasks * CELL_PX + COLUMN_TITLE_PX) <= 2 * height - ABOVE_PX;
+  return rows * (tasks * CELL_PX + COLUMN_TITLE_PX) <= 2 * height - HEADINGS_HEIGHT_PX;
 }

@@ -3,7 +3,7 @@ import { UsageError } from '../../../lib/errors.ts';
 import type { Field, ListField, Refuse } from '../../../lib/specification/field.ts';
 import { formatDuration } from '../../../lib/text/units.ts';
 
-/** Networks by ID. Stored services contain only the IDs. */
+/** Maps network IDs to names, because a stored service refers to its networks only by ID. */
 export type NetworkNames = ReadonlyMap<string, { readonly name: string }>;
 
 /** A flag of `skep service update` without dashes, and its value. */
@@ -77,7 +77,7 @@ interface List<Item> {
   readonly field: ListField<ServiceSpec, Item>;
   readonly items: (spec: ServiceSpec) => readonly Item[] | undefined;
   readonly text: (item: Item, networks: NetworkNames) => string;
-  /** Returns the name of an item for the flag that ends with `-rm`. */
+  /** Returns the value that identifies an item for removal, such as `KEY` in `--env-rm KEY`. */
   readonly nameOf: (item: Item, networks: NetworkNames) => string;
   readonly example: string;
 }

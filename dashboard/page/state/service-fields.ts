@@ -377,7 +377,6 @@ const LABELS: readonly ServiceField[] = [
   }),
 ];
 
-/** No flag removes single log options, but setting the driver removes all of them. */
 const LOGGING: readonly ServiceField[] = [
   value('Log driver', 'log-driver', 'task.container.logDriver.name', {
     field: valueInContainer(logDriver),
@@ -392,6 +391,7 @@ const LOGGING: readonly ServiceField[] = [
     example: 'max-size=10m',
     lines: (spec) => Object.entries(containerOf(spec).logDriver?.options ?? {}).map(pairs.text),
     edit: (spec, lines) => {
+      // No flag removes a single log option. Set the driver again, which clears them all, then add the wanted ones.
       const { name = 'json-file' } = containerOf(spec).logDriver ?? {};
       const bare = valueInContainer(logDriver).set(spec, name);
       const options = lines.flatMap((line) => logOptions.read(line, refuse, NO_INPUTS));
@@ -403,7 +403,7 @@ const LOGGING: readonly ServiceField[] = [
   },
 ];
 
-/** All fields that the page can change, in the order of its tab. */
+/** All fields that the page can change, in the order in which the Configuration tab shows them. */
 export const SECTIONS: readonly { readonly title: string; readonly fields: readonly ServiceField[] }[] = [
   { title: 'Container', fields: CONTAINER },
   { title: 'Mounts, secrets and configs', fields: STORAGE },

@@ -38,7 +38,7 @@ function sorted(
   );
 }
 
-/** Returns the last failed task of each slot without a new task. */
+/** Returns the newest failed task of each slot in which all tasks have ended. */
 function unreplacedFailures(tasks: readonly TaskRow[]): ReadonlySet<TaskRow> {
   const failed = tasks.filter(({ state }) => state === 'FAILED' || state === 'REJECTED').sort(newestFirst);
   if (failed.length === 0) return new Set();
@@ -56,7 +56,7 @@ function unreplacedFailures(tasks: readonly TaskRow[]): ReadonlySet<TaskRow> {
   );
 }
 
-/** A failed task counts as current until its slot has a new one. */
+/** Groups tasks by node and by service. `byNode` omits ended tasks, except failed ones that are not replaced yet. */
 export function groupTasks(tasks: ReadonlyMap<string, TaskRow>, before: TaskGroups): TaskGroups {
   const all = [...tasks.values()];
   const failures = unreplacedFailures(all);

@@ -41,7 +41,7 @@ export function hasContainer({ state }: TaskRow): boolean {
 
 type TaskNode = Pick<NodeRow, 'name' | 'state'> | undefined;
 
-/** Returns the category of a task. Nothing starts or stops on a node that is down. */
+/** Returns the category of a task. A task that has not ended is `lost` if its node is down. */
 export function toneOf(task: TaskRow, node?: TaskNode): Tone {
   const state = stateOf(task.state);
   if (state === 'FAILED' || state === 'REJECTED' || state === 'ORPHANED') return 'failed';

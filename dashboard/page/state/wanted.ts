@@ -80,8 +80,8 @@ export function editService(
       faults[field.flag] = [thrown.message, thrown.help].filter(Boolean).join('; ');
     }
   }
-  const hasCondition = flags.some(([flag]) => flag === 'restart-condition');
-  return { spec: hasCondition ? spec : withScheduledRestart(before, spec), flags, faults };
+  const setsRestartCondition = flags.some(([flag]) => flag === 'restart-condition');
+  return { spec: setsRestartCondition ? spec : withScheduledRestart(before, spec), flags, faults };
 }
 
 /** Flags with an optional value, which therefore needs the form `--flag=value`. */
@@ -116,6 +116,7 @@ function leavesOf(value: unknown, path = ''): readonly (readonly [path: string, 
 /** Fields that the page shows in another place, or that users do not set. */
 const HIDDEN = ['name', 'mode.kind', 'task.forceUpdate'];
 
+/** Turns a path such as `task.container.shmSizeBytes` into a title (`Shm size`), and formats the value. */
 function settingText(path: string, value: unknown): readonly [title: string, text: string] {
   const name = path
     .replace(/^(?:task\.)?(?:container\.)?/, '')

@@ -52,8 +52,8 @@ export function viewOf({ view, subject, part }: Route): ComponentChildren {
 
 const MAX_EVENTS = 1_000;
 const MAX_SHOWN = 300;
-/** The age of the oldest events when the view opens. */
-const FIRST_EVENTS_MS = 3_600_000;
+/** How far back the view loads events when it opens. */
+const HISTORY_MS = 3_600_000;
 
 type ListedEvent = Event & { readonly key: number };
 let lastKey = 0;
@@ -68,7 +68,7 @@ function useEvents() {
     setEvents([]);
     const stream = connection.stream(
       'events',
-      { sinceMs: managerNowMs() - FIRST_EVENTS_MS },
+      { sinceMs: managerNowMs() - HISTORY_MS },
       {
         item: ({ events: more }) => {
           const listed = more.map((event) => ({ ...(event as Event), key: ++lastKey }));
@@ -231,7 +231,7 @@ function TaskView({ reference }: { readonly reference: string }) {
   const node = cluster.nodes.get(task.nodeId);
   const label = taskLabel(task, service?.name, node?.name);
   const isRunning = hasContainer(task);
-  // The explanation often contains the task's message.
+  // Prefer a reason from the explanation that includes the task's message, so that the message is not shown twice.
   const problem =
     task.message && (answer?.reasons.find((reason) => reason.includes(task.message)) ?? task.message);
   return (

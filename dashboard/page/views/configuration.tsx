@@ -107,7 +107,7 @@ export function EditService({
   );
 }
 
-/** A global service has no number of replicas. */
+/** Omits the field for replicas if the service is global. */
 function fieldsFor(spec: ServiceSpec, fields: readonly ServiceField[]): readonly ServiceField[] {
   return fields.filter(({ flag }) => flag !== 'replicas' || replicasOf(spec) !== undefined);
 }

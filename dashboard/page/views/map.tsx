@@ -53,7 +53,7 @@ function CellName({ label }: { readonly label: string }) {
   );
 }
 
-/** A node with its tasks. There may be thousands of tasks, so they have no separate component. */
+/** A node with its tasks. The tasks are rendered inline, because thousands of components would be slow. */
 const Column = memo(({ node, tasks, services, isNamed, marked }: ColumnProps) => {
   const note = node === undefined ? 'waiting' : nodeNote(node);
   return (
@@ -217,7 +217,7 @@ export function MapView() {
     () => JSON.stringify([...cluster.services.values()].map(({ id, name }) => [id, name])),
     [cluster.services],
   );
-  // Columns are only rendered again when a service has a new name, not when its number of tasks changes.
+  // The columns need only service names. Keep the same map until a name changes, so that they do not render again.
   const namedServices = useMemo(() => cluster.services, [nameList]);
   const columns = nodes.map((node) => ({ node, tasks: groups.byNode.get(node.id) ?? [] }));
   const window = useWindowSize();

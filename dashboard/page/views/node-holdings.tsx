@@ -326,7 +326,7 @@ export function Networks({ node }: NodeProps) {
     [node.state],
   );
   const { networks = [], total = 0 } = result.answer ?? {};
-  // Built-in networks are only shown when they have members.
+  // The networks `host` and `none` are only shown when they have members.
   const shown = networks
     .filter(({ driver, totalMembers }) => totalMembers > 0 || (driver !== 'host' && driver !== 'none'))
     .sort((left, right) => Number(right.ofCluster) - Number(left.ofCluster));

@@ -82,7 +82,7 @@ const AVAILABILITIES = {
 type Availability = keyof typeof AVAILABILITIES;
 
 interface ActionProps {
-  /** The state when the dialog was opened. */
+  /** The node as it was when the dialog was opened. */
   readonly node: Node;
   readonly onClose: () => void;
 }
@@ -218,7 +218,7 @@ function labelLines(labels: Readonly<Record<string, string>>): readonly string[]
   return Object.entries(labels).map(([name, value]) => `${name}=${value}`);
 }
 
-/** The usage of the whole machine, including other programs. */
+/** Shows the load average of the whole machine, including programs outside Skep. */
 function Load({ node }: { readonly node: NodeRow }) {
   const { answer } = useFreshAnswer(
     (connection) => connection.call('nodeLoad', { reference: node.id }),

@@ -32,7 +32,7 @@ import {
 } from '../state/wanted.ts';
 import { Configuration, EditService } from './configuration.tsx';
 
-/** Only connections to a VIP or a published port are counted. */
+/** Reports whether a service has a VIP or a published port. Only connections to these are counted. */
 function takesConnections(endpoint: ServiceEndpoint | undefined): boolean {
   return endpoint !== undefined && endpoint.vips.length + endpoint.ports.length > 0;
 }
@@ -423,7 +423,7 @@ function ServiceActions({ service }: { readonly service: Service }) {
           </button>
         ))}
       {opened !== undefined && Action !== undefined && (
-        // Uses the version that the user saw, so that it does not overwrite a change by someone else.
+        // Pass the service as it was when the dialog opened, so that someone else's later change is not overwritten.
         <Action service={opened.service} onClose={() => setOpened(undefined)} />
       )}
     </div>

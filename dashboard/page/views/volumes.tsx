@@ -162,7 +162,7 @@ export function VolumesView() {
   const known = useAnswer((connection) => connection.call('listClusterVolumes', {}), 'cluster volumes', [
     refreshes,
   ]);
-  const movesOf = new Map(
+  const clusterVolumes = new Map(
     (known.answer?.volumes ?? []).flatMap(({ name, nodeId, volume }) =>
       volume?.nodeId === nodeId ? [[`${nodeId} ${name}`, volume] as const] : [],
     ),
@@ -223,7 +223,7 @@ export function VolumesView() {
               <tr key={`${node.id} ${name}`}>
                 <th scope="row">
                   {name}
-                  <div class="faint">{moveText(movesOf.get(`${node.id} ${name}`), nodeNameOf)}</div>
+                  <div class="faint">{moveText(clusterVolumes.get(`${node.id} ${name}`), nodeNameOf)}</div>
                 </th>
                 <td>
                   <a href={hrefOf('nodes', node.name, 'volumes')}>{node.name}</a>
