@@ -8,14 +8,14 @@ export interface FoundRoute {
   readonly parameters: Readonly<Record<string, string>>;
 }
 
-/** Returns the route of a request. Throws NOT_FOUND, UNIMPLEMENTED, or INVALID_ARGUMENT for its version. */
+/** Returns the route of a request. Throws NOT_FOUND, UNIMPLEMENTED, or INVALID_ARGUMENT (bad path or API version). */
 export type FindRoute = (method: string, path: string) => FoundRoute;
 
-const NAMES = /\{(\w+)(\.\.\.)?\}/g;
+const PATH_PARAMETER = /\{(\w+)(\.\.\.)?\}/g;
 
 function patternOf({ method, path }: Pick<Route, 'method' | 'path'>) {
-  const source = path.replace(NAMES, (_all, name: string, isLong?: string) =>
-    isLong === undefined ? `(?<${name}>[^/]+)` : `(?<${name}>.+)`,
+  const source = path.replace(PATH_PARAMETER, (_all, name: string, ellipsis?: string) =>
+    ellipsis === undefined ? `(?<${name}>[^/]+)` : `(?<${name}>.+)`,
   );
   return { method, expression: new RegExp(`^${source}$`, 's') };
 }

@@ -1,7 +1,7 @@
 import { invalidArgument } from '../lib/errors.ts';
 import { parseMoment } from '../lib/time/moment.ts';
 
-/** Parses a point in time in milliseconds; undefined for an empty text and for `0`. Throws INVALID_ARGUMENT. */
+/** Parses a time to milliseconds since 1970. Returns undefined for an empty text or `0`. Throws INVALID_ARGUMENT. */
 export function parseTime(name: string, text: string, nowMs: number): number | undefined {
   if (text === '' || text === '0') return undefined;
   const momentMs = parseMoment(text, nowMs);

@@ -16,8 +16,8 @@ import { NANOSECONDS_PER_MS } from '../lib/text/units.ts';
 import { LOCAL_DRIVER } from '../lib/validation/volume-driver.ts';
 import { healthJson } from './json/health-json.ts';
 
-// Service specifications in the JSON of Docker's API (ServiceSpec). All fields are set, including
-// defaults, except for lists and missing parts.
+// Converts service specifications to the JSON of Docker's API (ServiceSpec). Default values are included; empty lists
+// and unset optional fields are omitted.
 
 type Json = Readonly<Record<string, unknown>>;
 
@@ -26,7 +26,7 @@ function nanoseconds(durationMs: number): number {
   return Math.round(durationMs * NANOSECONDS_PER_MS);
 }
 
-/** Removes missing fields, as Docker does. */
+/** Removes fields that are undefined, false, an empty string or an empty list, as Docker does. */
 function withoutEmpty(fields: Json): Json {
   const isSet = (value: unknown): boolean =>
     value !== undefined && !(Array.isArray(value) && value.length === 0) && value !== false && value !== '';
@@ -66,7 +66,7 @@ function mountJson(mount: Mount): Json {
   }
 }
 
-/** Docker supports only its default profile for services, or none. */
+/** Omits custom AppArmor profiles, because Docker's format can only express the default profile or none. */
 function appArmorJson({ apparmorProfile }: ContainerSpec): Json {
   return apparmorProfile === UNCONFINED ? { AppArmor: { Mode: 'disabled' } } : {};
 }

@@ -75,7 +75,7 @@ export class CommandFailure extends Error {
   }
 }
 
-/** Returns the exit code for a program that did not start, from the error or its causes; undefined without one. */
+/** Returns the first `exitCode` of a SkepError in the error's chain of causes; undefined if none has one. */
 export function exitCodeOfError(thrown: unknown): number | undefined {
   let current: unknown = thrown;
   for (let depth = 0; current instanceof Error && depth < 8; depth++) {
@@ -113,7 +113,7 @@ export function tryOr<Result, Fallback = Result>(
   }
 }
 
-/** Returns the system's `code` of an error, such as ENOENT; empty without one. */
+/** Returns the `code` property of an error, such as ENOENT; empty if it has none. */
 export function systemCodeOf(thrown: unknown): string {
   return thrown instanceof Error && 'code' in thrown ? String(thrown.code) : '';
 }

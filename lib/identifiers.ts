@@ -17,7 +17,7 @@ export function newId(random: Random): string {
   return encodeBase36(random.bytes(16), ID_LENGTH);
 }
 
-/** Returns the part of an ID that users see, without the name of its hash. */
+/** Returns the first 12 characters of an ID, after any `sha256:` prefix. */
 export function shortId(id: string): string {
   return id.replace(/^sha256:/, '').slice(0, SHORT_ID_LENGTH);
 }

@@ -56,7 +56,7 @@ export function groupBy<Item, Key>(items: Iterable<Item>, keyOf: (item: Item) =>
   return groups;
 }
 
-/** Several values per key. A key without values does not exist. Values are unique and few for each key. */
+/** A map with a short list of unique values for each key. A key is deleted with its last value. */
 export type Multimap<K, V> = Map<K, readonly V[]>;
 
 export function addValue<K, V>(map: Multimap<K, V>, key: K, value: V): void {

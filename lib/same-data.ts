@@ -1,6 +1,6 @@
 import { isRecord } from './text/json-fields.ts';
 
-/** Real data is never nested this deeply; values that are count as different. */
+/** The recursion limit of `isSameData`, which returns false beyond it. Real data is never nested this deeply. */
 const MAX_DEPTH = 64;
 
 type Fields = Readonly<Record<string, unknown>>;

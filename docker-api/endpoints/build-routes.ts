@@ -64,17 +64,17 @@ function prunedJson(reclaimedBytes: number): Answer {
 }
 
 /** Parameters that limit the size of the remaining cache. Skep does not support them. */
-const BOUNDS = ['keep-storage', 'reserved-space', 'max-used-space', 'min-free-space'];
+const SIZE_LIMITS = ['keep-storage', 'reserved-space', 'max-used-space', 'min-free-space'];
 
 async function prune({ query, call }: DockerRequest, { images }: NodeCalls): Promise<Answer> {
-  const bound = BOUNDS.find((name) => (query.number(name) ?? 0) !== 0);
-  if (bound !== undefined) {
-    throw invalidArgument(`${bound}: the build cache cannot be pruned to a size`, {
+  const limit = SIZE_LIMITS.find((name) => (query.number(name) ?? 0) !== 0);
+  if (limit !== undefined) {
+    throw invalidArgument(`${limit}: the build cache cannot be pruned to a size`, {
       help: 'filter by age: until=24h',
     });
   }
   const filters = filtersOf(query.text('filters'), ['until', 'unused-for', 'label', 'label!']);
-  // The build cache has no labels.
+  // The build cache has no labels, so a `label` filter matches nothing.
   if (filters.values('label').length > 0) return prunedJson(0);
   const ages = [...filters.values('until'), ...filters.values('unused-for')];
   const { reclaimedBytes } = await images.prune(

@@ -36,7 +36,7 @@ async function copyFrom(request: DockerRequest, node: NodeCalls): Promise<Answer
   return { kind: 'stream', contentType: TAR, head: 'with the first part', parts, headers };
 }
 
-/** Returns all files of a container for `docker import`. */
+/** Implements `docker export`: returns the files of a container as an archive that `docker import` can read. */
 async function exportFiles(request: DockerRequest, node: NodeCalls): Promise<Answer> {
   const { id, spec } = await containerOf(request, node);
   const files = dataOf(node.containers.copyFrom({ reference: id, path: '/' }, request.call));

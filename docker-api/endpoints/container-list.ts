@@ -76,7 +76,7 @@ function matchesName(name: string, value: string): boolean {
   return matches(name) || matches(`/${name}`);
 }
 
-/** Returns a test for all filters except labels, which need the labels of images and tasks. */
+/** Returns a test for all filters except `label`, which is applied later, once image and task labels are known. */
 function containerPredicate(
   all: readonly LocalContainerMessage[],
   filters: Filters,

@@ -183,7 +183,7 @@ async function remove(request: DockerRequest, node: NodeCalls): Promise<Answer> 
   return NO_CONTENT;
 }
 
-/** Missing fields are unchanged. */
+/** Updates the resources and restart policy of a container. Fields that the request omits keep their values. */
 async function update(request: DockerRequest, node: NodeCalls): Promise<Answer> {
   const body = await request.body();
   const { id, spec } = await containerOf(request, node);
@@ -212,7 +212,7 @@ async function wait(request: DockerRequest, node: NodeCalls): Promise<Answer> {
 
 const STOPPED_STATES: readonly LocalContainerMessage['state'][] = ['created', 'exited', 'dead'];
 
-/** Keeps the containers of tasks, which are the history of their service. */
+/** Removes stopped containers, except those of tasks, which are the history of their service. */
 async function prune(request: DockerRequest, node: NodeCalls): Promise<Answer> {
   const { query, call } = request;
   const { containers } = node;
@@ -224,7 +224,7 @@ async function prune(request: DockerRequest, node: NodeCalls): Promise<Answer> {
       STOPPED_STATES.includes(state) && taskId === '' && createdAtMs < untilMs,
   );
   const tests = labelTests(filters);
-  // Labels of the image count too.
+  // Label filters also match the labels that a container inherits from its image.
   const chosen = (await withContext(ended, request, node))
     .filter(({ container, context }) => {
       const labels = containerLabels(container, context);

@@ -41,6 +41,7 @@ async function create(request: DockerRequest, node: NodeCalls): Promise<Answer> 
     ...(size === undefined ? {} : { size }),
   };
   const keys = body.text('DetachKeys');
+  // Reject invalid keys now, rather than when the exec starts.
   parseDetachKeys(keys || undefined);
   const outputs = [
     ...(body.flag('AttachStdout') ? ['stdout'] : []),

@@ -30,7 +30,7 @@ import { failureLine, jsonLine, withErrors } from './json-lines.ts';
 
 const TAR = 'application/x-tar';
 
-function isMatch(reference: string, pattern: string): boolean {
+function matchesPattern(reference: string, pattern: string): boolean {
   const [wanted = '', tag] = pattern.split(/:(?=[^/]*$)/);
   const expression = new RegExp(`^${wanted.replace(/[.+^${}()|[\]\\]/g, '\\$&').replaceAll('*', '[^/]*')}$`);
   const [name = '', actualTag] = reference.split(/[:@](?=[^/]*$)/);
@@ -41,7 +41,7 @@ function isMatch(reference: string, pattern: string): boolean {
 function withNames(image: ImageMessage, patterns: readonly string[]): ImageMessage {
   if (patterns.length === 0) return image;
   const matching = (names: readonly string[]) =>
-    names.filter((name) => patterns.some((pattern) => isMatch(name, pattern)));
+    names.filter((name) => patterns.some((pattern) => matchesPattern(name, pattern)));
   return { ...image, references: matching(image.references), digests: matching(image.digests) };
 }
 
@@ -209,7 +209,7 @@ function pushProblem(
   return `image with reference ${name} was found but does not match the specified platform: wanted ${wanted}, actual: ${actual}`;
 }
 
-/** Since version 1.46, clients send the platform as an object. */
+/** Parses the `platform` parameter of a push, a JSON object that clients send since API 1.46. */
 function pushedPlatform(query: Query): Platform | undefined {
   const text = query.text('platform');
   if (text === '') return undefined;

@@ -18,7 +18,7 @@ export function failureLine(thrown: unknown): Uint8Array {
   return jsonLine({ errorDetail: { message }, error: message });
 }
 
-/** Streams `first`, then the messages, as JSON lines. After the first line, an error is sent as a line too. */
+/** Streams `first`, then the messages, as JSON lines. Once a line has been sent, errors are sent instead of thrown. */
 export async function* withErrors<Message>(
   messages: AsyncIterable<Message>,
   linesOf: (message: Message) => readonly unknown[],

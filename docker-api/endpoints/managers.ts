@@ -4,9 +4,10 @@ import type { Call } from '../../proto/method.ts';
 import type { Endpoint, NodeCalls, Route } from '../endpoint.ts';
 import { noManager } from '../swarm/no-manager.ts';
 
+/** Error codes that may mean that this node is not a manager. */
 const MAY_BE_NO_MANAGER: ReadonlySet<string> = new Set(['FAILED_PRECONDITION', 'UNAVAILABLE']);
 
-/** Calls the managers; on a worker, throws Docker's error. */
+/** Runs `request`. If it fails because this node is not a manager, throws Docker's error for that case instead. */
 export async function callManagers<Response>(
   { local }: Pick<NodeCalls, 'local'>,
   call: Call,

@@ -83,6 +83,7 @@ async function inspect({ query, parameters, call }: DockerRequest, node: NodeCal
   const inScope = scope === '' ? all : all.filter((shown) => shown.scope === scope);
   const found = findNetwork(inScope, reference);
   const { network, members } = found;
+  // Version 0 marks a network that only the node reported, so the managers cannot be asked about it.
   const isVerbose = query.flag('verbose') && found.scope === 'swarm' && network.version > 0;
   const value = {
     ...networkJson(network, found.scope),

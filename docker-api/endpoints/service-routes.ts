@@ -21,7 +21,7 @@ const serviceInClientForm = (service: Service, networks: NetworksById) =>
   serviceJson(service, networks, false);
 const cachedServiceJson = cacheJson(serviceInClientForm);
 
-/** Converts a service for a list. Tools poll lists, so the result is cached once all its networks are known. */
+/** Converts a service for a list. Tools poll lists, so the JSON is cached if the service's networks are known. */
 function listedService(service: Service, networks: NetworksById): object {
   const isComplete = (service.endpoint?.vips ?? []).every(({ networkId }) => networks.has(networkId));
   return isComplete ? cachedServiceJson(service, networks) : serviceInClientForm(service, networks);

@@ -44,7 +44,7 @@ async function logs(request: DockerRequest, node: NodeCalls): Promise<Answer> {
   };
 }
 
-/** Waits for a start request. Returns undefined if the container is removed or runs without this client. */
+/** Waits for a request to start the container. Returns undefined if the container exits or is removed first. */
 async function awaitStart(
   request: DockerRequest,
   node: NodeCalls,
@@ -202,7 +202,7 @@ function blockCounts({ readBytes, writtenBytes }: ContainerUsage) {
   return { io_service_bytes_recursive: [count('read', readBytes), count('write', writtenBytes)] };
 }
 
-/** Clients subtract the file cache in `stats` from `usage`. */
+/** Returns memory statistics. `usage` includes the file cache; clients read its size in `stats` and subtract it. */
 function memoryFigures({ memory, memoryBytes, memoryLimitBytes }: ContainerUsage) {
   // Nodes of earlier versions report only the usage without the file cache.
   if (memory === undefined) return { usage: memoryBytes, limit: memoryLimitBytes, stats: {} };

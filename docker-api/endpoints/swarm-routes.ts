@@ -22,7 +22,7 @@ async function inspect({ call }: DockerRequest, { control }: NodeCalls): Promise
   return { kind: 'json', value: swarmJson(cluster, isRunning) };
 }
 
-/** Throws Docker's error, which clients search for, when the node is in a swarm. */
+/** Throws if the node is in a swarm. The message is Docker's, because clients match on its text. */
 async function requireNoSwarm({ local }: NodeCalls, call: Call): Promise<void> {
   if ((await local.info({}, call)).swarmState === 'inactive') return;
   const help = 'Use "docker swarm leave" to leave this swarm and join another one.';
@@ -232,7 +232,7 @@ function parseJoin(body: Fields): readonly SwarmJoinRequest[] {
   }));
 }
 
-/** Keeps the drain deadline, which Docker does not have. */
+/** Parses a node update. Docker has no field for the drain deadline, so a node that stays drained keeps it. */
 export function parseNodeSpec(body: Fields, { drainDeadlineMs }: NodeSpec): NodeSpec {
   const name = body.text('Name');
   const availability = wordOf(body, 'Availability', AVAILABILITIES, 'active');

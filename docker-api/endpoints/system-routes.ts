@@ -111,7 +111,7 @@ async function plugins(): Promise<Answer> {
   return { kind: 'json', value: [] };
 }
 
-/** `docker inspect NAME` tries plugins last, and only a 404 means that the object does not exist. */
+/** Returns 404, not 501: `docker inspect NAME` also tries plugins, and treats any other status as a failure. */
 async function inspectPlugin({ parameters }: DockerRequest): Promise<Answer> {
   throw notFound(`plugin "${parameters.name}" not found`, { help: 'Skep does not support plugins' });
 }

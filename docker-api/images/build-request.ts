@@ -66,7 +66,7 @@ function buildArgsOf(query: Query): Readonly<Record<string, string>> {
 
 /** Parses all logins in the header X-Registry-Config, by the address of their registry. */
 function loginsOf(header: string | undefined): readonly RegistryLogin[] {
-  // Node accepts both base64 alphabets.
+  // Clients may send URL-safe base64, which Buffer decodes too.
   const text = Buffer.from(header ?? '', 'base64').toString('utf8');
   const all = fieldsOf(parseJson(text || '{}', 'the header X-Registry-Config'), 'X-Registry-Config');
   return all
@@ -122,7 +122,7 @@ export function parseBuildRequest(
     labels: fieldsOf({ labels: parseJson(query.text('labels') || '{}', 'labels') }).textMap('labels'),
     secrets: [],
     logins: loginsOf(logins),
-    // Docker's name of the default network.
+    // Docker calls the default network `bridge`.
     network: network === 'bridge' ? 'default' : network,
     addHosts: query.texts('extrahosts'),
     contextKey: '',

@@ -111,6 +111,7 @@ export interface ImageWithHistory {
   readonly history: readonly Pick<ImageHistoryEntry, 'isEmpty' | 'sizeBytes'>[];
 }
 
+/** Returns, by image ID, the total size of the layers that the image shares with other images. */
 export function sharedBytes(all: readonly ImageWithHistory[]): ReadonlyMap<string, number> {
   const ownerCounts = new Map<string, number>();
   for (const { image } of all) {

@@ -25,15 +25,15 @@ function hasBigint(value: unknown): boolean {
   return typeof value === 'object' && value !== null && Object.values(value).some(hasBigint);
 }
 
-function writeParts(value: unknown): string {
+function bigintJson(value: unknown): string {
   if (typeof value === 'bigint') return String(value);
   if (!hasBigint(value)) return JSON.stringify(value) ?? 'null';
-  if (Array.isArray(value)) return `[${value.map(writeParts).join(',')}]`;
+  if (Array.isArray(value)) return `[${value.map(bigintJson).join(',')}]`;
   const fields = Object.entries(value as object).filter(([, field]) => field !== undefined);
-  return `{${fields.map(([name, field]) => `${JSON.stringify(name)}:${writeParts(field)}`).join(',')}}`;
+  return `{${fields.map(([name, field]) => `${JSON.stringify(name)}:${bigintJson(field)}`).join(',')}}`;
 }
 
-/** Objects with cached JSON: see {@link cacheJson}. */
+/** The key under which an object holds its encoded JSON: see {@link cacheJson}. */
 const BYTES = Symbol('bytes');
 
 interface CachedJson {
@@ -100,7 +100,7 @@ export function jsonText(value: unknown): string {
     return JSON.stringify(value) ?? 'null';
   } catch (thrown) {
     if (!hasBigint(value)) throw thrown;
-    return writeParts(value);
+    return bigintJson(value);
   }
 }
 

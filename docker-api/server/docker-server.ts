@@ -26,7 +26,7 @@ const HTTP_OPTIONS = {
   headersTimeout: HEADERS_TIMEOUT_MS,
   requestTimeout: 0,
   keepAliveTimeout: IDLE_TIMEOUT_MS,
-  // Handwritten requests often have no host.
+  // Handwritten requests often have no Host header.
   requireHostHeader: false,
 };
 /** Anyone can open a TCP connection, so this limit leaves file descriptors for the rest of the daemon. */
@@ -78,7 +78,7 @@ async function serve(
   input: AsyncIterable<Uint8Array>,
 ): Promise<void> {
   const { request } = recipient;
-  // A finished request no longer has its connection.
+  // Save the socket now, because Node may clear `request.socket` when the request ends.
   const { socket } = request;
   const closed = new AbortController();
   const onClose = () => closed.abort();
@@ -163,17 +163,17 @@ function bodyOf(request: IncomingMessage): AsyncIterable<Uint8Array> {
   return { [Symbol.asyncIterator]: () => request.iterator({ destroyOnReturn: false }) };
 }
 
-/** Error codes of the HTTP parser. */
+/** The HTTP status for each error code of the HTTP parser. Other parser errors get 400. */
 const STATUS_OF_PARSER_ERROR: Readonly<Record<string, string>> = {
   HPE_HEADER_OVERFLOW: '431 Request Header Fields Too Large',
   ERR_HTTP_REQUEST_TIMEOUT: '408 Request Timeout',
 };
 
 /** Responds to an invalid request, unless a response has started. */
-function refuseInvalidRequest(error: Error, socket: Duplex, isAnswered: boolean): void {
+function refuseInvalidRequest(error: Error, socket: Duplex, isResponding: boolean): void {
   const code = systemCodeOf(error);
   const isRequestError = code.startsWith('HPE_') || code in STATUS_OF_PARSER_ERROR;
-  if (!isRequestError || isAnswered || !socket.writable) {
+  if (!isRequestError || isResponding || !socket.writable) {
     socket.destroy();
     return;
   }
@@ -195,12 +195,12 @@ function handleRequests(
     Server: `Skep/${options.version} (linux)`,
   };
   const serverOptions = { ...options, refusalOf };
-  const answered = new WeakSet<Duplex>();
-  server.on('clientError', (error, socket) => refuseInvalidRequest(error, socket, answered.has(socket)));
+  const responding = new WeakSet<Duplex>();
+  server.on('clientError', (error, socket) => refuseInvalidRequest(error, socket, responding.has(socket)));
   server.on('request', (request: IncomingMessage, response: ServerResponse) => {
     const { socket } = request;
-    answered.add(socket);
-    response.once('finish', () => answered.delete(socket));
+    responding.add(socket);
+    response.once('finish', () => responding.delete(socket));
     // Ignore errors: a disconnected client is detected when the socket closes.
     request.on('error', () => undefined);
     response.on('error', () => undefined);
@@ -244,7 +244,7 @@ export function createSecureDockerServer(
   return server;
 }
 
-/** Larger than any specification: a config of a megabyte in base64, a seccomp profile as text. */
+/** Leaves room for the largest bodies, such as a config of one megabyte in base64 or a seccomp profile. */
 const MAX_JSON_BYTES = 4 * 1024 * 1024;
 const JSON_TIMEOUT_MS = 60_000;
 

@@ -40,7 +40,7 @@ export interface ExecTable {
 /** An exec is one call in Skep but several requests in Docker's API. This table holds the state between them. */
 export function createExecTable(): ExecTable {
   const execs = new Map<string, Exec>();
-  const removeOldest = () => {
+  const evictIfFull = () => {
     if (execs.size < MAX_EXECS) return;
     const all = [...execs.values()];
     const oldest = all.find(({ state }) => state === 'ended') ?? all.find(({ state }) => state === 'created');
@@ -50,7 +50,7 @@ export function createExecTable(): ExecTable {
   };
   return {
     add: (header, options) => {
-      removeOldest();
+      evictIfFull();
       const id = randomBytes(ID_BYTES).toString('hex');
       const exec: Exec = { id, header, ...options, state: 'created', exitCode: null, pid: 0, resize: null };
       execs.set(id, exec);

@@ -78,7 +78,7 @@ async function forward(answer: Connection, connection: Duplex): Promise<void> {
   try {
     await sendParts(connection, answer.talk(inputOf(connection)));
   } finally {
-    // The client may keep its side open for input that nobody reads.
+    // Close both directions, because the client may keep its side open although nobody reads its input.
     connection.end(() => connection.destroy());
   }
 }
@@ -146,7 +146,7 @@ export function responseOn(request: IncomingMessage): ServerResponse {
   response.assignSocket(socket);
   response.on('finish', () => {
     socket.end();
-    // The connection closes only after all its data has been read.
+    // Discard the remaining input, because the socket closes only after all its data has been read.
     socket.resume();
     const closeTimer = setTimeout(() => socket.destroy(), REST_OF_REQUEST_MS);
     socket.once('close', () => clearTimeout(closeTimer));
@@ -220,7 +220,7 @@ function closeOnDisconnect(connection: Duplex): void {
   // Ignore errors: an error also closes the connection, and the close is handled elsewhere.
   connection.on('error', () => undefined);
   const timer = setInterval(() => {
-    // Pending data has the same effect as an empty write.
+    // Skip the empty write if data is pending, because that data detects a disconnect too.
     if (connection.writable && connection.writableLength === 0) connection.write(EMPTY_BUFFER);
   }, CHECK_EVERY_MS);
   connection.once('close', () => clearInterval(timer));

@@ -1,7 +1,7 @@
 import { invalidArgument, SkepError } from '../../lib/errors.ts';
 import type { NodeInfo } from '../../proto/messages.ts';
 
-/** Clients search for the first sentence and print the rest. */
+/** Clients recognize the error by this exact sentence. */
 const NO_MANAGER = 'This node is not a swarm manager.';
 
 /** Returns Docker's error for a node that is locked, not in a swarm, or a worker; undefined for a manager. */
@@ -28,7 +28,7 @@ export function noManager({
   );
 }
 
-const SEQUENCE = 'update out of sequence';
+const OUT_OF_SEQUENCE = 'update out of sequence';
 
 /** Parses the object version of an update. Throws INVALID_ARGUMENT, or CONFLICT for version 0. */
 export function versionOf(text: string, subject: string): number {
@@ -36,6 +36,6 @@ export function versionOf(text: string, subject: string): number {
     throw invalidArgument(`invalid ${subject} version '${text.slice(0, 60)}': expected a number`);
   }
   // Zero would disable the managers' version check.
-  if (Number(text) === 0) throw new SkepError('CONFLICT', `${subject}: ${SEQUENCE}`);
+  if (Number(text) === 0) throw new SkepError('CONFLICT', `${subject}: ${OUT_OF_SEQUENCE}`);
   return Number(text);
 }

@@ -21,7 +21,7 @@ import type { Filters } from '../filters.ts';
 import { type NetworkScope, runsInNetwork } from './network-json.ts';
 import { desiredStateOf } from './task-json.ts';
 
-/** The filters of cluster objects. Names starting with an underscore are for programs. */
+/** The filters of cluster objects. Names that start with an underscore are internal and left out of error hints. */
 export const SERVICE_FILTERS = ['id', 'label', 'mode', 'name', 'runtime'];
 export const NODE_FILTERS = ['id', 'label', 'membership', 'name', 'node.label', 'role'];
 export const TASK_FILTERS = [
@@ -79,7 +79,7 @@ export function serviceFilter(filters: Filters): (service: Service) => boolean {
     hasRuntime(filters);
 }
 
-/** `label` matches the labels of the node's daemon. */
+/** Returns a predicate for nodes. `label` tests the engine labels, and `node.label` the labels in the node's spec. */
 export function nodeFilter(filters: Filters): (node: Node) => boolean {
   const roles = requireWords(filters, 'role', ['worker', 'manager']);
   // All known nodes are accepted members.
@@ -103,7 +103,7 @@ export function isUpToDate(task: Task, service: Service | undefined): boolean {
   );
 }
 
-/** Returns the labels that the `label` filter tests. Tasks of a removed service still have its stack label. */
+/** Returns the labels that the `label` filter tests: the service's, or the task's own if the service is gone. */
 function labelsOf(task: Task, service: Service | undefined): Labels {
   return service?.spec.labels ?? task.serviceLabels?.items ?? task.spec.container.labels;
 }

@@ -8,7 +8,7 @@ import { loginAt } from '../system/login.ts';
 /** Parses the login in the X-Registry-Auth header; undefined if there is none. Throws INVALID_ARGUMENT. */
 export function registryLoginOf(header: string | undefined, image: string): RegistryLogin | undefined {
   if (header === undefined || header === '' || image === '' || isDigest(image)) return undefined;
-  // Node accepts both base64 alphabets.
+  // Clients may send URL-safe base64, which Buffer decodes too.
   const text = Buffer.from(header, 'base64').toString('utf8');
   const auth = fieldsOf(parseJson(text === '' ? '{}' : text, 'the header X-Registry-Auth'));
   if (auth.text('registrytoken') !== '') {

@@ -109,7 +109,7 @@ function resourcesOf(resources: Fields): Resources {
   };
 }
 
-/** Docker accepts any text here, and ignores everything except labels. */
+/** Parses a spread preference. An invalid one only causes a warning, because Docker accepts any text here. */
 function spreadOf(spread: Fields, warn: Warn): readonly string[] {
   const property = spread.text('SpreadDescriptor');
   if (property === '') return [];
@@ -290,7 +290,7 @@ function requireLinuxPrivileges(privileges: Fields | undefined): void {
   }
 }
 
-/** Prefers the name, which refers to the newest content; an ID would pin one version. */
+/** Parses a reference to a secret or config. Prefers its name to its ID, because an ID would pin one version. */
 function referenceOf(kind: 'Secret' | 'Config', reference: Fields): FileReference {
   if (reference.has('Runtime')) {
     throw invalidField(reference, 'Runtime', 'credential specs work only with Windows containers');
@@ -331,7 +331,7 @@ function logDriverOf(driver: Fields, warn: Warn): LogDriver | undefined {
   return driverName === '' && Object.keys(options).length === 0 ? undefined : { name, options };
 }
 
-/** Returns lines of NAME=value. In Docker, a name alone removes a variable of the image. */
+/** Returns the NAME=value entries. A bare name, which in Docker unsets a variable, is dropped with a warning. */
 function environmentOf(container: Fields, warn: Warn): readonly string[] {
   const isSet = (line: string): boolean => line.includes('=');
   const env = container.texts('Env');

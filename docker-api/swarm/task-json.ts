@@ -47,7 +47,7 @@ export function desiredStateOf({ desiredState, status }: Task, isJob: boolean): 
 
 function taskFields(task: Task, networks: NetworksById, isJob: boolean): Json {
   const { nodeId, assignedGeneric } = task;
-  // Docker numbers the slots of a job from 0, and clients wait for each slot.
+  // Docker numbers the slots of a job from 0, and Skep from 1. Clients rely on Docker's numbers to wait for a job.
   const slot = isJob ? Math.max(0, task.slot - 1) : task.slot;
   const attachments = attachmentsJson(task, networks);
   return {
@@ -68,14 +68,14 @@ export function taskJson(task: Task, networks: NetworksById, isJob: boolean): Js
   return { ...taskFields(task, networks, isJob), Spec: taskSpecJson(task.spec) };
 }
 
-/** Tasks of a service share their specification. */
+/** The specification is cached separately, because the tasks of a service share it. */
 const cachedSpecJson = cacheJson(taskSpecJson);
 
 const cachedTaskJson = cacheJson((task: Task, networks: NetworksById, isJob: boolean) =>
   withField(taskFields(task, networks, isJob), 'Spec', cachedSpecJson(task.spec)),
 );
 
-/** Converts a task for a list. Tools poll lists, so the result is cached once all its networks are known. */
+/** Converts a task for a list. Tools poll lists, so the JSON is cached if the task's networks are known. */
 export function listedTask(task: Task, networks: NetworksById, isJob: boolean): object {
   const isComplete = task.attachments.every(({ networkId }) => networks.has(networkId));
   return isComplete ? cachedTaskJson(task, networks, isJob) : taskJson(task, networks, isJob);

@@ -35,8 +35,8 @@ function change(current: unknown, shown: unknown, wanted: unknown): unknown {
 }
 
 /**
- * Applies a client's changes to data of which it saw only a part: differences between `shown` and `wanted` are applied
- * to `current`, and everything else is kept.
+ * Performs a three-way merge. `shown` is the part of `current` that a client saw, and `wanted` is what it sent back.
+ * Returns `current` with the differences between these two applied.
  */
 export function withChanges<Data>(current: Data, shown: Data, wanted: Data): Data {
   return change(current, shown, wanted) as Data;

@@ -38,7 +38,7 @@ const ALWAYS_SHOWN: readonly string[] = [
 /** Fields whose keys are chosen by the user. */
 const MAPS: readonly string[] = ['Labels', 'Sysctls', 'Options'];
 
-/** Returns the value of a name, ignoring case as Go does. */
+/** Returns a field of an object or an item of a list. Field names are case-insensitive, as in Go. */
 function entryOf(value: unknown, name: string): unknown {
   if (Array.isArray(value)) return value[Number(name)];
   if (!isRecord(value)) return undefined;
@@ -151,7 +151,7 @@ const RAFT = {
   HeartbeatTick: 1,
 };
 
-/** Swarm settings that managers only store for clients. */
+/** Swarm settings that the managers do not use, but store so that Docker clients can read them back. */
 interface StoredSettings {
   readonly labels: Readonly<Record<string, string>>;
   readonly raft: Readonly<Record<string, number>>;

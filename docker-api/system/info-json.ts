@@ -92,7 +92,7 @@ export function infoJson(
     ContainerdCommit: NO_COMMIT,
     RuncCommit: NO_COMMIT,
     InitCommit: NO_COMMIT,
-    // Containers keep running without the daemon.
+    // Containers keep running while the daemon is down.
     LiveRestoreEnabled: true,
     ExperimentalBuild: false,
     ...(registries === undefined ? {} : { RegistryConfig: registriesJson(registries) }),

@@ -73,7 +73,7 @@ export function formatDestination(destination: Destination): string {
   return port === undefined ? `sftp:${location}:${path}` : `sftp://${location}:${port}${path}`;
 }
 
-/** Each volume has its own restic repository, so that volumes do not wait for each other's locks. */
+/** Returns the volume's own restic repository below `destination`, so that volumes do not share locks. */
 export function destinationOfVolume(destination: Destination, volume: string): Destination {
   if (destination.kind === 's3') return { ...destination, url: `${destination.url}/${volume}` };
   return { ...destination, path: `${destination.path === '/' ? '' : destination.path}/${volume}` };

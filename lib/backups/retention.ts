@@ -36,12 +36,12 @@ export function formatRetention(keep: BackupRetention): string {
 
 /** Returns a function that numbers the day, the week (from Monday) and the month of a time in the time zone. */
 function periodsOf(timeZone: string): (timeMs: number) => Record<'daily' | 'weekly' | 'monthly', number> {
-  // Sweden uses the format 2026-12-21.
+  // The Swedish locale is used because it formats dates as in ISO 8601: 2026-12-21.
   const format = new Intl.DateTimeFormat('sv-SE', { timeZone });
   return (timeMs) => {
     const date = format.format(timeMs);
     const daily = Date.parse(date) / DAY_MS;
-    // Day 0, 1 January 1970, was a Thursday.
+    // Day 0, 1 January 1970, was a Thursday, so adding 3 makes weeks start on Monday.
     return { daily, weekly: Math.floor((daily + 3) / 7), monthly: Number(date.slice(0, 7).replace('-', '')) };
   };
 }

@@ -2,7 +2,7 @@ import type { Change, StoreObject, Task } from '../domain/objects.ts';
 
 /** The most changes that a controller makes in one pass. Its next pass makes the remaining changes. */
 export const MAX_CHANGES_PER_PASS = 500;
-/** A pass ends at this size, which leaves enough space in one log entry for a large last object. */
+/** A pass ends once its changes reach this size. Its last change may exceed it and still fit in the log entry. */
 export const MAX_BYTES_PER_PASS = 640 * 1_024;
 
 /** The changes of one pass and their total size. */

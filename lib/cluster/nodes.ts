@@ -25,7 +25,7 @@ interface ManagerLoss {
   readonly nodes: Iterable<Node>;
   /** The requested change, for the error message: "node … cannot be demoted". */
   readonly verb: 'demoted' | 'removed';
-  /** False with etcd, which has its own quorum. */
+  /** True if the managers form the Raft quorum. False if the store is etcd, which has its own quorum. */
   readonly managersVote: boolean;
 }
 

@@ -38,7 +38,7 @@ function findMistake(text: string): string | undefined {
   if (text.length !== length) return `it has ${text.length} characters instead of ${length}`;
   const digits = text.slice(PREFIX.length);
   if (!/^[A-Za-z0-9+/]*$/.test(digits)) return 'it contains an invalid character';
-  // 43 digits have 258 bits, of which the last two are always zero.
+  // 43 digits have 258 bits, of which the last two are always zero. Only these digits end in two zero bits.
   if (!/[AEIMQUYcgkosw048]$/.test(digits)) return 'the last character is wrong';
   return undefined;
 }

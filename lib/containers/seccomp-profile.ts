@@ -8,7 +8,7 @@ export type SeccompAction =
   /** The call is allowed and logged in the kernel's audit log. */
   | { readonly kind: 'log' }
   | { readonly kind: 'errno'; readonly errno: number }
-  /** SIGSYS. */
+  /** The calling thread receives SIGSYS. */
   | { readonly kind: 'trap' }
   | { readonly kind: 'kill-thread' }
   | { readonly kind: 'kill-process' };
@@ -26,11 +26,11 @@ export interface ArgumentCondition {
   readonly valueTwo: bigint;
 }
 
-/** Conditions that must all hold; empty lists are ignored. */
+/** Conditions on the container and machine that decide whether a rule applies. Empty lists are ignored. */
 export interface RuleScope {
   /** Names with the prefix `CAP_`. */
   readonly capabilities: readonly string[];
-  /** Go's names, as in Docker: `amd64`. */
+  /** GOARCH names, as in Docker: `amd64`. */
   readonly architectures: readonly string[];
   readonly minimumKernel?: KernelVersion;
 }

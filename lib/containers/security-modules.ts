@@ -172,8 +172,8 @@ function levelAt(index: number): string {
 const LEVELS = (CATEGORIES * (CATEGORIES - 1)) / 2;
 
 /**
- * Returns a level whose category pair is unused on the node. A container gets the same pair again if possible, so that
- * it can still use its privately labelled files.
+ * Returns a level whose category pair is unused on the node. The search starts at a hash of `id`, so that a container
+ * usually gets the same pair again and can still use its privately labelled files.
  */
 export function freeLevel(id: string, taken: ReadonlySet<string>): string {
   let index = 0;

@@ -16,7 +16,7 @@ function isSecret(name: string): boolean {
 
 type ChangeOption = (name: string, value: string) => readonly [name: string, value: string];
 
-/** Changes each option, and each `name=value` in the list of the option `o`. */
+/** Applies `change` to each option, and to each `name=value` in the comma-separated mount options of `o`. */
 function changeOptions(options: Labels, change: ChangeOption): Labels {
   const changeWord = (word: string): string => {
     const end = word.indexOf('=');
@@ -31,7 +31,7 @@ function changeOptions(options: Labels, change: ChangeOption): Labels {
   );
 }
 
-/** Returns all options, and each `name=value` in the list of the option `o`. */
+/** Returns all options, including each `name=value` in the comma-separated mount options of `o`. */
 function flatOptions(options: Labels): readonly (readonly [name: string, value: string])[] {
   const found: (readonly [string, string])[] = [];
   changeOptions(options, (name, value) => {
@@ -63,6 +63,7 @@ export function secretsInOptions(options: Labels): readonly string[] {
   return flatOptions(options).flatMap(([name, value]) => (name.endsWith(FROM_SECRET) ? [value] : []));
 }
 
+/** Replaces each option `X-secret=NAME` with the option `X`, set to the content of the secret NAME. */
 export function withSecrets(options: Labels, contents: ReadonlyMap<string, string>): Labels {
   return changeOptions(options, (name, value) => {
     const content = name.endsWith(FROM_SECRET) ? contents.get(value) : undefined;
@@ -70,6 +71,7 @@ export function withSecrets(options: Labels, contents: ReadonlyMap<string, strin
   });
 }
 
+/** Masks the passwords in `options`, and the secret values in `contents`, wherever they occur in `text`. */
 export function withoutSecrets(text: string, options: Labels, contents: Iterable<string>): string {
   const inOptions = flatOptions(options).flatMap(([name, value]) => (isSecret(name) ? [value] : []));
   const secrets = [...contents, ...inOptions].filter((secret) => secret !== '');

@@ -42,7 +42,7 @@ export interface BalancerItem {
   readonly name: string;
   readonly mode: EndpointMode;
   readonly vips: readonly VirtualAddress[];
-  /** Includes the published port numbers. */
+  /** The service's ports, with their allocated published port numbers. */
   readonly ports: readonly PortConfig[];
   /** How web requests are routed to the service; absent = it gets none. */
   readonly routing?: Ingress;

@@ -40,9 +40,9 @@ export interface LocalContainerSpec {
   readonly limits: Resources;
   readonly reservations: Resources;
   readonly restart: RestartRule;
-  /** `bridge`, `host`, `none`, `container:` and a reference, or the first of `networks`; empty = `bridge`. */
+  /** The network mode: `bridge`, `host`, `none`, `container:NAME`, or the first of `networks`; empty = `bridge`. */
   readonly network: string;
-  /** User-defined networks. Absent or empty = none, or only `network`. */
+  /** The user-defined networks that the container joins. If absent or empty, only `network` applies. */
   readonly networks?: readonly LocalNetworkSpec[];
   readonly ports: readonly PortBinding[];
   /** Publishes every port that the image exposes on a free port of the node. */

@@ -3,7 +3,7 @@ import { matchesLabel } from '../text/labels.ts';
 
 const KINDS = ['config', 'container', 'image', 'network', 'node', 'secret', 'service', 'volume'] as const;
 
-/** The filters for events: types of objects with IDs or names, and event properties. */
+/** The names of event filters. A filter named after an object type takes IDs or names: `service=web`. */
 export const EVENT_FILTERS = [...KINDS, 'daemon', 'event', 'label', 'plugin', 'scope', 'task', 'type'];
 
 /** Returns a predicate for events. Objects match by ID or name, and actions with or without the part after a colon. */

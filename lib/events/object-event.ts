@@ -58,7 +58,7 @@ function repositoryProperties({ status }: Repository): Labels {
   return { state, ...(commit === '' ? {} : { commit }), ...(message === '' ? {} : { message }) };
 }
 
-/** Creates no objects besides the event, because most changes of a cluster are changes of tasks. */
+/** Returns the event for a change of a task. Avoids temporary objects, because tasks change very often. */
 function taskEvent(task: Task, action: Event['action'], before: Task, timeMs: number): Event | undefined {
   const { id, serviceId, serviceName, nodeId, status, desiredState } = task;
   const hasNewState = before.status.state !== status.state;
@@ -93,7 +93,7 @@ function differences(before: Labels, after: Labels): Labels {
   );
 }
 
-/** Returns the cause of a change that autoscaling made to the number of replicas. */
+/** Returns the attribute `scaling` with the cause if autoscaling made this change; otherwise no attributes. */
 function scalingOf(before: EventObject, after: EventObject): Labels {
   if (before.kind !== 'service' || after.kind !== 'service' || after.scaling === undefined) return {};
   return before.scaling?.changedAtMs === after.scaling.changedAtMs ? {} : { scaling: after.scaling.cause };

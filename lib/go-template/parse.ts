@@ -106,7 +106,7 @@ class TemplateParser {
       expectEnd(body.ending.rest);
       return { kind, pipeline, body: body.statements, otherwise: [] };
     }
-    // `{{else if …}}` and `{{else with …}}`.
+    // The body ended with `else`. In `{{else if ...}}` and `{{else with ...}}`, another condition follows.
     const { rest } = body.ending;
     if (kind !== 'range' && rest.peek()?.text === kind) {
       rest.take();
@@ -244,7 +244,7 @@ function unknownFunction({ text, at }: Token, { functions }: Scope): TemplateFau
   return new TemplateFault(`function "${text}" not defined`, at, help);
 }
 
-function readStart(reader: TokenReader, scope: Scope, depth: number): Operand {
+function readPrimary(reader: TokenReader, scope: Scope, depth: number): Operand {
   const token = reader.take();
   if (token === undefined) throw new TemplateFault('missing value', reader.at, 'use a field such as .ID');
   const common = { fields: [], at: token.at };
@@ -285,7 +285,7 @@ function readStart(reader: TokenReader, scope: Scope, depth: number): Operand {
 
 /** Parses `.A.B`, `$x.A`, `(…).A` or a constant. */
 function readOperand(reader: TokenReader, scope: Scope, depth: number): Operand {
-  const start = readStart(reader, scope, depth);
+  const start = readPrimary(reader, scope, depth);
   const fields = [...start.fields];
   for (let next = reader.peek(); next?.kind === 'field' && next.glued; next = reader.peek()) {
     const isDot = start.kind === 'dot' && start.fields.length === 0;

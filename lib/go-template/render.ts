@@ -17,7 +17,7 @@ import {
 } from './values.ts';
 
 /** The maximum depth of template calls. */
-const MAX_CALLS = 100;
+const MAX_DEPTH = 100;
 
 interface RenderState extends EvaluationState {
   readonly failsOnNil: boolean;
@@ -97,8 +97,8 @@ function callTemplate(
   const body = state.template.defined.get(name);
   if (body === undefined)
     throw new TemplateFault(`template "${name}" not defined`, at, `write {{define "${name}"}}…{{end}}`);
-  if (state.calls >= MAX_CALLS)
-    throw new TemplateFault(`template calls are nested more than ${MAX_CALLS} deep`, at);
+  if (state.calls >= MAX_DEPTH)
+    throw new TemplateFault(`template calls are nested more than ${MAX_DEPTH} deep`, at);
   const value = data === undefined ? undefined : evaluate(data, dot, state);
   runStatements(body, value, { ...state, variables: [{ name: '$', value }], calls: state.calls + 1 });
 }
@@ -234,7 +234,7 @@ function call(state: EvaluationState, at: number, name: string, work: () => unkn
   }
 }
 
-function startOf(operand: Operand, dot: unknown, state: EvaluationState): unknown {
+function primaryValue(operand: Operand, dot: unknown, state: EvaluationState): unknown {
   switch (operand.kind) {
     case 'constant':
       return operand.value;
@@ -257,7 +257,7 @@ function operandValue(
   callArguments: readonly unknown[] = [],
 ): unknown {
   spend(state, STEP_EFFORT, operand.at);
-  let value = startOf(operand, dot, state);
+  let value = primaryValue(operand, dot, state);
   for (const [index, name] of operand.fields.entries()) {
     value = fieldOf(value, name, operand.at);
     if (typeof value !== 'function') continue;

@@ -53,7 +53,7 @@ function makeTokenPatterns(): readonly TokenPattern[] {
   ];
 }
 
-/** Created lazily, because compiling these patterns takes longer than printing most lists. */
+/** Created lazily, because compiling these patterns would slow down commands that use no template. */
 let tokenPatterns: readonly TokenPattern[] | undefined;
 
 function matchAt(pattern: RegExp, text: string, position: number): string | undefined {

@@ -13,7 +13,7 @@ export interface Command {
   readonly values: readonly Operand[];
 }
 
-/** `$x := a b | c d`. */
+/** Commands joined by `|`, whose result may be assigned to variables: `$x := a b | c d`. */
 export interface Pipeline {
   readonly commands: readonly Command[];
   /** The variables that get the result; `range` can have two, for the key and the item. */

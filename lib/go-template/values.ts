@@ -1,4 +1,4 @@
-/** Data with its own field names, like Go's structs; all other data is plain JSON. */
+/** A value with a fixed set of fields, like a Go struct. Plain objects act as Go maps instead. */
 export abstract class TemplateObject {
   /** Returns a field; undefined if it is unknown. A field that is a function is called with the arguments after it. */
   abstract field(name: string): unknown;

@@ -110,7 +110,7 @@ function webServerFinding(version: string | null): Finding {
 
 /** With less free space, managers soon cannot write their log, and nodes cannot pull images. */
 const MIN_FREE_BYTES = 100 * 1024 * 1024;
-/** Skep removes unused images above 85 % disk usage, so a fuller disk is filled by other files. */
+/** The disk usage that causes a warning. It is above the 85 % at which Skep starts to remove unused images. */
 const NEARLY_FULL_SHARE = 0.9;
 
 /** File systems that cannot hold the writable layer of overlayfs. */

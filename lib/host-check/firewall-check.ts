@@ -34,9 +34,7 @@ function portList(chosen: ChosenPorts, protocol: 'tcp' | 'udp'): string {
   return `${ports.map(({ port }) => port).join(',')}/${protocol}`;
 }
 
-/**
- * Returns the commands that let Skep's traffic through a chain of the user, because Skep does not change such chains.
- */
+/** Returns commands that the user can run to let Skep's traffic through a chain that Skep does not manage. */
 function commandsToOpen(chain: FilterChain, chosen: ChosenPorts): string {
   const add = `nft insert rule ${chainName(chain)}`;
   if (chain.hook === 'forward')
@@ -105,7 +103,7 @@ function firewalldFinding(chosen: ChosenPorts): Finding {
   return warningFinding('firewall', text, commands.join(' && '));
 }
 
-/** Returns the command that creates a configuration file. The Debian package already contains these files. */
+/** Returns a shell command that writes `text` to the configuration file `path`, and then runs `command`. */
 function dropIn(path: string, text: string, command: string): string {
   const folder = path.slice(0, path.lastIndexOf('/'));
   return `mkdir -p ${folder} && printf '${text}' > ${path} && ${command}`;

@@ -58,7 +58,7 @@ export function kernelFindings(kernel: KernelFacts): readonly Finding[] {
   return [versionFinding(kernel.release), ...features.map((feature) => featureFinding(feature, kernel))];
 }
 
-/** Controllers by their names in both versions, with the options that need them. */
+/** The cgroup controllers, with their names in v2 and v1, and the flags that have no effect without them. */
 const CONTROLLERS: readonly (readonly [names: readonly string[], consequence: string, needed: boolean])[] = [
   [['cpu'], '--limit-cpu and --cpus', true],
   [['memory'], '--limit-memory and --memory', true],
@@ -86,7 +86,7 @@ export function controlGroupFinding({ version, controllers }: ControlGroupFacts)
   const names = missing.map(([[name]]) => name).join(', ');
   const text = `version ${version} without ${names}: ${missing.map(([, consequence]) => consequence).join(', ')} have no effect`;
   const remedy = names.includes('memory') ? ENABLE_MEMORY : '';
-  // Without these controllers, containers start in version 2, but not in version 1.
+  // A missing `needed` controller prevents containers from starting with cgroup v1, but not with v2.
   const isNeeded = missing.some(([, , needed]) => needed);
   return isNeeded && version === 1
     ? errorFinding(subject, text, remedy || NEWER_KERNEL)

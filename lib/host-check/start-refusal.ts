@@ -28,7 +28,7 @@ function codesOf(thrown: unknown): readonly string[] {
 
 /** Explains a failed start when a disk is the cause; returns other errors unchanged. */
 export function explainStartFailure(thrown: unknown, disks: readonly DiskFacts[]): unknown {
-  // Creating directories on a read-only disk fails with various codes, such as ENOENT.
+  // Check the disks instead of the error code: a read-only disk causes various codes, such as ENOENT.
   const readOnly = disks.find(({ isReadOnly }) => isReadOnly);
   if (readOnly !== undefined) {
     return failedPrecondition(`the disk of ${readOnly.folder} is read-only`, {

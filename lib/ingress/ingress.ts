@@ -32,7 +32,7 @@ export function ingressOf(spec: Pick<ServiceSpec, 'ingress' | 'labels'>): Ingres
   return { ...labelled, ...settings, ...(redirects.length === 0 ? {} : { redirects }) };
 }
 
-/** An ingress without domains and settings. Decoded messages always contain these lists. */
+/** An ingress without domains or settings. Its lists are empty rather than absent, as in a decoded message. */
 export const BLANK_INGRESS: Ingress = { routes: [], redirects: [], users: [], allowed: [], headers: [] };
 
 export function isBlankIngress(ingress: Ingress): boolean {

@@ -147,7 +147,7 @@ function portOf(reader: LabelReader, router: Options): number {
   throw invalidArgument('the label traefik.http.services.NAME.loadbalancer.server.port is missing');
 }
 
-/** Without entry points, a router serves plain HTTP, or HTTPS when it has a setting for TLS. */
+/** Returns a router's entry points. Any TLS setting makes them all `secure`; otherwise the default is `plain`. */
 function entryPointsOf(router: Options): readonly EntryPoint[] {
   const isSecure = [...router].some(
     ([option, { value }]) => option.startsWith('tls') && parseBoolean(value) !== false,
@@ -330,7 +330,7 @@ function supportedRoutes(
     }
   }
   return [...byAddress.values()].filter(({ route, entryPoints, label }) => {
-    // Every route also gets requests over HTTPS.
+    // Skep serves every route over HTTPS too, so an unsupported HTTPS router always conflicts with the route.
     const isFree =
       !isUnsupported(unsupported, 'secure', route) &&
       entryPoints.some((entryPoint) => !isUnsupported(unsupported, entryPoint, route));
@@ -393,7 +393,7 @@ export function readLabels(labels: Labels): LabelledRoutes {
   const isPlain = routes.every(
     ({ route, entryPoints }) => entryPoints.includes('plain') && !isUnsupported(all, 'plain', route),
   );
-  // Redirects lead to the host of the first route.
+  // Redirects lead to the host of the first route, so the routes of the redirect target go first.
   const first = routes.filter(({ route }) => route.host === target);
   const ingress: Ingress = {
     routes: [...new Set([...first, ...routes])].map(({ route }) => route),

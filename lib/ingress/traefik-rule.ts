@@ -33,6 +33,7 @@ export function isHostOf(host: string, pattern: string): boolean {
   return pattern.startsWith('*.') && host.slice(host.indexOf('.')) === pattern.slice(1);
 }
 
+/** Returns the more specific of two hosts, where undefined means any host; null if they do not overlap. */
 function narrowerHost(left: string | undefined, right: string | undefined): string | undefined | null {
   if (left === undefined || right === undefined) return left ?? right;
   if (isHostOf(left, right)) return left;

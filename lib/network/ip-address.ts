@@ -185,7 +185,7 @@ export function embedAddress(block: AddressBlock6, address: number): bigint {
   return block.first | BigInt(address);
 }
 
-/** Returns the IPv4 address embedded in an address of the block; undefined without one. */
+/** Returns the IPv4 address that {@link embedAddress} embedded in `address`; undefined if there is none. */
 export function embeddedAddress(block: AddressBlock6, address: bigint): number | undefined {
   const difference = address - block.first;
   return difference >= 0n && difference <= 0xffff_ffffn ? Number(difference) : undefined;
@@ -224,7 +224,7 @@ export interface UsableAddresses {
   readonly count: number;
 }
 
-/** The network and broadcast addresses of a block are never assigned. */
+/** Returns the assignable addresses of a block within `range`, never its network or broadcast address. */
 function usableIn(
   block: AddressBlock,
   range: AddressBlock | undefined,

@@ -76,9 +76,7 @@ export function portsOfMesh({ spec, endpoint }: Pick<Service, 'spec' | 'endpoint
 /** The port for image transfers between nodes: Swarm's gossip port, which firewalls usually allow. */
 export const DEFAULT_TRANSFER_PORT = 7946;
 
-/**
- * Returns the UDP port of one of the two devices for encrypted networks. They use the two ports after `dataPathPort`.
- */
+/** Returns the UDP port of a WireGuard interface. Encrypted networks use two, on the ports after `dataPathPort`. */
 export function encryptedPort(dataPathPort: number, device: 0 | 1): number {
   return dataPathPort + 1 + device;
 }

@@ -186,7 +186,7 @@ export function affinitiesOf({ affinity, antiAffinity }: Placement): {
 /** Reports whether a node's value satisfies a constraint; undefined = the node has no value. */
 type Test = (actual: string | undefined) => boolean;
 
-/** How an operator compares key and value. */
+/** Implements an operator: builds the test for the rule `key OPERATOR value`. */
 type Comparison = (key: ConstraintKey, value: string, refuse: Refuse) => Test;
 
 const not =
@@ -224,7 +224,7 @@ function inBlock(value: string, refuse: Refuse): Test {
   };
 }
 
-/** Returns a test for one of the values in parentheses. */
+/** The operator `in`. Returns a test that passes for any value in the comma-separated list. */
 function isOneOf(key: ConstraintKey, list: string, refuse: Refuse): Test {
   const tests = list.split(',').map((value) => equals(key, value.trim(), refuse));
   return (actual) => tests.some((test) => test(actual));

@@ -124,7 +124,7 @@ function parseSteps(text: string, range: FieldRange, { cron, name }: CronSchedul
   const first = numberOf(from);
   let last = stepText === undefined ? first : highest;
   if (to !== undefined) last = numberOf(to);
-  // A week can also end on a Sunday.
+  // At the end of a range such as `fri-sun`, Sunday is 7 rather than 0.
   if (isWeekday && to !== undefined && last === 0) last = 7;
   if (last < first) throw refuse('the range ends before it begins; use two ranges');
   return { first, last, step };
@@ -207,7 +207,7 @@ function timesOfChangingDay(
       const isAfterChange = newClockMs >= atMs;
       if (isBeforeChange) times.add(oldClockMs);
       if (isAfterChange && (followsClock || !isBeforeChange)) times.add(newClockMs);
-      // The clock skips this time.
+      // If the change skips this time, the run is due at the moment of the change.
       if (!followsClock && !isBeforeChange && !isAfterChange) times.add(atMs);
     }
   }

@@ -49,7 +49,7 @@ export function scheduleSummary(service: Service, nowMs: number): ScheduleSummar
   const schedule = scheduleOf(service.spec);
   if (schedule === undefined) return undefined;
   const { cron, timeZone } = schedule.times;
-  // The managers have not yet calculated the next time of a new service.
+  // A new service has no `runs` until the managers have planned it, so its next time is calculated here.
   const { nextAtMs, suspended } = service.runs ?? { nextAtMs: nextTimeMs(schedule.times, nowMs) };
   const last = openRuns(service).at(-1) ?? lastResult(service);
   const age =

@@ -36,7 +36,7 @@ function readLabels(labels: Labels): CronLabels | null {
   const label = (name: string): string => (labels[`${PREFIX}${name}`] ?? '').trim();
   if (parseBoolean(label('enable')) !== true) return null;
   const fields = label('schedule').split(/\s+/);
-  // An optional first field has the seconds.
+  // With six fields, the first is the seconds, which Skep drops.
   const cron = (fields.length === 6 && !label('schedule').startsWith('@') ? fields.slice(1) : fields).join(
     ' ',
   );
@@ -70,7 +70,7 @@ function labelledJob({ mode, task }: Scheduled, replicas: number): Job | undefin
   return task.restart.condition === 'none' ? { kind: 'global-job' } : undefined;
 }
 
-/** Returns when a service runs, by its own schedule or the labels of swarm-cronjob; undefined without one. */
+/** Returns when a service runs, by its own schedule or the labels of swarm-cronjob; undefined if it has neither. */
 export function scheduleOf(spec: Scheduled): ServiceSchedule | undefined {
   const { name, mode, schedule } = spec;
   if (schedule !== undefined && isJob(mode)) {
@@ -107,8 +107,8 @@ export function scheduleWarnings(spec: Scheduled): readonly string[] {
 }
 
 /**
- * Gives a job that gets a schedule the default restart condition of scheduled jobs. Other jobs are stored with unlimited
- * retries by default, with which a failing run would never end, and all later runs would be skipped.
+ * When an update adds a schedule to a job, replaces unlimited retries (the default for jobs) with no retries. Otherwise
+ * a failing run would never end, and all later runs would be skipped.
  */
 export function withScheduledRestart(before: ServiceSpec, spec: ServiceSpec): ServiceSpec {
   const { restart } = spec.task;
