@@ -1,5 +1,4 @@
 import { createHash } from 'node:crypto';
-import { readdirSync, renameSync } from 'node:fs';
 import { mkdir, readdir, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { createHolds, createSlots, type Slots } from '../../platform/slots.ts';
@@ -32,11 +31,13 @@ export async function openCacheMounts(folder: string): Promise<CacheMounts> {
     if (isTemporary(name)) await rm(join(folder, name), { recursive: true, force: true });
   }
   const users = createHolds();
+  // A build must not find a cache that `clear` is about to rename.
+  const renames = createSlots(1);
   const locks = new Map<string, Slots>();
   const creations = new Map<string, Promise<void>>();
 
   const create = async (name: string, fill: FillCache): Promise<void> => {
-    if ((await readdir(folder)).includes(name)) return;
+    if ((await renames.run(() => readdir(folder))).includes(name)) return;
     const temporary = join(folder, `${name}.new`);
     await rm(temporary, { recursive: true, force: true });
     await mkdir(temporary, { mode: 0o755 });
@@ -69,9 +70,11 @@ export async function openCacheMounts(folder: string): Promise<CacheMounts> {
       return lock.run(start, signal);
     },
     async clear() {
-      // Synchronous, so that no build starts to use a cache between the check and the rename.
-      const idle = readdirSync(folder).filter((name) => !isTemporary(name) && !users.has(name));
-      for (const name of idle) renameSync(join(folder, name), join(folder, `${name}.gone`));
+      const idle = await renames.run(async () => {
+        const names = (await readdir(folder)).filter((name) => !isTemporary(name) && !users.has(name));
+        for (const name of names) await rename(join(folder, name), join(folder, `${name}.gone`));
+        return names;
+      });
       for (const name of idle) await rm(join(folder, `${name}.gone`), { recursive: true, force: true });
       return idle.length;
     },
