@@ -1,6 +1,7 @@
 import { nodeName } from '../../lib/cluster/nodes.ts';
 import type { Node, NodeImage } from '../../lib/domain/objects.ts';
 import { shortId } from '../../lib/identifiers.ts';
+import { matchesNamePattern } from '../../lib/images/name-pattern.ts';
 import { matchesLabel } from '../../lib/text/labels.ts';
 import { formatAgo, formatByteSize } from '../../lib/text/units.ts';
 import type { ImageHistoryEntry, ImageMessage, VerifyImagesMessage } from '../../proto/messages.ts';
@@ -122,25 +123,11 @@ export function formatImages(rows: readonly ImageRow[], choices: ImageListChoice
   );
 }
 
-/** Matches a registry's IPv6 address in brackets, which must not be read as a character class of the pattern. */
-const ADDRESS6 = /^\[[0-9a-f:]*:[0-9a-f:]*\](?=[:/])/i;
-
-/** Converts a shell pattern to a regular expression; `*` and `?` do not match a slash, as in Docker. */
-function patternOf(glob: string): RegExp {
-  const address = ADDRESS6.exec(glob)?.[0] ?? '';
-  const text = glob.slice(address.length).replaceAll(/\*|\?|\[\^?[^\]/]+\]|[\s\S]/g, (part) => {
-    if (part === '*') return '[^/]*';
-    if (part === '?') return '[^/]';
-    if (part.length > 1) return part.replaceAll('\\', '\\\\');
-    return part.replaceAll(/[\\^$.*+?()[\]{}|/-]/g, '\\$&');
-  });
-  return new RegExp(`^${address.replaceAll(/[[\]]/g, '\\$&')}${text}$`, 's');
-}
-
 function hasName(row: ImageRow, glob: string): boolean {
-  const pattern = patternOf(glob);
   const { repository, tag, digest } = row;
-  return [repository, `${repository}:${tag}`, `${repository}@${digest}`].some((name) => pattern.test(name));
+  return [repository, `${repository}:${tag}`, `${repository}@${digest}`].some((name) =>
+    matchesNamePattern(name, glob),
+  );
 }
 
 function matchesReference({ image, repository, tag }: ImageRow, value: string): boolean {

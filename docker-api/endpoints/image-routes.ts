@@ -2,6 +2,7 @@ import { arch } from 'node:os';
 import type { Platform } from '../../lib/domain/image.ts';
 import { invalidArgument, notFound, SkepError } from '../../lib/errors.ts';
 import { formatReference, parseReference, repositoryOf } from '../../lib/images/image-reference.ts';
+import { matchesNamePattern } from '../../lib/images/name-pattern.ts';
 import {
   formatPlatform,
   normalArchitecture,
@@ -31,10 +32,9 @@ import { failureLine, jsonLine, withErrors } from './json-lines.ts';
 const TAR = 'application/x-tar';
 
 function matchesPattern(reference: string, pattern: string): boolean {
-  const [wanted = '', tag] = pattern.split(/:(?=[^/]*$)/);
-  const expression = new RegExp(`^${wanted.replace(/[.+^${}()|[\]\\]/g, '\\$&').replaceAll('*', '[^/]*')}$`);
-  const [name = '', actualTag] = reference.split(/[:@](?=[^/]*$)/);
-  return expression.test(name) && (tag === undefined || tag === '*' || tag === actualTag);
+  const [wanted = '', tag = '*'] = pattern.split(/:(?=[^/]*$)/);
+  const [name = '', actualTag = ''] = reference.split(/[:@](?=[^/]*$)/);
+  return matchesNamePattern(name, wanted) && matchesNamePattern(actualTag, tag);
 }
 
 /** Returns the image with only the names that match a pattern. With no patterns, all names are kept. */
