@@ -123,12 +123,16 @@ function runDetached(exec: Exec, node: NodeCalls, call: Call): Promise<void> {
   });
 }
 
+function requireNotStarted({ id, state }: { readonly id: string; readonly state: string }): void {
+  if (state !== 'created')
+    throw new SkepError('CONFLICT', `exec command ${id} has already run`, { help: 'create a new one' });
+}
+
 async function start(request: DockerRequest, node: NodeCalls): Promise<Answer> {
   const { parameters, call, version } = request;
   const body = await request.body();
   const exec = node.sessions.execs.get(parameters.id ?? '');
-  if (exec.state !== 'created')
-    throw new SkepError('CONFLICT', `exec command ${exec.id} has already run`, { help: 'create a new one' });
+  requireNotStarted(exec);
   const { name, state, startedAtMs } = await node.containers.inspect(
     { reference: exec.header.reference, size: false },
     call,
@@ -138,6 +142,8 @@ async function start(request: DockerRequest, node: NodeCalls): Promise<Answer> {
     throw notFound(`No such exec instance: ${exec.id}`, {
       help: `container ${name} was restarted since it was created`,
     });
+  // Another request may have started it during the inspection.
+  requireNotStarted(exec);
   exec.state = 'running';
   if (body.flag('Detach')) {
     await runDetached(exec, node, call);

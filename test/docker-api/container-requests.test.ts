@@ -161,6 +161,14 @@ describe("container requests to Docker's API", { skip }, () => {
     await remove(id);
   });
 
+  it('an exec runs only once if it is started several times at once', async () => {
+    const id = await run('sleep 100');
+    const { Id } = JSON.parse((await post(`/containers/${id}/exec`, { Cmd: ['true'] })).text);
+    const answers = await Promise.all([1, 2, 3].map(() => post(`/exec/${Id}/start`, { Detach: true })));
+    assert.deepEqual(answers.map(({ status }) => status).sort(), [200, 409, 409]);
+    await remove(id);
+  });
+
   it('files can be copied into volumes and bind mounts before the first start', async () => {
     const folder = join(node.folder, 'made', 'here');
     const Binds = ['wax:/deep/er/wax', `${folder}:/bound`];
