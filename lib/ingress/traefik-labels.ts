@@ -110,15 +110,22 @@ function namesOf(text: string | undefined): readonly string[] {
 }
 
 const MAX_CHAIN = 5;
+/** Nested chains multiply, so a few short labels could name millions of middlewares. */
+const MAX_MIDDLEWARES = 200;
 
 function effectsOf(
   reader: LabelReader,
   text: string | undefined,
   entryPoints: readonly EntryPoint[],
   depth = 0,
+  visited = { count: 0 },
 ): readonly Effects[] {
   if (depth > MAX_CHAIN) throw invalidArgument('the middleware chains form a cycle or are nested too deeply');
   return namesOf(text).flatMap((reference) => {
+    if (++visited.count > MAX_MIDDLEWARES)
+      throw invalidArgument(
+        `the router has more than ${MAX_MIDDLEWARES} middlewares, with those of its chains`,
+      );
     // Accept an undefined redirect to HTTPS, because many stacks define it only in the labels of Traefik itself.
     const isRedirect = !entryPoints.includes('secure') && /redirect|https/i.test(reference);
     const options = reader.middlewares.get(
@@ -128,7 +135,7 @@ function effectsOf(
     if (options === undefined)
       throw invalidArgument(`the middleware ${reference.trim()} is not in the same labels`);
     const chain = options.get('chain.middlewares');
-    if (chain !== undefined) return effectsOf(reader, chain.value, entryPoints, depth + 1);
+    if (chain !== undefined) return effectsOf(reader, chain.value, entryPoints, depth + 1, visited);
     return [readMiddleware(options, (label) => reader.ignore(label, 'Skep has no such setting'))];
   });
 }

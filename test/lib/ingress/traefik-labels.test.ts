@@ -30,6 +30,14 @@ function domains(...lines: readonly string[]): readonly string[] {
 }
 
 describe('the labels of a Traefik router', () => {
+  it('are refused if nested chains name too many middlewares', () => {
+    const chain = (name: string, next: string) =>
+      `middlewares.${name}.chain.middlewares=${Array(20).fill(next).join()}`;
+    const lines = [RULE, PORT, chain('a', 'b'), chain('b', 'c'), 'middlewares.c.ratelimit.average=5'];
+    assert.match(read(...lines, 'routers.web.middlewares=a').warnings, /more than 200 middlewares/);
+    assert.notEqual(read(...lines, 'routers.web.middlewares=b').ingress, undefined);
+  });
+
   it('create a route, with or without HTTPS', () => {
     const plain = { routes: [{ host: 'a.test', path: '', port: 8080 }], redirects: [], plainHttp: true };
     const { plainHttp: _, ...secure } = plain;
