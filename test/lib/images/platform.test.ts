@@ -23,6 +23,7 @@ describe('a platform', () => {
 
   const same: readonly (readonly [written: string, means: string])[] = [
     ['linux/amd64', 'linux/amd64'],
+    ['linux/constructor', 'linux/constructor'],
     ['Linux/AMD64', 'linux/amd64'],
     ['x86_64', 'linux/amd64'],
     ['linux/x86-64', 'linux/amd64'],
