@@ -1,7 +1,7 @@
 import { link, mkdir, rm, writeFile } from 'node:fs/promises';
 import { release } from 'node:os';
 import { join } from 'node:path';
-import { runs, stopSignalOf } from '../agent/container/local-context.ts';
+import { hasRunningProcess, stopSignalOf } from '../agent/container/local-context.ts';
 import { type StoppedContainer, stopAll } from '../agent/supervisor/stop-all.ts';
 import { beginStop, nextDrainStep, type StopProgress, TRANSIT_MS } from '../agent/worker/core/drain-step.ts';
 import { readOpenSockets } from '../agent/worker/open-connections.ts';
@@ -291,7 +291,7 @@ async function stopNode(node: StoppingNode): Promise<void> {
       drained: withdrawn.then(() => drain(clock, entry)),
     }),
   );
-  const standaloneContainers = [...context.records.values()].filter(runs).map(
+  const standaloneContainers = [...context.records.values()].filter(hasRunningProcess).map(
     ({ stored }): StoppedContainer => ({
       id: stored.id,
       signal: stopSignalOf(context, stored),

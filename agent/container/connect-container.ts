@@ -14,12 +14,13 @@ import {
   requireCompatible,
   withJoined,
 } from './core/joined-networks.ts';
-import { type LocalContext, type LocalRecord, notify, runs } from './local-context.ts';
+import { hasRunningProcess, type LocalContext, type LocalRecord, notify } from './local-context.ts';
 import { localPorts } from './run-preparation.ts';
 
 /** Waits until a start in progress has finished, because that start would miss a change to the networks. */
 async function untilStarted(record: LocalRecord): Promise<void> {
-  if (record.busy && !runs(record)) await untilTrue(record, () => !record.busy || runs(record));
+  if (record.busy && !hasRunningProcess(record))
+    await untilTrue(record, () => !record.busy || hasRunningProcess(record));
 }
 
 function requireJoinable(record: LocalRecord, network: JoinableNetwork): void {
@@ -31,10 +32,10 @@ function requireJoinable(record: LocalRecord, network: JoinableNetwork): void {
       help: 'create it again with skep run --network NAME',
     });
   }
-  if (runs(record) && stored.joined?.some(({ networkId }) => networkId === network.id)) {
+  if (hasRunningProcess(record) && stored.joined?.some(({ networkId }) => networkId === network.id)) {
     throw new SkepError('ALREADY_EXISTS', `container ${name} is already in network ${network.name}`);
   }
-  if (runs(record) && (network.kind === 'macvlan' || isOnMacvlan(stored))) {
+  if (hasRunningProcess(record) && (network.kind === 'macvlan' || isOnMacvlan(stored))) {
     throw failedPrecondition(
       `cannot connect container ${name} while it is running: a macvlan device can be added only when a container starts`,
       { help: `stop it first: skep stop ${name}` },
@@ -79,7 +80,7 @@ export async function connectContainer(
   const recorded = isInSwarm ? added : joinLocalNetwork(context, before.id, added);
   record.stored = withJoined(before, [...otherNetworks, recorded]);
   try {
-    if (runs(record)) {
+    if (hasRunningProcess(record)) {
       if (isInSwarm) replaceJoined(record, await joinSwarmNetwork(context, before, added));
       await updateLink(context, record, before);
     }
@@ -98,7 +99,7 @@ async function leaveNetwork(context: LocalContext, record: LocalRecord, networkI
   // Save first: the next daemon must know about the change even if the rest fails.
   await context.files.save(record.stored);
   try {
-    if (runs(record)) await updateLink(context, record, before);
+    if (hasRunningProcess(record)) await updateLink(context, record, before);
   } finally {
     if (all.some((network) => network.networkId === networkId && network.kind === 'cluster')) {
       await context.networks.detach(before.id, networkId).catch((thrown: unknown) => {
@@ -134,7 +135,7 @@ export async function disconnectContainer(
       help: `skep inspect ${name} lists its networks`,
     });
   }
-  if (runs(record) && joined.kind === 'macvlan') {
+  if (hasRunningProcess(record) && joined.kind === 'macvlan') {
     throw failedPrecondition(
       `cannot disconnect container ${name} while it is running: its macvlan device is removed only when it stops`,
       { help: `stop it first: skep stop ${name}` },

@@ -16,13 +16,13 @@ import { type ContainerGoal, startedByUser } from './core/container-record.ts';
 import { requireFreeName } from './create-container.ts';
 import {
   type AttachOnStart,
+  hasRunningProcess,
   hasStopSignal,
-  isAlive,
+  isRunningOrRestarting,
   type LocalContext,
   type LocalRecord,
   notify,
   reportAction,
-  runs,
   stopSignalOf,
 } from './local-context.ts';
 
@@ -33,7 +33,7 @@ function notRunning({ stored }: LocalRecord): SkepError {
 }
 
 export function requireRunning(record: LocalRecord): void {
-  if (!runs(record)) throw notRunning(record);
+  if (!hasRunningProcess(record)) throw notRunning(record);
 }
 
 export function requireExisting({ stored, isGone }: LocalRecord): void {
@@ -61,10 +61,10 @@ export async function startContainer(
   streams: AttachOnStart | null,
 ): Promise<void> {
   requireExisting(record);
-  if (runs(record) && record.stored.goal === 'running') return;
+  if (hasRunningProcess(record) && record.stored.goal === 'running') return;
   if (!record.busy) record.streams = streams;
   // A container that is still stopping starts again afterwards.
-  record.stored = startedByUser(record.stored, runs(record) ? 'cycled' : 'running');
+  record.stored = startedByUser(record.stored, hasRunningProcess(record) ? 'cycled' : 'running');
   return startNow(context, record);
 }
 
@@ -85,13 +85,13 @@ export async function stopContainer(
   request: StopContainerRequest,
 ): Promise<void> {
   requireExisting(record);
-  if (!isAlive(record) && !record.busy) return;
+  if (!isRunningOrRestarting(record) && !record.busy) return;
   record.stop = stopOf(context, record, request);
   const exitsBefore = record.finalExits;
   await setGoal(context, record, 'stopped');
   context.drive(record);
   const hasStopped = () =>
-    record.isGone || record.finalExits > exitsBefore || (!runs(record) && !record.busy);
+    record.isGone || record.finalExits > exitsBefore || (!hasRunningProcess(record) && !record.busy);
   await untilTrue(record, hasStopped);
   reportAction(context, record, 'stop');
 }
@@ -101,7 +101,7 @@ export async function restartContainer(
   record: LocalRecord,
   request: StopContainerRequest,
 ): Promise<void> {
-  if (!runs(record)) {
+  if (!hasRunningProcess(record)) {
     await startContainer(context, record, null);
     return reportAction(context, record, 'restart');
   }
@@ -119,20 +119,20 @@ export async function killContainer(
   record: LocalRecord,
   { signal: text }: KillContainerRequest,
 ): Promise<void> {
-  if (!isAlive(record)) throw notRunning(record);
+  if (!isRunningOrRestarting(record)) throw notRunning(record);
   const { executor, clock } = context;
   const exitsBefore = record.exits;
   const signal = text === '' ? SIGNAL_KILL : parseSignal(text);
   const endsContainer = signal === SIGNAL_KILL || signal === stopSignalOf(context, record.stored);
   if (endsContainer && record.stored.goal === 'running') {
-    if (runs(record)) {
+    if (hasRunningProcess(record)) {
       const nowMs = clock.nowMs();
       const killedAtMs = signal === SIGNAL_KILL ? nowMs : null;
       record.stop = { signal, graceMs: null, signalledAtMs: nowMs, killedAtMs };
     }
     await setGoal(context, record, 'stopped');
   }
-  if (!runs(record)) return context.drive(record);
+  if (!hasRunningProcess(record)) return context.drive(record);
   const { id } = record.stored;
   reportAction(context, record, 'kill', { signal: String(signal) });
   await (signal === SIGNAL_KILL ? executor.kill(id) : executor.signal(id, signal)).catch(ignoreNotFound);
@@ -173,7 +173,7 @@ export async function removeContainer(
   record: LocalRecord,
   { force, volumes }: RemoveContainerRequest,
 ): Promise<void> {
-  if (isAlive(record) && !force) {
+  if (isRunningOrRestarting(record) && !force) {
     throw failedPrecondition(`cannot remove container ${record.stored.spec.name}: it is running`, {
       help: 'stop it first, or use --force',
     });
@@ -181,7 +181,7 @@ export async function removeContainer(
   const removesVolumes = volumes || record.stored.removesVolumes || record.stored.spec.autoRemove;
   record.stored = { ...record.stored, goal: 'removed', removesVolumes };
   // Removing a running container takes time, so save the goal in case the daemon restarts meanwhile.
-  if (runs(record) || record.busy) await context.files.save(record.stored);
+  if (hasRunningProcess(record) || record.busy) await context.files.save(record.stored);
   context.drive(record);
   await untilTrue(record, () => record.isGone);
 }

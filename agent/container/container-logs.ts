@@ -6,7 +6,7 @@ import type { LoggedContainer } from '../logs/forward/log-sources.ts';
 import type { LogRecord } from '../logs/log-files.ts';
 import { readLog } from '../logs/read-log.ts';
 import { findOnNode } from './find-container.ts';
-import { isAlive, type LocalContext, type LocalRecord, logPathOf } from './local-context.ts';
+import { isRunningOrRestarting, type LocalContext, type LocalRecord, logPathOf } from './local-context.ts';
 import { isTaskRunning } from './task-actions.ts';
 
 function toLine(record: LogRecord): ContainerLogsMessage['lines'][number] {
@@ -16,7 +16,7 @@ function toLine(record: LogRecord): ContainerLogsMessage['lines'][number] {
 
 /** Reports whether a container's log may still grow. */
 function isWrittenTo(record: LocalRecord): boolean {
-  return !record.isGone && (record.busy || isAlive(record));
+  return !record.isGone && (record.busy || isRunningOrRestarting(record));
 }
 
 export function localLogs(context: LocalContext): readonly LoggedContainer[] {

@@ -1,5 +1,5 @@
 import { SkepError } from '../../lib/errors.ts';
-import { isAlive, type LocalRecord } from './local-context.ts';
+import { isRunningOrRestarting, type LocalRecord } from './local-context.ts';
 
 const MAX_WAITERS = 1_024;
 
@@ -45,7 +45,7 @@ export function waitCondition(record: LocalRecord, condition: string): () => boo
   switch (condition) {
     case '':
     case 'not-running':
-      return () => hasExited() || !isAlive(record);
+      return () => hasExited() || !isRunningOrRestarting(record);
     case 'next-exit':
       return hasExited;
     case 'removed':

@@ -25,12 +25,12 @@ import { displayState, type JoinedNetwork } from './core/container-record.ts';
 import { isOnMacvlan } from './core/joined-networks.ts';
 import { type FoundContainer, findOnNode } from './find-container.ts';
 import {
-  isAlive,
+  hasRunningProcess,
+  isRunningOrRestarting,
   type LocalContext,
   type LocalDependencies,
   type LocalRecord,
   logPathOf,
-  runs,
   subjectOf,
 } from './local-context.ts';
 import { cgroupPathOf } from './usage-reader.ts';
@@ -120,7 +120,7 @@ export async function listContainers(
   { all, size }: { readonly all: boolean; readonly size: boolean },
 ): Promise<readonly LocalContainerMessage[]> {
   const standalone = [...context.records.values()]
-    .filter((record) => all || isAlive(record))
+    .filter((record) => all || isRunningOrRestarting(record))
     .map((record) => localMessage(context, record));
   const ofTasks = context
     .tasks()
@@ -192,7 +192,7 @@ function shownNetwork(joined: JoinedNetwork): ContainerAttachmentMessage {
 function localMessage(dependencies: LocalDependencies, record: LocalRecord): LocalContainerMessage {
   const { stored, container } = record;
   const { id, spec, imageId, createdAtMs, startedAtMs, finishedAtMs, exitCode, oomKilled } = stored;
-  const isRunning = runs(record);
+  const isRunning = hasRunningProcess(record);
   return {
     id,
     name: spec.name,

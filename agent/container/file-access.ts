@@ -9,11 +9,11 @@ import { mountPointArguments } from './core/unpack-arguments.ts';
 import { containerOnNode } from './describe-container.ts';
 import { findOnNode } from './find-container.ts';
 import {
+  hasRunningProcess,
   holdVolumes,
   type LocalContext,
   type LocalRecord,
   notify,
-  runs,
   subjectOf,
 } from './local-context.ts';
 import { endedWithin } from './task-actions.ts';
@@ -54,7 +54,7 @@ async function createMountPoints(
   const { id, name, spec, volumeFolders } = container;
   if (record.hasMountPoints || spec.mounts.length + volumeFolders.size === 0) return;
   await whileStopped(context, id, async () => {
-    if (runs(record)) return;
+    if (hasRunningProcess(record)) return;
     await prepareWritable(container);
     const operation = `prepare the volumes of ${name}`;
     for await (const _ of fileHelper.read(mountPointArguments(container), operation));
@@ -136,7 +136,7 @@ export async function whileStopped<Result>(
   work: () => Promise<Result>,
 ): Promise<Result> {
   const found = findOnNode(context, reference);
-  if (found.kind === 'task' || runs(found.record)) return work();
+  if (found.kind === 'task' || hasRunningProcess(found.record)) return work();
   const { record } = found;
   // Wait for the start or stop in progress. It is usually brief, unless it waits for the network or a volume.
   for (let wait = 0; record.busy; wait++) {
@@ -147,7 +147,7 @@ export async function whileStopped<Result>(
     }
     await pause(context.clock, WAIT_MS);
   }
-  if (record.isGone || runs(record)) return work();
+  if (record.isGone || hasRunningProcess(record)) return work();
   record.busy = true;
   try {
     return await work();

@@ -25,6 +25,7 @@ import {
 import { hasOwnAddress } from './core/joined-networks.ts';
 import {
   addRecord,
+  hasRunningProcess,
   healthCheckOf,
   type LocalContext,
   type LocalDependencies,
@@ -34,7 +35,6 @@ import {
   notify,
   probeSettingsOf,
   reportAction,
-  runs,
   stopSignalOf,
   volumesOf,
 } from './local-context.ts';
@@ -82,7 +82,7 @@ async function loadContainers(
     const record = newRecord(stored, containers.get(stored.id));
     addRecord(context, record);
     context.volumes.adopt({ taskId: stored.id, name: stored.spec.name }, volumesOf(context, stored));
-    if (!runs(record)) continue;
+    if (!hasRunningProcess(record)) continue;
     record.isPaused = record.container?.paused === true;
     if (hasOwnAddress(stored.spec)) context.network.adopt(stored.id);
     await restoreRun(context, record);
@@ -139,7 +139,7 @@ export async function createLocalContainers(dependencies: LocalDependencies): Pr
     context,
     begin: () => begin(context),
     usesImage: (imageId) => [...records.values()].some(({ stored }) => stored.imageId === imageId),
-    runningCount: () => [...records.values()].filter(runs).length,
+    runningCount: () => [...records.values()].filter(hasRunningProcess).length,
     close: supervisor.close,
   };
 }

@@ -171,14 +171,14 @@ export function reportAction(
 }
 
 /** Reports whether the container is running in the keeper. */
-export function runs(record: LocalRecord): boolean {
+export function hasRunningProcess(record: LocalRecord): boolean {
   return record.container !== undefined && record.container.exit === null;
 }
 
 /** Reports whether the container is running or about to restart, which counts as running in Docker. */
-export function isAlive(record: LocalRecord): boolean {
+export function isRunningOrRestarting(record: LocalRecord): boolean {
   const { goal, startedAtMs } = record.stored;
-  return runs(record) || goal === 'cycled' || (goal === 'running' && startedAtMs !== null);
+  return hasRunningProcess(record) || goal === 'cycled' || (goal === 'running' && startedAtMs !== null);
 }
 
 export function subjectOf({ id, spec, address, joined = [] }: StoredContainer): LocalSubject {

@@ -4,7 +4,7 @@ import type { UpdateContainerRequest } from '../../proto/messages.ts';
 import type { CgroupLimits } from '../executor/executor.ts';
 import { nodeOptions } from '../request/node-options.ts';
 import { requireExisting } from './container-actions.ts';
-import { type LocalContext, type LocalRecord, reportAction, runs } from './local-context.ts';
+import { hasRunningProcess, type LocalContext, type LocalRecord, reportAction } from './local-context.ts';
 
 function limitsOf({ container, limits, reservations }: LocalContainerSpec): CgroupLimits {
   return nodeOptions({ spec: { container, limits, reservations } });
@@ -27,7 +27,7 @@ export async function updateContainer(
   const before = record.stored.spec;
   const spec = applyUpdate(before, request);
   validateLocalContainer(spec);
-  if (runs(record)) {
+  if (hasRunningProcess(record)) {
     const change = { before: limitsOf(before), after: limitsOf(spec) };
     await context.executor.limit(record.stored.id, change);
   }

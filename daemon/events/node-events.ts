@@ -2,9 +2,9 @@ import { displayState } from '../../agent/container/core/container-record.ts';
 import { isOnBridge } from '../../agent/container/core/joined-networks.ts';
 import {
   type ContainerAction,
+  hasRunningProcess,
   type LocalContext,
   type LocalRecord,
-  runs,
   volumesOf,
 } from '../../agent/container/local-context.ts';
 import { builtInNetworks } from '../../agent/local-network/core/built-in.ts';
@@ -73,7 +73,7 @@ function containerObject(
   record: LocalRecord,
 ): NodeObject {
   const { stored, isPaused, health } = record;
-  const isRunning = runs(record);
+  const isRunning = hasRunningProcess(record);
   return {
     type: 'container',
     id: stored.id,
