@@ -58,7 +58,7 @@ export async function createRootAuthority(options: {
   };
 }
 
-/** Returns the hash of a root certificate in join tokens. Throws INVALID_ARGUMENT for invalid PEM. */
+/** Returns the hash by which join tokens identify a root certificate. Throws INVALID_ARGUMENT for invalid PEM. */
 export function rootCertificateHash(certificatePem: string): string {
   let der: Uint8Array;
   try {

@@ -131,7 +131,7 @@ function requireValid(root: X509Certificate, nowMs: number, certificateExpiryMs:
   );
 }
 
-/** Throws INVALID_ARGUMENT with the reason if the certificate and key are unsuitable. */
+/** Returns the user's certificate and key as a root. Throws INVALID_ARGUMENT if they are unsuitable. */
 export function readCustomRoot(
   custom: { readonly certificatePem: string; readonly keyPem: string },
   nowMs: number,

@@ -40,7 +40,7 @@ interface CertificateContent {
 
 interface SignedCertificate {
   readonly certificatePem: string;
-  /** Whole seconds, as in X.509. */
+  /** Rounded down to a whole second, the precision of X.509. */
   readonly expiresAtMs: number;
 }
 

@@ -172,9 +172,9 @@ export interface StreamRounds {
   stop(): void;
 }
 
-/** `begin` selects the streams for a new round. */
-export function createStreamRounds(clock: Clock, begin: () => Iterable<Wakeup>): StreamRounds {
-  /** In the order of their requests. */
+/** `selectStreams` is called at the start of each round, and returns the streams to wake. */
+export function createStreamRounds(clock: Clock, selectStreams: () => Iterable<Wakeup>): StreamRounds {
+  /** The streams that still have to be woken, oldest first. */
   const due = new Set<Wakeup>();
   let messages = 0;
   let startedAtMs = 0;
@@ -196,7 +196,7 @@ export function createStreamRounds(clock: Clock, begin: () => Iterable<Wakeup>):
   const pacer = createPacer(clock, gapMs, () => {
     messages = 0;
     startedAtMs = clock.nowMs();
-    for (const stream of begin()) due.add(stream);
+    for (const stream of selectStreams()) due.add(stream);
     if (cancelTurn === undefined) wakeBatch();
   });
 

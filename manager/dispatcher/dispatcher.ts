@@ -96,7 +96,7 @@ interface Leader {
 }
 
 /**
- * Returns the RPC handlers, which any node may call for itself. Only the leader serves them, except `leader`.
+ * Returns the RPC handlers, which any node may call for itself. All calls except `leader` need the leader.
  * `authorize` throws unless the caller is a node of the cluster.
  */
 export function dispatcherHandlers(
@@ -353,7 +353,8 @@ async function* streamSession(
     ...registerNode(view, nodeId, request.description, address),
     ...applyReports(view, reports, options.clock.nowMs()),
   ]);
-  // The registration of the first manager determines which parts of a description the store accepts, so try again.
+  // The store omits parts of a description that some manager cannot read. Registering the first manager may have
+  // lifted that restriction, so store the description again.
   await options.store.update((view) => describeCompletely(view, { nodeId, ...request }));
   requireRunning(sessions);
   if (signal.aborted) return;

@@ -106,8 +106,8 @@ function nextStoppingTasks(
 
 /** Returns the challenges, each with a version of the network state that contains its answer. */
 function nextChallenges(previous: AwaitedVersions, view: StoreView, version: number): AwaitedVersions {
-  const orders = [...view.certificates.values()].flatMap(({ order }) => order?.challenges ?? []);
-  return new Map(orders.map(({ token }) => [token, previous.get(token) ?? version]));
+  const challenges = [...view.certificates.values()].flatMap(({ order }) => order?.challenges ?? []);
+  return new Map(challenges.map(({ token }) => [token, previous.get(token) ?? version]));
 }
 
 /**

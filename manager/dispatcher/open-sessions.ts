@@ -35,7 +35,7 @@ export interface DispatcherOptions {
   readonly log: Log;
   /** The addresses of all managers, including this one. */
   readonly managers: () => readonly ManagerAddress[];
-  /** Reports whether a node's machine is reachable, even if its agent does not. If absent, only heartbeats count. */
+  /** Reports whether a node's machine is reachable, even if its agent is not. If absent, only heartbeats count. */
   readonly isMachineAnswering?: (node: Node) => Promise<boolean>;
   /** The root certificates that agents must trust. If absent, agents keep the roots that they got when they joined. */
   readonly roots?: () => ClusterRoots | undefined;
@@ -202,7 +202,7 @@ export function startLivenessCheck(
     const delayMs = Math.max(1, Math.min(periodMs, (nextAtMs ?? Number.POSITIVE_INFINITY) - nowMs));
     cancel = clock.schedule(delayMs, () => {
       const lateByMs = clock.nowMs() - (nowMs + delayMs);
-      // If this process was delayed, handle the received heartbeats first.
+      // If this process was stalled, heartbeats may be waiting unread. Postpone the check, or nodes would seem down.
       if (lateByMs > periodMs) schedule(undefined);
       else check();
     });

@@ -7,7 +7,7 @@ import { applyReports, type ReportedStatus } from './core/task-status.ts';
 /** Reports that arrive within this time share a transaction. */
 const MIN_GAP_MS = 15;
 const MAX_GAP_MS = 1_000;
-/** The gap between writes grows by this much per call in the previous write, so agents report less under load. */
+/** Each call in a write delays the next write by this much. Agents wait for it, so they report less under load. */
 const GAP_PER_CALL_MS = 1;
 /** The maximum number of reports that wait while earlier ones are written. */
 const MAX_REPORTS_WAITING = 20_000;

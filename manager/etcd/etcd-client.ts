@@ -19,7 +19,7 @@ const CALL_TIMEOUT_MS = 3_000;
 const LOGIN_TIMEOUT_MS = 15_000;
 /** The largest response is a page of entries: at most 64 MiB plus framing. */
 const MAX_ANSWER_BYTES = 72 * 1024 * 1024;
-/** etcd treats more than one ping in 5 s as an attack. */
+/** Must stay above 5 s, because etcd disconnects clients that ping more often. */
 const PING_EVERY_MS = 10_000;
 const PING_TIMEOUT_MS = 3_000;
 const MAX_RECONNECT_BACKOFF_MS = 1_000;

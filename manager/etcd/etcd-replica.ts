@@ -148,7 +148,7 @@ async function loadAtStart(options: EtcdContext, isFirst: boolean): Promise<Outl
       const isEmpty = outline.headRevision === 0 && outline.lastIndex === 0;
       if (isEmpty === isFirst) return outline;
       if (isFirst) throw clusterExists();
-      // A running manager may be restoring the data.
+      // The log is empty. Retry until the deadline, because a running manager may be restoring the data.
       if (monotonicMs() >= untilMs) throw missingData();
     } catch (thrown) {
       const error = ensureError(thrown);

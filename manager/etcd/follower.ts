@@ -117,7 +117,7 @@ function watchUntilEnd(
   });
 }
 
-/** Applies the events of a watch; returns undefined when it can continue. */
+/** Applies the events of a watch. Returns why the watch must end, or undefined if it can continue. */
 function applyEvents(options: FollowerOptions, events: readonly WatchEvent[]): WatchEndReason | undefined {
   const { keys, onForeignChange } = options;
   for (const event of events) {

@@ -6,13 +6,13 @@ import type { EtcdContext } from './context.ts';
 import type { KeyValue } from './core/etcd-request.ts';
 import type { EtcdClient } from './etcd-client.ts';
 
-/** The renewal interval of a lease, which allows several failures before it ends. */
+/** The renewal interval of a lease: short enough that several renewals can fail before the lease expires. */
 const RENEW_EVERY_MS = 1_000;
 const RENEW_TIMEOUT_MS = 1_000;
 const RENEW_RETRY_MS = 200;
 /** This manager stops leading this long before its lease ends in etcd, so that there are never two leaders. */
 const LEASE_MARGIN_MS = 500;
-/** The time limit for revoking a lease, after which another manager can become leader at once. */
+/** The time limit for revoking a lease. Revoking lets another manager become leader before the lease would expire. */
 const REVOKE_TIMEOUT_MS = 1_000;
 
 /** The period during which this manager holds the key `leader` in etcd. */
@@ -196,7 +196,7 @@ export function startCampaign(options: CampaignOptions): Campaign {
     }
   };
 
-  /** Returns true when this manager was the leader. */
+  /** Tries to take the key `leader`. Returns false if another manager has it, or true after this term has ended. */
   const campaign = async (): Promise<boolean> => {
     const lease = await grantLease(options, options.leaseSeconds);
     try {

@@ -110,7 +110,7 @@ export async function load(
   }
   const first = (isFromSnapshot ? (latest?.index ?? 0) : journal.index()) + 1;
   const entries = await readEntries(client, keys, first, lastIndex, revision);
-  // The data that was read is older than entries that were applied in the meantime.
+  // A full reload must not undo entries that were applied while the data was being read.
   if (isFullReload && journal.index() !== indexBefore)
     throw new SkepError('FAILED_PRECONDITION', 'entries were applied while the state was read');
   if (isFullReload || journal.index() < (latest?.index ?? 0)) restoration?.finish();

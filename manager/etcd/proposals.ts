@@ -86,7 +86,7 @@ export function createProposals(options: EtcdContext): Proposals {
       for (const [index, { resolve }] of proposals.entries()) resolve(batch.first + index);
     } catch (thrown) {
       const error = ensureError(thrown);
-      // Whether the batch was written is unknown. A new leader reads the log to its end.
+      // The batch may or may not have been written. Step down: the next leader finds out by reading the log.
       if (hasCode(error, 'UNAVAILABLE')) currentTerm.lose('etcd does not respond');
       for (const { reject } of proposals) reject(error);
     }

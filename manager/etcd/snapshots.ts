@@ -112,7 +112,7 @@ async function deleteReplaced(
   { index, id }: SnapshotReference,
 ): Promise<void> {
   const { keys } = options;
-  // Entries before the previous snapshot only exist if an earlier deletion was interrupted.
+  // Start at 0, because an interrupted deletion may have left entries from before the previous snapshot.
   let first = 0;
   let last = previousIndex;
   do {

@@ -27,7 +27,7 @@ function namesOf(description: NodeDescription): ReadonlySet<string> {
 /** Returns the address from which a node shares images and volumes; undefined when it currently does not. */
 export function addressOf({ status, description }: Node): string | undefined {
   if (status.state !== 'ready' || description?.transferPort === undefined) return undefined;
-  // The node is certainly reachable there, because the overlay needs that address too.
+  // Prefer the data path address: other nodes must be able to reach it, because the overlay uses it.
   const host = description.dataPathAddress || status.address;
   if (host === '') return undefined;
   return `${host.includes(':') ? `[${host}]` : host}:${description.transferPort}`;

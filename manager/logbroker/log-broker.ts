@@ -282,7 +282,7 @@ function isComplete(state: BrokerState, query: LogQuery): boolean {
   }
   const { options, selector } = query.request;
   const view = state.store.view();
-  // No new lines can match after that time.
+  // Once `untilMs` has passed, no new line can match, so stop following.
   const isOver = options.untilMs !== undefined && state.clock.nowMs() > options.untilMs;
   if (options.follow && !isOver) return !selectionExists(view, selector);
   return selectTasks(view, selector).every((task) => query.covered.has(task.id));

@@ -36,7 +36,7 @@ interface Target {
 /** Adjusts the number of replicas of services with `autoscale` to the load that their nodes report. */
 export const decideAutoscale: Decide = (view, context, focus) => {
   const pass = createPass();
-  // Rounds the time down, so that an audit shortly after a check comes to the same result.
+  // Round the time down, so that all passes within one CHECK_MS interval come to the same result.
   const nowMs = Math.floor(context.nowMs / CHECK_MS) * CHECK_MS;
   for (const service of existingServices(pass, view, focus)) {
     if (service.spec.autoscale === undefined) {
@@ -147,7 +147,8 @@ function scaledUp(service: Service, samples: readonly LoadSample[], nowMs: numbe
     return tasks === undefined ? [] : [{ target, tasks }];
   });
   if (replicas === 0) {
-    // Usually the node that holds a waiting request asks for the first task. This code handles refused requests.
+    // A node that holds a request for the service asks for the first task itself. Requests that a node refused
+    // instead only show up in the samples, so start a task for them here.
     const isRequestNew = nowMs - (service.scaling?.changedAtMs ?? 0) >= IDLE_SAMPLES_MS;
     if (!isRequestNew || !recent.some(({ requests = 0 }) => requests > 0)) return undefined;
     return rescaled(service, 1, { cause: 'request', changedAtMs: nowMs });

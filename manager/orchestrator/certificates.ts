@@ -24,6 +24,7 @@ const MAX_UNUSED = 100;
  */
 export const decideCertificates: Decide = (view, { nowMs, newId }) => {
   const pass = createPass();
+  // Wait until all managers run a version of Skep that can store certificates.
   if (commonFormat(view) < THIRD_FORMAT) return toDecision(pass);
   const certificates = [...view.certificates.values()];
   const uploadedNames = certificates.filter(({ source }) => source === 'own').flatMap(({ names }) => names);
@@ -39,7 +40,7 @@ export const decideCertificates: Decide = (view, { nowMs, newId }) => {
     wanted.delete(host);
     if (source !== undefined) markUsed(pass, certificate, source);
     // A certificate stays until the leader has ended its order.
-    else if (certificate.order !== undefined) setUnused(pass, certificate, nowMs);
+    else if (certificate.order !== undefined) markUnused(pass, certificate, nowMs);
     // An unused certificate is kept if an authority signed it, unless HAProxy would prefer it to an uploaded wildcard.
     else if (uploadedNames.some((name) => isNameFor(name, host)) || !isFromAuthority(certificate, nowMs)) {
       remove(pass, certificate);
@@ -98,7 +99,7 @@ function markUsed(pass: Pass, certificate: SiteCertificate, source: ManagedSourc
   put(pass, { ...rest, source });
 }
 
-function setUnused(pass: Pass, certificate: SiteCertificate, nowMs: number): void {
+function markUnused(pass: Pass, certificate: SiteCertificate, nowMs: number): void {
   if (certificate.unusedSinceMs === undefined) put(pass, { ...certificate, unusedSinceMs: nowMs });
 }
 
@@ -112,6 +113,6 @@ function keepForReuse(pass: Pass, unused: readonly SiteCertificate[], nowMs: num
       continue;
     }
     wakeAt(pass, untilMs);
-    setUnused(pass, certificate, nowMs);
+    markUnused(pass, certificate, nowMs);
   }
 }

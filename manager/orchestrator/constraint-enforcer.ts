@@ -52,7 +52,7 @@ interface Capacity {
   readonly memoryBytes: number;
 }
 
-/** Unreported resources count as unlimited. */
+/** Returns the node's CPU and memory. A resource that the node has not reported counts as unlimited. */
 function capacityOf({ description }: Node): Capacity {
   return {
     nanoCpus: description?.nanoCpus || Number.POSITIVE_INFINITY,

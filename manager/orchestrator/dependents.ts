@@ -32,7 +32,7 @@ export function createDependencyCheck(view: StoreView): DependencyCheck {
   };
 }
 
-/** If the focus is wide (see Focus), adds the services that depend on other services or on the node of a volume. */
+/** When resources may have become free (`isWide`), adds the services that depend on others or on a volume's node. */
 export function withDependents(view: StoreView, focus: Focus | undefined): Focus | undefined {
   if (focus?.isWide !== true) return focus;
   const dependentIds: string[] = [];
@@ -44,7 +44,7 @@ export function withDependents(view: StoreView, focus: Focus | undefined): Focus
   const { isWide, isSliced } = focus;
   return {
     services: new Set([...focus.services, ...dependentIds]),
-    // The focus computes its nodes on demand.
+    // A getter, so that the original focus still computes its nodes only on demand.
     get nodes() {
       return focus.nodes;
     },

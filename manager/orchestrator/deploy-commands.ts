@@ -92,7 +92,7 @@ function advance(scope: ServicePass): void {
     if (isUpdated(scope)) startCommand(scope, job, deployCommands.after);
   } else if (phase !== 'failed') {
     if (phase !== 'done') put(pass, { ...others, deployment: { ...deployment, phase: 'done' } });
-    // A rollback ends the deployment while the command may still run.
+    // A rollback may have ended the deployment while the command was running, so stop the command.
     else if (job !== undefined) stopJob(scope, job);
   }
 }
@@ -133,7 +133,7 @@ function startCommand(
   });
 }
 
-/** Returns the task of an ended job. Its mounts stay while they are in use, or while a new volume has no node yet. */
+/** Returns the job's task spec without mounts, unless a task still uses them or a new volume has no node yet. */
 function withoutUnusedMounts(view: StoreView, { id, spec: { task } }: Service): TaskSpec {
   if (view.tasksOfService(id).some(({ status }) => !isTerminal(status.state))) return task;
   if (oneNodeVolumes(view, task).some(({ nodeId }) => nodeId === '')) return task;
@@ -142,14 +142,14 @@ function withoutUnusedMounts(view: StoreView, { id, spec: { task } }: Service): 
 }
 
 /**
- * Ends the job unless its command has succeeded. A task that was lost with its node would otherwise be replaced. The job
+ * Scales the job to zero unless its command has succeeded, so that a task lost with its node is not replaced. The job
  * stays for its logs, but without secrets, configs and networks, so that users can remove them.
  */
 function stopJob({ pass, view }: ServicePass, job: Service): void {
   const hasSucceeded = view
     .tasksOfService(job.id)
     .some(({ specVersion, status }) => specVersion === job.specVersion && status.state === 'COMPLETE');
-  // The job has a previous specification if a secret or config got a new version while the command ran.
+  // Drop `previousSpec` too. It exists if a secret or config got a new version while the command ran.
   const { previousSpec: _, ...others } = job;
   const { mode } = job.spec;
   const task = withoutUnusedMounts(view, job);

@@ -85,7 +85,8 @@ function applyVersion(pass: Pass, view: StoreView, nowMs: number, file: Secret |
     put(pass, next);
     addChanges(pass, revisionChanges(view, service, next, { nowMs, author }));
   }
-  // Clear `spreading` in a separate pass, because a large file fills a log entry.
+  // Once all services have this version, clear the file's `spreading` flag. That write needs a pass without other
+  // changes, because a large file fills a whole log entry.
   if (!isDone || pass.budget.changes.length > 0) return;
   const { spreading: _done, ...rest } = file;
   put(pass, rest);

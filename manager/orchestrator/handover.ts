@@ -67,6 +67,7 @@ export function replaceOldTasks(
   }
 }
 
+/** Reports whether an unplaced successor was created to start beside the old tasks, but may no longer do so. */
 function hasWrongOrder(
   { view, service }: HandoverContext,
   successor: Task,

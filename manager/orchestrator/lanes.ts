@@ -16,7 +16,7 @@ export interface Lane {
 export function lanesOf(view: StoreView, service: Service): readonly Lane[] {
   const { release, spec } = service;
   if (release === undefined || !isReleasing(service)) return [{ view, service }];
-  // The service changed after the release began, and `decideReleases` must end the release first.
+  // If the service changed after the release began, there are no lanes until `decideReleases` has ended the release.
   if (service.specVersion !== release.newVersion || spec.mode.kind !== 'replicated') return [];
   const { updateStatus: _, ...others } = service;
   const tasks = view.tasksOfService(service.id);

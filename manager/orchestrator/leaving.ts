@@ -148,8 +148,8 @@ export interface Turns {
 }
 
 /**
- * Successors that had to wait for a node may all become ready at once, so they replace the old tasks a few at a time.
- * Updates, drains and rebalancing share this limit. A `parallelism` of 0 means no limit.
+ * Lets at most `parallelism` successors (0: any number) replace their old tasks at a time. Successors that had to wait
+ * for a node could otherwise all do so at once. Updates, drains and rebalancing share this limit.
  */
 export function createTurns(scope: ServicePass, parallelism: number): Turns {
   const { pass, view, service } = scope;
@@ -248,7 +248,7 @@ export function isPaced({ spec: { minAvailable, update } }: Service): boolean {
   return !isDefaultPolicy && update.parallelism > 0;
 }
 
-/** Returns the tasks that will run soon. After a time limit, a task no longer counts. */
+/** Returns the tasks that will run soon, except those that have been starting for more than MAX_DRAIN_WAIT_MS. */
 export function startingTasks(scope: ServicePass): readonly Task[] {
   const tasks = scope.view.tasksOfService(scope.service.id);
   return tasks.filter(

@@ -7,7 +7,7 @@ import { heldServices } from '../store/core/volume-holds.ts';
 import { oneNodeVolumes } from '../store/core/volume-places.ts';
 import type { Decision, DecisionContext, Focus, StoreView } from '../store/store.ts';
 
-/** The approximate number of tasks in a slice of a pass: one or two milliseconds per controller. */
+/** A sliced pass (`Focus.isSliced`) ends after about this many tasks, which takes one or two milliseconds. */
 const TASKS_IN_SLICE = 4_000;
 
 /**
@@ -20,6 +20,7 @@ export interface Pass {
   currentId: string;
   /** Wake-up times by ID of the service or node. */
   readonly wakes: Map<string, number>;
+  /** The IDs that are left for the next pass. */
   readonly unfinished: string[];
 }
 

@@ -24,7 +24,7 @@ export function firstDesiredState(view: StoreView, tasks: readonly Task[]): 'REA
   return stoppingTasks(view, tasks).length > 0 ? 'READY' : 'RUNNING';
 }
 
-/** Returns the latest time at which a task that waits at READY should run. */
+/** Returns when a task at READY may run: after its start delay, and once its predecessors stop or time out. */
 export function promotionAtMs(view: StoreView, slot: Slot, waiting: Task): number {
   const notBeforeMs = waiting.startNotBeforeMs ?? waiting.createdAtMs;
   const waits = stoppingTasks(view, slot.all).map((task) =>

@@ -11,7 +11,10 @@ import { isPaused, isUpdating } from './update-progress.ts';
 /** The maximum number of concurrent moves when the service has no update parallelism. */
 const MAX_MOVES = 100;
 
-/** Asks the scheduler for up to `limit` running tasks to move, so that nodes have similar numbers of tasks. */
+/**
+ * Asks the scheduler for up to `limit` running tasks to move, so that nodes have similar numbers of tasks. With
+ * `recomputesRows`, the scheduler rebuilds its table of nodes instead of using the cached one.
+ */
 export type PlanRebalance = (
   view: StoreView,
   context: DecisionContext,

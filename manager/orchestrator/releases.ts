@@ -131,7 +131,7 @@ function nextService(scope: ReleasePass): Service {
   if (release.state === 'withdrawing') return stopNewTasks(scope, tasks);
   if (release.state === 'finishing') return stopOldTasks(scope, tasks);
   if (service.specVersion !== release.newVersion) return endSuperseded(scope);
-  // A service that scaled itself to zero gets no requests at the moment, and continues with both versions.
+  // If a user scaled the service to zero, finish the release. If autoscaling did, the release continues.
   const isScaledToZero = replicasOf(service.spec.mode) === 0 && service.spec.autoscale === undefined;
   if (isScaledToZero) return withRelease(service, { ...release, state: 'finishing', sinceMs: nowMs });
   const failure = findFailure(scope, tasks);
@@ -225,7 +225,7 @@ function awaitTasks({ view, context, service, release }: ReleasePass, tasks: rea
   return { ...release, state, sinceMs: context.nowMs, share: shareOfStep(release) };
 }
 
-/** Reports whether nodes measure the new version's responses. A forecast has no loads, and assumes good responses. */
+/** Reports whether nodes measure the new version's responses. In a forecast (plan/forecast.ts), they never do. */
 function isMeasuringRequests({ view, context, service, release }: ReleasePass): boolean {
   const isRouted = release.share > 0 && ingressOf(service.spec) !== undefined && hasWebServer(view);
   return isRouted && context.loads !== undefined;
@@ -233,7 +233,7 @@ function isMeasuringRequests({ view, context, service, release }: ReleasePass): 
 
 /** The interval at which the request statistics of the new version are read, stored and judged. */
 const MEASURE_MS = 2_000;
-/** A little less than the time for which the leader keeps samples, because these are some seconds apart. */
+/** The longest period that is measured. The margin ensures that the leader still has a sample from its start. */
 const LONGEST_WINDOW_MS = LOAD_WINDOW_MS - 30_000;
 
 /** Returns the request statistics of the new version in the current step, as far as this leader knows them. */

@@ -68,9 +68,9 @@ function restartTasks(scope: MovesContext): void {
   const { pass, view, context, service, placement, dependencies } = scope;
   const tasks = view.tasksOfService(service.id);
   const moves = createMoves(scope);
-  const isGone = (task: Task): boolean => isLost({ pass, view, context, service, moves }, task);
+  const isLostTask = (task: Task): boolean => isLost({ pass, view, context, service, moves }, task);
   const needsCheck = (task: Task): boolean =>
-    waitsAtReady(task) || isGone(task) || moves.departureOf(task) !== undefined;
+    waitsAtReady(task) || isLostTask(task) || moves.departureOf(task) !== undefined;
   const slots = new Set(tasks.filter(needsCheck).map(slotKeyOf));
   if (slots.size === 0) return;
   const isOutdated = createOutdatedCheck(view, service, placement);
@@ -268,7 +268,7 @@ function promote(scope: SlotPass): void {
     if (waitsForPredecessor(waiting) && slot.wanted.length > 1) continue;
     const atMs = promotionAtMs(view, slot, waiting);
     if (context.nowMs < atMs) wakeAt(pass, atMs);
-    // The next pass creates a task that gets its own port and address.
+    // The predecessor still holds the port or address. Stop this task; the next pass creates one with its own.
     else if (isPortOrAddressTaken(slot, waiting)) put(pass, shutDown(waiting));
     else if (arrivingVolume(view, waiting.spec) !== undefined) continue;
     // Dependencies may fail while the task is prepared, so they are checked afterwards.

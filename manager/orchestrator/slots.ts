@@ -96,7 +96,7 @@ interface NewTask {
 /** What a task runs: a version of the specification with its secrets and configs. */
 export type TaskVersion = Pick<Task, 'spec' | 'specVersion' | 'files'>;
 
-/** Shared by all tasks to save memory, because there may be a million. */
+/** An empty array that all tasks share, to save memory in clusters with up to a million tasks. */
 const NONE: readonly never[] = [];
 
 function currentVersion({ spec, specVersion }: Service): TaskVersion {

@@ -26,8 +26,8 @@ export function stopSurplus(
     }
     for (const task of wanted) {
       const { waitsFor, ...status } = task.status;
-      const isStale = isRunning(task) && waitsFor !== undefined && !surplus.includes(task);
-      if (isStale) put(pass, { ...task, status: { ...status, message: '' } });
+      const hasOldWait = isRunning(task) && waitsFor !== undefined && !surplus.includes(task);
+      if (hasOldWait) put(pass, { ...task, status: { ...status, message: '' } });
     }
   }
 }
@@ -101,7 +101,7 @@ export function slotsToRemove(filled: readonly Slot[], count: number): readonly 
     .map((ranked) => ranked.slot);
 }
 
-/** Unlike a subtraction, also compares two infinite numbers. */
+/** A comparator that also works for two infinite numbers, whose difference is NaN. */
 function compareNumbers(left: number, right: number): number {
   return left === right ? 0 : left - right;
 }

@@ -128,8 +128,10 @@ function isDone(task: Task): boolean {
 }
 
 interface SlotFacts {
+  /** True when the update has created a task in a slot that had another version. */
   readonly isChanged: boolean;
   readonly isStarting: boolean;
+  /** True when a new task has run, or has ended by itself. */
   readonly isSettled: boolean;
   /** True when the delay after the new task is over. */
   readonly isDelayOver: boolean;

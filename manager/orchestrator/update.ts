@@ -148,7 +148,7 @@ function advance(
   });
   for (const { settledAtMs, deadlineAtMs = 0 } of changing) {
     if (deadlineAtMs > context.nowMs) wakeAt(pass, deadlineAtMs);
-    // A slot that is still changing after this time waits for another task, not for a timer.
+    // Wake up when the update delay ends. If it has already ended, the slot waits for a task and needs no timer.
     const delayEndMs = (settledAtMs ?? 0) + delayMs;
     if (delayEndMs > context.nowMs) wakeAt(pass, delayEndMs);
   }

@@ -37,7 +37,7 @@ export function endBackupRun(
     .filter(({ run }) => run?.id === runId)
     .map(({ run: _, lastGood: before, last, ...backup }) => {
       const good = last !== undefined && last.problem === undefined ? last : before;
-      // After a failure, the last successful result is stored too.
+      // If this run failed, keep the last successful result as `lastGood`.
       const lastGood = result.problem === undefined || good === undefined ? {} : { lastGood: good };
       return { kind: 'put', object: { ...backup, last: result, ...lastGood } };
     });

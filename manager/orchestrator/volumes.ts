@@ -29,7 +29,7 @@ export const decideVolumes: Decide = (view, { nowMs }) => {
 };
 
 function firstNodeOf(view: StoreView, { spec, updatedAtMs }: Volume): string | undefined {
-  // An ended task from before the volume's last change may have used it on an earlier node.
+  // Ignore ended tasks from before the volume's last change: they may have used it on an earlier node.
   const hasPreparedVolume = (task: Task): boolean =>
     isPrepared(task) || (wasPrepared(task) && task.createdAtMs >= updatedAtMs);
   return servicesMounting(view, spec.name)

@@ -57,8 +57,8 @@ export function* forecastChange<T>(
   const state = createState();
   const objects = [...objectsOf(current)];
   const { index } = current;
-  for (let start = 0; start < objects.length; start += OBJECTS_PER_SLICE) {
-    restoreObjects(state, objects.slice(start, start + OBJECTS_PER_SLICE));
+  for (let first = 0; first < objects.length; first += OBJECTS_PER_SLICE) {
+    restoreObjects(state, objects.slice(first, first + OBJECTS_PER_SLICE));
     yield;
   }
   state.index = index;
@@ -74,7 +74,7 @@ export function* forecastChange<T>(
       agents.update(applyTransaction(state, { changes: updates, proposedAtMs }, state.index + 1));
     },
   };
-  // Schedules are ignored, because their runs are not caused by the change.
+  // Skip schedules, whose runs the change does not cause, and deploy commands, which are assumed to succeed.
   const untimedControllers = controllers.filter(
     ({ name }) => !['schedules', 'deploy-commands'].includes(name),
   );

@@ -107,7 +107,7 @@ function requireCompatibleVersion(view: StoreView, nodeId: string): void {
   const others = new Map(nodes);
   others.delete(nodeId);
   const joining = nodes.get(nodeId);
-  // A node that joins as a manager has not sent its description yet.
+  // A new node that joins directly as a manager has sent no description yet, so its version cannot be checked.
   if (joining?.spec.role !== 'manager' || joining.description === undefined) return;
   const needed = Math.max(commonFormat({ nodes: others }), formatOfObjects(view));
   if (formatOfNode(joining) >= needed) return;
@@ -220,7 +220,7 @@ async function requireStillLeading(store: Store, nodeId: string): Promise<void> 
   }
 }
 
-/** The code NOT_LEADER would claim that nothing was changed, but the node already has the role worker. */
+/** Uses UNAVAILABLE, because NOT_LEADER would imply that nothing has changed, and the node is already a worker. */
 function stillMemberError(nodeId: string, reason: string, cause?: unknown): SkepError {
   return new SkepError('UNAVAILABLE', `node ${nodeId} is still part of the quorum: ${reason}`, {
     help: 'try again in a moment',

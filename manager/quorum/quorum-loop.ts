@@ -73,7 +73,7 @@ export function startQuorumLoop(dependencies: QuorumLoopDependencies): QuorumLoo
   };
 }
 
-/** Runs one check with at most one step. Never rejects. */
+/** Returns a function that runs one check with at most one step, and never rejects. */
 function createCheck({ store, quorum, nodeId, clock, log }: QuorumLoopDependencies) {
   let lastContacts: LastContacts = new Map();
   let loggedBlocks: readonly string[] = [];
@@ -155,7 +155,7 @@ export async function removeMember(quorum: QuorumControl, raftId: number): Promi
 
 /** These errors are normal while the leader changes, or while another membership change is in progress. */
 const EXPECTED_ERRORS: ReadonlySet<string> = new Set(['UNAVAILABLE', 'NOT_LEADER']);
-/** Raft may refuse a step once or twice, because it has just forgotten which members it has heard from. */
+/** Earlier failures are normal: Raft may refuse a step right after it has reset its record of active members. */
 const WARN_AFTER_FAILURES = 3;
 
 /** Logs a repeated failure once, until it changes or the step succeeds. */

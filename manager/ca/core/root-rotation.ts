@@ -58,7 +58,7 @@ export function rootsForNodes(cluster: Cluster, nodeCount: number): ClusterRoots
   const { rootRotation } = cluster;
   return {
     certificatesPem: trustedRootsPem(cluster),
-    // Until all nodes trust the new root, a certificate of any valid root is accepted.
+    // Empty until all nodes trust the next root. Naming the root here makes the nodes renew their certificates.
     signingRoot: rootRotation?.isSigning === true ? rootRotation.nextHash : '',
     renewWithinMs: MIN_RENEW_WITHIN_MS + RENEW_WITHIN_MS_PER_NODE * nodeCount,
   };

@@ -16,7 +16,7 @@ import type {
 } from './core/order-step.ts';
 import { describeProblem } from './core/order-step.ts';
 
-/** How often a request is tried with a new nonce. Nonces expire, and the test server Pebble refuses some on purpose. */
+/** The maximum attempts after a refused nonce. Nonces expire, and the test server Pebble refuses some on purpose. */
 const MAX_NONCE_TRIES = 12;
 /** The maximum number of pages read from the list of orders. */
 const MAX_PAGES = 20;
@@ -98,7 +98,7 @@ export interface AcmeClient {
   register(account: NewAccount): Promise<string>;
   /** Returns the URL of an unfinished order that the predicate accepts, if the authority lists orders. */
   findOrder(accept: (order: AuthorityOrder) => boolean): Promise<string | undefined>;
-  /** `replaces` is the identifier of the certificate that will be replaced; empty for none. */
+  /** Creates an order and returns its URL. `replaces` identifies the certificate to renew; empty for none. */
   newOrder(names: readonly string[], replaces: string): Promise<string>;
   order(url: string): Promise<AcmeResponse<AuthorityOrder>>;
   authorization(url: string): Promise<Authorization>;

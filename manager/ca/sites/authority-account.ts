@@ -24,7 +24,7 @@ function putAccount(view: StoreView, account: AcmeAccount): readonly Change[] {
   return [{ kind: 'put', object: { ...cluster, acmeAccounts: { items: [...others, account] } } }];
 }
 
-/** Before the first order, the account may only have the credentials of `--acme-key-id`. */
+/** Reports whether the account has a private key. One that `--acme-key-id` created has none until the first order. */
 function hasKey(account: AcmeAccount | undefined): boolean {
   return account !== undefined && account.keyPem !== '';
 }

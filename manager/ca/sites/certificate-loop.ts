@@ -37,7 +37,7 @@ const RENEWAL_INFO_RETRY_MS = 3_600_000;
 export type CertificateLoopOptions = Omit<OrderOptions, 'signal'>;
 
 interface Runner extends OrderOptions {
-  /** The earliest time of the next request for the renewal time, by certificate ID. */
+  /** When the authority may next be asked when to renew a certificate, by certificate ID. */
   readonly askAtMs: Map<string, number>;
 }
 

@@ -20,7 +20,7 @@ export interface RecordChange {
 const CANNOT_RUN = 126;
 const NOT_FOUND = 127;
 
-/** Changes a TXT record. Resolves when the DNS servers answer with it. */
+/** Changes a TXT record. Resolves when the DNS servers reflect the change. */
 export type ChangeRecord = (provider: string, change: RecordChange) => Promise<void>;
 
 /** Returns a function that changes a record by running the provider's executable in `folder`. */

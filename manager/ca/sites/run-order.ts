@@ -26,7 +26,7 @@ import { renewalIdOf, requireIssued, signingRequestFor } from './issued-certific
 const ORDER_TIMEOUT_MS = 30 * 60_000;
 /** How long requests are repeated while the authority does not respond. */
 const RETRY_TIMEOUT_MS = 2 * 60_000;
-/** How long to wait until all nodes can answer a challenge. A slower node is probably down, and gets no requests. */
+/** How long to wait until all nodes can answer a challenge. A slower node is probably down, so it is ignored. */
 const CONFIRM_TIMEOUT_MS = 60_000;
 const CHECK_AGAIN_MS = 100;
 const POLL_MS = 500;

@@ -348,7 +348,7 @@ export function isSameAssignment(left: AssignmentItem, right: AssignmentItem): b
 
 /**
  * The agent itself reports the status of a task, so changes of these fields are not sent back to it. The exception is a
- * terminal state, because managers may set one that the agent does not know (REJECTED by a changed constraint, ORPHANED).
+ * change to a terminal state, because the managers can also end a task, for example as ORPHANED.
  */
 const FIELDS_OF_STATUS: ReadonlySet<string> = new Set([
   'status',

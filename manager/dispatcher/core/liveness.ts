@@ -35,7 +35,7 @@ export interface LivenessDecision {
   readonly expired: readonly string[];
   /** Nodes whose machine the leader should try to reach now. */
   readonly suspects: readonly string[];
-  /** The time at which the next node would expire; undefined without one. */
+  /** When the nodes must be checked again; undefined if all of them have expired. */
   readonly nextAtMs: number | undefined;
 }
 
@@ -103,7 +103,7 @@ function nextProbeMs(heartbeat: Heartbeat, probe: ProbeResult | undefined): numb
   return Math.max(suspectAtMs(heartbeat), retryAtMs);
 }
 
-/** Reports whether at least half of the nodes send heartbeats in time. Otherwise this manager may have lost its network. */
+/** Reports whether at least half of the nodes send heartbeats in time. If not, this manager may be cut off. */
 function receivesMostHeartbeats(view: StoreView, table: SessionTable, nowMs: number): boolean {
   let upCount = 0;
   let onTimeCount = 0;

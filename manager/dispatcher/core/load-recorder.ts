@@ -23,9 +23,9 @@ const SERVICES_PERIOD_MS = 500;
 const LATE_MS = 4_000;
 /** A connected node that sends no report for this time is assumed to run a version of Skep that cannot report. */
 const SILENT_MS = 15_000;
-/** The minimum interval between samples: a little shorter than that of reports, because their interval has jitter. */
+/** The minimum interval between samples. It is below LOAD_PERIOD_MS, because reports may arrive a little early. */
 const SAMPLE_MS = 850;
-/** Rates over shorter times vary too much. */
+/** The shortest interval over which a rate is calculated. Shorter intervals give too much noise. */
 const MIN_RATE_MS = 300;
 /** The interval between two entries in the request history of a task. */
 const HISTORY_MS = 5_000;

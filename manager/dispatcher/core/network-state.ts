@@ -88,8 +88,8 @@ export function createNetworkStates(): NetworkStates {
     version: () => version,
     deltaFrom(from) {
       if (from === version) return NO_DELTA;
-      const current = deltas.get(from);
-      if (current !== undefined) return current;
+      const cached = deltas.get(from);
+      if (cached !== undefined) return cached;
       if ((history[0]?.version ?? Number.POSITIVE_INFINITY) > from + 1) return undefined;
       const keys = new Map<string, AssignmentKey>();
       for (const entry of history)

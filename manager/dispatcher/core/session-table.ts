@@ -84,7 +84,7 @@ const MAX_KEYS_KEPT = 4;
 /** The maximum number of trusted roots stored per node: more than can be valid at once, even after many rotations. */
 const MAX_ROOTS_KEPT = 100;
 
-/** Release 0.2.0 reports the version 0.1.0, but also a log format, which release 0.1.0 does not have. */
+/** Returns the node's real version. Release 0.2.0 calls itself 0.1.0, but unlike 0.1.0 it reports a log format. */
 function versionOf({ engineVersion, logFormat = 0 }: NodeDescription): string {
   return engineVersion === '0.1.0' && logFormat > 0 ? '0.2.0' : engineVersion;
 }
@@ -122,7 +122,7 @@ export function describeNode(
   return [{ kind: 'put', object: { ...node, description: limited } }];
 }
 
-/** The leader's own agent connects over the loopback interface, whose address is useless for other nodes. */
+/** Replaces a loopback address, from which the leader's own agent connects, with the address of the manager. */
 function reachableAddress({ manager }: Node, address: string): string {
   const isLoopback = address === '::1' || address.startsWith('127.');
   return isLoopback && manager !== undefined ? hostOfPeer(manager.address) : address;

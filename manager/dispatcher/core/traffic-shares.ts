@@ -19,9 +19,9 @@ export function createTrafficShares(view: StoreView): (task: Task) => TrafficSha
     if (!isServing(task) || state === 'down') return false;
     if (state !== 'disconnected') return true;
     // A task on a disconnected node is only used if the service has no task on a connected node.
-    const isConnected = connectedServices.get(task.serviceId) ?? hasConnectedTask(view, task.serviceId);
-    connectedServices.set(task.serviceId, isConnected);
-    return !isConnected;
+    const hasOtherTask = connectedServices.get(task.serviceId) ?? hasConnectedTask(view, task.serviceId);
+    connectedServices.set(task.serviceId, hasOtherTask);
+    return !hasOtherTask;
   };
   return (task) => {
     const share: TrafficShare = {
@@ -101,8 +101,8 @@ const ID_CHARACTERS = 12;
 /** Reports whether the task accepts traffic, if its node is connected. */
 export function isServing({ status, desiredState }: Task): boolean {
   const { state, health } = status;
+  // A `failing` task has failed a check but is not unhealthy yet, so it still gets traffic.
   const isHealthy = health === undefined || health === 'healthy' || health === 'failing';
-  // An unhealthy task gets no traffic, even if it is not restarted.
   return state === 'RUNNING' && desiredState === 'RUNNING' && isHealthy;
 }
 

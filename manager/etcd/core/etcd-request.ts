@@ -157,7 +157,7 @@ function compareEntries(
       differences.push({ kind: 'foreign-key', ...(index === undefined ? {} : { index }) });
       continue;
     }
-    // The leader is deleting the entries before the snapshot.
+    // Ignore entries that the snapshot covers: the leader has not deleted them yet.
     if (index < next) continue;
     for (; next < index && differences.length < MAX_DIFFERENCES; next++)
       differences.push({ kind: 'entry-missing', index: next });

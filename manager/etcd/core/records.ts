@@ -241,7 +241,7 @@ function invalid(message: string): SkepError {
   return invalidArgument(message, { help: EXAMPLE });
 }
 
-/** By default etcd accepts 128 operations per transaction, one of which writes the head. */
+/** Well below etcd's default limit of 128 operations per transaction. A batch also needs one to write `head`. */
 export const MAX_BATCH_ENTRIES = 64;
 /** By default etcd accepts requests up to 1.5 MiB; a single entry has at most 1 MiB plus its header. */
 export const MAX_BATCH_BYTES = 1024 * 1024;

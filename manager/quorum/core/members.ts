@@ -58,7 +58,7 @@ export function keepsQuorumWithout(
   return remaining.filter(isAvailable).length >= quorumOf(remaining.length);
 }
 
-/** Reports whether the member is reachable at this moment. Unlike `reachability`, this includes short interruptions. */
+/** Reports whether the member is reachable at this moment. Unlike `reachability`, false in a short outage. */
 export function isReachableNow({ isReachable }: ObservedMember): boolean {
   return isReachable;
 }
@@ -93,7 +93,7 @@ export function createRetryPlan() {
   const attempts = new Map<string, Attempts>();
   return {
     mayTry: (key: string, nowMs: number) => (attempts.get(key)?.nextAtMs ?? 0) <= nowMs,
-    /** Returns the number of consecutive failures, and whether the last one had another reason. */
+    /** Returns the number of consecutive failures, and whether the reason differs from the previous one. */
     failed(
       key: string,
       reason: string,

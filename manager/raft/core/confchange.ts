@@ -22,8 +22,8 @@ export interface MemberChange {
 }
 
 /**
- * `auto` uses a joint configuration only for several changes. The other two always use one, which the leader leaves
- * automatically or only when an empty change is proposed.
+ * `auto` uses a joint configuration only for several changes; the other two always use one. The leader leaves it
+ * automatically, except with `joint-explicit`, where the application must propose an empty change.
  */
 export type ChangeTransition = 'auto' | 'joint-implicit' | 'joint-explicit';
 

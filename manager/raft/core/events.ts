@@ -20,7 +20,7 @@ export type RaftEvent =
 /** Why a member does not campaign: it cannot become leader, or has a configuration change to apply first. */
 export type ElectionRefusal = 'unpromotable' | 'pending-config-change';
 
-/** Why a proposed change became an empty entry. `does-not-fit`: no voter would remain, or it must be joint. */
+/** Why a proposed change became an empty entry. `does-not-fit`: it leaves no voter, or needs joint consensus. */
 export type ConfChangeRefusal = 'earlier-change-unapplied' | 'still-joint' | 'not-joint' | 'does-not-fit';
 
 /** Why a snapshot was refused: the member is leader or candidate, or is not in the snapshot's configuration. */

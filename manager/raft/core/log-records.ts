@@ -122,7 +122,7 @@ function addRecord(segment: SegmentBytes, offset: number, record: LogRecord, con
   content.entries.push({ index, term, payload, ...(type === undefined ? {} : { type }) });
 }
 
-/** Throws unless an entry continues the log, or replaces its end and is marked so. Terms never decrease. */
+/** Throws unless the entry continues the log or is marked as replacing its end. Also throws if the term decreases. */
 function checkOrder(segment: SegmentBytes, offset: number, record: LogRecord, content: LogContent): void {
   const { index, term, marks = 0 } = record;
   const last = lastIndexOf(content);

@@ -13,7 +13,8 @@ import { KEY_CHECK_BYTES, SALT_BYTES } from '../seal.ts';
  * The record header has its own checksum, so that a damaged length is not mistaken for a truncated record. Flag 1
  * marks the first record of a batch. A batch is written only after the previous one is durable, so a damaged record
  * followed by a later batch cannot be an interrupted write. The other flags are the marks below; a record without any
- * is an ordinary entry that continues the log. Before sealing, a group is the length of each entry as u32 + the entry.
+ * is an ordinary entry that continues the log. Sealed means encrypted and authenticated. The payload of a group
+ * is a sequence of entries, each preceded by its length as u32.
  */
 
 const SEGMENT_MAGIC = Buffer.from('SKEPLOG1', 'latin1');
@@ -97,7 +98,7 @@ export function encodeSegmentHeader(header: SegmentHeader): Uint8Array {
   return bytes;
 }
 
-/** Segments are created atomically, so a header is never incomplete. */
+/** Returns undefined for a damaged header. Segments are created atomically, so a crash cannot cause that. */
 export function decodeSegmentHeader(segment: Buffer): SegmentHeader | undefined {
   if (!isIntactHeader(segment, SEGMENT_MAGIC, SEGMENT_CRC_OFFSET)) return undefined;
   return {
@@ -107,7 +108,7 @@ export function decodeSegmentHeader(segment: Buffer): SegmentHeader | undefined 
   };
 }
 
-/** Terms and entry indexes start at 1. */
+/** Encodes a record. Its term must be at least 1, and so must its index if the record contains entries. */
 export function encodeRecord(record: LogRecord): Uint8Array {
   const marks = record.marks ?? 0;
   const firstIndex = (marks & (MARK_HARD_STATE | MARK_RESTART)) === 0 ? 1 : 0;
@@ -124,7 +125,7 @@ export function encodeRecord(record: LogRecord): Uint8Array {
   return bytes;
 }
 
-/** The payload is a view of `segment`, not a copy. */
+/** Decodes the record at `offset`. Its payload is a view of `segment`, not a copy. */
 export function decodeRecordAt(segment: Buffer, offset: number): RecordAt {
   if (offset === segment.byteLength) return { kind: 'end' };
   // A file ends inside a record header only after an interrupted write.

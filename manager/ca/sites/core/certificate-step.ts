@@ -117,15 +117,18 @@ export function withClusterSignature(
   return { ...certificate, ...issued, issuedAtMs: nowMs };
 }
 
-/** Returns the certificate after a successful order. A certificate of a staging authority is not stored. */
+/**
+ * Returns the certificate after a successful order. If the order was only a trial at the staging authority after a
+ * failure, its certificate is discarded, and the real order becomes due at once.
+ */
 export function withIssued(
   { order, problem, renewAtMs: _, ...certificate }: SiteCertificate,
   issued: Issued,
   { server, secondServer }: AcmeSpec,
   nowMs: number,
 ): SiteCertificate {
-  const isUsed = order?.server === server || order?.server === secondServer;
-  if (!isUsed && problem !== undefined) {
+  const isRealOrder = order?.server === server || order?.server === secondServer;
+  if (!isRealOrder && problem !== undefined) {
     return { ...certificate, problem: { ...problem, rehearsed: true }, renewAtMs: nowMs };
   }
   return {

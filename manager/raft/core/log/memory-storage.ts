@@ -28,7 +28,7 @@ export const EMPTY_SNAPSHOT: Snapshot = { index: 0, term: 0, confState: EMPTY_CO
 export function createMemoryStorage(): MemoryStorage {
   let hardState = EMPTY_HARD_STATE;
   let snapshot = EMPTY_SNAPSHOT;
-  /** Index and term of the entry before the first one in `entries`. */
+  /** Index and term of the entry before the first one in `log`. */
   let offset = 0;
   let offsetTerm = 0;
   let log: Entry[] = [];
@@ -52,7 +52,7 @@ export function createMemoryStorage(): MemoryStorage {
       hardState = next;
     },
     append: (entries) => {
-      // Compacted entries are known to be the same.
+      // Skip entries that are already compacted: they are committed, so they cannot differ.
       const fresh = entries.filter((entry) => entry.index > offset);
       const first = fresh[0];
       if (first === undefined) return;
