@@ -28,9 +28,11 @@ export interface Agenda {
 }
 
 export function createAgenda(): Agenda {
+  /** The position in the store's journal up to which changes have been seen. */
   let mark: Bookmark | undefined;
   let unfinished: readonly string[] = [];
   let waitsFor: Decision['waitsFor'];
+  /** True if the current pass includes everything that waits for resources (see Focus). */
   let isWide = true;
   let isAuditDue = false;
   let isAuditing = false;
@@ -53,7 +55,7 @@ export function createAgenda(): Agenda {
     return ids;
   };
 
-  const audit = (view: StoreView): Focus | undefined => {
+  const nextAuditFocus = (view: StoreView): Focus | undefined => {
     const rest = new Set(unaudited);
     if (rest.size === 0 && !isAuditDue) return undefined;
     isAuditing = true;
@@ -83,7 +85,7 @@ export function createAgenda(): Agenda {
       }
       const { services, servicesOfTasks, nodes, isOtherChanged } = changed;
       const isChanged = services.size + servicesOfTasks.size + nodes.size > 0 || isOtherChanged;
-      if (!isChanged && extraIds.length === 0) return audit(view);
+      if (!isChanged && extraIds.length === 0) return nextAuditFocus(view);
       const mayHaveFreeResources = waitsFor === 'anything' || (waitsFor === 'nodes' && changed.uses.size > 0);
       const focus = focusOn(view, changed, extraIds, mayHaveFreeResources || dueNow.includes(ALL));
       if (due.size > 0) {

@@ -53,6 +53,7 @@ export function scaleFromZero(service: Service, nowMs: number): Service | undefi
   return isAsleep ? rescaled(service, 1, { cause: 'request', changedAtMs: nowMs }) : undefined;
 }
 
+/** Returns the service with a new replica count, and records the change and its reason in `scaling`. */
 export function rescaled(
   service: Service,
   replicas: number,

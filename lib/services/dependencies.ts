@@ -41,7 +41,7 @@ export function unmetDependency(view: ServicesAndTasks, { dependsOn }: ServiceSp
     if (service === undefined)
       return `waits until ${name} ${CONDITION_TEXTS[condition]}: the service does not exist yet`;
     const { done, wanted } =
-      condition === 'completed' ? countRuns(view, service) : countTasks(view, service, condition);
+      condition === 'completed' ? countCompletedSlots(view, service) : countTasks(view, service, condition);
     const isMet = condition === 'completed' ? done >= wanted && done > 0 : done > 0;
     if (!isMet) return `waits until ${name} ${CONDITION_TEXTS[condition]}: ${done} of ${wanted}`;
   }
@@ -57,17 +57,19 @@ function countTasks(view: ServicesAndTasks, service: Service, condition: 'starte
   const { mode } = service.spec;
   const tasks = view.tasksOfService(service.id);
   const isUp = condition === 'started' ? hasStarted : isHealthy;
-  const done = tasks.filter((task) => isDone(service, task) || (isUp(task) && isReported(view, task))).length;
+  const done = tasks.filter(
+    (task) => isCompletedJobTask(service, task) || (isUp(task) && isOnReadyNode(view, task)),
+  ).length;
   const wanted = tasks.filter(isWanted).length;
   return { done, wanted: Math.max('replicas' in mode ? mode.replicas : wanted, done) };
 }
 
 /** Reports whether the task's node is ready. Otherwise the stored task state may be stale, as after a power failure. */
-function isReported({ nodes }: ServicesAndTasks, { nodeId }: Task): boolean {
+function isOnReadyNode({ nodes }: ServicesAndTasks, { nodeId }: Task): boolean {
   return nodes.get(nodeId)?.status.state === 'ready';
 }
 
-/** A task with a health check stays STARTING until the check passes. */
+/** STARTING counts as started, because a task with a health check stays in that state until the check passes. */
 function hasStarted(task: Task): boolean {
   const { state } = task.status;
   return isWanted(task) && (state === 'STARTING' || state === 'RUNNING');
@@ -79,14 +81,14 @@ function isHealthy(task: Task): boolean {
   return isWanted(task) && state === 'RUNNING' && health === 'healthy';
 }
 
-function isDone({ spec, specVersion }: Service, task: Task): boolean {
+function isCompletedJobTask({ spec, specVersion }: Service, task: Task): boolean {
   return isJob(spec.mode) && task.specVersion === specVersion && task.status.state === 'COMPLETE';
 }
 
 /**
  * Counts completed tasks: for a job, those of its current run; for other services, the slots whose last task succeeded.
  */
-function countRuns(view: ServicesAndTasks, { id, spec, specVersion }: Service): Count {
+function countCompletedSlots(view: ServicesAndTasks, { id, spec, specVersion }: Service): Count {
   const slots = new Map<string, boolean>();
   for (const task of view.tasksOfService(id)) {
     if (task.specVersion !== specVersion || task.desiredState === 'REMOVE') continue;
@@ -99,8 +101,8 @@ function countRuns(view: ServicesAndTasks, { id, spec, specVersion }: Service): 
 }
 
 /**
- * Returns the dependency cycle of a service as names, starting and ending with its own; undefined without one. `spec`
- * replaces the stored specification of the same name.
+ * Returns the dependency cycle of a service as a list of names that starts and ends with that service; undefined if
+ * there is no cycle. `spec` replaces the stored specification of the same name.
  */
 export function dependencyCycle(
   servicesBy: ServicesByName,

@@ -18,8 +18,9 @@ export function isHeldBack({ deployment }: DeployedService): boolean {
 }
 
 /**
- * Returns the specification with which a service that scales to zero wakes while its current version is held back;
- * undefined if there is none. A service that a user has stopped stays without tasks until the command has succeeded.
+ * Returns the previous specification if the service may run it to scale up from zero while the current version is held
+ * back; otherwise undefined. Only a service that autoscales to zero may do so. Any other service without tasks waits
+ * until the before-deploy command has succeeded.
  */
 export function specForWaking(service: Service): ServiceSpec | undefined {
   const { spec, previousSpec, deployment } = service;
@@ -39,7 +40,8 @@ export function newDeployment(
 }
 
 /**
- * Returns the updated service with the state of its deploy commands. `isNewVersion` means that its tasks are replaced.
+ * Returns the updated service with the state of its deploy commands. `before` is the service before the update, and
+ * `isNewVersion` is true if the update replaces the tasks.
  */
 export function withDeployment(service: Service, before: Service, isNewVersion: boolean): Service {
   const { deployment: _, ...others } = service;
@@ -47,19 +49,19 @@ export function withDeployment(service: Service, before: Service, isNewVersion: 
   const previous = before.deployment;
   const isNewCommand =
     isHeldBack(before) && !isSameData(before.spec.deployCommands?.before, deployCommands?.before);
-  const wasHeldBack =
+  const isPreviousSpecHeldBack =
     service.previousSpec === before.spec ? isHeldBack(before) : previous?.previousHeldBack === true;
-  const marked = ({ previousHeldBack: _earlier, ...deployment }: Deployment): Deployment =>
-    wasHeldBack ? { ...deployment, previousHeldBack: true } : deployment;
+  const withHeldBackFlag = ({ previousHeldBack: _earlier, ...deployment }: Deployment): Deployment =>
+    isPreviousSpecHeldBack ? { ...deployment, previousHeldBack: true } : deployment;
   if (isNewVersion || isNewCommand) {
     const deployment = newDeployment(deployCommands, previous);
-    return deployment === undefined ? others : { ...others, deployment: marked(deployment) };
+    return deployment === undefined ? others : { ...others, deployment: withHeldBackFlag(deployment) };
   }
   if (previous === undefined) return others;
   // A paused update stays paused if only the number of tasks or the labels change.
   const { updateStatus } = before;
   const status = isHeldBack(before) && updateStatus !== undefined ? { updateStatus } : {};
-  return { ...others, ...status, deployment: marked(previous) };
+  return { ...others, ...status, deployment: withHeldBackFlag(previous) };
 }
 
 /** A command that a change of a service will run. */
@@ -88,6 +90,7 @@ export function startedCommandText({ when, command }: StartedCommand): string {
   return `${formatCommand(command)} runs once ${moment} the new version.`;
 }
 
+/** Marks the deployment as done, so that its remaining commands do not run. */
 export function withoutCommands(service: Service): Service {
   const { deployment, ...others } = service;
   if (deployment === undefined) return service;

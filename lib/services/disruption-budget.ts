@@ -78,8 +78,8 @@ function serves(task: Task, nodes: Nodes): boolean {
 }
 
 /**
- * Reports whether the node has reported to the current leader. Until then, its tasks do not count as ready, so that
- * stopping one leaves the number of ready tasks unchanged.
+ * Reports whether the task's node has reported to the current leader. Until it has, its tasks do not count as ready,
+ * and stopping one of them does not lower the count.
  */
 function hasReported({ nodeId }: Task, nodes: Nodes): boolean {
   return nodes.get(nodeId)?.status.state === 'ready';

@@ -45,8 +45,8 @@ export function filesOfTask(
 }
 
 /**
- * Reports whether a container with `current` can keep running when its service wants `wanted`. The two may differ only
- * in content, and only if new content needs no restart.
+ * Reports whether a container that mounts the file `current` can keep running if its service now specifies `wanted`.
+ * The two references may differ only in the version of the file, and only if new content needs no restart.
  */
 function canStay(current: FileReference, wanted: FileReference | undefined, isJob: boolean): boolean {
   if (wanted === undefined) return false;
@@ -134,7 +134,7 @@ export const MAX_SECRET_BYTES = 500 * 1024;
 /** With its name and labels, a config must fit in one log entry (manager/store/core/pending-entry.ts). */
 export const MAX_CONFIG_BYTES = 1_000 * 1024;
 
-/** The directories of relative targets. */
+/** The directories against which relative target paths are resolved. */
 const FOLDERS: Readonly<Record<FileKind, string>> = { secret: '/run/secrets', config: '/' };
 
 export function pathInContainer(kind: FileKind, { target }: Pick<FileReference, 'target'>): string {

@@ -1,7 +1,7 @@
 import type { GenericResource } from '../domain/objects.ts';
 import { invalidArgument, type SkepError } from '../errors.ts';
 
-/** The characters allowed in environment variables, tables and messages. */
+/** A kind or name. The characters are limited because it appears in environment variables, tables and messages. */
 const WORD_PATTERN = /^[A-Za-z0-9][A-Za-z0-9_.-]{0,127}$/;
 /** The maximum number of kinds and named resources of a node, or of kinds in a reservation. */
 export const MAX_GENERIC_RESOURCES = 256;

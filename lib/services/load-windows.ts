@@ -111,7 +111,7 @@ export function responseTimeMs({ responseTimes }: RequestCounts, share: number):
   return RESPONSE_BOUNDS_MS.at(-1);
 }
 
-/** Returns how many requests took longer than a time, assuming that they are spread evenly between two bounds. */
+/** Estimates how many requests took longer than `limitMs`, assuming an even distribution within each bucket. */
 export function slowerThan({ responseTimes }: RequestCounts, limitMs: number): number {
   return responseTimes.reduce((sum, count, bucket) => {
     const fromMs = RESPONSE_BOUNDS_MS[bucket - 1] ?? 0;

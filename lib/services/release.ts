@@ -19,7 +19,7 @@ export const MIN_REQUESTS = 20;
 /** The percentage of responses that may exceed the latency limit. */
 const SLOW_PERCENT = 5;
 
-/** Reports whether a new version runs beside the old one. */
+/** Reports whether a release (a canary or blue-green update) is in progress, so two versions run side by side. */
 export function isReleasing({ release }: { readonly release?: Release | undefined }): boolean {
   return release !== undefined && release.state !== 'promoted' && release.state !== 'withdrawn';
 }
@@ -29,6 +29,7 @@ export function hasAllTraffic({ release }: Pick<Service, 'release'>): boolean {
   return release?.state === 'keeping' || release?.state === 'finishing';
 }
 
+/** Reports whether the task runs the new version. */
 export function isOfRelease({ newVersion }: Release, { specVersion }: Pick<Task, 'specVersion'>): boolean {
   return specVersion >= newVersion;
 }
@@ -92,11 +93,12 @@ export function withdrawRelease(
   };
 }
 
-/** Returns the minimum share of successful answers in percent; 0 for none. */
+/** Returns the minimum share of successful answers in percent; 0 if there is no minimum. */
 export function minSuccessRate({ successRate, promote }: ReleasePolicy): number {
   return successRate ?? (promote === 'manual' ? 0 : DEFAULT_SUCCESS_RATE);
 }
 
+/** Reports whether the policy sets a limit on the success rate or the latency of the new version. */
 export function isMeasured(policy: ReleasePolicy): boolean {
   return minSuccessRate(policy) > 0 || policy.latencyMs !== undefined;
 }

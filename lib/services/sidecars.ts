@@ -19,7 +19,7 @@ export function containersOf(spec: TaskSpec): readonly ContainerSpec[] {
   return [spec.container, ...sidecarsOf({ spec }).map(({ container }) => container)];
 }
 
-/** Returns the task with the container that `containerOf` returns for each sidecar. */
+/** Returns the task with each sidecar's container replaced by the result of `containerOf`. */
 export function withSidecarContainers(
   task: TaskSpec,
   containerOf: (sidecar: Sidecar) => ContainerSpec,
@@ -29,7 +29,7 @@ export function withSidecarContainers(
   return { ...task, sidecars: { items } };
 }
 
-/** Returns the container of a sidecar, or the main container without a name; undefined if there is none. */
+/** Returns the container of the named sidecar, or the main container if no name is given; undefined if not found. */
 export function containerNamed(task: TaskSpec | undefined, sidecar?: string): ContainerSpec | undefined {
   if (sidecar === undefined) return task?.container;
   return task?.sidecars?.items.find(({ name }) => name === sidecar)?.container;
@@ -62,7 +62,7 @@ export function sidecarId(taskId: string, name: string): string {
   return encodeBase36(Buffer.from(digest.slice('sha256:'.length), 'hex'), taskId.length);
 }
 
-/** Returns the container of a sidecar, which shares the addresses, secrets and configs of its task. */
+/** Returns the task that represents a sidecar on the agent. It shares the addresses, secrets and configs of `task`. */
 export function sidecarTask(
   task: Task,
   { name, container, limits, reservations = {} }: Sidecar,

@@ -1,6 +1,6 @@
 import type { Task } from '../domain/objects.ts';
 
-/** Returns the reason why a task is not running or makes no progress; empty without one. */
+/** Returns the reason why a task is not running or makes no progress; empty if there is no reason. */
 export function taskReason(task: Task): string {
   const { error, message, state, waitsFor } = task.status;
   if (error !== undefined && error !== '') return error;
@@ -9,7 +9,7 @@ export function taskReason(task: Task): string {
   return state === 'NEW' || state === 'PENDING' || waitsFor !== undefined ? message : '';
 }
 
-/** Returns the agent's progress message for the image of a task that is being prepared; empty without one. */
+/** Returns the agent's progress message while it prepares the task's image; otherwise an empty string. */
 export function imageProgress({ status: { state, message } }: Task): string {
   // Until there is progress, the message repeats the state.
   return state === 'PREPARING' && message !== state.toLowerCase() ? message : '';

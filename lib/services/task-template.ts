@@ -38,7 +38,7 @@ const join: TemplateFunction = ([separator, ...values]) => {
   return texts.slice(1).join(texts[0]);
 };
 
-/** Go's text for a value that does not match its verb, which would end up in the program's environment. */
+/** Matches what Go's printf writes for a mismatched verb, such as `%!d(string=a)`. Skep reports an error instead. */
 const VERB_ERROR = /%!\S?\(.*/s;
 
 const printf: TemplateFunction = (values, spend) => {
@@ -117,7 +117,7 @@ export function templatedTexts({ env, hostname, mounts }: ContainerSpec): readon
   return [...variables, ...hostnames, ...sources].filter(({ text }) => text.includes('{{'));
 }
 
-/** Returns the service labels that a new task keeps: only when a template uses them. */
+/** Returns the service labels to copy into a new task, or nothing if no template uses them. */
 export function labelsForTemplates(container: ContainerSpec, labels: Labels): Pick<Task, 'serviceLabels'> {
   const isNeeded = templatedTexts(container).some(({ text }) => text.includes('Labels'));
   return isNeeded ? { serviceLabels: { items: labels } } : {};
@@ -130,7 +130,7 @@ function actionAt(text: string, at: number): string {
   return text.slice(start, end < 0 ? text.length : end + 2);
 }
 
-function unknownTemplate(text: string, { message, at }: TemplateFault): SkepError {
+function invalidTemplate(text: string, { message, at }: TemplateFault): SkepError {
   const action = quote(actionAt(text, at)).slice(1, -1);
   return invalidArgument(`invalid template ${action} in ${quote(text)}: ${message}`, { help: HELP });
 }
@@ -167,10 +167,11 @@ export function expandTemplate(text: string, context: TemplateContext): string {
   const filled = tryExpand(text, context);
   if (typeof filled === 'string') return filled;
   const expanded = expandAsFirstRelease(text, context);
-  if (expanded === undefined) throw unknownTemplate(text, filled);
+  if (expanded === undefined) throw invalidTemplate(text, filled);
   return expanded;
 }
 
+/** Expands the text for a dummy task and returns the error; undefined if the template is valid. */
 export function templateFault(text: string, serviceLabels: Labels): SkepError | undefined {
   if (!text.includes('{{')) return undefined;
   const task = { id: '', serviceId: '', serviceName: '', slot: 1, nodeId: '' };
@@ -178,5 +179,5 @@ export function templateFault(text: string, serviceLabels: Labels): SkepError | 
     task: { ...task, serviceLabels: { items: serviceLabels } },
     nodeHostname: '',
   });
-  return typeof filled === 'string' ? undefined : unknownTemplate(text, filled);
+  return typeof filled === 'string' ? undefined : invalidTemplate(text, filled);
 }

@@ -69,7 +69,7 @@ const REASONS = {
   user: 'scaled by a user',
 } as const;
 
-/** Returns a change of the number of replicas with its reason: `2 to 4 replicas: requests 90/s per task, target 50/s`. */
+/** Formats a scaling event with its reason: `2 to 4 replicas: requests 90/s per task, target 50/s`. */
 export function formatScaling({ from, to, cause, load = 0, target = 0 }: Scaling): string {
   const isTarget = cause === 'cpu' || cause === 'memory' || cause === 'requests' || cause === 'connections';
   const reason = isTarget

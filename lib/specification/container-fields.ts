@@ -77,7 +77,7 @@ function mountsNamed(text: string): (mount: Mount) => boolean {
   return ({ target }) => withoutTrailingSlash(target) === withoutTrailingSlash(text);
 }
 
-/** `name` selects every line with the name, `name:address` only the one with the address. */
+/** Returns a test for lines of /etc/hosts. `name` matches all lines with that name; `name:address` must match both. */
 function hostsNamed(text: string): (line: string) => boolean {
   const [name = ''] = text.split(':', 1);
   return (line) => {
@@ -116,7 +116,7 @@ function capabilities(
   return {
     read: (text) => [normalizeCapability(text)],
     add: (spec, names, inputs) => {
-      // When all capabilities are added, the dropped ones are the exceptions.
+      // Adding ALL cancels only a dropped ALL. Individually dropped capabilities remain as exceptions.
       const overridden = key === 'capabilityAdd' && names.includes('ALL') ? ['ALL'] : names;
       return oppositeWords.remove(words.add(spec, names, inputs), overridden, inputs);
     },
@@ -171,7 +171,7 @@ function readMode({ words, joins, unset }: Modes): ReadValue<string> {
   };
 }
 
-/** The namespace options of a container; `joins` allows those of another container on the same node. */
+/** Returns the namespace fields. If `joins` is true, `container:NAME` may join a namespace of another container. */
 export function namespaceFields(joins: boolean) {
   const field = (
     key: 'pidMode' | 'ipcMode' | 'utsMode' | 'usernsMode',

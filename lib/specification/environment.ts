@@ -68,7 +68,7 @@ export function environmentWarnings(name: string, content: string): readonly str
   ];
 }
 
-/** Returns `KEY=value` unchanged; `KEY` alone takes the value from the caller's environment, or sets nothing. */
+/** Returns `KEY=value` unchanged. A bare `KEY` gets its value from the caller's environment, or is dropped if unset. */
 function completeLine(line: string, inputs: Inputs): readonly string[] {
   if (line.includes('=')) return [line];
   const value = ownEntry(inputs.environment, line);

@@ -21,7 +21,7 @@ export interface ListField<Spec, Item> extends AppendableField<Spec, Item> {
   readonly remove: (spec: Spec, names: readonly string[], inputs: Inputs) => Spec;
 }
 
-/** Returns the field for a single value. Setting it to `none`, such as 0, removes the stored value. */
+/** Returns the field for a single value. `none` is the value, such as 0, that removes the setting. */
 export function valueField<Spec, Value, None = never>(
   lens: Lens<Spec, Value>,
   read: ReadValue<Value | None>,
@@ -36,7 +36,7 @@ export function valueField<Spec, Value, None = never>(
 interface ListRules<Item> {
   /** The last item with a key wins. */
   readonly keyOf: (item: Item) => string;
-  /** Returns a test for the items that `name` removes; absent = the item with that key. */
+  /** Returns a test for the items to remove when the user gives `name`. By default, `name` is compared with the key. */
   readonly named?: (name: string) => (item: Item) => boolean;
   /**
    * True to append new items at the end, keeping duplicates among them for validation to reject. By default, a new item

@@ -55,6 +55,7 @@ export const healthFields = {
   onUnhealthy: valueField(setting(ofHealth('onUnhealthy')), readWord(['restart', 'drop']), 'restart'),
 };
 
+/** Reports whether the specification sets no health check or disables it. The check of the image is not considered. */
 export function lacksHealthCommand(spec: ContainerSpec): boolean {
   return (health.get(spec) ?? NO_HEALTH_CHECK).test[0] === 'NONE';
 }

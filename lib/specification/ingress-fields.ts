@@ -83,7 +83,7 @@ const hashedUsers = listField(optionalList(ofIngress('users')), (text) => [parse
   },
 });
 
-/** A cache, because hashing takes milliseconds, and a stack applies its values several times to find an error. */
+/** Caches hashes: hashing takes milliseconds, and a stack's values are applied repeatedly to locate an error. */
 const hashes = new WeakMap<UserInput, IngressUser>();
 
 /** Hashes passwords before they enter a specification. Error messages never contain a password. */

@@ -6,10 +6,10 @@ export interface Inputs {
   readonly environment: Readonly<Record<string, string | undefined>>;
   /** Contents of the files given by `--env-file`, `--label-file` and `--security-opt seccomp=`, by name. */
   readonly files: Readonly<Record<string, string>>;
-  /** Makes a path relative to the user's current directory absolute; absent = unchanged. */
+  /** Resolves a path against the user's current directory. If absent, paths are left unchanged. */
   readonly resolvePath?: (path: string) => string;
   readonly networkIds?: NetworkIds;
-  /** Returns a hash of crypt(5); `owner` is part of its salt. Absent = only hashes are accepted. */
+  /** Hashes a password in crypt(5) format, with `owner` in the salt. If absent, only hashed passwords are accepted. */
   readonly hashPassword?: (owner: string, password: string) => string;
   /** Warns the user about an option without effect. */
   readonly warn?: (sentence: string) => void;

@@ -61,7 +61,7 @@ function storeBooleanField(fields: MountFields, name: string, value: string | un
   if (name === 'readonly' || name === 'ro') fields.readOnly = readBooleanField('mount', name, value);
   else if (name === 'volume-nocopy') fields.noCopy = readBooleanField('mount', name, value);
   else if (name === 'bind-nonrecursive') {
-    // Docker's older name.
+    // `bind-nonrecursive` is Docker's older form of `bind-recursive=disabled`.
     fields.recursive = readBooleanField('mount', name, value) ? 'disabled' : 'enabled';
   } else return false;
   return true;
@@ -78,7 +78,7 @@ function tmpfsOption(text: string, name: string, value: string): string | undefi
   return name === 'tmpfs-mode' ? `mode=${value}` : undefined;
 }
 
-/** Stores a field with any text as its value. Returns false for other fields. */
+/** Stores a field whose value is free text. Returns false for other fields. */
 function storeTextField(fields: MountFields, name: string, value: string): boolean {
   if (name === 'type') fields.kind = value.toLowerCase();
   else if (name === 'source' || name === 'src') fields.source = value;
@@ -325,7 +325,7 @@ export function parseVolume(text: string, resolvePath: (path: string) => string)
     ...(propagation === undefined ? {} : { propagation }),
     ...(recursive === undefined ? {} : { recursive }),
     ...(relabel === undefined ? {} : { relabel }),
-    // As in Docker, this form creates a missing source, and `--mount` does not.
+    // As in Docker, `--volume` creates a missing source, and `--mount` does not.
     createMountpoint: true,
   };
 }

@@ -137,7 +137,7 @@ function inPlacement<Value>(inner: Lens<Placement, Value>): Lens<ServiceSpec, Va
   return inside(inside(lensesOf<ServiceSpec>()('task'), lensesOf<TaskSpec>()('placement')), inner);
 }
 
-/** A property to spread tasks over, with or without a limit. Docker has only preferences without a limit. */
+/** A property to spread tasks over, with an optional limit on the imbalance (`max-skew`), which Docker lacks. */
 type Preference = Pick<SpreadBound, 'property'> & Partial<SpreadBound>;
 
 const EXAMPLE = 'for example spread=node.labels.zone or spread=node.labels.zone,max-skew=1';
@@ -162,7 +162,7 @@ function hasLimit(preference: Preference): preference is SpreadBound {
   return preference.maxSkew !== undefined;
 }
 
-/** The specification stores preferences with and without a limit separately. */
+/** Presents all preferences as one list. Those with a limit are stored in `bounds`, the others in `spread`. */
 const allPreferences: Lens<PlacementPreferences, readonly Preference[]> = {
   get: ({ spread, bounds }) => [...spread.map((property) => ({ property })), ...(bounds?.items ?? [])],
   put: (before, preferences = []) => {
@@ -254,8 +254,8 @@ const maxConcurrent: Field<ServiceSpec, number> = {
     if (mode.kind !== 'replicated-job') {
       throw new UsageError('--max-concurrent can only be used with --mode replicated-job');
     }
-    const { maxConcurrent: _before, ...all } = mode;
-    return { ...spec, mode: count === 0 ? all : { ...all, maxConcurrent: count } };
+    const { maxConcurrent: _before, ...unlimited } = mode;
+    return { ...spec, mode: count === 0 ? unlimited : { ...unlimited, maxConcurrent: count } };
   },
 };
 

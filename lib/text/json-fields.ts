@@ -39,7 +39,7 @@ export function asList(value: unknown, what: string): readonly unknown[] {
   return Array.isArray(value) ? value : refuse(what, 'a list');
 }
 
-/** Converts absent and null to {}, as Go's encoder writes an unset map. */
+/** Converts absent and null to {}, because Go's encoder writes an unset map as null. */
 export function recordOrEmpty(value: unknown, what: string): JsonRecord {
   return value === undefined || value === null ? {} : asRecord(value, what);
 }

@@ -10,7 +10,7 @@ export function matchesLabel(labels: Readonly<Record<string, string>>, filter: s
   return equals < 0 ? value !== undefined : value === filter.slice(equals + 1);
 }
 
-/** Reports whether labels pass a filter of a prune: `key`, `key=value`, and the negations `key!` and `key!=value`. */
+/** Reports whether labels pass a prune filter: `key`, `key=value`, or the negations `key!` and `key!=value`. */
 export function passesLabelTest(labels: Readonly<Record<string, string>>, test: string): boolean {
   const [, key = '', negation = '', value] = /^([^=!]+)(!?)(?:=(.*))?$/s.exec(test) ?? [];
   const actual = ownEntry(labels, key);

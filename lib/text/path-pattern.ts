@@ -9,9 +9,9 @@ export type PathToken =
   | { readonly kind: 'run' }
   /** Anything, including slashes. */
   | { readonly kind: 'deep' }
-  /** Nothing, or anything that ends with a slash. */
+  /** With the `inside` token after it, matches zero or more directories. Skipping both tokens matches zero. */
   | { readonly kind: 'folders' }
-  /** Always follows `folders`, and matches anything up to a slash. */
+  /** Always follows `folders`, and matches any text that ends with a slash. */
   | { readonly kind: 'inside' }
   | {
       readonly kind: 'class';
@@ -103,7 +103,7 @@ export function readPathPattern(text: string, isDeep: boolean): PathPattern | nu
   return tokens;
 }
 
-/** Adds a state, and all states that follow without another character. A state is an index in the pattern. */
+/** Adds an NFA state (an index in the pattern), and all states reachable from it without consuming a character. */
 function enter(pattern: PathPattern, state: number, into: Set<number>): void {
   let at = state;
   while (!into.has(at)) {

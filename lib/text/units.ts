@@ -137,7 +137,7 @@ export function formatAgo(thenMs: number, nowMs: number): string {
     .replace(/^L/, 'l')} ago`;
 }
 
-/** Formats the time as Docker's templates do for containers, images and files, starting with a capital letter. */
+/** Like {@link formatAgo}, but keeps the capital letter, as Docker's lists do: `About an hour ago`. */
 export function formatSince(thenMs: number, nowMs: number): string {
   return `${formatAge(Math.max(0, nowMs - thenMs))} ago`;
 }

@@ -116,14 +116,14 @@ function distance(left: string, right: string): number {
   return row[right.length] ?? 0;
 }
 
-/** Returns the known word that was probably meant; null without a similar one. */
+/** Returns the known word that was probably meant; null if none is similar. */
 export function nearestWord(word: string, known: readonly string[]): string | null {
   if (word.length > MAX_LENGTH) return null;
   let best: string | null = null;
   let bestDistance = MAX_DISTANCE + 1;
   for (const candidate of known) {
     const found = distance(word.toLowerCase(), candidate.toLowerCase());
-    // Short words are close to nearly every other short word.
+    // Fewer than half of the letters may differ, or a short word would match nearly every other short word.
     if (found < bestDistance && found < candidate.length / 2) {
       best = candidate;
       bestDistance = found;

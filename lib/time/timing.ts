@@ -64,7 +64,7 @@ export function createDelayedRun(clock: Clock, run: () => unknown) {
   };
 }
 
-/** Calls `run` repeatedly, `periodMs` after each call has finished. */
+/** Calls `run` repeatedly, `periodMs` after each call has finished. Returns a function that stops the calls. */
 export function runPeriodically(clock: Clock, periodMs: number, run: () => Promise<void>): () => void {
   const next = createDelayedRun(clock, () => run().finally(() => next.in(periodMs)));
   next.in(periodMs);

@@ -21,7 +21,7 @@ export interface UpgradeFacts {
   readonly services: readonly Service[];
   readonly tasks: readonly Task[];
   readonly heartbeatPeriodMs: number;
-  /** False with etcd, which has its own quorum. */
+  /** True if the managers form a Raft quorum; false if the state is in etcd, which has its own quorum. */
   readonly managersVote: boolean;
 }
 
@@ -124,8 +124,8 @@ function restartFinding(facts: UpgradeFacts, toUpgrade: readonly Node[]): Findin
 }
 
 /**
- * Warns about a leader of the first release, which does not report the state formats of the nodes. Without them, two
- * versions with the same name cannot be distinguished.
+ * Warns if the leader runs the first release of Skep, which does not report the `logFormat` of the nodes. If the old
+ * and the new version have the same name, the plan then cannot tell which nodes are already upgraded.
  */
 function leaderVersionFinding({ nodes, target }: UpgradeFacts): Finding | undefined {
   const leader = nodes.find(({ manager }) => manager?.leader === true);

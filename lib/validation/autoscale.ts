@@ -27,12 +27,12 @@ export function validateAutoscale(subject: string, spec: ServiceSpec, replicaLim
     throw invalid(subject, 'target-memory needs a memory reservation or limit', help);
   }
   if (ingressOf(spec) !== undefined) return;
-  const needDomain = [
+  const optionsNeedingDomain = [
     ...(requests === undefined ? [] : ['target-requests']),
     ...(connections === undefined ? [] : ['target-connections']),
     ...(minReplicas > 0 ? [] : ['min-replicas 0']),
   ];
-  const [option] = needDomain;
+  const [option] = optionsNeedingDomain;
   if (option === undefined) return;
   const help = option.startsWith('min') ? 'use --min-replicas 1' : 'use --target-cpu';
   throw invalid(

@@ -14,7 +14,7 @@ const MAX_CERTIFICATE_EXPIRY_MS = 20 * 365 * 24 * 3_600_000;
 /** Old tasks per slot; each uses memory on every manager. */
 const MAX_TASK_HISTORY = 1_000;
 const MAX_ADDRESS_POOLS = 16;
-/** The ingress network and the router addresses of nodes each take a /16, or a quarter of a smaller pool. */
+/** Pools have a minimum size, because the ingress network and the nodes' router addresses take half of a small pool. */
 const LONGEST_POOL_PREFIX = 24;
 /** IPv6 subnets are /64 (RFC 4291, 2.5.1). */
 const LONGEST_POOL_PREFIX_6 = 64;

@@ -24,7 +24,7 @@ const MAX_NETWORKS = 64;
 /** An alias may be a full host name. */
 const ALIAS_PATTERN = /^[a-zA-Z0-9][a-zA-Z0-9_.-]{0,252}$/;
 const ALIAS_HELP = 'use letters, digits, "_", "." and "-", starting with a letter or digit';
-const NETWORKS_OF_A_NODE = /^(?:|bridge|host|none|container:.+)$/;
+const BUILT_IN_NETWORKS = /^(?:|bridge|host|none|container:.+)$/;
 
 /** Throws INVALID_ARGUMENT unless `name` is a valid container name. */
 export function requireContainerName(name: string): void {
@@ -38,7 +38,7 @@ export function requireContainerName(name: string): void {
 
 /** Reports whether the network is a built-in mode such as `host`, and not a user-defined network. */
 export function isNodeNetwork(network: string): boolean {
-  return NETWORKS_OF_A_NODE.test(network);
+  return BUILT_IN_NETWORKS.test(network);
 }
 
 function validatePort(subject: string, port: PortBinding): void {

@@ -26,11 +26,11 @@ function validateRecursion(subject: string, mount: Extract<Mount, { kind: 'bind'
   const { recursive, readOnly, propagation } = mount;
   if (recursive === undefined) return;
   requireOneOf(subject, 'bind-recursive', recursive, RECURSIONS);
-  const strict = recursive === 'readonly';
-  if ((strict || recursive === 'writable') && !readOnly) {
+  const isRecursivelyReadOnly = recursive === 'readonly';
+  if ((isRecursivelyReadOnly || recursive === 'writable') && !readOnly) {
     throw invalid(subject, `bind-recursive=${recursive} works only with a read-only bind mount`);
   }
-  if (strict && propagation !== undefined && propagation !== 'rprivate') {
+  if (isRecursivelyReadOnly && propagation !== undefined && propagation !== 'rprivate') {
     throw invalid(
       subject,
       'bind-recursive=readonly needs bind-propagation=rprivate: otherwise new mounts would be writable',
@@ -44,7 +44,7 @@ function helpWithPath(source: string): string {
     : `use ./${source} for a path relative to the current directory`;
 }
 
-/** Reports whether `..` leaves the directory where the path starts. */
+/** Reports whether a relative path uses `..` to escape from its base directory. */
 function climbsOut(path: string): boolean {
   let depth = 0;
   for (const part of path.split('/')) {

@@ -21,7 +21,7 @@ import { invalid, quote, requireOneOf } from './rule.ts';
 export const LONGEST_SUBNET_PREFIX = 29;
 /** A larger subnet would exceed the largest private range, 10.0.0.0/8. */
 export const SHORTEST_SUBNET_PREFIX = 8;
-/** The last 32 bits of an IPv6 address are the IPv4 address of the same container. */
+/** An IPv6 subnet must leave 32 bits, because a container's IPv6 address ends in its IPv4 address. */
 export const LONGEST_SUBNET_PREFIX_6 = 96;
 const SHORTEST_SUBNET_PREFIX_6 = 8;
 

@@ -83,7 +83,7 @@ export function validateResources(subject: string, kind: 'limit' | 'reserve', re
   }
 }
 
-function validateLimitsHoldReservations(subject: string, limits: Resources, reservations: Resources): void {
+function requireLimitsCoverReservations(subject: string, limits: Resources, reservations: Resources): void {
   if ((limits.nanoCpus ?? Number.POSITIVE_INFINITY) < (reservations.nanoCpus ?? 0)) {
     throw invalid(subject, 'limit-cpu is less than reserve-cpu');
   }
@@ -99,7 +99,7 @@ function validateTask(subject: string, task: TaskSpec, mode: ServiceMode): void 
   validateContainerSpec(subject, task.container);
   validateResources(subject, 'limit', task.limits);
   validateResources(subject, 'reserve', task.reservations);
-  validateLimitsHoldReservations(subject, task.limits, mainReservations(task));
+  requireLimitsCoverReservations(subject, task.limits, mainReservations(task));
   if (task.container.controlGroup !== undefined) {
     if (task.container.controlGroup.deviceWeights !== undefined)
       throw invalid(subject, 'blkio-weight-device works only with single containers', 'use skep run');
@@ -134,7 +134,7 @@ function validateSidecars(subject: string, { sidecars }: TaskSpec): void {
     validateContainerSpec(sidecarSubject, container);
     validateResources(sidecarSubject, 'limit', limits);
     validateResources(sidecarSubject, 'reserve', reservations);
-    validateLimitsHoldReservations(sidecarSubject, limits, reservations);
+    requireLimitsCoverReservations(sidecarSubject, limits, reservations);
     if (container.controlGroup !== undefined)
       validateControlGroup(sidecarSubject, container.controlGroup, limits);
     if ((container.secrets ?? container.configs) !== undefined)
@@ -248,7 +248,7 @@ export function validateServiceSpec(spec: ServiceSpec): void {
   validateRelease(subject, spec);
 }
 
-/** Validates generic reservations: kinds and counts; as in Docker, never names. Throws INVALID_ARGUMENT. */
+/** Validates generic reservations. As in Docker, a service reserves counts, not names. Throws INVALID_ARGUMENT. */
 export function validateGenericReservation(subject: string, { items }: GenericResources): void {
   if (items.length > MAX_GENERIC_RESOURCES) {
     throw invalid(

@@ -103,7 +103,7 @@ export function validateFileReferences(
   }
 }
 
-/** capabilities(7), without the prefix. */
+/** The names in capabilities(7), without `CAP_`. */
 const CAPABILITIES: ReadonlySet<string> = new Set(
   (
     'CHOWN DAC_OVERRIDE DAC_READ_SEARCH FOWNER FSETID KILL SETGID SETUID SETPCAP LINUX_IMMUTABLE ' +
@@ -114,7 +114,7 @@ const CAPABILITIES: ReadonlySet<string> = new Set(
   ).split(' '),
 );
 
-/** signal(7), without the prefix. */
+/** The names in signal(7), without `SIG`. */
 const SIGNALS: ReadonlySet<string> = new Set(
   (
     'ABRT ALRM BUS CHLD CLD CONT FPE HUP ILL INT IO IOT KILL PIPE POLL PROF PWR QUIT SEGV STKFLT STOP SYS ' +

@@ -22,7 +22,7 @@ export function volumeDriver(
   return Object.keys(options).length === 0 ? undefined : { options };
 }
 
-/** Reports whether a driver of this name can be an executable on a node. */
+/** Reports whether the name is valid for a driver's executable. */
 export function canBeDriver(name: string): boolean {
   return DRIVER_NAME.test(name);
 }
@@ -65,7 +65,7 @@ function validateValue(subject: string, name: string, value: string): void {
   }
 }
 
-/** Checks the options of the driver `local`; none means a folder of the node. */
+/** Checks the options of the driver `local`. Without options, the volume is a plain folder on the node. */
 function validateLocalOptions(subject: string, options: Readonly<Record<string, string>>): void {
   const names = Object.keys(options);
   if (names.length === 0) return;

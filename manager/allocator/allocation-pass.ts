@@ -45,7 +45,7 @@ export interface AllocationPass {
   readonly changedNetworks: Set<string>;
   /** Why a network has no subnet or a service no endpoint, by ID. */
   readonly problems: Map<string, string>;
-  /** Networks without free addresses: the reason by the ID of the network. */
+  /** The error message for each network without free addresses, by network ID. */
   readonly full: Map<string, string>;
   /** The task, service or container that got each IPv4 or IPv6 address in this pass, by `<network id>/<address>`. */
   readonly granted: Map<string, string>;
@@ -159,7 +159,7 @@ function portTable(services: Iterable<Service>): PortTable {
   const holders = new Map<string, PortHolder[]>();
   /** The IDs of the services whose specification names each port, by `portKey`. */
   const requested = new Map<string, Set<string>>();
-  /** The published ports of each service, by its ID. */
+  /** The `portKey` of each port that a service publishes, by service ID. */
   const keysOf = new Map<string, readonly string[]>();
 
   const add = (service: Service, ports: readonly PortConfig[]) => {

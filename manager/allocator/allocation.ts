@@ -257,7 +257,7 @@ function allocateTask(
   const attachments = attach(pass, requests.value, nonOverlappingSiblings(task, siblings));
   if ('problem' in attachments) {
     const isBlockedByUpdateOrder = siblings.some(
-      (sibling) => isBlockedByStartFirst(task, sibling) && inheritsAll(requests.value, sibling),
+      (sibling) => isBlockedByStartFirst(task, sibling) && canInheritAll(requests.value, sibling),
     );
     return isBlockedByUpdateOrder
       ? { problem: `${attachments.problem}; ${HELP_FOR_START_FIRST}` }
@@ -349,7 +349,7 @@ function inheritedAddress(
   return undefined;
 }
 
-function inheritsAll(requests: readonly AttachmentRequest[], sibling: Task): boolean {
+function canInheritAll(requests: readonly AttachmentRequest[], sibling: Task): boolean {
   return requests.every((request) => inheritedAddress(request, [sibling]) !== undefined);
 }
 

@@ -22,6 +22,7 @@ function overlayNetworks(pass: AllocationPass, service: Service): Granted<readon
   return { value: networks };
 }
 
+/** Compares two ports, ignoring their published numbers and policies. */
 function samePort(left: PortConfig, right: PortConfig): boolean {
   return (
     left.protocol === right.protocol &&

@@ -46,7 +46,7 @@ export interface SubnetTable {
   readonly spans: Span[];
   /** `spans` and the routes of the nodes, which automatic subnets avoid if possible. */
   readonly spansWithRoutes: Span[];
-  /** The same for IPv6. To fit in numbers, these spans count the /64 subnets from the start of `pool6`. */
+  /** The same for IPv6. To fit in a `number`, these spans are in units of /64, counted from the start of `pool6`. */
   readonly spans6: Span[];
   readonly spansWithRoutes6: Span[];
   /** The pool of the cluster for IPv6 subnets. */

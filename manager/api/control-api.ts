@@ -256,7 +256,7 @@ export function createControlApi(dependencies: ControlApiDependencies) {
 
 export type ControlApi = ReturnType<typeof createControlApi>;
 
-/** Throws when the service cannot be rebalanced. */
+/** Starts to rebalance a service. Throws FAILED_PRECONDITION if it cannot be rebalanced. */
 export function rebalanceServiceRule(
   view: StoreView,
   { nowMs }: RuleContext,
@@ -388,7 +388,7 @@ function listStacks(view: StoreView): readonly StackSummary[] {
 
 /** The number of steps per event loop turn. A step, such as one service of a stack, takes up to a millisecond. */
 const STEPS_PER_TURN = 20;
-/** After this many tries on a state that keeps changing, all steps run in a single turn. */
+/** The last try runs all steps in a single turn, so that a state that keeps changing cannot starve the request. */
 const MAX_TRIES = 3;
 
 /** Like {@link commit}, but allows other work between the steps. Starts again if the state has changed. */

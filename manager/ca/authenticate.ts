@@ -116,7 +116,7 @@ export function roleOfUnit(unit: string): NodeRole | undefined {
   return unit === UNIT_OF_ROLE.worker ? 'worker' : undefined;
 }
 
-/** In Node.js, `keyUsage` is the list of extended key usages. */
+/** Reports whether the certificate allows client authentication. In Node.js, `keyUsage` lists the extended usages. */
 function isForClients(certificate: X509Certificate): boolean {
   return certificate.keyUsage?.includes(CLIENT_AUTHENTICATION) ?? false;
 }

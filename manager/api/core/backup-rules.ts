@@ -42,7 +42,7 @@ function backupsOf(view: Pick<StoreView, 'backups'>, volume: string, to: string)
   );
 }
 
-/** Throws when the volume has no backup, or when it has several and `to` is empty. */
+/** Returns the volume's backup to the destination `to`, or its only backup if `to` is empty. Throws otherwise. */
 export function findBackup(view: Pick<StoreView, 'backups'>, volume: string, to: string): Backup {
   const found = backupsOf(view, volume, to);
   const [backup] = found;

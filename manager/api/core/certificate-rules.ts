@@ -47,7 +47,7 @@ function orderingProblem(view: StoreView, { source }: SiteCertificate): string {
   return 'no node has HAProxy, which the authority needs to check the domain: apt-get install haproxy';
 }
 
-/** Returns what users see of a certificate: everything but its key. `issuer` is the name of the authority that signed it. */
+/** Returns a certificate as users see it, without its key. `issuer` is the name of the authority that signed it. */
 export function showCertificate(
   view: StoreView,
   certificate: SiteCertificate,

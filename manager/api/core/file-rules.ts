@@ -214,7 +214,7 @@ function changeFile(
   return { changes: [{ kind: 'put', object }], result: object };
 }
 
-function actionOf(service: Service, { fixed, onChange = 'restart', signal }: FileReference): FileFollower {
+function followerOf(service: Service, { fixed, onChange = 'restart', signal }: FileReference): FileFollower {
   const serviceName = service.spec.name;
   if (fixed === true) return { serviceName, action: 'fixed' };
   if (isJob(service.spec.mode)) return { serviceName, action: 'none' };
@@ -228,8 +228,8 @@ function followersOf(view: StoreView, { kind, id }: Secret | Config): readonly F
     .flatMap((service) => {
       const actions = filesOfSpec(service.spec.task.container, kind)
         .filter((reference) => fileIdOf(reference.id ?? '') === fileId)
-        .map((reference) => actionOf(service, reference));
-      // A restart also applies the new content of the service's other references to this file.
+        .map((reference) => followerOf(service, reference));
+      // If the service mounts the file several times, a restart takes precedence, because it updates all mounts.
       return actions.find(({ action }) => action === 'restart') ?? actions[0] ?? [];
     })
     .sort((left, right) => (left.serviceName < right.serviceName ? -1 : 1));

@@ -75,7 +75,7 @@ function requireUsableAddress6(
   if (!blockContains6(block, address)) throw outsideNetwork(subject, text, network, subnet);
   const embedded = embeddedAddress(block, address);
   if (embedded === undefined) return formatAddress6(address);
-  // This is the first address of the subnet.
+  // An embedded 0.0.0.0 means the first address of the subnet, which is reserved.
   if (embedded === 0) throw reservedAddress(subject, text, network, subnet);
   if (address4 !== undefined && parseAddress(address4) === embedded) return formatAddress6(address);
   if (!mayBeAssigned(network, view, embedded)) return formatAddress6(address);

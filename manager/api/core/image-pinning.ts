@@ -110,7 +110,7 @@ function localNames(view: StoreView, reference: string): readonly LocalName[] {
  * Reports whether the pinned image can stay. A forced update looks up a name without a digest again, because the name
  * may refer to a new image, or the registry may be available now.
  */
-function isUnchanged(view: StoreView, container: ContainerSpec, { before, isForced }: PinningFacts): boolean {
+function canKeepPin(view: StoreView, container: ContainerSpec, { before, isForced }: PinningFacts): boolean {
   if (before === undefined) return false;
   const { image, imageId, imagePolicy } = before;
   if (image !== container.image || imageId !== container.imageId || imagePolicy !== container.imagePolicy)
@@ -148,7 +148,7 @@ export function referenceToResolve(
   container: ContainerSpec,
   facts: Omit<PinningFacts, 'answer'>,
 ): string | null {
-  if (isUnchanged(view, container, facts)) return null;
+  if (canKeepPin(view, container, facts)) return null;
   const lookup = lookupOf(view, container, facts.before);
   return lookup.kind === 'registry' ? lookup.reference : null;
 }
@@ -161,8 +161,8 @@ function requireImageOnNode(view: StoreView, wanted: string): void {
 }
 
 /**
- * Pins the image that was tagged with the name last. Nodes with earlier versions of Skep report no times; among equal
- * times, the image on the most nodes wins.
+ * Pins the image that was most recently tagged with the name. If the times are equal (earlier versions of Skep report
+ * none), the image on the most nodes wins.
  */
 function pinLatestTagged(container: ContainerSpec, named: readonly LocalName[]): PinnedContainer {
   const lastMs = Math.max(...named.map(({ namedAtMs }) => namedAtMs));
@@ -183,7 +183,7 @@ function pinLocal(container: ContainerSpec, counts: ReadonlyMap<string, number>)
   return { container: pinned, warnings: [warning] };
 }
 
-/** Returns the digest that most nodes pulled for this name. */
+/** Returns the digest that most nodes pulled for this name, and the number of these nodes. */
 function knownDigest(view: StoreView, reference: string): readonly [string, number] | undefined {
   const prefix = `${repositoryOf(parseReference(reference))}@`;
   const counts = countNodes(view, (images) =>
@@ -245,7 +245,7 @@ export function pinContainer(
   container: ContainerSpec,
   facts: PinningFacts = {},
 ): PinnedContainer {
-  if (isUnchanged(view, container, facts)) return { container, warnings: [] };
+  if (canKeepPin(view, container, facts)) return { container, warnings: [] };
   const { imageId: _pinnedBefore, ...unpinned } = container;
   const lookup = lookupOf(view, container, facts.before);
   switch (lookup.kind) {
@@ -282,7 +282,7 @@ function withRegistryAnswer(service: Service, answer: RegistryAnswer, nowMs: num
   const image = formatReference({ ...parseReference(answer.reference), digest: answer.digest });
   const { imageId: _before, ...unpinned } = container;
   const next = replaceSpec(tracked, { ...spec, task: { ...spec.task, container: { ...unpinned, image } } });
-  // decideUpdate begins a canary or blue-green update only if no update is in progress.
+  // Leave the status unset: decideUpdate begins a canary or blue-green update only if no update is in progress.
   if (spec.release !== undefined) return next;
   const message = `${answer.reference} refers to a new image in its registry`;
   return { ...next, updateStatus: { state: 'updating', startedAtMs: nowMs, message, reason: message } };

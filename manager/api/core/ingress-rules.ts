@@ -50,8 +50,8 @@ function requireReachable(view: StoreView, spec: ServiceSpec): void {
 }
 
 /**
- * Throws FAILED_PRECONDITION when another service has one of the domains. Services keep domains that they already share.
- * `hintFor` may return a hint about the service that has the domain.
+ * Throws FAILED_PRECONDITION when another service has one of the domains. Domains that the service already has are
+ * not checked. `hintFor` may return a hint about the service that has the domain.
  */
 export function requireFreeDomains(
   view: StoreView,
@@ -94,7 +94,7 @@ export function requireOpenWebPorts({ servicesBy }: StoreView, spec: ServiceSpec
   );
 }
 
-/** Checks the domains of a service against the cluster; `spec` must contain network IDs. Throws like the functions above. */
+/** Throws if the domains or web ports of a service conflict with the cluster. `spec` must contain network IDs. */
 export function requirePossibleDomains(view: StoreView, spec: ServiceSpec, before?: Service): void {
   requireReachable(view, spec);
   requireFreeDomains(view, spec, before);

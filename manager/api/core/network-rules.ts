@@ -84,7 +84,7 @@ export function createNetworkRule(
   return { changes: [{ kind: 'put', object: network }], result: network };
 }
 
-/** Throws FAILED_PRECONDITION with the users of the network. */
+/** Removes a network. Throws FAILED_PRECONDITION if it is predefined or in use. */
 export function removeNetworkRule(view: StoreView, reference: string): Outcome<Network> {
   const network = findNetwork(view, reference);
   const { name } = network.spec;

@@ -58,7 +58,7 @@ export function removeNodeRule(view: StoreView, reference: string, force: boolea
       { help: 'run skep swarm leave on it first, or remove it with --force' },
     );
   }
-  // A machine that joined again under a new ID still has its volumes.
+  // A volume is not lost if another node reports it, as when the machine has joined again under a new ID.
   const isElsewhere = (name: string): boolean => holdersOf(view, name).some(({ id }) => id !== node.id);
   const volumes = [...view.volumes.values()].filter(
     ({ nodeId, spec }) => nodeId === node.id && !isElsewhere(spec.name),
@@ -92,7 +92,7 @@ function checkManagerRemoval(view: StoreView, node: Node, force: boolean): void 
   if (refusal !== undefined) throw refusal;
 }
 
-/** Reports whether the other managers cannot reach this one. While that is unknown, uses the state of its node. */
+/** Reports whether the other managers cannot reach this one. If that is unknown, reports whether it is down. */
 function isUnreachable({ manager, status }: Node): boolean {
   if (manager === undefined) return status.state === 'down';
   if (manager.leader || manager.reachability === 'reachable') return false;

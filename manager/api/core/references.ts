@@ -50,12 +50,12 @@ function find<T extends { readonly id: string }>(kind: ObjectKind<T>, reference:
   if (named.length > 1) {
     throw ambiguous(noun, reference, `${named.length} ${noun}s have this name`, listIds(named));
   }
-  const prefixed =
+  const matches =
     named.length === 1 ? named : [...objects.values()].filter(({ id }) => id.startsWith(reference));
-  if (prefixed.length > 1) {
-    throw ambiguous(noun, reference, `${prefixed.length} IDs begin with it`, listIds(prefixed));
+  if (matches.length > 1) {
+    throw ambiguous(noun, reference, `${matches.length} IDs begin with it`, listIds(matches));
   }
-  const [found] = prefixed;
+  const [found] = matches;
   if (found === undefined) {
     throw notFound(`No such ${noun}: ${reference}`, { help, subject: reference });
   }

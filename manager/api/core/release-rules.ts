@@ -75,7 +75,7 @@ export function abortRelease(
   };
 }
 
-/** Throws FAILED_PRECONDITION when the service has no canary or blue-green update in progress. */
+/** Aborts a canary or blue-green update. Throws FAILED_PRECONDITION if none is in progress. */
 export function abortServiceRule(
   view: StoreView,
   context: RuleContext,

@@ -99,7 +99,7 @@ export function followRepositoryRule(
   const isSameFolder = before?.spec.path === spec.path && before.spec.branch === spec.branch;
   const commit = isSameFolder ? status.commit : '';
   const { state, message, differences } = initialStatus;
-  // Only a deploy removes services, and the commit may be deployed already.
+  // Turning on `prune` requests a sync: only a deploy removes services, and the commit may already be deployed.
   const startsPruning = spec.prune && before?.spec.prune === false && !suspended;
   const repository: Repository = {
     ...stored,

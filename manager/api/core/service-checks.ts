@@ -169,12 +169,12 @@ function sharesNetwork(spec: ServiceSpec, networkIds: readonly string[]): boolea
 /** Returns warnings about aliases hidden by a service of the same name. `spec` must contain network IDs. */
 export function aliasWarnings({ servicesBy }: StoreView, spec: ServiceSpec): readonly string[] {
   const aliases = new Set(spec.task.networks.flatMap((network) => network.aliases));
-  const hiddenServices = [...aliases].flatMap((alias) =>
+  const namedLikeAliases = [...aliases].flatMap((alias) =>
     servicesBy.named(alias).map((service) => service.spec),
   );
   const holders = servicesBy.withAlias(spec.name).map((service) => service.spec);
   const pairs = [
-    ...[...new Set(hiddenServices)].map((named) => ({ holder: spec, named })),
+    ...[...new Set(namedLikeAliases)].map((named) => ({ holder: spec, named })),
     ...holders.map((holder) => ({ holder, named: spec })),
   ];
   return pairs

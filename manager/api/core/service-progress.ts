@@ -80,7 +80,7 @@ function reasonOf(task: Task, slotTasks: readonly Task[]): string {
   return error === '' ? '' : `restarting after: ${error}`;
 }
 
-/** Returns the last task of a slot that will not run again. */
+/** Returns the newest task of a slot if the slot will not run again; otherwise undefined. */
 function finalTaskOf(slotTasks: readonly Task[]): Task | undefined {
   const isOver = slotTasks.every((task) => !isWanted(task) || isFinal(task));
   return isOver ? slotTasks.slice(0, 1).find(isFinal) : undefined;
@@ -147,7 +147,7 @@ function failureOf(
   { question, service }: Observation,
   status: UpdateStatus | undefined,
 ): Verdict | undefined {
-  // The message of a status includes the state.
+  // `status.message` already names the state, so `state` is only a fallback.
   const failed = (state: string, help = '') =>
     ({ outcome: 'failed', message: `service ${status?.message || state}`, help }) as const;
   if (status?.state === 'paused') {
@@ -232,10 +232,10 @@ function verdictOf(
   // The update only continues when the user promotes the new version.
   if (isWaitingForUser(observation.service)) return { outcome: 'settled', message: '', help: '' };
   const isUpdating = status?.state === 'updating' || status?.state === 'rollback_started';
-  // An update handles its failures itself, and may roll back.
+  // During an update, a failed replica is not reported: the update handles the failure, and may roll back.
   const replicaProblem = isUpdating ? undefined : lostReplicaProblem(slots);
   if (replicaProblem !== undefined) return { outcome: 'failed', message: replicaProblem, help: '' };
-  // An update that was paused before this operation does not continue, even though its failed tasks are restarted.
+  // If an update was paused before this operation and tasks still have problems, fail instead of waiting forever.
   const { updateStatus, deployment } = observation.service;
   const isDeploying = ['before', 'rolling', 'after'].includes(deployment?.phase ?? '');
   const paused = isComplete || status !== undefined ? undefined : failureOf(observation, updateStatus);

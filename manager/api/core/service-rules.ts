@@ -49,7 +49,7 @@ import { completeServiceSpec, withOrderOf } from './service-completion.ts';
 import { requireSupportedSettings } from './supported-settings.ts';
 import { volumesOfNewMounts, volumeWarnings } from './volume-rules.ts';
 
-/** The number of ID digits used as a random fraction. */
+/** Generated service names take their randomness from this many base-36 digits of a new ID. */
 const FRACTION_DIGITS = 8;
 
 /** Stores the service, and a revision if the specification changed. */
@@ -353,7 +353,7 @@ interface ChosenReplicas {
   readonly warnings: readonly string[];
 }
 
-/** Limits a chosen number of replicas to the range of the service. Zero stops the service. */
+/** Clamps the replica count that a user chose to the service's autoscaling range. Zero is allowed and stops it. */
 function chosenReplicas(
   service: Service,
   spec: ServiceSpec,
@@ -370,7 +370,7 @@ function chosenReplicas(
   if (version !== 0 && version !== service.version && replicas === service.scaling?.from) {
     return { spec: withCurrentReplicas, isScaled: false, warnings: [] };
   }
-  // `docker stack deploy` always sends the number in the file.
+  // `docker stack deploy` always sends the count from the stack file, so do not let it undo a scale-up.
   if (writtenForm !== undefined && stackOf(service) !== undefined && replicas < current) {
     const help = `skep service scale ${spec.name}=${replicas} lowers the number`;
     const warning = `service "${spec.name}" scales itself, and keeps its ${current} replicas: ${help}`;

@@ -90,7 +90,7 @@ function requireSameSettings(stack: string, before: NetworkSpec, requested: Netw
     ([field, setting]) => describeChange(setting, before[field], requested[field]),
   );
   if (changes.length === 0) return;
-  // The old network keeps its addresses until the last task has left it.
+  // A replacement network cannot reuse the subnet, because the old network keeps it until its last task has left.
   const needed =
     requested.subnet !== undefined && requested.subnet === before.subnet ? 'name and subnet' : 'name';
   throw failedPrecondition(
@@ -101,7 +101,7 @@ function requireSameSettings(stack: string, before: NetworkSpec, requested: Netw
   );
 }
 
-/** Only the labels of an existing network can change. */
+/** Creates or updates a network of a stack. Only the labels of an existing network can change. */
 function deployNetwork(draft: Draft, context: RuleContext, stack: string, requested: NetworkSpec): StackPart {
   const spec = { ...requested, labels: { ...requested.labels, [STACK_LABEL]: stack } };
   const before = partsOf(draft.view.networks, stack).find((network) =>
@@ -197,7 +197,7 @@ export function* deployStackSteps(
     );
   }
   const draft = createDraft(view);
-  // Removed parts release their names and ports for new ones.
+  // Prune first, so that new services can use the names and ports of the removed ones.
   const remaining = leftoverParts(draft, request);
   const networks = request.networks.map((spec) =>
     decideAbout(spec.name, () => deployNetwork(draft, context, name, spec)),

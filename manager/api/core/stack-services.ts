@@ -145,7 +145,7 @@ function idsByName(parts: Iterable<Network | Secret | Config>): ReadonlyMap<stri
   return new Map([...parts].map(({ id, spec }) => [spec.name, id]));
 }
 
-/** Unknown names stay unchanged, so that the service rules report them. */
+/** Returns a function that replaces names by IDs. It leaves unknown names for the service rules to report. */
 function nameToIds({ networks, secrets, configs }: StoreView): NameToIds {
   const networkIds = idsByName(networks.values());
   const fileIds = { secrets: idsByName(secrets.values()), configs: idsByName(configs.values()) };
@@ -274,7 +274,7 @@ export function filesOfStack({ secrets, configs }: StoreView, stack: string): re
   );
 }
 
-/** Throws like {@link deployFileRule}. */
+/** Creates or updates the secrets and configs of a stack. Throws like {@link deployFileRule}. */
 export function deployFiles(
   draft: Draft,
   context: RuleContext,
@@ -296,8 +296,8 @@ export function deployFiles(
 }
 
 /**
- * Returns the secrets and configs that the request no longer contains. `prune` removes them, unless a service or a rollback
- * needs them.
+ * Returns the secrets and configs that the request no longer contains. `prune` removes them, unless a service or a
+ * rollback needs them.
  */
 export function leftoverFiles(
   draft: Draft,

@@ -12,8 +12,9 @@ import { LOG_FORMAT } from '../../../proto/log-format.ts';
  *   end      0 | number of parts | SHA-256 of everything before it, 32 bytes
  *
  * The format version is that of the newest kind of object in the backup (proto/log-format.ts), so that earlier versions
- * of Skep can read it if possible. The start is the same in every version. A part is a transaction that stores some
- * objects, as in a snapshot. The cluster's secrets are not encrypted: private key, join tokens and unlock key.
+ * of Skep can read it if possible. The layout of `start` is the same in every version. The description is a
+ * BackupHeader. A part is a transaction that stores some objects, as in a snapshot. The cluster's private key, join
+ * tokens and unlock key are not encrypted.
  */
 const MAGIC = 'SKEPBACK';
 /** The format that every version of Skep can read. It only has the original kinds of objects. */
