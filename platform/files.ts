@@ -2,14 +2,14 @@ import { access, type FileHandle, mkdir, open, readdir, readFile, rename, rm } f
 import path, { join } from 'node:path';
 import { systemCodeOf } from '../lib/errors.ts';
 
-/** Most of these files contain secrets or private data. */
+/** New files are private by default, because most contain secrets or user data. */
 const FILE_MODE = 0o600;
 
 /** Text is written as UTF-8, lists as concatenated parts. */
 export type FileContent = string | Uint8Array | readonly Uint8Array[];
 
 export interface NewFileOptions {
-  /** False if the file may get lost in a power failure. */
+  /** Set to false to skip the sync; a power failure may then lose the file. */
   readonly durably?: boolean;
   readonly mode?: number;
 }
@@ -73,7 +73,7 @@ export async function replaceFile(
   try {
     await writeNewFile(temporary, content, options).catch(async (error: NodeJS.ErrnoException) => {
       if (error.code !== 'EEXIST') throw error;
-      // The file is left from a crash, and may have other permissions.
+      // A crash left the temporary file behind. Recreate it, because it may have other permissions.
       await rm(temporary);
       await writeNewFile(temporary, content, options);
     });

@@ -1,7 +1,7 @@
 import { getHeapSpaceStatistics } from 'node:v8';
 
 const PERIOD_MS = 5_000;
-/** A smaller young generation is not worth a collection. */
+/** Garbage is collected only if V8's young generation is larger than this. */
 const LARGE_BYTES = 4_000_000;
 
 /**

@@ -12,6 +12,7 @@ interface Reader<Line> {
   /** Lines that were read but not returned yet, oldest first. */
   lines: readonly Line[];
   next: Promise<void> | undefined;
+  /** True if the pending read has taken longer than QUIET_MS, so the merge no longer waits for this log. */
   isQuiet: boolean;
   isDone: boolean;
 }

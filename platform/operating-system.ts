@@ -8,13 +8,13 @@ function variableIn(text: string, name: string): string | undefined {
 }
 
 export async function localOperatingSystem(): Promise<OperatingSystem> {
-  const [text, hasVersion2] = await Promise.all([
+  const [text, hasCgroupV2] = await Promise.all([
     readFile('/etc/os-release', 'utf8').catch(() => ''),
     pathExists('/sys/fs/cgroup/cgroup.controllers'),
   ]);
   return {
     name: variableIn(text, 'PRETTY_NAME') ?? variableIn(text, 'NAME') ?? 'Linux',
     version: variableIn(text, 'VERSION_ID') ?? '',
-    cgroupVersion: hasVersion2 ? '2' : '1',
+    cgroupVersion: hasCgroupV2 ? '2' : '1',
   };
 }

@@ -6,7 +6,7 @@ export interface ProgramOptions {
   /** The default environment has only PATH, and LC_ALL=C for messages in English. */
   readonly env?: NodeJS.ProcessEnv;
   readonly cwd?: string;
-  /** The program's own name; absent = its path. */
+  /** The name that the program sees as argv[0]; defaults to its path. */
   readonly argv0?: string;
   /** Standard input, which the program need not read. */
   readonly input?: string;
@@ -75,7 +75,10 @@ export function runUntilExit(
   });
 }
 
-/** Rejects with the first line of standard error: RESOURCE_EXHAUSTED for a full disk, INTERNAL otherwise. */
+/**
+ * Runs a program and returns its standard output. If it fails, rejects with the first line of its standard error, as
+ * RESOURCE_EXHAUSTED for a full disk and INTERNAL otherwise.
+ */
 export async function runProgram(
   path: string,
   args: readonly string[],

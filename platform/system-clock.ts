@@ -11,7 +11,7 @@ export const systemClock: Clock = {
 
 const FRACTION_RANGE = 2 ** 48;
 
-/** Requests up to this size are served from a pool, because calling the generator is the main cost of a new ID. */
+/** Up to this many random bytes come from a prefilled pool, because a crypto call is the main cost of a new ID. */
 const MAX_SMALL_BYTES = 64;
 const pool = new Uint8Array(4_096);
 let used = pool.length;

@@ -18,7 +18,7 @@ function isReached(host: string, port: number): Promise<boolean> {
   });
 }
 
-/** The times at which a connection is tried, because single packets may get lost. */
+/** The start times of the connection attempts. There are several, because a packet may get lost. */
 const ATTEMPTS_AT_MS = [0, 100, 250];
 /** Long enough for a round trip to the other side of the world. */
 const MAX_ANSWER_MS = 500;
@@ -29,7 +29,7 @@ const MAX_LATE_MS = 50;
 /** `refused` means that the machine runs, but nothing listens on the port. */
 export type PortState = 'open' | 'refused' | 'silent';
 
-/** Connects to a port. The kernel of a running machine answers even when all programs are busy. */
+/** Probes a port by connecting to it. The kernel of a running machine answers even when all programs are busy. */
 export function findPortState(
   host: string,
   port: number,
@@ -53,7 +53,7 @@ export function findPortState(
     const timers = ATTEMPTS_AT_MS.map((atMs) => setTimeout(attempt, atMs));
     const startedAtMs = performance.now();
     const giveUp = () => {
-      // If this process was busy, it may have missed the answer.
+      // If this process was busy, it may have missed the answer, so assume that the port is open.
       const lateByMs = performance.now() - startedAtMs - answerTimeoutMs;
       end(lateByMs > MAX_LATE_MS ? 'open' : 'silent');
     };

@@ -38,7 +38,7 @@ export interface Transaction {
   readonly proposedAtMs: number;
 }
 
-/** The content of a log entry once all managers support edits. */
+/** Like `Transaction`, but a task may be stored as a diff (`TaskEdit`). Used once all managers support that. */
 export interface LoggedTransaction {
   readonly changes: readonly (Change | TaskEdit)[];
   readonly proposedAtMs: number;
@@ -110,10 +110,10 @@ function isEmptyList(value: unknown): boolean {
   return Array.isArray(value) && value.length === 0;
 }
 
-/** The protocol does not distinguish absent from empty lists. */
+/** Lists that are dropped when empty, because protobuf decodes an absent list as an empty one. */
 const OPTIONAL_LISTS: ReadonlySet<string> = new Set(['encryptionKeys', 'moreSubnets']);
 
-/** The fields of a kind without those that managers never send. */
+/** The fields that managers send for an item of this kind. */
 type SentFields<Kind extends AssignmentItemKind> = Exclude<
   keyof Extract<AssignmentItem, { readonly kind: Kind }>,
   'local' | 'links' | 'macAddress'

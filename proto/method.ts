@@ -55,7 +55,7 @@ export function bidi<Request, Response>(
 }
 
 export interface Call {
-  /** The caller's verified certificate in DER; null without one and on unix sockets. */
+  /** The caller's verified certificate in DER; null if the caller sent none or uses a unix socket. */
   readonly peerCertificate: Uint8Array | null;
   /** `address:port`, or the socket's path. */
   readonly peerAddress: string;

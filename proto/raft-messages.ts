@@ -146,7 +146,7 @@ function unknownType(what: string): SkepError {
   });
 }
 
-/** Tags of wire types 0 and 2 for the field numbers in proto/cluster.proto. */
+/** Protobuf wire types. The field numbers below must match proto/cluster.proto. */
 const VARINT = 0;
 const BYTES = 2;
 const tag = (field: number, wireType: number): number => (field << 3) | wireType;

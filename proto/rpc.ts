@@ -81,7 +81,7 @@ function describeCall(call: AnyServerCall): Call {
   };
 }
 
-/** A handler may stop reading the requests and still answer. Throws CANCELLED on disconnect. */
+/** Yields the requests of a call. A handler may stop reading early and still answer. Throws CANCELLED on disconnect. */
 async function* requestsOf(stream: Readable, signal: AbortSignal): AsyncGenerator<unknown> {
   const cancelled = (cause?: unknown) => new SkepError('CANCELLED', 'the call was cancelled', { cause });
   try {
@@ -89,8 +89,8 @@ async function* requestsOf(stream: Readable, signal: AbortSignal): AsyncGenerato
   } catch (thrown) {
     throw cancelled(thrown);
   }
-  // HTTP/2 reports the end of a broken stream first and the error a moment later, so a complete-looking stream may be
-  // truncated.
+  // HTTP/2 reports the end of a broken stream first and the error a moment later. Wait for that error, so that a
+  // truncated stream does not look complete.
   await new Promise((resolve) => setImmediate(resolve));
   if (signal.aborted) throw cancelled();
 }
@@ -404,9 +404,9 @@ interface RunningCall {
 }
 
 /**
- * Makes a unary call directly on the client's channel and calls `onDone` once. `makeUnaryRequest` captures a stack
- * trace and runs unneeded interceptors for each call, which costs a fifth of the caller's time. Throws if the client is
- * closed.
+ * Makes a unary call directly on the client's channel and calls `onDone` once. Throws if the client is closed. This
+ * bypasses `makeUnaryRequest` of grpc-js, which spends a fifth of the caller's time on capturing a stack trace and
+ * running unneeded interceptors.
  */
 function startUnaryCall({ client, ...options }: UnaryCall): RunningCall {
   const call = client.getChannel().createCall(options.path, options.deadline, null, null, null);

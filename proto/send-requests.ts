@@ -29,7 +29,7 @@ export async function* untilCancelled(
 /** Resolves when the stream accepts more data, is destroyed, or the signal aborts. */
 export function drained(stream: Writable, signal: AbortSignal): Promise<void> {
   return new Promise((resolve) => {
-    // Events that have already happened are not emitted again.
+    // Check the state first, because the event may have fired already.
     if (signal.aborted || stream.destroyed || !stream.writableNeedDrain) return resolve();
     const settle = () => {
       stream.off('drain', settle);
@@ -65,7 +65,7 @@ export function sendRequests(
       const next = await source.next();
       if (abort.signal.aborted) return;
       if (next.done === true) break;
-      // Otherwise, an endless source would continue after the end of the call.
+      // Stop once the call has ended, or an endless source would be read forever.
       if (!(await sink.write(next.value, abort.signal))) return;
     }
     sink.end();

@@ -5,7 +5,7 @@ import { isSameData } from '../lib/same-data.ts';
 type FixedField = 'kind' | 'id' | 'version' | 'createdAtMs' | 'updatedAtMs';
 type EditedField = Exclude<keyof Task, FixedField>;
 
-/** These bits are stored in the Raft log, so a bit must never be reused. */
+/** The bit of each field in `TaskEdit.fields`. The Raft log stores these bits, so they must never be reused. */
 const FIELD_BITS: Readonly<Record<EditedField, number>> = {
   serviceId: 1 << 0,
   serviceName: 1 << 1,

@@ -2,11 +2,11 @@ import { tunnelMethods as allMethods, containersMethods, holdingsMethods } from 
 
 const { listen, serve, open } = allMethods;
 
-/** Calls of agents to the leader that stay open, so that managers can reach the agents. */
+/** Long-lived calls from an agent to the leader. They form the tunnels through which managers reach the agent. */
 export const tunnelAgentMethods = { listen, serve } as const;
 
-/** Calls of managers to the leader, for a node. */
+/** The call with which a manager asks the leader for a tunnel to a node. */
 export const tunnelMethods = { openTunnel: open } as const;
 
-/** Calls of managers to a node, through its tunnels. */
+/** The calls that managers make to a node through a tunnel. */
 export const calledNodeMethods = { ...containersMethods, ...holdingsMethods } as const;

@@ -24,7 +24,7 @@ const TOKEN_TIMEOUT_MS = 60_000;
 /** The requested access to a registry, with the login for it. */
 export interface Subject {
   readonly host: string;
-  /** The registry as users write it. */
+  /** The registry's name as users write it, for messages. */
   readonly registry: string;
   readonly scopes: readonly string[];
   /** Scopes in addition to those of the challenge. */
@@ -34,7 +34,7 @@ export interface Subject {
 
 /** Answers challenges, and caches credentials that were accepted. */
 export interface Authorizer {
-  /** Returns the last accepted Authorization header that is still valid; null without one. */
+  /** Returns the cached Authorization header; null if there is none or it has expired. */
   known(subject: Subject): string | null;
   /** Returns a new header; null if nothing is left to try. `refused` is the header that the registry just rejected. */
   answer(
@@ -57,7 +57,7 @@ function keyOf({ host, scopes, extraScopes, login }: Subject): string {
     .digest('base64');
 }
 
-/** Follows redirects, but never sends the login to another address, nor a body twice. */
+/** Requests a token. Follows redirects only for GET, and never sends the login to another origin. */
 async function sendTokenRequest(
   transport: Transport,
   settings: RegistrySettings,

@@ -105,7 +105,7 @@ async function resolveTag(
   return isDigest(header) ? header : (await fetchManifest(requester, reference, call)).digest;
 }
 
-/** Returns the first byte of a range response (RFC 9110, 14.4). */
+/** Returns the offset at which a response starts: `fromByte`, or 0 if the range was ignored (RFC 9110, 14.4). */
 function firstByteOf(answer: RegistryAnswer, fromByte: number): number {
   if (answer.status !== 206) return 0;
   const match = /^bytes ([0-9]{1,15})-/.exec(answer.header('content-range') ?? '');
@@ -127,7 +127,7 @@ async function openAt(
     ...place,
     purpose: 'read',
     scopes: [readScope(reference)],
-    // Content that is compressed only for the transfer would have another digest.
+    // Ask for the stored bytes, because compression for the transfer would change the digest.
     headers: { 'accept-encoding': 'identity', ...(fromByte > 0 ? { range: `bytes=${fromByte}-` } : {}) },
     accepted: fromByte > 0 ? [200, 206, 416] : [200],
     what,
@@ -222,7 +222,7 @@ async function mountBlob(
     purpose: 'write',
     scopes: [writeScope(reference)],
     extraScopes: [`repository:${call.from}:pull`],
-    // 202 starts an upload instead, which the registry discards after a while.
+    // 202 means that the registry started an upload instead of mounting. It discards the unused upload later.
     accepted: [201, 202, 400, 401, 403, 404, 405],
     what: `copy a blob from another repository to ${repositoryOf(reference)}`,
     call,

@@ -7,7 +7,7 @@ export interface BlobDescriptor {
   /** The digest of the stored bytes, `sha256:…`. */
   readonly digest: string;
   readonly sizeBytes: number;
-  /** Other URLs for the same bytes, from the author of the image; absent without any. */
+  /** Other URLs for the same bytes, from the author of the image; absent if there are none. */
   readonly urls?: readonly string[];
 }
 
@@ -73,7 +73,7 @@ export interface RegistryClient {
     digest: string,
     request: RegistryCall & { readonly from: string },
   ): Promise<boolean>;
-  /** `open` is called for each attempt. */
+  /** Uploads a blob. Each attempt calls `open` to read the content from the given offset. */
   uploadBlob(
     reference: ImageReference,
     blob: BlobDescriptor,

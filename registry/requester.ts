@@ -28,7 +28,7 @@ export interface RegistryRequest {
   readonly scopes: readonly string[];
   readonly extraScopes?: readonly string[];
   readonly headers?: Readonly<Record<string, string>>;
-  /** Called for each attempt. */
+  /** Returns the request body. Called again for each attempt. */
   readonly body?: () => Uint8Array | AsyncIterable<Uint8Array>;
   /** Successful statuses. All others are errors. */
   readonly accepted: readonly number[];
@@ -172,7 +172,7 @@ async function tryEndpoints(
   return failed;
 }
 
-/** Retries a group of equivalent addresses until one answers or the limit is reached. */
+/** Sends a request to a group of equivalent addresses, and retries temporary failures. Mirrors get only one try. */
 async function requestWithRetries(
   dependencies: RequesterDependencies,
   request: RegistryRequest,

@@ -199,7 +199,7 @@ export function createTransport(settings: RegistrySettings, stallTimeoutMs: numb
   };
 }
 
-/** Paths of the system's trusted certificates, in the order of Go programs. */
+/** Paths of the system's trusted certificates, in the order in which Go searches them. */
 const SYSTEM_BUNDLES = [
   '/etc/ssl/certs/ca-certificates.crt',
   '/etc/pki/tls/certs/ca-bundle.crt',
@@ -209,7 +209,7 @@ const SYSTEM_BUNDLES = [
   '/etc/ssl/cert.pem',
 ];
 
-/** The file may have a byte-order mark or be in UTF-16. Text around the PEM may have any encoding. */
+/** Decodes a PEM file as UTF-8 or UTF-16. Falls back to Latin-1, as text around the PEM block can have any encoding. */
 function pemText(bytes: Uint8Array): string {
   try {
     return decodeUserText(bytes, 'the file');
@@ -252,7 +252,7 @@ interface HostCertificates {
   readonly key: string | null;
 }
 
-/** Docker's layout: every `*.crt` is a trusted root, and the first `*.cert` belongs to the `*.key` of its name. */
+/** Reads a folder in Docker's layout: `*.crt` files are roots; the first `*.cert` and its `.key` are for the client. */
 async function readFolder(folder: string): Promise<HostCertificates> {
   const names = await filesOf(folder);
   const authorities: string[] = [];

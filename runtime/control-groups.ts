@@ -7,7 +7,7 @@ import { BUNDLE_CONTROLLERS, type CpusetValues, type LimitWrite } from './core/g
 
 /** Reads and changes the node's control groups (cgroups) through the cgroup file system. */
 
-/** A group stays busy for a moment after its last process has ended. */
+/** How long removal is retried, because a group stays busy for a moment after its last process has ended. */
 const REMOVE_TIMEOUT_MS = 2_000;
 const FREEZE_TIMEOUT_MS = 5_000;
 const POLL_MS = 5;
@@ -111,7 +111,7 @@ export async function isFrozen(groupFolders: readonly string[]): Promise<boolean
   }
 }
 
-/** Throws DEADLINE_EXCEEDED when the processes do not freeze. */
+/** Freezes or thaws the groups. Throws DEADLINE_EXCEEDED if the state does not change in time. */
 export async function setFrozen(groupFolders: readonly string[], freeze: boolean): Promise<void> {
   const { file, frozen, thawed } = freezerOf(groupFolders, await readLayout());
   const state = freeze ? frozen : thawed;

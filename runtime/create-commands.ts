@@ -155,7 +155,7 @@ function createOptions(options: ReadOptions, gated: boolean, wait: boolean): Cre
 
 async function followProgram(program: OneShotProgram): Promise<number> {
   for (const name of FORWARDED_SIGNALS) {
-    // The signal fails if the program has just ended.
+    // Ignore errors, because the program may have just ended.
     process.on(name, () => tryOr(() => process.kill(program.pid, name), false));
   }
   return await program.ended;
@@ -342,7 +342,7 @@ async function launch(
   }
 }
 
-/** A failure leaves nothing behind. */
+/** Creates a container, and starts it unless `options.gated` is set. Cleans up after a failure. */
 async function createContainer(
   runtime: Runtime,
   requestedId: string | undefined,

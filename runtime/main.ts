@@ -105,7 +105,7 @@ const STATE_COMMANDS: ReadonlyMap<string, Command> = new Map<string, Command>([
 const PROJECT_ROOT = join(import.meta.dirname, '..', '..');
 /** The newest supported runtime-spec. */
 const SPEC_VERSION = '1.1.0';
-/** Only systemd may write to its cgroup tree (systemd, "Control Group APIs and Delegation"). */
+/** Skep writes cgroup files directly, which systemd forbids in its tree ("Control Group APIs and Delegation"). */
 const CGROUPFS_HELP =
   'the systemd cgroup driver is not supported; start Docker Engine with --exec-opt native.cgroupdriver=cgroupfs';
 const DEFAULT_ROOT = '/run/skep-runtime';

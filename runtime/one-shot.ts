@@ -19,7 +19,7 @@ import { joinBytes } from '../lib/text/units.ts';
 /** Runs the keeper, Skep's native helper, for one program (agent/keeper/one_shot/one_shot.c), with inherited stdio. */
 
 export interface OneShotRequest {
-  /** For errors: `create`, `exec`. */
+  /** The name of the operation in error messages, such as `create`. */
   readonly operation: string;
   readonly steps: readonly Step[];
   /** CLONE_NEW… flags; 0 when the program enters a container. */
@@ -104,6 +104,7 @@ export async function runOneShot(keeperPath: string, request: OneShotRequest): P
     let fields = await Promise.race([nextAnswer(answers, request.operation), broken]);
     if (fieldNumber(fields, FIELDS.waiting) === 1) {
       await request.runHooks(fieldNumber(fields, FIELDS.pid));
+      // Tell the keeper to go on.
       channel.write('G');
       fields = await nextAnswer(answers, request.operation);
     }

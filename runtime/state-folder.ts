@@ -63,7 +63,7 @@ export async function writeRecord(root: string, record: ContainerRecord): Promis
   await replaceFile(join(root, record.id, RECORD_FILE), encodeRecord(record), { durably: false });
 }
 
-/** Throws NOT_FOUND. */
+/** Throws NOT_FOUND if the container does not exist. */
 export async function readRecord(root: string, id: string): Promise<ContainerRecord> {
   try {
     return decodeRecord(await readFile(join(root, id, RECORD_FILE), 'utf8'));
@@ -83,13 +83,13 @@ export function removeStateFolder(root: string, id: string): Promise<void> {
   return rm(join(root, id), { recursive: true, force: true });
 }
 
-/** Returns the kernel's start time of a process; empty without a process. */
+/** Returns the start time of a process in clock ticks; empty if the process does not exist. */
 export async function startTicksOf(pid: number): Promise<string> {
   const text = await readFile(`/proc/${pid}/stat`, 'utf8').catch(() => '');
   return readProcessStat(text)?.startTicks ?? '';
 }
 
-/** Reports whether the first process exists and is not a zombie. */
+/** Reports whether the container's first process exists and is not a zombie. */
 export async function isAlive(record: ContainerRecord): Promise<boolean> {
   const text = await readFile(`/proc/${record.pid}/stat`, 'utf8').catch(() => '');
   const stat = readProcessStat(text);

@@ -24,7 +24,7 @@ async function* parts(
     const text = fromByteString(name);
     const isMounted = mounted.some((folder) => text.startsWith(`${folder}/`) && text !== `${folder}/`);
     if (name === '' || isMounted || INJECTED_FILES.includes(text)) continue;
-    // Only hard links name another member.
+    // The target of a hard link ('1') is the name of another member, so it is changed in the same way.
     const linkName = member.type === '1' ? relative(member.linkName) : member.linkName;
     yield renamedHeader(header, records, { name, linkName });
     yield* data;
@@ -34,8 +34,8 @@ async function* parts(
 }
 
 /**
- * Converts the archive of a container's root for an export: removes `./` from names, and the content of mounts except
- * their empty folders. Everything else is unchanged, including extended attributes.
+ * Converts the archive of a container's root for an export. Strips `./` from names, leaves mount points empty, and
+ * omits the files that the node added. Everything else is unchanged, including extended attributes.
  */
 export async function* exportArchive(
   archive: AsyncIterable<Uint8Array>,

@@ -63,12 +63,12 @@ async function readExtension(source: ByteSource, { sizeBytes }: TarMember): Prom
 export interface TarPart {
   readonly member: TarMember;
   readonly data: AsyncIterable<Buffer>;
-  /** The original header with its extended header. */
+  /** The raw header block. `records` holds the records of the extended header before it, if any. */
   readonly header: Buffer;
   readonly records: ReadonlyMap<string, string>;
 }
 
-/** The size field of these types is ignored. */
+/** The type codes of links, devices, folders and pipes. They have no data, whatever their size field says. */
 const WITHOUT_DATA = '123456';
 
 async function* dataOf(source: ByteSource, left: { bytes: number }): AsyncGenerator<Buffer> {

@@ -83,7 +83,7 @@ export async function readOtherPrograms(): Promise<OtherProgramFacts> {
   );
   return {
     docker: running.has('dockerd'),
-    // The kernel limits names to fifteen characters.
+    // The kernel truncates process names to 15 characters, so systemd-networkd loses its last letter.
     networkdRemovesRules: running.has('systemd-network') && !networkdKeepsRules(networkd),
     networkManagerTakesInterfaces: running.has('NetworkManager') && !networkManagerIgnoresTasks(manager),
   };

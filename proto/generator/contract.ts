@@ -60,7 +60,7 @@ export async function readContract(folder: string): Promise<Contract> {
 /** Throws for an invalid file. */
 export function parseContract(texts: readonly string[]): Contract {
   const leading = parseAll(texts, false);
-  // The parser returns only one comment of a field: the leading or the trailing one.
+  // Parse twice, because the parser returns either the leading or the trailing comment of a field, never both.
   const trailing = parseAll(texts, true);
   const messages: ContractMessage[] = [];
   const services: ContractService[] = [];
@@ -108,7 +108,7 @@ const METHOD_KINDS = {
   'true-true': 'bidi',
 } as const;
 
-/** A service uses the full name of a message when one of its methods has the same name. */
+/** Strips the package from a message name. The .proto files qualify a name if a method has the same name. */
 function withoutPackage(type: string): string {
   return type.slice(type.lastIndexOf('.') + 1);
 }
@@ -205,7 +205,7 @@ function typeOf({ form, type, values }: ContractField): string {
   return form === 'map' ? `Readonly<Record<string, ${one}>>` : one;
 }
 
-/** All integers in the protocol fit a double. */
+/** Reports whether a protobuf type maps to `number`. The 64-bit types do, because all values fit in a double. */
 function isNumber(type: string): boolean {
   return /^(?:double|float|[su]?int(?:32|64)|s?fixed(?:32|64))$/.test(type);
 }
@@ -246,7 +246,7 @@ export function writeMethodTables({ services }: Contract): string {
   ].join('\n');
 }
 
-/** Bundlers can remove an unused table, because nothing is called outside of the function. */
+/** Generates the method table of a service, wrapped in a pure function call so that bundlers can drop it if unused. */
 function tableOf({ fullName, name, comment, methods }: ContractService): string {
   const rows = methods.map((method) => methodOf(fullName, method)).join('');
   const table = `export const ${lowerFirst(name)}Methods = /* @__PURE__ */ (() => ({\n${rows}}))();\n`;

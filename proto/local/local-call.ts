@@ -27,7 +27,7 @@ interface Callee extends CallShape {
   readonly openSocket: () => Promise<string>;
 }
 
-/** No daemon answers at the address, as opposed to an error of the daemon. */
+/** Thrown if the daemon cannot be reached. Errors that the daemon itself reports are plain SkepErrors. */
 export class UnreachableDaemon extends SkepError {}
 
 function hasSingleResponse({ kind }: CallShape): boolean {
@@ -55,7 +55,7 @@ function send(
   return sendRequests({ write, end }, input as AsyncIterable<unknown>, onFailure);
 }
 
-/** Reads a socket like its own iterator, which takes Node.js several milliseconds to compile. */
+/** Yields the data of a socket. Avoids the built-in iterator, which takes Node.js several milliseconds to compile. */
 async function* chunksOf(socket: Socket): AsyncGenerator<Buffer> {
   let wake = (): void => undefined;
   for (const event of ['readable', 'end', 'error', 'close']) socket.on(event, () => wake());

@@ -83,7 +83,7 @@ async function answerCaller(socket: Socket, served: Served): Promise<void> {
   try {
     const { value: greeting } = await lines.next();
     socket.write(`${GREETING}\n`);
-    // The caller continues with gRPC on a new connection.
+    // A different greeting means a different version. The caller then reconnects and uses gRPC.
     if (greeting?.text !== GREETING) return void socket.end();
     const { value: opening } = await lines.next();
     const line = opening === undefined ? undefined : readLine(opening);

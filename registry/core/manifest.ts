@@ -90,8 +90,8 @@ function readIndex(record: JsonRecord, what: string): Manifest {
 }
 
 /**
- * Ambiguous documents, and those that contradict the registry's media type, are refused: two readers could see
- * different images under one digest (CVE-2021-41190).
+ * Returns the kind of a manifest. Refuses a document that is ambiguous or contradicts the registry's media type,
+ * because two readers could see different images under one digest (CVE-2021-41190).
  */
 function kindOf(record: JsonRecord, mediaType: string, what: string): ManifestKind {
   const documentType = bareMediaType(textOrEmpty(record.mediaType, `mediaType of ${what}`));
@@ -142,7 +142,10 @@ function kindOfEntry({ platform }: IndexEntry): 'image' | 'without platform' | '
   return platform.os === 'unknown' || platform.architecture === 'unknown' ? 'attestation' : 'image';
 }
 
-/** An entry without a platform is used when there is no other image. Throws NOT_FOUND with the available platforms. */
+/**
+ * Returns the entry that best matches the platform, or else the only entry without a platform. Throws NOT_FOUND with
+ * the available platforms.
+ */
 export function choosePlatform(
   entries: readonly IndexEntry[],
   wanted: Platform,
@@ -203,7 +206,7 @@ const FOREIGN_LAYERS: Readonly<Record<string, string>> = {
 };
 const OCI_FOREIGN_LAYER = /^application\/vnd\.oci\.image\.layer\.nondistributable\.v1\.tar(\+gzip|\+zstd)?$/;
 
-/** Supported types, best first. Without the index types, a registry would send another manifest with another digest. */
+/** The Accept header, best first. It must list the index types, or registries send one image with another digest. */
 export const ACCEPTED_MANIFESTS: readonly string[] = [OCI_INDEX, DOCKER_INDEX, OCI_MANIFEST, DOCKER_MANIFEST];
 
 /** Returns the type in lower case without parameters: `text/html` for `text/html; charset=utf-8`. */

@@ -8,7 +8,7 @@ export function isRedirect(status: number): boolean {
   return REDIRECTS.includes(status);
 }
 
-/** Requests that write keep their method only after 307 and 308 (RFC 9110, 15.4.8 and 15.4.9). */
+/** Reports whether a status is a redirect that keeps the method. For writes, only 307 and 308 do (RFC 9110, 15.4). */
 export function keepsMethod(status: number, method: string): boolean {
   const isRead = method === 'GET' || method === 'HEAD';
   return isRead ? isRedirect(status) : status === 307 || status === 308;
@@ -29,7 +29,7 @@ export function keepTls(from: URL, target: URL): URL {
   return secure;
 }
 
-/** Throws UNAVAILABLE when the target is missing, drops TLS, or contains credentials. */
+/** Resolves a Location header. Throws UNAVAILABLE if the target is missing, drops TLS, or contains credentials. */
 export function redirectTarget(from: URL, location: string | undefined): URL {
   const what = `${from.host} redirects to another address`;
   if (location === undefined || !URL.canParse(location, from.href)) {

@@ -19,7 +19,7 @@ export interface TokenRequest {
 
 export interface Token {
   readonly value: string;
-  /** The lifetime from the time of the request. */
+  /** How long the token may be used, counted from the time of the request. */
   readonly usableMs: number;
 }
 
@@ -80,7 +80,7 @@ export function planTokenRequest(
   return { method: 'GET', url: url.href, headers, body: null };
 }
 
-/** Throws UNAUTHENTICATED without a valid token. */
+/** Parses the answer of a token server. Throws UNAUTHENTICATED if it contains no valid token. */
 export function parseToken(bytes: Uint8Array, server: string): Token {
   const what = `the answer of the token server ${server}`;
   const record = asRecord(parseJson(bytes, what), what);

@@ -154,7 +154,7 @@ export type NamespaceKind = (typeof NAMESPACE_KINDS)[number];
 const UNSUPPORTED = ['intelRdt', 'personality', 'timeOffsets', 'netDevices', 'memoryPolicy'];
 const DEVICE_TYPES = ['c', 'u', 'b', 'p'];
 const DEFAULT_DEVICE_MODE = 0o666;
-/** This flag applies the filter to all threads. It can be ignored, because the process has only one thread then. */
+/** This flag applies a seccomp filter to all threads. It is ignored, because the process has only one thread. */
 const IGNORED_FILTER_FLAG = 'SECCOMP_FILTER_FLAG_TSYNC';
 
 const readMountEntry = entryOf(
@@ -206,7 +206,7 @@ const readRanges: Read<readonly IdRange[]> = listOf(
   }),
 );
 
-/** Returns null without a new user namespace: runc ignores the mappings then, too. */
+/** Validates the ID mappings. Returns null if there is no user namespace, in which case runc also ignores them. */
 function idMapOf(
   users: readonly IdRange[],
   groups: readonly IdRange[],

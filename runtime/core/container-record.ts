@@ -54,7 +54,7 @@ export function decodeRecord(text: string): ContainerRecord {
 export function readProcessStat(
   text: string,
 ): { readonly state: string; readonly startTicks: string } | null {
-  // The second field is the name, which may contain anything.
+  // Skip past the process name, which is in parentheses and may itself contain spaces and parentheses.
   const fields = text.slice(text.lastIndexOf(')') + 2).split(' ');
   const [state] = fields;
   const startTicks = fields[19];

@@ -78,7 +78,7 @@ function ruleText({ type, major, minor, access }: DeviceRule): string {
   return type === 'a' ? 'a' : `${type} ${major ?? '*'}:${minor ?? '*'} ${access}`;
 }
 
-/** The name of the file depends on the kernel's block device scheduler. */
+/** Returns the writes for block I/O weights. Each has a fallback path, because the BFQ scheduler has its own files. */
 function blockWeights(folder: string, blockIo: BundleResources['blockIo']): LimitWrite[] {
   return [
     ...limit(folder, 'blkio.weight', blockIo.weight),

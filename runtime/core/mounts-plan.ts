@@ -121,7 +121,7 @@ function attributeSteps(target: string, options: MountOptions): Step[] {
   return steps;
 }
 
-/** The keeper, Skep's native helper, holds the opened source in `slot` until it can be mounted below the root. */
+/** Plans a bind mount. The keeper (Skep's native helper) holds the opened source at index `slot` until it mounts it. */
 function planBind(
   source: string,
   target: string,
@@ -183,6 +183,7 @@ function cgroupMount(type: string, target: string, attributes: bigint, text?: st
 
 /** In a cgroup namespace, a new mount shows only the container's groups. Otherwise the groups are bind-mounted. */
 function planCgroupMount(target: string, options: MountOptions, view: GroupsView, slot: number): MountSteps {
+  // Always nosuid, nodev and noexec; read-only only if the options ask for it.
   const flags = SEALED & (options.set | ~READ_ONLY);
   const seal = (path: string): Step => ({ kind: 'attributes', name: `seal ${path}`, path, flags });
   if (view.layout.version === 2) {
@@ -247,7 +248,7 @@ function planMount(
   return { ...bind, rootSteps: [...bind.rootSteps, ...attributeSteps(target, options)] };
 }
 
-/** Plans the program's terminal, if it has one. `flags` is 0 or CONSOLE_PLACE. */
+/** Plans the program's terminal, if it has one. With CONSOLE_PLACE in `flags`, it is also bound to /dev/console. */
 export function planConsole({ terminal, consoleSize }: BundleProcess, flags: bigint): Step[] {
   if (!terminal) return [];
   const step: Step = { kind: 'console', name: 'open the terminal', flags };
@@ -255,7 +256,7 @@ export function planConsole({ terminal, consoleSize }: BundleProcess, flags: big
   return [{ ...step, number: BigInt(consoleSize.columns), mode: BigInt(consoleSize.rows) }];
 }
 
-/** `bundlePath` and `rootFolder` are absolute. Errors name the mount. */
+/** Plans all mounts of a container. `bundlePath` and `rootFolder` must be absolute. */
 export function planBundleMounts(
   bundle: Bundle,
   bundlePath: string,

@@ -5,7 +5,7 @@ import { AWAIT_GATE, EXEC_OUTLIVES_KEEPER, USER_EXACT_GROUPS } from '../../agent
 import type { Step } from '../../agent/executor/protocol.ts';
 import type { BundleCapabilities, BundleProcess } from './process-reader.ts';
 
-/** Three sets of 64 bits. */
+/** The size of the effective, inheritable and ambient capability sets, at 64 bits each. */
 const SETS_BYTES = 24;
 /** RLIMIT_NOFILE of asm-generic/resource.h. */
 const OPEN_FILES = 7;
@@ -49,7 +49,7 @@ function planUser({ userId, groupId, groups }: BundleProcess): Step {
     kind: 'user',
     name: `become user ${userId}`,
     text: `${userId}:${groupId}`,
-    // Docker's list includes the primary group already.
+    // Use the groups as given, because Docker's list already includes the primary group.
     flags: USER_EXACT_GROUPS,
     ...(groups.length === 0 ? {} : { argv: groups.map(String) }),
   };

@@ -131,7 +131,7 @@ function planRoot(bundle: Bundle, mounts: BundleMountsPlan, paths: BundlePaths):
     hostFolder(`${paths.stateFolder}/devices`, 0o700n),
     ...joins,
     planUserNamespace(idMap),
-    // Only the node's root can raise limits.
+    // Set the limits before entering the user namespace, because only the node's root can raise them.
     ...planRlimits(bundle.program),
     RECEIVE_MOUNTS_ONLY,
     mounts.bindStep,
@@ -142,7 +142,10 @@ function planRoot(bundle: Bundle, mounts: BundleMountsPlan, paths: BundlePaths):
   ];
 }
 
-/** If `gated`, the program waits for `start`. Throws INVALID_ARGUMENT, or UNIMPLEMENTED for an unsupported bundle. */
+/**
+ * Plans the steps that start a container. If `gated`, its program waits for the `start` command. Throws
+ * INVALID_ARGUMENT, or UNIMPLEMENTED for an unsupported bundle.
+ */
 export function planBundle(
   bundle: Bundle,
   paths: BundlePaths,

@@ -179,7 +179,7 @@ interface NamedFile {
   readonly path: string;
   readonly place: Position;
   readonly isOptional: boolean;
-  /** True for Docker's older rules: quotes are part of the value. */
+  /** True for `format: raw`: values are taken literally, including any quotes. */
   readonly isRaw: boolean;
 }
 

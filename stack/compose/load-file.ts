@@ -320,6 +320,7 @@ class ServiceReader {
   readonly #files = new Map<string, readonly OpenFile[]>();
   readonly #done = new Map<string, Value | undefined>();
 
+  /** The number of values inherited through `extends` so far. */
   #total = 0;
   readonly #sizes = new Map<Value, number>();
 
@@ -391,7 +392,7 @@ class ServiceReader {
     return this.read(target, name, trail);
   }
 
-  /** Returns the document of a file that defines the service, or else the first document. */
+  /** Opens a file and returns the YAML document that defines the service, or else its first document. */
   #open(from: OpenFile, fileName: string, name: string, place: Position): OpenFile | undefined {
     const { project } = from;
     const path = resolveFrom(project.folder, project.home, fileName);

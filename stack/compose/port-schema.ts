@@ -23,7 +23,7 @@ const longSyntax = fields(
 /** Host addresses that mean "listen on all addresses". */
 export const EVERY_ADDRESS: readonly string[] = ['', '0.0.0.0', '::'];
 
-/** Splits `127.0.0.1:80:80` and `[::1]:80:80` after the address. */
+/** Splits `127.0.0.1:80:80` or `[::1]:80:80` into the host address and the ports. */
 function splitAddress(written: string): { readonly address: string; readonly ports: string } {
   const [, address = '', ports = written] = /^(\[[^\]]*\]|[^:[\]]*):([^:]*:[^:]*)$/.exec(written) ?? [];
   return { address, ports };

@@ -22,7 +22,7 @@ function plainText(value: Scalar, path: string, context: ReadContext): string {
   return text;
 }
 
-/** An empty string counts as missing. */
+/** A string. An empty string counts as missing. */
 export const text: Schema = schema((value, path, context) => {
   if (value.kind === 'scalar' && typeof value.value === 'string')
     return value.value === '' ? undefined : value;
@@ -37,7 +37,7 @@ export const filePath: Schema = schema((value, path, context) => {
   return read?.kind === 'scalar' ? scalar(context.resolvePath(String(read.value)), read.place) : undefined;
 });
 
-/** Reads an item of a list of strings, which may be empty. */
+/** Reads a string in a list. Unlike `text`, this keeps an empty string. */
 export function readTextItem(value: Value, path: string, context: ReadContext): Value | undefined {
   if (value.kind === 'scalar' && value.value === '') return value;
   return text.read(value, path, context);
@@ -126,7 +126,7 @@ export const duration: Schema = schema((value, path, context) => {
   return undefined;
 });
 
-/** A number of bytes as text. `numbers` allows numbers without quotes. */
+/** A size such as `64M`, converted to bytes as a string. `numbers` allows unquoted numbers; `unlimited` allows -1. */
 export function bytes({ numbers = false, unlimited = false } = {}): Schema {
   return schema((value, path, context) => {
     const help = 'use a number with a unit: 64M, 1.5g';
@@ -160,7 +160,7 @@ export function texts(options: Parameters<typeof listOf>[1] = {}): Schema {
   return listOf(readTextItem, options);
 }
 
-/** Scalars with the same text are the same item. */
+/** A `keyOf` function for lists: scalars with the same text count as the same item. */
 export function sameText(item: Value): string {
   return item.kind === 'scalar' ? String(item.value) : '';
 }

@@ -45,7 +45,7 @@ export function reportWrongType(
 /** Any value, unchanged. */
 export const anything: Schema = schema((value) => value);
 
-/** Extension keys, for notes and other programs. */
+/** Reports whether a key is a Compose extension (`x-...`), which may hold any value. */
 export function isExtension(key: string): boolean {
   return key.startsWith('x-');
 }
@@ -102,7 +102,7 @@ function childPath(path: string, key: string | number): string {
   return path === '' ? `${key}` : `${path}.${key}`;
 }
 
-/** A mapping with the keys of a table, and `x-…`. */
+/** A mapping that accepts the keys of `table` and any extension keys. */
 export function fields(table: Readonly<Record<string, Schema>>, options: FieldsOptions = {}): Schema {
   const known = new Map(Object.entries(table));
   const read: Read = (value, path, context) => {

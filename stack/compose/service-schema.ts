@@ -168,7 +168,7 @@ const healthTest: Schema = schema((value, path, context) => {
   return list([scalar('CMD-SHELL', value.place), value], value.place);
 });
 
-/** A list of names or a mapping with options, converted to a mapping. `blank` is the value of a name alone. */
+/** A list of names or a mapping from names to options, read as a mapping. `blank` gives a listed name its options. */
 function namedOptions(of: Schema, blank: (item: Value) => Value): Schema {
   const named = record(of, { nullable: true, names: NAMES });
   return schema((value, path, context) => {
@@ -262,8 +262,8 @@ const devices: Schema = listOf(
 const rate = fields({ path: text, rate: textOrNumber }, { required: ['path', 'rate'] });
 const rates = listOf(rate.read, { keyOf: (item) => textOf(valueAt(item, 'path')) ?? '' });
 
-/** When a later file selects a different log driver, the options of the earlier driver are dropped. */
 const loggingFields = fields({ driver: text, options: keyValues() });
+/** When a later file selects a different log driver, the options of the earlier driver are dropped. */
 const logging = schema(loggingFields.read, (base, over) => {
   const [before, after] = [valueAt(base, 'driver'), valueAt(over, 'driver')].map(textOf);
   return before === undefined || after === undefined || before === after

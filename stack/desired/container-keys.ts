@@ -218,7 +218,7 @@ const pullPolicy: KeyHandler = (value, context) => {
   return [];
 };
 
-/** Tasks run on any node, so they cannot share namespaces with another service. */
+/** Handles a key such as `pid`. In a swarm, `service:` and `container:` are ignored, as a task may run on any node. */
 function namespace(field: Field<ContainerSpec, string>): KeyHandler {
   const handler = valueHandler(inContainer(field));
   return (value, context) => {

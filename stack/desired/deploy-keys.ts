@@ -5,8 +5,8 @@ import { type KeyHandler, listHandler, valueHandler } from './key-handlers.ts';
 const UNLIMITED = '-1';
 const GPU = 'GPU';
 
-/** `-1` and 0 both mean unlimited. */
-function withoutLimit(text: string): string {
+/** Converts Compose's -1 for "unlimited" to 0, which means the same in a service specification. */
+function unlimitedAsZero(text: string): string {
   return text === UNLIMITED ? '0' : text;
 }
 
@@ -89,7 +89,7 @@ const preferences: KeyHandler = (value, context) => {
 
 /** The keys below `deploy`, except for the mode, which is read first. */
 export const DEPLOY_HANDLERS = {
-  // These keys are read before `update_config`, because its order may conflict with them.
+  // These keys are read before `update_config`, because `update_config.order` may conflict with them.
   'x-canary': {
     steps: valueHandler(serviceFields.canary.steps),
     pause: valueHandler(serviceFields.canary.pause),
@@ -109,7 +109,7 @@ export const DEPLOY_HANDLERS = {
     limits: {
       cpus: valueHandler(serviceFields.limitCpu),
       memory: valueHandler(serviceFields.limitMemory),
-      pids: valueHandler(serviceFields.limitPids, withoutLimit),
+      pids: valueHandler(serviceFields.limitPids, unlimitedAsZero),
     },
     reservations: {
       cpus: valueHandler(serviceFields.reserveCpu),
@@ -137,7 +137,7 @@ export const OLDER_LIMITS: Readonly<
 > = {
   cpus: [valueHandler(serviceFields.limitCpu), ['limits', 'cpus']],
   mem_limit: [valueHandler(serviceFields.limitMemory), ['limits', 'memory']],
-  pids_limit: [valueHandler(serviceFields.limitPids, withoutLimit), ['limits', 'pids']],
+  pids_limit: [valueHandler(serviceFields.limitPids, unlimitedAsZero), ['limits', 'pids']],
   mem_reservation: [valueHandler(serviceFields.reserveMemory), ['reservations', 'memory']],
 };
 

@@ -52,7 +52,7 @@ function attachment(
   return { place, value };
 }
 
-/** Returns the host network for `network_mode: host`. For other modes, the service joins its usual networks. */
+/** Returns the host network for `network_mode: host`; otherwise undefined, so the service joins its usual networks. */
 function networksOfMode(mode: Value, context: KeyContext): readonly Item[] | undefined {
   const modeName = textOf(mode) ?? '';
   if (modeName === 'host') return [{ place: mode.place, value: { target: HOST_NETWORK_NAME, aliases: [] } }];
@@ -67,7 +67,7 @@ function networksOfMode(mode: Value, context: KeyContext): readonly Item[] | und
   return undefined;
 }
 
-/** Returns the networks of a service, with its short name as an alias. */
+/** Returns the step that attaches a service to its networks, with its name in the file as an alias. */
 export function joinNetworks(service: Value, name: string, context: KeyContext): readonly Step[] {
   const mode = valueAt(service, 'network_mode');
   const named = valueAt(service, 'networks');

@@ -21,7 +21,7 @@ export interface KeyContext {
 /** Converts the value of one Compose key to the steps that apply it to a service specification. */
 export type KeyHandler = (value: Value, context: KeyContext) => readonly Step[];
 
-/** Calls a parser; reports its error at the position and returns undefined. */
+/** Returns the result of `read`. If it throws a SkepError, reports the error at `place` and returns undefined. */
 export function attempt<Result>(
   place: Position,
   path: string,

@@ -53,7 +53,7 @@ export type NamedContext =
   | { readonly kind: 'service'; readonly name: string; readonly value: string };
 
 export interface DesiredBuild {
-  /** The name in the file. */
+  /** The name of the service in the stack file. */
   readonly service: string;
   /** The names of the image; the service uses the first one. */
   readonly references: readonly string[];

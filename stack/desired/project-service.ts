@@ -40,7 +40,7 @@ const SECRETS_FOLDER = '/run/secrets';
 
 const gpuTexts = listHandler(listInContainer(controlGroupFields.gpus));
 
-/** Returns `all`, or the counts and names of the requested devices. */
+/** Converts each GPU request to the syntax of `--gpus`: `all`, a count, or `device=ID,...`. */
 const gpus: KeyHandler = (value, context) => {
   if (value.kind === 'scalar') return gpuTexts(value, context);
   const texts = itemsOf(value).map((request) => {
@@ -250,7 +250,7 @@ function localSpec({ task }: ServiceSpec): LocalContainerSpec {
   };
 }
 
-/** An empty entrypoint removes that of the image. */
+/** Returns the command and arguments. If `entrypoint` is empty, the arguments replace the image's entrypoint. */
 function commandOf(
   { command, args }: ContainerSpec,
   service: Value,
@@ -368,7 +368,7 @@ function projectNetworks(scope: Scope): Pick<DesiredProject, 'networks' | 'exter
   };
 }
 
-/** Docker's volume plugins are not supported, so their volumes use the local driver. */
+/** Returns the driver of a volume. Docker's volume plugins are not supported and fall back to the local driver. */
 function driverNameOf(volume: Value | undefined): string {
   const name = textOf(valueAt(volume, 'driver')) ?? LOCAL_DRIVER;
   return canBeDriver(name) ? name : LOCAL_DRIVER;

@@ -46,7 +46,7 @@ export function containerName(scope: Scope, service: string, number: number): st
   return explicitName ?? `${scope.stack}-${service}-${number}`;
 }
 
-/** Converts `service:web` to its first container; other modes are unchanged. */
+/** Converts the mode `service:web` to `container:NAME` with the first container of `web`. Other modes are unchanged. */
 export function sharedWith(scope: Scope, mode: string): string {
   const [, service] = /^service:(.+)$/.exec(mode) ?? [];
   return service === undefined ? mode : `container:${containerName(scope, service, 1)}`;

@@ -131,7 +131,7 @@ export function stepsBelow(value: Value, table: HandlerTable, context: KeyContex
   });
 }
 
-/** Returns limits from older keys that `deploy` does not set. */
+/** Returns the steps for older keys such as `mem_limit`, unless `deploy.resources` sets the same limit. */
 export function olderLimits(service: Value, context: KeyContext): readonly Step[] {
   return Object.entries(OLDER_LIMITS).flatMap(([key, [handler, instead]]) => {
     const item = valueAt(service, key);
@@ -175,7 +175,7 @@ export function imageOf(scope: Scope, name: string, { value: service, keyPlace }
   );
 }
 
-/** Returns the files that the service refers to: seccomp profiles. */
+/** Returns the inputs for the field parsers, including the seccomp profiles that the service refers to. */
 export function inputsOf(service: Value, scope: Scope): Inputs {
   const { sources, folder, home } = scope.project;
   const files: Record<string, string> = {};

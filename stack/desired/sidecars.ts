@@ -5,8 +5,8 @@ import { type Entry, entriesOf, type Mapping, textOf, type Value, valueAt } from
 import type { DesiredService, FileReference } from './objects.ts';
 import type { Scope } from './scope.ts';
 
-/** Returns the service in `network_mode: service:web`. */
-function joinedBy(service: Value | undefined): string | undefined {
+/** Returns `web` for a service with `network_mode: service:web`; undefined for other modes. */
+function joinedServiceOf(service: Value | undefined): string | undefined {
   return /^service:(.+)$/.exec(textOf(valueAt(service, 'network_mode')) ?? '')?.[1];
 }
 
@@ -17,7 +17,7 @@ function joinedBy(service: Value | undefined): string | undefined {
 export function containingService({ content }: Pick<Scope, 'content'>, key: string): string {
   const seen = new Set([key]);
   for (let name = key; ; ) {
-    const next = joinedBy(valueAt(content, 'services', name));
+    const next = joinedServiceOf(valueAt(content, 'services', name));
     if (next === undefined || seen.has(next) || valueAt(content, 'services', next) === undefined) return name;
     seen.add(next);
     name = next;
@@ -26,7 +26,7 @@ export function containingService({ content }: Pick<Scope, 'content'>, key: stri
 
 /** Reports an error when `network_mode` names an unknown service or forms a cycle. */
 export function checkJoined(scope: Scope, key: string, service: Value): void {
-  const joined = joinedBy(service);
+  const joined = joinedServiceOf(service);
   const place = valueAt(service, 'network_mode')?.place;
   if (joined === undefined || place === undefined || containingService(scope, key) !== key) return;
   const names = entriesOf(valueAt(scope.content, 'services')).map(([name]) => name);

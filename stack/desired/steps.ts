@@ -21,7 +21,7 @@ export interface Step {
 /** The maximum number of errors to locate, because each search validates the specification several times. */
 const MAX_LOCATED_ERRORS = 20;
 
-/** Applies the first `count` values of the steps, by default all. */
+/** Applies the steps to a specification. With `count`, stops after that many items, counted across all steps. */
 export function applySteps(
   blank: ServiceSpec,
   steps: readonly Step[],

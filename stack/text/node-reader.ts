@@ -294,7 +294,7 @@ function readPlainScalar(text: string): PlainValue {
   return String(value) === text ? { value } : { value, written: text };
 }
 
-/** Scalars stay strings, because Docker's rules decide which are numbers (compose/scalars.ts). */
+/** The parser leaves all scalars as strings, so that `readPlainScalar` can apply Docker's rules to them. */
 const OPTIONS: DocumentOptions & ParseOptions & SchemaOptions = {
   schema: 'failsafe',
   merge: false,
@@ -354,7 +354,7 @@ function composeDocuments(text: string): readonly Document.Parsed[] {
   return documents;
 }
 
-/** Finds positions with an index of line starts. */
+/** Returns a function that converts an offset in the text to a line and column. */
 function placesIn(file: string, text: string): (offset: number) => Position {
   const starts = [0];
   for (let end = text.indexOf('\n'); end >= 0; end = text.indexOf('\n', end + 1)) starts.push(end + 1);

@@ -12,7 +12,7 @@ interface Placed {
 export interface Scalar extends Placed {
   readonly kind: 'scalar';
   readonly value: string | number | boolean | null;
-  /** The spelling of a number when it matters: `0440`, `1.50`. */
+  /** The original text of a number, if formatting the value would not reproduce it: `0440`, `1.50`. */
   readonly written?: string;
 }
 

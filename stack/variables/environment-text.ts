@@ -11,7 +11,7 @@ export interface Variable {
 }
 
 const ASSIGNMENT = /^\s*(?:export\s+)?([^\s=:#'"]+)\s*(?:(=|:\s)\s*(.*))?$/s;
-/** Escapes in double quotes; `$$` is a literal dollar sign. */
+/** Escapes in double quotes. `\$` becomes `$$`, which the later substitution turns into a literal dollar sign. */
 const ESCAPES: Readonly<Record<string, string>> = {
   a: '\u0007',
   b: '\b',
@@ -38,7 +38,7 @@ function closingQuote(text: string, start: number, mark: string): number {
 interface Statement {
   readonly line: number;
   readonly name: string;
-  /** Undefined for a name alone. */
+  /** The value before escapes and variables are replaced; undefined if the line has only a name. */
   readonly source: string | undefined;
   readonly quote: '' | '"' | "'";
 }

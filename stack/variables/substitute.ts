@@ -22,7 +22,7 @@ function matchAt(pattern: RegExp, text: string, position: number): string | unde
   return pattern.exec(text)?.[0];
 }
 
-/** Returns the end of the word after an operator, including braces of nested variables and templates. */
+/** Returns the index of the `}` that closes `${NAME:-word}`, skipping nested variables and templates; -1 if none. */
 function endOfWord(text: string, start: number): number {
   for (let position = start, depth = 0; position < text.length; position++) {
     if (text.startsWith('{{', position)) {

@@ -44,7 +44,7 @@ export function textAt(block: Buffer, start = 0, length = block.length): string 
   return end < 0 ? text : text.slice(0, end);
 }
 
-/** Numbers are octal digits, or binary when the first bit is set. */
+/** Reads a numeric field: octal digits, or a binary number if the first bit is set. */
 function numberAt(block: Buffer, start: number, length: number): number {
   if (((block[start] ?? 0) & 0x80) !== 0) {
     let value = BigInt((block[start] ?? 0) & 0x7f);
@@ -57,7 +57,7 @@ function numberAt(block: Buffer, start: number, length: number): number {
   return text === '' ? 0 : Number.parseInt(text, 8);
 }
 
-/** The eight bytes of the checksum itself count as spaces. */
+/** Returns the sum of a header's bytes, counting the eight bytes of the checksum field as spaces. */
 function checksumOf(block: Buffer): number {
   let sum = 8 * 0x20;
   for (let index = 0; index < TAR_BLOCK_BYTES; index++) {
