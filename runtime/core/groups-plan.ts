@@ -224,24 +224,31 @@ function version1Devices(folder: string, rules: readonly DeviceRule[]): Step[] {
   ];
 }
 
+/** Removes denied access from a rule with the same type and numbers, as cgroup v1 does. */
+function withoutAccess(rule: DeviceRule, denied: DeviceRule): DeviceRule {
+  if (rule.type !== denied.type || rule.major !== denied.major || rule.minor !== denied.minor) return rule;
+  const remaining = [...rule.access].filter((letter) => !denied.access.includes(letter));
+  return { ...rule, access: remaining.join('') };
+}
+
 /** Returns the allowed devices after all rules, for the eBPF filter, which has no deny rules. Null = all devices. */
 function allowedDevices(rules: readonly DeviceRule[]): readonly string[] | null {
   let all = false;
-  let allowed: string[] = [];
+  let allowed: DeviceRule[] = [];
   for (const rule of rules) {
     const text = ruleText(rule);
     if (rule.type === 'a') {
       all = rule.allow;
       allowed = [];
     } else if (rule.allow) {
-      if (!all) allowed.push(text);
+      if (!all) allowed.push(rule);
     } else {
       if (all)
         throw unsupported('linux.resources.devices', `cgroup v2 cannot allow all devices except ${text}`);
-      allowed = allowed.filter((known) => known !== text);
+      allowed = allowed.map((known) => withoutAccess(known, rule)).filter(({ access }) => access !== '');
     }
   }
-  return all ? null : [...allowed, ...ALWAYS_ALLOWED];
+  return all ? null : [...allowed.map(ruleText), ...ALWAYS_ALLOWED];
 }
 
 /** Copies processors and memory nodes from the parent, because no process can join an empty cpuset group. */
