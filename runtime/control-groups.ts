@@ -88,11 +88,14 @@ interface Freezer {
   /** The content of the file for frozen and for running processes. */
   readonly frozen: string;
   readonly thawed: string;
+  /** The file that reports when freezing is complete. Only in cgroup v2, where `file` just repeats the request. */
+  readonly eventsFile?: string;
 }
 
 function freezerOf(groupFolders: readonly string[], layout: CgroupLayout): Freezer {
   const [first = ''] = groupFolders;
-  if (layout.version === 2) return { file: `${first}/cgroup.freeze`, frozen: '1', thawed: '0' };
+  if (layout.version === 2)
+    return { file: `${first}/cgroup.freeze`, frozen: '1', thawed: '0', eventsFile: `${first}/cgroup.events` };
   const index = layout.hierarchies.findIndex(({ controllers }) => controllers.includes('freezer'));
   const folder = groupFolders[index];
   if (folder === undefined) throw failedPrecondition('the freezer of cgroup v1 is not mounted');
@@ -111,16 +114,27 @@ export async function isFrozen(groupFolders: readonly string[]): Promise<boolean
   }
 }
 
+async function hasLine(file: string, line: string): Promise<boolean> {
+  return (await readFile(file, 'utf8')).split('\n').includes(line);
+}
+
 /** Freezes or thaws the groups. Throws DEADLINE_EXCEEDED if the state does not change in time. */
-export async function setFrozen(groupFolders: readonly string[], freeze: boolean): Promise<void> {
-  const { file, frozen, thawed } = freezerOf(groupFolders, await readLayout());
+export async function setFrozen(
+  groupFolders: readonly string[],
+  freeze: boolean,
+  layout?: CgroupLayout,
+): Promise<void> {
+  const { file, frozen, thawed, eventsFile } = freezerOf(groupFolders, layout ?? (await readLayout()));
   const state = freeze ? frozen : thawed;
+  // Thawing does not wait for the events file, which reports `frozen 1` for as long as a parent group is frozen.
+  const expected =
+    freeze && eventsFile !== undefined ? { file: eventsFile, line: 'frozen 1' } : { file, line: state };
   const deadline = performance.now() + FREEZE_TIMEOUT_MS;
   for (;;) {
     await writeFile(file, state);
-    if ((await readFile(file, 'utf8')).trim() === state) return;
+    if (await hasLine(expected.file, expected.line)) return;
     if (performance.now() > deadline)
-      throw new SkepError('DEADLINE_EXCEEDED', `${file} does not change to ${state}`);
+      throw new SkepError('DEADLINE_EXCEEDED', `${expected.file} does not change to ${expected.line}`);
     await sleep(POLL_MS);
   }
 }
