@@ -293,6 +293,8 @@ export function createRegistryClient(
 
 const TAGS_PER_PAGE = 1000;
 const MAX_TAGS = 10_000;
+/** Registries can send smaller pages than requested. This is enough for `MAX_TAGS` in pages of 20. */
+const MAX_TAG_PAGES = 500;
 const MAX_PAGE_BYTES = 4 << 20;
 
 /** Strips the path of a mirror's base URL from `path`. */
@@ -310,7 +312,7 @@ async function listTags(
   const tags = new Set<string>();
   let path: string | null = `/v2/${reference.path}/tags/list?n=${TAGS_PER_PAGE}`;
   const what = `list the tags of ${repositoryOf(reference)}`;
-  for (let pages = 0; path !== null && pages < MAX_TAGS / TAGS_PER_PAGE; pages++) {
+  for (let pages = 0; path !== null && tags.size < MAX_TAGS && pages < MAX_TAG_PAGES; pages++) {
     const answer: RegistryAnswer = await requester.ask({
       method: 'GET',
       domain: reference.domain,
@@ -329,7 +331,8 @@ async function listTags(
     path = pathBelow(answer.endpoint, nextPage(answer.header('link'), answer.url));
   }
   if (path !== null) {
-    throw new SkepError('RESOURCE_EXHAUSTED', `${repositoryOf(reference)} has more than ${MAX_TAGS} tags`, {
+    const limit = tags.size < MAX_TAGS ? `${MAX_TAG_PAGES} pages of tags` : `${MAX_TAGS} tags`;
+    throw new SkepError('RESOURCE_EXHAUSTED', `${repositoryOf(reference)} has more than ${limit}`, {
       help: 'specify the tags',
     });
   }

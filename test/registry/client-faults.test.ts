@@ -225,6 +225,30 @@ describe('the client of a faulty registry', { skip: reasonToSkip() }, () => {
     assert.deepEqual(await client.tags(reference(), { login: null, signal: forever() }), ['1', '2']);
   });
 
+  /** Lists the tags of a registry that sends `pages` pages of `pageSize` tags, whatever size is requested. */
+  function listPages(test: TestContext, pages: number, pageSize: number): Promise<readonly string[]> {
+    let page = 0;
+    proxy.decide = () => {
+      page++;
+      const tags = Array.from({ length: pageSize }, (_, index) => `${page}.${index}`);
+      const headers = page < pages ? { link: `</v2/web/tags/list?last=${page}>; rel="next"` } : {};
+      return { kind: 'answer', status: 200, headers, body: JSON.stringify({ tags }) };
+    };
+    return createClient(test).client.tags(reference(), { login: null, signal: forever() });
+  }
+
+  it('lists 10,000 tags in small pages', async (test) => {
+    assert.equal((await listPages(test, 100, 100)).length, 10_000);
+  });
+
+  it('refuses more than 10,000 tags', async (test) => {
+    await assert.rejects(listPages(test, 11, 1000), /more than 10000 tags/);
+  });
+
+  it('stops reading an endless list of empty pages', async (test) => {
+    await assert.rejects(listPages(test, Number.POSITIVE_INFINITY, 0), /more than 500 pages of tags/);
+  });
+
   it('gets the digest of a tag without downloading the manifest', async (test) => {
     const { client } = createClient(test);
     assert.equal(await client.resolve(reference(), { login: null, signal: forever() }), image.digest);
