@@ -24,7 +24,7 @@ const MAX_EXACT_LIMIT = BigInt(Number.MAX_SAFE_INTEGER);
 const UNSUPPORTED = ['scheduler', 'ioPriority', 'execCPUAffinity'];
 
 function readLimit(where: string, value: unknown): bigint {
-  const limit = typeof value === 'number' && value >= 0 ? BigInt(value) : null;
+  const limit = typeof value === 'number' && Number.isInteger(value) && value >= 0 ? BigInt(value) : null;
   if (limit === null || limit > UNSIGNED_64_BITS)
     throw invalidArgument(`${where} is not a valid limit: ${JSON.stringify(value)}`);
   return limit > MAX_EXACT_LIMIT ? UNSIGNED_64_BITS - 1n : limit;

@@ -148,6 +148,11 @@ describe('config.json of a bundle', () => {
       /unknown limit RLIMIT_X/,
     ],
     [
+      'a resource limit with a fraction',
+      configText({ process: { rlimits: [{ type: 'RLIMIT_NOFILE', soft: 1.5, hard: 2 }] } }),
+      /soft is not a valid limit: 1\.5/,
+    ],
+    [
       'a relative working directory',
       configText({ process: { cwd: 'tmp' } }),
       /process\.cwd must be an absolute path/,
