@@ -17,11 +17,11 @@ export interface Operation {
   readonly isQuiet?: boolean;
 }
 
-/** Waits for the operation and prints every change of its state. Ctrl-C only stops waiting. */
+/** Waits for the operation and prints every change of its state. Returns false after Ctrl-C, which only stops waiting. */
 export async function awaitDone(
   context: Context,
   { name, check, isQuiet = false }: Operation,
-): Promise<void> {
+): Promise<boolean> {
   const { terminal } = context;
   const print = (line: string): void => {
     if (!isQuiet) terminal.writeOut(`${line}\n`);
@@ -45,7 +45,7 @@ export async function awaitDone(
           print(`still waiting; press Ctrl-C to stop waiting, and the ${name} continues`);
           isHintPrinted = true;
         }
-        if (isDone) return;
+        if (isDone) return true;
       } catch (thrown) {
         ignoreBriefOutage(thrown, terminal.nowMs() - lastResponseAtMs);
       }
@@ -53,6 +53,7 @@ export async function awaitDone(
     }
     print(`The ${name} continues in the background.`);
     context.exitWith(INTERRUPTED_EXIT_CODE);
+    return false;
   } finally {
     stopListening();
   }

@@ -75,7 +75,7 @@ async function remove(context: Context, text: string, flags: Flags): Promise<voi
     await requireSpareManager(cluster, nodeId);
     if (info !== undefined) {
       await changeNode(cluster, nodeId, (spec) => ({ ...spec, availability: 'drain' }));
-      await awaitEmptyNode(cluster, nodeId);
+      if (!(await awaitEmptyNode(cluster, nodeId))) return;
     }
     await changeNode(cluster, nodeId, (spec) =>
       spec.role === 'worker' ? spec : { ...spec, role: 'worker' },

@@ -52,7 +52,7 @@ async function awaitSync(context: Context, { id, spec, syncRequests }: Repositor
       : `${spec.name}: reading the repository`;
     return { line, isDone };
   };
-  await awaitDone(context, { name: 'deploy', check });
+  if (!(await awaitDone(context, { name: 'deploy', check }))) return;
   if (current?.status.state !== 'failed') return waitForStack(context, spec.name, {});
   throw new SkepError('FAILED_PRECONDITION', `stack ${spec.name}: ${current.status.message}`);
 }

@@ -306,8 +306,9 @@ async function checkDrain(context: Context, nodeId: string): Promise<OperationSt
   return { line: drainLine(name, remaining, all.tasks), isDone: false };
 }
 
-export async function awaitEmptyNode(context: Context, nodeId: string): Promise<void> {
-  await awaitDone(context, { name: 'drain', check: () => checkDrain(context, nodeId) });
+/** Returns false after Ctrl-C, when the node may still have tasks. */
+export function awaitEmptyNode(context: Context, nodeId: string): Promise<boolean> {
+  return awaitDone(context, { name: 'drain', check: () => checkDrain(context, nodeId) });
 }
 
 const MAX_NAMED = 5;
