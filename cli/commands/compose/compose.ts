@@ -279,7 +279,7 @@ async function down(context: Context, flags: Flags): Promise<void> {
   const serviceContainers = existing.filter(({ service }) => services?.includes(service) !== false);
   const grace = graceOf(flags);
   await inStopOrder(context, serviceContainers, 'Removed', (container) =>
-    stopAndRemove(context, container, grace),
+    stopAndRemove(context, container, { volumes: flags.volumes === true }, grace),
   );
   await removeOrphans(
     context,

@@ -43,14 +43,15 @@ export function existingContainer(container: LocalContainerMessage): ExistingCon
   };
 }
 
-/** Stops a container if it is running, then removes it with its anonymous volumes. */
+/** Stops a container if it is running, then removes it. Its anonymous volumes stay, unless `volumes` is set. */
 export async function stopAndRemove(
   context: Context,
   { id, isRunning }: ExistingContainer,
+  { volumes }: { readonly volumes: boolean },
   grace: { readonly signal: string; readonly graceMs?: number } = { signal: '' },
 ): Promise<void> {
   if (isRunning) await context.containers().stop({ ...grace, reference: id }, NO_TIMEOUT);
-  await context.containers().remove({ reference: id, force: true, volumes: true }, NO_TIMEOUT);
+  await context.containers().remove({ reference: id, force: true, volumes }, NO_TIMEOUT);
 }
 
 /** Calls `act` for each container, dependent services first. The containers of one service are handled concurrently. */

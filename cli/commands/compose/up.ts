@@ -108,7 +108,7 @@ async function applyPlan(
   const report = (name: string, word: string) => context.terminal.writeError(`Container ${name}  ${word}\n`);
   await Promise.all(
     remove.map(async (container) => {
-      await stopAndRemove(context, container);
+      await stopAndRemove(context, container, { volumes: false });
       report(container.name, 'Removed');
     }),
   );
@@ -176,7 +176,9 @@ export async function removeOrphans(
     context.terminal.writeError(`Warning: ${what}\n`);
     return;
   }
-  await inStopOrder(context, orphans, 'Removed', (container) => stopAndRemove(context, container));
+  await inStopOrder(context, orphans, 'Removed', (container) =>
+    stopAndRemove(context, container, { volumes: flags.volumes === true }),
+  );
 }
 
 export async function up(

@@ -112,7 +112,20 @@ describe('skep compose on a node', { skip: skipReason }, () => {
     assert.equal((await compose('ps', '-q')).stdout, '');
   });
 
+  it('keeps anonymous volumes when it replaces a container, and after down without -v', async () => {
+    const anonymous = async () =>
+      (await node.local().listVolumes({})).volumes.filter((each) => each.anonymous);
+    writeFileSync(file, FILE.replace('volumes: [data:/data]', 'volumes: [data:/data, /cache]'));
+    await compose('up', '-d', 'db');
+    await compose('up', '-d', '--force-recreate', 'db');
+    await compose('down');
+    const kept = await anonymous();
+    assert.equal(kept.length, 2);
+    for (const { name } of kept) await node.local().removeVolume({ reference: name, force: false });
+  });
+
   it('removes everything with down -v', async () => {
+    await compose('up', '-d', 'db');
     await compose('down', '-v');
     assert.deepEqual((await node.containers().list({ all: true, size: false })).containers, []);
     assert.deepEqual((await node.local().listVolumes({})).volumes, []);
