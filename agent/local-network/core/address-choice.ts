@@ -4,6 +4,7 @@ import {
   blockContains,
   blockLast,
   embedAddress,
+  embeddedAddress,
   formatAddress,
   formatAddress6,
   parseAddress,
@@ -62,14 +63,28 @@ function fixedAddress(network: Network, wanted: string, used: ReadonlyMap<string
   return address;
 }
 
+/** Returns the IPv4 addresses whose corresponding IPv6 address is in use. */
+function blockedByAddresses6(network: Network, held: readonly UsedAddress[]): readonly number[] {
+  const block6 = parseBlock6(network.subnet6 ?? '');
+  if (block6 === undefined) return [];
+  return held
+    .flatMap(({ address6 = '' }) => parseAddress6(address6) ?? [])
+    .flatMap((address6) => embeddedAddress(block6, address6) ?? []);
+}
+
 /** Returns the first free address after the last assigned one, so that a released address is not reused at once. */
-function freeAddress(network: Network, used: ReadonlyMap<string, string>, lastAssigned: string): number {
+function freeAddress(
+  network: Network,
+  used: ReadonlyMap<string, string>,
+  lastAssigned: string,
+  blocked: readonly number[],
+): number {
   const block = parseBlock(network.subnet);
   const range = parseBlock(network.spec.ipRange ?? '') ?? block;
   if (block === undefined || range === undefined) {
     throw new SkepError('INTERNAL', `network ${network.spec.name} has no subnet`);
   }
-  const reserved = reservedAddresses(network, block.first);
+  const reserved = new Set([...reservedAddresses(network, block.first), ...blocked]);
   const size = blockLast(range) - range.first + 1;
   const last = parseAddress(lastAssigned);
   const start = last !== undefined && blockContains(range, last) ? last + 1 - range.first : 0;
@@ -99,6 +114,10 @@ function fixedAddress6(network: Network, wanted: string, held: readonly UsedAddr
   if (address === undefined || !contains6(network, address)) {
     throw invalidArgument(`the address ${wanted} is not in network ${name} (${network.subnet6})`);
   }
+  return unusedAddress6(network, address, held);
+}
+
+function unusedAddress6({ spec: { name } }: Network, address: bigint, held: readonly UsedAddress[]): string {
   const text = formatAddress6(address);
   const holder = held.find(({ address6 }) => address6 === text);
   if (holder === undefined) return text;
@@ -116,9 +135,10 @@ export function chooseAddress(
   lastAssigned: string,
 ): ChosenAddress {
   const used = new Map(held.map(({ address, holder }) => [address, holder]));
+  const blocked = wanted.address6 === undefined ? blockedByAddresses6(network, held) : [];
   const value =
     wanted.address === undefined
-      ? freeAddress(network, used, lastAssigned)
+      ? freeAddress(network, used, lastAssigned, blocked)
       : fixedAddress(network, wanted.address, used);
   const address = formatAddress(value);
   if (wanted.address6 !== undefined) {
@@ -127,5 +147,5 @@ export function chooseAddress(
   const block6 = parseBlock6(network.subnet6 ?? '');
   return block6 === undefined
     ? { address }
-    : { address, address6: formatAddress6(embedAddress(block6, value)) };
+    : { address, address6: unusedAddress6(network, embedAddress(block6, value), held) };
 }

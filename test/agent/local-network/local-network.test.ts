@@ -171,6 +171,13 @@ describe('an address in a local network', () => {
     const used = [{ address: '10.1.0.9', address6: 'fd00::99', holder: 'db' }];
     assert.throws(() => chooseAddress(six, used, wanted, ''), /in use by container db/);
   });
+
+  it('never includes an IPv6 address that another container has chosen', () => {
+    const six = plan({ subnet: '10.1.0.0/24', subnet6: 'fd00::/64' });
+    const used = [{ address: '10.1.0.9', address6: 'fd00::a01:2', holder: 'db' }];
+    assert.deepEqual(chooseAddress(six, used, {}, ''), { address: '10.1.0.3', address6: 'fd00::a01:3' });
+    assert.throws(() => chooseAddress(six, used, { address: '10.1.0.2' }, ''), /in use by container db/);
+  });
 });
 
 describe('the network state of a node', () => {
