@@ -103,14 +103,14 @@ export function connectWorkers(socketPath: string): Workers {
    * `show stat` arguments: a backend or -1 for all, a type (2 = backends, 4 = servers), and -1 for all servers.
    */
   async function sumOpen(
-    statArgsOf: (pid: number) => readonly string[],
+    statArgsOf: (pid: number) => Promise<readonly string[]>,
     keyOf: (row: StatisticsRow) => string,
   ): Promise<ReadonlyMap<string, number>> {
     const open = new Map<string, number>();
     const found = await processes();
     const pids = found === undefined ? [] : [found.current ?? 0, ...found.old].filter((pid) => pid > 0);
     for (const pid of pids) {
-      const answers = await ask(pid, ...statArgsOf(pid).map((args) => `show stat ${args}`));
+      const answers = await ask(pid, ...(await statArgsOf(pid)).map((args) => `show stat ${args}`));
       for (const row of parseStatistics(answers)) {
         const key = keyOf(row);
         if (key !== '') open.set(key, (open.get(key) ?? 0) + Number(row.scur));
@@ -132,15 +132,15 @@ export function connectWorkers(socketPath: string): Workers {
     forget: () => cachedStates.clear(),
     openRequests: () =>
       sumOpen(
-        () => ['-1 2 -1'],
+        async () => ['-1 2 -1'],
         ({ pxname = '' }) => pxname.split(':')[0] ?? '',
       ),
     openRequestsByTask: (services) => {
       const isWanted = (backend: string): boolean => services.has(backend.split(':')[0] ?? '');
       return sumOpen(
-        (pid) => {
-          const backends = [...(cachedStates.get(pid)?.servers.keys() ?? [])].filter(isWanted);
-          return backends.map((backend) => `${backend} 4 -1`);
+        async (pid) => {
+          const servers = cachedStates.get(pid)?.servers ?? parseServers(await ask(pid, 'show backend'), '');
+          return [...servers.keys()].filter(isWanted).map((backend) => `${backend} 4 -1`);
         },
         ({ svname = '' }) => svname,
       );

@@ -4,6 +4,8 @@ import { createHash } from 'node:crypto';
 import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
+import { masterSocketPath } from '../../../agent/ingress/haproxy-process.ts';
+import { connectWorkers } from '../../../agent/ingress/workers.ts';
 import type { BackendItem, CertificateItem, IngressState } from '../../../lib/domain/assignment.ts';
 import type { Ingress } from '../../../lib/domain/objects.ts';
 import { eventually } from '../../harness/eventually.ts';
@@ -272,6 +274,13 @@ describe('the ingress of a node', { skip }, () => {
     await apply(stateOf({ shop: { tasks: ['127.0.0.2'] }, other: {} }));
     assert.deepEqual(await host.openRequests('shop', 'other.example'), { 'shop.0.127.0.0.2': 0 });
     assert.deepEqual(await host.openRequests('shop', 'shop.example'), { 'shop.0.127.0.0.2': 1 });
+  });
+
+  it('counts the open requests of a worker whose state is not cached', async () => {
+    await apply(stateOf({ shop: { tasks: ['127.0.0.2'] }, other: {} }));
+    const workers = connectWorkers(masterSocketPath({ folder: join(folder, 'web') } as never));
+    const open = await workers.openRequestsByTask(new Set(['shop']));
+    assert.ok(open.has('shop.0.127.0.0.2'));
   });
 
   it('logs each request', async () => {
