@@ -183,6 +183,7 @@ async function runComparison(state: State): Promise<void> {
     state.retryMs = 0;
   } catch (thrown) {
     state.table = null;
+    state.mayHaveRoutes = true;
     state.retryMs = nextPauseMs(RETRIES, state.retryMs);
     log('error', 'Encrypted networks could not be set up; retrying.', {
       error: describeError(thrown),
