@@ -182,8 +182,11 @@ export function createVolumeMoves({ volumes, identity, clock, log }: VolumeMoves
     try {
       while (!isDone) {
         await Promise.race([done, pause(clock, PROGRESS_PERIOD_MS)]);
-        yield { copiedBytes, done: isDone };
+        if (!isDone) yield { copiedBytes, done: false };
       }
+      // The copy may have failed while the progress was being sent.
+      await done;
+      yield { copiedBytes, done: true };
     } finally {
       end.abort();
       // Wait until the copy has stopped writing, because the folder may be removed next.

@@ -1,8 +1,11 @@
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
+import { once } from 'node:events';
 import { appendFileSync, lutimesSync, mkdirSync, rmSync, utimesSync, writeFileSync } from 'node:fs';
+import { type AddressInfo, createServer, type Socket } from 'node:net';
 import { join } from 'node:path';
 import { describe, it, type TestContext } from 'node:test';
+import { setTimeout as pause } from 'node:timers/promises';
 import { makeFolder } from '../../harness/folder.ts';
 import { refusal } from '../../harness/refusal.ts';
 import { reasonToSkip } from '../image/workspace.ts';
@@ -54,6 +57,19 @@ describe('copying a volume to another node', { skip: reasonToSkip() }, () => {
     assert.deepEqual(moved.labels, { tier: 'gold' });
     const blocks = execFileSync('stat', ['-c', '%b', join(moved.mountpoint, 'sparse')], { encoding: 'utf8' });
     assert.ok(Number(blocks) * 512 < MEBIBYTE, 'the sparse file takes no space');
+  });
+
+  it('reports a failure that happens while its progress is being sent', async (test) => {
+    const { nodes } = await openNodes(test);
+    const sockets: Socket[] = [];
+    const silent = createServer((socket) => sockets.push(socket));
+    await once(silent.listen(0, '127.0.0.1'), 'listening');
+    const onProgress = async () => {
+      silent.close();
+      for (const socket of sockets) socket.destroy();
+      await pause(300);
+    };
+    await assert.rejects(nodes.copy('data', { port: (silent.address() as AddressInfo).port, onProgress }));
   });
 
   it('copies later changes, even if the modification time is the same', async (test) => {

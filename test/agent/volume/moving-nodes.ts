@@ -13,11 +13,19 @@ import { identityOf } from '../transfer/transfer-cluster.ts';
 const CLUSTER_ID = 'cluster';
 const log = () => undefined;
 
+interface CopyOptions {
+  readonly final?: boolean;
+  /** Replaces the port of the old node. */
+  readonly port?: number;
+  /** The next message is not read until this has resolved. */
+  readonly onProgress?: () => Promise<void>;
+}
+
 export interface MovingNodes {
   readonly from: VolumeStore;
   readonly to: VolumeStore;
   /** Copies the volume once, like a request of the leader. */
-  copy(name: string, options?: { readonly final?: boolean }): Promise<void>;
+  copy(name: string, options?: CopyOptions): Promise<void>;
   close(): Promise<void>;
 }
 
@@ -53,7 +61,7 @@ export async function startMovingNodes(folder: string, toFolder = join(folder, '
   return {
     from: from.volumes,
     to: to.volumes,
-    async copy(name, { final = false } = {}) {
+    async copy(name, { final = false, port = from.port, onProgress } = {}) {
       const abort = new AbortController();
       const call: Call = {
         ...{ peerCertificate: null, peerAddress: '', signal: abort.signal },
@@ -64,8 +72,9 @@ export async function startMovingNodes(folder: string, toFolder = join(folder, '
       const offered = offers[Symbol.asyncIterator]();
       try {
         const { value: offer } = await offered.next();
-        const source = { fromNodeId: 'h1', fromAddress: `127.0.0.1:${from.port}` };
-        for await (const _ of to.moves.handlers.receiveVolume({ ...move, ...source, offer, final }, call));
+        const source = { fromNodeId: 'h1', fromAddress: `127.0.0.1:${port}` };
+        for await (const _ of to.moves.handlers.receiveVolume({ ...move, ...source, offer, final }, call))
+          await onProgress?.();
       } finally {
         const ended = offered.next();
         abort.abort();
