@@ -2,6 +2,7 @@ import { mkdir, readdir, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describeError, failedPrecondition, SkepError } from '../../../lib/errors.ts';
 import type { Clock, Log } from '../../../lib/seams.ts';
+import { createSerialQueue } from '../../../platform/slots.ts';
 import { pause } from '../../../platform/system-clock.ts';
 import type { StreamInput } from '../../../proto/messages.ts';
 import type { Call, Handlers } from '../../../proto/method.ts';
@@ -77,6 +78,8 @@ export async function resumeLeftovers(
 interface RunningUser {
   readonly reference: string;
   readonly id: string;
+  /** True if a copy has paused the container. */
+  readonly isPaused: boolean;
 }
 
 function callOf(signal: AbortSignal): Call {
@@ -108,8 +111,10 @@ async function runWithShell(
   return { exitCode, errors };
 }
 
-export function createVolumeUsers(options: VolumeUsersOptions): VolumeUsers {
-  const { volumes, containers, folder, clock, log } = options;
+/** Pauses containers for copies. Copies can overlap, so a container resumes when the last of them has ended. */
+function createPauses({ volumes, containers, folder, log }: VolumeUsersOptions) {
+  const copiesByContainer = new Map<string, number>();
+  const runSerially = createSerialQueue();
 
   const runningUsers = async (volume: string): Promise<readonly RunningUser[]> => {
     const running: RunningUser[] = [];
@@ -117,12 +122,28 @@ export function createVolumeUsers(options: VolumeUsersOptions): VolumeUsers {
       const found = await containers()
         .inspect({ reference, size: false }, UNCANCELED)
         .catch(() => undefined);
-      if (found?.state === 'running') running.push({ reference, id: found.id });
+      const isPaused = found?.state === 'paused' && copiesByContainer.has(found.id);
+      if (found?.state === 'running' || isPaused) running.push({ reference, id: found.id, isPaused });
     }
     return running;
   };
 
+  const pauseAll = async (volume: string, paused: RunningUser[]): Promise<void> => {
+    for (const user of await runningUsers(volume)) {
+      paused.push(user);
+      copiesByContainer.set(user.id, (copiesByContainer.get(user.id) ?? 0) + 1);
+      if (user.isPaused) continue;
+      await mkdir(folder, { recursive: true, mode: 0o700 });
+      await writeFile(join(folder, user.id), '');
+      await containers().pause({ reference: user.reference }, UNCANCELED);
+    }
+  };
+
   const resume = async ({ reference, id }: RunningUser): Promise<void> => {
+    const remaining = (copiesByContainer.get(id) ?? 1) - 1;
+    copiesByContainer.set(id, remaining);
+    if (remaining > 0) return;
+    copiesByContainer.delete(id);
     // The container may have been killed meanwhile.
     await containers()
       .unpause({ reference }, UNCANCELED)
@@ -133,8 +154,20 @@ export function createVolumeUsers(options: VolumeUsersOptions): VolumeUsers {
   };
 
   return {
+    runningUsers,
+    /** Adds each container to `paused`, so that the caller can also resume them after a failure. */
+    pauseAll: (volume: string, paused: RunningUser[]) => runSerially(() => pauseAll(volume, paused)),
+    resumeAll: (paused: readonly RunningUser[]) => runSerially(() => Promise.all(paused.map(resume))),
+  };
+}
+
+export function createVolumeUsers(options: VolumeUsersOptions): VolumeUsers {
+  const { volumes, containers, clock } = options;
+  const { runningUsers, pauseAll, resumeAll } = createPauses(options);
+
+  return {
     async run(volume, command, signal) {
-      const [user] = await runningUsers(volume);
+      const user = (await runningUsers(volume)).find(({ isPaused }) => !isPaused);
       if (user === undefined) {
         throw failedPrecondition(`no running container uses volume ${volume}`, {
           help: 'the pre-backup command needs a running container that uses the volume: start the service, or omit the command',
@@ -151,14 +184,9 @@ export function createVolumeUsers(options: VolumeUsersOptions): VolumeUsers {
     },
     async whilePaused(volume, work) {
       const unlock = volumes.lock(volume, LOCK_REASON, { usersContinue: true });
-      let paused: readonly RunningUser[] = [];
+      const paused: RunningUser[] = [];
       try {
-        paused = await runningUsers(volume);
-        await mkdir(folder, { recursive: true, mode: 0o700 });
-        for (const { reference, id } of paused) {
-          await writeFile(join(folder, id), '');
-          await containers().pause({ reference }, UNCANCELED);
-        }
+        await pauseAll(volume, paused);
         const result = await work();
         // A task that was prepared before the lock may have started meanwhile.
         const pausedIds = new Set(paused.map(({ id }) => id));
@@ -170,7 +198,7 @@ export function createVolumeUsers(options: VolumeUsersOptions): VolumeUsers {
           { help: 'try again when the service is running' },
         );
       } finally {
-        await Promise.all(paused.map(resume)).finally(unlock);
+        await resumeAll(paused).finally(unlock);
       }
     },
     async whileUnused(volume, signal, work) {
