@@ -283,7 +283,8 @@ async function unpackContext(
     await unpackTree(tar as AsyncIterable<Buffer>, {
       folder: toByteString(folder),
       rename: normalizeName,
-      keepOwner: true,
+      // Only root can change owners. They are not sent, but this also keeps the set-user-ID and set-group-ID bits.
+      keepOwner: process.geteuid?.() === 0,
       onSkip,
     });
   } catch (thrown) {
