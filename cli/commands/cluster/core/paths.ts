@@ -42,7 +42,7 @@ export function candidateAddresses(
   all: readonly Pick<Neighbor, 'facts'>[],
 ): readonly string[] {
   const isUnique = (address: string) =>
-    all.filter((each) => each.facts.addresses.includes(address)).length === 1;
+    all.filter((each) => each.facts.addresses.includes(address)).length <= 1;
   const unique = facts.addresses.filter(isUnique);
   return [...unique.filter(isPrivateAddress), ...unique.filter((address) => !isPrivateAddress(address))];
 }

@@ -94,6 +94,11 @@ describe('the address of a server', () => {
     assert.deepEqual(chooseAddress(server, [server, near, far]), { address: '192.0.2.1', blocked: [] });
   });
 
+  it('is found for the only server', () => {
+    const server = neighbor('a', ['192.0.2.1', '10.0.0.1']);
+    assert.deepEqual(chooseAddress(server, []), { address: '10.0.0.1', blocked: [] });
+  });
+
   it('is never one that several servers have', () => {
     const server = neighbor('a', ['172.17.0.1', '192.0.2.1']);
     const other = neighbor('b', ['172.17.0.1'], { '192.0.2.1': 'blocked' });
