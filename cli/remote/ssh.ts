@@ -7,7 +7,7 @@ import { connect, createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { pipeline } from 'node:stream/promises';
-import { SkepError } from '../../lib/errors.ts';
+import { describeError, SkepError } from '../../lib/errors.ts';
 import { type ProgramResult, runUntilExit } from '../../platform/run-program.ts';
 
 /** The address of a server. Everything else, such as keys and jump hosts, is in the user's ssh configuration. */
@@ -196,14 +196,13 @@ export async function connectSsh(target: SshTarget, options: SshOptions): Promis
       }
       const ended = once(child, 'close');
       // Write errors are ignored: a lost connection is detected below, because the output then has no path.
-      const sent = pipeline(createReadStream(path), child.stdin).catch(() => undefined);
+      const file = createReadStream(path);
+      const sent = pipeline(file, child.stdin).catch(() => undefined);
       await Promise.all([ended, sent]);
       const remotePath = /^skep:file=(.*)$/m.exec(outputs.stdout)?.[1];
-      if (remotePath !== undefined) return remotePath;
-      throw new SkepError(
-        'UNAVAILABLE',
-        `cannot copy ${path} to ${target.text}: ${reasonOf(outputs.stderr)}`,
-      );
+      if (remotePath !== undefined && file.readableEnded) return remotePath;
+      const reason = remotePath === undefined ? reasonOf(outputs.stderr) : describeError(file.errored);
+      throw new SkepError('UNAVAILABLE', `cannot copy ${path} to ${target.text}: ${reason}`);
     },
     async forward(remotePath) {
       const name = createHash('sha256').update(remotePath).digest('hex').slice(0, 8);
