@@ -226,11 +226,12 @@ function requireSupportedOptions(host: Fields): void {
     );
 }
 
-/** Removes each anonymous volume whose target is also the target of another mount. */
+/** Removes each anonymous volume that shares its target with another mount. Of anonymous ones, the last stays. */
 function withoutReplacedVolumes(mounts: readonly Mount[]): readonly Mount[] {
+  const isAnonymous = (mount: Mount) => mount.kind === 'volume' && mount.source === '';
   return mounts.filter((mount) => {
-    const isAnonymous = mount.kind === 'volume' && mount.source === '';
-    return !isAnonymous || !mounts.some((other) => other !== mount && other.target === mount.target);
+    const atTarget = mounts.filter(({ target }) => target === mount.target);
+    return !isAnonymous(mount) || (atTarget.every(isAnonymous) && atTarget.at(-1) === mount);
   });
 }
 

@@ -128,6 +128,15 @@ const CASES: readonly (readonly [
     [{ kind: 'volume', source: 'db', target: '/data', readOnly: false }],
   ],
   [
+    'two anonymous volumes at one path',
+    {
+      Volumes: { '/data': {} },
+      HostConfig: { Mounts: [{ Type: 'volume', Target: '/data', ReadOnly: true }] },
+    },
+    ({ container }) => container.mounts,
+    [{ kind: 'volume', source: '', target: '/data', readOnly: true }],
+  ],
+  [
     'published ports',
     {
       HostConfig: {
