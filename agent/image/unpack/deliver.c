@@ -158,8 +158,9 @@ static void deliver_hard_link(int parent, const char *leaf, const struct entry *
 static void deliver_node(int parent, const char *leaf, const struct entry *entry) {
   struct node node = special_file_of(entry);
   remove_existing(parent, leaf);
+  mode_t mode = sets_mode ? new_mode : entry->mode;
   /* The umask is 0, so mknodat sets the exact mode. This avoids a chmod by name, which would follow a link. */
-  if (mknodat(parent, leaf, node.type | (entry->mode & 01777), node.device) != 0) fail_to("create the device");
+  if (mknodat(parent, leaf, node.type | (mode & 01777), node.device) != 0) fail_to("create the device");
   set_owner_and_time(parent, leaf, entry);
 }
 

@@ -124,6 +124,14 @@ COPY --from=made /out/l*k /linked/
     assert.ok(built.steps.includes('done [made 1/2] FROM box'));
   });
 
+  it('applies --chmod to the named pipes of an archive', async (test) => {
+    const script = 'mkfifo -m 600 queue && tar --format=ustar -c queue';
+    const archive = execFileSync('sh', ['-c', script], { cwd: makeFolder(test), encoding: 'utf8' });
+    const built = await node.build('FROM scratch\nADD --chmod=664 pipes.tar /\n', { 'pipes.tar': archive });
+    const [layer = ''] = await node.layers(built.imageId);
+    assert.equal(statSync(join(layer, 'queue')).mode & 0o7777, 0o664);
+  });
+
   it('copies files with owners, modes, patterns and links as COPY specifies', async () => {
     const files = {
       'a.txt': 'a',
