@@ -1,5 +1,6 @@
 import type { Platform } from '../domain/image.ts';
 import { invalidArgument } from '../errors.ts';
+import { ownEntry } from '../same-data.ts';
 
 /** Platform names and compatibility follow containerd's `platforms` package, as Docker and BuildKit do. */
 
@@ -47,7 +48,7 @@ function normalVariant(architecture: string, variant: string): string {
 /** Returns the canonical form of a platform: `linux/x86_64` is `linux/amd64`, `linux/arm64/v8` is `linux/arm64`. */
 export function normalPlatform({ os, architecture, variant }: Platform): Platform {
   const system = os.toLowerCase();
-  const [, implied = variant] = ARCHITECTURE_ALIASES[architecture.toLowerCase()] ?? [];
+  const [, implied = variant] = ownEntry(ARCHITECTURE_ALIASES, architecture.toLowerCase()) ?? [];
   const name = normalArchitecture(architecture);
   return {
     os: system === 'macos' ? 'darwin' : system || 'linux',

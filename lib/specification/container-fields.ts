@@ -16,6 +16,7 @@ import type {
   Ulimit,
 } from '../domain/container-spec.ts';
 import { UsageError } from '../errors.ts';
+import { ownEntry } from '../same-data.ts';
 import { parseByteCount } from '../text/units.ts';
 import { logDriverNamed } from '../validation/log-driver.ts';
 import { joinedReference } from '../validation/namespaces.ts';
@@ -261,7 +262,7 @@ function parseLabel(text: string): SecurityOption {
   if (text === 'disable') return { kind: 'label', change: () => ({ disabled: true }) };
   if (text === 'default') return { kind: 'label', change: () => undefined };
   const colon = text.indexOf(':');
-  const part = colon < 0 ? undefined : LABEL_PARTS[text.slice(0, colon)];
+  const part = colon < 0 ? undefined : ownEntry(LABEL_PARTS, text.slice(0, colon));
   const value = text.slice(colon + 1);
   if (part === undefined || value === '')
     throw new UsageError(`invalid value "label=${text}" for --security-opt`, LABEL_HELP);

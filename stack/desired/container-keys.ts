@@ -1,5 +1,6 @@
 import type { ContainerSpec } from '../../lib/domain/container-spec.ts';
 import type { ServiceSpec } from '../../lib/domain/objects.ts';
+import { ownEntry } from '../../lib/same-data.ts';
 import { NO_HEALTH_CHECK } from '../../lib/services/health-check.ts';
 import {
   containerFields,
@@ -206,7 +207,7 @@ const POLICIES: Readonly<Record<string, string>> = {
 };
 
 const pullPolicy: KeyHandler = (value, context) => {
-  const policy = POLICIES[textOf(value) ?? ''];
+  const policy = ownEntry(POLICIES, textOf(value) ?? '');
   if (policy !== undefined)
     return valueHandler(inContainer(containerFields.imagePolicy), () => policy)(value, context);
   warnAt(

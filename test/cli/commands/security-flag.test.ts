@@ -98,6 +98,7 @@ describe('--security-opt', () => {
       'label=type',
       'label=type:',
       'label=kind:x',
+      'label=constructor:x',
     ]) {
       assert.throws(() => create(option), UsageError, option);
     }
