@@ -158,6 +158,8 @@ function accept(state: BrokerState, query: LogQuery, part: LogPart, request: Pub
   const { tasks } = state.store.view();
   for (const line of request.lines) {
     if (!part.taskIds.has(line.taskId)) continue;
+    // After a lost connection, the node continues all its tasks from the same time.
+    if (line.timestampMs <= (part.receivedUntilMs.get(line.taskId) ?? -1)) continue;
     // The service comes from the store, not from the node.
     const serviceId = tasks.get(line.taskId)?.serviceId ?? line.serviceId;
     part.lines.push({ ...line, serviceId, nodeId: part.nodeId });
@@ -265,6 +267,7 @@ function askNode(state: BrokerState, query: LogQuery, listener: Listener, tasks:
     nodeId: listener.nodeId,
     taskIds: new Set(taskIds),
     lines: [],
+    receivedUntilMs: new Map(taskIds.map((id) => [id, query.newestMs.get(id)])),
     done: false,
     lastActivityMs: state.clock.nowMs(),
     waiting: new Set(),
@@ -372,17 +375,18 @@ export function takeInOrder(queues: readonly LineQueue[], limit: number, nowMs: 
   return taken;
 }
 
-/** Takes up to `limit` available lines, from each queue in turn. */
+/** Takes up to `limit` available lines, one from each queue in turn. */
 function takeAvailable(queues: readonly LineQueue[], limit: number): LogLine[] {
   const taken: LogLine[] = [];
   let bytes = 0;
-  for (const { lines } of queues) {
-    while (taken.length < limit && bytes < MAX_TAKEN_BYTES) {
-      const line = lines.shift();
-      if (line === undefined) break;
-      taken.push(line);
-      bytes += line.data.length;
-    }
+  const turns = [...queues];
+  for (const queue of turns) {
+    if (taken.length >= limit || bytes >= MAX_TAKEN_BYTES) break;
+    const line = queue.lines.shift();
+    if (line === undefined) continue;
+    taken.push(line);
+    bytes += line.data.length;
+    turns.push(queue);
   }
   return taken;
 }

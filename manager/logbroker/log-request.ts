@@ -7,6 +7,8 @@ export interface LogPart {
   readonly nodeId: string;
   readonly taskIds: ReadonlySet<string>;
   readonly lines: LogLine[];
+  /** For each task, the timestamp of the newest line that arrived before this part began. */
+  readonly receivedUntilMs: ReadonlyMap<string, number | undefined>;
   /** True when the node will send no more lines. */
   done: boolean;
   /** When the node last sent data. */

@@ -218,6 +218,46 @@ describe('following logs', () => {
     await user.ended;
   });
 
+  it('does not repeat the lines of a busy task beside a quiet one when a node reconnects', async () => {
+    const { broker, store } = await startBroker();
+    await put(store, task('c', 'n1'));
+    const user = read(broker, { follow: true });
+    for (const lines of [
+      [line('a', 1), line('c', 2)],
+      [line('c', 2), line('c', 3), line('c', 3)],
+    ]) {
+      const node = listen(broker, 'n1');
+      await settle();
+      await node.publish({ subscriptionId: node.requests[0]?.id ?? '', lines, done: false });
+      node.leave();
+      await settle();
+    }
+    assert.deepEqual(user.texts, ['a@1', 'c@2', 'c@3', 'c@3']);
+    user.stop();
+    await user.ended;
+  });
+
+  it('does not let a busy node hold back the lines of another', async () => {
+    const { broker } = await startBroker();
+    const [busy, quiet] = [listen(broker, 'n1'), listen(broker, 'n2')];
+    const request = { selector: { serviceIds: ['web'], taskIds: [] }, options: { follow: true, tail: -1 } };
+    const messages = broker.logs(request, new AbortController().signal)[Symbol.asyncIterator]();
+    const first = messages.next();
+    await settle();
+    const publish = (node: typeof busy, lines: readonly LogLine[]) =>
+      node.publish({ subscriptionId: node.requests[0]?.id ?? '', lines, done: false });
+    await publish(busy, [line('a', 1)]);
+    await first;
+    await publish(busy, [line('a', 2), line('a', 3), line('a', 4)]);
+    await publish(quiet, [line('b', 5)]);
+    const { value } = await messages.next();
+    assert.deepEqual(
+      value?.lines.map(({ taskId }: LogLine) => taskId),
+      ['a', 'b', 'a', 'a'],
+    );
+    await messages.return?.();
+  });
+
   it('ends when the service and its tasks are removed', async () => {
     const { broker, store } = await startBroker();
     const node = listen(broker, 'n1');
