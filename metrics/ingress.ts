@@ -47,8 +47,8 @@ function byLabel(
   facts: readonly IngressFacts[],
   countsOf: (facts: IngressFacts) => ReadonlyMap<string, number>,
 ): readonly Sample[] {
-  return facts.flatMap((each) =>
-    [...countsOf(each)].map(([label, value]) => ({ labels: [each.service, label], value })),
+  return facts.flatMap((item) =>
+    [...countsOf(item)].map(([label, value]) => ({ labels: [item.service, label], value })),
   );
 }
 

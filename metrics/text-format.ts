@@ -21,7 +21,7 @@ function numberText(value: number): string {
   return String(value);
 }
 
-/** Formats a bound canonically, because labels are compared as text. */
+/** Formats the bound of a histogram bucket canonically (`1.0`, not `1`), because labels are compared as text. */
 function boundText(bound: number): string {
   const text = numberText(bound);
   return /^\d+$/.test(text) ? `${text}.0` : text;
@@ -60,7 +60,7 @@ export function sampleNameOf({ name, type }: FamilyDefinition): string {
   return type === 'info' ? `${name}_info` : name;
 }
 
-/** The older format has no `info` type, and names a family like its samples. */
+/** Returns a family's `#` lines. The older format has no `info` type, and uses the sample name as the family name. */
 function headText(definition: FamilyDefinition, format: TextFormat): string {
   const { name, type, help } = definition;
   if (format === 'openmetrics') {

@@ -47,7 +47,7 @@ export interface DiskLogOptions {
   readonly segmentBytes?: number;
   /** The index of the snapshot that the log continues; 0 if there is none. */
   readonly afterIndex: number;
-  /** The same snapshot if it came from the leader: after a crash, the log may still contain the entries before it. */
+  /** Set if that snapshot came from the leader. If a crash left the old log behind, the log restarts after it. */
   readonly received?: EntryId;
   /** Called for each entry above `afterIndex`, in order, while the log opens. */
   readonly replay: (entry: LogEntry) => void;
@@ -61,7 +61,7 @@ export interface DiskLog {
   lastIndex(): number;
   /** Returns the term of the last entry; 0 if there is none. */
   lastTerm(): number;
-  /** Returns the last hard state written; undefined for a single member, which has none. */
+  /** Returns the last hard state written; undefined if the log contains none. */
   hardState(): HardState | undefined;
   /**
    * Writes the hard state, if any, and the entries as one batch; resolves once all is durable. The entries continue the
@@ -333,7 +333,7 @@ async function readHeader({ file, number }: SegmentName, key: KeyOrRing): Promis
   return { file, number, firstIndex, bytes, sealer };
 }
 
-/** The last segment is truncated at an interrupted write and stays open. */
+/** Reads a segment into `content`. Returns the last segment open for writing, without any interrupted write. */
 async function readSegment(
   segment: LoadedSegment,
   isLast: boolean,

@@ -86,7 +86,7 @@ function createSealerWith(key: Uint8Array, salt: Uint8Array): Sealer {
   };
 }
 
-/** Throws FAILED_PRECONDITION when none of the keys matches. */
+/** Returns the sealer of an existing file. Throws FAILED_PRECONDITION when no key matches the file's `keyCheck`. */
 export function sealerOfFile(
   keyOrRing: KeyOrRing,
   file: string,

@@ -16,7 +16,7 @@ import {
 export interface Candidates {
   /** Returns the node for the next task; undefined when none is suitable. */
   best(): NodeRow | undefined;
-  /** Ranks a modified copy of a row like the candidates. */
+  /** Computes the rank of a row that is no candidate, such as a modified copy, so that `compare` can be used on it. */
   rank(row: NodeRow): NodeRow;
   /** Compares two ranked rows; negative when the first one is better. */
   readonly compare: (left: NodeRow, right: NodeRow) => number;
@@ -44,8 +44,8 @@ export function createCandidates(
   const failingOrPreferredRows = [...new Set([...failingNodes, ...preferred])].flatMap(
     (id) => rows.byId.get(id) ?? [],
   );
-  const listed = [...rows.counted, ...failingOrPreferredRows.filter((row) => row.taskCountOfService === 0)];
-  const fitting = listed.filter((row) => refusalOf(row) === undefined);
+  const heapRows = [...rows.counted, ...failingOrPreferredRows.filter((row) => row.taskCountOfService === 0)];
+  const fitting = heapRows.filter((row) => refusalOf(row) === undefined);
   for (const row of fitting) rank(row);
   const heap = heapOf(fitting, compareNodes);
   const others = leastLoadedFirst(rows.levels);

@@ -6,8 +6,8 @@ import type { StoreView } from '../store/store.ts';
 export interface DecidedTasks {
   readonly tasksOnNode: (nodeId: string) => readonly Task[];
   /**
-   * Starts a preemption plan: the returned function reports whether a task can be stopped in addition to the earlier
-   * ones. A service must keep as many ready tasks as it requires. Nothing is stopped by this.
+   * Starts a preemption plan, which stops nothing yet. The returned function reports whether the disruption budget of
+   * a task's service allows stopping the task, in addition to the tasks that the function has already accepted.
    */
   readonly startPreemptionPlan: () => (task: Task) => boolean;
 }

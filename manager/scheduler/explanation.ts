@@ -76,7 +76,7 @@ function verdictsOf(demand: Demand, rows: readonly NodeRow[]): readonly FilterVe
   const refusedBy = (name: FilterName, index: number): Refusal => refusals.get(name)?.[index];
   return names.map((name) => {
     const refused = rows.filter((_row, index) => refusedBy(name, index) !== undefined);
-    // Nodes that only this filter refuses need the smallest change.
+    // Prefer examples that only this filter refuses, because those nodes are the easiest to make suitable.
     const refusedOnlyHere = rows.filter(
       (_row, index) =>
         refusedBy(name, index) !== undefined &&
@@ -125,8 +125,8 @@ function advantageOf(first: NodeRow, second: NodeRow, { rules, isPacked }: Deman
   }
   if (isPacked && first.freeShare !== second.freeShare)
     return `has less room left than ${other}, as binpack prefers`;
-  const fewest = (things: string, taskCount: number, others: number): string =>
-    `has the fewest ${things} (${taskCount}; ${other} has ${others})`;
+  const fewest = (things: string, taskCount: number, otherCount: number): string =>
+    `has the fewest ${things} (${taskCount}; ${other} has ${otherCount})`;
   if (first.taskCountOfService !== second.taskCountOfService) {
     return fewest('tasks of this service', first.taskCountOfService, second.taskCountOfService);
   }
@@ -190,7 +190,7 @@ const generic: Remedy = (demand, refused) => {
   return `needs ${wanted} ${kind}; at most ${largest} are free on one node (${name})`;
 };
 
-/** Lists the nodes' values for a constraint: `2 nodes have us`. */
+/** Lists the nodes' values for a constraint: `2 nodes have us-east`. */
 function valuesOf([rule]: Constraint, nodes: readonly Node[]): string {
   if (rule === undefined) return '';
   const counts = new Map<string, number>();

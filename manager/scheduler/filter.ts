@@ -24,7 +24,7 @@ export interface Demand {
   readonly generic: readonly GenericResource[];
   readonly image: string;
   readonly imageHolders: ReadonlySet<string>;
-  /** True when only nodes that already have the image can run the task: it is not in a registry, and no node can share it. */
+  /** True when the image is in no registry and no node can share it, so only nodes that have it can run the task. */
   readonly isImageUnavailable: boolean;
   readonly constraints: readonly { readonly text: string; readonly parsed: Constraint }[];
   /** Set when a stored constraint is invalid; no node is suitable then. */
@@ -87,6 +87,7 @@ function reservesAny({ nanoCpus = 0, memoryBytes = 0 }: Resources): boolean {
 
 /** A requirement that a node must meet. */
 export interface Filter {
+  /** Reports whether the filter applies to these tasks. */
   readonly concerns: (demand: Demand) => boolean;
   readonly refusalOf: (demand: Demand, row: NodeRow) => Refusal;
 }
@@ -154,7 +155,7 @@ const encryption: Filter = {
     node.description?.encryptionKeys?.length ? undefined : '{count} without WireGuard',
 };
 
-/** Refuses nodes with the first release of Skep, which would ignore the setting and start the container without it. */
+/** Refuses nodes with the first release of Skep, which would start the container without `feature`. */
 function versionFilter(concerns: Filter['concerns'], feature: string): Filter {
   const refusal = `{count} with an earlier version of Skep, without ${feature}`;
   return {
@@ -181,7 +182,7 @@ function ruleFilter(name: PlacementRule['filter']): Filter {
   };
 }
 
-/** By the names shown to users. The first filter that refuses a node determines the reason. */
+/** All filters, by the names shown to users. The first filter that refuses a node determines the reason. */
 export const FILTERS = {
   availability,
   cpu,

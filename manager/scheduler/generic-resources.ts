@@ -1,6 +1,6 @@
 import type { GenericResource, GenericResources, Node } from '../../lib/domain/objects.ts';
 
-/** The free resources of one kind: a number of identical ones, and named ones. */
+/** The free resources of one kind, such as GPUs: `count` anonymous ones, plus those in `names`. */
 interface FreeKind {
   count: number;
   readonly names: Set<string>;
@@ -34,7 +34,6 @@ export function takeGeneric(free: FreeGeneric, assigned: GenericResources | unde
   }
 }
 
-/** Releases a task's resources. */
 export function releaseGeneric(free: FreeGeneric, assigned: GenericResources | undefined): void {
   for (const { kind, name, count } of assigned?.items ?? []) {
     const entry = free.get(kind);

@@ -23,6 +23,7 @@ export interface NodeRow {
   isTouched: boolean;
   /** The rank for the service that is being scheduled: see ranking.ts. */
   rank: number;
+  /** The free share of CPU plus the free share of memory: 0 to 2. */
   freeShare: number;
   /** The task count under which the row is filed in `Levels` (ranking.ts); -1 if the row is not filed. */
   level: number;
@@ -64,7 +65,7 @@ export function emptyRow(node: Node): NodeRow {
   };
 }
 
-/** Sets the row's usage from a node whose tasks have no generic resources. */
+/** Sets the row's usage from the store's totals for the node. Only valid if no task there has generic resources. */
 export function setUse(row: NodeRow, use: NodeUse | undefined): void {
   row.freeNanoCpus = row.totalNanoCpus - (use?.nanoCpus ?? 0);
   row.freeMemoryBytes = row.totalMemoryBytes - (use?.memoryBytes ?? 0);

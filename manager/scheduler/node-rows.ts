@@ -95,7 +95,7 @@ function updateRows(view: StoreView, siblingsOf: SiblingsOf, rows: NodeRows, cha
   if (changed.nodes.size > 0) rows.imageHolders.clear();
   for (const nodeId of changed.nodes) update(nodeId);
   for (const nodeId of changed.uses) update(nodeId);
-  // These rows may include decisions that the store did not accept.
+  // Recompute the rows that the last pass changed, because the store may have rejected its decisions.
   for (const row of rows.touched) if (row.isTouched) update(row.node.id);
   rows.touched.length = 0;
 }
@@ -128,8 +128,8 @@ function rowOfTasks(view: StoreView, node: Node, siblingsOf: SiblingsOf): NodeRo
 }
 
 /**
- * Returns a node's row with these tasks, none of which count for the current service. A task and its replacement, which
- * never run at the same time, count as the larger of the two.
+ * Returns a node's row with these tasks, and with `taskCountOfService` set to 0. If a task and its replacement never
+ * run at the same time, only the larger of their reservations counts.
  */
 export function rowWithTasks(node: Node, tasks: readonly Task[], siblingsOf: SiblingsOf): NodeRow {
   const row = emptyRow(node);

@@ -72,7 +72,7 @@ export function rulesFor(task: Task, context: RuleContext): readonly PlacementRu
   const { preferences, affinity, antiAffinity } = task.spec.placement;
   const { antiAffine } = context.table.services;
   const hasNoRules = preferences === undefined && affinity === undefined && antiAffinity === undefined;
-  // The tasks of a global service use the volumes of their nodes.
+  // A task of a global service (slot 0) needs no volume rule, because it uses the volumes of its own node.
   const volumes = task.slot === 0 ? [] : oneNodeVolumes(context.view, task.spec);
   if (hasNoRules && antiAffine.size === 0 && volumes.length === 0) return NO_RULES;
   const service = context.view.services.get(task.serviceId);
@@ -103,7 +103,7 @@ function volumeRule(volume: Volume, task: Task, context: RuleContext): Placement
   const { name } = volume.spec;
   const { byId } = context.table;
   let volumeNodeId = nodeOfVolume(volume, context);
-  // The store has no node for volumes of earlier versions. Several nodes may have a volume with this name.
+  // For volumes created by earlier versions of Skep, the store has no node. Fall back to the nodes that report one.
   const constraints = parseConstraints(task.spec.placement.constraints);
   const holders = new Set(
     [...byId.values()].flatMap(({ node }) =>
@@ -215,6 +215,7 @@ function antiAffinityRule(rule: Affinity, task: Task, context: RuleContext): Pla
   };
 }
 
+/** Returns the rules that keep `service` away from another service that has an anti-affinity to it. */
 function reverseAntiAffinity(
   { service: other, rules }: AntiAffineService,
   service: Service,
@@ -289,7 +290,7 @@ function createTally(
   let sum = 0;
   let fewest: number | undefined;
 
-  /** Returns the difference between the row and the sums. */
+  /** Returns how many of the row's tasks the sums do not include yet; negative for a copy without some tasks. */
   const uncounted = (row: NodeRow): number => row.taskCountOfService - (seen.get(row.node.id) ?? 0);
   const note = (row: NodeRow): void => {
     const uncountedTasks = uncounted(row);

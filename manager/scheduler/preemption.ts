@@ -18,7 +18,7 @@ export interface PreemptionContext {
   readonly decided: DecidedTasks;
   readonly siblingsOf: SiblingsOf;
   readonly priorityOf: (serviceId: string) => number;
-  /** Returns the hard affinity rules of a task, as checks of other tasks. */
+  /** Returns one check per hard affinity rule of the task, which reports whether another task satisfies the rule. */
   readonly affinityChecksOf: (task: Task) => readonly TaskCheck[];
 }
 
@@ -53,7 +53,7 @@ function minimumCost(
     if (other.id === task.id || !usesResources(other)) continue;
     const otherPriority = priorityOf(other.serviceId);
     if (waitsForPredecessor(other)) {
-      // A successor may share the resources of the task that it replaces, so its own are not added.
+      // A successor may share the resources of the task that it replaces, so its reservations are not counted.
       if (otherPriority < priority) lowestPriority = Math.min(lowestPriority, otherPriority);
       continue;
     }

@@ -104,7 +104,7 @@ export function leaveLevel(levels: Levels, row: NodeRow): void {
   row.level = NO_LEVEL;
   if (level === undefined) return;
   level.leftCount += 1;
-  // Each read skips the rows that left, so they must not become the majority.
+  // Reads must skip the rows that left. Once those are the majority, force a sort, which removes them.
   if (2 * level.leftCount > level.rows.length) level.isSorted = false;
 }
 

@@ -100,12 +100,13 @@ function compareCounts(left: readonly number[], right: readonly number[]): numbe
 
 /** The number of a service's tasks per spread value and per node. */
 interface Spread {
-  /** Returns the number of tasks for each spread property's value, in order, then for the node. */
+  /** Returns the task counts at each level: the node's value of each spread property in order, then the node itself. */
   readonly counts: (row: NodeRow) => readonly number[];
+  /** Adds `tasks`, which may be negative, to all counts of the row. */
   readonly count: (row: NodeRow, tasks: number) => void;
-  /** Reports whether a move leaves fewer tasks at `to` than at `from`, at the first level where they differ. */
+  /** Reports whether moving one task makes the counts more even. The first level that gets better or worse decides. */
   readonly isImprovedBy: (from: NodeRow, to: NodeRow) => boolean;
-  /** Reports whether a node that accepts tasks, or its value of a property, has two tasks fewer than another. */
+  /** Reports whether some node that accepts tasks is at least two below the maximum in one of its `counts`. */
   readonly isUneven: (rows: NodeRows) => boolean;
 }
 

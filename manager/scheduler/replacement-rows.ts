@@ -92,7 +92,7 @@ export function hasLowerPriority({ priorities }: PlacementPolicies, priority: nu
   return priority > 0 || [...priorities.values()].some((other) => other < priority);
 }
 
-/** An invalid rule only blocks its own service. */
+/** Returns the parsed rule if it is hard. Ignores an invalid rule, so that it only blocks its own service. */
 function hardRule(text: string): readonly Affinity[] {
   try {
     const rule = parseAffinity(text);

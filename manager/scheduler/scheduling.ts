@@ -52,7 +52,7 @@ export interface SchedulingPass {
   readonly decided: DecidedTasks;
   /** The status of all tasks placed in this pass. */
   readonly assigned: TaskStatus;
-  /** Groups by key, mainly for the tasks of global services, which are scheduled one by one. */
+  /** A cache of groups by `groupKey`. It mainly helps global services, whose tasks are scheduled one by one. */
   readonly groups: Map<string, Group>;
   /** The rules of all groups of the service that is being scheduled. */
   readonly rules: PlacementRule[];
@@ -217,13 +217,13 @@ function scheduleNominated(pass: SchedulingPass, task: Task): void {
       keepWaiting(pass, task, preemptionWaitMessage(reserved.node));
       return;
     }
-    // The row still includes this reservation, so the next pass computes it again.
+    // The row still includes this reservation, so mark the row for the next pass to recompute.
     rows.touched.push(reserved);
     reserved.isTouched = true;
   }
   // The reservation is no longer valid: look for another node.
-  const { awaitsRoom: _, ...others } = task;
-  putWithin(budget, task.slot === 0 ? others : { ...others, nodeId: '' });
+  const { awaitsRoom: _, ...released } = task;
+  putWithin(budget, task.slot === 0 ? released : { ...released, nodeId: '' });
 }
 
 /** Schedules a task of a global service, whose node is already chosen. */
@@ -370,7 +370,7 @@ function scheduleService(pass: SchedulingPass, serviceId: string): void {
   for (const task of pass.view.pendingTasks.of(serviceId)) {
     if (isBudgetSpent(pass.budget)) break;
     const movingVolume = task.slot === 0 ? undefined : arrivingVolume(pass.view, task.spec);
-    // A task that only starts after the move may be prepared on the new node before the volume is complete.
+    // Only a task that should run now waits for the move. One that starts later can already be placed and prepared.
     if (movingVolume !== undefined && task.desiredState === 'RUNNING') {
       keepWaiting(pass, task, `volume ${movingVolume.spec.name} is being moved to another node`);
     } else if (task.awaitsRoom === true) scheduleNominated(pass, task);

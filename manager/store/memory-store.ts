@@ -44,7 +44,7 @@ export interface StoreOptions {
 }
 
 export interface ReplicatedStore extends Store {
-  /** Sets the proposer, which first applies the entries of its log. Before this call, no updates are possible. */
+  /** Sets the proposer, which may already have replayed its log with `apply`. Updates fail before this call. */
   connect(proposer: Proposer): void;
   /** Applies a committed entry; indexes must increase. Throws DATA_LOSS when the entry is invalid. */
   apply(entry: Uint8Array, index: number): void;
@@ -290,7 +290,7 @@ export function createStore(options: StoreOptions): ReplicatedStore {
       notify(applyRemoteEntry(transaction, index), index, transaction.proposedAtMs);
     },
 
-    // Objects are replaced and never modified, so a list of the current ones is enough.
+    // Objects are replaced and never modified, so a shallow copy is a consistent snapshot.
     snapshot: () => encodeParts([...objectsOf(view)]),
 
     restore(index) {

@@ -78,7 +78,7 @@ export interface Focus {
 export interface DecisionContext {
   readonly nowMs: number;
   readonly newId: () => string;
-  /** The load of services for which `needsLoad` is true. Absent in forecasts. */
+  /** The load of services for which `needsLoad` is true. Absent in dry runs (manager/plan/forecast.ts). */
   readonly loads?: LoadWindows;
 }
 

@@ -117,7 +117,7 @@ async function* serveTunnel(
     const lost = nodeDisconnected(table, nodeId);
     yield* runTunnelEnd(table, tunnel, { signal, lost }, async function* () {
       yield* relay(tunnel, { frames: tunnel.requests, lost: callerDisconnected() }, () => undefined);
-      // This stream receives the responses, so keep it open for them.
+      // All requests are sent, but the node's responses arrive on this same call, so keep it open.
       while (tunnel.ended === undefined) await waitForChange(tunnel);
       if (tunnel.ended.reason !== null) throw tunnel.ended.reason;
     });

@@ -100,7 +100,7 @@ export function becomePreCandidate(state: RaftState): void {
   traceRole(state);
 }
 
-/** Leads the current term, beginning with an empty entry: only that allows committing earlier entries. */
+/** Leads the current term, beginning with an empty entry: earlier entries can only commit along with it. */
 export function becomeLeader(state: RaftState): void {
   assert(state.role === 'StateCandidate', 'only a candidate becomes leader');
   const { id } = state.settings;
@@ -123,7 +123,7 @@ const MAX_WAITING_READS = 4_096;
 
 /**
  * Handles a request to read at the current commit index (Raft thesis, section 6.4). A leader that has committed nothing
- * in its term does not know that index yet, even as the only voter: it may have lost it in a crash.
+ * in its term does not know that index yet, even as the only voter, because a crash may have lost the index.
  */
 export function handleRead(state: RaftState, request: Message): StepOutcome {
   if (state.heldReads.length + state.readOnly.pending.size >= MAX_WAITING_READS) return 'too-many-reads';

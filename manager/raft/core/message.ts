@@ -131,10 +131,10 @@ export function isStorageThread(id: MemberId): boolean {
   return id === LOCAL_APPEND_THREAD || id === LOCAL_APPLY_THREAD;
 }
 
-/** The nonzero fields of a message. */
+/** The input of `makeMessage`: the type, and any other fields that are not zero. */
 export type MessageFields = Partial<Message> & Pick<Message, 'type'>;
 
-/** Creates a message with zero values for missing fields. The common object shape helps JavaScript engines. */
+/** Creates a message with zero values for missing fields. Giving all messages one shape keeps V8 fast. */
 export function makeMessage(
   fields: MessageFields,
   from: MemberId = fields.from ?? NO_MEMBER,

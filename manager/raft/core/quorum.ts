@@ -18,7 +18,7 @@ export function majorityCommittedIndex(voters: MajorityQuorum, acked: AckedIndex
   return indexes[quorumOf(voters.size) - 1] ?? 0;
 }
 
-/** Returns won once a majority said yes, lost once that is impossible. `votes` only has received answers. */
+/** Returns VoteWon once a majority said yes, VoteLost once that is impossible. `votes` has the answers so far. */
 export function majorityVoteResult(
   voters: MajorityQuorum,
   votes: ReadonlyMap<MemberId, boolean>,
@@ -49,7 +49,7 @@ export function jointCommittedIndex(quorum: JointQuorum, acked: AckedIndex): num
   );
 }
 
-/** Returns won when both quorums are won, lost when either is lost. */
+/** Returns VoteWon when the vote is won in both quorums, VoteLost when it is lost in either. */
 export function jointVoteResult(quorum: JointQuorum, votes: ReadonlyMap<MemberId, boolean>): VoteResult {
   const incoming = majorityVoteResult(quorum.incoming, votes);
   const outgoing = majorityVoteResult(quorum.outgoing, votes);

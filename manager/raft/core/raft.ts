@@ -275,7 +275,7 @@ function stepCandidate(state: RaftState, message: Message): StepOutcome {
 
 function countVote(state: RaftState, message: Message): void {
   if (message.voterCommit !== undefined && learnCommit(state, message.voterCommit)) {
-    // The votes were requested under a different configuration.
+    // A configuration change turned out to be committed. This campaign used the old configuration, so abandon it.
     becomeFollower(state, state.term, NO_MEMBER);
     return;
   }
@@ -398,8 +398,8 @@ function campaign(state: RaftState, kind: CampaignKind): void {
 
 /**
  * Commits up to the entry that a refusing voter knows to be committed. Without this, a majority of a new configuration
- * could wait forever for the vote of a removed member with a longer log. A committed entry stays committed, so the
- * source does not matter. Returns true when this commits a configuration change.
+ * could wait forever for the vote of a removed member with a longer log. The information is safe to take from any
+ * member. Only commits, and returns true, if the newly committed entries include a configuration change.
  */
 function learnCommit(state: RaftState, known: EntryId): boolean {
   const { log } = state;

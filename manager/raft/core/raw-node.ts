@@ -73,8 +73,8 @@ export interface RawNode {
   propose(...payloads: readonly Uint8Array[]): StepOutcome;
   proposeConfChange(change: ConfChange, type?: Exclude<EntryType, 'EntryNormal'>): StepOutcome;
   /**
-   * Must be called for each committed configuration change; the result belongs in snapshots. Undefined when a leader's
-   * snapshot overtook the entry: take no local snapshot before that one is applied.
+   * Must be called for each committed configuration change. Returns the configuration to store in snapshots. Returns
+   * undefined if a snapshot from the leader already covers the entry; take no local snapshot until it is applied.
    */
   applyConfChange(entry: Entry): ConfState | undefined;
   /** Requests a ReadState with this unique, non-empty `context`. It may get lost: then ask again. */
@@ -143,7 +143,7 @@ function createOutput(state: RaftState): Pick<RawNode, 'hasReady' | 'ready' | 'a
   let hardState = hardStateOf(state);
   /** Messages of this member to itself, which are due when the work of the last `Ready` is done. */
   let messagesOnAdvance: readonly Message[] = [];
-  let isWaiting = false;
+  let awaitsAdvance = false;
   const isAsync = state.settings.asyncStorageWrites;
   // Entries may be applied before they are on disk only if both happen within the same Ready.
   const allowUnstable = !isAsync;
@@ -189,7 +189,7 @@ function createOutput(state: RaftState): Pick<RawNode, 'hasReady' | 'ready' | 'a
       state.readStates.length > 0 ||
       hasNewHardState(state, hardState),
     ready: () => {
-      assert(!isWaiting, 'advance() is called before the next ready()');
+      assert(!awaitsAdvance, 'advance() is called before the next ready()');
       const work = describeReady();
       const { messagesAfterAppend } = state;
       const stored = storageResponse(state, work.snapshot);
@@ -204,7 +204,7 @@ function createOutput(state: RaftState): Pick<RawNode, 'hasReady' | 'ready' | 'a
         ...(stored === undefined ? [] : [stored]),
         ...(work.committedEntries.length === 0 ? [] : [applyResponse(state, work.committedEntries)]),
       ];
-      isWaiting = true;
+      awaitsAdvance = true;
       accept(work);
       return {
         ...work,
@@ -213,7 +213,7 @@ function createOutput(state: RaftState): Pick<RawNode, 'hasReady' | 'ready' | 'a
     },
     advance: () => {
       assert(!isAsync, 'advance() is not used with asynchronous storage');
-      isWaiting = false;
+      awaitsAdvance = false;
       const messages = messagesOnAdvance;
       messagesOnAdvance = [];
       for (const message of messages) stepRaft(state, message);

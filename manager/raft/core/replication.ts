@@ -19,8 +19,8 @@ export interface ProposedEntry {
 }
 
 /**
- * Appends entries to the leader's log. Returns false when too much is uncommitted. They count towards the quorum only
- * once they are on disk, which the leader reports to itself like a follower.
+ * Appends entries to the leader's log. They count towards the quorum only once they are on disk, which the leader
+ * acknowledges to itself as a follower would. Returns false, and appends nothing, when too much is uncommitted.
  */
 export function appendOwnEntries(state: RaftState, proposals: readonly ProposedEntry[]): boolean {
   if (!reserveUncommitted(state, proposals)) return false;
@@ -59,7 +59,7 @@ export function maybeSendAppend(state: RaftState, to: MemberId, sendIfEmpty: boo
 }
 
 function sendSnapshot(state: RaftState, to: MemberId, progress: Progress): boolean {
-  // An inactive member would not receive it, and nothing else may be sent in the meantime.
+  // Skip an inactive member: it would not receive the snapshot, and a pending snapshot blocks all appends to it.
   if (!progress.isRecentlyActive) return false;
   const snapshot = logSnapshot(state.log);
   if (snapshot === undefined) return false;

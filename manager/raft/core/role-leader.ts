@@ -140,7 +140,7 @@ function confChangeRefusal(state: RaftState, proposal: Entry): ConfChangeRefusal
 
 /** Handles a refused MsgApp: continues from where the logs may match. */
 function handleRejectedAppend(state: RaftState, progress: Progress, message: Message): void {
-  // The leader's entries above the follower's term cannot match either.
+  // Entries with a higher term than the follower's entry at `rejectHint` cannot match, so skip them too.
   const matchHint =
     message.logTerm > 0
       ? findConflictByTerm(state.log, message.rejectHint, message.logTerm).index

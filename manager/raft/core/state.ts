@@ -47,7 +47,7 @@ export interface RaftState {
   randomizedElectionTicks: number;
 }
 
-/** All except `accepted` and `conf-change-ignored` mean that nothing was appended. */
+/** The result of handling a message. All except `accepted` and `conf-change-ignored` mean that nothing was appended. */
 export type StepOutcome =
   | 'accepted'
   /** The entry was appended empty, because the change is invalid for the configuration. */
@@ -155,7 +155,7 @@ export function reserveUncommitted(state: RaftState, entries: readonly Pick<Entr
   return true;
 }
 
-/** The count stays at least 0, because it lacks entries of earlier leaders. */
+/** Subtracts applied entries from the uncommitted bytes. Stops at 0, as earlier leaders' entries were never added. */
 export function releaseUncommitted(state: RaftState, entries: readonly Entry[]): void {
   state.uncommittedBytes = Math.max(0, state.uncommittedBytes - payloadBytes(entries));
 }

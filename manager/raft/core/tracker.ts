@@ -92,7 +92,7 @@ export interface Progress {
   match: number;
   /** The next index to send. */
   next: number;
-  /** The highest commit index sent, as far as the member can use it. */
+  /** The highest commit index sent to the member. Lowered when the message may not have arrived. */
   sentCommit: number;
   state: ProgressState;
   /** Index of the snapshot being sent; 0 outside of StateSnapshot. */
@@ -114,7 +114,7 @@ interface ProgressStart {
   readonly maxInflightBytes: number;
 }
 
-/** Creates the progress of an unknown member, which is probed. */
+/** Creates the progress of a member in StateProbe, because the state of its log is not known yet. */
 export function createProgress(start: ProgressStart): Progress {
   return {
     match: start.match,

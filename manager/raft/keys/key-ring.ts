@@ -12,7 +12,7 @@ export interface KeyRing {
   keepNewest(): void;
   /** Runs `write`, which creates a file with the newest key. In the meantime, `isWriting` returns true. */
   whileWriting<Result>(write: () => Promise<Result>): Promise<Result>;
-  /** Reports whether a file is being created, which may use a key that was the newest before. */
+  /** Reports whether a file is being created. Such a file may use an older key, so no key may be removed yet. */
   isWriting(): boolean;
 }
 

@@ -32,7 +32,7 @@ export interface ManagerKeys {
   isLocked(): boolean;
   /**
    * Encrypts the key file with the unlock key of the cluster or, without autolock, stores it unencrypted. Does nothing
-   * if the file is up to date or `lock` is older. When the file is encrypted for the first time, it gets new keys,
+   * if the file is up to date or `lock` is older. When an unencrypted file becomes encrypted, it gets new keys,
    * because others could have read the old ones. The caller must then encrypt the data (finishDataKeyRotation) and the
    * TLS key with the new keys. Resolves with true if the file was written.
    */

@@ -14,7 +14,7 @@ import { checkSubject, contextOptions, splitAddress, type Transport } from './tr
 
 /** The maximum number of snapshots received at once: one from the leader, and one left from the previous leader. */
 const MAX_INCOMING_SNAPSHOTS = 2;
-/** The minimum interval between log messages about refused members, because these try again at once. */
+/** The minimum interval between log messages about refused connections, which members retry at once. */
 const REFUSAL_LOG_INTERVAL_MS = 10_000;
 
 export interface InboxOptions {
@@ -177,7 +177,7 @@ function checkMessage(message: RaftMessage, from: MemberId, to: MemberId): void 
 }
 
 const HANDSHAKE_TIMEOUT_MS = 10_000;
-/** HTTP/2 begins with the text `PRI`. The frame protocol (peer-stream.ts) begins with a length, which is smaller. */
+/** HTTP/2 begins with the text `PRI`. In the frame protocol (peer-stream.ts), the first byte is always lower. */
 const FIRST_BYTE_OF_HTTP2 = 0x50;
 
 interface PeerListenerOptions {

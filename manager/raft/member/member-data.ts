@@ -30,15 +30,15 @@ export interface MemberData {
   readonly storage: MemoryStorage;
   readonly addresses: ReadonlyMap<MemberId, MemberAddress>;
   readonly confState: ConfState;
-  /** The index of the snapshot, because the later entries must be applied again; 0 without a snapshot. */
+  /** The index of the snapshot; 0 without one. All later entries must be applied again. */
   readonly appliedIndex: number;
   /** The state of the application at `appliedIndex`. The caller must read the open file to its end and close it. */
   readonly snapshot: SnapshotReader | undefined;
 }
 
 /**
- * An empty folder starts a new cluster if `bootstrapVoters` is set, otherwise a member that waits for a
- * leader. Throws like openNewestSnapshot and openDiskLog.
+ * Opens the snapshot and the log. With an empty folder, the member starts a new cluster if `bootstrapVoters` is set,
+ * and otherwise waits for a leader. Throws like openNewestSnapshot and openDiskLog.
  */
 export async function openMemberData(settings: DataSettings, log: Log): Promise<MemberData> {
   const { folder, key } = settings;

@@ -179,7 +179,7 @@ export type WaitingRequest =
 
 interface CompletedEntry {
   readonly request: WaitingRequest;
-  /** False when a later leader committed another entry at this index, so the requested change was not made. */
+  /** True when the applied entry is the request's own; false when a later leader committed another one there. */
   readonly isApplied: boolean;
 }
 

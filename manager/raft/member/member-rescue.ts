@@ -137,7 +137,7 @@ async function addSegment(
   await putFile(segmentFile(folder, number), [
     encodeSegmentHeader({ salt, keyCheck, firstIndex: lastIndex + 1 }),
     encodeBatch(sealer, lastIndex, entries),
-    // A separate batch, because within a batch the entries after the hard state do not count as committed.
+    // The hard state needs its own batch: it is written before the entries of its batch, and cannot commit them.
     encodeBatch(sealer, lastIndex + entries.length, [], hardState),
   ]);
 }

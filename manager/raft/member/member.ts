@@ -46,8 +46,8 @@ export interface MemberOptions {
   /** The folder for log and snapshots; created if missing. Only one process may use it. */
   readonly folder: string;
   /**
-   * The key of 32 bytes that encrypts the files, or several keys, newest first, while some files still use an older one
-   * (see keys/).
+   * The 32-byte key that encrypts the files. During a key rotation (see keys/), a list of keys, newest first, because
+   * some files still use an older one.
    */
   readonly key: Uint8Array | DataKeys;
   /** Positive and never reused in this cluster, even after a removal. */
@@ -315,7 +315,7 @@ function applyBatch(state: MemberState, batch: CommittedBatch): void {
   let start = 0;
   for (const [position, index] of indexes.entries()) {
     const end = ends[position] ?? start;
-    // A snapshot from the leader may have overtaken these entries.
+    // Skip entries that a snapshot from the leader has already covered.
     if (index > state.appliedIndex) {
       state.options.apply(bytes.subarray(start, end), index);
       state.appliedIndex = index;

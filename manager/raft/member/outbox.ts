@@ -10,7 +10,7 @@ import { sendChunks } from './snapshots.ts';
 import { splitAddress, type Transport } from './transport-settings.ts';
 
 const RETRY_MS = 100;
-/** The timeout for a new connection. A kernel accepts it within a round trip, even if the program is busy. */
+/** The timeout of `isListening`. A kernel accepts a connection within a round trip, even if the program is busy. */
 const ACCEPT_TIMEOUT_MS = 300;
 /** A stream that lasted this long counts as working. Its end is logged, but failed reconnections are not. */
 const WORKING_STREAM_MS = 5_000;
@@ -84,7 +84,7 @@ export function createOutbox(options: OutboxOptions): Outbox {
   let usedCertificate = options.transport.tls()?.certificatePem;
   options.transport.onRenewal(() => {
     const certificate = options.transport.tls()?.certificatePem;
-    // Changed roots only matter for connections opened later.
+    // If only the root certificates changed, the open connections can stay.
     if (certificate === usedCertificate) return;
     usedCertificate = certificate;
     for (const peer of peers.values()) {

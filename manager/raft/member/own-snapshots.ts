@@ -16,7 +16,7 @@ import type { MemberSettings } from './thread-messages.ts';
 
 /** After a snapshot, this much of the log before it stays in memory, for members that are slightly behind. */
 const MAX_RETAINED_BYTES = 16 * 1024 * 1024;
-/** The same limit if an active member is further behind, such as one that is receiving a snapshot. */
+/** The higher limit that applies while an active member is further behind, such as one receiving a snapshot. */
 const MAX_RETAINED_BYTES_IF_NEEDED = 64 * 1024 * 1024;
 
 export interface OwnSnapshotsOptions {

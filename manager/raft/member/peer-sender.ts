@@ -6,7 +6,7 @@ import type { Message } from '../core/message.ts';
 import type { SnapshotReader } from '../snapshot-file.ts';
 import type { Outbox } from './outbox.ts';
 
-/** How long a message with only a new commit index waits for entries that could carry the index too. */
+/** How long a message with only a new commit index is delayed, in case a message with entries makes it redundant. */
 const COMMIT_DELAY_MS = 10;
 
 export interface PeerSenderOptions {

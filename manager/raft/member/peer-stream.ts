@@ -75,7 +75,7 @@ export function peerHeaders(from: MemberId, to: MemberId): Record<string, string
   return { [FROM_HEADER]: String(from), [TO_HEADER]: String(to) };
 }
 
-/** Without TLS, which only tests use, the protocol is not negotiated: all members support frames. */
+/** Connects to the member. Only tests connect without TLS; they skip the negotiation and always use frames. */
 function openSocket({ address, transport, signal }: PeerStreamOptions): Promise<Socket> {
   const hostAndPort = splitAddress(address.address);
   const tls = peerTlsOptions(transport, address.commonName);
@@ -174,7 +174,7 @@ async function sendWithGrpc(source: FrameSource, options: PeerStreamOptions): Pr
 /*
  * The protocol between two members: frames, each with its length as u32, little-endian. The client begins with a
  * RaftHello, followed by RaftFrames. The server only sends an ErrorDetail before it closes the connection. An empty
- * frame is a keepalive, which the server returns.
+ * frame is a keepalive, which the server echoes.
  */
 
 /** The protocol's name in the TLS handshake. Members that run the first release of Skep only know `h2` and get gRPC. */
@@ -230,7 +230,7 @@ export function createFrameReader(maxBytes: number): (piece: Buffer) => readonly
   };
 }
 
-/** The connection closes after this time without data, because the client sends a keepalive every second. */
+/** A connection without data for this long is dead and gets closed: a live client sends a keepalive every second. */
 const IDLE_TIMEOUT_MS = 10_000;
 /** How long a refused client can read the reason before the connection closes. */
 const REFUSAL_READ_MS = 1_000;

@@ -4,7 +4,7 @@ import type { ReadState } from '../core/message.ts';
 import type { ToConsensus } from './thread-messages.ts';
 
 const MAX_WAITING = 4_096;
-/** While there is a quorum, an election and the confirmation take less time. */
+/** The time limit of a read. With a quorum, this is enough for an election and the confirmation. */
 const TIMEOUT_MS = 10_000;
 
 interface Reader {
@@ -116,8 +116,8 @@ export interface ReadBatches {
 }
 
 export function createReadBatches(options: ReadBatchOptions): ReadBatches {
-  let waiting: number[] = [];
-  let pending: number[] = [];
+  let queued: number[] = [];
+  let inFlight: number[] = [];
   let context = '';
   let requests = 0;
   let ticks = 0;
@@ -128,27 +128,27 @@ export function createReadBatches(options: ReadBatchOptions): ReadBatches {
     options.ask(context);
   };
   const askNext = (): void => {
-    if (pending.length > 0 || waiting.length === 0) return;
-    pending = waiting;
-    waiting = [];
+    if (inFlight.length > 0 || queued.length === 0) return;
+    inFlight = queued;
+    queued = [];
     ask();
   };
 
   return {
     add: (readId) => {
-      waiting.push(readId);
+      queued.push(readId);
       askNext();
     },
     confirm: (states) => {
       const state = states.find((candidate) => candidate.context === context);
-      if (state === undefined || pending.length === 0) return;
-      const confirmed = pending;
-      pending = [];
+      if (state === undefined || inFlight.length === 0) return;
+      const confirmed = inFlight;
+      inFlight = [];
       options.onConfirmed(confirmed, state.index);
       askNext();
     },
     tick: () => {
-      if (pending.length > 0 && ++ticks >= RETRY_TICKS) ask();
+      if (inFlight.length > 0 && ++ticks >= RETRY_TICKS) ask();
     },
   };
 }

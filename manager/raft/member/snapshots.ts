@@ -126,8 +126,8 @@ const MAX_UNPROCESSED_PARTS = 2;
 type Post = (message: FromConsensus, transfer?: readonly ArrayBuffer[]) => void;
 
 /**
- * Runs in the consensus thread: sends messages and snapshots to the application. The order is kept, although the parts
- * of a snapshot take time.
+ * Runs in the consensus thread: sends messages and snapshots to the application. A snapshot is sent part by part, and
+ * later messages wait behind it.
  */
 export interface ApplicationChannel {
   /** Sends a message after all earlier snapshots. */

@@ -43,7 +43,7 @@ export type MembershipRequest =
 /** A request of the main thread. Its answer has the same `requestId`. */
 export type MemberRequest =
   | { readonly kind: 'change'; readonly change: MembershipRequest }
-  /** Without `to`, the voter with the most entries. */
+  /** Transfers leadership to `to` or, by default, to the voter with the most entries. */
   | { readonly kind: 'transfer'; readonly to?: MemberId }
   | { readonly kind: 'status' }
   /** Answered once no file uses another key. */
@@ -52,7 +52,7 @@ export type MemberRequest =
   | { readonly kind: 'renew'; readonly tls: MemberTls }
   | { readonly kind: 'close' };
 
-/** Consecutive proposals in a single buffer, which is transferred. */
+/** Consecutive proposals in a single buffer, which moves to the other thread without a copy. */
 export interface ProposedBatch {
   readonly kind: 'propose';
   readonly firstProposal: number;
@@ -74,7 +74,7 @@ export type ToConsensus =
   /** The application has processed one `restore-part`. */
   | { readonly kind: 'restored-part' };
 
-/** Consecutive committed entries in a single buffer, which is transferred. */
+/** Consecutive committed entries in a single buffer, which moves to the other thread without a copy. */
 export interface CommittedBatch {
   readonly kind: 'committed';
   readonly bytes: Uint8Array;

@@ -32,7 +32,7 @@ const RESOLUTION_MS = 25;
 function measureEventLoopDelay(): () => EventLoopDelay {
   const histogram = monitorEventLoopDelay({ resolution: RESOLUTION_MS });
   histogram.enable();
-  // The histogram contains the time between two timer events.
+  // The histogram records the time between two samples, so subtract the sampling interval to get the delay.
   const delayMs = (nanoseconds: number): number =>
     Math.max(0, Math.round((nanoseconds / NANOSECONDS_PER_MS - RESOLUTION_MS) * 100) / 100);
   return () => ({

@@ -71,7 +71,7 @@ export function contextOptions(tls: MemberTls): SecureContextOptions {
     ca: tls.rootCertificatePem,
     cert: tls.certificatePem,
     key: tls.keyPem,
-    // Also needed in renewed contexts: a listener accepts the lowest version of all its contexts.
+    // Every context must set this, or a listener would accept older TLS versions after a renewal.
     minVersion: MIN_VERSION,
   };
 }

@@ -62,7 +62,7 @@ export function createWriteQueue(options: WriteQueueOptions): WriteQueue {
     const isNewTermOrVote = latest.term !== term || latest.vote !== vote;
     const maxLag = commit < lastChangeIndex ? 1 : MAX_COMMIT_LAG;
     lastChangeIndex = entries.findLast(({ type }) => type !== 'EntryNormal')?.index ?? lastChangeIndex;
-    // A new commit index alone waits for the next write.
+    // If only the commit index changed, skip the write: the index is stored with a later one.
     if (entries.length > 0 || isNewTermOrVote) {
       const mustWriteHardState = isNewTermOrVote || latest.commit - commit >= maxLag;
       await diskLog.append(entries.map(toLogEntry), mustWriteHardState ? latest : undefined);

@@ -32,7 +32,7 @@ export function isNamedBy(container: ContainerSpec, { kind, id }: Secret | Confi
 export function isUsedBy(service: Service, file: Secret | Config): boolean {
   const { spec, previousSpec, updateStatus } = service;
   if (isNamedBy(spec.task.container, file)) return true;
-  // A blue-green update already counts as completed while it keeps the old tasks.
+  // `updateStatus` is not enough: it shows a blue-green update as completed while the old tasks are still kept.
   const isUpdating =
     isReleasing(service) || (updateStatus !== undefined && !updateStatus.state.endsWith('completed'));
   return isUpdating && previousSpec !== undefined && isNamedBy(previousSpec.task.container, file);
@@ -99,7 +99,7 @@ export function allServiceIds(view: StoreView): ReadonlySet<string> {
   return new Set([...view.services.keys(), ...view.servicesWithTasks(), ...view.servicesWithRevisions()]);
 }
 
-/** For each version, a service that used it at the last check, and probably still does: this service is checked first. */
+/** For each version, the service that used it at the last check. It probably still does, so it is checked first. */
 const lastUsers = new WeakMap<Secret | Config, string>();
 
 function serviceUses(view: StoreView, serviceId: string, file: Secret | Config): boolean {

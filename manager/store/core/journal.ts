@@ -14,8 +14,8 @@ interface ChangedIds {
 }
 
 /**
- * The journal has a list of IDs for each of these: changed objects, the services and nodes of changed tasks, and the
- * nodes whose resource usage changed (`uses`).
+ * The journal's lists of IDs: the changed tasks, services and nodes; the services and nodes of the changed tasks; and
+ * the nodes whose resource usage changed (`uses`).
  */
 const LISTS = ['tasks', 'services', 'servicesOfTasks', 'nodes', 'nodesOfTasks', 'uses'] as const;
 

@@ -78,8 +78,8 @@ function withoutEdits(logged: readonly LoggedChange[], previous: PreviousState):
 }
 
 /**
- * Lets the task use the same object in memory as its service if both specifications are equal. Otherwise, the copies in
- * tasks would need most of the memory of the store.
+ * If a task's specification equals that of its service, makes the task share the service's object. A copy in every task
+ * would take up most of the memory of the store.
  */
 function withSharedSpec(change: Change, { services }: PreviousState): Change {
   if (change.kind === 'remove' || change.object.kind !== 'task') return change;

@@ -73,8 +73,8 @@ function withoutField(value: object, [name = '', ...path]: readonly string[]): o
 
 /**
  * Returns the change without the fields that release 0.2.0 does not know. While a manager may run that release, no
- * manager stores these fields, so that all copies of the state are equal. Fields that the stored object already has
- * stay: all managers could read them before, and only a manager that just joined has not reported its version yet.
+ * manager stores these fields, so that all copies of the state are equal. A field that the stored object already has
+ * is kept: all managers could read it then, so the format only looks older because a new manager has not reported yet.
  */
 export function withoutLaterFields(view: StoreView, change: Change): Change {
   if (change.kind === 'remove') return change;

@@ -178,7 +178,7 @@ export function withVersionAndTimes<T extends StoreObject>(
   return { ...object, version: index, createdAtMs, updatedAtMs: proposedAtMs };
 }
 
-/** Replaces `previous` by an object with its version and times. Does not record the change in the journal. */
+/** Stores `object` as it is, in place of `previous`. Does not record the change in the journal. */
 export function putObject(state: MemoryState, object: StoreObject, previous: StoreObject | undefined): void {
   if (object.kind === 'cluster') state.cluster = object;
   else if (object.kind === 'task') putTask(state, object, previous?.kind === 'task' ? previous : undefined);

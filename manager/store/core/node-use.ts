@@ -88,6 +88,7 @@ function isRequested(port: PortConfig, requests: readonly PortConfig[]): boolean
   );
 }
 
+/** Returns the service without the requested and assigned ports that match none of `requests`. */
 export function withoutUnwantedPorts(service: Service, requests = service.spec.endpoint.ports): Service {
   const { endpoint, spec } = service;
   const isStillRequested = (port: PortConfig): boolean => isRequested(port, requests);

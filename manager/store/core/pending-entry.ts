@@ -39,7 +39,7 @@ export function createPendingState(base: MemoryState): PendingState {
         const { kind, id } = change.object;
         if (seen.has(`${kind}/${id}`)) continue;
         seen.add(`${kind}/${id}`);
-        // An object written after this entry has a higher version.
+        // Leave the object alone if a later entry has written it, which gave it a higher version.
         const current = findObject(state, kind, id);
         if (current?.version === expectedIndex) putObject(state, change.object, current);
       }

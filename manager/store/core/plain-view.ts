@@ -27,7 +27,8 @@ const cachedViews = new WeakMap<Journal, CachedView>();
 
 /**
  * Returns a view that does not use the indexes of tasks: it finds them among all tasks, once for each kind of query.
- * Audits use this view, so that they also find tasks that a bug has left out of an index. Valid until the next change.
+ * Audits (the periodic full passes of the controllers) use it, so that they also find tasks that a bug has left out of
+ * an index. The view is valid until the next change.
  */
 export function plainView(view: StoreView): StoreView {
   const { journal } = view;
@@ -81,7 +82,7 @@ function createUnindexedView(view: StoreView): StoreView {
       for (const task of tasksOfNode(nodeId)) countUse(uses, task, 1);
       return uses.get(nodeId);
     },
-    // Controllers use the index of revisions only for removals; the index of services is updated with each write.
+    // The indexes of services and revisions are reused: this view only bypasses those of tasks.
     servicesBy,
     revisionsOfService,
     servicesWithRevisions,

@@ -124,14 +124,12 @@ export function revisionChanges(
 /** Reports whether the current specification has never run successfully, because its update has not completed. */
 export function isUnproven(service: Service): boolean {
   const { unproven, updateStatus } = service;
-  // A release only gives all traffic to a new version that runs successfully.
+  // A gradual release that has moved all traffic to the new version has proven that version.
   if (hasAllTraffic(service)) return false;
   return unproven === 'spec' || updateStatus?.state === 'updating' || updateStatus?.state === 'paused';
 }
 
-/**
- * Reports whether tasks need an address in the ingress network for web requests, and not already for published ports.
- */
+/** Reports whether web requests are the only reason why tasks need an address in the ingress network. */
 function needsWebAddress(spec: ServiceSpec): boolean {
   return spec.endpoint.ports.length === 0 && ingressOf(spec) !== undefined;
 }

@@ -49,7 +49,7 @@ export function volumeElsewhere(view: Volumes, mode: ServiceMode, task: Task): V
   });
 }
 
-/** Returns a volume of the task that is being copied to another node while no task may use it; undefined if none is. */
+/** Returns a mounted volume in the last phase of a move, during which no task may use it; undefined if none is. */
 export function arrivingVolume(view: Volumes, spec: TaskSpec): Volume | undefined {
   return oneNodeVolumes(view, spec).find(({ move }) => move?.phase === 'switching');
 }

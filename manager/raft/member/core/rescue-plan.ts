@@ -41,13 +41,13 @@ export function planSingleVoter({ confState, entries, id }: RescueInput): Rescue
     tracker = changedTracker(tracker, change);
     changes.push(change);
   };
-  // A change without members leaves the joint configuration.
+  // An empty change is the signal to exit a joint configuration.
   if (isJoint(tracker.config)) plan();
   const { voters, learners } = confStateOf(tracker.config);
   if (!voters.includes(id)) plan({ kind: 'add-voter', memberId: id });
   const removed = sortedIds([...voters, ...learners].filter((member) => member !== id));
   for (const memberId of removed) plan({ kind: 'remove', memberId });
-  // The address of the remaining member is stored with the last change.
+  // The caller attaches the address of the remaining member to this last change.
   plan({ kind: 'update', memberId: id });
   return { changes, removed };
 }
