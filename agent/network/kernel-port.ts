@@ -78,7 +78,7 @@ export async function readKernelState(send: SendNetlink): Promise<KernelState> {
   };
 }
 
-/** Returns the tracked connections that match the filters. Rejects when there are too many for one answer. */
+/** Returns the tracked connections that match the filters. Rejects if they exceed one netlink dump. */
 export async function readConnections(
   send: SendNetlink,
   filters: readonly ConnectionFilter[],

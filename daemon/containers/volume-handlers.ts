@@ -23,7 +23,7 @@ function toMessage(volume: Volume): VolumeMessage {
  * Throws FAILED_PRECONDITION if task containers exist while the node is locked or not in a cluster. The node then does
  * not know which volumes and images these containers use, so it must not remove any. `kind` is `volume` or `image`.
  */
-export async function requireKnownUsers(
+export async function requireUsageKnown(
   { executor }: Pick<Engine, 'executor'>,
   membership: Pick<Membership, 'active'>,
   kind: string,
@@ -59,12 +59,12 @@ export function volumeHandlers(engine: Engine, membership: Membership) {
     }),
     inspectVolume: async ({ reference }) => toMessage(volumes.inspect(reference)),
     removeVolume: async ({ reference, force }) => {
-      await requireKnownUsers(engine, membership, 'volume');
+      await requireUsageKnown(engine, membership, 'volume');
       await volumes.remove(reference, { force });
       return {};
     },
     pruneVolumes: async ({ all, labels }) => {
-      await requireKnownUsers(engine, membership, 'volume');
+      await requireUsageKnown(engine, membership, 'volume');
       const matches = (volume: Volume) => labels.every((test) => passesLabelTest(volume.labels, test));
       return volumes.prune({ all, matches });
     },

@@ -20,7 +20,7 @@ import type { localMethods } from '../../proto/services.ts';
 import { splitHostPort } from '../cluster/addresses.ts';
 import type { Membership } from '../cluster/membership.ts';
 import type { ActiveMember } from '../cluster/membership-context.ts';
-import { requireKnownUsers, volumeHandlers } from '../containers/volume-handlers.ts';
+import { requireUsageKnown, volumeHandlers } from '../containers/volume-handlers.ts';
 import type { Dashboard } from '../dashboard/dashboard.ts';
 import { type Engine, VERSION } from '../engine.ts';
 import type { NodeEvents } from '../events/node-events.ts';
@@ -136,7 +136,7 @@ export function localHandlers(dependencies: LocalDependencies): Handlers<typeof 
     listImages: async () => ({ images: images.list() }),
     inspectImage: async ({ reference }) => images.inspect(reference),
     removeImage: async ({ reference, force }) => {
-      await requireKnownUsers(engine, membership, 'image');
+      await requireUsageKnown(engine, membership, 'image');
       return images.remove(reference, { force, inUse: imageUsersOf(dependencies) });
     },
   };

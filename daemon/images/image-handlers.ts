@@ -6,7 +6,7 @@ import type { ImageChunk, PruneImagesRequest } from '../../proto/messages.ts';
 import type { Handlers } from '../../proto/rpc.ts';
 import type { imageMethods } from '../../proto/services.ts';
 import type { Membership } from '../cluster/membership.ts';
-import { requireKnownUsers } from '../containers/volume-handlers.ts';
+import { requireUsageKnown } from '../containers/volume-handlers.ts';
 import type { Engine } from '../engine.ts';
 import { build } from './build-handlers.ts';
 import { imageUsersOf } from './image-use.ts';
@@ -34,7 +34,7 @@ async function* chunks(bytes: AsyncIterable<Uint8Array>): AsyncGenerator<ImageCh
 
 async function prune(dependencies: ImageDependencies, request: PruneImagesRequest): Promise<PrunedImages> {
   const { engine, membership, builder } = dependencies;
-  await requireKnownUsers(engine, membership, 'image');
+  await requireUsageKnown(engine, membership, 'image');
   // The build cache is cleaned first, because it may be the only user of a layer.
   const cache = request.buildCache ? await builder.prune(request.all, request.untilMs) : NOTHING_PRUNED;
   const pruned = request.images

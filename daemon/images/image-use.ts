@@ -4,7 +4,7 @@ import { type Collector, startCollector } from '../../agent/image/upkeep.ts';
 import { tryOr } from '../../lib/errors.ts';
 import type { Clock, Log } from '../../lib/seams.ts';
 import type { Membership } from '../cluster/membership.ts';
-import { requireKnownUsers } from '../containers/volume-handlers.ts';
+import { requireUsageKnown } from '../containers/volume-handlers.ts';
 import { type Engine, imageFolder } from '../engine.ts';
 import type { DaemonOptions } from '../options.ts';
 
@@ -60,7 +60,7 @@ export function startImageUpkeep(dependencies: UpkeepDependencies): Collector {
   return startCollector({
     images: {
       collect: async (...request) => {
-        await requireKnownUsers(engine, membership, 'image');
+        await requireUsageKnown(engine, membership, 'image');
         return engine.images.collect(...request);
       },
       cleanDownloads: engine.images.cleanDownloads,

@@ -157,7 +157,7 @@ function macAddressOf(body: Fields): Pick<LocalContainerSpec, 'macAddress'> {
     throw invalidField(
       endpoints,
       'MacAddress',
-      'a container has the same MAC address in all networks',
+      'different MAC addresses are not supported: a container has one interface for all its networks',
       'set it only once',
     );
   return macAddress === undefined ? {} : { macAddress };
@@ -229,7 +229,7 @@ function requireSupportedOptions(host: Fields): void {
     );
 }
 
-/** Removes each anonymous volume that shares its target with another mount. Of anonymous ones, the last stays. */
+/** Removes anonymous volumes that share their target with another mount. If all are anonymous, the last is kept. */
 function withoutReplacedVolumes(mounts: readonly Mount[]): readonly Mount[] {
   const isAnonymous = (mount: Mount) => mount.kind === 'volume' && mount.source === '';
   return mounts.filter((mount) => {

@@ -70,6 +70,7 @@ function countSlots({ spec }: Service, tasks: readonly Task[], nodes: Nodes): nu
 /** Reports whether a task accepts traffic, according to the last report of its node. */
 function serves(task: Task, nodes: Nodes): boolean {
   const { state, health } = task.status;
+  // `failing` still counts as healthy: the last probe failed, but retries remain.
   const isHealthy = health === undefined || health === 'healthy' || health === 'failing';
   const node = nodes.get(task.nodeId);
   return (

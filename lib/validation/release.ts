@@ -9,7 +9,8 @@ function conflictOf(spec: ServiceSpec): readonly [why: string, help: string] | u
   const { mode, endpoint, task, update } = spec;
   if (mode.kind === 'global')
     return ['a global service has one task on each node', 'use a replicated service'];
-  if (jobOf(spec) !== undefined) return ['the tasks of a job run once', 'updating a job starts its next run'];
+  if (jobOf(spec) !== undefined)
+    return ['the tasks of a job run once', 'use a plain update, which starts the next run of the job'];
   const port = endpoint.ports.find(({ publishMode }) => publishMode === 'host');
   if (port !== undefined) {
     return [

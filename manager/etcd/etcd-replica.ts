@@ -165,7 +165,7 @@ async function loadAtStart(options: EtcdContext, isFirst: boolean): Promise<Outl
 const TEMPORARY_ERRORS: ReadonlySet<string> = new Set(['UNAVAILABLE', 'FAILED_PRECONDITION']);
 
 function clusterExists(): SkepError {
-  return new SkepError('ALREADY_EXISTS', 'etcd already contains a cluster below the prefix of the new one', {
+  return new SkepError('ALREADY_EXISTS', 'etcd already contains a cluster below this key prefix', {
     help: 'join that cluster, or delete its keys if they are not needed: etcdctl del --prefix',
   });
 }

@@ -12,7 +12,7 @@ import { createPass, existingServices, put, toDecision, wakeAt } from './pass.ts
 const CHECK_MS = 500;
 /** Scaling up uses the average of the last two samples within this time, so that a single peak has little effect. */
 const SCALE_UP_WINDOW_MS = 2_500;
-/** The number of replicas is never reduced below the maximum that the load needed during this time. */
+/** Scaling down looks back this far, and keeps enough replicas for the peak load in that window. */
 export const SCALE_DOWN_WINDOW_MS = 5 * 60_000;
 /** After the last task has stopped, samples still contain its requests for this time. */
 const IDLE_SAMPLES_MS = 5_000;

@@ -181,7 +181,10 @@ describe('git push to a node', { skip }, () => {
     await commit({ 'index.html': 'Hello' });
     const { exitCode, stderr } = await push([`${alice}:pages`, 'main:master']);
     assert.equal(exitCode, 0, stderr);
-    assert.match(stderr, /No Dockerfile: using the following for the application with index\.html/);
+    assert.match(
+      stderr,
+      /No Dockerfile found\. Generated this one because the repository contains index\.html/,
+    );
     assert.deepEqual((await serviceOf(cluster, 'pages')).spec.mode, { kind: 'replicated', replicas: 2 });
   });
 });

@@ -184,7 +184,7 @@ export function mapEnteringUsers(steps: readonly Step[], idMap: IdMap): readonly
   const root = rootOf(idMap);
   const joinAt = steps.findIndex(({ kind }) => kind === 'joinNamespaces');
   const join = steps[joinAt];
-  if (join === undefined) throw new SkepError('INTERNAL', 'a program in a container joins no namespaces');
+  if (join === undefined) throw new SkepError('INTERNAL', 'the steps of an exec have no joinNamespaces step');
   const inside = steps.slice(joinAt + 1);
   return [
     ...steps.slice(0, joinAt),

@@ -316,7 +316,7 @@ static int run_step(struct child *child) {
     case DO_USER_NAMESPACE: return make_user_namespace(child);
     case DO_MAPPED_LAYERS: return mount_mapped_layers(child);
     case DO_DEVICE_TREE: return open_device_slot(child);
-    case DO_ENTER_USERS: return enter_users(child);
+    case DO_ENTER_USERS: return enter_user_namespace(child);
     case DO_BIND_ROOT: return bind_root(child);
     case DO_JOIN_PATH: return join_path(child);
     case DO_AWAIT_START: return await_start(child);
@@ -394,7 +394,7 @@ noreturn void run_child(const struct child_setup *setup) {
   (void)setsid();
   (void)setrlimit(RLIMIT_NOFILE, &setup->open_files);
   (void)umask(0);
-  if (!child.joins.late && join_early(&child) < 0) {
+  if (!child.joins.late && join_ipc_and_net(&child) < 0) {
     child.index = UINT32_MAX;
     report_and_exit(&child);
   }

@@ -23,7 +23,7 @@ int open_namespace(pid_t pid, const char *kind) {
 }
 
 /* The PID namespace is not joined here, because that must happen before the clone. */
-int join_early(struct child *child) {
+int join_ipc_and_net(struct child *child) {
   if (child->joins.ipc >= 0 && setns(child->joins.ipc, CLONE_NEWIPC) < 0)
     return explain(child, "cannot join the IPC namespace of the other container");
   if (child->joins.net >= 0 && setns(child->joins.net, CLONE_NEWNET) < 0)

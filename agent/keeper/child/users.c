@@ -123,10 +123,10 @@ int become_mapped_root(struct child *child, int users, int flags) {
   return prctl(PR_SET_DUMPABLE, 0, 0, 0, 0);
 }
 
-static int join_late(struct child *child) {
+static int join_pid_ipc_and_net(struct child *child) {
   if (child->joins.pid >= 0 && setns(child->joins.pid, CLONE_NEWPID) < 0)
     return explain(child, "cannot join the PID namespace of the other container");
-  return join_early(child);
+  return join_ipc_and_net(child);
 }
 
 static noreturn void end_first_stage(pid_t next) {
@@ -154,10 +154,10 @@ static int begin_second_stage(struct child *child, int overlay) {
   return child->procfs < 0 ? explain(child, "cannot create a separate procfs") : 0;
 }
 
-int enter_users(struct child *child) {
+int enter_user_namespace(struct child *child) {
   SCOPED_FD overlay = open_tree(AT_FDCWD, child->root_path, CLONE_TREE_FLAGS | AT_RECURSIVE);
   if (overlay < 0) return explain(child, "cannot clone the overlay root");
-  if (become_mapped_root(child, child->users, CLONE_NEWUSER) < 0 || join_late(child) < 0) return -1;
+  if (become_mapped_root(child, child->users, CLONE_NEWUSER) < 0 || join_pid_ipc_and_net(child) < 0) return -1;
   struct clone_args arguments = {.flags = CLONE_PARENT | CLONE_CLEAR_SIGHAND | child->step->flags};
   pid_t next = (pid_t)syscall(SYS_clone3, &arguments, sizeof arguments);
   if (next < 0) return explain(child, "cannot create the namespaces of the container: %s", strerror(errno));

@@ -14,7 +14,7 @@ int make_user_namespace(struct child *child);
 int map_tree(struct child *child, int tree);
 int mount_mapped_layers(struct child *child);
 int open_device_slot(struct child *child);
-int enter_users(struct child *child);
+int enter_user_namespace(struct child *child);
 /* Gives the standard streams to the root of the user namespace, enters the namespace, and becomes its root. */
 int become_mapped_root(struct child *child, int users, int flags);
 

@@ -61,7 +61,7 @@ static noreturn void serve(int socket) {
   _exit(0);
 }
 
-/* Closes the descriptors that the forker does not need. After a takeover, they would keep container streams open. */
+/* Closes the descriptors that the forker does not need. After a keeper upgrade, they include container streams. */
 static void close_others(int socket) {
   int highest = socket;
   for (int descriptor = FIRST_KEEPER_DESCRIPTOR; descriptor <= highest; descriptor++) {
@@ -82,7 +82,7 @@ static void rename_self(char **argv) {
 
 void forker_begin(char **argv) {
   int descriptors[2];
-  /* close_others closes everything above this socket, so the descriptors of spawn_needs must be opened before it. */
+  /* close_others closes every descriptor numbered above this socket, so those of spawn_needs must already be open. */
   if (socketpair(AF_UNIX, SOCK_SEQPACKET | SOCK_CLOEXEC, 0, descriptors) < 0) return perror("skep-keeper: forker");
   struct timeval timeout = {.tv_sec = FORKER_TIMEOUT_MS / 1000, .tv_usec = FORKER_TIMEOUT_MS % 1000 * 1000};
   (void)setsockopt(descriptors[0], SOL_SOCKET, SO_RCVTIMEO, &timeout, sizeof timeout);

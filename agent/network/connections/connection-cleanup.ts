@@ -56,7 +56,7 @@ export function createConnectionCleanup(options: {
           await warnWhenFull(options);
         }
       } catch (error) {
-        log('warn', 'Cannot end connections to removed tasks; the next comparison tries again.', {
+        log('warn', 'Cannot end connections to removed tasks; a later scan ends the remaining UDP flows.', {
           error: describeError(error),
         });
       }
@@ -78,7 +78,7 @@ async function endConnections(
 
 /**
  * Ends only UDP flows. A TCP connection to an address without a task has no route and ends by itself, and a busy node
- * tracks too many TCP connections for one answer.
+ * tracks too many TCP connections to read in one netlink dump.
  */
 async function endOrphans(send: SendNetlink, networkState: NetworkState): Promise<void> {
   await deleteConnections(send, orphanConnections(await readConnections(send, UDP_FLOWS), networkState));

@@ -38,7 +38,7 @@ export function nextListenStep({ webPorts, portsCheck, startedAtMs, nowMs }: Lis
   if (portsCheck === null) return { kind: 'checkPorts' };
   const { atMs, closedPorts } = portsCheck;
   if (closedPorts.length === 0) return { kind: 'ready' };
-  const problem = `the program does not listen on port ${closedPorts.join(' and ')} of its domain`;
+  const problem = `the program does not listen on port ${closedPorts.join(' and ')}, where its web requests are sent`;
   const waitedMs = nowMs - startedAtMs;
   if (waitedMs >= MAX_LISTEN_WAIT_MS) return { kind: 'ready', problem };
   const pauseMs = Math.min(LONGEST_PAUSE_MS, Math.max(FIRST_PAUSE_MS, (atMs - startedAtMs) * PAUSE_SHARE));

@@ -58,7 +58,7 @@ async function deployCheckout(
       mayCreate: true,
     });
     terminal.writeOut(
-      `No Dockerfile: using the following for the application with ${detectedFile}. To change it, commit your own.\n`,
+      `No Dockerfile found. Generated this one because the repository contains ${detectedFile}. To change it, commit your own.\n`,
     );
     terminal.writeOut(`\n${dockerfile.replaceAll(/^(?=.)/gm, '  ')}\n`);
   }

@@ -31,22 +31,22 @@ function backupSpecOf(volume: string, flags: Flags, known: readonly BackupState[
       'specify the storage with --to /folder, sftp:user@host:/folder or s3:https://host/bucket',
     );
   }
-  const before = existing.find(({ spec }) => address === undefined || spec.to === address)?.spec;
+  const previous = existing.find(({ spec }) => address === undefined || spec.to === address)?.spec;
   const schedule = textFlag(flags, 'schedule');
   const keep = textFlag(flags, 'keep');
-  const isNewSchedule = schedule !== undefined || before === undefined;
+  const isNewSchedule = schedule !== undefined || previous === undefined;
   const localZone = Intl.DateTimeFormat().resolvedOptions().timeZone;
-  let retention = before?.keep ?? KEEP_ALL;
+  let retention = previous?.keep ?? KEEP_ALL;
   if (keep !== undefined) retention = keep === 'all' ? KEEP_ALL : parseRetention(keep);
   return {
     volume,
-    to: address ?? before?.to ?? '',
-    schedule: schedule === 'none' ? '' : (schedule ?? before?.schedule ?? ''),
-    timeZone: textFlag(flags, 'timeZone') ?? (isNewSchedule ? localZone : before.timeZone),
+    to: address ?? previous?.to ?? '',
+    schedule: schedule === 'none' ? '' : (schedule ?? previous?.schedule ?? ''),
+    timeZone: textFlag(flags, 'timeZone') ?? (isNewSchedule ? localZone : previous.timeZone),
     keep: retention,
-    before: textFlag(flags, 'before') ?? before?.before ?? '',
-    during: flags.live === true ? 'run' : (duringFlag(flags) ?? before?.during ?? 'run'),
-    secret: textFlag(flags, 'secret') ?? before?.secret ?? '',
+    before: textFlag(flags, 'before') ?? previous?.before ?? '',
+    during: flags.live === true ? 'run' : (duringFlag(flags) ?? previous?.during ?? 'run'),
+    secret: textFlag(flags, 'secret') ?? previous?.secret ?? '',
   };
 }
 

@@ -27,7 +27,8 @@ async function findVolume(control: ControlClient, name: string): Promise<Cluster
     (left, right) =>
       Number(right.nodeId === right.volume?.nodeId) - Number(left.nodeId === left.volume?.nodeId),
   );
-  if (row === undefined) throw new SkepError('NOT_FOUND', `volume ${name} was removed while it was moved`);
+  if (row === undefined)
+    throw new SkepError('NOT_FOUND', `volume ${name} was removed while it was being moved`);
   return row;
 }
 

@@ -63,9 +63,9 @@ export function resolveNetworks(view: StoreView, spec: ServiceSpec): readonly Ne
   const resolved = spec.task.networks.map((attachment) => {
     const network = findNetwork(view, attachment.target);
     if (network.spec.ingress) {
-      const problem = `cannot be attached to the ingress network "${network.spec.name}" by name`;
+      const problem = `cannot be attached directly to the ingress network "${network.spec.name}"`;
       throw invalidArgument(`${subject}: ${problem}`, {
-        help: 'publish a port instead; its tasks then get an address there',
+        help: 'publish a port instead; the tasks then get an address in that network',
       });
     }
     if (seen.has(network.id)) {

@@ -92,7 +92,7 @@ export function send(state: RaftState, fields: MessageFields & Pick<Message, 'to
   if (CONFIRMATION_TYPES.has(fields.type)) {
     state.messagesAfterAppend.push(message);
   } else {
-    assert(message.to !== state.settings.id, 'a member sends itself only what must be on disk first');
+    assert(message.to !== state.settings.id, 'only responses to appends and votes may go to the sender');
     state.messages.push(message);
   }
 }

@@ -6,8 +6,8 @@ import type { StoreView } from '../store.ts';
 import { findObject } from './indexes.ts';
 
 /*
- * During an upgrade, managers run different versions of Skep. The state must only contain what all of them can read,
- * which a number describes: the log format (proto/log-format.ts).
+ * During an upgrade, managers run different versions of Skep. The state must only contain what all of them can read.
+ * Each manager reports the newest log format that it can read (proto/log-format.ts).
  */
 
 type Nodes = Pick<StoreView, 'nodes'>;
@@ -74,7 +74,8 @@ function withoutField(value: object, [name = '', ...path]: readonly string[]): o
 /**
  * Returns the change without the fields that release 0.2.0 does not know. While a manager may run that release, no
  * manager stores these fields, so that all copies of the state are equal. A field that the stored object already has
- * is kept: all managers could read it then, so the format only looks older because a new manager has not reported yet.
+ * is kept, because all managers supported it when it was stored. The common format can drop after that, while a new
+ * manager has not yet reported its format.
  */
 export function withoutLaterFields(view: StoreView, change: Change): Change {
   if (change.kind === 'remove') return change;

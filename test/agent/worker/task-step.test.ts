@@ -80,7 +80,7 @@ describe('a starting task', () => {
     assert.equal(waitedMs(10), 'RUNNING started');
     assert.deepEqual(waitedMs(10, 80), { kind: 'wait', untilMs: RUNNING.startedAtMs + 15 });
     assert.deepEqual(waitedMs(500, 80), { kind: 'wait', untilMs: RUNNING.startedAtMs + 550 });
-    const problem = 'the program does not listen on port 3000 of its domain';
+    const problem = 'the program does not listen on port 3000, where its web requests are sent';
     assert.equal(waitedMs(2_000, 3_000), `STARTING ${problem}`);
     assert.equal(waitedMs(MAX_LISTEN_WAIT_MS, 3_000), `RUNNING started, but ${problem}`);
   });

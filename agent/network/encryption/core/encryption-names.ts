@@ -15,7 +15,7 @@ export const ENCRYPTED_ROUTE_PROTOCOL = 84;
 export const KEY_PERIOD_MS = 12 * 60 * 60_000;
 /** The time at the start of each period during which no node sends over the device whose key changes. */
 export const IDLE_PHASE_MS = 15 * 60_000;
-/** Keys change only this early in a period. The rest of the idle phase allows for clock skew. */
+/** Keys change only within this time from a period's start. The rest of the idle phase allows for clock skew. */
 export const RENEWAL_MS = 10 * 60_000;
 /** The nodes change their keys at different moments within this time. */
 const KEY_SPREAD_MS = 5 * 60_000;

@@ -60,7 +60,7 @@ const RTM_DELRULE = 33;
 const RTM_GETRULE = 34;
 
 export const IFF_UP = 1;
-/** Attributes of a device. The constants below are attributes nested in them. */
+/** Attributes of a device. `linkInfo` and `familySettings` contain nested attributes. */
 export const IFLA = {
   address: 1,
   name: 3,
