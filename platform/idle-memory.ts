@@ -1,6 +1,6 @@
 import { getHeapSpaceStatistics } from 'node:v8';
 
-const PERIOD_MS = 5_000;
+const PERIOD_MS = 2_000;
 /** Garbage is collected only if V8's young generation is larger than this. */
 const LARGE_BYTES = 4_000_000;
 
