@@ -4,9 +4,10 @@ import { join } from 'node:path';
 import { CLIENT_HOST } from '../../../cli/playground/core/names.ts';
 import { execInHost, spawnInHost } from '../../../cli/playground/playground.ts';
 import { openRuns } from '../../../lib/schedules/runs.ts';
+import { SCALE_DOWN_WINDOW_MS } from '../../../manager/orchestrator/autoscale.ts';
 import { placeOf } from '../counting-service.ts';
 import type { TrialEvent } from '../network-verdict.ts';
-import { awaitUp, eventually, requireSkep, serviceOf, type TestCluster } from '../test-cluster.ts';
+import { awaitUp, eventually, pause, requireSkep, serviceOf, type TestCluster } from '../test-cluster.ts';
 import { scheduleProblems } from './scheduled-runs.ts';
 import { missingLines, readLines, removeVolumes, WRITE_LINE } from './volume-writes.ts';
 
@@ -188,6 +189,7 @@ export async function createAllParts(
     },
     scaleDownAndUp: async (cause) => {
       await manage('update', '--detach', ...SCALE_DOWN[cause], SHOP);
+      if (cause === 'load') await pause(SCALE_DOWN_WINDOW_MS);
       await awaitUp(cluster, SHOP, 1);
       await manage('update', '--detach', ...SCALING, SHOP);
       await awaitUp(cluster, SHOP, MAX_REPLICAS);
