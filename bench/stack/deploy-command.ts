@@ -2,6 +2,7 @@
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { connectControl } from '../../cli/playground/form.ts';
+import { eventually } from '../../test/harness/eventually.ts';
 import { BENCH_PLAYGROUND, skepIn, withBenchCluster } from '../playground-hosts.ts';
 import { summarize, timed } from '../statistics.ts';
 import { sampleStackFiles } from './sample-stack.ts';
@@ -35,7 +36,11 @@ export async function benchDeployCommand(services: number, configs: number): Pro
     const figures = { unchanged: [] as number[], changed: [] as number[], bare: [] as number[] };
     for (let round = 1; round <= ROUNDS; round++) {
       const [next, before] = round % 2 === 1 ? [files[1], files[0]] : files;
-      const tasks = await taskIds();
+      // The previous deploy returned before its tasks existed.
+      const tasks = await eventually('the tasks of the previous deploy', async () => {
+        const ids = await taskIds();
+        return ids.length === (round % 2 === 1 ? 1 : MAX_REPLICAS) ? ids : undefined;
+      });
       figures.unchanged.push(await deploy(before));
       if ((await taskIds()).join() !== tasks.join())
         throw new Error('a deploy without a change replaced tasks');
