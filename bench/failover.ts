@@ -71,9 +71,12 @@ function measureEtcd(signal: NodeJS.Signals): Promise<number> {
     const write = () => client.put('key').value(Buffer.alloc(256)).exec();
     try {
       await write();
-      etcd.members.get(leader)?.kill(signal);
-      await pause(WRITE_PERIOD_MS);
-      return WRITE_PERIOD_MS + (await timed(() => untilAccepted(write)));
+      return await timed(async () => {
+        etcd.members.get(leader)?.kill(signal);
+        // The leader could still accept a write before the signal arrives.
+        await pause(WRITE_PERIOD_MS);
+        await untilAccepted(write);
+      });
     } finally {
       client.close();
     }

@@ -1,7 +1,7 @@
 import { createHash } from 'node:crypto';
 import { mkdir, readdir, rename, rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { createHolds, createSlots, type Slots } from '../../platform/slots.ts';
+import { createHolds, createSerialQueue, createSlots, type Slots } from '../../platform/slots.ts';
 
 type Sharing = 'shared' | 'private' | 'locked';
 
@@ -32,12 +32,12 @@ export async function openCacheMounts(folder: string): Promise<CacheMounts> {
   }
   const users = createHolds();
   // A build must not find a cache that `clear` is about to rename.
-  const renames = createSlots(1);
+  const runSerially = createSerialQueue();
   const locks = new Map<string, Slots>();
   const creations = new Map<string, Promise<void>>();
 
   const create = async (name: string, fill: FillCache): Promise<void> => {
-    if ((await renames.run(() => readdir(folder))).includes(name)) return;
+    if ((await runSerially(() => readdir(folder))).includes(name)) return;
     const temporary = join(folder, `${name}.new`);
     await rm(temporary, { recursive: true, force: true });
     await mkdir(temporary, { mode: 0o755 });
@@ -70,7 +70,7 @@ export async function openCacheMounts(folder: string): Promise<CacheMounts> {
       return lock.run(start, signal);
     },
     async clear() {
-      const idle = await renames.run(async () => {
+      const idle = await runSerially(async () => {
         const names = (await readdir(folder)).filter((name) => !isTemporary(name) && !users.has(name));
         for (const name of names) await rename(join(folder, name), join(folder, `${name}.gone`));
         return names;

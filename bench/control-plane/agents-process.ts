@@ -1,6 +1,5 @@
 // Many agents in one process, with real sessions and reports. They report assigned tasks as running immediately.
 
-import { setTimeout as pause } from 'node:timers/promises';
 import { type AssignedTasks, openSession } from '../../agent/session/session.ts';
 import { createStatusReporter } from '../../agent/session/status-reporter.ts';
 import { channelCredentials } from '../../daemon/identity/channel-credentials.ts';
@@ -17,6 +16,7 @@ import { systemClock, systemRandom } from '../../platform/system-clock.ts';
 import type { ManagerAddress } from '../../proto/messages.ts';
 import { type Connection, connect } from '../../proto/rpc.ts';
 import { dispatcherMethods } from '../../proto/services.ts';
+import { eventually } from '../../test/harness/eventually.ts';
 import { serveQuestions } from '../raft/child.ts';
 
 const EXPIRY_MS = 3_600_000;
@@ -133,7 +133,10 @@ serveQuestions(async () => {
     if (message === 'figures') return figures();
     const question = message as AgentsQuestion;
     for (const [started, { id, description }] of question.nodes.entries()) {
-      while (started - counted.sessions >= MAX_CONNECTING) await pause(10);
+      await eventually(
+        'earlier agents to have a session',
+        async () => started - counted.sessions < MAX_CONNECTING || undefined,
+      );
       startAgent(await identityOf(question, id, key), description, question.managers);
     }
     return undefined;

@@ -34,8 +34,7 @@ import type {
 import { type Call, type CallSettings, DEFAULT_CALL_TIMEOUT_MS, type Handlers } from '../../proto/rpc.ts';
 import { controlMethods } from '../../proto/services.ts';
 import type { CertificateControl } from '../certificates/certificate-control.ts';
-import { followObjects } from '../events/cluster-events.ts';
-import { messagesOf } from '../events/event-log.ts';
+import { followObjects, messagesOf } from '../events/event-log.ts';
 import {
   answerForRequest,
   answersForStack,

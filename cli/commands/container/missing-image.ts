@@ -1,4 +1,4 @@
-import { SkepError } from '../../../lib/errors.ts';
+import { hasCode, SkepError } from '../../../lib/errors.ts';
 import { formatReference, parseReference } from '../../../lib/images/image-reference.ts';
 import { formatPlatform, platformRank } from '../../../lib/images/platform.ts';
 import type { Context } from '../../context.ts';
@@ -7,13 +7,12 @@ import { localPlatform } from '../../local-platform.ts';
 import { untilInterrupted } from '../../terminal.ts';
 import { platformFlag } from '../image/core/platform.ts';
 
-function isNotFound(thrown: unknown): boolean {
-  return thrown instanceof SkepError && thrown.code === 'NOT_FOUND';
-}
-
 function isMissingImage(context: Context, image: string): Promise<boolean> {
   const inspection = context.local().inspectImage({ reference: image });
-  return inspection.then(() => false, isNotFound);
+  return inspection.then(
+    () => false,
+    (thrown: unknown) => hasCode(thrown, 'NOT_FOUND'),
+  );
 }
 
 /** Returns the full name of an image; undefined for references that only the node can resolve, such as IDs. */
@@ -66,7 +65,7 @@ async function mismatchedPlatform(
       ? undefined
       : formatPlatform(imagePlatform);
   } catch (thrown) {
-    if (isNotFound(thrown)) return undefined;
+    if (hasCode(thrown, 'NOT_FOUND')) return undefined;
     throw thrown;
   }
 }
@@ -93,7 +92,7 @@ export async function withImage<Result>(
   try {
     return await create();
   } catch (thrown) {
-    if (!isNotFound(thrown)) throw thrown;
+    if (!hasCode(thrown, 'NOT_FOUND')) throw thrown;
     // If the image exists, retry: another command may have just pulled it. If something else is missing, this throws.
     if (!(await isMissingImage(context, image))) return create();
     const name = nameToPull(image);

@@ -11,7 +11,7 @@ import {
   type NodeSpec,
   type Task,
 } from '../../../lib/domain/objects.ts';
-import { SkepError } from '../../../lib/errors.ts';
+import { hasCode, SkepError } from '../../../lib/errors.ts';
 import { formatGenericResource } from '../../../lib/services/generic-resource.ts';
 import { formatMemory } from '../../../lib/text/units.ts';
 import { type Context, isRemote } from '../../context.ts';
@@ -131,7 +131,7 @@ export async function changeNode(
       return true;
     } catch (thrown) {
       // Retries after a conflict, which is usually caused by the managers updating the status of the node.
-      const isConflict = thrown instanceof SkepError && thrown.code === 'CONFLICT';
+      const isConflict = hasCode(thrown, 'CONFLICT');
       if (!isConflict || attempt === MAX_ATTEMPTS) throw thrown;
     }
   }
@@ -300,7 +300,7 @@ async function checkDrain(context: Context, nodeId: string): Promise<OperationSt
     .listTasks({ serviceReferences, nodeReferences: [], desiredRunning: true })
     .catch((thrown: unknown) => {
       // One of the services was removed meanwhile.
-      if (thrown instanceof SkepError && thrown.code === 'NOT_FOUND') return { tasks: [] };
+      if (hasCode(thrown, 'NOT_FOUND')) return { tasks: [] };
       throw thrown;
     });
   return { line: drainLine(name, remaining, all.tasks), isDone: false };

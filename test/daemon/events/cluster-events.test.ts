@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { followObjects } from '../../../daemon/events/cluster-events.ts';
+import { followObjects } from '../../../daemon/events/event-log.ts';
 import type { Change, Event } from '../../../lib/domain/objects.ts';
 import { createStore } from '../../../manager/store/memory-store.ts';
 import { transactionCodec } from '../../../proto/messages.ts';
