@@ -1,4 +1,6 @@
 import { spawn } from 'node:child_process';
+import { access, constants } from 'node:fs/promises';
+import { join } from 'node:path';
 import { SkepError } from '../lib/errors.ts';
 import { lastName } from '../lib/text/normalize-path.ts';
 
@@ -31,6 +33,18 @@ const MAX_OUTPUT_CHARACTERS = 4_096;
 const KILL_GRACE_MS = 1_000;
 /** The time for reading the last output of a program after its end. */
 const LAST_OUTPUT_MS = 200;
+
+/** Reports whether a folder of PATH has an executable with this name. */
+export async function isInstalled(program: string): Promise<boolean> {
+  for (const folder of (process.env.PATH ?? '/usr/bin:/bin').split(':')) {
+    const isThere = await access(join(folder, program), constants.X_OK).then(
+      () => true,
+      () => false,
+    );
+    if (isThere) return true;
+  }
+  return false;
+}
 
 /** Runs a program until it exits, with any exit code. Rejects with INTERNAL if it cannot start or is aborted. */
 export function runUntilExit(

@@ -3,7 +3,7 @@ import { request } from 'node:https';
 import type { Duplex, Readable, Writable } from 'node:stream';
 import type { PeerCertificate } from 'node:tls';
 import { ensureError, SkepError } from '../../lib/errors.ts';
-import { runProgram } from '../../platform/run-program.ts';
+import { isInstalled, runProgram } from '../../platform/run-program.ts';
 import type { TransferTls } from '../transfer/transfer-server.ts';
 
 /** `everything` sends a tar into an empty folder, which is fastest for many small files. `changes` uses rsync. */
@@ -22,6 +22,18 @@ const RSYNC_OPTIONS = [
 ];
 /** Connects rsync to file descriptor 3 instead of a remote shell. The command must end when the other side does. */
 const REMOTE_SHELL = "sh -c 'exec 4<&0; cat <&4 >&3 & exec cat <&3' sh";
+
+/** Throws FAILED_PRECONDITION unless this node has the programs that send and receive volumes. */
+export async function requireCopyPrograms(nodeName: string): Promise<void> {
+  const missing: string[] = [];
+  for (const program of ['rsync', 'tar']) if (!(await isInstalled(program))) missing.push(program);
+  if (missing.length === 0) return;
+  // The advice is part of the message, because the status of a move stores only that.
+  throw new SkepError(
+    'FAILED_PRECONDITION',
+    `volumes are copied with rsync and tar: install ${missing.join(' and ')} on ${nodeName}`,
+  );
+}
 
 /** Syncs to disk. Afterwards, the next write to a memory-mapped file updates its modification time. */
 export async function syncVolume(folder: string): Promise<void> {
@@ -164,6 +176,8 @@ async function receive(
   const { source, path, signal, onBytes } = copy;
   const program = kind === 'everything' ? 'tar' : 'rsync';
   const ended = endOf(child, program);
+  // A program that did not start has no process ID. Its error must be handled before anything else is awaited.
+  if (child.pid === undefined) return ended;
   const stop = (): void => {
     child.kill('SIGKILL');
   };

@@ -48,6 +48,8 @@ export function checkHost(host: HostFacts, swarm: SwarmFacts = NO_SWARM): readon
     ...firewallFindings(host.firewall, swarm.ports, swarm.isWorker),
     ...otherProgramFindings(host.otherPrograms),
     webServerFinding(host.haproxyVersion),
+    programFinding('volume moves', 'rsync', host.hasRsync, 'volumes cannot move to or from this node'),
+    programFinding('backups', 'restic', host.hasRestic, 'this node cannot back up or restore volumes'),
     ...addressFindings(host.routes, swarm.pools, swarm.networks),
     ...swarm.peers.flatMap((peer) => peerFindings(peer, swarm.ports.dataPath)),
   ];
@@ -106,6 +108,13 @@ function webServerFinding(version: string | null): Finding {
   if (isUsableHaproxy(version)) return okFinding(subject, `HAProxy ${version}`);
   const text = `HAProxy ${version} is older than ${OLDEST_HAPROXY.join('.')}: this node does not serve the domains of services`;
   return warningFinding(subject, text, 'install HAProxy 2.6 or newer, for example from Debian 12');
+}
+
+/** Checks for a program that only one feature needs. Its Debian package has the same name. */
+function programFinding(subject: string, program: string, isInstalled: boolean, effect: string): Finding {
+  return isInstalled
+    ? okFinding(subject, `${program} is installed`)
+    : warningFinding(subject, `${program} is not installed: ${effect}`, `apt-get install ${program}`);
 }
 
 /** With less free space, managers soon cannot write their log, and nodes cannot pull images. */

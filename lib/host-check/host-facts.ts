@@ -108,6 +108,8 @@ export interface HostFacts {
   readonly selinux: SelinuxFacts | null;
   /** The version of HAProxy; empty when unknown, null when it cannot be run. */
   readonly haproxyVersion: string | null;
+  readonly hasRsync: boolean;
+  readonly hasRestic: boolean;
   /** The subnets of the machine's routes, except those of Skep. */
   readonly routes: readonly string[];
 }

@@ -18,7 +18,7 @@ import {
 } from '../../lib/host-check/machine-texts.ts';
 import { hostRoutesOf } from '../../lib/host-check/route-table.ts';
 import { type ChosenPorts, nodePorts } from '../../lib/network/ports.ts';
-import { type ProgramResult, runUntilExit } from '../run-program.ts';
+import { isInstalled, type ProgramResult, runUntilExit } from '../run-program.ts';
 import { readDiskFacts } from './disk-facts.ts';
 import { readPids, readPortHolders } from './port-holders.ts';
 import { readAppArmor, readSelinux } from './security-facts.ts';
@@ -104,6 +104,8 @@ export async function readHostFacts(dataRoot: string, ports: ChosenPorts): Promi
     appArmor: await readAppArmor(),
     selinux: await readSelinux(),
     haproxyVersion: await readHaproxyVersion(),
+    hasRsync: await isInstalled('rsync'),
+    hasRestic: await isInstalled('restic'),
     routes: hostRoutesOf(routes4, routes6),
   };
 }

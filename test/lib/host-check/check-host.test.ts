@@ -31,6 +31,8 @@ const HOST: HostFacts = {
   appArmor: null,
   selinux: null,
   haproxyVersion: '2.6.12',
+  hasRsync: true,
+  hasRestic: true,
   routes: ['192.168.1.0/24'],
 };
 const PEER: PeerFacts = {
@@ -78,6 +80,15 @@ describe('checkHost', () => {
     assert.deepEqual(problems({ kernel: { ...HOST.kernel, release: '5.15.0-91-generic' } }), [
       'kernel: worse, with a remedy',
     ]);
+  });
+
+  it('advises to install rsync and restic, without an error', () => {
+    const without = { hasRsync: false, hasRestic: false };
+    assert.deepEqual(problems(without), [
+      'volume moves: worse, with a remedy',
+      'backups: worse, with a remedy',
+    ]);
+    assert.match(about(checkHost({ ...HOST, ...without }), 'volume moves'), /→ apt-get install rsync$/);
   });
 
   it('suggests a reboot if the modules of the running kernel were replaced', () => {
