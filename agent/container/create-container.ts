@@ -1,3 +1,4 @@
+import { isContainerVolumeName } from '../../lib/containers/anonymous-volumes.ts';
 import type { ContainerSpec, Mount } from '../../lib/domain/container-spec.ts';
 import type { LocalContainerSpec } from '../../lib/domain/local-container.ts';
 import { failedPrecondition, SkepError } from '../../lib/errors.ts';
@@ -91,6 +92,7 @@ export async function createContainer(
   const { container } = withVolumesFrom(context, spec);
   const image = context.images.resolve(container.imageId ?? container.image);
   const imageId = image.image.id;
+  const keptVolumes = keptVolumesOf(context, spec);
   const stored = newContainer({
     id: hexOf(context.random.bytes(CONTAINER_ID_BYTES)),
     spec: { ...spec, name, container: { ...container, ...hostnameOn(context, spec), imageId } },
@@ -98,6 +100,7 @@ export async function createContainer(
     createdAtMs: context.clock.nowMs(),
     seenBy: context.keeperInstance(),
     joined,
+    ...(keptVolumes.length === 0 ? {} : { keptVolumes }),
   });
   // Throws if neither the image nor the user specifies a command.
   argvOf(subjectOf(stored), image);
@@ -108,7 +111,7 @@ export async function createContainer(
     await context.files.save(stored, { durably: !spec.autoRemove });
     if (volumesOf(context, stored).length > 0) await holdVolumes(context, record, image.layerFolders);
   } catch (thrown) {
-    await context.volumes.releaseAndPrune(stored.id);
+    await context.volumes.releaseAndPrune(stored.id, keptVolumes);
     await context.files.discard(stored.id);
     throw thrown;
   } finally {
@@ -116,6 +119,19 @@ export async function createContainer(
   }
   addRecord(context, record);
   return { id: stored.id, warnings: warningsOf(spec, joined) };
+}
+
+/** Returns the anonymous volumes that a container mounts by name, itself or through --volumes-from. */
+function keptVolumesOf(
+  context: LocalContext,
+  { container, volumesFrom = [] }: LocalContainerSpec,
+): readonly string[] {
+  const named = container.mounts.flatMap((mount) => (mount.kind === 'volume' ? mount.source : []));
+  const shared = volumesFrom.flatMap((text) => {
+    const found = findOnNode(context, splitVolumesFrom(text).reference);
+    return found.kind === 'task' ? [] : (found.record.stored.keptVolumes ?? []);
+  });
+  return [...new Set([...named.filter(isContainerVolumeName), ...shared])];
 }
 
 /** Returns the mounts of another container, with the names of its volumes. */

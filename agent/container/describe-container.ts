@@ -32,6 +32,7 @@ import {
   type LocalRecord,
   logPathOf,
   subjectOf,
+  volumeFoldersOf,
 } from './local-context.ts';
 import { cgroupPathOf } from './usage-reader.ts';
 
@@ -215,7 +216,7 @@ function localMessage(dependencies: LocalDependencies, record: LocalRecord): Loc
     logPath: logPathOf(dependencies, id),
     taskId: '',
     serviceName: '',
-    volumeFolders: Object.fromEntries(record.volumeFolders ?? []),
+    volumeFolders: Object.fromEntries(volumeFoldersOf(dependencies, record)),
     healthLog: record.healthLog.map(shownProbe),
     attachments: (stored.joined ?? []).map(shownNetwork),
   };

@@ -245,8 +245,8 @@ async function unpauseIfPaused({ executor }: LocalContext, record: LocalRecord):
 }
 
 async function forget(context: LocalContext, record: LocalRecord): Promise<void> {
-  const { id, removesVolumes } = record.stored;
-  if (removesVolumes) await context.volumes.releaseAndPrune(id);
+  const { id, removesVolumes, keptVolumes } = record.stored;
+  if (removesVolumes) await context.volumes.releaseAndPrune(id, keptVolumes);
   else context.volumes.release(id);
   // From now on the container has no record. After a crash, the supervisor removes it from the keeper.
   await context.files.discard(id);

@@ -1,6 +1,8 @@
 import { join } from 'node:path';
+import { isContainerVolumeName } from '../../lib/containers/anonymous-volumes.ts';
 import type { HealthCheck } from '../../lib/domain/container-spec.ts';
 import type { Attachment, Labels, Network } from '../../lib/domain/objects.ts';
+import { tryOr } from '../../lib/errors.ts';
 import type { Seams } from '../../lib/seams.ts';
 import type {
   ContainerNetwork,
@@ -227,8 +229,27 @@ export function volumesOf(
   { id, spec, imageId }: Pick<StoredContainer, 'id' | 'spec' | 'imageId'>,
 ): readonly WantedVolume[] {
   const volumes = containerVolumes(id, spec.container.mounts, configOf(images, imageId));
-  if ((spec.volumesFrom ?? []).length === 0) return volumes;
-  return volumes.map((volume) => (volume.anonymous ? volume : { ...volume, mayBelongToAnother: true }));
+  // Standalone containers share their anonymous volumes, but never get that of a task.
+  return volumes.map((volume) =>
+    !volume.anonymous && isContainerVolumeName(volume.name)
+      ? { ...volume, mayBelongToAnother: true }
+      : volume,
+  );
+}
+
+/** Returns the folders of a container's volumes by target, also if it has not run since the daemon started. */
+export function volumeFoldersOf(
+  context: LocalDependencies,
+  record: LocalRecord,
+): ReadonlyMap<string, string> {
+  return (
+    record.volumeFolders ??
+    new Map(
+      volumesOf(context, record.stored).flatMap(({ name, target }) =>
+        tryOr(() => [[target, context.volumes.inspect(name).mountpoint] as const], []),
+      ),
+    )
+  );
 }
 
 /** Returns the folders of a container's volumes by target; prepares them when needed. */

@@ -1,10 +1,10 @@
+import { type ImageVolumes, imageVolumeTargets } from '../../lib/containers/anonymous-volumes.ts';
 import type { ContainerSpec, LogDriver, Mount } from '../../lib/domain/container-spec.ts';
 import type { GenericResources, Resources, Task } from '../../lib/domain/objects.ts';
 import { SkepError } from '../../lib/errors.ts';
 import { shortId } from '../../lib/identifiers.ts';
 import { genericEnvironment } from '../../lib/services/generic-resource.ts';
 import { expandTemplate } from '../../lib/services/task-template.ts';
-import { normalizePath } from '../../lib/text/normalize-path.ts';
 import { applyCapabilities } from '../executor/core/capabilities.ts';
 import type {
   ContainerBind,
@@ -15,7 +15,7 @@ import type {
   ProcessSettings,
 } from '../executor/executor.ts';
 import { DEFAULT_PATH } from '../image/image-config.ts';
-import type { ContainerImage, ImageConfig } from '../image/image-store.ts';
+import type { ContainerImage } from '../image/image-store.ts';
 import { logSettings } from '../logs/core/log-settings.ts';
 import type { WantedVolume } from '../volume/core/wanted-volume.ts';
 import {
@@ -257,14 +257,6 @@ export function containerRequest(
     logPath: facts.logPath,
     log: logSettings(spec.logDriver, facts.logDriver).log,
   };
-}
-
-export type ImageVolumes = Pick<ImageConfig, 'volumes'>;
-
-/** Returns the paths that the image declares as volumes, except those where the container mounts something else. */
-export function imageVolumeTargets(mounts: readonly Mount[], { volumes }: ImageVolumes): readonly string[] {
-  const mounted = new Set(mounts.map(({ target }) => normalizePath(target)));
-  return [...new Set(volumes.map(normalizePath))].filter((path) => path !== '/' && !mounted.has(path));
 }
 
 /**

@@ -64,8 +64,8 @@ export interface VolumeStore extends VolumeContent {
   ): Promise<ReadonlyMap<string, string>>;
   /** Counts the volumes as used by a task that an earlier daemon started. */
   adopt(user: VolumeUser, wanted: readonly WantedVolume[]): void;
-  /** Releases the named volumes of an ended task, and removes its anonymous ones. Idempotent. */
-  releaseAndPrune(taskId: string): Promise<void>;
+  /** Releases the named volumes of an ended task, and removes its anonymous ones, except `kept`. Idempotent. */
+  releaseAndPrune(taskId: string, kept?: readonly string[]): Promise<void>;
   /** Releases the volumes of a user without removing any. Idempotent. */
   release(taskId: string): void;
   /** Removes anonymous volumes of unknown tasks, and unmounts storage without users. */
@@ -295,9 +295,14 @@ function release(context: StoreContext, taskId: string): void {
   }
 }
 
-async function releaseAndPrune(context: StoreContext, taskId: string): Promise<void> {
+async function releaseAndPrune(
+  context: StoreContext,
+  taskId: string,
+  kept: readonly string[],
+): Promise<void> {
   // Also check the anonymous volumes of other containers that this one used, because it may be their last user.
   const used = new Set([...context.users].flatMap(([name, users]) => (users.has(taskId) ? [name] : [])));
+  for (const name of kept) used.delete(name);
   release(context, taskId);
   await removeAnonymous(context, (record) => record.taskId === taskId || used.has(record.name));
 }
@@ -379,7 +384,7 @@ function methods(context: StoreContext): VolumeStore {
     adopt: (user, wanted) => {
       for (const { name } of wanted) addUser(context, name, user);
     },
-    releaseAndPrune: (taskId) => releaseAndPrune(context, taskId),
+    releaseAndPrune: (taskId, kept = []) => releaseAndPrune(context, taskId, kept),
     release: (taskId) => release(context, taskId),
     dropOrphans: async (isKnown) => {
       // An earlier daemon may have ended between the mount and its use.

@@ -34,6 +34,10 @@ const COMPOSE_LINES: readonly (readonly [line: string, output: RegExp])[] = [
   ['docker-compose port web 8080', /^0\.0\.0\.0:8080$/m],
   ['docker-compose up -d --scale web=1', /hello_web_1 is up-to-date/],
   ['docker-compose -f again.yml up -d', /Recreating hello_web_1 +\.\.\. done/],
+  [
+    'docker exec hello_web_1 touch /wax/comb && docker-compose -f again.yml up -d -t 0 --force-recreate && docker exec hello_web_1 ls /wax',
+    /^comb$/m,
+  ],
   ['docker-compose restart -t 0 caller', /Restarting hello_caller_1 +\.\.\. done/],
   ['docker-compose run --rm --no-deps --entrypoint "echo honey" caller', /honey$/m],
   ['docker-compose down -t 1', /Removing hello_web_1 +\.\.\. done[\s\S]*Removing network hello_default/],

@@ -42,6 +42,8 @@ export interface StoredContainer {
   readonly goal: ContainerGoal;
   /** True when the removal of the container also deletes its anonymous volumes. */
   readonly removesVolumes: boolean;
+  /** Anonymous volumes of other containers that it mounts by name. As in Docker, its removal never deletes them. */
+  readonly keptVolumes?: readonly string[];
   /** The keeper instance of the current run; empty when the container is not running. */
   readonly runBy: string;
   /** The keeper instance when the record was written. A different instance means that the node has rebooted. */
@@ -75,7 +77,10 @@ const RESTARTS: RetryPauses = { firstMs: 100, longestMs: 60_000 };
 const STEADY_RUN_MS = 10_000;
 
 export function newContainer(
-  settings: Pick<StoredContainer, 'id' | 'spec' | 'imageId' | 'createdAtMs' | 'seenBy' | 'joined'>,
+  settings: Pick<
+    StoredContainer,
+    'id' | 'spec' | 'imageId' | 'createdAtMs' | 'seenBy' | 'joined' | 'keptVolumes'
+  >,
 ): StoredContainer {
   return {
     ...settings,

@@ -1,3 +1,4 @@
+import type { ImageVolumes } from '../../../lib/containers/anonymous-volumes.ts';
 import {
   hasReached,
   isTerminal,
@@ -7,7 +8,7 @@ import {
 } from '../../../lib/domain/objects.ts';
 import { taskName } from '../../../lib/identifiers.ts';
 import { expandTemplate } from '../../../lib/services/task-template.ts';
-import { containerVolumes, type ImageVolumes } from '../../request/container-request.ts';
+import { containerVolumes } from '../../request/container-request.ts';
 import { changedFiles, versionsWanted } from '../../secret/wanted-files.ts';
 import { taskHealthOf } from '../../supervisor/core/health.ts';
 import { type SupervisedRecord, supervisionOf } from '../../supervisor/core/supervised-record.ts';

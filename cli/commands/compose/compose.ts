@@ -57,6 +57,10 @@ function addUp(compose: SkepCommand, context: Context, mergeFlags: MergeFlags): 
     .option('--no-build', 'Do not build images, even when they are missing')
     .option('--force-recreate', 'Recreate containers even if nothing changed')
     .option('--no-recreate', 'Do not recreate existing containers')
+    .option(
+      '-V, --renew-anon-volumes',
+      'Recreate containers with new anonymous volumes instead of the previous ones',
+    )
     .option('--no-start', 'Do not start the containers')
     .option('--no-deps', 'Do not start linked services')
     .option('--remove-orphans', 'Remove containers for services not defined in the Compose file')

@@ -2,6 +2,7 @@ import { SkepError } from '../../../lib/errors.ts';
 import { ownEntry } from '../../../lib/same-data.ts';
 import type { LocalContainerMessage } from '../../../proto/messages.ts';
 import { type Context, NO_TIMEOUT } from '../../context.ts';
+import { anonymousVolumesOf } from './core/inherited-volumes.ts';
 import { type ExistingContainer, LABELS, stopOrder } from './core/plan-up.ts';
 
 function labelOf({ spec }: LocalContainerMessage, label: string): string {
@@ -40,6 +41,8 @@ export function existingContainer(container: LocalContainerMessage): ExistingCon
     dependsOn: labelOf(container, LABELS.dependsOn)
       .split(',')
       .flatMap((part) => part.split(':')[0] || []),
+    number: labelOf(container, LABELS.oneOff) === 'True' ? 0 : Number(labelOf(container, LABELS.number)),
+    anonymousVolumes: anonymousVolumesOf(container.volumeFolders),
   };
 }
 

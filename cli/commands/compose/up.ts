@@ -1,8 +1,10 @@
 import { createHash } from 'node:crypto';
 import { dirname } from 'node:path';
+import type { Mount } from '../../../lib/domain/container-spec.ts';
 import type { LocalContainerSpec } from '../../../lib/domain/local-container.ts';
 import { failedPrecondition, ignoreNotFound, notFound, SkepError } from '../../../lib/errors.ts';
 import { isSameData } from '../../../lib/same-data.ts';
+import { splitVolumesFrom } from '../../../lib/validation/local-container.ts';
 import { encodeHeader, paddingFor, TAR_END, toByteString } from '../../../platform/archive/core/tar-codec.ts';
 import { pause, systemClock } from '../../../platform/system-clock.ts';
 import type { DesiredProject, PlacedFile, ProjectService } from '../../../stack/desired/project-objects.ts';
@@ -14,7 +16,16 @@ import { withBindSources } from '../container/create.ts';
 import { withImage } from '../container/missing-image.ts';
 import { buildImages, localImageId } from '../stack/build-images.ts';
 import { containersOf, existingContainer, inStopOrder, stopAndRemove } from './containers.ts';
-import { LABELS, planUp, type ServicePlan, withDependencies } from './core/plan-up.ts';
+import { withInheritedVolumes } from './core/inherited-volumes.ts';
+import {
+  LABELS,
+  planUp,
+  type Replacement,
+  type ServicePlan,
+  temporaryName,
+  type UpSettings,
+  withDependencies,
+} from './core/plan-up.ts';
 import { printLogs } from './logs.ts';
 
 const POLL_MS = 250;
@@ -101,7 +112,7 @@ async function applyPlan(
   project: DesiredProject,
   service: ProjectService,
   imageId: string,
-  { remove, create, start }: ServicePlan,
+  { remove, replace, create, start }: ServicePlan,
   shouldStart: boolean,
 ): Promise<void> {
   const containers = context.containers();
@@ -112,12 +123,19 @@ async function applyPlan(
       report(container.name, 'Removed');
     }),
   );
-  if (shouldStart && create.length + start.length > 0) {
+  const created = await Promise.all(
+    replace.map(async (replacement) => {
+      const spec = containerSpecOf(project.name, service, replacement.name, imageId);
+      const id = await replaceContainer(context, replacement, spec, service.files, imageId);
+      report(replacement.name, 'Recreated');
+      return { id, name: replacement.name };
+    }),
+  );
+  if (shouldStart && created.length + create.length + start.length > 0) {
     for (const { service: other, condition } of service.dependsOn)
       if (project.services.some(({ name, containerNames }) => name === other && containerNames.length > 0))
         await awaitCondition(context, project.name, other, condition);
   }
-  const created: { id: string; name: string }[] = [];
   for (const name of create) {
     const spec = containerSpecOf(project.name, service, name, imageId);
     created.push({ id: await createContainer(context, spec, service.files), name });
@@ -130,6 +148,48 @@ async function applyPlan(
   }
 }
 
+/** Returns the mounts that a container gets through `volumes_from`. */
+async function sharedMountsOf(context: Context, { volumesFrom = [] }: LocalContainerSpec): Promise<Mount[]> {
+  const mounts: Mount[] = [];
+  for (const { reference } of volumesFrom.map(splitVolumesFrom)) {
+    const { spec, volumeFolders } = await context.containers().inspect({ reference, size: false });
+    mounts.push(...spec.container.mounts.filter(({ kind }) => kind === 'bind'));
+    for (const target of Object.keys(volumeFolders))
+      mounts.push({ kind: 'volume', source: '', target, readOnly: false });
+  }
+  return mounts;
+}
+
+/**
+ * Replaces a container, and returns the ID of its successor. Only containers record which anonymous volumes belong to
+ * a service, so the successor is created first: wherever the command is interrupted, one of the two has the volumes.
+ */
+async function replaceContainer(
+  context: Context,
+  replacement: Replacement,
+  spec: LocalContainerSpec,
+  files: readonly PlacedFile[],
+  imageId: string,
+): Promise<string> {
+  const { previous, name } = replacement;
+  const { config } = await context.local().inspectImage({ reference: imageId });
+  const shared = await sharedMountsOf(context, spec);
+  const mounts = withInheritedVolumes(spec.container.mounts, config, previous.anonymousVolumes, shared);
+  const successor = { ...spec, name: temporaryName(replacement), container: { ...spec.container, mounts } };
+  const id = await createContainer(context, successor, files);
+  await stopAndRemove(context, previous, { volumes: false });
+  await context.containers().rename({ reference: id, name });
+  return id;
+}
+
+function upSettingsOf(flags: Flags): UpSettings {
+  const renewsVolumes = flags.renewAnonVolumes === true;
+  if (renewsVolumes && flags.recreate === false)
+    throw new UsageError('--no-recreate and --renew-anon-volumes are incompatible', 'remove one of them');
+  if (renewsVolumes || flags.forceRecreate === true) return { recreate: 'always', renewsVolumes };
+  return { recreate: flags.recreate === false ? 'never' : 'changed' };
+}
+
 /** Creates and starts the containers of the selected services, and returns these services. */
 async function bringUp(
   context: Context,
@@ -138,6 +198,7 @@ async function bringUp(
   flags: Flags,
 ): Promise<readonly ProjectService[]> {
   const services = selectedServices(project, names, flags);
+  const settings = upSettingsOf(flags);
   const images = await prepareImages(context, project, services, flags);
   await createNetworks(context, project);
   await createVolumes(context, project);
@@ -151,9 +212,7 @@ async function bringUp(
     dependsOn: service.dependsOn.map((dependency) => dependency.service),
   }));
   const known = project.services.map(({ name }) => name);
-  let recreate: 'always' | 'never' | 'changed' = flags.recreate === false ? 'never' : 'changed';
-  if (flags.forceRecreate === true) recreate = 'always';
-  const plan = planUp(wanted, existing, known, { recreate });
+  const plan = planUp(wanted, existing, known, settings);
   await removeOrphans(context, plan.orphans, flags);
   for (const step of plan.services) {
     const service = services.find(({ name }) => name === step.service);

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { imageVolumeTargets } from '../../../agent/request/container-request.ts';
 import { volumesOf, volumeUser } from '../../../agent/worker/core/task-record.ts';
+import { imageVolumeTargets } from '../../../lib/containers/anonymous-volumes.ts';
 import type { Mount } from '../../../lib/domain/container-spec.ts';
 import { sampleTask } from './sample-task.ts';
 

@@ -120,7 +120,7 @@ describe('skep compose on a node', { skip: skipReason }, () => {
     await compose('up', '-d', '--force-recreate', 'db');
     await compose('down');
     const kept = await anonymous();
-    assert.equal(kept.length, 2);
+    assert.equal(kept.length, 1);
     for (const { name } of kept) await node.local().removeVolume({ reference: name, force: false });
   });
 

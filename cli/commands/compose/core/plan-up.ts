@@ -18,6 +18,10 @@ export interface ExistingContainer {
   readonly imageId: string;
   readonly isRunning: boolean;
   readonly dependsOn: readonly string[];
+  /** Its position among the containers of its service, from 1; 0 for a container of `docker compose run`. */
+  readonly number: number;
+  /** The names of its anonymous volumes by target. */
+  readonly anonymousVolumes: ReadonlyMap<string, string>;
 }
 
 export interface WantedContainers {
@@ -33,12 +37,22 @@ export interface WantedContainers {
 
 export interface UpSettings {
   readonly recreate: 'changed' | 'always' | 'never';
+  /** True when new containers start with new anonymous volumes. */
+  readonly renewsVolumes?: boolean;
+}
+
+/** A container whose successor gets its anonymous volumes. */
+export interface Replacement {
+  readonly previous: ExistingContainer;
+  /** The name of the successor. */
+  readonly name: string;
 }
 
 /** The actions for one service. They run in the order of the fields. */
 export interface ServicePlan {
   readonly service: string;
   readonly remove: readonly ExistingContainer[];
+  readonly replace: readonly Replacement[];
   /** Names of containers to create and start. */
   readonly create: readonly string[];
   readonly start: readonly ExistingContainer[];
@@ -70,6 +84,30 @@ export function byDependency<Item extends Dependent>(items: readonly Item[]): re
   return [...ordered];
 }
 
+/** Returns the name of a successor until its predecessor is removed. Docker Compose uses the same name. */
+export function temporaryName({ previous, name }: Replacement): string {
+  return `${previous.id.slice(0, 12)}_${name}`;
+}
+
+/**
+ * Finds the container with the anonymous volumes for each missing name: the one with that name, or else with its
+ * number, such as the successor that an interrupted command left under a temporary name.
+ */
+function replacementsOf(
+  names: readonly string[],
+  missing: readonly string[],
+  stale: readonly ExistingContainer[],
+): readonly Replacement[] {
+  return missing.flatMap((name) => {
+    const previous =
+      stale.find((container) => container.name === name) ??
+      stale.find(
+        (container) => container.number === names.indexOf(name) + 1 && !names.includes(container.name),
+      );
+    return previous === undefined || previous.anonymousVolumes.size === 0 ? [] : [{ previous, name }];
+  });
+}
+
 /**
  * Returns the actions that turn the existing containers into the wanted containers. `definedServices` lists all
  * services in the Compose files, including those that are not started.
@@ -78,7 +116,7 @@ export function planUp(
   wanted: readonly WantedContainers[],
   existing: readonly ExistingContainer[],
   definedServices: readonly string[],
-  { recreate }: UpSettings,
+  { recreate, renewsVolumes = false }: UpSettings,
 ): UpPlan {
   const changed = new Set<string>();
   const services = byDependency(
@@ -91,13 +129,17 @@ export function planUp(
       (recreate === 'always' || isJoinChanged || container.hash !== hash || container.imageId !== imageId);
     const upToDate = current.filter((container) => names.includes(container.name) && !isStale(container));
     const upToDateNames = new Set(upToDate.map(({ name }) => name));
+    const stale = current.filter((container) => !upToDate.includes(container));
+    const missing = names.filter((name) => !upToDateNames.has(name));
+    const replace = renewsVolumes ? [] : replacementsOf(names, missing, stale);
     const plan = {
       service,
-      remove: current.filter((container) => !upToDate.includes(container)),
-      create: names.filter((name) => !upToDateNames.has(name)),
+      remove: stale.filter((container) => replace.every(({ previous }) => previous !== container)),
+      replace,
+      create: missing.filter((name) => replace.every((replacement) => replacement.name !== name)),
       start: upToDate.filter(({ isRunning }) => !isRunning),
     };
-    if (plan.create.length + plan.start.length > 0) changed.add(service);
+    if (missing.length + plan.start.length > 0) changed.add(service);
     return plan;
   });
   return { services, orphans: existing.filter(({ service }) => !definedServices.includes(service)) };
