@@ -4,9 +4,10 @@ import { Server } from '@grpc/grpc-js';
 import { nodeName } from '../../lib/cluster/nodes.ts';
 import { newUnlockKey } from '../../lib/cluster/unlock-key.ts';
 import { RAFT_PORT_OFFSET } from '../../lib/defaults.ts';
-import type { StoreObject } from '../../lib/domain/objects.ts';
+import type { Node, StoreObject } from '../../lib/domain/objects.ts';
 import { assert, describeError, SkepError } from '../../lib/errors.ts';
 import { newId } from '../../lib/identifiers.ts';
+import { DEFAULT_TRANSFER_PORT } from '../../lib/network/ports.ts';
 import type { Clock, Log, Seams } from '../../lib/seams.ts';
 import { createDelayedRun } from '../../lib/time/timing.ts';
 import { createControlApi } from '../../manager/api/control-api.ts';
@@ -19,6 +20,12 @@ import type { AskAuthority } from '../../manager/ca/sites/acme-client.ts';
 import { dispatcherHandlers } from '../../manager/dispatcher/dispatcher.ts';
 import { parseStoreAddress } from '../../manager/etcd/core/records.ts';
 import { createEtcdReplica } from '../../manager/etcd/etcd-replica.ts';
+import { followLeadership } from '../../manager/leading.ts';
+import { certificateControl } from '../../manager/operations/certificates/certificate-control.ts';
+import { createImageResolver } from '../../manager/operations/images/registry-answers.ts';
+import { repositoryControl } from '../../manager/operations/repositories/repository-control.ts';
+import { createWorkingCopies } from '../../manager/operations/repositories/working-copies.ts';
+import { volumeCalls } from '../../manager/operations/volumes/volume-calls.ts';
 import type { Member } from '../../manager/raft/member/member.ts';
 import type { DataKeys, MemberStatus } from '../../manager/raft/member/thread-messages.ts';
 import type { MemberTls } from '../../manager/raft/member/transport-settings.ts';
@@ -27,6 +34,8 @@ import { commonFormat } from '../../manager/store/core/manager-formats.ts';
 import type { Replica } from '../../manager/store/replica.ts';
 import { mayAffect, type Store } from '../../manager/store/store.ts';
 import { nullIfMissing, replaceFile } from '../../platform/files.ts';
+import { findPortState } from '../../platform/try-ports.ts';
+import { until } from '../../platform/until.ts';
 import { LOG_FORMAT } from '../../proto/log-format.ts';
 import type { QuorumInfo, RaftPeer } from '../../proto/messages.ts';
 import { type Call, MAX_MESSAGE_BYTES, serve } from '../../proto/rpc.ts';
@@ -41,14 +50,12 @@ import {
 } from '../../proto/services.ts';
 import { tunnelAgentMethods, tunnelMethods } from '../../proto/tunnel-services.ts';
 import type { RegistryClient } from '../../registry/registry-client.ts';
-import { certificateControl } from '../certificates/certificate-control.ts';
 import {
   answerAtManager,
   type ControlAnswer,
   controlHandlers,
   controlOnClusterPort,
 } from '../control/control-calls.ts';
-import { followLeadership } from '../control/leading.ts';
 import { createToLeader, type ToLeader } from '../control/to-leader.ts';
 import { PROJECT_ROOT } from '../engine.ts';
 import { withAnyManager } from '../identity/ask-managers.ts';
@@ -57,13 +64,8 @@ import type { IdentityHolder, NodeIdentity } from '../identity/node-identity.ts'
 import type { NodeSecrets, SecretsPaths } from '../identity/node-secrets.ts';
 import { serverCredentials } from '../identity/server-credentials.ts';
 import { imageBrokerHandlers } from '../images/image-broker.ts';
-import { createImageResolver } from '../images/registry-answers.ts';
 import { countAtManager, type ManagerCounts } from '../metrics/manager-counts.ts';
 import { networkBrokerHandlers } from '../networks/network-broker.ts';
-import { repositoryControl } from '../repositories/repository-control.ts';
-import { createWorkingCopies } from '../repositories/working-copies.ts';
-import { backupControl } from '../volumes/backup-control.ts';
-import { volumeControl } from '../volumes/volume-control.ts';
 import type { HostPort } from './addresses.ts';
 import {
   forwardSigningToLeader,
@@ -74,7 +76,6 @@ import {
 } from './cluster-handlers.ts';
 import { type EtcdFiles, readEtcdAccess } from './etcd-access.ts';
 import { membersInStore, membersOf, quorumControlOf } from './raft-quorum.ts';
-import { until } from './until.ts';
 
 /** How long the only manager of a cluster may take to become the leader. Normally it does so immediately. */
 const FIRST_LEAD_TIMEOUT_MS = 15_000;
@@ -262,6 +263,11 @@ function createClusterServer(options: ClusterServerOptions): Server {
   return server;
 }
 
+async function isMachineAnswering({ status, description }: Node): Promise<boolean> {
+  const port = description?.transferPort ?? DEFAULT_TRANSFER_PORT;
+  return (await findPortState(status.address, port)) !== 'silent';
+}
+
 /** Starts everything that a manager does in addition to a worker: store, control loops, and the cluster port. */
 export async function startManager(dependencies: ManagerDependencies): Promise<ManagerRole> {
   const { clock, random, log, nodeId, raftId, identities } = dependencies;
@@ -280,7 +286,7 @@ export async function startManager(dependencies: ManagerDependencies): Promise<M
   const counts = countAtManager(replica);
   const quorum = member === null ? null : quorumControlOf(member, raftId);
   const resolve = createImageResolver(dependencies.registry, clock);
-  const leading = followLeadership({ ...dependencies, replica, quorum, resolve, copies });
+  const leading = followLeadership({ ...dependencies, replica, quorum, resolve, copies, isMachineAnswering });
   const toLeader = createToLeader({ replica, identities, leading: leading.current, clock });
   const api = createControlApi({
     store,
@@ -302,7 +308,7 @@ export async function startManager(dependencies: ManagerDependencies): Promise<M
   const handlers = controlHandlers({
     api,
     root: createRootControl({ store, nowMs: clock.nowMs, random, log }),
-    volumes: { ...volumeControl(leader), ...backupControl(leader) },
+    volumes: volumeCalls(leader),
     certificates: certificateControl(leader),
     repositories: repositoryControl(leader),
     store,

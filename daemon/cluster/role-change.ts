@@ -2,6 +2,7 @@ import { rm } from 'node:fs/promises';
 import { parseUnlockKey } from '../../lib/cluster/unlock-key.ts';
 import type { NodeRole } from '../../lib/domain/objects.ts';
 import { describeError, SkepError } from '../../lib/errors.ts';
+import { until } from '../../platform/until.ts';
 import type { JoinManagersResponse } from '../../proto/messages.ts';
 import { managersMethods } from '../../proto/services.ts';
 import { withAnyManager } from '../identity/ask-managers.ts';
@@ -9,7 +10,6 @@ import { isAdmittedManager, managersFor, raftAddressOf, startManagerOf } from '.
 import { type ManagerRole, managerFolder } from './manager-role.ts';
 import type { ActiveMember, MembershipContext } from './membership-context.ts';
 import { type NodeState, saveNodeState } from './node-state.ts';
-import { until } from './until.ts';
 
 const RETRY_MS = 2_000;
 /** How long to wait for a new manager to receive the cluster state. */

@@ -17,6 +17,15 @@ import type { RootControl } from '../../manager/ca/rotate-root.ts';
 import { CONTROLLERS } from '../../manager/control-loop.ts';
 import type { Dispatcher } from '../../manager/dispatcher/dispatcher.ts';
 import type { LogBroker } from '../../manager/logbroker/log-broker.ts';
+import type { CertificateControl } from '../../manager/operations/certificates/certificate-control.ts';
+import {
+  answerForRequest,
+  answersForStack,
+  type ImageResolver,
+  RESOLVE_TIMEOUT_MS,
+} from '../../manager/operations/images/registry-answers.ts';
+import type { RepositoryControl } from '../../manager/operations/repositories/repository-control.ts';
+import type { VolumeCalls } from '../../manager/operations/volumes/volume-calls.ts';
 import { explainTask, findTaskOfSlot } from '../../manager/plan/explain-task.ts';
 import { forecastChange, taskMoves } from '../../manager/plan/forecast.ts';
 import { isSoonUnused } from '../../manager/store/network-users.ts';
@@ -33,17 +42,7 @@ import type {
 } from '../../proto/messages.ts';
 import { type Call, type CallSettings, DEFAULT_CALL_TIMEOUT_MS, type Handlers } from '../../proto/rpc.ts';
 import { controlMethods } from '../../proto/services.ts';
-import type { CertificateControl } from '../certificates/certificate-control.ts';
 import { followObjects, messagesOf } from '../events/event-log.ts';
-import {
-  answerForRequest,
-  answersForStack,
-  type ImageResolver,
-  RESOLVE_TIMEOUT_MS,
-} from '../images/registry-answers.ts';
-import type { RepositoryControl } from '../repositories/repository-control.ts';
-import type { BackupControl } from '../volumes/backup-control.ts';
-import type { VolumeControl } from '../volumes/volume-control.ts';
 import type { ToLeader } from './to-leader.ts';
 
 type Control = Handlers<typeof controlMethods>;
@@ -180,7 +179,7 @@ export function answerAtManager(
 export interface ControlHandlersOptions {
   readonly api: ControlApi;
   readonly root: RootControl;
-  readonly volumes: VolumeControl & BackupControl;
+  readonly volumes: VolumeCalls;
   readonly certificates: CertificateControl;
   readonly repositories: RepositoryControl;
   readonly store: Store;

@@ -1,6 +1,7 @@
 import { nodeName, quorumOf } from '../../lib/cluster/nodes.ts';
 import { hasCode, SkepError } from '../../lib/errors.ts';
 import type { Clock } from '../../lib/seams.ts';
+import type { Leading } from '../../manager/leading.ts';
 import { notLeading, type Replica } from '../../manager/store/replica.ts';
 import { type Call, type CallSettings, type Connection, connect, type RpcClient } from '../../proto/rpc.ts';
 import { certificateAuthorityMethods, controlMethods, managersMethods } from '../../proto/services.ts';
@@ -8,7 +9,6 @@ import { tunnelMethods } from '../../proto/tunnel-services.ts';
 import { ConnectionError } from '../../proto/wire-error.ts';
 import { channelCredentials } from '../identity/channel-credentials.ts';
 import type { IdentityHolder } from '../identity/node-identity.ts';
-import type { Leading } from './leading.ts';
 
 /** How long a request waits for a leader: several elections, but less than the timeout of a call. */
 const LEADER_WAIT_MS = 10_000;

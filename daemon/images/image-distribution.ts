@@ -5,11 +5,11 @@ import type { NodeImage } from '../../lib/domain/objects.ts';
 import { notFound, SkepError } from '../../lib/errors.ts';
 import { formatReference, type ImageReference, parseReference } from '../../lib/images/image-reference.ts';
 import { asRecord, parseJson, textOrEmpty } from '../../lib/text/json-fields.ts';
+import { RESOLVE_TIMEOUT_MS } from '../../manager/operations/images/registry-answers.ts';
 import type { Call } from '../../proto/method.ts';
 import { parseManifest } from '../../registry/core/manifest.ts';
 import type { BlobDescriptor, RegistryCall, RegistryClient } from '../../registry/registry-client.ts';
 import type { Engine } from '../engine.ts';
-import { RESOLVE_TIMEOUT_MS } from './registry-answers.ts';
 
 /** The maximum size of an image configuration; the same limit as for pulls. */
 const MAX_CONFIG_BYTES = 4 << 20;

@@ -8,11 +8,11 @@ import { attachRule, detachRule, pruneAttachmentsRule } from '../../manager/api/
 import type { CallAuthorizer } from '../../manager/ca/authorize-call.ts';
 import type { Store } from '../../manager/store/store.ts';
 import { untilAborted } from '../../platform/system-clock.ts';
+import { until } from '../../platform/until.ts';
 import type { AttachRequest } from '../../proto/messages.ts';
 import type { Handlers, RpcClient } from '../../proto/rpc.ts';
 import { networkBrokerMethods } from '../../proto/services.ts';
 import { requireSession } from '../cluster/cluster-handlers.ts';
-import { until } from '../cluster/until.ts';
 import type { ToLeader } from '../control/to-leader.ts';
 import { withManager } from '../identity/ask-managers.ts';
 import { channelCredentials } from '../identity/channel-credentials.ts';

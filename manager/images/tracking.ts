@@ -31,11 +31,8 @@ function dueAtMs({ id, createdAtMs, imageTracking }: Service): number {
   return sinceMs + TRACKING_PERIOD_MS + (fractionOf(id) - 0.5) * TRACKING_SPREAD_MS;
 }
 
-/**
- * Returns the lookups that are due and whose keys are not in `asked`, oldest first. Services with the same tag and
- * registry user share a lookup.
- */
-export function dueLookups(view: StoreView, nowMs: number, asked: ReadonlySet<string>): readonly TagLookup[] {
+/** Returns the lookups that are due, oldest first. Services with the same tag and registry user share a lookup. */
+export function dueLookups(view: StoreView, nowMs: number): readonly TagLookup[] {
   const due = [...view.services.values()]
     .filter(({ spec }) => spec.task.container.imagePolicy === 'track' && !isDigest(spec.task.container.image))
     .map((service) => ({ service, atMs: dueAtMs(service) }))
@@ -46,7 +43,6 @@ export function dueLookups(view: StoreView, nowMs: number, asked: ReadonlySet<st
     const reference = imageWithoutDigest(service.spec.task.container.image);
     const login = service.registryLogin ?? null;
     const key = JSON.stringify([reference, login?.server ?? '', login?.username ?? '']);
-    if (asked.has(key)) continue;
     const serviceIds = [...(lookups.get(key)?.serviceIds ?? []), service.id];
     lookups.set(key, { key, reference, login, serviceIds });
   }

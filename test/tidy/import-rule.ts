@@ -12,6 +12,8 @@ const MANAGER_IMPORTS: Readonly<Record<string, readonly string[]>> = {
   tunnel: ['manager/tunnel/', 'manager/node-streams/', 'manager/store/'],
   // Runs the controllers of the leader on a copy of the state.
   plan: ['manager/'],
+  // The leader's work with side effects, which needs rules, controllers and connections to nodes.
+  operations: ['manager/', 'registry/'],
 };
 
 const SHARED = ['lib/', 'platform/', 'proto/'];

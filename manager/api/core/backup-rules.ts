@@ -1,8 +1,8 @@
 import { parseCredentials } from '../../../lib/backups/credentials.ts';
 import { formatDestination, parseDestination } from '../../../lib/backups/destination.ts';
 import { newObject } from '../../../lib/domain/new-object.ts';
-import type { Backup, BackupSpec, Change } from '../../../lib/domain/objects.ts';
-import { failedPrecondition, invalidArgument, notFound } from '../../../lib/errors.ts';
+import type { Backup, BackupSpec, Change, Node } from '../../../lib/domain/objects.ts';
+import { failedPrecondition, hasCode, invalidArgument, notFound, SkepError } from '../../../lib/errors.ts';
 import { isSameData } from '../../../lib/same-data.ts';
 import { nextTimeMs, requireSchedule, scheduleOfBackup } from '../../../lib/schedules/cron.ts';
 import { requireVolumeName } from '../../../lib/validation/name.ts';
@@ -12,7 +12,7 @@ import { requireFormat } from '../../store/core/manager-formats.ts';
 import { requireNodeOfVolume } from '../../store/core/volume-holds.ts';
 import { requireCluster, type StoreView } from '../../store/store.ts';
 import type { Outcome, RuleContext } from '../rule.ts';
-import { findFile } from './references.ts';
+import { findFile, findNode } from './references.ts';
 
 const MAX_COMMAND_LENGTH = 4_096;
 
@@ -187,4 +187,32 @@ export function storageOf(
     key,
     environment: { ...existing?.environment, ...fromSecret, ...credentials.environment },
   };
+}
+
+/**
+ * Returns a node that can read a volume's backups at the destination `to`. Unless `reference` names a node, this is the
+ * node that has the volume or the one that made the last backup.
+ */
+export function readerOf(view: StoreView, volume: string, to: string, reference = ''): Node {
+  if (reference !== '') return findNode(view, reference);
+  const backup = [...view.backups.values()].find(
+    ({ spec }) => spec.volume === volume && (to === '' || spec.to === to),
+  );
+  const lastId = backup?.lastGood?.nodeId ?? backup?.last?.nodeId ?? '';
+  const last = view.nodes.get(lastId);
+  // Prefer the node that made the last backup if backups go to a folder, which other nodes may not have.
+  const isFolder = backup !== undefined && parseDestination(backup.spec.to).kind === 'folder';
+  if (isFolder && last?.status.state === 'ready') return last;
+  try {
+    return requireNodeOfVolume(view, volume);
+  } catch (thrown) {
+    if (last?.status.state === 'ready') return last;
+    if (hasCode(thrown, 'NOT_FOUND')) {
+      throw new SkepError('NOT_FOUND', `no node has volume ${volume}`, {
+        help: 'choose the node that restores it with --node',
+        cause: thrown,
+      });
+    }
+    throw thrown;
+  }
 }

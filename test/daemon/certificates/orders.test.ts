@@ -14,9 +14,9 @@ import { renewCertificateRule } from '../../../manager/api/core/certificate-rule
 import { updateClusterRule } from '../../../manager/api/core/cluster-rules.ts';
 import { createRootAuthority } from '../../../manager/ca/root-authority.ts';
 import type { AskAuthority } from '../../../manager/ca/sites/acme-client.ts';
-import { startCertificateLoop } from '../../../manager/ca/sites/certificate-loop.ts';
 import { createDnsProviders } from '../../../manager/ca/sites/dns-provider.ts';
 import { renewalIdOf } from '../../../manager/ca/sites/issued-certificate.ts';
+import { startCertificateLoop } from '../../../manager/operations/certificates/certificate-steps.ts';
 import type { ReplicatedStore } from '../../../manager/store/memory-store.ts';
 import { systemClock, systemRandom } from '../../../platform/system-clock.ts';
 import { LOG_FORMAT } from '../../../proto/log-format.ts';

@@ -6,11 +6,11 @@ import {
   controlOnClusterPort,
   controlOnSocket,
 } from '../../../daemon/control/control-calls.ts';
-import type { Leading } from '../../../daemon/control/leading.ts';
 import type { LeaderCalls, ToLeader } from '../../../daemon/control/to-leader.ts';
 import type { StoreObject } from '../../../lib/domain/objects.ts';
 import { SkepError } from '../../../lib/errors.ts';
 import { createRootControl } from '../../../manager/ca/rotate-root.ts';
+import type { Leading } from '../../../manager/leading.ts';
 import { systemRandom } from '../../../platform/system-clock.ts';
 import type { Call } from '../../../proto/rpc.ts';
 import { sampleNode } from '../../cli/sample-objects.ts';

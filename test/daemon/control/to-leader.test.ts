@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import type { Leading } from '../../../daemon/control/leading.ts';
 import { createToLeader } from '../../../daemon/control/to-leader.ts';
 import type { IdentityHolder } from '../../../daemon/identity/node-identity.ts';
 import { SkepError } from '../../../lib/errors.ts';
 import type { Clock } from '../../../lib/seams.ts';
+import type { Leading } from '../../../manager/leading.ts';
 import type { Replica, ReplicaLeadership } from '../../../manager/store/replica.ts';
 import type { Call } from '../../../proto/rpc.ts';
 import { refusal } from '../../harness/refusal.ts';

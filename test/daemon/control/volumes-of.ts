@@ -2,21 +2,20 @@ import assert from 'node:assert/strict';
 import {
   type CertificateControl,
   certificateControl,
-} from '../../../daemon/certificates/certificate-control.ts';
+} from '../../../manager/operations/certificates/certificate-control.ts';
 import {
   type RepositoryControl,
   repositoryControl,
-} from '../../../daemon/repositories/repository-control.ts';
-import { type BackupControl, backupControl } from '../../../daemon/volumes/backup-control.ts';
-import { type VolumeControl, volumeControl } from '../../../daemon/volumes/volume-control.ts';
+} from '../../../manager/operations/repositories/repository-control.ts';
+import { type VolumeCalls, volumeCalls } from '../../../manager/operations/volumes/volume-calls.ts';
 import type { Store } from '../../../manager/store/store.ts';
 import { systemClock, systemRandom } from '../../../platform/system-clock.ts';
 
 /** Returns the volumes of a manager without connections to nodes. */
-export function volumesOf(store: Store): VolumeControl & BackupControl {
+export function volumesOf(store: Store): VolumeCalls {
   const leading = () => assert.fail('no node is asked for a volume');
   const options = { store, leading, clock: systemClock, random: systemRandom, log: () => undefined };
-  return { ...volumeControl(options), ...backupControl(options) };
+  return volumeCalls(options);
 }
 
 export function certificatesOf(store: Store): CertificateControl {

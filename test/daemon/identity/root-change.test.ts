@@ -1,6 +1,5 @@
 import assert from 'node:assert/strict';
 import { after, before, describe, it } from 'node:test';
-import { startRotationLoop } from '../../../daemon/control/leading.ts';
 import { channelCredentials, unverifiedCredentials } from '../../../daemon/identity/channel-credentials.ts';
 import { joinCluster, renewIdentity } from '../../../daemon/identity/join-cluster.ts';
 import {
@@ -13,6 +12,7 @@ import { startRenewal } from '../../../daemon/identity/renewal.ts';
 import { rootsForNodes } from '../../../manager/ca/core/root-rotation.ts';
 import { createJoinToken } from '../../../manager/ca/root-authority.ts';
 import { createRootControl, type RootControl } from '../../../manager/ca/rotate-root.ts';
+import { startRotationLoop } from '../../../manager/operations/certificates/root-rotation.ts';
 import { systemClock, systemRandom } from '../../../platform/system-clock.ts';
 import { connect } from '../../../proto/rpc.ts';
 import { certificateAuthorityMethods } from '../../../proto/services.ts';

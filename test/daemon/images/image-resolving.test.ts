@@ -2,18 +2,18 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { setImmediate as turn } from 'node:timers/promises';
 import { controlHandlers } from '../../../daemon/control/control-calls.ts';
-import { startImageTracking } from '../../../daemon/images/image-tracking.ts';
-import {
-  createImageResolver,
-  type ImageResolver,
-  RESOLVE_TIMEOUT_MS,
-} from '../../../daemon/images/registry-answers.ts';
 import type { RegistryLogin } from '../../../lib/domain/image.ts';
 import { SkepError } from '../../../lib/errors.ts';
 import { formatReference, type ImageReference } from '../../../lib/images/image-reference.ts';
 import type { RegistryAnswer } from '../../../manager/api/core/image-pinning.ts';
 import { createRootControl } from '../../../manager/ca/rotate-root.ts';
 import { TRACKING_PERIOD_MS } from '../../../manager/images/tracking.ts';
+import { startImageTracking } from '../../../manager/operations/images/image-tracking.ts';
+import {
+  createImageResolver,
+  type ImageResolver,
+  RESOLVE_TIMEOUT_MS,
+} from '../../../manager/operations/images/registry-answers.ts';
 import { systemRandom } from '../../../platform/system-clock.ts';
 import { steppedClock } from '../../harness/stepped-clock.ts';
 import { CLUSTER, openApi } from '../../manager/api/api-store.ts';

@@ -11,7 +11,6 @@ import { NOW_MS, service, task, taskSpec } from '../api/cluster-samples.ts';
 const A = `sha256:${'a'.repeat(64)}`;
 const B = `sha256:${'b'.repeat(64)}`;
 const LOGIN = { server: 'docker.io', username: 'bee', password: 'secret', identityToken: '' };
-const NOBODY: ReadonlySet<string> = new Set();
 const LATE_MS = NOW_MS + 2 * TRACKING_PERIOD_MS;
 
 const spec = (image: string, imagePolicy: 'track' | 'always' | null = 'track') => ({
@@ -35,7 +34,7 @@ async function trackedWith(web: Service, ...answers: readonly RegistryAnswer[]):
 
 describe('dueLookups', () => {
   const due = async (nowMs: number, ...services: readonly Service[]) =>
-    dueLookups((await openApi(...CLUSTER, ...services)).store.view(), nowMs, NOBODY);
+    dueLookups((await openApi(...CLUSTER, ...services)).store.view(), nowMs);
 
   it('returns the tags of services with policy "track" after each period', async () => {
     const others = [
@@ -51,19 +50,17 @@ describe('dueLookups', () => {
     assert.deepEqual(await due(NOW_MS + TRACKING_PERIOD_MS / 2, tracked('web')), []);
   });
 
-  it('combines services with the same login, and excludes lookups in progress', async () => {
+  it('combines services with the same login', async () => {
     const services = [tracked('a'), tracked('b'), tracked('c', { registryLogin: LOGIN })];
     const lookups = await due(LATE_MS, ...services);
     assert.deepEqual(lookups.map(({ serviceIds }) => [...serviceIds].sort()).sort(), [['a', 'b'], ['c']]);
     assert.deepEqual(lookups.find(({ serviceIds }) => serviceIds.includes('c'))?.login, LOGIN);
-    const view = (await openApi(...CLUSTER, ...services)).store.view();
-    assert.deepEqual(dueLookups(view, LATE_MS, new Set(lookups.map(({ key }) => key))), []);
   });
 
   it('distributes the lookups of services over the period', async () => {
     const services = ['a', 'b', 'c', 'd', 'e', 'f', 'g', 'h'].map((id) => tracked(`service-${id}`));
     const view = (await openApi(...CLUSTER, ...services)).store.view();
-    const [lookup] = dueLookups(view, NOW_MS + TRACKING_PERIOD_MS, NOBODY);
+    const [lookup] = dueLookups(view, NOW_MS + TRACKING_PERIOD_MS);
     const count = lookup?.serviceIds.length ?? 0;
     assert.ok(count > 0 && count < services.length, `${count} of ${services.length}`);
   });

@@ -1,5 +1,5 @@
-import type { Clock } from '../../lib/seams.ts';
-import { pause } from '../../platform/system-clock.ts';
+import type { Clock } from '../lib/seams.ts';
+import { pause } from './system-clock.ts';
 
 interface WaitOptions {
   /** Registers a listener that is called when the condition may have changed. Returns a function that removes it. */

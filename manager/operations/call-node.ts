@@ -1,11 +1,19 @@
 import { SkepError } from '../../lib/errors.ts';
-import type { TunnelBroker } from '../../manager/tunnel/tunnel-broker.ts';
 import type { TunnelFrame } from '../../proto/messages.ts';
 import type { ServerStreamMethod, UnaryMethod } from '../../proto/method.ts';
 import { BLANK_FRAME, END_FRAME, messagesOf, piecesOf } from '../../proto/tunnel-frames.ts';
+import type { TunnelBroker } from '../tunnel/tunnel-broker.ts';
+import type { RunnerOptions } from './runner.ts';
+
+export type Tunnels = Pick<TunnelBroker, 'open'>;
+
+/** What operations need that call nodes. */
+export interface NodeCallOptions extends RunnerOptions {
+  readonly tunnels: Tunnels;
+}
 
 export interface CalledNode {
-  readonly tunnels: Pick<TunnelBroker, 'open'>;
+  readonly tunnels: Tunnels;
   readonly nodeId: string;
   readonly signal: AbortSignal;
 }

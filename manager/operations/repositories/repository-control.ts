@@ -1,24 +1,24 @@
-import { SkepError } from '../../lib/errors.ts';
-import { newId } from '../../lib/identifiers.ts';
-import type { Seams } from '../../lib/seams.ts';
-import { commit } from '../../manager/api/control-api.ts';
+import { SkepError } from '../../../lib/errors.ts';
+import { newId } from '../../../lib/identifiers.ts';
+import type { Seams } from '../../../lib/seams.ts';
+import type { Handlers } from '../../../proto/rpc.ts';
+import type { controlMethods } from '../../../proto/services.ts';
+import { commit } from '../../api/control-api.ts';
 import {
   followRepositoryRule,
   removeRepositoryRule,
   suspendRepositoryRule,
   syncRepositoryRule,
-} from '../../manager/api/core/repository-rules.ts';
-import type { Store } from '../../manager/store/store.ts';
-import type { Handlers } from '../../proto/rpc.ts';
-import type { controlMethods } from '../../proto/services.ts';
-import type { Leading } from '../control/leading.ts';
+} from '../../api/core/repository-rules.ts';
+import type { Store } from '../../store/store.ts';
+import type { RepositoryLoop } from './repository-checks.ts';
 
 export type RepositoryControl = ReturnType<typeof repositoryControl>;
 
 export interface RepositoryControlOptions extends Seams {
   readonly store: Store;
   /** Throws NOT_LEADER. */
-  readonly leading: () => Pick<Leading, 'repositories'>;
+  readonly leading: () => { readonly repositories: Pick<RepositoryLoop, 'check'> };
 }
 
 export function repositoryControl({ store, leading, clock, random, log }: RepositoryControlOptions) {

@@ -1,21 +1,21 @@
 import { X509Certificate } from 'node:crypto';
-import type { SiteCertificate } from '../../lib/domain/objects.ts';
-import { newId } from '../../lib/identifiers.ts';
-import type { Seams } from '../../lib/seams.ts';
-import { commit } from '../../manager/api/control-api.ts';
+import type { SiteCertificate } from '../../../lib/domain/objects.ts';
+import { newId } from '../../../lib/identifiers.ts';
+import type { Seams } from '../../../lib/seams.ts';
+import type { CertificateSummary } from '../../../proto/messages.ts';
+import type { Handlers } from '../../../proto/rpc.ts';
+import type { controlMethods } from '../../../proto/services.ts';
+import { commit } from '../../api/control-api.ts';
 import {
   addCertificateRule,
   nameOfCertificate,
   removeCertificateRule,
   renewCertificateRule,
   showCertificate,
-} from '../../manager/api/core/certificate-rules.ts';
-import { findCertificate } from '../../manager/api/core/references.ts';
-import { commonNameOf, readUploadedCertificate } from '../../manager/ca/sites/uploaded-certificate.ts';
-import type { Store } from '../../manager/store/store.ts';
-import type { CertificateSummary } from '../../proto/messages.ts';
-import type { Handlers } from '../../proto/rpc.ts';
-import type { controlMethods } from '../../proto/services.ts';
+} from '../../api/core/certificate-rules.ts';
+import { findCertificate } from '../../api/core/references.ts';
+import { commonNameOf, readUploadedCertificate } from '../../ca/sites/uploaded-certificate.ts';
+import type { Store } from '../../store/store.ts';
 
 export type CertificateControl = ReturnType<typeof certificateControl>;
 

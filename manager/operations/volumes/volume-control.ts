@@ -1,36 +1,26 @@
-import { nodeName } from '../../lib/cluster/nodes.ts';
-import { SkepError } from '../../lib/errors.ts';
-import { newId } from '../../lib/identifiers.ts';
-import type { Seams } from '../../lib/seams.ts';
-import { commit } from '../../manager/api/control-api.ts';
+import { nodeName } from '../../../lib/cluster/nodes.ts';
+import { SkepError } from '../../../lib/errors.ts';
+import { newId } from '../../../lib/identifiers.ts';
+import type { Handlers } from '../../../proto/rpc.ts';
+import { type controlMethods, holdingsMethods } from '../../../proto/services.ts';
+import { commit } from '../../api/control-api.ts';
 import {
   createVolumeRule,
   listClusterVolumes,
   moveVolumeRule,
   removeVolumeRule,
-} from '../../manager/api/core/volume-rules.ts';
-import type { Store } from '../../manager/store/store.ts';
-import type { Handlers } from '../../proto/rpc.ts';
-import { type controlMethods, holdingsMethods } from '../../proto/services.ts';
-import type { Leading } from '../control/leading.ts';
-import { askNode } from './call-node.ts';
-
-export type VolumeControl = ReturnType<typeof volumeControl>;
-
-export interface VolumeControlOptions extends Seams {
-  readonly store: Store;
-  /** Throws NOT_LEADER. */
-  readonly leading: () => Pick<Leading, 'tunnels' | 'volumeMover' | 'volumeBackups'>;
-}
+} from '../../api/core/volume-rules.ts';
+import { askNode } from '../call-node.ts';
+import type { VolumeControlOptions } from './volume-operations.ts';
 
 export function volumeControl({ store, leading, clock, random, log }: VolumeControlOptions) {
   const context = () => ({ nowMs: clock.nowMs(), newId: () => newId(random) });
   return {
     async listClusterVolumes() {
-      const { volumeMover } = leading();
+      const { moves } = leading().volumes;
       const volumes = listClusterVolumes(store.view()).map((row) => {
         const isMoving = row.volume?.move !== undefined && row.volume.nodeId === row.nodeId;
-        return isMoving ? { ...row, ...volumeMover.progressOf(row.name) } : row;
+        return isMoving ? { ...row, ...moves.progressOf(row.name) } : row;
       });
       return { volumes };
     },

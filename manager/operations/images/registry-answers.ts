@@ -1,19 +1,23 @@
-import type { RegistryLogin } from '../../lib/domain/image.ts';
-import type { Service, ServiceSpec } from '../../lib/domain/objects.ts';
-import { describeError, SkepError } from '../../lib/errors.ts';
-import { parseReference } from '../../lib/images/image-reference.ts';
-import type { Clock } from '../../lib/seams.ts';
-import { MS_PER_SECOND } from '../../lib/text/units.ts';
-import type { RegistryAnswer } from '../../manager/api/core/image-pinning.ts';
-import { isOnAnyNode } from '../../manager/api/core/image-pinning.ts';
-import { findService } from '../../manager/api/core/references.ts';
-import { imageToLookUp } from '../../manager/api/core/service-rules.ts';
-import { imagesToLookUp, type StackAnswers } from '../../manager/api/core/stack-services.ts';
-import type { Store } from '../../manager/store/store.ts';
-import { pause, rejectWhenAborted, systemClock } from '../../platform/system-clock.ts';
-import type { CreateServiceRequest, DeployStackRequest, UpdateServiceRequest } from '../../proto/messages.ts';
-import type { RegistryClient } from '../../registry/registry-client.ts';
-import { until } from '../cluster/until.ts';
+import type { RegistryLogin } from '../../../lib/domain/image.ts';
+import type { Service, ServiceSpec } from '../../../lib/domain/objects.ts';
+import { describeError, SkepError } from '../../../lib/errors.ts';
+import { parseReference } from '../../../lib/images/image-reference.ts';
+import type { Clock } from '../../../lib/seams.ts';
+import { MS_PER_SECOND } from '../../../lib/text/units.ts';
+import { pause, rejectWhenAborted, systemClock } from '../../../platform/system-clock.ts';
+import { until } from '../../../platform/until.ts';
+import type {
+  CreateServiceRequest,
+  DeployStackRequest,
+  UpdateServiceRequest,
+} from '../../../proto/messages.ts';
+import type { RegistryClient } from '../../../registry/registry-client.ts';
+import type { RegistryAnswer } from '../../api/core/image-pinning.ts';
+import { isOnAnyNode } from '../../api/core/image-pinning.ts';
+import { findService } from '../../api/core/references.ts';
+import { imageToLookUp } from '../../api/core/service-rules.ts';
+import { imagesToLookUp, type StackAnswers } from '../../api/core/stack-services.ts';
+import type { Store } from '../../store/store.ts';
 
 /** The longest time that a node takes to report a new image to the managers. */
 const NODE_REPORT_MS = 400;

@@ -1,5 +1,5 @@
-import type { Repository, RepositoryStatus } from '../../../lib/domain/objects.ts';
-import { pauseAfterMs } from '../../../lib/time/timing.ts';
+import type { Repository, RepositoryStatus } from '../../../../lib/domain/objects.ts';
+import { pauseAfterMs } from '../../../../lib/time/timing.ts';
 
 /** A failed deploy is tried again after these pauses, or with the next commit. */
 const RETRIES = { firstMs: 60_000, longestMs: 3_600_000 };

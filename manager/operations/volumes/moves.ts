@@ -1,20 +1,18 @@
-import type { Volume } from '../../lib/domain/objects.ts';
-import { describeError, hasCode, SkepError, toSkepError } from '../../lib/errors.ts';
-import type { Clock, Log } from '../../lib/seams.ts';
-import { addressOf } from '../../manager/images/locate-image.ts';
+import type { Volume } from '../../../lib/domain/objects.ts';
+import { describeError, hasCode, SkepError, toSkepError } from '../../../lib/errors.ts';
+import { pause } from '../../../platform/system-clock.ts';
+import type { OfferedVolume } from '../../../proto/messages.ts';
+import { volumeMovesMethods } from '../../../proto/services.ts';
+import { addressOf } from '../../images/locate-image.ts';
 import {
   beginSwitch,
   endMove,
   type MoveStep,
   nextMoveStep,
   volumesOfMove,
-} from '../../manager/orchestrator/volume-moves.ts';
-import type { Store } from '../../manager/store/store.ts';
-import type { TunnelBroker } from '../../manager/tunnel/tunnel-broker.ts';
-import { pause } from '../../platform/system-clock.ts';
-import type { OfferedVolume } from '../../proto/messages.ts';
-import { volumeMovesMethods } from '../../proto/services.ts';
-import { askNode, callNode } from './call-node.ts';
+} from '../../orchestrator/volume-moves.ts';
+import { askNode, callNode, type NodeCallOptions } from '../call-node.ts';
+import { type Job, startRunner } from '../runner.ts';
 
 /** A volume in use is copied repeatedly until a copy takes less than this. Then its tasks stop for the last copy. */
 const SHORT_COPY_MS = 1_000;
@@ -24,56 +22,32 @@ const MAX_ATTEMPTS = 3;
 const RETRY_MS = 1_000;
 const CLEAN_UP_TIMEOUT_MS = 30_000;
 
-export interface VolumeMoverOptions {
-  readonly store: Store;
-  readonly tunnels: Pick<TunnelBroker, 'open'>;
-  readonly clock: Clock;
-  readonly log: Log;
-}
-
 export interface CopyProgress {
   readonly copiedBytes: number;
   readonly totalBytes: number;
 }
 
-interface Move extends VolumeMoverOptions {
+interface Move extends NodeCallOptions {
   readonly id: string;
   readonly signal: AbortSignal;
   readonly progress: Map<string, CopyProgress>;
 }
 
-export type VolumeMover = ReturnType<typeof startVolumeMover>;
-
-/** Runs the volume moves that the store lists, including those that a previous leader started. */
-export function startVolumeMover(options: VolumeMoverOptions) {
-  const { store, log } = options;
-  const running = new Set<string>();
+/** Runs the volume moves that the store lists. */
+export function startMoves(options: NodeCallOptions) {
   const progress = new Map<string, CopyProgress>();
-  const abort = new AbortController();
-  const check = (): void => {
-    for (const { move } of store.view().volumes.values()) {
-      if (move === undefined || running.has(move.id) || abort.signal.aborted) continue;
-      running.add(move.id);
-      runMove({ ...options, id: move.id, signal: abort.signal, progress })
-        .catch((thrown: unknown) => {
-          log('warn', 'This manager stopped moving a volume.', { error: describeError(thrown) });
-          return pause(options.clock, RETRY_MS, abort.signal);
-        })
-        .finally(() => {
-          running.delete(move.id);
-          if (!abort.signal.aborted) setImmediate(check);
-        });
-    }
-  };
-  const unwatch = store.watch(check);
-  check();
-  return {
-    progressOf: (name: string): CopyProgress | undefined => progress.get(name),
-    close() {
-      unwatch();
-      abort.abort();
-    },
-  };
+  const { close } = startRunner(options, {
+    failure: 'This manager stopped moving a volume.',
+    kinds: ['volume'],
+    retryMs: RETRY_MS,
+    pending: ({ volumes }) =>
+      [...volumes.values()].flatMap(({ id: volume, move }): readonly Job[] => {
+        if (move === undefined) return [];
+        const { id } = move;
+        return [{ id, fields: { volume }, run: (signal) => runMove({ ...options, id, signal, progress }) }];
+      }),
+  });
+  return { progressOf: (name: string): CopyProgress | undefined => progress.get(name), close };
 }
 
 async function nextChange({ store, clock, signal }: Move, untilMs: number): Promise<void> {

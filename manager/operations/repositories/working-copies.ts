@@ -1,13 +1,13 @@
 import { mkdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { homedir } from 'node:os';
 import { join } from 'node:path';
-import type { RepositorySpec } from '../../lib/domain/objects.ts';
-import { SkepError } from '../../lib/errors.ts';
-import { parseJson } from '../../lib/text/json-fields.ts';
-import { nullIfMissing, replaceFile } from '../../platform/files.ts';
-import { gitProblem, runGit, tryGit } from '../../platform/git.ts';
-import { type ProgramResult, runUntilExit } from '../../platform/run-program.ts';
-import { createSerialQueue } from '../../platform/slots.ts';
+import type { RepositorySpec } from '../../../lib/domain/objects.ts';
+import { SkepError } from '../../../lib/errors.ts';
+import { parseJson } from '../../../lib/text/json-fields.ts';
+import { nullIfMissing, replaceFile } from '../../../platform/files.ts';
+import { gitProblem, runGit, tryGit } from '../../../platform/git.ts';
+import { type ProgramResult, runUntilExit } from '../../../platform/run-program.ts';
+import { createSerialQueue } from '../../../platform/slots.ts';
 import { type GitAccess, gitAccess, isSshKey } from './core/git-access.ts';
 import type { Comparison } from './core/sync-step.ts';
 

@@ -1,32 +1,28 @@
-import type { Cluster } from '../../lib/domain/objects.ts';
-import { describeError } from '../../lib/errors.ts';
-import { newId } from '../../lib/identifiers.ts';
-import { DEFAULT_TRANSFER_PORT } from '../../lib/network/ports.ts';
-import type { Clock, Log, Seams } from '../../lib/seams.ts';
-import { createDelayedRun } from '../../lib/time/timing.ts';
-import { commit } from '../../manager/api/control-api.ts';
-import { decideRotation, rootsForNodes } from '../../manager/ca/core/root-rotation.ts';
-import { createJoinToken } from '../../manager/ca/root-authority.ts';
-import type { AskAuthority } from '../../manager/ca/sites/acme-client.ts';
-import { startCertificateLoop } from '../../manager/ca/sites/certificate-loop.ts';
-import { createDnsProviders } from '../../manager/ca/sites/dns-provider.ts';
-import { CONTROLLERS, startControlLoop } from '../../manager/control-loop.ts';
-import { createDispatcher, type Dispatcher } from '../../manager/dispatcher/dispatcher.ts';
-import { createLogBroker, type LogBroker } from '../../manager/logbroker/log-broker.ts';
-import { createManagers, type Managers } from '../../manager/quorum/managers.ts';
-import type { QuorumControl } from '../../manager/quorum/quorum-control.ts';
-import { startQuorumLoop } from '../../manager/quorum/quorum-loop.ts';
-import type { Replica } from '../../manager/store/replica.ts';
-import { mayAffect, type Store } from '../../manager/store/store.ts';
-import { createTunnelBroker, type TunnelBroker } from '../../manager/tunnel/tunnel-broker.ts';
-import { findPortState } from '../../platform/try-ports.ts';
-import type { ClusterRoots, ManagerAddress } from '../../proto/messages.ts';
-import { startImageTracking } from '../images/image-tracking.ts';
-import type { ImageResolver } from '../images/registry-answers.ts';
-import { type RepositoryLoop, startRepositoryLoop } from '../repositories/repository-loop.ts';
-import type { WorkingCopies } from '../repositories/working-copies.ts';
-import { startVolumeBackups, type VolumeBackups } from '../volumes/volume-backups.ts';
-import { startVolumeMover, type VolumeMover } from '../volumes/volume-mover.ts';
+import type { Cluster, Node } from '../lib/domain/objects.ts';
+import { describeError } from '../lib/errors.ts';
+import { newId } from '../lib/identifiers.ts';
+import type { Seams } from '../lib/seams.ts';
+import type { ClusterRoots, ManagerAddress } from '../proto/messages.ts';
+import { rootsForNodes } from './ca/core/root-rotation.ts';
+import { createJoinToken } from './ca/root-authority.ts';
+import type { AskAuthority } from './ca/sites/acme-client.ts';
+import { createDnsProviders } from './ca/sites/dns-provider.ts';
+import { CONTROLLERS, startControlLoop } from './control-loop.ts';
+import { createDispatcher, type Dispatcher } from './dispatcher/dispatcher.ts';
+import { createLogBroker, type LogBroker } from './logbroker/log-broker.ts';
+import { startCertificateLoop } from './operations/certificates/certificate-steps.ts';
+import { startRotationLoop } from './operations/certificates/root-rotation.ts';
+import { startImageTracking } from './operations/images/image-tracking.ts';
+import type { ImageResolver } from './operations/images/registry-answers.ts';
+import { type RepositoryLoop, startRepositoryLoop } from './operations/repositories/repository-checks.ts';
+import type { WorkingCopies } from './operations/repositories/working-copies.ts';
+import { startVolumeOperations, type VolumeOperations } from './operations/volumes/volume-operations.ts';
+import { createManagers, type Managers } from './quorum/managers.ts';
+import type { QuorumControl } from './quorum/quorum-control.ts';
+import { startQuorumLoop } from './quorum/quorum-loop.ts';
+import type { Replica } from './store/replica.ts';
+import { mayAffect, type Store } from './store/store.ts';
+import { createTunnelBroker, type TunnelBroker } from './tunnel/tunnel-broker.ts';
 
 /** The delay before the leader's services are restarted after the dispatcher failed to start. */
 const RESTART_MS = 1_000;
@@ -36,8 +32,7 @@ export interface Leading {
   readonly dispatcher: Dispatcher;
   readonly logBroker: LogBroker;
   readonly tunnels: TunnelBroker;
-  readonly volumeMover: VolumeMover;
-  readonly volumeBackups: VolumeBackups;
+  readonly volumes: VolumeOperations;
   readonly repositories: Pick<RepositoryLoop, 'check'>;
   readonly managers: Managers;
   close(): void;
@@ -52,6 +47,8 @@ export interface LeadingDependencies extends Seams {
   readonly askAuthority: AskAuthority;
   /** The git working copies of the repositories that stacks follow. */
   readonly copies: WorkingCopies;
+  /** Reports whether the machine of a silent node still answers connections. */
+  readonly isMachineAnswering: (node: Node) => Promise<boolean>;
 }
 
 /** Returns the addresses of all active managers for agents, this one first. */
@@ -98,16 +95,12 @@ function beginLeading(dependencies: LeadingDependencies, onFailure: () => void):
     random,
     log,
     managers: managers.current,
-    isMachineAnswering: async ({ status, description }) => {
-      const port = description?.transferPort ?? DEFAULT_TRANSFER_PORT;
-      return (await findPortState(status.address, port)) !== 'silent';
-    },
+    isMachineAnswering: dependencies.isMachineAnswering,
     roots: cacheRoots(store),
   });
   const logBroker = createLogBroker({ store, clock, newId: nextId, log });
   const tunnels = createTunnelBroker({ store, clock, newId: nextId });
-  const volumeMover = startVolumeMover({ store, tunnels, clock, log });
-  const volumeBackups = startVolumeBackups({ store, tunnels, clock, log });
+  const volumes = startVolumeOperations({ store, tunnels, clock, log });
   const loop = startControlLoop({
     store,
     controllers: CONTROLLERS,
@@ -140,14 +133,12 @@ function beginLeading(dependencies: LeadingDependencies, onFailure: () => void):
     dispatcher,
     logBroker,
     tunnels,
-    volumeMover,
-    volumeBackups,
+    volumes,
     repositories,
     managers: createManagers(quorumDependencies),
     close() {
       managers.close();
-      volumeMover.close();
-      volumeBackups.close();
+      volumes.close();
       loop.close();
       quorumLoop.close();
       stopTracking();
@@ -204,53 +195,5 @@ export function followLeadership(dependencies: LeadingDependencies): LeadershipW
       unwatch();
       end();
     },
-  };
-}
-
-/** During a root rotation, store changes within this time trigger a single check. */
-const COALESCE_MS = 100;
-/** How often a rotation is checked without a store change: to retry errors, and to notice expired node certificates. */
-const CHECK_EVERY_MS = 30_000;
-
-interface RotationLoopDependencies {
-  readonly store: Store;
-  readonly newJoinToken: (rootCertificatePem: string) => string;
-  readonly clock: Clock;
-  readonly log: Log;
-}
-
-/** Runs the steps of a root certificate rotation on the leader. Does nothing while no rotation is in progress. */
-export function startRotationLoop({ store, newJoinToken, clock, log }: RotationLoopDependencies): () => void {
-  const isRotating = () => store.view().cluster?.rootRotation !== undefined;
-  let isDue = false;
-  const next = createDelayedRun(clock, check);
-
-  async function check(): Promise<void> {
-    isDue = false;
-    if (!isRotating()) return;
-    try {
-      const hasChanged = await commit(store, (view) => {
-        const changes = decideRotation(view, clock.nowMs(), newJoinToken);
-        return { changes, result: changes.length > 0 };
-      });
-      if (hasChanged && isRotating()) log('info', 'The new root now signs certificates.');
-      else if (hasChanged) log('info', 'Completed the rotation of the cluster root.');
-    } catch (thrown) {
-      log('warn', 'A step of the root rotation failed; retrying.', {
-        error: describeError(thrown),
-      });
-    }
-    if (!isDue) next.in(CHECK_EVERY_MS);
-  }
-
-  const unwatch = store.watch(() => {
-    if (isDue || !isRotating()) return;
-    isDue = true;
-    next.in(COALESCE_MS);
-  });
-  next.in(0);
-  return () => {
-    unwatch();
-    next.close();
   };
 }

@@ -1,24 +1,23 @@
 import { X509Certificate as ParsedCertificate } from 'node:crypto';
 import type { Cluster, SiteCertificate } from '../../../lib/domain/objects.ts';
-import { describeError, hasCode } from '../../../lib/errors.ts';
+import { describeError } from '../../../lib/errors.ts';
 import type { Random } from '../../../lib/seams.ts';
 import { DAY_MS } from '../../../lib/text/units.ts';
-import { createDelayedRun } from '../../../lib/time/timing.ts';
-import { pause } from '../../../platform/system-clock.ts';
-import { hasWebServer } from '../../store/core/manager-formats.ts';
-import { mayAffect, requireCluster, type StoreView } from '../../store/store.ts';
-import { certifyNewKey } from '../sign-certificate.ts';
-import { SERVER_AUTHENTICATION } from '../x509.ts';
-import { openAccount } from './authority-account.ts';
+import { certifyNewKey } from '../../ca/sign-certificate.ts';
+import { openAccount } from '../../ca/sites/authority-account.ts';
 import {
   type CertificateStep,
   type Issued,
   nextStep,
   renewalIn,
   withClusterSignature,
-} from './core/certificate-step.ts';
-import { renewalIdOf, validityOf } from './issued-certificate.ts';
-import { beginOrder, type OrderOptions, removeRecords, runOrder } from './run-order.ts';
+} from '../../ca/sites/core/certificate-step.ts';
+import { renewalIdOf, validityOf } from '../../ca/sites/issued-certificate.ts';
+import { beginOrder, type OrderOptions, removeRecords, runOrder } from '../../ca/sites/run-order.ts';
+import { SERVER_AUTHENTICATION } from '../../ca/x509.ts';
+import { hasWebServer } from '../../store/core/manager-formats.ts';
+import { requireCluster, type StoreView } from '../../store/store.ts';
+import { startRunner } from '../runner.ts';
 
 /** The validity of certificates that the cluster signs. Clients refuse much longer ones. */
 const CLUSTER_SIGNED_EXPIRY_MS = 90 * DAY_MS;
@@ -27,8 +26,6 @@ const MAX_COMMON_NAME_LENGTH = 64;
 /** The maximum number of certificates processed at once, because authorities limit the requests of an account. */
 const MAX_STEPS_AT_ONCE = 8;
 const RETRY_MS = 5_000;
-/** The maximum time between checks, because timers have a limit and clocks can be corrected. */
-const CHECK_EVERY_MS = 3_600_000;
 /** The interval between requests for a certificate's renewal time, unless the authority asks for a longer one. */
 const RENEWAL_INFO_EVERY_MS = 12 * 3_600_000;
 /** The delay before such a request is repeated after an error. */
@@ -36,7 +33,7 @@ const RENEWAL_INFO_RETRY_MS = 3_600_000;
 
 export type CertificateLoopOptions = Omit<OrderOptions, 'signal'>;
 
-interface Runner extends OrderOptions {
+interface StepContext extends OrderOptions {
   /** When the authority may next be asked when to renew a certificate, by certificate ID. */
   readonly askAtMs: Map<string, number>;
 }
@@ -47,50 +44,30 @@ interface Runner extends OrderOptions {
  * next leader can continue.
  */
 export function startCertificateLoop(options: CertificateLoopOptions): () => void {
-  const { store, clock, log } = options;
-  const abort = new AbortController();
-  const runner: Runner = { ...options, signal: abort.signal, askAtMs: new Map() };
-  const busy = new Set<string>();
-  const next = createDelayedRun(clock, () => check());
-
-  const begin = (certificate: SiteCertificate, step: CertificateStep): void => {
-    const { id } = certificate;
-    busy.add(id);
-    takeStep(runner, certificate, step)
-      .catch((thrown: unknown) => {
-        if (abort.signal.aborted || hasCode(thrown, 'CANCELLED')) return;
-        const [name = ''] = certificate.names;
-        log('warn', 'A step for a certificate failed; retrying.', { name, error: describeError(thrown) });
-        return pause(clock, RETRY_MS, abort.signal);
-      })
-      .finally(() => {
-        busy.delete(id);
-        next.in(0);
-      });
-  };
-  const check = (): void => {
-    let untilMs = clock.nowMs() + CHECK_EVERY_MS;
-    for (const certificate of store.view().certificates.values()) {
-      if (busy.has(certificate.id)) continue;
-      const step = stepOf(runner, certificate, store.view());
-      if (step.kind === 'wait') untilMs = Math.min(untilMs, step.untilMs);
-      else if (busy.size < MAX_STEPS_AT_ONCE) begin(certificate, step);
-    }
-    next.in(untilMs - clock.nowMs());
-  };
-  const unwatch = store.watch((changes) => {
-    const kinds = ['certificate', 'cluster', 'node'] as const;
-    if (kinds.some((kind) => mayAffect(changes, kind))) next.in(0);
-  });
-  next.in(0);
-  return () => {
-    unwatch();
-    next.close();
-    abort.abort();
-  };
+  const askAtMs = new Map<string, number>();
+  return startRunner(options, {
+    failure: 'A step for a certificate failed; retrying.',
+    kinds: ['certificate', 'cluster', 'node'],
+    limit: MAX_STEPS_AT_ONCE,
+    retryMs: RETRY_MS,
+    pending: (view) =>
+      [...view.certificates.values()].map((certificate) => {
+        const step = stepOf({ clock: options.clock, askAtMs }, certificate, view);
+        return {
+          id: certificate.id,
+          ...(step.kind === 'wait' ? { dueAtMs: step.untilMs } : {}),
+          fields: { name: certificate.names[0] ?? '' },
+          run: (signal) => takeStep({ ...options, signal, askAtMs }, certificate, step),
+        };
+      }),
+  }).close;
 }
 
-function stepOf({ clock, askAtMs }: Runner, certificate: SiteCertificate, view: StoreView): CertificateStep {
+function stepOf(
+  { clock, askAtMs }: Pick<StepContext, 'clock' | 'askAtMs'>,
+  certificate: SiteCertificate,
+  view: StoreView,
+): CertificateStep {
   return nextStep(certificate, requireCluster(view), {
     nowMs: clock.nowMs(),
     askAtMs: askAtMs.get(certificate.id) ?? 0,
@@ -98,36 +75,40 @@ function stepOf({ clock, askAtMs }: Runner, certificate: SiteCertificate, view: 
   });
 }
 
-async function takeStep(runner: Runner, certificate: SiteCertificate, step: CertificateStep): Promise<void> {
-  const { store } = runner;
+async function takeStep(
+  context: StepContext,
+  certificate: SiteCertificate,
+  step: CertificateStep,
+): Promise<void> {
+  const { store } = context;
   switch (step.kind) {
     case 'sign':
-      return signCertificate(runner, certificate);
+      return signCertificate(context, certificate);
     case 'order': {
-      await beginOrder(runner, certificate, step.server);
+      await beginOrder(context, certificate, step.server);
       const updated = store.view().certificates.get(certificate.id);
-      return updated === undefined ? undefined : runOrder(runner, updated, true);
+      return updated === undefined ? undefined : runOrder(context, updated, true);
     }
     case 'continue':
-      return runOrder(runner, certificate, false);
+      return runOrder(context, certificate, false);
     case 'abandon':
-      return abandonOrder(runner, certificate);
+      return abandonOrder(context, certificate);
     case 'ask':
-      return askAboutRenewal(runner, certificate);
+      return askAboutRenewal(context, certificate);
     case 'wait':
   }
 }
 
 /** Signs with the root of the cluster, if that is still the next step. */
-async function signCertificate(runner: Runner, certificate: SiteCertificate): Promise<void> {
-  const { store, clock, random } = runner;
+async function signCertificate(context: StepContext, certificate: SiteCertificate): Promise<void> {
+  const { store, clock, random } = context;
   const { rootAuthority } = requireCluster(store.view());
   const issued = await signForSites(rootAuthority, certificate.names, { nowMs: clock.nowMs(), random });
   await store.update((view) => {
     const current = view.certificates.get(certificate.id);
     const cluster = requireCluster(view);
     if (current === undefined || cluster.rootAuthority !== rootAuthority) return [];
-    if (stepOf(runner, current, view).kind !== 'sign') return [];
+    if (stepOf(context, current, view).kind !== 'sign') return [];
     return [{ kind: 'put', object: withClusterSignature(current, issued, clock.nowMs()) }];
   });
 }
@@ -157,10 +138,10 @@ async function signForSites(
 }
 
 /** Removes an order that is no longer needed. */
-async function abandonOrder(runner: Runner, { id, order }: SiteCertificate): Promise<void> {
-  const { store } = runner;
+async function abandonOrder(context: StepContext, { id, order }: SiteCertificate): Promise<void> {
+  const { store } = context;
   if (order === undefined) return;
-  await removeRecords(runner, { order, acme: store.view().cluster?.spec.acme });
+  await removeRecords(context, { order, acme: store.view().cluster?.spec.acme });
   await store.update((view) => {
     const current = view.certificates.get(id);
     if (current?.order?.startedAtMs !== order.startedAtMs) return [];
@@ -171,10 +152,10 @@ async function abandonOrder(runner: Runner, { id, order }: SiteCertificate): Pro
 
 /** Stores when the authority wants a certificate to be renewed. */
 async function askAboutRenewal(
-  runner: Runner,
+  context: StepContext,
   { id, chainPem, server = '' }: SiteCertificate,
 ): Promise<void> {
-  const { store, clock, random, ask, signal, askAtMs, log } = runner;
+  const { store, clock, random, ask, signal, askAtMs, log } = context;
   const { acme } = requireCluster(store.view()).spec;
   askAtMs.set(id, clock.nowMs() + RENEWAL_INFO_RETRY_MS);
   if (acme === undefined) return;

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { describe, it } from 'node:test';
-import { gitAccess } from '../../../daemon/repositories/core/git-access.ts';
+import { gitAccess } from '../../../../manager/operations/repositories/core/git-access.ts';
 
 const FILES = { knownHosts: '/data/known_hosts', key: "/run/it's/key" };
 const KEY = '-----BEGIN OPENSSH PRIVATE KEY-----\nabc\n-----END OPENSSH PRIVATE KEY-----\n';

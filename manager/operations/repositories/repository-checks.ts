@@ -1,11 +1,10 @@
-import type { Repository, RepositorySpec } from '../../lib/domain/objects.ts';
-import { describeError } from '../../lib/errors.ts';
-import { isSameData } from '../../lib/same-data.ts';
-import type { Clock, Log } from '../../lib/seams.ts';
-import { createDelayedRun } from '../../lib/time/timing.ts';
-import { findFile } from '../../manager/api/core/references.ts';
-import { mayAffect, type Store } from '../../manager/store/store.ts';
-import { createSlots } from '../../platform/slots.ts';
+import type { Repository, RepositorySpec } from '../../../lib/domain/objects.ts';
+import { describeError } from '../../../lib/errors.ts';
+import { isSameData } from '../../../lib/same-data.ts';
+import { createSlots } from '../../../platform/slots.ts';
+import { findFile } from '../../api/core/references.ts';
+import type { Store, StoreView } from '../../store/store.ts';
+import { type Job, type RunnerOptions, startRunner } from '../runner.ts';
 import { afterDeploy, type Comparison, type Finding, nextCheckMs, nextStep } from './core/sync-step.ts';
 import type { WorkingCopies } from './working-copies.ts';
 
@@ -13,14 +12,10 @@ import type { WorkingCopies } from './working-copies.ts';
 const MAX_CONCURRENT_CHECKS = 4;
 /** The shortest time between two checks that webhooks request. */
 const MIN_PAUSE_MS = 5_000;
-/** The maximum time between runs of the loop, because timers have a limit. */
-const MAX_SLEEP_MS = 3_600_000;
+const RETRY_MS = 1_000;
 
-export interface RepositoryLoopOptions {
-  readonly store: Store;
+export interface RepositoryLoopOptions extends RunnerOptions {
   readonly copies: WorkingCopies;
-  readonly clock: Clock;
-  readonly log: Log;
 }
 
 interface Deploy {
@@ -85,19 +80,16 @@ export interface RepositoryLoop {
  */
 export function startRepositoryLoop(options: RepositoryLoopOptions): RepositoryLoop {
   const { store, copies, clock, log } = options;
-  const abort = new AbortController();
-  const { signal } = abort;
   const checkSlots = createSlots(MAX_CONCURRENT_CHECKS);
   const deploySlot = createSlots(1);
   const lastChecks = new Map<string, LastCheck>();
-  const busy = new Set<string>();
   const requested = new Set<string>();
   let isReady = false;
-  const next = createDelayedRun(clock, () => check());
 
   const deploy = async (
     { id, spec, syncRequests }: Repository,
     { comparison, knownHosts, because }: Deploy,
+    signal: AbortSignal,
   ): Promise<void> => {
     log('info', 'Deploying a commit.', { stack: spec.name, commit: comparison.commit, because });
     let problem: string | undefined;
@@ -115,7 +107,7 @@ export function startRepositoryLoop(options: RepositoryLoopOptions): RepositoryL
     }));
   };
 
-  const checkRepository = async (repository: Repository): Promise<void> => {
+  const checkRepository = async (repository: Repository, signal: AbortSignal): Promise<void> => {
     const { id, spec, syncRequests } = repository;
     const { finding, knownHosts } = await checkSlots.run(
       () => readRepository(options, repository, signal),
@@ -136,56 +128,42 @@ export function startRepositoryLoop(options: RepositoryLoopOptions): RepositoryL
     await deploySlot.run(async () => {
       const latest = currentIfUnchanged();
       if (latest !== undefined)
-        await deploy(latest, { comparison: finding, knownHosts, because: step.because });
+        await deploy(latest, { comparison: finding, knownHosts, because: step.because }, signal);
     }, signal);
   };
 
-  const startCheck = (repository: Repository): void => {
+  const checkOf = (repository: Repository): readonly Job[] => {
     const { id, spec } = repository;
-    busy.add(id);
-    requested.delete(id);
-    lastChecks.set(id, { atMs: clock.nowMs(), spec });
-    checkRepository(repository)
-      .catch((thrown: unknown) => {
-        if (signal.aborted) return;
-        log('warn', 'Cannot check a repository.', {
-          stack: spec.name,
-          error: describeError(thrown),
-        });
-      })
-      .finally(() => {
-        busy.delete(id);
-        next.in(0);
-      });
+    const last = lastChecks.get(id);
+    const isSame = last !== undefined && isSameData(last.spec, spec);
+    const regularMs = nextCheckMs(repository, isSame ? last.atMs : undefined);
+    if (regularMs === undefined) return [];
+    const requestedAtMs = requested.has(id) ? (last?.atMs ?? 0) + MIN_PAUSE_MS : regularMs;
+    const run = (signal: AbortSignal): Promise<void> => {
+      requested.delete(id);
+      lastChecks.set(id, { atMs: clock.nowMs(), spec });
+      return checkRepository(repository, signal);
+    };
+    return [{ id, dueAtMs: Math.min(regularMs, requestedAtMs), fields: { stack: spec.name }, run }];
   };
-
-  const check = (): void => {
-    if (!isReady) return;
-    const { repositories } = store.view();
-    for (const id of lastChecks.keys()) {
-      if (repositories.has(id) || busy.has(id)) continue;
+  const removalOf = (id: string): Job => ({
+    id,
+    fields: { repositoryId: id },
+    run() {
       lastChecks.delete(id);
       requested.delete(id);
-      copies.remove(id).catch((thrown: unknown) => {
-        log('warn', 'Cannot remove the working copy of a repository.', { error: describeError(thrown) });
-      });
-    }
-    let wakeAtMs = clock.nowMs() + MAX_SLEEP_MS;
-    for (const repository of repositories.values()) {
-      if (busy.has(repository.id)) continue;
-      const last = lastChecks.get(repository.id);
-      const isSame = last !== undefined && isSameData(last.spec, repository.spec);
-      const regularMs = nextCheckMs(repository, isSame ? last.atMs : undefined);
-      if (regularMs === undefined) continue;
-      const requestedAtMs = requested.has(repository.id) ? (last?.atMs ?? 0) + MIN_PAUSE_MS : regularMs;
-      const atMs = Math.min(regularMs, requestedAtMs);
-      if (atMs <= clock.nowMs()) startCheck(repository);
-      else wakeAtMs = Math.min(wakeAtMs, atMs);
-    }
-    next.in(wakeAtMs - clock.nowMs());
-  };
-  const unwatch = store.watch((changes) => {
-    if (mayAffect(changes, 'repository')) next.in(0);
+      return copies.remove(id);
+    },
+  });
+  const pending = ({ repositories }: StoreView): readonly Job[] => [
+    ...[...lastChecks.keys()].filter((id) => !repositories.has(id)).map(removalOf),
+    ...[...repositories.values()].flatMap(checkOf),
+  ];
+  const runner = startRunner(options, {
+    failure: 'Cannot check a repository, or remove its working copy.',
+    kinds: ['repository'],
+    retryMs: RETRY_MS,
+    pending: (view) => (isReady ? pending(view) : []),
   });
   const clear = async (): Promise<void> => {
     await copies.clear().catch((thrown: unknown) => {
@@ -195,17 +173,15 @@ export function startRepositoryLoop(options: RepositoryLoopOptions): RepositoryL
   // Remove the working copies that a killed daemon may have left behind.
   void clear().then(() => {
     isReady = true;
-    next.in(0);
+    runner.wake();
   });
   return {
     check(id) {
       requested.add(id);
-      next.in(0);
+      runner.wake();
     },
     close() {
-      unwatch();
-      next.close();
-      abort.abort();
+      runner.close();
       void clear();
     },
   };
