@@ -5,7 +5,7 @@ import type { StoreObjectKind } from '../lib/domain/objects.ts';
  * Increase it for every change that earlier versions cannot read; such data is written only once all managers can read
  * it.
  */
-export const LOG_FORMAT = 7;
+export const LOG_FORMAT = 8;
 
 /**
  * The second release's format. It added task edits, four kinds of objects, and fields of services, nodes and the
@@ -18,6 +18,9 @@ const THIRD_KINDS: readonly StoreObjectKind[] = ['volume', 'backup', 'certificat
 
 /** The format that added volumes tracked by the managers, their backups, and web routes with certificates. */
 export const THIRD_FORMAT = 7;
+
+/** The format that added the identities of volumes. */
+export const FOURTH_FORMAT = 8;
 
 export function formatOfKind(kind: StoreObjectKind): number {
   if (THIRD_KINDS.includes(kind)) return THIRD_FORMAT;

@@ -13,6 +13,7 @@ export {
   networkBrokerMethods,
   nodeNetworksMethods,
   raftMethods,
+  volumeBrokerMethods,
   volumeCopiesMethods,
   volumeMovesMethods,
 } from './generated/services.ts';

@@ -1,65 +1,202 @@
 import type { Labels } from '../../lib/domain/objects.ts';
 import { SkepError } from '../../lib/errors.ts';
-import type { VolumeRecord } from './core/volume-record.ts';
+import { hasStorage, isBeingReceived, type VolumeRecord } from './core/volume-record.ts';
 import type { MakeContent, VolumeFolder } from './volume-folder.ts';
+import {
+  createMissing,
+  find,
+  isUsed,
+  removeVolume,
+  runSerially,
+  show,
+  unmountUnused,
+  userNames,
+  type Volume,
+  type VolumeTable,
+} from './volume-table.ts';
 
-interface ContentContext {
-  readonly disk: VolumeFolder;
-  readonly nowMs: () => number;
-  readonly find: (name: string) => VolumeRecord | undefined;
-  readonly isUsed: (name: string) => boolean;
-  readonly runSerially: <Result>(name: string, work: () => Promise<Result>) => Promise<Result>;
-  readonly create: (record: Omit<VolumeRecord, 'createdAtMs'>, make: MakeContent) => Promise<void>;
-  /** Registers a volume that already exists on disk. */
-  readonly add: (record: VolumeRecord) => void;
+/** A volume whose folder has an identity. */
+export type IdentifiedFolder = Volume & { readonly identity: string };
+
+export interface Reading {
+  /** The identity that the managers know; absent = any folder with the name is the volume. */
+  readonly identity?: string | undefined;
+  /** Follows the name of the volume in messages: `is being backed up`. */
+  readonly reason: string;
 }
 
-function requireFree({ find }: ContentContext, name: string): void {
-  if (find(name) === undefined) return;
+function requireFree({ records }: VolumeTable, name: string): void {
+  if (!records.has(name)) return;
   throw new SkepError('ALREADY_EXISTS', `the node already has a volume ${name}`, {
     help: 'choose another name, or first remove the existing volume',
   });
 }
 
-/** Creates volumes with content. A volume appears only when its content is complete. */
+function requireIdentity({ name, identity }: VolumeRecord, expected: string | undefined): void {
+  if (expected === undefined || identity === expected) return;
+  throw new SkepError(
+    'FAILED_PRECONDITION',
+    `volume ${name} is lost: the folder with this name on its node is another volume`,
+    { help: 'skep service ps shows how to go on' },
+  );
+}
+
+/** Stores another record for a volume, which may get another name. */
+async function replace(table: VolumeTable, name: string, record: VolumeRecord): Promise<void> {
+  await table.disk.replace(name, record);
+  table.records.delete(name);
+  table.records.set(record.name, record);
+  table.listeners.call(name, name === record.name);
+  if (name !== record.name) table.listeners.call(record.name, true);
+}
+
+/** Gives the volume an identity if it has none. With `isForService`, also records that a service uses it. */
+async function identify(table: VolumeTable, name: string, isForService: boolean): Promise<IdentifiedFolder> {
+  const record = find(table, name);
+  const identity = record.identity ?? table.newIdentity();
+  if (record.identity === undefined || (isForService && record.isOfService !== true)) {
+    await replace(table, name, { ...record, identity, ...(isForService ? { isOfService: true } : {}) });
+  }
+  return { ...show(table, find(table, name)), identity };
+}
+
+async function startReading(table: VolumeTable, name: string, { identity, reason }: Reading) {
+  const reader = { name, reason };
+  const end = (): Promise<void> => {
+    table.readers.delete(reader);
+    return runSerially(table, name, () => unmountUnused(table, name));
+  };
+  try {
+    const volume = await runSerially(table, name, async () => {
+      requireIdentity(find(table, name), identity);
+      table.readers.add(reader);
+      await table.storage.mount(find(table, name));
+      return identify(table, name, false);
+    });
+    return { volume, end };
+  } catch (thrown) {
+    await end();
+    throw thrown;
+  }
+}
+
+async function replaceContent(
+  table: VolumeTable,
+  name: string,
+  former: { readonly name: string; readonly labels: Labels },
+  make: MakeContent,
+): Promise<void> {
+  const { disk } = table;
+  const record = find(table, name);
+  if (isUsed(table, name)) {
+    throw new SkepError('FAILED_PRECONDITION', `cannot restore volume ${name}: it is in use`, {
+      help: 'first stop the containers that use it',
+    });
+  }
+  if (hasStorage(record)) {
+    throw new SkepError('FAILED_PRECONDITION', `cannot restore volume ${name}: it is on other storage`, {
+      help: 'restore into a new volume with --to NAME, and copy the files from there',
+    });
+  }
+  requireFree(table, former.name);
+  const formerRecord = { ...asCopy(record), ...former, createdAtMs: table.nowMs() };
+  await disk.withTemporary(async (temporary) => {
+    await make(temporary);
+    // Set `returnsTo` first, so that `finishRestores` can undo the rename after a crash.
+    await disk.replace(name, { ...record, returnsTo: name });
+    await disk.replace(name, { ...record, name: former.name, returnsTo: name });
+    await disk.create(record, (folder) => disk.moveContent(temporary, folder));
+    await disk.replace(former.name, formerRecord);
+  });
+  table.records.set(former.name, formerRecord);
+  table.listeners.call(former.name, true);
+}
+
+/** Returns the record of a folder that is set aside, and no longer is the volume of a service. */
+function asCopy({ identity: _, isOfService: _isOfService, ...record }: VolumeRecord): VolumeRecord {
+  return record;
+}
+
+/** Removes an unused volume that is empty, or that an earlier move has not completed. Throws for any other. */
+async function removeLeftover(table: VolumeTable, existing: VolumeRecord): Promise<void> {
+  const { name } = existing;
+  // Storage that is not mounted looks empty.
+  const isEmpty = !hasStorage(existing) && (await table.disk.isEmpty(name));
+  if (!(isBeingReceived(existing) || isEmpty) || isUsed(table, name)) {
+    throw new SkepError(
+      'ALREADY_EXISTS',
+      `the node already has a volume ${name}; remove that one first with skep volume rm ${name} --node NODE`,
+    );
+  }
+  await removeVolume(table, name);
+}
+
 export type VolumeContent = ReturnType<typeof volumeContent>;
 
-export function volumeContent(context: ContentContext) {
-  const { disk, find, isUsed, runSerially, create, add, nowMs } = context;
+/** Returns what copies need: reading a volume, and creating one that appears only when its content is complete. */
+export function volumeContent(table: VolumeTable) {
+  const serially = <Result>(name: string, work: () => Promise<Result>) => runSerially(table, name, work);
   return {
     /** Calls `work` with a folder on the disk of the volumes, which is removed afterwards. */
-    withTemporary: disk.withTemporary,
+    withTemporary: table.disk.withTemporary,
+    /** Returns the volume with its identity, and records that a service uses it. */
+    identify: (name: string) => serially(name, () => identify(table, name, true)),
+    /**
+     * Makes the files that containers see readable at `mountpoint`, and protects the volume from removal, until `end`
+     * is called. Throws if the folder is not the expected volume, or its storage cannot be mounted.
+     */
+    startReading: (name: string, reading: Reading) => startReading(table, name, reading),
     /** Creates a volume with the content that `make` writes. Throws ALREADY_EXISTS if the name is taken. */
     createWith: (name: string, labels: Labels, make: MakeContent) =>
-      runSerially(name, async () => {
-        requireFree(context, name);
-        await create({ name, labels, taskId: '' }, make);
+      serially(name, async () => {
+        requireFree(table, name);
+        await createMissing(table, { name, labels, taskId: '' }, { make });
       }),
-    /** Replaces the content of an unused volume. The old content becomes the volume `former`. */
-    replaceWith: (
-      name: string,
-      former: { readonly name: string; readonly labels: Labels },
-      make: MakeContent,
-    ) =>
-      runSerially(name, async () => {
-        const record = find(name);
-        if (record === undefined) throw new SkepError('NOT_FOUND', `no such volume: ${name}`);
-        if (isUsed(name)) {
-          throw new SkepError('FAILED_PRECONDITION', `cannot restore volume ${name}: it is in use`, {
-            help: 'first stop the containers that use it',
-          });
+    /** Replaces the content of an unused volume, which keeps its identity. The old content becomes `former`. */
+    replaceWith: (name: string, former: Pick<VolumeRecord, 'name' | 'labels'>, make: MakeContent) =>
+      serially(name, () => replaceContent(table, name, former, make)),
+    /** Creates the target volume of a move, or returns the existing one. Throws when another volume has this name. */
+    receive: (name: string, moveId: string, labels: Labels) =>
+      serially(name, async () => {
+        const existing = table.records.get(name);
+        if (existing !== undefined && existing.moveId !== moveId) await removeLeftover(table, existing);
+        await createMissing(table, { name, labels, taskId: '', moveId, isOfService: true });
+        return identify(table, name, true);
+      }),
+    /** Completes a received volume, so that containers can start with it. */
+    complete: (name: string, moveId: string) =>
+      serially(name, async () => {
+        const record = find(table, name);
+        if (record.moveId === moveId) await replace(table, name, { ...record, isComplete: true });
+      }),
+    /** Removes the volume that a failed move has left. */
+    drop: (name: string, moveId: string) =>
+      serially(name, async () => {
+        if (table.records.get(name)?.moveId === moveId) await removeVolume(table, name);
+      }),
+    /**
+     * Refuses new users of a volume until the returned function is called. Throws FAILED_PRECONDITION while the volume
+     * is in use, unless `usersContinue` is set.
+     */
+    lock(name: string, reason: string, { usersContinue } = { usersContinue: false }): () => void {
+      const users = userNames(table, name);
+      if (users.length > 0 && !usersContinue) {
+        throw new SkepError('FAILED_PRECONDITION', `volume ${name} is in use by ${users.join(', ')}`);
+      }
+      const lock = { name, reason };
+      table.locks.add(lock);
+      return () => table.locks.delete(lock);
+    },
+    /** Sets an unused volume aside under another name. Throws unless it has the `identity`, if one is given. */
+    rename: (name: string, newName: string, identity?: string) =>
+      serially(name, async () => {
+        const record = find(table, name);
+        requireIdentity(record, identity);
+        if (isUsed(table, name)) {
+          throw new SkepError('FAILED_PRECONDITION', `cannot rename volume ${name}: it is in use`);
         }
-        requireFree(context, former.name);
-        const formerRecord = { ...record, ...former, createdAtMs: nowMs() };
-        await disk.withTemporary(async (temporary) => {
-          await make(temporary);
-          // Set `returnsTo` first, so that `finishRestores` can undo the rename after a crash.
-          await disk.replace(name, { ...record, returnsTo: name });
-          await disk.replace(name, { ...record, name: former.name, returnsTo: name });
-          await disk.create(record, (folder) => disk.moveContent(temporary, folder));
-          await disk.replace(former.name, formerRecord);
-        });
-        add(formerRecord);
+        requireFree(table, newName);
+        await replace(table, name, { ...asCopy(record), name: newName });
       }),
   };
 }

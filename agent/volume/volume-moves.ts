@@ -5,6 +5,8 @@ import { formatByteSize } from '../../lib/text/units.ts';
 import { timeStamp } from '../../lib/time/stamp.ts';
 import { pause, untilAborted } from '../../platform/system-clock.ts';
 import type {
+  IdentifiedVolume,
+  IdentifyVolumeRequest,
   MovedVolume,
   OfferedVolume,
   OfferVolumeRequest,
@@ -38,7 +40,14 @@ export interface VolumeMovesOptions {
   readonly identity: () => TransferTls & { readonly clusterId: string };
   readonly clock: Clock;
   readonly log: Log;
+  /** Absent = tar and rsync over a connection to the other node. */
+  readonly programs?: CopyPrograms;
 }
+
+/** What a move does with files. */
+export type CopyPrograms = typeof PROGRAMS;
+
+const PROGRAMS = { copyChanges, copyEverything, diskSpaceOf, markRecentFilesStale, sendVolume, syncVolume };
 
 export interface VolumeMoves {
   readonly handlers: Handlers<typeof volumeMovesMethods>;
@@ -88,9 +97,8 @@ function createCopyRemoval({ volumes, clock, log }: Pick<VolumeMovesOptions, 'vo
   };
 }
 
-async function requireSpace(name: string, folder: string, usedBytes: number): Promise<void> {
+function requireSpace(name: string, usedBytes: number, freeBytes: number): void {
   const neededBytes = usedBytes + SPARE_BYTES;
-  const { freeBytes } = await diskSpaceOf(folder);
   if (freeBytes >= neededBytes) return;
   throw new SkepError(
     'RESOURCE_EXHAUSTED',
@@ -98,27 +106,52 @@ async function requireSpace(name: string, folder: string, usedBytes: number): Pr
   );
 }
 
-export function createVolumeMoves({ volumes, identity, clock, log }: VolumeMovesOptions): VolumeMoves {
+/** Returns the name for a volume that is set aside. A volume name has at most 255 characters. */
+function nameAside(name: string, why: 'moved' | 'former', clock: Clock): string {
+  return `${name.slice(0, 200)}_${why}_${timeStamp(clock.nowMs())}`;
+}
+
+async function identifyVolume(
+  { volumes, clock }: VolumeMovesOptions,
+  { name, empty }: IdentifyVolumeRequest,
+): Promise<IdentifiedVolume> {
+  const exists = volumes.list().some((volume) => volume.name === name);
+  const former = empty && exists ? nameAside(name, 'former', clock) : '';
+  if (former !== '') await volumes.rename(name, former);
+  if (empty) await volumes.create({ name, driver: '', labels: {} });
+  if (isBeingReceived(volumes.inspect(name))) {
+    throw new SkepError(
+      'FAILED_PRECONDITION',
+      `volume ${name} of this node is an incomplete copy from a move`,
+    );
+  }
+  return { identity: (await volumes.identify(name)).identity, former };
+}
+
+export function createVolumeMoves(options: VolumeMovesOptions): VolumeMoves {
+  const { volumes, identity, clock, programs = PROGRAMS } = options;
   /** Offers by the path that the other node requests, because one move may include several volumes. */
   const offers = new Map<string, Offer>();
 
   /** The paths of copies whose last round was complete. In all other copies, any file may be out of date. */
   const completeRounds = new Set<string>();
-  const { removeLater, cancel, close } = createCopyRemoval({ volumes, clock, log });
+  const { removeLater, cancel, close } = createCopyRemoval(options);
 
   async function* offer(request: OfferVolumeRequest, { signal }: Call): AsyncGenerator<OfferedVolume> {
     const { name, moveId, toNodeId, exclusive } = request;
-    const { mountpoint, labels, ...volume } = volumes.inspect(name);
-    if (hasStorage(volume)) {
+    if (hasStorage(volumes.inspect(name))) {
       throw new SkepError('FAILED_PRECONDITION', `volume ${name} uses external storage and cannot be moved`, {
         help: 'create it with the same options on the other node',
       });
     }
     const reason = 'is being moved to another node';
-    const unlock = exclusive ? await lockWhenReleased(volumes, name, reason, clock, signal) : () => undefined;
+    const { volume, end } = await volumes.startReading(name, { identity: request.identity, reason });
+    const { mountpoint, labels } = volume;
+    let unlock = (): void => undefined;
     try {
+      if (exclusive) unlock = await lockWhenReleased(volumes, name, reason, clock, signal);
       const sinceMs = clock.nowMs();
-      if (!exclusive) await syncVolume(mountpoint);
+      if (!exclusive) await programs.syncVolume(mountpoint);
       // The receiver needs the size only to check its free space for the first copy, which is not exclusive.
       const usedBytes = exclusive ? 0 : await volumes.usedBytes(name);
       offers.set(pathOf(name, moveId), { folder: mountpoint, toNodeId });
@@ -127,6 +160,7 @@ export function createVolumeMoves({ volumes, identity, clock, log }: VolumeMoves
     } finally {
       offers.delete(pathOf(name, moveId));
       unlock();
+      await end();
     }
   }
 
@@ -143,31 +177,31 @@ export function createVolumeMoves({ volumes, identity, clock, log }: VolumeMoves
     const volumeCopy: VolumeCopy = { source, path, folder, ...parts };
     const wasComplete = completeRounds.delete(path);
     if (!final && (await volumes.isEmpty(name))) {
-      await requireSpace(name, folder, usedBytes);
-      await copyEverything(volumeCopy);
+      requireSpace(name, usedBytes, (await programs.diskSpaceOf(folder)).freeBytes);
+      await programs.copyEverything(volumeCopy);
     } else {
       // With a time of 0, all files are marked, so that all are compared again.
-      if (!wasComplete) await markRecentFilesStale(folder, 0);
-      await copyChanges(volumeCopy);
+      if (!wasComplete) await programs.markRecentFilesStale(folder, 0);
+      await programs.copyChanges(volumeCopy);
     }
     if (!final) {
-      await markRecentFilesStale(folder, sinceMs);
+      await programs.markRecentFilesStale(folder, sinceMs);
       completeRounds.add(path);
       // Sync now, so that the last copy is fast.
-      return syncVolume(folder);
+      return programs.syncVolume(folder);
     }
-    const [difference] = await copyChanges(volumeCopy, true);
+    const [difference] = await programs.copyChanges(volumeCopy, true);
     if (difference !== undefined) {
       throw new SkepError('DATA_LOSS', `the copy of volume ${name} differs from the original: ${difference}`);
     }
-    await syncVolume(folder);
+    await programs.syncVolume(folder);
     return volumes.complete(name, moveId);
   }
 
   async function* receive(request: ReceiveVolumeRequest, { signal }: Call): AsyncGenerator<ReceivedVolume> {
     const { name, moveId, offer: offered } = request;
     cancel(name);
-    const { mountpoint } = await volumes.receive(name, moveId, offered?.labels ?? {});
+    const { mountpoint, identity: ofCopy } = await volumes.receive(name, moveId, offered?.labels ?? {});
     let copiedBytes = 0;
     const end = new AbortController();
     const onBytes = (count: number): void => {
@@ -186,7 +220,7 @@ export function createVolumeMoves({ volumes, identity, clock, log }: VolumeMoves
       }
       // The copy may have failed while the progress was being sent.
       await done;
-      yield { copiedBytes, done: true };
+      yield { copiedBytes, done: true, identity: ofCopy };
     } finally {
       end.abort();
       // Wait until the copy has stopped writing, because the folder may be removed next.
@@ -203,11 +237,11 @@ export function createVolumeMoves({ volumes, identity, clock, log }: VolumeMoves
         await volumes.drop(name, moveId);
         return {};
       },
-      retireVolume: async ({ name }: MovedVolume) => {
-        // A volume name has at most 255 characters.
-        await volumes.rename(name, `${name.slice(0, 200)}_moved_${timeStamp(clock.nowMs())}`);
+      retireVolume: async ({ name, identity: ofOld }: MovedVolume) => {
+        await volumes.rename(name, nameAside(name, 'moved', clock), ofOld);
         return {};
       },
+      identifyVolume: (request) => identifyVolume(options, request),
     },
     close,
     async send(path, nodeId, socket) {
@@ -217,7 +251,7 @@ export function createVolumeMoves({ volumes, identity, clock, log }: VolumeMoves
         throw new SkepError('NOT_FOUND', `no volume is offered to node ${nodeId} under this path`);
       }
       socket.write('HTTP/1.1 101 Switching Protocols\r\nconnection: Upgrade\r\nupgrade: skep-volume\r\n\r\n');
-      await sendVolume(found.folder, kind === 'everything' ? 'everything' : 'changes', socket);
+      await programs.sendVolume(found.folder, kind === 'everything' ? 'everything' : 'changes', socket);
     },
   };
 }

@@ -14,7 +14,7 @@ import { serveTunnels } from '../../agent/tunnel/serve-tunnels.ts';
 import { createVolumeCopies, type VolumeCopies } from '../../agent/volume/backup/volume-copies.ts';
 import { isAnonymous, isBeingReceived } from '../../agent/volume/core/volume-record.ts';
 import { createVolumeMoves, type VolumeMoves } from '../../agent/volume/volume-moves.ts';
-import type { Volume } from '../../agent/volume/volume-store.ts';
+import type { Volume } from '../../agent/volume/volume-table.ts';
 import { createWorker, type Worker } from '../../agent/worker/worker.ts';
 import { DEFAULT_API_PORT } from '../../lib/defaults.ts';
 import { isTerminal, type NodeDescription, type Task } from '../../lib/domain/objects.ts';

@@ -1,7 +1,7 @@
 import { randomBytes } from 'node:crypto';
 import { isLocalContainerId } from '../../agent/container/core/container-record.ts';
 import { isAnonymous, isBeingReceived } from '../../agent/volume/core/volume-record.ts';
-import type { Volume } from '../../agent/volume/volume-store.ts';
+import type { Volume } from '../../agent/volume/volume-table.ts';
 import { failedPrecondition } from '../../lib/errors.ts';
 import { ANONYMOUS_VOLUME_LABEL, passesLabelTest } from '../../lib/text/labels.ts';
 import { LOCAL_DRIVER } from '../../lib/validation/volume-driver.ts';
@@ -15,7 +15,14 @@ import type { Engine } from '../engine.ts';
 const RANDOM_NAME_BYTES = 32;
 
 function toMessage(volume: Volume): VolumeMessage {
-  const { taskId: _, begun: _begun, options = {}, driver = LOCAL_DRIVER, ...fields } = volume;
+  const {
+    taskId: _,
+    begun: _begun,
+    isOfService: _isOfService,
+    options = {},
+    driver = LOCAL_DRIVER,
+    ...fields
+  } = volume;
   return { ...fields, options, driver, scope: 'local', anonymous: isAnonymous(volume) };
 }
 

@@ -8,7 +8,7 @@ import { scaleFromZero } from '../../lib/services/autoscale.ts';
 import type { LoadWindows } from '../../lib/services/load-windows.ts';
 import { createWakeup, type Wakeup } from '../../lib/time/timing.ts';
 import { pause } from '../../platform/system-clock.ts';
-import { LOG_FORMAT } from '../../proto/log-format.ts';
+import { THIRD_FORMAT } from '../../proto/log-format.ts';
 import type {
   ConfirmRequest,
   DescribeRequest,
@@ -333,7 +333,7 @@ function describeCompletely(
   view: StoreView,
   { nodeId, description }: Pick<OpenSession, 'nodeId' | 'description'>,
 ): readonly Change[] {
-  if (commonFormat(view) < LOG_FORMAT || !view.nodes.has(nodeId)) return [];
+  if (commonFormat(view) < THIRD_FORMAT || !view.nodes.has(nodeId)) return [];
   return describeNode(view, nodeId, description);
 }
 

@@ -125,7 +125,7 @@ export function createStore(options: StoreOptions): ReplicatedStore {
     const pending = currentPendingState();
     const readable = isReadableByAll(LOG_FORMAT)
       ? decided
-      : decided.map((change) => withoutLaterFields(pending.view, change));
+      : decided.map((change) => withoutLaterFields(pending.view, change, readableFormat()));
     const { changes, bytes } = asReadFromLog(readable, pending.view, isReadableByAll(SECOND_FORMAT));
     if (bytes > MAX_ENTRY_BYTES) throw tooManyBytes(bytes, changes.length);
     const entry = entryWithSpace(changes.length, bytes, pending.view.index + 1);
@@ -136,10 +136,11 @@ export function createStore(options: StoreOptions): ReplicatedStore {
     scheduleFlush();
   };
 
-  const isReadableByAll = (format: number): boolean => {
+  const readableFormat = (): number => {
     commonLogFormat ??= commonFormat(currentPendingState().view);
-    return commonLogFormat >= format;
+    return commonLogFormat;
   };
+  const isReadableByAll = (format: number): boolean => readableFormat() >= format;
 
   /** Throws if a manager cannot store one of the new objects. Existing objects can always be removed. */
   const checkKinds = (changes: readonly Change[]): void => {

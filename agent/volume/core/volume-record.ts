@@ -9,6 +9,10 @@ export interface VolumeRecord {
   readonly createdAtMs: number;
   /** The task that owns an anonymous volume; empty for a named one. */
   readonly taskId: string;
+  /** Tells this folder from all others with its name. Absent in volumes of earlier versions, until it is needed. */
+  readonly identity?: string;
+  /** True once a service has used the volume, or the managers have chosen it for one. */
+  readonly isOfService?: boolean;
   /** The options of the storage that is mounted while the volume is in use; absent for a folder of the node. */
   readonly options?: Labels;
   /** The executable that provides the storage; absent for `local`. */
@@ -72,7 +76,7 @@ export function parseVolumeRecord(name: string, text: string): VolumeRecord {
     throw damaged(cause);
   }
   if (typeof value !== 'object' || value === null) throw damaged();
-  const { labels, createdAtMs, taskId, options, driver, moveId, isComplete, returnsTo } = value;
+  const { labels, createdAtMs, taskId, options, driver, moveId, isComplete, returnsTo, identity } = value;
   const begun = (['create', 'mount', 'delete'] as const).find((operation) => operation === value.begun);
   if (typeof createdAtMs !== 'number' || typeof taskId !== 'string') throw damaged();
   if (!isLabels(labels) || (options !== undefined && !isLabels(options))) throw damaged();
@@ -81,6 +85,8 @@ export function parseVolumeRecord(name: string, text: string): VolumeRecord {
     labels,
     createdAtMs,
     taskId,
+    ...(typeof identity === 'string' ? { identity } : {}),
+    ...(value.isOfService === true ? { isOfService: true } : {}),
     ...(options === undefined ? {} : { options }),
     ...(typeof driver === 'string' ? { driver } : {}),
     ...(begun === undefined ? {} : { begun }),

@@ -7,6 +7,8 @@ export interface VolumeUser {
   readonly secretOf?: SecretOf;
   /** The name in messages: `web.1.<id>`. */
   readonly name: string;
+  /** Reports whether the container was told to stop and has not ended yet; absent = never. */
+  readonly isStopping?: () => boolean;
 }
 
 export interface WantedVolume {

@@ -1,6 +1,6 @@
 import { changesSecurityModules } from '../../../lib/containers/security-modules.ts';
 import type { NodeSpec, ServiceSpec } from '../../../lib/domain/objects.ts';
-import { LOG_FORMAT, THIRD_FORMAT } from '../../../proto/log-format.ts';
+import { THIRD_FORMAT } from '../../../proto/log-format.ts';
 import { requireFormat } from '../../store/core/manager-formats.ts';
 import type { StoreView } from '../../store/store.ts';
 
@@ -27,7 +27,7 @@ export function requireSupportedSettings(view: Pick<StoreView, 'nodes'>, spec: S
   const hasDriver = task.container.mounts.some(
     (mount) => mount.kind === 'volume' && mount.driver !== undefined,
   );
-  if (hasDriver) requireFormat(view, 'options of volumes', LOG_FORMAT);
+  if (hasDriver) requireFormat(view, 'options of volumes', THIRD_FORMAT);
   if (spec.release !== undefined) requireFormat(view, `${spec.release.kind} updates`, THIRD_FORMAT);
   if (spec.ingress !== undefined) requireFormat(view, 'domains', THIRD_FORMAT);
   if (spec.deployCommands !== undefined) requireFormat(view, 'commands for deploys', THIRD_FORMAT);
@@ -42,5 +42,5 @@ export function requireSupportedNodeSettings(
   { name, drainDeadlineMs }: NodeSpec,
 ): void {
   if (drainDeadlineMs !== undefined) requireFormat(view, 'drain deadlines');
-  if (name !== undefined) requireFormat(view, 'node names', LOG_FORMAT);
+  if (name !== undefined) requireFormat(view, 'node names', THIRD_FORMAT);
 }

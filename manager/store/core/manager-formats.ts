@@ -1,7 +1,7 @@
 import { nodeName } from '../../../lib/cluster/nodes.ts';
 import type { Change, Node, StoreObject, StoreObjectKind } from '../../../lib/domain/objects.ts';
 import { SkepError } from '../../../lib/errors.ts';
-import { SECOND_FORMAT } from '../../../proto/log-format.ts';
+import { FOURTH_FORMAT, SECOND_FORMAT, THIRD_FORMAT } from '../../../proto/log-format.ts';
 import type { StoreView } from '../store.ts';
 import { findObject } from './indexes.ts';
 
@@ -40,8 +40,10 @@ export function requireFormat(view: Nodes, feature: string, format = SECOND_FORM
   );
 }
 
-/** The paths of fields that release 0.2.0 of Skep does not know, by kind of object. */
-const LATER_FIELDS: Partial<Readonly<Record<StoreObjectKind, readonly (readonly string[])[]>>> = {
+/** The paths of fields, by kind of object. */
+type FieldPaths = Partial<Readonly<Record<StoreObjectKind, readonly (readonly string[])[]>>>;
+
+const THIRD_FIELDS: FieldPaths = {
   cluster: [['spec', 'keptSettings'], ['spec', 'acme'], ['backupKey'], ['acmeAccounts']],
   node: [
     ['spec', 'name'],
@@ -55,6 +57,22 @@ const LATER_FIELDS: Partial<Readonly<Record<StoreObjectKind, readonly (readonly 
     ['status', 'lostWithNode'],
   ],
 };
+
+const FOURTH_FIELDS: FieldPaths = {
+  node: [['description', 'volumeDetails']],
+  service: [['hasSeparateVolumes']],
+  volume: [['identity'], ['lineage'], ['removedNodeName']],
+  backup: [
+    ['last', 'lineage'],
+    ['lastGood', 'lineage'],
+  ],
+};
+
+/** The fields that each format added to existing kinds of objects. */
+const LATER_FIELDS: ReadonlyMap<number, FieldPaths> = new Map([
+  [THIRD_FORMAT, THIRD_FIELDS],
+  [FOURTH_FORMAT, FOURTH_FIELDS],
+]);
 
 type Fields = Readonly<Record<string, unknown>>;
 
@@ -72,16 +90,18 @@ function withoutField(value: object, [name = '', ...path]: readonly string[]): o
 }
 
 /**
- * Returns the change without the fields that release 0.2.0 does not know. While a manager may run that release, no
+ * Returns the change without the fields of formats after `format`. While a manager can read only that format, no
  * manager stores these fields, so that all copies of the state are equal. A field that the stored object already has
  * is kept, because all managers supported it when it was stored. The common format can drop after that, while a new
  * manager has not yet reported its format.
  */
-export function withoutLaterFields(view: StoreView, change: Change): Change {
+export function withoutLaterFields(view: StoreView, change: Change, format: number): Change {
   if (change.kind === 'remove') return change;
   const { kind, id } = change.object;
   const stored = findObject(view, kind, id);
-  const fields = (LATER_FIELDS[kind] ?? []).filter((path) => !hasField(stored, path));
+  const fields = [...LATER_FIELDS]
+    .flatMap(([since, paths]) => (since > format ? (paths[kind] ?? []) : []))
+    .filter((path) => !hasField(stored, path));
   return { kind: 'put', object: fields.reduce<object>(withoutField, change.object) as StoreObject };
 }
 

@@ -15,13 +15,14 @@ const plain = (name: string) => ({ name, driver: 'local', labels: {} });
 describe('the volumes of a node', { skip }, () => {
   it('remain after a restart, with labels and content', async (test) => {
     const place = volumePlace(test);
-    await (await place.open()).create({ name: 'db', driver: '', labels: { tier: 'gold' } });
+    const made = await (await place.open()).create({ name: 'db', driver: '', labels: { tier: 'gold' } });
     place.write(place.data('db', 'row'), 'one');
     const volume = (await place.open()).inspect('db');
     assert.deepEqual(volume, {
       name: 'db',
       labels: { tier: 'gold' },
       createdAtMs: NOW_MS,
+      identity: made.identity,
       taskId: '',
       mountpoint: place.data('db'),
       users: [],
