@@ -33,6 +33,8 @@ function createLogReader(path: string, allFiles: readonly LogFile[], start: LogP
   let files: readonly LogFile[] = allFiles.slice(start.index);
   let offset = start.offset;
   const olderClosed = closeFiles(allFiles.slice(0, start.index));
+  // A failure is reported when the reader is closed, and must not end the daemon before that.
+  olderClosed.catch(() => undefined);
 
   /** Skips the oldest file. */
   async function skip(): Promise<void> {
