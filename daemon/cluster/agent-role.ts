@@ -313,13 +313,14 @@ function describeNode(
     engineLabels: options.labels,
     images: engine.images
       .list()
-      .map(({ id, references, digests, localReferences, localNamedAtMs, sizeBytes }) => ({
+      .map(({ id, references, digests, localReferences, localNamedAtMs, sizeBytes, config }) => ({
         imageId: id,
         references,
         digests,
         localReferences,
         localNamedAtMs,
         sizeBytes,
+        ...(config.volumes.length === 0 ? {} : { volumes: config.volumes.slice(0, MAX_IMAGE_VOLUMES) }),
       })),
     dataPathAddress: state.dataPathAddress,
     hostRoutes,
@@ -332,6 +333,8 @@ function describeNode(
   };
 }
 
+/** A node reports at most this many declared volumes of each image. */
+const MAX_IMAGE_VOLUMES = 16;
 /** A node reports at most this many volumes to the managers. */
 const MAX_REPORTED_VOLUMES = 1_000;
 

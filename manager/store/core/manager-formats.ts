@@ -40,7 +40,7 @@ export function requireFormat(view: Nodes, feature: string, format = SECOND_FORM
   );
 }
 
-/** The paths of fields, by kind of object. */
+/** The paths of fields, by kind of object. A path through a list applies to each item. */
 type FieldPaths = Partial<Readonly<Record<StoreObjectKind, readonly (readonly string[])[]>>>;
 
 const THIRD_FIELDS: FieldPaths = {
@@ -59,7 +59,10 @@ const THIRD_FIELDS: FieldPaths = {
 };
 
 const FOURTH_FIELDS: FieldPaths = {
-  node: [['description', 'volumeDetails']],
+  node: [
+    ['description', 'volumeDetails'],
+    ['description', 'images', 'volumes'],
+  ],
   service: [['hasSeparateVolumes']],
   volume: [['identity'], ['lineage'], ['removedNodeName']],
   backup: [
@@ -77,11 +80,15 @@ const LATER_FIELDS: ReadonlyMap<number, FieldPaths> = new Map([
 type Fields = Readonly<Record<string, unknown>>;
 
 function hasField(value: unknown, [name, ...path]: readonly string[]): boolean {
+  // A list that was never stored is decoded as an empty one.
+  if (Array.isArray(value))
+    return value.some((item) => name === undefined || hasField(item, [name, ...path]));
   if (name === undefined || typeof value !== 'object' || value === null) return value !== undefined;
   return hasField((value as Fields)[name], path);
 }
 
 function withoutField(value: object, [name = '', ...path]: readonly string[]): object {
+  if (Array.isArray(value)) return value.map((item: object) => withoutField(item, [name, ...path]));
   const { [name]: inner, ...others } = value as Fields;
   if (path.length === 0 || typeof inner !== 'object' || inner === null) {
     return inner === undefined ? value : others;

@@ -94,6 +94,7 @@ export function nodeImage(imageId: string, ...references: readonly string[]): No
     digests: [],
     localReferences: references,
     localNamedAtMs: [],
+    volumes: [],
     sizeBytes: 1_000_000,
   };
 }

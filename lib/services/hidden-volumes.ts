@@ -1,0 +1,82 @@
+import { imageVolumeTargets } from '../containers/anonymous-volumes.ts';
+import type { ContainerSpec, Mount } from '../domain/container-spec.ts';
+import type { Node, NodeImage, Service, TaskSpec } from '../domain/objects.ts';
+import { tryOr } from '../errors.ts';
+import { formatReference, parseReference } from '../images/image-reference.ts';
+import { lastName, normalizePath } from '../text/normalize-path.ts';
+import { containersOf } from './sidecars.ts';
+
+/** A path below a named volume that the image covers with an anonymous volume. */
+interface HiddenPath {
+  readonly path: string;
+  readonly volume: string;
+}
+
+/** Returns the declared volumes of an image whose innermost surrounding mount is a named volume. */
+function hiddenPaths(mounts: readonly Mount[], volumes: readonly string[]): readonly HiddenPath[] {
+  const innermostFirst = mounts
+    .map((mount) => ({ mount, prefix: `${normalizePath(mount.target)}/` }))
+    .sort((left, right) => right.prefix.length - left.prefix.length);
+  return imageVolumeTargets(mounts, { volumes }).flatMap((path) => {
+    const mount = innermostFirst.find(({ prefix }) => path.startsWith(prefix))?.mount;
+    return mount?.kind === 'volume' && mount.source !== '' ? [{ path, volume: mount.source }] : [];
+  });
+}
+
+/** Returns a test for the image that a container runs: by its pinned ID or digest, or else by its name. */
+function imageTest({ image, imageId }: ContainerSpec): (candidate: NodeImage) => boolean {
+  if (imageId !== undefined) return (candidate) => candidate.imageId === imageId;
+  const digest = image.split('@')[1];
+  if (digest !== undefined) return ({ digests }) => digests.some((text) => text.endsWith(`@${digest}`));
+  const name = tryOr(() => formatReference(parseReference(image)), image);
+  return ({ references }) => references.includes(name);
+}
+
+function declaredVolumes(nodes: readonly Node[], container: ContainerSpec): readonly string[] {
+  const isImage = imageTest(container);
+  return nodes.flatMap(({ description }) => description?.images.find(isImage)?.volumes ?? []);
+}
+
+/** Reports whether a task mounts a named volume; with `name`, that volume. */
+export function mountsNamedVolume(task: TaskSpec, name?: string): boolean {
+  return containersOf(task).some((container) => hasNamedVolume(container, name));
+}
+
+function hasNamedVolume({ mounts }: ContainerSpec, name?: string): boolean {
+  return mounts.some(
+    (mount) =>
+      mount.kind === 'volume' && mount.source !== '' && (name === undefined || mount.source === name),
+  );
+}
+
+/**
+ * Returns a warning for each VOLUME of an image that is below a named volume, or only below `volumeName`. The files
+ * there seem to be in the named volume, but are lost with the task. Images that no node has yet cause no warnings.
+ */
+export function hiddenVolumeWarnings(
+  nodes: Iterable<Node>,
+  task: TaskSpec,
+  volumeName?: string,
+): readonly string[] {
+  const containers = containersOf(task).filter((container) => hasNamedVolume(container, volumeName));
+  if (containers.length === 0) return [];
+  const allNodes = [...nodes];
+  return containers
+    .flatMap((container) => hiddenPaths(container.mounts, declaredVolumes(allNodes, container)))
+    .filter(({ volume }) => volumeName === undefined || volume === volumeName)
+    .map(
+      ({ path, volume }) =>
+        `the files in ${path} are not in volume ${volume}, because the image has VOLUME ${path}: they are not backed up or moved, and are deleted with the task. Save them with skep cp, then mount a volume there: source=${volume}_${lastName(path).replaceAll(/[^\w.-]/g, '_')},target=${path}`,
+    );
+}
+
+/** Returns the warnings about the files that a backup of this volume lacks. */
+export function hiddenInVolume(
+  cluster: { readonly nodes: ReadonlyMap<string, Node>; readonly services: ReadonlyMap<string, Service> },
+  volumeName: string,
+): readonly string[] {
+  const warnings = [...cluster.services.values()].flatMap(({ spec }) =>
+    hiddenVolumeWarnings(cluster.nodes.values(), spec.task, volumeName),
+  );
+  return [...new Set(warnings)];
+}
