@@ -3,6 +3,7 @@ import type { CreateServiceRequest } from '../../../proto/messages.ts';
 import type { Context } from '../../context.ts';
 import { booleanFlag, type Flags } from '../../flag-values.ts';
 import type { SkepCommand } from '../../usage.ts';
+import { warnAboutHiddenVolumes } from '../hidden-volumes.ts';
 import { readInputs } from '../read-inputs.ts';
 import { awaitConvergence } from './convergence.ts';
 import { addCreateOptions, specOfCreate } from './core/service-flags.ts';
@@ -44,6 +45,7 @@ export async function createService(
     operation: 'create',
     quiet: isQuiet,
   });
+  await warnAboutHiddenVolumes(context, [service], warnings);
 }
 
 const EXAMPLES = `

@@ -13,6 +13,7 @@ import { formatRevisionDifference } from '../../format/service-list.ts';
 import { type SkepCommand, UsageError } from '../../usage.ts';
 import { awaitDone, type OperationState } from '../await-done.ts';
 import { actOnEach, forEachReference } from '../each.ts';
+import { warnAboutHiddenVolumes } from '../hidden-volumes.ts';
 import { CHANGES_EXIT_CODE, planWith } from '../print-plan.ts';
 import { readInputs } from '../read-inputs.ts';
 import { awaitConvergence } from './convergence.ts';
@@ -109,10 +110,13 @@ export async function updateService(context: Context, reference: string, flags: 
   const answer = context.control().updateService(request, SERVICE_CALL);
   // The managers query the registry only when the image changes.
   const isImageChanged = request.spec?.task.container.image !== before.spec.task.container.image;
-  const { warnings } = await (isImageChanged ? withRegistryNotice(context, request, answer) : answer);
+  const { service, warnings } = await (isImageChanged
+    ? withRegistryNotice(context, request, answer)
+    : answer);
   for (const warning of warnings) context.terminal.writeError(`Warning: ${warning}\n`);
   context.terminal.writeOut(`${reference}\n`);
   await awaitUpdate(context, before, request.rollback ? 'rollback' : 'update', waitOptions(flags));
+  if (isImageChanged) await warnAboutHiddenVolumes(context, [service], warnings);
 }
 
 interface Scale {

@@ -21,6 +21,7 @@ import { formatInspection } from '../../format/list.ts';
 import { formatDifferences } from '../../format/plan.ts';
 import { loginFor } from '../../registry/credentials.ts';
 import type { SkepCommand } from '../../usage.ts';
+import { warnAboutHiddenVolumesOf } from '../hidden-volumes.ts';
 import { CHANGES_EXIT_CODE, planWith } from '../print-plan.ts';
 import { SERVICE_CALL } from '../service/registry-flags.ts';
 import { withBuiltImages, withLastImages } from './build-images.ts';
@@ -112,6 +113,7 @@ export async function deployStack(context: Context, name: string, flags: Flags):
     terminal.writeOut(`No changes in ${name}\n`);
   if (booleanFlag(flags, 'detach') === true) return;
   await awaitStack(context, name, parts, { checkTime, isQuiet: booleanFlag(flags, 'quiet') === true });
+  await warnAboutHiddenVolumesOf(context, ({ id }) => parts.some((part) => part.id === id), warnings);
 }
 
 export function addDeploy(parent: SkepCommand, context: Context): void {

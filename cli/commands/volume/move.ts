@@ -1,4 +1,5 @@
 import { SkepError } from '../../../lib/errors.ts';
+import { mountsNamedVolume } from '../../../lib/services/hidden-volumes.ts';
 import { containersOf } from '../../../lib/services/sidecars.ts';
 import { formatByteSize } from '../../../lib/text/units.ts';
 import type { ClusterVolume } from '../../../proto/messages.ts';
@@ -6,6 +7,7 @@ import type { Context, ControlClient } from '../../context.ts';
 import { type Flags, textFlag } from '../../flag-values.ts';
 import type { SkepCommand } from '../../usage.ts';
 import { awaitDone, type OperationState } from '../await-done.ts';
+import { warnAboutHiddenVolumesOf } from '../hidden-volumes.ts';
 
 /** Returns the progress of a move, such as `copying data, 45% of 1.2GB`. */
 export function movingLine({ volume, name, copiedBytes = 0, totalBytes = 0 }: ClusterVolume): OperationState {
@@ -35,6 +37,7 @@ async function findVolume(control: ControlClient, name: string): Promise<Cluster
 /** Moves a volume with its tasks, and waits for the result. Throws if the volume was not moved. */
 async function moveVolume(context: Context, name: string, toNode: string, flags: Flags): Promise<void> {
   const control = context.control();
+  await warnAboutHiddenVolumesOf(context, ({ spec }) => mountsNamedVolume(spec.task, name));
   await control.moveVolume({ name, toNode, fromNode: textFlag(flags, 'from') ?? '' });
   context.terminal.writeOut(`${name}\n`);
   if (flags.detach === true) return;

@@ -17,6 +17,7 @@ import { scheduleWarnings } from '../../../lib/schedules/schedule.ts';
 import { withReplicasOf, withStateOf } from '../../../lib/services/autoscale.ts';
 import { newDeployment, withDeployment, withoutCommands } from '../../../lib/services/deploy-commands.ts';
 import { withCurrentContents } from '../../../lib/services/file-versions.ts';
+import { hiddenVolumeWarnings } from '../../../lib/services/hidden-volumes.ts';
 import { isJob, replicasOf } from '../../../lib/services/service-mode.ts';
 import { containerNamed, withSidecarContainers } from '../../../lib/services/sidecars.ts';
 import { formatChoice } from '../../../lib/specification/autoscale-fields.ts';
@@ -175,6 +176,7 @@ function resolveSpec(
       ...dependencyWarnings(view, spec),
       ...ingressWarnings(view, spec),
       ...scheduleWarnings(spec),
+      ...hiddenVolumeWarnings(view.nodes.values(), spec.task),
     ],
   };
 }

@@ -1,5 +1,6 @@
 import type { Backup, BackupResult } from '../../../lib/domain/objects.ts';
 import { describeError, hasCode, SkepError } from '../../../lib/errors.ts';
+import { hiddenInVolume } from '../../../lib/services/hidden-volumes.ts';
 import { pause } from '../../../platform/system-clock.ts';
 import type { CopyOrder, NodeProgress, Storage } from '../../../proto/backup-messages.ts';
 import type { ServerStreamMethod } from '../../../proto/method.ts';
@@ -107,7 +108,8 @@ async function makeBackup(
       () => undefined,
       (thrown: unknown) => `old backups were not removed: ${describeError(thrown)}`,
     );
-    const warnings = [warning, problem].filter((text) => text !== undefined).join('; ');
+    const hidden = hiddenInVolume(store.view(), volume);
+    const warnings = [warning, ...hidden, problem].filter((text) => text !== undefined).join('; ');
     return {
       nodeId: node.id,
       backupId,

@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { Service, Task } from '../../../lib/domain/objects.ts';
 import type { ListTasksRequest } from '../../../proto/messages.ts';
+import { node, nodeImage } from '../../manager/api/cluster-samples.ts';
 import { withDaemon } from '../daemon-double.ts';
 import { sampleService, sampleTask } from '../sample-objects.ts';
 import { respondWithTasks } from '../task-responses.ts';
@@ -90,6 +91,20 @@ describe('waiting for a service', () => {
       const { exitCode, stderr } = await run(['service', 'scale', '--quiet', 'web=2', 'web2=2']);
       assert.equal(exitCode, 1);
       assert.equal(stderr.split('restart policy').length, 3, stderr);
+    });
+  });
+});
+
+describe('waiting for a service whose image a node has to pull', () => {
+  it('ends with a warning if a VOLUME of the image hides a part of a mounted volume', async () => {
+    const mounts = [{ kind: 'volume' as const, source: 'nest', target: '/data', readOnly: false }];
+    const container = { ...ONCE.spec.task.container, imageId: 'sha256:1', mounts };
+    const service = { ...ONCE, spec: { ...ONCE.spec, task: { ...ONCE.spec.task, container } } };
+    const images = [{ ...nodeImage('sha256:1'), volumes: ['/data/db'] }];
+    const listNodes = async () => ({ nodes: [node('h1', { description: { images } })] });
+    await withDaemon({ control: { ...clusterOf(service, DONE), listNodes } }, async ({ run }) => {
+      const { stderr } = await run(['service', 'create', 'web:1']);
+      assert.match(stderr, /^Warning: web: the files in \/data\/db are not in volume nest/);
     });
   });
 });

@@ -1,0 +1,41 @@
+import type { Service } from '../../lib/domain/objects.ts';
+import { hiddenVolumeWarnings, mountsNamedVolume } from '../../lib/services/hidden-volumes.ts';
+import type { Context } from '../context.ts';
+
+/**
+ * Warns about files that the services seem to keep in a named volume, but do not. `shown` has the warnings of the
+ * managers, which know nothing about an image before a node has pulled it.
+ */
+export async function warnAboutHiddenVolumes(
+  context: Context,
+  services: readonly Service[],
+  shown: readonly string[] = [],
+): Promise<void> {
+  const withVolumes = services.filter(({ spec }) => mountsNamedVolume(spec.task));
+  if (withVolumes.length === 0) return;
+  // The command must not fail for the sake of a warning.
+  const { nodes } = await context
+    .control()
+    .listNodes({})
+    .catch(() => ({ nodes: [] }));
+  for (const { spec } of withVolumes) {
+    for (const warning of hiddenVolumeWarnings(nodes, spec.task)) {
+      const line = `${spec.name}: ${warning}`;
+      if (!shown.includes(warning) && !shown.includes(line))
+        context.terminal.writeError(`Warning: ${line}\n`);
+    }
+  }
+}
+
+/** Like {@link warnAboutHiddenVolumes}, for the services of the cluster that `isSelected` accepts. */
+export async function warnAboutHiddenVolumesOf(
+  context: Context,
+  isSelected: (service: Service) => boolean,
+  shown: readonly string[] = [],
+): Promise<void> {
+  const { services } = await context
+    .control()
+    .listServices({})
+    .catch(() => ({ services: [] }));
+  await warnAboutHiddenVolumes(context, services.filter(isSelected), shown);
+}

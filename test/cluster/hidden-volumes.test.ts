@@ -1,0 +1,49 @@
+import assert from 'node:assert/strict';
+import { writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { after, before, describe, it } from 'node:test';
+import { execInHost } from '../../cli/playground/playground.ts';
+import { bringUp, requireSkep, skep, skip, type TestCluster } from './test-cluster.ts';
+
+/** A folder on the disk of the test host. */
+const KEPT = '/var/lib/skep/kept';
+const STACK = `services:
+  db: {image: "nested:1", volumes: ["nest:/data"], stop_grace_period: 0s}
+volumes: {nest: {}}
+`;
+
+describe("an image's VOLUME below a named volume", { skip }, () => {
+  let cluster: TestCluster;
+  before(async () => {
+    cluster = await bringUp('hidden', { managers: 1, workers: 1 });
+    const changes = ['VOLUME /data/db', 'CMD ["sleep", "100000"]'].flatMap((line) => ['--change', line]);
+    const archive = join(cluster.folder, 'hello-web-1.tar');
+    await requireSkep(cluster, 'h1', 'image', 'import', archive, 'nested:1', ...changes);
+    await execInHost(cluster.name, 'h1', ['mkdir', '-p', KEPT]);
+  });
+  after(() => cluster?.close());
+
+  async function assertOneWarning(line: string): Promise<void> {
+    const { exitCode, stderr } = await skep(cluster, 'h1', ...line.split(' '));
+    assert.equal(exitCode, 0, stderr);
+    assert.equal(
+      stderr.match(/^Warning: .*the files in \/data\/db are not in volume/gm)?.length,
+      1,
+      `${line}: ${stderr}`,
+    );
+  }
+
+  it('causes a warning when the service is created, updated, backed up and moved', async () => {
+    const options = '--stop-grace-period 0s --mount source=nest,target=/data --constraint node.hostname==h1';
+    await assertOneWarning(`service create --name db ${options} nested:1`);
+    await assertOneWarning(`volume backup nest --to ${KEPT}`);
+    await assertOneWarning('service update --detach --constraint-rm node.hostname==h1 db');
+    await assertOneWarning('service move db --to h2');
+  });
+
+  it('causes a warning when a stack is deployed', async () => {
+    const file = join(cluster.folder, 'nested.yml');
+    writeFileSync(file, STACK);
+    await assertOneWarning(`stack deploy -c ${file} shop`);
+  });
+});
