@@ -3,6 +3,7 @@ export type {
   BackupReference,
   BackupState,
   CopyOrder,
+  ExpectedBackup,
   NodeProgress,
   RemoveBackupsOrder,
   RestoreBackupRequest,
@@ -11,6 +12,7 @@ export type {
   SnapshotVolumeRequest,
   Storage,
   StoredBackup,
+  StoredBackupList,
   VolumeProgress,
   VolumeSnapshot,
 } from './generated/skep.js';

@@ -1,25 +1,54 @@
 import type { Clock, Log } from '../../../lib/seams.ts';
-import type { CopyOrder, NodeProgress } from '../../../proto/backup-messages.ts';
+import type { CopyOrder, NodeProgress, Storage } from '../../../proto/backup-messages.ts';
+import type { IdentifiedFolder, Reading } from '../volume-content.ts';
 import type { VolumeStore } from '../volume-store.ts';
-import type { StorageFolders } from './open-storage.ts';
+import type { BackupPrograms } from './backup-programs.ts';
+import { type CurrentVolume, currentVolumeOf } from './core/stored-backups.ts';
 import type { VolumeUsers } from './volume-users.ts';
 
 /** The dependencies of all volume copies on a node. */
 export interface CopyContext {
   readonly volumes: VolumeStore;
   readonly users: VolumeUsers;
-  readonly folders: StorageFolders;
+  readonly programs: BackupPrograms;
   readonly nodeName: string;
   readonly clock: Clock;
   readonly log: Log;
   /** When the last partial copy began, by volume name. A partial copy is made while containers still write. */
   readonly partialSinceMs: Map<string, number>;
+  /** The copies that read a volume, whose content a restore must not replace meanwhile. */
+  readonly readers: Set<{ readonly name: string; readonly reason: string }>;
 }
 
 export type CopyResult = Partial<NodeProgress>;
 export interface CopyCall {
   readonly signal: AbortSignal;
   readonly reportProgress: (progress: CopyResult) => void;
+}
+
+/** Calls `work` while the folder of a volume has the files that its containers see, and cannot be removed. */
+export async function whileReading<Result>(
+  { volumes, readers }: CopyContext,
+  name: string,
+  reading: Reading,
+  work: (folder: IdentifiedFolder) => Promise<Result>,
+): Promise<Result> {
+  const reader = { name, reason: reading.reason };
+  readers.add(reader);
+  try {
+    const { volume, end } = await volumes.startReading(name, reading);
+    return await work(volume).finally(end);
+  } finally {
+    readers.delete(reader);
+  }
+}
+
+/** Returns what this node knows of the volume of a storage, which may be on another node. */
+export function currentVolumeIn({ volumes }: CopyContext, storage: Storage): CurrentVolume {
+  return currentVolumeOf(
+    storage,
+    volumes.list().find(({ name }) => name === storage.volume),
+  );
 }
 
 /** Calls `work` while the volume's containers are running, paused or stopped, depending on `during`. */

@@ -1,164 +1,222 @@
-import { dirname } from 'node:path';
 import { SkepError } from '../../../lib/errors.ts';
-import { runProgram } from '../../../platform/run-program.ts';
-import type { CopyOrder, RemoveBackupsOrder, Storage, StoredBackup } from '../../../proto/backup-messages.ts';
-import { syncVolume } from '../volume-copy.ts';
-import { type CopyCall, type CopyContext, type CopyResult, withUsers } from './copy-context.ts';
+import type {
+  CopyOrder,
+  RemoveBackupsOrder,
+  Storage,
+  StoredBackupList,
+} from '../../../proto/backup-messages.ts';
+import type { Repository, Saved } from './backup-programs.ts';
+import {
+  type CopyCall,
+  type CopyContext,
+  type CopyResult,
+  currentVolumeIn,
+  whileReading,
+  withUsers,
+} from './copy-context.ts';
 import {
   backupsAmong,
+  backupToCompare,
+  type CurrentVolume,
+  currentVolumeOf,
   isOfRun,
-  nodeOf,
-  readSnapshots,
+  listedBackups,
+  missingBackupWarning,
   type Snapshot,
   snapshotsToRemove,
+  suddenlyEmptyError,
   tagsOf,
+  vanishedStorageError,
 } from './core/stored-backups.ts';
-import { withStorage } from './open-storage.ts';
-import {
-  failureOf,
-  type Message,
-  openRepository,
-  type Repository,
-  runRestic,
-  runResticUnchecked,
-} from './restic.ts';
 
-const TOUCH_TIMEOUT_MS = 10 * 60_000;
-const EXIT_SOME_FILES_UNREAD = 3;
+const MISSED_FILES =
+  'some files changed or disappeared while they were copied; --pause or --stop prevents that';
 
-export async function snapshotsIn(repository: Repository, signal: AbortSignal): Promise<readonly Snapshot[]> {
-  let found: readonly Snapshot[] = [];
-  const onMessage = (message: unknown): void => {
-    found = readSnapshots(message);
-  };
-  await runRestic(repository, ['snapshots', '--json', '--no-lock'], { signal, onMessage });
-  return found;
+/** A backup whose volume is readable and whose storage is open. */
+interface OpenBackup extends CopyCall {
+  readonly context: CopyContext;
+  readonly order: CopyOrder;
+  readonly repository: Repository;
+  /** What the storage had before. */
+  readonly snapshots: readonly Snapshot[];
+  readonly folder: string;
+  readonly current: CurrentVolume;
+  readonly lineage: string;
 }
 
-/** Returns the size and the number of files of a backup. */
-async function sizeOf(repository: Repository, id: string, signal: AbortSignal): Promise<CopyResult> {
-  let size: CopyResult = {};
-  const onMessage = (message: Message): void => {
-    size = { totalBytes: Number(message.total_size), fileCount: Number(message.total_file_count) };
-  };
-  await runRestic(repository, ['stats', id, '--json', '--no-lock'], { signal, onMessage });
-  return size;
+function withOpenBackup(
+  context: CopyContext,
+  order: CopyOrder,
+  call: CopyCall,
+  work: (backup: OpenBackup) => Promise<CopyResult>,
+): Promise<CopyResult> {
+  const { volume, identity, storage, expected } = order;
+  if (storage === undefined) throw new SkepError('INVALID_ARGUMENT', 'no backup storage was specified');
+  return whileReading(context, volume, { identity, reason: 'is being backed up' }, (folder) =>
+    context.programs.withRepository(storage, call.signal, async (repository) => {
+      const exists = await repository.exists();
+      if (!exists && expected !== undefined) throw vanishedStorageError(storage, expected);
+      if (!exists) await repository.create();
+      const snapshots = exists ? await repository.snapshots() : [];
+      const current = currentVolumeOf(storage, folder);
+      const lineage = current.lineage ?? folder.identity;
+      return work({
+        ...call,
+        context,
+        order,
+        repository,
+        snapshots,
+        folder: folder.mountpoint,
+        current,
+        lineage,
+      });
+    }),
+  );
+}
+
+/** Throws unless a backup without files is good: the last one had none either, or the user accepts it. */
+async function requireMayBeEmpty({ order, repository, snapshots, current }: OpenBackup): Promise<void> {
+  const last = order.allowsEmpty === true ? undefined : backupToCompare(snapshots, current, order.id);
+  if (last === undefined) return;
+  const { fileCount } = await repository.sizeOf(last.id);
+  if (fileCount > 0) throw suddenlyEmptyError(order.volume, last, fileCount);
 }
 
 /** Saves the files of a volume. A partial copy may miss files that change meanwhile. */
 async function save(
-  { volumes, nodeName }: CopyContext,
-  repository: Repository,
-  { id, volume, during }: CopyOrder,
-  { reportProgress, signal }: CopyCall,
-  isPartial: boolean,
-): Promise<CopyResult> {
-  let result: CopyResult = {};
-  const onMessage = (message: Message): void => {
-    const count = (name: string): number => Number(message[name] ?? 0);
-    if (message.message_type === 'status') {
-      reportProgress({ copiedBytes: count('bytes_done'), totalBytes: count('total_bytes') });
-    } else if (message.message_type === 'summary') {
-      const totalBytes = count('total_bytes_processed');
-      const fileCount = count('total_files_processed');
-      result = { backupId: String(message.snapshot_id), totalBytes, fileCount };
-    }
-  };
-  const tags = tagsOf(id, nodeName, isPartial).flatMap((tag) => ['--tag', tag]);
-  const args = ['backup', 'data', '--json', '--one-file-system', '--host', volume, ...tags];
-  const cwd = dirname(volumes.inspect(volume).mountpoint);
-  const end = await runResticUnchecked(repository, args, { signal, onMessage, cwd });
-  if (end.code === 0 && !end.isTimedOut) return result;
-  const isUsable = end.code === EXIT_SOME_FILES_UNREAD && (isPartial || during === 'run');
-  if (!isUsable) throw failureOf(end, repository);
-  const warning = 'some files changed or disappeared while they were copied; --pause or --stop prevents that';
-  return { ...result, warning };
-}
-
-/**
- * Makes restic reread the files that changed since `sinceMs`. Restic would miss a change that came right after it read
- * the file, within the same tick of the file system's clock.
- */
-async function markChangedSince(folder: string, sinceMs: number): Promise<void> {
-  const since = `@${Math.floor(sinceMs / 1_000) - 1}`;
-  // `chmod u+` leaves the mode as it is, and only updates the ctime.
-  const args = [folder, '-xdev', '-type', 'f', '-newerct', since, '-exec', 'chmod', 'u+', '--', '{}', '+'];
-  await runProgram('find', args, { timeoutMs: TOUCH_TIMEOUT_MS });
-}
-
-function storageOf({ storage }: CopyOrder): Storage {
-  if (storage === undefined) throw new SkepError('INVALID_ARGUMENT', 'no backup storage was specified');
-  return storage;
+  backup: OpenBackup,
+  { isPartial, readsAll }: { readonly isPartial: boolean; readonly readsAll: boolean },
+): Promise<Saved> {
+  const { context, order, repository, folder, lineage, signal, reportProgress } = backup;
+  const isEmpty = !(await context.programs.hasFiles(folder, signal));
+  if (isEmpty) await requireMayBeEmpty(backup);
+  return repository.save({
+    folder,
+    tags: tagsOf({ runId: order.id, nodeName: context.nodeName, lineage, isPartial, isEmpty }),
+    readsAll,
+    mayMissFiles: isPartial || order.during === 'run',
+    onProgress: (copiedBytes, totalBytes) => reportProgress({ copiedBytes, totalBytes }),
+  });
 }
 
 /** Runs the user's command, and copies most of the volume while its containers still run. */
-export function prepareBackup(context: CopyContext, order: CopyOrder, call: CopyCall): Promise<CopyResult> {
-  const { users, folders, clock, partialSinceMs } = context;
+export async function prepareBackup(
+  context: CopyContext,
+  order: CopyOrder,
+  call: CopyCall,
+): Promise<CopyResult> {
+  const { users, clock, partialSinceMs } = context;
   const { volume, before, during } = order;
-  return withStorage(storageOf(order), folders, async (repository) => {
-    await openRepository(repository, { signal: call.signal, create: true });
-    if (before !== '') await users.run(volume, before, call.signal);
+  return withOpenBackup(context, order, call, async (backup) => {
+    // Fails before the services are stopped.
+    if (during === 'stop') await users.requireReleasable(volume);
+    if (before !== '') {
+      call.reportProgress({ isInCommand: true });
+      await users.run(order, call.signal);
+      call.reportProgress({ isInCommand: false });
+    }
     if (during === 'run') return {};
     const sinceMs = clock.nowMs();
-    await save(context, repository, order, call, true);
+    await save(backup, { isPartial: true, readsAll: false });
     partialSinceMs.set(volume, sinceMs);
     return {};
   });
 }
 
-/** Makes the backup, or finds the backup that an interrupted call has made. */
-export function makeBackup(context: CopyContext, order: CopyOrder, call: CopyCall): Promise<CopyResult> {
-  const { volumes, folders, partialSinceMs } = context;
-  const { volume, during, id } = order;
-  const { signal } = call;
-  const { mountpoint } = volumes.inspect(volume);
-  return withStorage(storageOf(order), folders, async (repository) => {
-    await openRepository(repository, { signal, create: true });
-    const earlier = backupsAmong(await snapshotsIn(repository, signal)).find((backup) => isOfRun(backup, id));
-    if (earlier !== undefined)
-      return { backupId: earlier.id, ...(await sizeOf(repository, earlier.id, signal)) };
-    let made: CopyResult = {};
-    const copy = async (): Promise<CopyResult> => {
-      if (during !== 'run') await syncVolume(mountpoint);
-      const sinceMs = partialSinceMs.get(volume);
-      if (sinceMs !== undefined) await markChangedSince(mountpoint, sinceMs);
-      partialSinceMs.delete(volume);
-      made = await save(context, repository, order, call, false);
-      return made;
-    };
-    return withUsers(context, order, signal, copy).catch(async (thrown: unknown) => {
-      // Discard the backup, because another container may have written to the volume during the copy.
-      if (made.backupId !== undefined) await runRestic(repository, ['forget', made.backupId], { signal });
-      throw thrown;
+/** Saves the changes since the partial copy, or all files if there is none. */
+async function saveFinally(backup: OpenBackup): Promise<Saved> {
+  const { context, order, folder } = backup;
+  const { programs, partialSinceMs } = context;
+  if (order.during !== 'run') await programs.syncVolume(folder);
+  const sinceMs = partialSinceMs.get(order.volume);
+  let readsAll = false;
+  if (sinceMs !== undefined) {
+    // Other storage may refuse the marks.
+    await programs.markChangedSince(folder, sinceMs).catch(() => {
+      readsAll = true;
     });
+  }
+  const saved = await save(backup, { isPartial: false, readsAll });
+  partialSinceMs.delete(order.volume);
+  return saved;
+}
+
+/** Makes the backup, or finds the backup that an interrupted call has made. */
+export async function makeBackup(
+  context: CopyContext,
+  order: CopyOrder,
+  call: CopyCall,
+): Promise<CopyResult> {
+  return withOpenBackup(context, order, call, async (backup) => {
+    const { repository, snapshots, lineage } = backup;
+    const earlier = backupsAmong(snapshots).find((candidate) => isOfRun(candidate, order.id));
+    let made: Saved | undefined = earlier && {
+      id: earlier.id,
+      missesFiles: false,
+      ...(await repository.sizeOf(earlier.id)),
+    };
+    try {
+      made ??= await withUsers(context, order, call.signal, async () => {
+        made = await saveFinally(backup);
+        return made;
+      });
+      // The files may have vanished after `save` looked for them.
+      if (made.fileCount === 0) await requireMayBeEmpty(backup);
+    } catch (thrown) {
+      // The backup is empty, or another container may have written to the volume during the copy.
+      if (made !== undefined) await repository.forget([made.id]);
+      throw thrown;
+    }
+    const { id: backupId, totalBytes, fileCount, missesFiles } = made;
+    const warning = [missingBackupWarning(snapshots, order.expected), missesFiles ? MISSED_FILES : undefined]
+      .filter((text) => text !== undefined)
+      .join('; ');
+    return { backupId, totalBytes, fileCount, lineage, ...(warning === '' ? {} : { warning }) };
+  });
+}
+
+export function noBackupError({ volume, to }: Storage): SkepError {
+  return new SkepError('NOT_FOUND', `${to} has no backup of volume ${volume}`, {
+    help: `skep volume backup ls --from ${to} lists its volumes; --node chooses the node that reads a folder`,
+  });
+}
+
+/** Calls `work` with the snapshots in a storage. Throws NOT_FOUND if the volume was never backed up there. */
+export function withSnapshots<Result>(
+  { programs }: CopyContext,
+  storage: Storage,
+  signal: AbortSignal,
+  work: (snapshots: readonly Snapshot[], repository: Repository) => Promise<Result>,
+): Promise<Result> {
+  return programs.withRepository(storage, signal, async (repository) => {
+    if (!(await repository.exists())) throw noBackupError(storage);
+    return work(await repository.snapshots(), repository);
   });
 }
 
 /** Removes named backups, expired ones, and incomplete ones of interrupted calls. */
 export function removeBackups(
-  { folders }: CopyContext,
+  context: CopyContext,
   order: RemoveBackupsOrder,
   { signal }: CopyCall,
 ): Promise<CopyResult> {
-  return withStorage(order.storage, folders, async (repository) => {
-    await openRepository(repository, { signal, create: false });
-    const ids = snapshotsToRemove(await snapshotsIn(repository, signal), order);
-    // Removes locks of programs that have ended.
-    await runRestic(repository, ['unlock'], { signal });
-    if (ids.length > 0) await runRestic(repository, ['forget', ...ids], { signal });
-    await runRestic(repository, ['prune'], { signal });
+  return withSnapshots(context, order.storage, signal, async (snapshots, repository) => {
+    const ids = snapshotsToRemove(snapshots, order, currentVolumeIn(context, order.storage));
+    if (ids.length > 0) await repository.forget(ids);
+    await repository.prune();
     return {};
   });
 }
 
-export function findBackups(
-  { folders }: CopyContext,
+export async function findBackups(
+  context: CopyContext,
   storage: Storage,
   signal: AbortSignal,
-): Promise<readonly StoredBackup[]> {
-  return withStorage(storage, folders, async (repository) => {
-    await openRepository(repository, { signal, create: false });
-    const found = backupsAmong(await snapshotsIn(repository, signal));
-    return found.map((item) => ({ id: item.id, createdAtMs: item.createdAtMs, nodeName: nodeOf(item) }));
-  });
+): Promise<StoredBackupList> {
+  if (storage.volume === '')
+    return { backups: [], volumes: await context.programs.volumesIn(storage, signal) };
+  return withSnapshots(context, storage, signal, async (snapshots) => ({
+    backups: listedBackups(snapshots, currentVolumeIn(context, storage)),
+    volumes: [],
+  }));
 }

@@ -1,17 +1,20 @@
 import { randomBytes } from 'node:crypto';
-import { mkdir, rm, stat, writeFile } from 'node:fs/promises';
-import { join } from 'node:path';
+import { mkdir, readdir, rm, stat, writeFile } from 'node:fs/promises';
+import { basename, dirname, join } from 'node:path';
 import { SSH_KEY } from '../../../lib/backups/credentials.ts';
 import { parseDestination } from '../../../lib/backups/destination.ts';
 import { SkepError } from '../../../lib/errors.ts';
+import { runUntilExit } from '../../../platform/run-program.ts';
 import type { Storage } from '../../../proto/backup-messages.ts';
-import { resticCommand } from './core/restic-command.ts';
-import type { Repository } from './restic.ts';
+import { type ResticFiles, reasonOf, resticCommand, sftpArguments } from './core/restic-command.ts';
+import { OPEN_TIMEOUT_MS, type ResticAccess } from './restic.ts';
+
+const MAX_LISTING_CHARACTERS = 4_000_000;
 
 export interface StorageFolders {
   /** On disk: restic's cache, and the host keys of SSH servers. */
   readonly cache: string;
-  /** In memory on most machines: private SSH keys, while they are used. */
+  /** In memory on most machines: private SSH keys while they are used, and the commands that run. */
   readonly temporary: string;
 }
 
@@ -26,28 +29,83 @@ async function requireFolder(to: string): Promise<void> {
   });
 }
 
-/** Calls `work` with the backups of a volume. Files with credentials are removed afterwards. */
-export async function withStorage<Result>(
-  { volume, to, key, environment }: Storage,
+/** Calls `work` with the files for a storage. Those with credentials are removed afterwards. */
+async function withFiles<Result>(
+  { to, environment }: Storage,
   { cache, temporary }: StorageFolders,
-  work: (repository: Repository) => Promise<Result>,
+  work: (files: ResticFiles) => Promise<Result>,
 ): Promise<Result> {
   await requireFolder(to);
   await mkdir(cache, { recursive: true, mode: 0o700 });
-  const { [SSH_KEY]: sshKey, ...others } = environment;
+  const sshKey = environment[SSH_KEY];
   const keyFile = join(temporary, `key-${randomBytes(8).toString('hex')}`);
   if (sshKey !== undefined) {
     await mkdir(temporary, { recursive: true, mode: 0o700 });
     await writeFile(keyFile, sshKey, { mode: 0o600 });
   }
   try {
-    const command = resticCommand(to, volume, {
+    return await work({
       cacheFolder: join(cache, 'cache'),
       knownHosts: join(cache, 'known_hosts'),
       ...(sshKey === undefined ? {} : { sshKey: keyFile }),
     });
-    return await work({ ...command, to, secrets: { ...others, RESTIC_PASSWORD: key } });
   } finally {
     await rm(keyFile, { force: true });
   }
+}
+
+/** Calls `work` with the access to the backups of a volume. */
+export function withStorage<Result>(
+  storage: Storage,
+  folders: StorageFolders,
+  work: (access: ResticAccess) => Promise<Result>,
+): Promise<Result> {
+  const { volume, to, key } = storage;
+  const { [SSH_KEY]: _, ...others } = storage.environment;
+  return withFiles(storage, folders, (files) =>
+    work({ ...resticCommand(to, volume, files), to, secrets: { ...others, RESTIC_PASSWORD: key } }),
+  );
+}
+
+/** Returns the names of the volumes that have a repository in a storage. Each repository has a file `config`. */
+export function volumesIn(
+  storage: Storage,
+  folders: StorageFolders,
+  signal: AbortSignal,
+): Promise<readonly string[]> {
+  const { to } = storage;
+  const destination = parseDestination(to);
+  return withFiles(storage, folders, async (files) => {
+    if (destination.kind === 's3') {
+      throw new SkepError(
+        'FAILED_PRECONDITION',
+        `cannot list the volumes in ${to}: restic cannot list a bucket`,
+        {
+          help: 'each volume is a folder there, which the console or a client of the S3 service shows',
+        },
+      );
+    }
+    if (destination.kind === 'folder') {
+      const names = await readdir(destination.path);
+      const configs = await Promise.all(
+        names.map((name) => stat(join(destination.path, name, 'config')).catch(() => undefined)),
+      );
+      return names.filter((_, index) => configs[index]?.isFile()).sort();
+    }
+    const { code, stdout, stderr } = await runUntilExit('sftp', sftpArguments(destination, files), {
+      // `@` hides the command, and `-` ignores that nothing matches.
+      input: `@cd "${destination.path}"\n-@ls -1 */config\n`,
+      timeoutMs: OPEN_TIMEOUT_MS,
+      maxCharacters: MAX_LISTING_CHARACTERS,
+      signal,
+    });
+    if (code !== 0) {
+      const reason = reasonOf(stderr.trim().split('\n')[0] ?? '') || 'it does not respond';
+      throw new SkepError('FAILED_PRECONDITION', `cannot list the volumes in ${to}: ${reason}`, {
+        help: 'check the address, and specify the private key with --credentials',
+      });
+    }
+    const paths = stdout.split('\n').filter((line) => line.endsWith('/config'));
+    return paths.map((path) => basename(dirname(path))).sort();
+  });
 }

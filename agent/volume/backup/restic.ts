@@ -4,7 +4,7 @@ import { failedPrecondition, SkepError, systemCodeOf, toCancellation, tryOr } fr
 import { problemOf, type ResticCommand, resticError } from './core/restic-command.ts';
 
 /** The timeout for opening a repository, because restic itself would retry for much longer. */
-const OPEN_TIMEOUT_MS = 40_000;
+export const OPEN_TIMEOUT_MS = 40_000;
 /** A run that reads and writes less than this in a period is stuck. */
 const MIN_IO_BYTES = 64 * 1024;
 const PROGRESS_PERIOD_MS = 3 * 60_000;
@@ -12,8 +12,8 @@ const PROGRESS_PERIOD_MS = 3 * 60_000;
 const INTERRUPT_TIMEOUT_MS = 10_000;
 const MAX_STDERR_CHARACTERS = 16_384;
 
-/** The backups of one volume in a storage. */
-export interface Repository extends ResticCommand {
+/** How restic reaches the backups of one volume in a storage. */
+export interface ResticAccess extends ResticCommand {
   /** The address for messages. */
   readonly to: string;
   /** The password and the credentials. They are passed in the environment, which only root can read. */
@@ -77,9 +77,8 @@ function readMessages(child: ChildProcess, onMessage: NonNullable<ResticRun['onM
   child.stdout?.on('end', () => read(rest));
 }
 
-/** Runs restic to its end. Throws when it is missing or the signal aborts. */
-export async function runResticUnchecked(
-  { args, environment, secrets }: Repository,
+async function runOnce(
+  { args, environment, secrets }: ResticAccess,
   subcommand: readonly string[],
   { signal, cwd, timeoutMs, onMessage }: ResticRun,
 ): Promise<ResticEnd> {
@@ -126,32 +125,32 @@ function missingProgram(cause: unknown): SkepError {
   });
 }
 
+/** Runs restic to its end. Throws when it is missing or the signal aborts. */
+export async function runResticUnchecked(
+  access: ResticAccess,
+  subcommand: readonly string[],
+  run: ResticRun,
+): Promise<ResticEnd> {
+  const end = await runOnce(access, subcommand, run);
+  if (end.code === 0 || end.isTimedOut || problemOf(end.stderr) !== 'locked') return end;
+  // Restic obeys the lock of a killed program for ever. `unlock` removes only those of programs that have ended.
+  await runOnce(access, ['unlock'], { signal: run.signal, timeoutMs: OPEN_TIMEOUT_MS });
+  return runOnce(access, subcommand, run);
+}
+
 /** Runs restic, and throws unless it succeeds. */
 export async function runRestic(
-  repository: Repository,
+  access: ResticAccess,
   subcommand: readonly string[],
   run: ResticRun,
 ): Promise<void> {
-  const end = await runResticUnchecked(repository, subcommand, run);
-  if (end.code !== 0 || end.isTimedOut) throw failureOf(end, repository);
+  const end = await runResticUnchecked(access, subcommand, run);
+  if (end.code !== 0 || end.isTimedOut) throw failureOf(end, access);
 }
 
-export function failureOf({ stderr, isTimedOut }: ResticEnd, { to }: Repository): SkepError {
+export function failureOf({ stderr, isTimedOut }: ResticEnd, { to }: ResticAccess): SkepError {
   if (!isTimedOut) return resticError(stderr, to);
   return new SkepError('DEADLINE_EXCEEDED', `the backup storage ${to} does not respond`, {
     help: 'check that the node that has the volume can reach this address',
   });
-}
-
-/** Checks that the storage answers and that the key opens it. With `create`, prepares a new storage. */
-export async function openRepository(
-  repository: Repository,
-  { signal, create }: { readonly signal: AbortSignal; readonly create: boolean },
-): Promise<void> {
-  const run = { signal, timeoutMs: OPEN_TIMEOUT_MS };
-  const end = await runResticUnchecked(repository, ['cat', 'config', '--no-lock'], run);
-  if (end.code === 0) return;
-  const isNew = !end.isTimedOut && problemOf(end.stderr) === 'missing';
-  if (!isNew || !create) throw failureOf(end, repository);
-  await runRestic(repository, ['init'], run);
 }

@@ -1,14 +1,18 @@
-import { mkdir, readdir, rm, writeFile } from 'node:fs/promises';
+import { readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { describeError, failedPrecondition, SkepError } from '../../../lib/errors.ts';
+import { DEFAULT_BEFORE_TIMEOUT_MS } from '../../../lib/backups/before-command.ts';
+import { describeError, failedPrecondition, SkepError, toCancellation } from '../../../lib/errors.ts';
 import type { Clock, Log } from '../../../lib/seams.ts';
+import { formatDuration } from '../../../lib/text/units.ts';
 import { createSerialQueue } from '../../../platform/slots.ts';
 import { pause } from '../../../platform/system-clock.ts';
+import type { CopyOrder } from '../../../proto/backup-messages.ts';
 import type { StreamInput } from '../../../proto/messages.ts';
 import type { Call, Handlers } from '../../../proto/method.ts';
 import type { containerMethods } from '../../../proto/services.ts';
 import type { Executor } from '../../executor/executor.ts';
 import type { VolumeStore } from '../volume-store.ts';
+import type { BackupPrograms, WatchedCommand } from './backup-programs.ts';
 
 /** How long the tasks of a volume may take to release it after they have ended. */
 const MAX_RELEASE_MS = 20_000;
@@ -42,15 +46,18 @@ export async function lockWhenReleased(
 export interface VolumeUsersOptions {
   readonly volumes: Pick<VolumeStore, 'inspect' | 'lock'>;
   readonly containers: () => ContainerCalls;
-  /** Contains a file for each paused container, so that it can be unpaused after a crash of the daemon. */
-  readonly folder: string;
+  readonly programs: Pick<BackupPrograms, 'recordPause' | 'watchCommand'>;
   readonly clock: Clock;
   readonly log: Log;
 }
 
+type BeforeCommand = Pick<CopyOrder, 'volume' | 'before' | 'beforeService' | 'beforeTimeoutMs'>;
+
 export interface VolumeUsers {
-  /** Runs a command with a shell in a container that uses the volume. Throws when it fails. */
-  run(volume: string, command: string, signal: AbortSignal): Promise<void>;
+  /** Runs a command with a shell in a container that uses the volume. Throws when it fails or takes too long. */
+  run(command: BeforeCommand, signal: AbortSignal): Promise<void>;
+  /** Throws if a container that is not running has the volume, because it keeps the volume until it is removed. */
+  requireReleasable(volume: string): Promise<void>;
   /** Calls `work` while all containers of the volume are paused. Throws if another container started meanwhile. */
   whilePaused<Result>(volume: string, work: () => Promise<Result>): Promise<Result>;
   whileUnused<Result>(volume: string, signal: AbortSignal, work: () => Promise<Result>): Promise<Result>;
@@ -78,6 +85,8 @@ export async function resumeLeftovers(
 interface RunningUser {
   readonly reference: string;
   readonly id: string;
+  /** Empty for a container without a service. */
+  readonly serviceName: string;
   /** True if a copy has paused the container. */
   readonly isPaused: boolean;
 }
@@ -89,9 +98,12 @@ function callOf(signal: AbortSignal): Call {
 /** A call that must finish, even when the backup is canceled. */
 const UNCANCELED = callOf(new AbortController().signal);
 
-/** Runs a shell command in a container. Returns its exit code and the end of its standard error. */
+/**
+ * Runs a shell command in a container. Returns its exit code and the end of its standard error. When the signal
+ * aborts, the command is killed with the processes that it has started.
+ */
 async function runWithShell(
-  containers: ContainerCalls,
+  { containers, programs }: VolumeUsersOptions,
   reference: string,
   command: string,
   signal: AbortSignal,
@@ -104,15 +116,21 @@ async function runWithShell(
   };
   let errors = '';
   let exitCode: number | undefined;
-  for await (const answer of containers.exec(requests(), callOf(signal))) {
-    if (answer.stream === 'stderr') errors = (errors + Buffer.from(answer.data)).slice(-MAX_STDERR);
-    exitCode = answer.exitCode ?? exitCode;
+  let watched: WatchedCommand | undefined;
+  try {
+    for await (const answer of containers().exec(requests(), callOf(signal))) {
+      if (answer.pid !== undefined) watched = await programs.watchCommand(answer.pid);
+      if (answer.stream === 'stderr') errors = (errors + Buffer.from(answer.data)).slice(-MAX_STDERR);
+      exitCode = answer.exitCode ?? exitCode;
+    }
+  } finally {
+    await (exitCode === undefined ? watched?.kill() : watched?.forget());
   }
   return { exitCode, errors };
 }
 
 /** Pauses containers for copies. Copies can overlap, so a container resumes when the last of them has ended. */
-function createPauses({ volumes, containers, folder, log }: VolumeUsersOptions) {
+function createPauses({ volumes, containers, programs, log }: VolumeUsersOptions) {
   const copiesByContainer = new Map<string, number>();
   const runSerially = createSerialQueue();
 
@@ -123,7 +141,8 @@ function createPauses({ volumes, containers, folder, log }: VolumeUsersOptions) 
         .inspect({ reference, size: false }, UNCANCELED)
         .catch(() => undefined);
       const isPaused = found?.state === 'paused' && copiesByContainer.has(found.id);
-      if (found?.state === 'running' || isPaused) running.push({ reference, id: found.id, isPaused });
+      if (found?.state === 'running' || isPaused)
+        running.push({ reference, id: found.id, serviceName: found.serviceName, isPaused });
     }
     return running;
   };
@@ -133,8 +152,7 @@ function createPauses({ volumes, containers, folder, log }: VolumeUsersOptions) 
       paused.push(user);
       copiesByContainer.set(user.id, (copiesByContainer.get(user.id) ?? 0) + 1);
       if (user.isPaused) continue;
-      await mkdir(folder, { recursive: true, mode: 0o700 });
-      await writeFile(join(folder, user.id), '');
+      await programs.recordPause(user.id, true);
       await containers().pause({ reference: user.reference }, UNCANCELED);
     }
   };
@@ -150,7 +168,7 @@ function createPauses({ volumes, containers, folder, log }: VolumeUsersOptions) 
       .catch((thrown: unknown) => {
         log('debug', 'Cannot unpause a container.', { reference, error: describeError(thrown) });
       });
-    await rm(join(folder, id), { force: true });
+    await programs.recordPause(id, false);
   };
 
   return {
@@ -161,27 +179,61 @@ function createPauses({ volumes, containers, folder, log }: VolumeUsersOptions) 
   };
 }
 
+async function runCommand(
+  options: VolumeUsersOptions,
+  users: readonly RunningUser[],
+  { volume, before, beforeService, beforeTimeoutMs = DEFAULT_BEFORE_TIMEOUT_MS }: BeforeCommand,
+  signal: AbortSignal,
+): Promise<void> {
+  const user = users.find(
+    ({ isPaused, serviceName }) =>
+      !isPaused && (beforeService === undefined || serviceName === beforeService),
+  );
+  if (user === undefined) {
+    const ofService = beforeService === undefined ? '' : ` of service ${beforeService}`;
+    throw failedPrecondition(`no running container${ofService} uses volume ${volume}`, {
+      help: 'the pre-backup command needs a running container that uses the volume: start the service, or omit the command',
+    });
+  }
+  const { reference } = user;
+  const timeout = new AbortController();
+  const cancelTimer = options.clock.schedule(beforeTimeoutMs, () => {
+    const problem = `the pre-backup command did not end within ${formatDuration(beforeTimeoutMs)}, and was killed`;
+    const help = `try it with skep exec ${reference}, or allow more time with --before-timeout`;
+    timeout.abort(new SkepError('DEADLINE_EXCEEDED', problem, { help }));
+  });
+  const either = AbortSignal.any([signal, timeout.signal]);
+  const { exitCode, errors } = await runWithShell(options, reference, before, either).finally(cancelTimer);
+  if (exitCode === 0) return;
+  if (either.aborted) throw toCancellation(either);
+  const reason = errors.trim().split('\n').at(-1) || 'no error output';
+  throw failedPrecondition(
+    `the pre-backup command failed with exit code ${exitCode ?? 'unknown'}: ${reason}`,
+    {
+      help: `try it with skep exec ${reference}`,
+    },
+  );
+}
+
+async function requireReleasable({ volumes, containers }: VolumeUsersOptions, volume: string): Promise<void> {
+  for (const reference of volumes.inspect(volume).users) {
+    const found = await containers()
+      .inspect({ reference, size: false }, UNCANCELED)
+      .catch(() => undefined);
+    if (found?.taskId !== '' || !['created', 'exited', 'dead'].includes(found.state)) continue;
+    throw failedPrecondition(`volume ${volume} is in use by the stopped container ${reference}`, {
+      help: `only services are stopped for a copy; remove the container on its node: skep rm ${reference}`,
+    });
+  }
+}
+
 export function createVolumeUsers(options: VolumeUsersOptions): VolumeUsers {
-  const { volumes, containers, clock } = options;
+  const { volumes, clock } = options;
   const { runningUsers, pauseAll, resumeAll } = createPauses(options);
 
   return {
-    async run(volume, command, signal) {
-      const user = (await runningUsers(volume)).find(({ isPaused }) => !isPaused);
-      if (user === undefined) {
-        throw failedPrecondition(`no running container uses volume ${volume}`, {
-          help: 'the pre-backup command needs a running container that uses the volume: start the service, or omit the command',
-        });
-      }
-      const { reference } = user;
-      const { exitCode, errors } = await runWithShell(containers(), reference, command, signal);
-      if (exitCode === 0) return;
-      const reason = errors.trim().split('\n').at(-1) || 'no error output';
-      throw failedPrecondition(
-        `the pre-backup command failed with exit code ${exitCode ?? 'unknown'}: ${reason}`,
-        { help: `try it with skep exec ${reference}` },
-      );
-    },
+    run: async (command, signal) => runCommand(options, await runningUsers(command.volume), command, signal),
+    requireReleasable: (volume) => requireReleasable(options, volume),
     async whilePaused(volume, work) {
       const unlock = volumes.lock(volume, LOCK_REASON, { usersContinue: true });
       const paused: RunningUser[] = [];
@@ -202,6 +254,7 @@ export function createVolumeUsers(options: VolumeUsersOptions): VolumeUsers {
       }
     },
     async whileUnused(volume, signal, work) {
+      await requireReleasable(options, volume);
       const unlock = await lockWhenReleased(volumes, volume, LOCK_REASON, clock, signal);
       try {
         return await work();

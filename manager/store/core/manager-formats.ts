@@ -66,6 +66,10 @@ const FOURTH_FIELDS: FieldPaths = {
   service: [['hasSeparateVolumes']],
   volume: [['identity'], ['lineage'], ['removedNodeName']],
   backup: [
+    ['spec', 'beforeService'],
+    ['spec', 'beforeTimeoutMs'],
+    ['run', 'allowsEmpty'],
+    ['run', 'allowsNewStorage'],
     ['last', 'lineage'],
     ['lastGood', 'lineage'],
   ],

@@ -46,7 +46,7 @@ async function nodeWithData(test: TestContext) {
   ]);
   const copies = await createVolumeCopies({
     ...{ volumes: store, nodeName: 'h1', clock: systemClock, log: () => undefined },
-    containers: () => assert.fail('no container is asked'),
+    containers: () => ({ inspect: () => Promise.reject(new Error('no such container')) }) as never,
     cacheFolder: join(place.folder, 'cache'),
     keyFolder: join(place.folder, 'keys'),
     pausedFolder: join(place.folder, 'paused'),

@@ -2,7 +2,6 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { createVolumeUsers } from '../../../agent/volume/backup/volume-users.ts';
 import { notFound } from '../../../lib/errors.ts';
-import { makeFolder } from '../../harness/folder.ts';
 
 describe('a copy of a volume with paused containers', () => {
   it('releases its lock if the volume was removed meanwhile', async () => {
@@ -24,7 +23,7 @@ describe('a copy of a volume with paused containers', () => {
     assert.equal(locks, 0);
   });
 
-  it('keeps a container paused until the last of its copies has ended', async (test) => {
+  it('keeps a container paused until the last of its copies has ended', async () => {
     let state = 'running';
     const change = (from: string, to: string) => async () => {
       assert.equal(state, from);
@@ -37,7 +36,7 @@ describe('a copy of a volume with paused containers', () => {
         pause: change('running', 'paused'),
         unpause: change('paused', 'running'),
       }),
-      folder: makeFolder(test),
+      programs: { recordPause: async () => undefined },
     } as never);
     let second = Promise.resolve('');
     const first: Promise<void> = users.whilePaused(

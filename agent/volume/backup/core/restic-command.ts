@@ -1,5 +1,9 @@
-import { destinationOfVolume, parseDestination } from '../../../../lib/backups/destination.ts';
-import { SkepError } from '../../../../lib/errors.ts';
+import {
+  type Destination,
+  destinationOfVolume,
+  parseDestination,
+} from '../../../../lib/backups/destination.ts';
+import { SkepError, tryOr } from '../../../../lib/errors.ts';
 
 /** Files that the node provides for restic and ssh. */
 export interface ResticFiles {
@@ -22,6 +26,33 @@ const SSH_OPTIONS = [
   'StrictHostKeyChecking=accept-new',
 ];
 
+function sshOptions({ knownHosts }: ResticFiles): readonly string[] {
+  return [...SSH_OPTIONS, `UserKnownHostsFile=${knownHosts} ~/.ssh/known_hosts`];
+}
+
+/** Returns the arguments with which sftp runs the commands of its standard input on a server. */
+export function sftpArguments(
+  { user, host, port }: Extract<Destination, { kind: 'sftp' }>,
+  files: ResticFiles,
+): readonly string[] {
+  const options = [
+    ...sshOptions(files),
+    ...(port === undefined ? [] : [`Port=${port}`]),
+    ...(user === '' ? [] : [`User=${user}`]),
+  ];
+  return [
+    ...options.flatMap((option) => ['-o', option]),
+    ...(files.sshKey === undefined ? [] : ['-i', files.sshKey, '-o', 'IdentitiesOnly=yes']),
+    ...['-b', '-', host.includes(':') ? `[${host}]` : host],
+  ];
+}
+
+/** Reports whether restic can restore holes in files, from the output of `restic version`. */
+export function restoresHoles(version: string): boolean {
+  const [, major = '0', minor = '0'] = /^restic (\d+)\.(\d+)/.exec(version) ?? [];
+  return Number(major) > 0 || Number(minor) >= 15;
+}
+
 /** Returns the arguments and variables with which restic finds the backups of a volume, except for the password. */
 export function resticCommand(to: string, volume: string, files: ResticFiles): ResticCommand {
   const destination = destinationOfVolume(parseDestination(to), volume);
@@ -29,7 +60,7 @@ export function resticCommand(to: string, volume: string, files: ResticFiles): R
   if (destination.kind === 'folder') return { args, environment: { RESTIC_REPOSITORY: destination.path } };
   if (destination.kind === 's3') return { args, environment: { RESTIC_REPOSITORY: `s3:${destination.url}` } };
   const { user, host, port, path } = destination;
-  const options = [...SSH_OPTIONS, `UserKnownHostsFile=${files.knownHosts} ~/.ssh/known_hosts`];
+  const options = sshOptions(files);
   // Use single quotes, because restic parses the option as a line of CSV, where double quotes are special.
   const command = [
     ...['ssh', ...options.map((option) => `-o '${option}'`)],
@@ -45,24 +76,31 @@ export function resticCommand(to: string, volume: string, files: ResticFiles): R
 }
 
 /** Identifies problems by restic's messages, because versions before 0.17 have no exit codes for them. */
-const PROBLEMS: readonly (readonly [RegExp, 'missing' | 'key' | 'full' | 'locked'])[] = [
+const PROBLEMS: readonly (readonly [RegExp, ResticProblem])[] = [
+  [/unsupported repository version/, 'version'],
   [/wrong password or no key found/, 'key'],
   [/no space left on device|disk quota exceeded|XMinioStorageFull/i, 'full'],
   [/repository is already locked/, 'locked'],
   [/config file.*(no such file or directory|does not exist)/s, 'missing'],
 ];
 
-export type ResticProblem = 'missing' | 'key' | 'full' | 'locked' | 'other';
+export type ResticProblem = 'missing' | 'key' | 'full' | 'locked' | 'version' | 'other';
 
 export function problemOf(stderr: string): ResticProblem {
   return PROBLEMS.find(([pattern]) => pattern.test(stderr))?.[1] ?? 'other';
+}
+
+/** Since version 0.18, restic prints errors as JSON if it was asked for JSON. */
+function plainLine(line: string): string {
+  const message: unknown = tryOr(() => JSON.parse(line).message, undefined);
+  return typeof message === 'string' ? (message.split('\n')[0] ?? '') : line;
 }
 
 /** Returns the most informative line of restic's messages. */
 export function reasonOf(stderr: string): string {
   const lines = stderr
     .split('\n')
-    .map((line) => line.trim())
+    .map((line) => plainLine(line).trim())
     .filter((line) => line !== '');
   // Prefer the message of ssh, which is more specific.
   const reason =
@@ -95,8 +133,16 @@ export function resticError(stderr: string, to: string): SkepError {
       });
     case 'locked':
       return new SkepError('UNAVAILABLE', `another program is using the backups in ${to}`, {
-        help: 'try again when it has ended',
+        help: 'try again when it has ended; the lock of a node that has failed expires after 30 minutes',
       });
+    case 'version':
+      return new SkepError(
+        'FAILED_PRECONDITION',
+        `restic on this node is too old to read the backups in ${to}`,
+        {
+          help: 'install restic 0.14 or newer on every node; restic version shows which one a node has',
+        },
+      );
     case 'other':
       return new SkepError('FAILED_PRECONDITION', `the backup storage ${to} failed: ${reasonOf(stderr)}`, {
         help: 'check that the address and the credentials work on the node that has the volume',

@@ -1,11 +1,16 @@
 import { backupsToRemove } from '../../../../lib/backups/retention.ts';
 import type { BackupRetention } from '../../../../lib/domain/objects.ts';
-import { SkepError } from '../../../../lib/errors.ts';
+import { failedPrecondition, SkepError } from '../../../../lib/errors.ts';
+import { counted } from '../../../../lib/text/units.ts';
+import type { ExpectedBackup, Storage, StoredBackup } from '../../../../proto/backup-messages.ts';
+import type { VolumeRecord } from '../../core/volume-record.ts';
 
 /** The tag of Skep's backups. Other snapshots in the same storage are ignored. */
 const BACKUP_TAG = 'skep';
 /** The tag of incomplete copies, which were made while containers wrote. */
 const PARTIAL_TAG = 'skep-partial';
+/** The tag of backups without files. Release 7c07d153 did not set it. */
+const EMPTY_TAG = 'empty';
 
 export interface Snapshot {
   readonly id: string;
@@ -13,8 +18,22 @@ export interface Snapshot {
   readonly tags: readonly string[];
 }
 
-export function tagsOf(runId: string, nodeName: string, isPartial: boolean): readonly string[] {
-  return [isPartial ? PARTIAL_TAG : BACKUP_TAG, `run=${runId}`, `node=${nodeName}`];
+export interface SnapshotFacts {
+  readonly runId: string;
+  readonly nodeName: string;
+  readonly lineage: string;
+  readonly isPartial: boolean;
+  readonly isEmpty: boolean;
+}
+
+export function tagsOf({ runId, nodeName, lineage, isPartial, isEmpty }: SnapshotFacts): readonly string[] {
+  const tags = [
+    isPartial ? PARTIAL_TAG : BACKUP_TAG,
+    `run=${runId}`,
+    `node=${nodeName}`,
+    `lineage=${lineage}`,
+  ];
+  return isEmpty ? [...tags, EMPTY_TAG] : tags;
 }
 
 /** Reads the answer of `restic snapshots --json`. */
@@ -38,8 +57,161 @@ export function isOfRun({ tags }: Snapshot, runId: string): boolean {
   return tags.includes(`run=${runId}`);
 }
 
-export function nodeOf({ tags }: Snapshot): string {
-  return tags.find((tag) => tag.startsWith('node='))?.slice('node='.length) ?? '';
+function tagValue({ tags }: Snapshot, name: string): string | undefined {
+  return tags.find((tag) => tag.startsWith(`${name}=`))?.slice(name.length + 1);
+}
+
+/** Returns undefined for a backup of release 7c07d153. */
+export function lineageOf(snapshot: Snapshot): string | undefined {
+  return tagValue(snapshot, 'lineage');
+}
+
+export function isMarkedEmpty({ tags }: Snapshot): boolean {
+  return tags.includes(EMPTY_TAG);
+}
+
+function shortId(id: string): string {
+  return id.slice(0, 8);
+}
+
+/** What a node knows of the volume that has a name now. */
+export interface CurrentVolume {
+  readonly lineage: string | undefined;
+  /** Absent if the volume is not on this node. */
+  readonly folder?: {
+    readonly createdAtMs: number;
+    /** False if a move or a restore brought the data from another folder. */
+    readonly isFirst: boolean;
+  };
+}
+
+/** Combines what the managers know with the node's folder of that name, which may be another volume. */
+export function currentVolumeOf(
+  known: Pick<Storage, 'identity' | 'lineage'>,
+  folder: Pick<VolumeRecord, 'identity' | 'createdAtMs' | 'moveId'> | undefined,
+): CurrentVolume {
+  if (folder === undefined || (known.identity !== undefined && known.identity !== folder.identity)) {
+    return { lineage: known.lineage ?? known.identity };
+  }
+  const lineage = known.lineage ?? folder.identity;
+  const isFirst = folder.moveId === undefined && lineage === folder.identity;
+  return { lineage, folder: { createdAtMs: folder.createdAtMs, isFirst } };
+}
+
+export type Origin = NonNullable<StoredBackup['origin']>;
+
+/** Returns which volume a backup was made of. Without a lineage, only its time can tell. */
+export function originOf(backup: Snapshot, { lineage, folder }: CurrentVolume): Origin {
+  const tagged = lineageOf(backup);
+  if (tagged !== undefined) {
+    if (tagged === lineage) return 'current';
+    return lineage === undefined && folder === undefined ? 'unknown' : 'earlier';
+  }
+  if (folder === undefined) return 'unknown';
+  if (backup.createdAtMs >= folder.createdAtMs) return 'current';
+  return folder.isFirst ? 'earlier' : 'unknown';
+}
+
+/** Returns the backups that are certainly of the current volume, newest first. */
+export function ownBackups(snapshots: readonly Snapshot[], current: CurrentVolume): readonly Snapshot[] {
+  return backupsAmong(snapshots).filter((backup) => originOf(backup, current) === 'current');
+}
+
+export function listedBackups(
+  snapshots: readonly Snapshot[],
+  current: CurrentVolume,
+): readonly StoredBackup[] {
+  return backupsAmong(snapshots).map((backup) => ({
+    id: backup.id,
+    createdAtMs: backup.createdAtMs,
+    nodeName: tagValue(backup, 'node') ?? '',
+    origin: originOf(backup, current),
+    isEmpty: isMarkedEmpty(backup),
+  }));
+}
+
+/** Returns the backup that must have no files either, for a backup without files to be good. */
+export function backupToCompare(
+  snapshots: readonly Snapshot[],
+  current: CurrentVolume,
+  runId: string,
+): Snapshot | undefined {
+  const last = backupsAmong(snapshots).find(
+    (backup) => !isOfRun(backup, runId) && originOf(backup, current) !== 'earlier',
+  );
+  return last === undefined || isMarkedEmpty(last) ? undefined : last;
+}
+
+export function suddenlyEmptyError(volume: string, last: Snapshot, fileCount: number): SkepError {
+  return failedPrecondition(
+    `volume ${volume} has no files, but its last backup ${shortId(last.id)} has ${counted(fileCount, 'file')}`,
+    { help: 'restore the volume; if it is meant to be empty, back it up once with --allow-empty' },
+  );
+}
+
+export function vanishedStorageError({ volume, to }: Storage, { id, otherNode }: ExpectedBackup): SkepError {
+  const isElsewhere = otherNode !== undefined && to.startsWith('/');
+  const problem = isElsewhere
+    ? `the backups of volume ${volume} are in ${to} on ${otherNode}, but not in that folder on this node`
+    : `the backups of volume ${volume} have vanished from ${to}, where backup ${shortId(id)} was made`;
+  return failedPrecondition(problem, {
+    help: `mount the disk or share that has them; to start anew there: skep volume backup ${volume} --to ${to} --new-storage`,
+  });
+}
+
+/** Returns a warning if the storage has backups, but not the last good one. */
+export function missingBackupWarning(
+  snapshots: readonly Snapshot[],
+  expected: ExpectedBackup | undefined,
+): string | undefined {
+  if (expected === undefined || snapshots.some(({ id }) => id.startsWith(expected.id))) return undefined;
+  return `the storage no longer has the previous backup ${shortId(expected.id)}; unless you removed it, check that the right disk is mounted`;
+}
+
+const ORIGINS_BY_PREFERENCE: readonly Origin[] = ['current', 'unknown', 'earlier'];
+
+/** Returns the backups in the order in which a restore without an ID tries them. It takes the first with files. */
+export function restoreCandidates(
+  snapshots: readonly Snapshot[],
+  current: CurrentVolume,
+): readonly Snapshot[] {
+  const backups = backupsAmong(snapshots);
+  return ORIGINS_BY_PREFERENCE.flatMap((origin) =>
+    backups.filter((backup) => originOf(backup, current) === origin),
+  );
+}
+
+/** Returns what the user should know about the backup that was chosen for a restore without an ID. */
+export function choiceWarning(
+  snapshots: readonly Snapshot[],
+  current: CurrentVolume,
+  chosen: Snapshot,
+): string | undefined {
+  const candidates = restoreCandidates(snapshots, current);
+  const origin = originOf(chosen, current);
+  const skipped = candidates.findIndex(({ id }) => id === chosen.id);
+  const ofOthers = candidates
+    .slice(skipped + 1)
+    .filter((backup) =>
+      origin === 'current'
+        ? originOf(backup, current) === 'earlier'
+        : lineageOf(backup) !== lineageOf(chosen),
+    );
+  const isOutdated = candidates
+    .slice(skipped + 1)
+    .some(({ createdAtMs }) => createdAtMs > chosen.createdAtMs);
+  const facts = [
+    ...(origin === 'earlier' ? ['it is of an earlier volume with this name'] : []),
+    ...(skipped > 0
+      ? [`${counted(skipped, 'backup')} without files ${skipped === 1 ? 'was' : 'were'} skipped`]
+      : []),
+    ...(ofOthers.length > 0
+      ? [`the storage also has ${counted(ofOthers.length, 'backup')} of another volume with this name`]
+      : []),
+    ...(isOutdated ? ['it is not the newest one there'] : []),
+  ];
+  if (facts.length === 0) return undefined;
+  return `backup ${shortId(chosen.id)} was chosen: ${facts.join(', and ')}; skep volume backup ls VOLUME lists the others`;
 }
 
 /** Returns the backup with this ID, or the only backup with this ID prefix. Throws NOT_FOUND. */
@@ -59,12 +231,14 @@ export interface Removal {
   readonly timeZone: string;
 }
 
-/** Returns the snapshots to remove: named, expired, and incomplete ones. */
-export function snapshotsToRemove(snapshots: readonly Snapshot[], removal: Removal): readonly string[] {
-  const { ids, keep, timeZone } = removal;
-  const backups = backupsAmong(snapshots);
-  const named = ids.map((wanted) => findBackup(backups, wanted));
-  const others = backups.filter((backup) => !named.includes(backup));
+/** Returns the snapshots to remove: named and incomplete ones, and the expired backups of the current volume. */
+export function snapshotsToRemove(
+  snapshots: readonly Snapshot[],
+  { ids, keep, timeZone }: Removal,
+  current: CurrentVolume,
+): readonly string[] {
+  const named = ids.map((wanted) => findBackup(backupsAmong(snapshots), wanted));
+  const others = ownBackups(snapshots, current).filter((backup) => !named.includes(backup));
   const outdated = keep === undefined ? [] : backupsToRemove(others, keep, timeZone);
   const partial = snapshots.filter(({ tags }) => tags.includes(PARTIAL_TAG));
   return [...new Set([...[...named, ...partial].map(({ id }) => id), ...outdated])];

@@ -1,0 +1,69 @@
+import type { Storage } from '../../../proto/backup-messages.ts';
+import type { Snapshot } from './core/stored-backups.ts';
+
+/** The regular files of a backup. */
+export interface BackupSize {
+  readonly fileCount: number;
+  readonly totalBytes: number;
+}
+
+export interface Saving {
+  /** The `mountpoint` of a volume. */
+  readonly folder: string;
+  readonly tags: readonly string[];
+  /** True to read also the files that look unchanged. */
+  readonly readsAll: boolean;
+  /** True if the snapshot is of use although some files could not be read. */
+  readonly mayMissFiles: boolean;
+  readonly onProgress: (copiedBytes: number, totalBytes: number) => void;
+}
+
+export interface Saved extends BackupSize {
+  readonly id: string;
+  readonly missesFiles: boolean;
+}
+
+/** The backups of one volume in a storage. The signal of `withRepository` cancels all calls but `forget`. */
+export interface Repository {
+  /** Reports whether the storage has a repository. Throws if it does not answer, or the key is wrong. */
+  exists(): Promise<boolean>;
+  create(): Promise<void>;
+  snapshots(): Promise<readonly Snapshot[]>;
+  sizeOf(id: string): Promise<BackupSize>;
+  save(saving: Saving): Promise<Saved>;
+  /** Creates the folder `data` in `temporary`. Throws RESOURCE_EXHAUSTED rather than fill the disk. */
+  restore(id: string, temporary: string, verify: boolean): Promise<void>;
+  forget(ids: readonly string[]): Promise<void>;
+  /** Frees the space of forgotten snapshots. */
+  prune(): Promise<void>;
+}
+
+/** A command in a container. If neither function is called, the next start of the daemon kills it. */
+export interface WatchedCommand {
+  /** Kills the command with the processes that it has started. */
+  kill(): Promise<void>;
+  forget(): Promise<void>;
+}
+
+/** Everything that backups, snapshots and restores do with files and processes. */
+export interface BackupPrograms {
+  withRepository<Result>(
+    storage: Storage,
+    signal: AbortSignal,
+    work: (repository: Repository) => Promise<Result>,
+  ): Promise<Result>;
+  /** Returns the names of the volumes that have a repository in the storage. */
+  volumesIn(storage: Storage, signal: AbortSignal): Promise<readonly string[]>;
+  syncVolume(folder: string): Promise<void>;
+  /** Reports whether there is a regular file in the folder or below it. */
+  hasFiles(folder: string, signal: AbortSignal): Promise<boolean>;
+  /** Makes the next `save` read the files that changed since `sinceMs`. */
+  markChangedSince(folder: string, sinceMs: number): Promise<void>;
+  /** Copies a folder with all attributes to `temporary`/data. */
+  copyFolder(folder: string, temporary: string, signal: AbortSignal): Promise<void>;
+  /** Counts everything but folders in `temporary`/data. */
+  countFiles(temporary: string, signal: AbortSignal): Promise<number>;
+  /** Records whether a copy has paused a container, so that it can be resumed after a crash of the daemon. */
+  recordPause(containerId: string, isPaused: boolean): Promise<void>;
+  watchCommand(pid: number): Promise<WatchedCommand>;
+}

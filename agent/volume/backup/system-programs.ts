@@ -1,0 +1,62 @@
+import { mkdir, rm, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { runProgram, runUntilExit } from '../../../platform/run-program.ts';
+import { syncVolume } from '../volume-copy.ts';
+import type { BackupPrograms } from './backup-programs.ts';
+import { killLeftoverCommands, watchCommand } from './command-processes.ts';
+import { type StorageFolders, volumesIn, withStorage } from './open-storage.ts';
+import { resticRepository } from './restic-repository.ts';
+
+const FIND_TIMEOUT_MS = 10 * 60_000;
+
+/** Restic would miss a change that came right after it read the file, within the same tick of the file system's clock. */
+async function markChangedSince(folder: string, sinceMs: number): Promise<void> {
+  const since = `@${Math.floor(sinceMs / 1_000) - 1}`;
+  // `chmod u+` leaves the mode as it is, and only updates the ctime.
+  const args = [folder, '-xdev', '-type', 'f', '-newerct', since, '-exec', 'chmod', 'u+', '--', '{}', '+'];
+  await runProgram('find', args, { timeoutMs: FIND_TIMEOUT_MS });
+}
+
+/** Ignores the exit code, because containers may remove folders meanwhile. Restic reports what cannot be read. */
+async function hasFiles(folder: string, signal: AbortSignal): Promise<boolean> {
+  const args = [folder, '-xdev', '-type', 'f', '-print', '-quit'];
+  return (await runUntilExit('find', args, { signal, timeoutMs: FIND_TIMEOUT_MS })).stdout !== '';
+}
+
+/** If the file system can, the copy shares the blocks of the original. */
+async function copyFolder(folder: string, temporary: string, signal: AbortSignal): Promise<void> {
+  const args = ['--archive', '--reflink=auto', '--one-file-system', '--', folder, join(temporary, 'data')];
+  await runProgram('cp', args, { signal });
+}
+
+async function countFiles(temporary: string, signal: AbortSignal): Promise<number> {
+  const script = 'find "$1" ! -type d -printf "\\n" | wc -l';
+  const output = await runProgram('sh', ['-c', script, 'sh', join(temporary, 'data')], { signal });
+  return Number.parseInt(output, 10) || 0;
+}
+
+/** Returns restic and the programs of the system, after it has removed the keys and commands of a killed daemon. */
+export async function openSystemPrograms(
+  folders: StorageFolders,
+  pausedFolder: string,
+): Promise<BackupPrograms> {
+  const commandFolder = join(folders.temporary, 'commands');
+  await killLeftoverCommands(commandFolder);
+  await rm(folders.temporary, { recursive: true, force: true });
+  return {
+    withRepository: (storage, signal, work) =>
+      withStorage(storage, folders, (access) => work(resticRepository(access, storage.volume, signal))),
+    volumesIn: (storage, signal) => volumesIn(storage, folders, signal),
+    syncVolume,
+    hasFiles,
+    markChangedSince,
+    copyFolder,
+    countFiles,
+    async recordPause(containerId, isPaused) {
+      if (!isPaused) return rm(join(pausedFolder, containerId), { force: true });
+      await mkdir(pausedFolder, { recursive: true, mode: 0o700 });
+      await writeFile(join(pausedFolder, containerId), '');
+    },
+    watchCommand: (pid) => watchCommand(commandFolder, pid),
+  };
+}
