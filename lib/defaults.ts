@@ -57,3 +57,6 @@ export const DEFAULT_CLUSTER_SPEC: ClusterSpec = {
 
 /** A node is down after this many missed heartbeat periods. */
 export const HEARTBEATS_BEFORE_DOWN = 3;
+
+/** A node reports at most this many volumes to the managers. */
+export const MAX_REPORTED_VOLUMES = 1_000;

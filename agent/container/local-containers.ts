@@ -37,6 +37,7 @@ import {
   reportAction,
   stopSignalOf,
   volumesOf,
+  volumeUser,
 } from './local-context.ts';
 import { localPorts, prepareRun } from './run-preparation.ts';
 
@@ -81,7 +82,7 @@ async function loadContainers(
     const stored = afterLoad(loaded, context.keeperInstance());
     const record = newRecord(stored, containers.get(stored.id));
     addRecord(context, record);
-    context.volumes.adopt({ taskId: stored.id, name: stored.spec.name }, volumesOf(context, stored));
+    context.volumes.adopt(volumeUser(record), volumesOf(context, stored));
     if (!hasRunningProcess(record)) continue;
     record.isPaused = record.container?.paused === true;
     if (hasOwnAddress(stored.spec)) context.network.adopt(stored.id);

@@ -24,7 +24,7 @@ import { configOf, effectiveStopSignal } from '../supervisor/core/image-defaults
 import type { ContainerStop } from '../supervisor/core/stop-step.ts';
 import { type SupervisedRecord, supervisionOf } from '../supervisor/core/supervised-record.ts';
 import type { Supervisor } from '../supervisor/supervisor.ts';
-import type { WantedVolume } from '../volume/core/wanted-volume.ts';
+import type { VolumeUser, WantedVolume } from '../volume/core/wanted-volume.ts';
 import type { VolumeStore } from '../volume/volume-store.ts';
 import type { TaskContainer } from '../worker/worker.ts';
 import type { ContainerFiles } from './container-files.ts';
@@ -252,6 +252,12 @@ export function volumeFoldersOf(
   );
 }
 
+export function volumeUser(record: LocalRecord): VolumeUser {
+  const { id, spec } = record.stored;
+  const isStopping = () => record.container?.exit === null && record.stored.goal !== 'running';
+  return { taskId: id, name: spec.name, isStopping };
+}
+
 /** Returns the folders of a container's volumes by target; prepares them when needed. */
 export async function holdVolumes(
   context: LocalDependencies,
@@ -259,8 +265,11 @@ export async function holdVolumes(
   layerFolders: readonly string[],
 ): Promise<ReadonlyMap<string, string>> {
   const { stored } = record;
-  const user = { taskId: stored.id, name: stored.spec.name };
-  record.volumeFolders ??= await context.volumes.hold(user, volumesOf(context, stored), layerFolders);
+  record.volumeFolders ??= await context.volumes.hold(
+    volumeUser(record),
+    volumesOf(context, stored),
+    layerFolders,
+  );
   return record.volumeFolders;
 }
 

@@ -23,6 +23,7 @@ import {
   copyChanges,
   copyEverything,
   markRecentFilesStale,
+  requireCopyPrograms,
   sendVolume,
   syncVolume,
   type VolumeCopy,
@@ -37,6 +38,7 @@ const SPARE_BYTES = 64 * 1024 * 1024;
 
 export interface VolumeMovesOptions {
   readonly volumes: VolumeStore;
+  readonly nodeName: string;
   readonly identity: () => TransferTls & { readonly clusterId: string };
   readonly clock: Clock;
   readonly log: Log;
@@ -47,7 +49,15 @@ export interface VolumeMovesOptions {
 /** What a move does with files. */
 export type CopyPrograms = typeof PROGRAMS;
 
-const PROGRAMS = { copyChanges, copyEverything, diskSpaceOf, markRecentFilesStale, sendVolume, syncVolume };
+const PROGRAMS = {
+  copyChanges,
+  copyEverything,
+  diskSpaceOf,
+  markRecentFilesStale,
+  requireCopyPrograms,
+  sendVolume,
+  syncVolume,
+};
 
 export interface VolumeMoves {
   readonly handlers: Handlers<typeof volumeMovesMethods>;
@@ -129,7 +139,7 @@ async function identifyVolume(
 }
 
 export function createVolumeMoves(options: VolumeMovesOptions): VolumeMoves {
-  const { volumes, identity, clock, programs = PROGRAMS } = options;
+  const { volumes, nodeName, identity, clock, programs = PROGRAMS } = options;
   /** Offers by the path that the other node requests, because one move may include several volumes. */
   const offers = new Map<string, Offer>();
 
@@ -144,6 +154,7 @@ export function createVolumeMoves(options: VolumeMovesOptions): VolumeMoves {
         help: 'create it with the same options on the other node',
       });
     }
+    if (!exclusive) await programs.requireCopyPrograms(nodeName);
     const reason = 'is being moved to another node';
     const { volume, end } = await volumes.startReading(name, { identity: request.identity, reason });
     const { mountpoint, labels } = volume;
@@ -200,6 +211,7 @@ export function createVolumeMoves(options: VolumeMovesOptions): VolumeMoves {
 
   async function* receive(request: ReceiveVolumeRequest, { signal }: Call): AsyncGenerator<ReceivedVolume> {
     const { name, moveId, offer: offered } = request;
+    if (!request.final) await programs.requireCopyPrograms(nodeName);
     cancel(name);
     const { mountpoint, identity: ofCopy } = await volumes.receive(name, moveId, offered?.labels ?? {});
     let copiedBytes = 0;

@@ -9,8 +9,10 @@ import { containerRequest } from '../request/container-request.ts';
 import { changedFiles, signalsOf, versionsWanted } from '../secret/wanted-files.ts';
 import { parseSignal } from '../supervisor/core/stop-step.ts';
 import { afterProgress, NO_PROGRESS, progressText } from '../supply/core/progress-text.ts';
+import { checkVolumes } from './check-volumes.ts';
 import { beginStop, MAX_WITHDRAWAL_WAIT_MS } from './core/drain-step.ts';
 import {
+  firstVolumeWait,
   imageOf,
   isWanted,
   type SidecarStep,
@@ -77,7 +79,7 @@ async function holdVolumes(
     mayArrive: true,
   }));
   const secretOf = (name: string) => context.secrets.read(assignedTask(record), name);
-  const user = { ...volumeUser(task), secretOf };
+  const user = { ...volumeUser(record), secretOf };
   record.volumeFolders ??= await context.volumes.hold(user, wanted, image.layerFolders);
   return record.volumeFolders;
 }
@@ -118,18 +120,28 @@ async function startContainer(
   record.container = await startOrFind(context.executor, request);
 }
 
+function failStart(context: WorkerContext, record: TaskRecord, thrown: unknown): Promise<void> {
+  // If the network or the keeper is unavailable, retry the step instead of failing the task.
+  if (hasCode(thrown, 'UNAVAILABLE')) throw thrown;
+  const error = `starting container failed: ${describeError(thrown)}`;
+  const timestampMs = context.clock.nowMs();
+  return setStatus(context, record, { state: 'FAILED', timestampMs, message: 'starting', error });
+}
+
+function checkOrFail(context: WorkerContext, record: TaskRecord): Promise<void> {
+  return checkVolumes(context, record).catch((thrown: unknown) => failStart(context, record, thrown));
+}
+
 async function start(context: WorkerContext, record: TaskRecord): Promise<void> {
   try {
     const { task } = record;
+    // A check is good for one attempt.
+    record.volumeWait = firstVolumeWait(task);
     record.fileVersions = versionsWanted(task);
     await context.secrets.lend(assignedTask(record), (files) => startContainer(context, record, files));
     watchHealth(context, record, false);
   } catch (thrown) {
-    // If the network or the keeper is unavailable, retry the step instead of failing the task.
-    if (hasCode(thrown, 'UNAVAILABLE')) throw thrown;
-    const error = `starting container failed: ${describeError(thrown)}`;
-    const timestampMs = context.clock.nowMs();
-    await setStatus(context, record, { state: 'FAILED', timestampMs, message: 'starting', error });
+    await failStart(context, record, thrown);
   }
 }
 
@@ -199,6 +211,8 @@ export async function perform(
       return setStatus(context, record, step.status);
     case 'prepare':
       return prepare(context, record);
+    case 'checkVolumes':
+      return checkOrFail(context, record);
     case 'start':
       return start(context, record);
     case 'checkPorts':

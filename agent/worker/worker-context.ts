@@ -13,6 +13,7 @@ import { configOf, effectiveStopSignal } from '../supervisor/core/image-defaults
 import { createRecordWriter } from '../supervisor/record-files.ts';
 import type { Supervisor } from '../supervisor/supervisor.ts';
 import type { ImageSupply } from '../supply/image-supply.ts';
+import type { VolumeClaims } from '../volume/volume-claims.ts';
 import type { VolumeStore } from '../volume/volume-store.ts';
 import { imageOf, type StoredTask, type TaskRecord } from './core/task-record.ts';
 
@@ -25,6 +26,7 @@ export interface WorkerDependencies {
   /** Protects an image from removal until the returned function is called. */
   readonly holdImage: (imageId: string) => () => void;
   readonly volumes: VolumeStore;
+  readonly claims: Pick<VolumeClaims, 'claim'>;
   readonly secrets: TaskSecrets;
   readonly networkFor: (task: Task) => ContainerNetwork;
   readonly facts: Omit<NodeFacts, 'logPath' | 'volumeFolders' | 'secretFiles'>;
@@ -39,6 +41,7 @@ export interface WorkerContext extends WorkerDependencies {
   readonly files: TaskFiles;
   readonly records: Map<string, TaskRecord>;
   readonly supervisor: Supervisor<TaskRecord>;
+  hasAssignments: boolean;
 }
 
 export function taskLogPath(folder: string, taskId: string): string {

@@ -123,6 +123,7 @@ function updateTask(context: WorkerContext, record: TaskRecord, task: Task): voi
 }
 
 function assign(context: WorkerContext, { tasks, withdrawn, webPorts }: AssignedTasks): void {
+  context.hasAssignments = true;
   for (const task of tasks.values()) {
     const existing = context.records.get(task.id);
     if (existing !== undefined) updateTask(context, existing, task);
@@ -171,7 +172,7 @@ async function loadTasks(
 function adoptVolumes({ volumes, images, facts, log }: WorkerContext, record: TaskRecord): void {
   const { task } = record;
   try {
-    volumes.adopt(volumeUser(task), volumesOf(task, facts.hostname, configOf(images, imageOf(record))));
+    volumes.adopt(volumeUser(record), volumesOf(task, facts.hostname, configOf(images, imageOf(record))));
   } catch (thrown) {
     // The name of a volume is an invalid template, so the task never had volumes.
     log('debug', 'Cannot determine the volume names of a stored task.', {
@@ -242,6 +243,7 @@ export async function createWorker(dependencies: WorkerDependencies): Promise<Wo
     files: createTaskFiles(join(dependencies.folder, 'tasks'), dependencies.log),
     records,
     supervisor,
+    hasAssignments: false,
   };
   await context.secrets.clear();
   await supervisor.restore();

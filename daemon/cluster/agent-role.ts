@@ -12,9 +12,8 @@ import { createImageSupply } from '../../agent/supply/image-supply.ts';
 import { createLoginOf } from '../../agent/supply/task-login.ts';
 import { serveTunnels } from '../../agent/tunnel/serve-tunnels.ts';
 import { createVolumeCopies, type VolumeCopies } from '../../agent/volume/backup/volume-copies.ts';
-import { isAnonymous, isBeingReceived } from '../../agent/volume/core/volume-record.ts';
+import { createVolumeClaims, describeVolumes, type VolumeClaims } from '../../agent/volume/volume-claims.ts';
 import { createVolumeMoves, type VolumeMoves } from '../../agent/volume/volume-moves.ts';
-import type { Volume } from '../../agent/volume/volume-table.ts';
 import { createWorker, type Worker } from '../../agent/worker/worker.ts';
 import { DEFAULT_API_PORT } from '../../lib/defaults.ts';
 import { isTerminal, type NodeDescription, type Task } from '../../lib/domain/objects.ts';
@@ -28,13 +27,14 @@ import { isSidecar } from '../../lib/services/sidecars.ts';
 import { NANO_PER_CPU } from '../../lib/text/units.ts';
 import { runPeriodically } from '../../lib/time/timing.ts';
 import { createImageResolver } from '../../manager/operations/images/registry-answers.ts';
-import { pause } from '../../platform/system-clock.ts';
+import { pause, untilAborted } from '../../platform/system-clock.ts';
 import { LOG_FORMAT } from '../../proto/log-format.ts';
 import type { ManagerAddress, ServiceLoad, SessionMessage, TaskLoad } from '../../proto/messages.ts';
 import { connect, type Handlers } from '../../proto/rpc.ts';
 import {
   dispatcherMethods,
   logBrokerMethods,
+  volumeBrokerMethods,
   volumeCopiesMethods,
   volumeMovesMethods,
 } from '../../proto/services.ts';
@@ -71,6 +71,7 @@ export interface AgentRole {
   readonly transfer: NodeTransfer;
   /** Connects containers of this node to networks of the cluster. */
   readonly networkBroker: NetworkBrokerClient;
+  readonly volumeClaims: VolumeClaims;
   /** Closes the session. Containers keep running. */
   close(): Promise<void>;
   /** Stops all tasks and removes the node's network. Called instead of `close`. */
@@ -108,7 +109,13 @@ export async function startAgent(dependencies: AgentDependencies): Promise<Agent
   // Load the existing encryption keys first. If the session reported no keys, other nodes would discard them.
   await engine.network.encryption()?.applied();
   const copies = await openVolumeCopies(dependencies);
-  const moves = createVolumeMoves({ volumes: engine.volumes, identity: identities.current, clock, log });
+  const moves = createVolumeMoves({
+    volumes: engine.volumes,
+    nodeName: options.hostname,
+    identity: identities.current,
+    clock,
+    log,
+  });
   const transfer = await startNodeTransfer({
     ...dependencies,
     images: engine.images,
@@ -117,6 +124,12 @@ export async function startAgent(dependencies: AgentDependencies): Promise<Agent
   const hostRoutes = await followHostRoutes(clock);
   const networkBroker = createNetworkBrokerClient(identities);
   const secrets = openTaskSecrets(dependencies, transfer);
+  const volumeClaims = createVolumeClaims({
+    volumes: engine.volumes,
+    described: () => session.described(),
+    clock,
+    log,
+  });
   const worker = await createWorker({
     executor: engine.executor,
     keeperInstance: engine.executor.keeperInstance,
@@ -124,6 +137,7 @@ export async function startAgent(dependencies: AgentDependencies): Promise<Agent
     supply: createTaskImageSupply(dependencies, transfer),
     holdImage: engine.images.hold,
     volumes: engine.volumes,
+    claims: volumeClaims,
     secrets,
     networkFor: (task) => networkFor(engine.network, task),
     facts: engine.facts,
@@ -138,7 +152,7 @@ export async function startAgent(dependencies: AgentDependencies): Promise<Agent
     throw thrown;
   });
   for (const [taskId, status] of worker.statuses()) reporter.add(taskId, status);
-  const session = openSession({
+  const session: Session = openSession({
     managers: dependencies.managers,
     connectTo: (address) => connect(dispatcherMethods, address, channelCredentials(identities)),
     describeNode: () => describeNode(dependencies, transfer.port, hostRoutes.current()),
@@ -155,6 +169,7 @@ export async function startAgent(dependencies: AgentDependencies): Promise<Agent
       Promise.race([
         transfer.whileOpen(address, sessionId, signal),
         networkBroker.whileOpen(address, sessionId, signal),
+        askAboutVolumes(dependencies, volumeClaims, { address, sessionId, signal }),
         serveLogs(dependencies, worker, address, sessionId, signal),
         serveContainers(dependencies, { moves, copies }, address, sessionId, signal),
       ]),
@@ -186,6 +201,7 @@ export async function startAgent(dependencies: AgentDependencies): Promise<Agent
     session,
     transfer,
     networkBroker,
+    volumeClaims,
     async close() {
       await disconnect();
       await closeWorker();
@@ -324,7 +340,7 @@ function describeNode(
       })),
     dataPathAddress: state.dataPathAddress,
     hostRoutes,
-    volumes: localVolumeNames(engine.volumes.list()),
+    ...describeVolumes(engine.volumes.list()),
     ...describeRoots(identities.current()),
     ...(encryptionKeys.length === 0 ? {} : { encryptionKeys }),
     ...(transferPort === undefined ? {} : { transferPort }),
@@ -335,16 +351,21 @@ function describeNode(
 
 /** A node reports at most this many declared volumes of each image. */
 const MAX_IMAGE_VOLUMES = 16;
-/** A node reports at most this many volumes to the managers. */
-const MAX_REPORTED_VOLUMES = 1_000;
-
-/** Returns the named volumes on the disk of this node, except volumes that are still being copied here. */
-function localVolumeNames(volumes: readonly Volume[]): readonly string[] {
-  return volumes
-    .filter((volume) => !isAnonymous(volume) && volume.options === undefined && !isBeingReceived(volume))
-    .map(({ name }) => name)
-    .sort()
-    .slice(0, MAX_REPORTED_VOLUMES);
+/** Lets the node ask the leader about its volumes until the signal aborts. */
+function askAboutVolumes(
+  { identities }: AgentDependencies,
+  claims: VolumeClaims,
+  {
+    address,
+    sessionId,
+    signal,
+  }: { readonly address: string; readonly sessionId: string; readonly signal: AbortSignal },
+): Promise<void> {
+  return withManager(volumeBrokerMethods, address, channelCredentials(identities), async (calls) => {
+    const end = claims.open({ calls, sessionId });
+    await untilAborted(signal);
+    end();
+  });
 }
 
 async function serveLogs(

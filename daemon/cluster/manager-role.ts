@@ -25,6 +25,7 @@ import { certificateControl } from '../../manager/operations/certificates/certif
 import { createImageResolver } from '../../manager/operations/images/registry-answers.ts';
 import { repositoryControl } from '../../manager/operations/repositories/repository-control.ts';
 import { createWorkingCopies } from '../../manager/operations/repositories/working-copies.ts';
+import { volumeBrokerHandlers } from '../../manager/operations/volumes/volume-broker.ts';
 import { volumeCalls } from '../../manager/operations/volumes/volume-calls.ts';
 import type { Member } from '../../manager/raft/member/member.ts';
 import type { DataKeys, MemberStatus } from '../../manager/raft/member/thread-messages.ts';
@@ -32,7 +33,7 @@ import type { MemberTls } from '../../manager/raft/member/transport-settings.ts'
 import { startRaftReplica } from '../../manager/raft/replica.ts';
 import { commonFormat } from '../../manager/store/core/manager-formats.ts';
 import type { Replica } from '../../manager/store/replica.ts';
-import { mayAffect, type Store } from '../../manager/store/store.ts';
+import { mayAffect } from '../../manager/store/store.ts';
 import { nullIfMissing, replaceFile } from '../../platform/files.ts';
 import { findPortState } from '../../platform/try-ports.ts';
 import { until } from '../../platform/until.ts';
@@ -47,6 +48,7 @@ import {
   logBrokerMethods,
   managersMethods,
   networkBrokerMethods,
+  volumeBrokerMethods,
 } from '../../proto/services.ts';
 import { tunnelAgentMethods, tunnelMethods } from '../../proto/tunnel-services.ts';
 import type { RegistryClient } from '../../registry/registry-client.ts';
@@ -71,6 +73,7 @@ import {
   forwardSigningToLeader,
   logBrokerHandlers,
   managersHandlers,
+  requireSession,
   tunnelAgentHandlers,
   tunnelHandlers,
 } from './cluster-handlers.ts';
@@ -229,8 +232,7 @@ function listenOn(server: Server, { host, port }: HostPort, identities: Identity
   });
 }
 
-interface ClusterServerOptions extends Seams {
-  readonly store: Store;
+interface ClusterServerOptions extends Seams, Pick<Replica, 'store' | 'readBarrier'> {
   readonly toLeader: ToLeader;
   readonly authorize: CallAuthorizer;
   readonly answerControl: ControlAnswer;
@@ -256,6 +258,9 @@ function createClusterServer(options: ClusterServerOptions): Server {
   serve(server, logBrokerMethods, logBrokerHandlers(toLeader, authorize));
   serve(server, imageBrokerMethods, imageBrokerHandlers(toLeader, authorize, options));
   serve(server, networkBrokerMethods, networkBrokerHandlers(toLeader, authorize, options));
+  const nodeIdOf = (sessionId: string, call: Call): string =>
+    requireSession(toLeader, authorize, sessionId, call, 'VolumeBroker').nodeId;
+  serve(server, volumeBrokerMethods, volumeBrokerHandlers({ ...options, nodeIdOf }));
   serve(server, tunnelAgentMethods, tunnelAgentHandlers(toLeader, authorize));
   serve(server, tunnelMethods, tunnelHandlers(toLeader, authorize));
   serve(server, managersMethods, managersHandlers(toLeader, authorize));
@@ -318,7 +323,17 @@ export async function startManager(dependencies: ManagerDependencies): Promise<M
     authorOf,
   });
   const answerControl = answerAtManager(handlers, replica, toLeader);
-  const server = createClusterServer({ toLeader, authorize, answerControl, store, clock, random, log });
+  const readBarrier = () => replica.readBarrier();
+  const server = createClusterServer({
+    toLeader,
+    authorize,
+    answerControl,
+    store,
+    readBarrier,
+    clock,
+    random,
+    log,
+  });
   const { secrets, renew } = dependencies;
   const lock = followClusterLock({ secrets, replica, member, renew, clock, log });
   const unwatch = identities.watch((identity) => {

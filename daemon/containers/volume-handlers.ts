@@ -1,6 +1,7 @@
 import { randomBytes } from 'node:crypto';
 import { isLocalContainerId } from '../../agent/container/core/container-record.ts';
 import { isAnonymous, isBeingReceived } from '../../agent/volume/core/volume-record.ts';
+import { neededVolumes, pruneVolumes, removeNamedVolume } from '../../agent/volume/volume-claims.ts';
 import type { Volume } from '../../agent/volume/volume-table.ts';
 import { failedPrecondition } from '../../lib/errors.ts';
 import { ANONYMOUS_VOLUME_LABEL, passesLabelTest } from '../../lib/text/labels.ts';
@@ -46,6 +47,7 @@ export async function requireUsageKnown(
 
 export function volumeHandlers(engine: Engine, membership: Membership) {
   const { volumes } = engine;
+  const ofNode = () => ({ volumes, claims: membership.active()?.agent.volumeClaims });
   return {
     createVolume: async ({ name, driver, labels, options }) => {
       const named =
@@ -57,23 +59,27 @@ export function volumeHandlers(engine: Engine, membership: Membership) {
           : { name, labels };
       return toMessage(await volumes.create({ ...named, driver, options }));
     },
-    // Hide volumes that are still being copied to this node.
-    listVolumes: async () => ({
-      volumes: volumes
-        .list()
-        .filter((volume) => !isBeingReceived(volume))
-        .map(toMessage),
-    }),
+    listVolumes: async () => {
+      const needed = await neededVolumes(ofNode());
+      // Hide volumes that are still being copied to this node.
+      const complete = volumes.list().filter((volume) => !isBeingReceived(volume));
+      return {
+        volumes: complete.map((volume) => ({
+          ...toMessage(volume),
+          ...(needed.has(volume.name) && { isNeeded: true }),
+        })),
+      };
+    },
     inspectVolume: async ({ reference }) => toMessage(volumes.inspect(reference)),
     removeVolume: async ({ reference, force }) => {
       await requireUsageKnown(engine, membership, 'volume');
-      await volumes.remove(reference, { force });
+      await removeNamedVolume(ofNode(), reference, force);
       return {};
     },
     pruneVolumes: async ({ all, labels }) => {
       await requireUsageKnown(engine, membership, 'volume');
       const matches = (volume: Volume) => labels.every((test) => passesLabelTest(volume.labels, test));
-      return volumes.prune({ all, matches });
+      return pruneVolumes(ofNode(), { all, matches });
     },
   } satisfies Partial<Handlers<typeof localMethods>>;
 }

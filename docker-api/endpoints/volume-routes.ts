@@ -9,6 +9,11 @@ import { timeText } from '../json/time-text.ts';
 import { invalidField } from '../swarm/field-values.ts';
 import { namePattern } from '../swarm/object-filters.ts';
 
+/** Reports whether nothing uses the volume, not even a service without tasks. */
+export function isDangling({ users, isNeeded }: VolumeMessage): boolean {
+  return users.length === 0 && isNeeded !== true;
+}
+
 async function list({ query, call }: DockerRequest, { local }: NodeCalls): Promise<Answer> {
   const filters = filtersOf(query.text('filters'), ['dangling', 'driver', 'label', 'name']);
   const hasName = namePattern('name', filters.values('name'));
@@ -20,7 +25,7 @@ async function list({ query, call }: DockerRequest, { local }: NodeCalls): Promi
       hasName(volume.name) &&
       (drivers.length === 0 || drivers.includes(volume.driver)) &&
       filters.values('label').every((label) => matchesLabel(labelsOf(volume), label)) &&
-      (dangling === undefined || dangling === (volume.users.length === 0)),
+      (dangling === undefined || dangling === isDangling(volume)),
   );
   return { kind: 'json', value: { Volumes: wanted.map(volumeJson), Warnings: null } };
 }

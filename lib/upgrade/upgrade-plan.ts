@@ -1,13 +1,17 @@
 import { nodeName, quorumOf } from '../cluster/nodes.ts';
 import { HEARTBEATS_BEFORE_DOWN } from '../defaults.ts';
-import { isWanted, type Node, type Service, type Task } from '../domain/objects.ts';
+import { isWanted, type Node, type Service, type Task, type Volume } from '../domain/objects.ts';
 import { errorFinding, type Finding, okFinding, warningFinding } from '../host-check/finding.ts';
 import { shortList } from '../lists.ts';
+import { copiesInUse, ownVolumeNames } from '../services/volume-mounts.ts';
 import { formatDuration } from '../text/units.ts';
 
 /** A daemon usually restarts within seconds, but a slow disk or an upgrade of other packages may take this long. */
 const LONG_RESTART_MS = 30_000;
 const LONG_HEARTBEAT_MS = LONG_RESTART_MS / HEARTBEATS_BEFORE_DOWN;
+
+/** Nodes report their volumes from this format on (proto/log-format.ts). */
+const FORMAT_WITH_VOLUMES = 7;
 
 /** A version's name, and the newest format of stored state that it reads. */
 export interface Version {
@@ -19,7 +23,10 @@ export interface UpgradeFacts {
   readonly target: Version;
   readonly nodes: readonly Node[];
   readonly services: readonly Service[];
+  /** Including those that have ended. */
   readonly tasks: readonly Task[];
+  /** The volumes that the managers track. */
+  readonly volumes: readonly Volume[];
   readonly heartbeatPeriodMs: number;
   /** True if the managers form a Raft quorum; false if the state is in etcd, which has its own quorum. */
   readonly managersVote: boolean;
@@ -139,6 +146,32 @@ function leaderVersionFinding({ nodes, target }: UpgradeFacts): Finding | undefi
   );
 }
 
+/** Returns the volumes of services with one task for which the managers cannot tell which node has the data. */
+function volumeFindings({ services, tasks, nodes, volumes }: UpgradeFacts): readonly Finding[] {
+  const decided = volumes.filter(({ nodeId, spec }) => nodeId !== '' || spec.scope === 'each-node');
+  const names = new Set(services.flatMap(ownVolumeNames));
+  for (const { id } of decided) names.delete(id);
+  return [...names].sort().flatMap((name) => {
+    const { nodeIds, areRunning } = copiesInUse(name, tasks, nodes);
+    // The first two releases do not report their volumes.
+    const mayBeAnywhere =
+      !areRunning && nodes.some((node) => versionOf(node).logFormat < FORMAT_WITH_VOLUMES);
+    if (nodeIds.length < 2 && !mayBeAnywhere) return [];
+    const holders = shortList(nodes.filter(({ id }) => nodeIds.includes(id)).map(nodeName));
+    const doubt = nodeIds.length < 2 ? 'no task uses it now' : `${holders} each have one`;
+    const effect = areRunning
+      ? 'it stays separate on each node'
+      : 'if several nodes have one, its tasks wait after the upgrade';
+    return [
+      warningFinding(
+        'volumes',
+        `it is not clear which node has the data of volume ${name}, because ${doubt}; ${effect}`,
+        `after the upgrade, choose the node: skep volume create ${name} --node NODE`,
+      ),
+    ];
+  });
+}
+
 export function planUpgrade(facts: UpgradeFacts): UpgradePlan {
   const { target, nodes } = facts;
   const newer = nodes.filter((node) => versionOf(node).logFormat > target.logFormat);
@@ -165,7 +198,7 @@ export function planUpgrade(facts: UpgradeFacts): UpgradePlan {
       'keep running, with their connections and published ports; DNS is unavailable while the daemon of their node restarts',
     ),
   );
-  findings.push(restartFinding(facts, toUpgrade));
+  findings.push(restartFinding(facts, toUpgrade), ...volumeFindings(facts));
   const leaderRisk = leaderVersionFinding(facts);
   if (leaderRisk !== undefined) findings.push(leaderRisk);
   const managerRisk = managersFinding(facts, toUpgrade);

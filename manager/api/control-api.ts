@@ -150,9 +150,11 @@ export function createControlApi(dependencies: ControlApiDependencies) {
       return store.view().nodes.get(node.id) ?? node;
     },
     removeNode: async ({ reference, force }) => {
-      const node = await commit(store, (view) => removeNodeRule(view, reference, force));
+      const { node, lostVolumes } = await commit(store, (view) => removeNodeRule(view, reference, force));
       log('info', 'Removed a node.', { nodeId: node.id, force });
-      return {};
+      if (lostVolumes.length === 0) return {};
+      log('warn', 'Volumes were lost with a node.', { nodeId: node.id, volumes: lostVolumes.join(', ') });
+      return { lostVolumes };
     },
     createNetwork: async ({ spec }) => {
       const network = await commit(store, (view) => createNetworkRule(view, context(), spec));

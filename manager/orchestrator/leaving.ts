@@ -13,7 +13,7 @@ import { isPerNode } from '../../lib/services/service-mode.ts';
 import { waitsForPredecessor } from '../../lib/services/sibling-tasks.ts';
 import { differsBeyondConstraints } from '../store/core/outdated.ts';
 import type { PlacementCheck } from '../store/core/placement-check.ts';
-import { volumeElsewhere } from '../store/core/volume-places.ts';
+import { volumeElsewhere, volumeHere } from '../store/core/volume-places.ts';
 import type { StoreView } from '../store/store.ts';
 import type { DependencyCheck } from './dependents.ts';
 import { type Pass, put, type ServicePass, waitsUntil } from './pass.ts';
@@ -44,7 +44,7 @@ export function departuresOf(view: StoreView, service: Service, placement: Place
     const node = view.nodes.get(task.nodeId);
     if (node === undefined || node.status.state === 'down') return undefined;
     if (volumeElsewhere(view, service.spec.mode, task) !== undefined) return VOLUME;
-    if (node.spec.availability === 'drain') return DRAIN;
+    if (node.spec.availability === 'drain') return volumeHere(view, task) === undefined ? DRAIN : undefined;
     const constraint = brokenConstraint(service, task, node, placement);
     if (constraint !== undefined) return { cause: 'constraint', constraint };
     return moving.includes(task.id) ? REBALANCE : undefined;

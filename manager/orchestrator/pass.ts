@@ -136,10 +136,11 @@ export function toDecision({ budget: { changes }, wakes, unfinished }: Pass): De
 /** Returns when the service's tasks on a node that is down are replaced. On a drained node, that is at once. */
 function replacementTimeMs(view: StoreView, { spec }: Service, node: Node): number {
   const { onPartition, mode, task } = spec;
-  const hasVolumeOnNode =
-    !isPerNode(mode) && oneNodeVolumes(view, task).some(({ nodeId }) => nodeId === node.id);
+  const volumes = isPerNode(mode) ? [] : oneNodeVolumes(view, task);
   // The volume is on this node, so a replacement could not run anywhere else.
-  if (hasVolumeOnNode && node.spec.availability !== 'drain') return Number.POSITIVE_INFINITY;
+  if (volumes.some(({ nodeId }) => nodeId === node.id)) return Number.POSITIVE_INFINITY;
+  // A user gave up on the node, and the volume is on another one now.
+  if (volumes.some(({ nodeId }) => nodeId !== '')) return 0;
   if (onPartition === undefined || node.spec.availability === 'drain') return 0;
   if (onPartition.action === 'keep') return Number.POSITIVE_INFINITY;
   return onPartition.action === 'wait' ? downSinceMs(node) + (onPartition.waitMs ?? 0) : 0;

@@ -1,4 +1,5 @@
 import {
+  hasReached,
   isTerminal,
   isWanted,
   type RestartHistory,
@@ -11,7 +12,7 @@ import { isPerNode } from '../../lib/services/service-mode.ts';
 import { waitsForPredecessor } from '../../lib/services/sibling-tasks.ts';
 import { createOutdatedCheck, differsBeyondConstraints, type OutdatedCheck } from '../store/core/outdated.ts';
 import { createPlacementCheck } from '../store/core/placement-check.ts';
-import { arrivingVolume, volumeElsewhere } from '../store/core/volume-places.ts';
+import { arrivingVolume, volumeElsewhere, volumeHere } from '../store/core/volume-places.ts';
 import type { Decide, StoreView } from '../store/store.ts';
 import { createDependencyCheck, type DependencyCheck, withDependents } from './dependents.ts';
 import { lanesOf } from './lanes.ts';
@@ -19,6 +20,7 @@ import {
   constraintReason,
   createMoves,
   type Departure,
+  isOverdue,
   type Moves,
   type MovesContext,
   stoppedByManagers,
@@ -109,7 +111,10 @@ function isLost(scope: RestartPass, task: Task): boolean {
   const node = view.nodes.get(task.nodeId);
   if (node === undefined) return true;
   if (node.status.state === 'down') return !waitsForNode(scope, node);
-  return node.spec.availability === 'drain' && moves.departureOf(task) === undefined;
+  if (node.spec.availability !== 'drain' || moves.departureOf(task) !== undefined) return false;
+  // A task that has started stays with its volume, until that moves or the deadline of the drain has passed.
+  const staysWithVolume = hasReached(task.status.state, 'STARTING') && volumeHere(view, task) !== undefined;
+  return !staysWithVolume || isOverdue(scope, task);
 }
 
 /** Reports whether the task's preparation failed before its restart delay ended. */

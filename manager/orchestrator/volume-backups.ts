@@ -1,5 +1,6 @@
 import type { Backup, BackupResult, Change } from '../../lib/domain/objects.ts';
 import { nextTimeMs, scheduleOfBackup } from '../../lib/schedules/cron.ts';
+import { whyLost } from '../store/core/volume-places.ts';
 import type { Decide, StoreView } from '../store/store.ts';
 import { createPass, put, toDecision, wakeAt } from './pass.ts';
 
@@ -14,13 +15,19 @@ export const decideBackups: Decide = (view, { nowMs, newId }) => {
     const { nextAtMs, run, spec } = backup;
     if (nextAtMs === undefined || run !== undefined) continue;
     if (nowMs < nextAtMs) wakeAt(pass, nextAtMs);
-    // While its volume moves to another node, a backup cannot begin.
-    else if (view.volumes.get(spec.volume)?.move === undefined) {
+    else if (!isResting(view, spec.volume)) {
       put(pass, { ...withNextTime(backup, nowMs), run: { id: newId(), startedAtMs: nowMs } });
     }
   }
   return toDecision(pass);
 };
+
+/** Backups and their clean-up wait while a volume is lost, moves to another node, or is held for another copy. */
+function isResting(view: StoreView, name: string): boolean {
+  const volume = view.volumes.get(name);
+  if (volume === undefined) return false;
+  return volume.move !== undefined || volume.hold !== undefined || whyLost(view, volume) !== undefined;
+}
 
 function withNextTime({ nextAtMs: _, ...backup }: Backup, nowMs: number): Backup {
   const schedule = scheduleOfBackup(backup.spec);

@@ -1,6 +1,7 @@
 import { nodeName } from '../../lib/cluster/nodes.ts';
 import { type Change, isTerminal, type Task, type Volume } from '../../lib/domain/objects.ts';
-import { servicesMounting } from '../store/core/volume-places.ts';
+import { runOfBackup } from '../store/core/volume-holds.ts';
+import { servicesMounting, withFolder } from '../store/core/volume-places.ts';
 import type { StoreView } from '../store/store.ts';
 
 /** A move fails if the tasks have not moved to the new node after this time. */
@@ -9,7 +10,7 @@ const MAX_SWITCH_MS = 10 * 60_000;
 export type MoveStep =
   /** Copy the volumes while their tasks run. */
   | { readonly kind: 'copy' }
-  /** Wait for the tasks to stop on the old node. */
+  /** Wait for a backup to end, or for the tasks to stop on the old node. */
   | { readonly kind: 'wait'; readonly untilMs: number }
   /** Nothing uses the volumes: copy the rest. */
   | { readonly kind: 'finish' }
@@ -30,6 +31,10 @@ function nodeProblem({ nodes }: StoreView, nodeId: string): string | undefined {
   return node.status.state === 'down' ? `node ${nodeName(node)} is down` : undefined;
 }
 
+function isBeingBackedUp(view: StoreView, volumes: readonly Volume[]): boolean {
+  return volumes.some(({ id, hold }) => hold !== undefined || runOfBackup(view, id) !== undefined);
+}
+
 /** Decides how a move continues. `volumes` must belong to the same move. */
 export function nextMoveStep(view: StoreView, volumes: readonly Volume[], nowMs: number): MoveStep {
   const [first] = volumes;
@@ -37,7 +42,12 @@ export function nextMoveStep(view: StoreView, volumes: readonly Volume[], nowMs:
   if (first === undefined || move === undefined) return { kind: 'fail', problem: 'the volume was removed' };
   const problem = nodeProblem(view, move.toNodeId) ?? nodeProblem(view, first.nodeId);
   if (problem !== undefined) return { kind: 'fail', problem };
-  if (move.phase === 'copying') return { kind: 'copy' };
+  if (move.phase === 'copying') {
+    // A backup has its own time limits.
+    return isBeingBackedUp(view, volumes)
+      ? { kind: 'wait', untilMs: nowMs + MAX_SWITCH_MS }
+      : { kind: 'copy' };
+  }
   const tasks = volumes.flatMap((volume) => tasksMounting(view, volume));
   const failed = tasks.find(
     ({ nodeId, createdAtMs, status }) =>
@@ -58,7 +68,9 @@ export function nextMoveStep(view: StoreView, volumes: readonly Volume[], nowMs:
 
 /** Returns the changes that start moving the tasks, once the volumes have been copied while in use. */
 export function beginSwitch(view: StoreView, moveId: string, nowMs: number): readonly Change[] {
-  return volumesOfMove(view, moveId).flatMap((volume) =>
+  const volumes = volumesOfMove(view, moveId);
+  if (isBeingBackedUp(view, volumes)) return [];
+  return volumes.flatMap((volume) =>
     volume.move === undefined
       ? []
       : [
@@ -70,13 +82,25 @@ export function beginSwitch(view: StoreView, moveId: string, nowMs: number): rea
   );
 }
 
-/** Returns the changes that end a move. If the move failed with `problem`, the volumes stay on their old node. */
-export function endMove(view: StoreView, moveId: string, nowMs: number, problem?: string): readonly Change[] {
+/** How a move ended: with the identities of the copies by the name of the volume, or with a problem. */
+export type MoveOutcome =
+  | { readonly identities: ReadonlyMap<string, string | undefined> }
+  | { readonly problem: string };
+
+/** Returns the changes that end a move. After a problem, the volumes stay on their old node. */
+export function endMove(
+  view: StoreView,
+  moveId: string,
+  nowMs: number,
+  outcome: MoveOutcome,
+): readonly Change[] {
   return volumesOfMove(view, moveId).flatMap(({ move, ...volume }) => {
     if (move === undefined) return [];
-    const { toNodeId } = move;
-    const lastMove = { toNodeId, endedAtMs: nowMs, ...(problem === undefined ? {} : { problem }) };
-    const nodeId = problem === undefined ? toNodeId : volume.nodeId;
-    return [{ kind: 'put', object: { ...volume, nodeId, lastMove } }];
+    const lastMove = { toNodeId: move.toNodeId, endedAtMs: nowMs };
+    const object =
+      'problem' in outcome
+        ? { ...volume, lastMove: { ...lastMove, problem: outcome.problem } }
+        : withFolder({ ...volume, lastMove }, move.toNodeId, outcome.identities.get(volume.id));
+    return [{ kind: 'put', object }];
   });
 }

@@ -8,17 +8,19 @@ import {
   type Volume,
 } from '../../lib/domain/objects.ts';
 import { type NodeProperty, nodeValue } from '../../lib/placement/node-value.ts';
-import {
-  type Affinity,
-  affinitiesOf,
-  nodeMatches,
-  parseConstraints,
-  parseSpread,
-  spreadOf,
-} from '../../lib/placement/placement.ts';
+import { type Affinity, affinitiesOf, parseSpread, spreadOf } from '../../lib/placement/placement.ts';
 import { isPerNode } from '../../lib/services/service-mode.ts';
+import { folderVolumeNames } from '../../lib/services/volume-mounts.ts';
 import { usesResources } from '../store/core/node-use.ts';
-import { oneNodeVolumes, servicesMounting, targetNodeOfVolume } from '../store/core/volume-places.ts';
+import {
+  candidateNodes,
+  holdersOf,
+  isOnStorage,
+  oneNodeVolumes,
+  servicesMounting,
+  targetNodeOfVolume,
+  volumeObstacle,
+} from '../store/core/volume-places.ts';
 import type { StoreView } from '../store/store.ts';
 import type { NodeRow } from './node-row.ts';
 import type { NodeRows } from './node-rows.ts';
@@ -73,12 +75,12 @@ export function rulesFor(task: Task, context: RuleContext): readonly PlacementRu
   const { antiAffine } = context.table.services;
   const hasNoRules = preferences === undefined && affinity === undefined && antiAffinity === undefined;
   // A task of a global service (slot 0) needs no volume rule, because it uses the volumes of its own node.
-  const volumes = task.slot === 0 ? [] : oneNodeVolumes(context.view, task.spec);
+  const volumes = task.slot === 0 ? NO_RULES : volumeRules(task, context);
   if (hasNoRules && antiAffine.size === 0 && volumes.length === 0) return NO_RULES;
   const service = context.view.services.get(task.serviceId);
   const affinities = affinitiesOf(task.spec.placement);
   return [
-    ...volumes.map((volume) => volumeRule(volume, task, context)),
+    ...volumes,
     ...affinities.near.map((rule) => affinityRule(rule, task, context)),
     ...affinities.apart.map((rule) => antiAffinityRule(rule, task, context)),
     ...[...antiAffine.values()].flatMap((other) =>
@@ -99,23 +101,48 @@ function nodeOfVolume(volume: Volume, { view, placed }: RuleContext): string | u
   return tasks.find((task) => ids.has(task.serviceId) && isWanted(task) && usesResources(task))?.nodeId;
 }
 
+function volumeRules(task: Task, context: RuleContext): readonly PlacementRule[] {
+  const { view } = context;
+  return [
+    ...oneNodeVolumes(view, task.spec).map((volume) => volumeRule(volume, task, context)),
+    ...folderVolumeNames(task.spec).flatMap((name) =>
+      view.volumes.has(name) ? [] : storageRule(name, view),
+    ),
+  ];
+}
+
+/** If a volume was created with options on some nodes, any other node would give the task an empty folder. */
+function storageRule(name: string, view: StoreView): readonly PlacementRule[] {
+  const nodes = holdersOf(view, name).filter((node) => isOnStorage(node, name));
+  if (nodes.length === 0) return NO_RULES;
+  return [
+    {
+      filter: 'volumes',
+      text: name,
+      isHard: true,
+      domainOf: ({ id }) => id,
+      refusal: () => `volume ${name} was created with its storage only on ${nodes.map(nodeName).join(', ')}`,
+      excessAt: ({ node }) => (isOnStorage(node, name) ? 0 : 1),
+      note: () => undefined,
+    },
+  ];
+}
+
 function volumeRule(volume: Volume, task: Task, context: RuleContext): PlacementRule {
   const { name } = volume.spec;
   const { byId } = context.table;
   let volumeNodeId = nodeOfVolume(volume, context);
-  // For volumes created by earlier versions of Skep, the store has no node. Fall back to the nodes that report one.
-  const constraints = parseConstraints(task.spec.placement.constraints);
-  const holders = new Set(
-    [...byId.values()].flatMap(({ node }) =>
-      node.description?.volumes?.includes(name) && nodeMatches(constraints, node) ? [node.id] : [],
-    ),
-  );
+  const obstacle = volumeObstacle(context.view, volume, task.spec);
+  // Until the volume has a node, a folder with its name may have data that the user put there.
+  const candidates = volumeNodeId === undefined ? candidateNodes(context.view, name, task.spec) : [];
+  const holders = new Set(candidates.map(({ id }) => id));
   return {
     filter: 'volumes',
     text: name,
     isHard: true,
     domainOf: ({ id }) => id,
     refusal() {
+      if (obstacle !== undefined) return obstacle;
       const nodes = [...(volumeNodeId === undefined ? holders : [volumeNodeId])].map((id) => {
         const node = byId.get(id)?.node;
         if (node === undefined) return `node ${id}, which left the cluster`;
@@ -128,7 +155,7 @@ function volumeRule(volume: Volume, task: Task, context: RuleContext): Placement
     excessAt({ node }) {
       const isPossible =
         volumeNodeId === undefined ? holders.size === 0 || holders.has(node.id) : node.id === volumeNodeId;
-      return isPossible ? 0 : 1;
+      return isPossible && obstacle === undefined ? 0 : 1;
     },
     note: ({ node }) => {
       volumeNodeId ??= node.id;

@@ -67,6 +67,9 @@ export function createModelAgents(
           program(task.spec.container.image, task).isMissing === true ? 'REJECTED' : 'READY',
         );
         return true;
+      case 'checkVolumes':
+        record.volumeWait = null;
+        return true;
       case 'start':
         record.startTried = true;
         record.fileVersions = versionsWanted(task);

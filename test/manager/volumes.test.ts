@@ -1,99 +1,11 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import fc from 'fast-check';
-import type { Node, ServiceSpec, StoreObject, Volume } from '../../lib/domain/objects.ts';
 import { withWaitingReason } from '../../manager/api/core/dependency-rules.ts';
-import { removeNodeRule } from '../../manager/api/core/node-rules.ts';
-import { createServiceRule, updateServiceRule } from '../../manager/api/core/service-rules.ts';
-import { createVolumeRule, listClusterVolumes, moveVolumeRule } from '../../manager/api/core/volume-rules.ts';
-import {
-  beginSwitch,
-  endMove,
-  nextMoveStep,
-  volumesOfMove,
-} from '../../manager/orchestrator/volume-moves.ts';
-import { LOG_FORMAT } from '../../proto/log-format.ts';
-import {
-  cluster,
-  counter,
-  network,
-  node,
-  nodeImage,
-  serviceSpec,
-  taskSpec,
-  WEB_1,
-} from './api/cluster-samples.ts';
-import { createControlPlane } from './control-plane.ts';
-import { createModelAgents, type Program } from './model-agents.ts';
-
-const images = [nodeImage(WEB_1, 'web:1')];
-const NAMES = ['h1', 'h2', 'h3'];
-
-function host(id: string, volumes: readonly string[] = [], logFormat = LOG_FORMAT): Node {
-  return node(id, { spec: { role: 'manager' }, description: { images, volumes, logFormat } });
-}
-
-/** Returns a service with one task that mounts `data` by default. */
-function mounting(name: string, changes: Partial<ServiceSpec> = {}, source = 'data'): ServiceSpec {
-  const { container, ...task } = taskSpec();
-  const mounts = [{ kind: 'volume', source, target: '/data', readOnly: false } as const];
-  return serviceSpec({
-    name,
-    mode: { kind: 'replicated', replicas: 1 },
-    task: { ...task, container: { ...container, image: 'web:1', mounts } },
-    ...changes,
-  });
-}
-
-/** Returns a cluster with three managers and simulated containers. */
-function createSwarm(
-  hosts: readonly Node[] = NAMES.map((id) => host(id)),
-  program: (image: string) => Program = () => ({}),
-) {
-  const ingress = network('ingress', { ingress: true }, '10.0.0.0/16');
-  const objects: readonly StoreObject[] = [cluster(), ingress, ...hosts];
-  const plane = createControlPlane(objects);
-  const agents = createModelAgents(plane, program);
-  const newId = counter('id');
-  const context = () => ({ nowMs: plane.nowMs(), newId });
-  const setState = (id: string, state: 'down' | 'ready'): void => {
-    const current = plane.view.nodes.get(id);
-    assert.ok(current !== undefined);
-    plane.apply([{ kind: 'put', object: { ...current, status: { ...current.status, state } } }]);
-  };
-  const create = (spec: ServiceSpec): readonly string[] => {
-    const { changes, result } = createServiceRule(plane.view, context(), spec);
-    plane.apply(changes);
-    agents.run(1_000);
-    return result.warnings;
-  };
-  /** Runs the next step of a move like the leader after a copy. */
-  const step = (moveId: string): string => {
-    const next = nextMoveStep(plane.view, volumesOfMove(plane.view, moveId), plane.nowMs());
-    if (next.kind === 'copy') plane.apply(beginSwitch(plane.view, moveId, plane.nowMs()));
-    if (next.kind === 'finish') plane.apply(endMove(plane.view, moveId, plane.nowMs()));
-    if (next.kind === 'fail') plane.apply(endMove(plane.view, moveId, plane.nowMs(), next.problem));
-    return next.kind;
-  };
-  return {
-    ...{ plane, agents, setState, create, step, context },
-    volume: (name = 'data'): Volume | undefined => plane.view.volumes.get(name),
-    /** Returns the nodes with running tasks. */
-    places: () => NAMES.flatMap((id) => agents.runningOn(id).map(() => id)),
-    update(name: string, spec: ServiceSpec) {
-      const { changes, result } = updateServiceRule(plane.view, context(), {
-        ...{ reference: name, version: 0, rollback: false, spec },
-      });
-      plane.apply(changes);
-      return result.warnings;
-    },
-    move(toNode: string, name = 'data'): string {
-      const { changes, result } = moveVolumeRule(plane.view, context(), { name, toNode, fromNode: '' });
-      plane.apply(changes);
-      return result.move?.id ?? '';
-    },
-  };
-}
+import { createVolumeRule, listClusterVolumes } from '../../manager/api/core/volume-rules.ts';
+import { endMove } from '../../manager/orchestrator/volume-moves.ts';
+import { serviceSpec } from './api/cluster-samples.ts';
+import { createSwarm, host, mounting, NAMES } from './volume-swarm.ts';
 
 describe('a volume of a service with one task', () => {
   it('belongs to the node of the first task, and later tasks wait for this node', () => {
@@ -109,7 +21,8 @@ describe('a volume of a service with one task', () => {
     swarm.agents.run(600_000);
     assert.deepEqual(swarm.agents.runningOn(home), running, 'the tasks are not replaced');
     const [task] = swarm.plane.view.tasksOfNode(home).map(withWaitingReason(swarm.plane.view));
-    assert.equal(task?.status.error, `waiting for node ${home}, which is down: it has volume data`);
+    const waiting = `waiting for node ${home}, which is down: it has volume data; if the node is gone for good, restore`;
+    assert.ok(task?.status.error?.startsWith(waiting), task?.status.error);
     swarm.create(mounting('late'));
     const late = [...swarm.plane.view.tasks.values()].find(({ serviceName }) => serviceName === 'late');
     assert.match(late?.status.error ?? '', new RegExp(`volume data is on ${home}, which is down`));
@@ -128,7 +41,7 @@ describe('a volume of a service with one task', () => {
   it('is on a node that satisfies the constraints, or the service gets a warning', () => {
     const { placement, ...task } = mounting('db').task;
     const onFirst = { task: { ...task, placement: { ...placement, constraints: ['node.hostname==h1'] } } };
-    const swarm = createSwarm([host('h1'), host('h2'), host('h3', ['data'])]);
+    const swarm = createSwarm([host('h1', ['data']), host('h2'), host('h3', ['data'])]);
     assert.deepEqual(swarm.create(mounting('db', onFirst)), []);
     assert.deepEqual(swarm.places(), ['h1']);
     const elsewhere = ['node.hostname==h2'];
@@ -274,7 +187,7 @@ describe('a move of a volume', () => {
           if (kind === 'step' && moveId !== undefined) {
             if (swarm.step(moveId) === 'finish') home = swarm.volume()?.nodeId ?? '';
           } else if (kind === 'fail' && moveId !== undefined) {
-            swarm.plane.apply(endMove(view, moveId, swarm.plane.nowMs(), 'the disk is full'));
+            swarm.plane.apply(endMove(view, moveId, swarm.plane.nowMs(), { problem: 'the disk is full' }));
           } else if (kind === 'update') {
             force += 1;
             swarm.update('db', { ...spec, task: { ...spec.task, forceUpdate: force } });
@@ -299,7 +212,9 @@ describe('a move of a volume', () => {
         for (const name of NAMES) swarm.setState(name, 'ready');
         const moveId = swarm.volume()?.move?.id;
         if (moveId !== undefined) {
-          swarm.plane.apply(endMove(swarm.plane.view, moveId, swarm.plane.nowMs(), 'the test has ended'));
+          swarm.plane.apply(
+            endMove(swarm.plane.view, moveId, swarm.plane.nowMs(), { problem: 'the test has ended' }),
+          );
         }
         swarm.update('db', { ...spec, task: { ...spec.task, forceUpdate: force } });
         swarm.agents.run(300_000);
@@ -324,31 +239,5 @@ describe('a cluster volume', () => {
     assert.deepEqual(rows, ['cache h1', 'cache h3', 'data h2']);
     swarm.create(mounting('db'));
     assert.deepEqual(swarm.places(), ['h2']);
-  });
-
-  it('is found on a machine that joins again with a new ID', () => {
-    const swarm = createSwarm([host('h1'), host('h2', ['data'])]);
-    swarm.create(mounting('db'));
-    swarm.setState('h2', 'down');
-    swarm.plane.apply([{ kind: 'put', object: host('h3', ['data']) }]);
-    const worker = { ...host('h2', ['data']), spec: { ...host('h2').spec, role: 'worker' } } as const;
-    swarm.plane.apply([{ kind: 'put', object: { ...worker, status: { ...worker.status, state: 'down' } } }]);
-    swarm.plane.apply(removeNodeRule(swarm.plane.view, 'h2', false).changes);
-    swarm.agents.run(10_000);
-    assert.equal(swarm.agents.runningOn('h3').length, 1);
-  });
-
-  it('prevents the removal of its node without force', () => {
-    const swarm = createSwarm([
-      host('h1'),
-      { ...host('h2', ['data']), spec: { ...host('h2').spec, role: 'worker' } },
-    ]);
-    swarm.create(mounting('db'));
-    swarm.setState('h2', 'down');
-    const { view } = swarm.plane;
-    assert.throws(() => removeNodeRule(view, 'h2', false), /only copy of volume data/);
-    swarm.plane.apply(removeNodeRule(view, 'h2', true).changes);
-    swarm.agents.run(10_000);
-    assert.equal(swarm.agents.runningOn('h1').length, 1);
   });
 });

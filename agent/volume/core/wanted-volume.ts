@@ -27,3 +27,9 @@ export interface WantedVolume {
   readonly driver?: string;
   readonly options?: Labels;
 }
+
+/** Why a task cannot start with its volumes yet, and when to check again. */
+export interface VolumeWait {
+  readonly reason: string;
+  readonly untilMs: number;
+}

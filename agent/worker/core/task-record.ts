@@ -12,7 +12,7 @@ import { containerVolumes } from '../../request/container-request.ts';
 import { changedFiles, versionsWanted } from '../../secret/wanted-files.ts';
 import { taskHealthOf } from '../../supervisor/core/health.ts';
 import { type SupervisedRecord, supervisionOf } from '../../supervisor/core/supervised-record.ts';
-import type { VolumeUser, WantedVolume } from '../../volume/core/wanted-volume.ts';
+import type { VolumeUser, VolumeWait, WantedVolume } from '../../volume/core/wanted-volume.ts';
 import type { StopProgress } from './drain-step.ts';
 import type { PortsCheck } from './listen-step.ts';
 import {
@@ -40,6 +40,10 @@ export interface TaskRecord extends SupervisedRecord {
   releaseImage: () => void;
   /** Folders of the prepared volumes by target. */
   volumeFolders: ReadonlyMap<string, string> | null;
+  /** Null when the task may start with its volumes. */
+  volumeWait: VolumeWait | null;
+  /** True once the managers have accepted the folders of the volumes. */
+  isClaimed: boolean;
   /** The versions of the secrets and configs in the container. */
   fileVersions: readonly string[];
   /** True when an unhealthy container stays, but gets no traffic. */
@@ -78,6 +82,12 @@ export interface StoredTask {
   readonly fileVersions?: readonly string[];
 }
 
+/** Returns the wait that makes a task check its named volumes before its next start; null if it has none. */
+export function firstVolumeWait({ spec }: Task): VolumeWait | null {
+  const hasVolumes = spec.container.mounts.some((mount) => mount.kind === 'volume' && mount.source !== '');
+  return hasVolumes ? { reason: '', untilMs: 0 } : null;
+}
+
 export function newRecord(
   task: Task,
   status: TaskStatus,
@@ -95,6 +105,8 @@ export function newRecord(
     cancelImage: null,
     releaseImage: () => undefined,
     volumeFolders: null,
+    volumeWait: firstVolumeWait(task),
+    isClaimed: false,
     fileVersions: versionsWanted({ spec: task.spec }),
     staysUnhealthy: false,
     webPorts: [],
@@ -131,6 +143,7 @@ export function observe(record: TaskRecord, nowMs: number): TaskObservation {
         isRunning: container?.exit === null,
       })),
     ),
+    volumeWait: record.volumeWait,
     hasEndpoint: record.task.attachments.length > 0 && record.sidecar === undefined,
     stop: record.stop,
     stopSignal: record.stopSignal,
@@ -158,8 +171,14 @@ export function volumesOf(task: Task, nodeHostname: string, image: ImageVolumes)
   return containerVolumes(task.id, task.spec.container.mounts, image, nameOf);
 }
 
-export function volumeUser(task: Task): VolumeUser {
-  return { taskId: task.id, name: taskName(task) };
+export function volumeUser(record: TaskRecord): VolumeUser {
+  const isStopping = (): boolean => {
+    const { container, status, sidecar } = record;
+    // A start that is in progress still creates the container.
+    const isRunning = container === undefined ? status.state === 'STARTING' : container.exit === null;
+    return isRunning && !isWanted(sidecar?.main ?? record);
+  };
+  return { taskId: record.task.id, name: taskName(record.task), isStopping };
 }
 
 /**

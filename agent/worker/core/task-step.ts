@@ -9,6 +9,7 @@ import {
 import type { ContainerState } from '../../executor/executor.ts';
 import type { HealthStatus } from '../../supervisor/core/health.ts';
 import { nextStopStep, type StopStep } from '../../supervisor/core/stop-step.ts';
+import type { VolumeWait } from '../../volume/core/wanted-volume.ts';
 import { type DrainStep, nextDrainStep, type StopProgress } from './drain-step.ts';
 import { nextListenStep, type PortsCheck } from './listen-step.ts';
 
@@ -47,6 +48,8 @@ export interface TaskObservation {
   readonly webPorts: readonly number[];
   readonly portsCheck: PortsCheck | null;
   readonly sidecars: SidecarsProgress;
+  /** Null when the task may start with its volumes. The reason is empty before the first check. */
+  readonly volumeWait: VolumeWait | null;
   /** True when clients can connect, so that the task must be drained. False for sidecars and without networks. */
   readonly hasEndpoint: boolean;
   readonly stop: StopProgress | null;
@@ -57,6 +60,8 @@ export interface TaskObservation {
 export type TaskStep =
   | { readonly kind: 'report'; readonly status: TaskStatus }
   | { readonly kind: 'prepare' }
+  /** Checks that no stopping container has the volumes, and that the managers accept their folders. */
+  | { readonly kind: 'checkVolumes' }
   | { readonly kind: 'start' }
   | { readonly kind: 'checkPorts' }
   /** Replaces the secrets and configs of a running container, and signals its program. */
@@ -155,12 +160,22 @@ function stepPreparing(observation: TaskObservation): TaskStep {
   return arePrepared ? { kind: 'prepare' } : WAIT;
 }
 
+function stepVolumes(observation: TaskObservation): TaskStep {
+  const { volumeWait, status, nowMs } = observation;
+  if (volumeWait === null) {
+    return status.error === undefined ? { kind: 'start' } : report(observation, 'STARTING', 'starting');
+  }
+  const { reason, untilMs } = volumeWait;
+  if (reason !== '' && reason !== status.error) return report(observation, 'STARTING', 'starting', reason);
+  return nowMs < untilMs ? { kind: 'wait', untilMs } : { kind: 'checkVolumes' };
+}
+
 function stepStarting(observation: TaskObservation): TaskStep {
   const { container, health, status, sidecars } = observation;
   if (container === undefined) {
     if (observation.startTried)
       return reportLoss(observation, 'task: the node restarted while the container was starting');
-    if (sidecars.waitReason === undefined) return { kind: 'start' };
+    if (sidecars.waitReason === undefined) return stepVolumes(observation);
     if (status.message === sidecars.waitReason) return WAIT;
     const { status: newStatus } = report(observation, 'STARTING', sidecars.waitReason);
     return { kind: 'report', status: { ...newStatus, waitsFor: 'sidecar' } };

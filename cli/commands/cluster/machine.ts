@@ -8,6 +8,7 @@ import { addressOfCluster, type SavedCluster } from '../../remote/saved-clusters
 import { parseSshTarget } from '../../remote/ssh.ts';
 import type { SkepCommand } from '../../usage.ts';
 import { awaitEmptyNode, changeNode } from '../node/manage.ts';
+import { printLost, requireNoOnlyCopy } from '../volume/node-volumes.ts';
 import { addInstallOptions, addSetUpOptions, requireCluster, saveCluster, upAndSave } from './cluster.ts';
 import { openServers, readPasswords, type Server } from './servers.ts';
 import { awaitDaemon, installOn } from './up.ts';
@@ -74,8 +75,11 @@ async function remove(context: Context, text: string, flags: Flags): Promise<voi
   if (isMember) {
     await requireSpareManager(cluster, nodeId);
     if (info !== undefined) {
+      await requireNoOnlyCopy(cluster, nodeId, removed);
       await changeNode(cluster, nodeId, (spec) => ({ ...spec, availability: 'drain' }));
       if (!(await awaitEmptyNode(cluster, nodeId))) return;
+      // A task may have created a volume before the drain began.
+      await requireNoOnlyCopy(cluster, nodeId, removed);
     }
     await changeNode(cluster, nodeId, (spec) =>
       spec.role === 'worker' ? spec : { ...spec, role: 'worker' },
@@ -86,7 +90,7 @@ async function remove(context: Context, text: string, flags: Flags): Promise<voi
       .catch((thrown: unknown) => {
         if (!force) throw thrown;
       });
-    await cluster.control().removeNode({ reference: nodeId, force: true });
+    printLost(context, removed, await cluster.control().removeNode({ reference: nodeId, force: true }));
   }
   const { [removed]: _, ...nodeIds } = saved.nodeIds ?? {};
   await saveCluster(context, name, {

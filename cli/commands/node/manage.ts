@@ -26,6 +26,7 @@ import { actOnEach, forEachReference, idsOfKnown } from '../each.ts';
 import { addInspectOptions, addListOption, type InspectOptions } from '../options.ts';
 import { planWith, printPlans } from '../print-plan.ts';
 import { addTaskListOptions, printTasks, type TaskListOptions } from '../service/inspect.ts';
+import { printLost, volumesKeepingTasks, warnOfDrain } from '../volume/node-volumes.ts';
 
 /** Replaces `self` by the ID of this node, as in Docker. */
 async function resolveSelf(context: Context, reference: string): Promise<string> {
@@ -178,7 +179,10 @@ async function update(context: Context, reference: string, flags: Flags): Promis
     return next;
   });
   context.terminal.writeOut(`${reference}\n`);
-  if (flags.wait === true) await awaitEmptyNode(context, (await getNode(context, reference)).id);
+  if (flags.availability !== 'drain' && flags.wait !== true) return;
+  const { id, drainUntilMs } = await getNode(context, reference);
+  await warnOfDrain(context, id, drainUntilMs !== undefined);
+  if (flags.wait === true) await awaitEmptyNode(context, id);
 }
 
 async function setRole(context: Context, references: readonly string[], role: NodeRole): Promise<void> {
@@ -270,8 +274,22 @@ export function addManageCommands(node: SkepCommand, context: Context): void {
 
   const removeCommand = node.command('rm').alias('remove').description('Remove nodes from the swarm');
   removeCommand.argument('<node...>').option('-f, --force', 'Force the removal of a node that is not down');
-  actOnEach(removeCommand, context, (reference, flags) =>
-    context.control().removeNode({ reference, force: flags.force === true }),
+  actOnEach(removeCommand, context, async (reference, flags) =>
+    printLost(
+      context,
+      reference,
+      await context.control().removeNode({ reference, force: flags.force === true }),
+    ),
+  );
+}
+
+async function requireNoKeptTasks(context: Context, node: Node): Promise<void> {
+  const names = await volumesKeepingTasks(context, node.id);
+  if (names.length === 0) return;
+  throw new SkepError(
+    'FAILED_PRECONDITION',
+    `node ${nodeName(node)} is not empty: tasks stay with their volumes (${names.join(', ')})`,
+    { help: 'move them with skep volume move VOLUME --to NODE, or stop the tasks with --deadline 1s' },
   );
 }
 
@@ -295,6 +313,8 @@ async function checkDrain(context: Context, nodeId: string): Promise<OperationSt
       `node ${name} is down: cannot tell when its tasks have stopped`,
     );
   }
+  const isLeaving = (task: Task) => task.desiredState !== 'RUNNING' || task.status.error === undefined;
+  if (node.drainUntilMs === undefined && !remaining.some(isLeaving)) await requireNoKeptTasks(context, node);
   const serviceReferences = [...new Set(remaining.map(({ serviceId }) => serviceId))];
   const all = await control
     .listTasks({ serviceReferences, nodeReferences: [], desiredRunning: true })

@@ -33,7 +33,8 @@ import { PRUNE_TIMEOUT_MS, prunedBuilds, prunedImages, pruneRequest } from '../i
 import { pruneNetworks } from '../network/remove.ts';
 import { addListOption, parseSince } from '../options.ts';
 import { type Pruned, printPruned } from '../pruned.ts';
-import { prunedVolumes, volumeLabelTests } from '../volume/volume.ts';
+import { volumesOfCluster } from '../volume/node-volumes.ts';
+import { printKept, prunedVolumes, volumeLabelTests } from '../volume/volume.ts';
 import { addCheck, formatFindings } from './check.ts';
 import { addReset, addStop } from './reset.ts';
 
@@ -311,19 +312,21 @@ const COLUMNS: readonly Column<Step>[] = [
 
 async function readPlan(context: Context): Promise<UpgradePlan> {
   const control = context.control();
-  const everything = { serviceReferences: [], nodeReferences: [], desiredRunning: true };
-  const [{ quorum }, { nodes }, { services }, { tasks }, { spec }] = await Promise.all([
+  const everything = { serviceReferences: [], nodeReferences: [], desiredRunning: false };
+  const [{ quorum }, { nodes }, { services }, { tasks }, { spec }, volumes] = await Promise.all([
     context.local().info({}),
     control.listNodes({}),
     control.listServices({}),
     control.listTasks(everything),
     control.getCluster({}),
+    volumesOfCluster(context),
   ]);
   return planUpgrade({
     target: { name: clientVersion(), logFormat: LOG_FORMAT },
     nodes,
     services,
     tasks,
+    volumes: volumes.flatMap(({ volume }) => volume ?? []),
     heartbeatPeriodMs: spec.heartbeatPeriodMs,
     managersVote: (quorum?.storeAddress ?? '') === '',
   });
@@ -418,7 +421,9 @@ async function pruneAll(
   const pruned = [containers, { heading: 'Deleted Networks', lines: networks, reclaimedBytes: 0 }];
   if (volumes) {
     const request = { all: false, labels: volumeLabelTests(filters) };
-    pruned.push(prunedVolumes(await context.local().pruneVolumes(request, settings)));
+    const answer = await context.local().pruneVolumes(request, settings);
+    pruned.push(prunedVolumes(answer));
+    printKept(context, answer);
   }
   const request = (what: { readonly images: boolean; readonly buildCache: boolean }) =>
     context.images().prune(pruneRequest(filters, all, what, context.terminal.nowMs()), settings);

@@ -1,10 +1,12 @@
-import { volumeJson } from '../../../docker-api/endpoints/volume-routes.ts';
+import { isDangling, volumeJson } from '../../../docker-api/endpoints/volume-routes.ts';
+import type { Node } from '../../../lib/domain/objects.ts';
 import { SkepError } from '../../../lib/errors.ts';
 import { withoutTaskId } from '../../../lib/identifiers.ts';
 import { matchesLabel, negatedLabelTest } from '../../../lib/text/labels.ts';
 import { parseBoolean } from '../../../lib/text/units.ts';
 import { LOCAL_DRIVER } from '../../../lib/validation/volume-driver.ts';
 import type { VolumeSnapshot } from '../../../proto/backup-messages.ts';
+import { FOURTH_FORMAT } from '../../../proto/log-format.ts';
 import type { ClusterVolume, PruneVolumesResponse, VolumeMessage } from '../../../proto/messages.ts';
 import type { Context } from '../../context.ts';
 import { type Flags, listFlag, parseLabels, textFlag } from '../../flag-values.ts';
@@ -80,15 +82,16 @@ async function create(context: Context, name: string, flags: Flags): Promise<voi
 
 interface ClusterVolumes {
   readonly all: readonly ClusterVolume[];
+  readonly nodeId: string;
   readonly hostname: string;
 }
 
 /** Returns the volumes of all nodes; undefined when this node is not a manager or the request fails. */
 async function clusterVolumes(context: Context): Promise<ClusterVolumes | undefined> {
-  const { swarmState, role, hostname } = await context.local().info({});
+  const { swarmState, role, hostname, nodeId } = await context.local().info({});
   if (swarmState !== 'active' || role !== 'manager') return undefined;
   try {
-    return { all: (await context.control().listClusterVolumes({})).volumes, hostname };
+    return { all: (await context.control().listClusterVolumes({})).volumes, nodeId, hostname };
   } catch (thrown) {
     // There is no leader, or it has an earlier version of Skep.
     if (!(thrown instanceof SkepError)) throw thrown;
@@ -104,7 +107,7 @@ async function list(context: Context, options: ListOptions): Promise<void> {
   const isPlainTable = isTable(options) && options.quiet !== true && (options.filter ?? []).length === 0;
   const cluster = isPlainTable ? await clusterVolumes(context) : undefined;
   if (cluster !== undefined) {
-    const rows = volumeRows(volumes, cluster.all, cluster.hostname);
+    const rows = volumeRows(volumes, cluster);
     context.terminal.writeOut(formatList(volumeRowColumns, rows, options, ({ name }) => name, RAW_VOLUME));
     return;
   }
@@ -114,20 +117,53 @@ async function list(context: Context, options: ListOptions): Promise<void> {
   context.terminal.writeOut(formatList(columns, matching, options, ({ name }) => name, RAW_VOLUME));
 }
 
-/** Removes the cluster volume with this name, or else the local volume. */
-async function removeVolume(
-  context: Context,
-  request: { readonly reference: string; readonly force: boolean },
-): Promise<void> {
+/**
+ * Removes the folder of the node that `--node` names, or else that of this node. Only a volume that this node does not
+ * have is looked for on the others.
+ */
+async function removeVolume(context: Context, reference: string, flags: Flags): Promise<void> {
   const settings = { timeoutMs: REMOVE_TIMEOUT_MS };
-  const { volumes } = await context.local().listVolumes({});
-  const isLocal = volumes.some(({ name }) => name === request.reference);
+  const request = { reference, force: flags.force === true };
+  const node = textFlag(flags, 'node');
   const cluster = await clusterVolumes(context);
-  const inCluster = cluster?.all.filter(({ name }) => name === request.reference) ?? [];
-  const isClusterVolume = inCluster.some(({ volume }) => volume !== undefined);
-  if (isClusterVolume || (!isLocal && inCluster.length > 0)) {
+  const rows = cluster?.all.filter(({ name }) => name === reference) ?? [];
+  if (node !== undefined) {
+    // Such a leader would ignore the node, and remove the volume from another one.
+    requireFormatOfLeader((await context.control().listNodes({})).nodes, '--node');
+    await context.control().removeClusterVolume({ ...request, node }, settings);
+    return;
+  }
+  const { volumes } = await context.local().listVolumes({});
+  const isLocal = volumes.some(({ name }) => name === reference);
+  const others = rows.filter(({ nodeId }) => nodeId !== '' && nodeId !== cluster?.nodeId);
+  const isTrackedHere = others.length === 0 && rows.some(({ volume }) => volume?.nodeId === cluster?.nodeId);
+  if (isLocal ? isTrackedHere : rows.length > 0)
     await context.control().removeClusterVolume(request, settings);
-  } else await context.local().removeVolume(request, settings);
+  else await context.local().removeVolume(request, settings);
+  const names = others.map(({ nodeName }) => nodeName).join(', ');
+  if (isLocal && others.length > 0) {
+    context.terminal.writeError(
+      `Removed volume ${reference} of ${cluster?.hostname}; kept that of ${names}.\n`,
+    );
+  } else if (others.length === 1 && rows.every(({ lostBecause }) => lostBecause === undefined)) {
+    context.terminal.writeError(`Removed volume ${reference} of ${names}.\n`);
+  }
+}
+
+function requireFormatOfLeader(nodes: readonly Node[], flag: string): void {
+  const leader = nodes.find(({ manager }) => manager?.leader === true);
+  if ((leader?.description?.logFormat ?? 0) >= FOURTH_FORMAT) return;
+  throw new SkepError('FAILED_PRECONDITION', `${flag} needs a newer version of Skep on the leader`, {
+    help: 'upgrade all managers, or run the command on that node',
+  });
+}
+
+/** Tells the user which unused volumes a prune has kept. */
+export function printKept({ terminal }: Context, { kept = [] }: PruneVolumesResponse): void {
+  if (kept.length === 0) return;
+  terminal.writeError(
+    `Kept for services: ${kept.join(', ')}. To remove one, name it: skep volume rm VOLUME\n`,
+  );
 }
 
 export function prunedVolumes({ deleted, reclaimedBytes }: PruneVolumesResponse): Pruned {
@@ -152,6 +188,7 @@ async function prune(context: Context, flags: Flags): Promise<void> {
   const request = { all, labels };
   const answer = await context.local().pruneVolumes(request, { timeoutMs: REMOVE_TIMEOUT_MS });
   printPruned(context, [prunedVolumes(answer)]);
+  printKept(context, answer);
 }
 
 function addCreate(volume: SkepCommand, context: Context): void {
@@ -199,14 +236,37 @@ export function addVolume(program: SkepCommand, context: Context): void {
   });
 
   const removeCommand = volume.command('rm').alias('remove').description('Remove volumes');
-  removeCommand.argument('<volume...>').option('-f, --force', 'Ignore volumes that do not exist');
-  actOnEach(removeCommand, context, (reference, flags) =>
-    removeVolume(context, { reference, force: flags.force === true }),
-  );
+  removeCommand
+    .argument('<volume...>')
+    .option('-f, --force', 'Ignore volumes that do not exist')
+    .option('--node <node>', 'Remove the volume of this node, if several have one with the name');
+  actOnEach(removeCommand, context, (reference, flags) => removeVolume(context, reference, flags));
   addMoveVolume(volume, context);
+  addReplace(volume, context);
   addSnapshots(volume, context);
   addBackup(volume, context);
   addPrune(volume, context);
+}
+
+/** Adds `reset` and `adopt`, which give a lost volume other data. */
+function addReplace(parent: SkepCommand, context: Context): void {
+  const replace = async (name: string, content: 'empty' | 'existing', flags: Flags): Promise<void> => {
+    const request = { name, content, node: textFlag(flags, 'node') ?? '', stop: flags.stop === true };
+    printRestored(context, await untilDone(context, context.control().replaceVolume(request)));
+  };
+  parent
+    .command('reset')
+    .description('Give up the data of a lost volume, and start its services with an empty one')
+    .argument('<volume>')
+    .requiredOption('--node <node>', 'Node that gets the empty volume')
+    .action((name: string, flags: Flags) => replace(name, 'empty', flags));
+  parent
+    .command('adopt')
+    .description("Make a node's folder of this name the data of a volume")
+    .argument('<volume>')
+    .requiredOption('--node <node>', 'Node that has the folder')
+    .option('--stop', 'Stop the services that use the current data, which stays on its node')
+    .action((name: string, flags: Flags) => replace(name, 'existing', flags));
 }
 
 function columns(nowMs: number): readonly Column<VolumeSnapshot>[] {
@@ -281,7 +341,7 @@ const volumeFields: readonly Column<VolumeMessage>[] = [
 const RAW_VOLUME: RawLines = { name: 'Name', driver: 'Driver' };
 
 const volumeFilters: FilterTests<VolumeMessage> = {
-  dangling: ({ users }, value) => (users.length === 0) === (parseBoolean(value) === true),
+  dangling: (volume, value) => isDangling(volume) === (parseBoolean(value) === true),
   driver: ({ driver }, value) => driver === value,
   label: ({ labels }, value) => matchesLabel(labels, value),
   name: ({ name }, value) => name.includes(value),
@@ -295,31 +355,48 @@ interface VolumeRow {
   readonly status: string;
 }
 
-function statusOf({ volume, nodeId, nodeState }: ClusterVolume): string {
+function statusOf({ volume, nodeId, nodeState, lostBecause }: ClusterVolume): string {
   if (volume?.spec.scope === 'each-node') return 'one on each node';
+  if (lostBecause !== undefined) return `lost: ${lostBecause}`;
   if (volume?.move !== undefined && volume.nodeId === nodeId) return 'moving';
   if (volume !== undefined && nodeId === '') return 'the first task decides its node';
+  if (isOtherFolder(volume, nodeId)) return 'another folder of this name, not used by services';
   return nodeState === undefined || nodeState === 'ready' ? '' : `node is ${nodeState}`;
+}
+
+function isOtherFolder(volume: ClusterVolume['volume'], nodeId: string): boolean {
+  return volume !== undefined && nodeId !== '' && volume.nodeId !== '' && volume.nodeId !== nodeId;
+}
+
+/** Returns the tasks and containers that use a volume, or else the services without tasks that mount it. */
+function usersOf(users: readonly string[], row: ClusterVolume | undefined): readonly string[] {
+  if (users.length > 0 || row === undefined || isOtherFolder(row.volume, row.nodeId)) return users;
+  return row.services ?? [];
 }
 
 function volumeRows(
   localVolumes: readonly VolumeMessage[],
-  all: readonly ClusterVolume[],
-  hostname: string,
+  { all, nodeId, hostname }: ClusterVolumes,
 ): readonly VolumeRow[] {
-  const statuses = new Map(all.map((row) => [`${row.nodeName}/${row.name}`, statusOf(row)]));
+  const here = new Map(all.flatMap((row) => (row.nodeId === nodeId ? [[row.name, row]] : [])));
   const localRows = localVolumes.map(({ name, driver, users }) => {
-    const status = statuses.get(`${hostname}/${name}`) ?? '';
-    return { name, driver, node: hostname, users, status };
+    const row = here.get(name);
+    return {
+      name,
+      driver,
+      node: hostname,
+      users: usersOf(users, row),
+      status: row === undefined ? '' : statusOf(row),
+    };
   });
   const names = new Set(localVolumes.map(({ name }) => name));
   const others = all
-    .filter(({ name, nodeName }) => nodeName !== hostname || !names.has(name))
+    .filter((row) => row.nodeId !== nodeId || !names.has(row.name))
     .map((row) => ({
       name: row.name,
       driver: 'local',
       node: row.nodeName,
-      users: row.users,
+      users: usersOf(row.users, row),
       status: statusOf(row),
     }));
   return [...localRows, ...others].sort(

@@ -3,7 +3,7 @@ import { invalidArgument } from '../../../lib/errors.ts';
 import { dependencyCycle, formatDependency, unmetDependency } from '../../../lib/services/dependencies.ts';
 import { findOneNamed } from '../../../lib/text/same-name.ts';
 import type { StoreView } from '../../store/store.ts';
-import { volumeWaitReason } from './volume-rules.ts';
+import { volumeWaitReason } from './mount-rules.ts';
 
 /** Throws INVALID_ARGUMENT for a circular dependency. */
 export function requireAcyclicDependencies(view: StoreView, spec: ServiceSpec): void {

@@ -1,5 +1,5 @@
 import { nodeName, refuseManagerLoss } from '../../../lib/cluster/nodes.ts';
-import type { Node, NodeRole, NodeSpec } from '../../../lib/domain/objects.ts';
+import type { Change, Node, NodeRole, NodeSpec } from '../../../lib/domain/objects.ts';
 import { failedPrecondition, invalidArgument, type SkepError } from '../../../lib/errors.ts';
 import { requireLabels } from '../../../lib/validation/name.ts';
 import { invalid, requireDuration, requireOneOf } from '../../../lib/validation/rule.ts';
@@ -8,7 +8,7 @@ import type { StoreView } from '../../store/store.ts';
 import type { Outcome } from '../rule.ts';
 import { findNode, requireVersion } from './references.ts';
 import { requireSupportedNodeSettings } from './supported-settings.ts';
-import { holdersOf } from './volume-rules.ts';
+import { onlyCopiesOn } from './volume-rules.ts';
 
 /** Throws when the role cannot be changed; a worker can always become a manager. */
 function checkRoleChange(view: StoreView, node: Node, role: NodeRole): void {
@@ -49,7 +49,11 @@ export function updateNodeRule(view: StoreView, request: UpdateNodeRequest, nowM
 }
 
 /** Removes a node that is down. With `force`, also removes a worker that is up or a manager that does not respond. */
-export function removeNodeRule(view: StoreView, reference: string, force: boolean): Outcome<Node> {
+export function removeNodeRule(
+  view: StoreView,
+  reference: string,
+  force: boolean,
+): Outcome<{ readonly node: Node; readonly lostVolumes: readonly string[] }> {
   const node = findNode(view, reference);
   if (node.spec.role === 'manager' || node.manager !== undefined) checkManagerRemoval(view, node, force);
   if (node.status.state !== 'down' && !force) {
@@ -58,19 +62,29 @@ export function removeNodeRule(view: StoreView, reference: string, force: boolea
       { help: 'run skep swarm leave on it first, or remove it with --force' },
     );
   }
-  // A volume is not lost if another node reports it, as when the machine has joined again under a new ID.
-  const isElsewhere = (name: string): boolean => holdersOf(view, name).some(({ id }) => id !== node.id);
-  const volumes = [...view.volumes.values()].filter(
-    ({ nodeId, spec }) => nodeId === node.id && !isElsewhere(spec.name),
-  );
-  if (volumes.length > 0 && !force) {
-    const names = volumes.map(({ spec }) => spec.name).join(', ');
-    const noun = volumes.length === 1 ? 'volume' : 'volumes';
-    throw failedPrecondition(`node "${nodeName(node)}" has the only copy of ${noun} ${names}`, {
-      help: 'start the node and move its volumes with skep volume move, or remove the node with --force',
-    });
+  const lostVolumes = onlyCopiesOn(view, node);
+  if (lostVolumes.length > 0 && !force) {
+    const noun = lostVolumes.length === 1 ? 'volume' : 'volumes';
+    throw failedPrecondition(
+      `node "${nodeName(node)}" has the only copy of ${noun} ${lostVolumes.join(', ')}`,
+      {
+        help: 'start the node and move its volumes with skep volume move, or remove the node with --force',
+      },
+    );
   }
-  return { changes: [{ kind: 'remove', objectKind: 'node', id: node.id }], result: node };
+  // A volume without a node counts as lost too if its only folder is here, so that no task creates an empty one.
+  const abandoned = [...view.volumes.values()]
+    .filter(({ id, nodeId }) => nodeId === node.id || lostVolumes.includes(id))
+    .map(
+      (volume): Change => ({
+        kind: 'put',
+        object: { ...volume, nodeId: node.id, removedNodeName: nodeName(node) },
+      }),
+    );
+  return {
+    changes: [{ kind: 'remove', objectKind: 'node', id: node.id }, ...abandoned],
+    result: { node, lostVolumes },
+  };
 }
 
 function checkManagerRemoval(view: StoreView, node: Node, force: boolean): void {

@@ -33,6 +33,7 @@ import { dependencyWarnings, requireAcyclicDependencies } from './dependency-rul
 import { resolveFiles } from './file-rules.ts';
 import { pinContainer, type RegistryAnswer, referenceToResolve } from './image-pinning.ts';
 import { completeIngress, ingressWarnings, requirePossibleDomains } from './ingress-rules.ts';
+import { volumesOfNewMounts, volumeWarnings, withSeparateVolumes } from './mount-rules.ts';
 import { encryptionWarnings } from './network-rules.ts';
 import { findService, requireServiceVersion } from './references.ts';
 import { withLogin } from './registry-logins.ts';
@@ -48,7 +49,6 @@ import {
 } from './service-checks.ts';
 import { completeServiceSpec, withOrderOf } from './service-completion.ts';
 import { requireSupportedSettings } from './supported-settings.ts';
-import { volumesOfNewMounts, volumeWarnings } from './volume-rules.ts';
 
 /** Generated service names take their randomness from this many base-36 digits of a new ID. */
 const FRACTION_DIGITS = 8;
@@ -58,13 +58,15 @@ function storeService(
   view: StoreView,
   context: RuleContext,
   before: Service | undefined,
-  { service, warnings }: ServiceResponse,
+  { service: requested, warnings }: ServiceResponse,
 ): Outcome<ServiceResponse> {
   const { nowMs, author = '' } = context;
-  const revisions = revisionChanges(view, before, service, { nowMs, author });
-  const volumes = volumesOfNewMounts(view, context, service.spec, before?.spec);
+  const volumes = volumesOfNewMounts(view, context, requested.spec, before?.spec);
   const allVolumes = new Map([...view.volumes, ...volumes.map((volume) => [volume.id, volume] as const)]);
-  requirePossibleRelease({ volumes: allVolumes }, service.spec);
+  const withVolumes = { ...view, volumes: allVolumes };
+  const service = withSeparateVolumes(withVolumes, requested, before);
+  const revisions = revisionChanges(view, before, service, { nowMs, author });
+  requirePossibleRelease(withVolumes, service.spec);
   return {
     changes: [
       { kind: 'put', object: service },
@@ -73,7 +75,7 @@ function storeService(
     ],
     result: {
       service,
-      warnings: [...warnings, ...volumeWarnings({ ...view, volumes: allVolumes }, service.spec)],
+      warnings: [...warnings, ...volumeWarnings(withVolumes, service, before, volumes)],
     },
   };
 }

@@ -5,16 +5,14 @@ import {
   isWanted,
   type Node,
   type ServiceSpec,
-  type Task,
   type Volume,
   type VolumeMove,
-  type VolumeSpec,
 } from '../../../lib/domain/objects.ts';
 import { failedPrecondition, invalidArgument, notFound, SkepError } from '../../../lib/errors.ts';
 import { taskName } from '../../../lib/identifiers.ts';
 import { nodeMatches, parseConstraints } from '../../../lib/placement/placement.ts';
-import { maxReplicasOf } from '../../../lib/services/autoscale.ts';
 import { isPerNode } from '../../../lib/services/service-mode.ts';
+import { mayMount } from '../../../lib/services/volume-mounts.ts';
 import { requireLabels, requireVolumeName } from '../../../lib/validation/name.ts';
 import { THIRD_FORMAT } from '../../../proto/log-format.ts';
 import type {
@@ -22,14 +20,18 @@ import type {
   CreateClusterVolumeRequest,
   MoveVolumeRequest,
 } from '../../../proto/messages.ts';
-import { commonFormat, formatOfNode, requireFormat } from '../../store/core/manager-formats.ts';
+import { formatOfNode, requireFormat } from '../../store/core/manager-formats.ts';
+import { requireNotLost, runOfBackup } from '../../store/core/volume-holds.ts';
 import {
   countsAsRemovedAtMs,
-  exclusiveVolume,
+  holdersOf,
+  isOnStorage,
+  newVolume,
   oneNodeVolumes,
   servicesMounting,
-  targetNodeOfVolume,
-  volumeMounts,
+  twinNodeOf,
+  waysOut,
+  whyLost,
 } from '../../store/core/volume-places.ts';
 import type { StoreView } from '../../store/store.ts';
 import type { Outcome, RuleContext } from '../rule.ts';
@@ -37,71 +39,20 @@ import { findNode } from './references.ts';
 
 const SUBJECT = 'volume';
 
-function newVolume({ nowMs }: RuleContext, spec: VolumeSpec, nodeId: string): Volume {
-  const times = { createdAtMs: nowMs, updatedAtMs: nowMs };
-  // A volume is known by its name alone, as in Docker.
-  return { kind: 'volume', id: spec.name, version: 0, ...times, spec, nodeId };
-}
-
-/** Returns the nodes that report a volume with this name. */
-export function holdersOf({ nodes }: Pick<StoreView, 'nodes'>, name: string): readonly Node[] {
-  return [...nodes.values()].filter(({ description }) => description?.volumes?.includes(name));
-}
-
-/**
- * Returns new records for the volumes that a service mounts for the first time. A record ties the service's tasks to
- * the node where the first task creates the volume. No record is created for volumes on shared storage, for services
- * with several tasks (which have a volume on each node), or for volumes that services already used under an earlier
- * version of Skep.
- */
-export function volumesOfNewMounts(
-  view: StoreView,
-  context: RuleContext,
-  spec: ServiceSpec,
-  before?: ServiceSpec,
-): readonly Volume[] {
-  const { task } = spec;
-  if (maxReplicasOf(spec) > 1) return [];
-  if (commonFormat(view) < THIRD_FORMAT) return [];
-  const stored = new Set(before === undefined ? [] : volumeMounts(before.task).map(({ source }) => source));
-  const names = new Map(volumeMounts(task).map((mount) => [mount.source, mount.driver]));
-  return [...names].flatMap(([name, driver]) => {
-    if (stored.has(name) || view.volumes.has(name) || servicesMounting(view, name).length > 0) return [];
-    // A volume with options or a driver may be on storage that all nodes share.
-    const isLocal = Object.keys(driver?.options ?? {}).length === 0 && driver?.name === undefined;
-    if (!isLocal) return [];
-    return [newVolume(context, { name, labels: {}, scope: 'one-node' }, '')];
-  });
-}
-
-/** Returns warnings about volumes that conflict with the placement constraints or the update order. */
-export function volumeWarnings(
-  view: Pick<StoreView, 'volumes' | 'nodes'>,
-  spec: ServiceSpec,
-): readonly string[] {
-  if (isPerNode(spec.mode)) return [];
-  const constraints = parseConstraints(spec.task.placement.constraints);
-  const misplaced = oneNodeVolumes(view, spec.task).flatMap((volume) => {
-    const node = view.nodes.get(targetNodeOfVolume(volume));
-    if (node === undefined || nodeMatches(constraints, node)) return [];
-    return [
-      `volume ${volume.spec.name} is on ${nodeName(node)}, which does not satisfy the constraints; the tasks wait until it is moved: skep volume move ${volume.spec.name} --to NODE`,
-    ];
-  });
-  const exclusive = spec.update.order === 'start-first' ? exclusiveVolume(view, spec) : undefined;
-  if (exclusive === undefined) return misplaced;
-  return [
-    ...misplaced,
-    `only one task may use the volume ${exclusive.spec.name}, so updates stop the old task first, in spite of --update-order start-first`,
-  ];
-}
-
-function tasksUsing(view: StoreView, name: string, nodeId?: string): readonly string[] {
+export function tasksUsing(view: StoreView, name: string, nodeId?: string): readonly string[] {
   return servicesMounting(view, name)
     .flatMap(({ id }) => view.tasksOfService(id))
     .filter((task) => task.nodeId !== '' && (nodeId === undefined || task.nodeId === nodeId))
     .filter((task) => isWanted(task) && !isTerminal(task.status.state))
     .map(taskName);
+}
+
+/** Returns what a user can do while the node of a volume is down. */
+export function downNodeAdvice(view: Pick<StoreView, 'nodes'>, volume: Volume): string {
+  const twin = twinNodeOf(view, volume);
+  return twin === undefined
+    ? `if the node is gone for good, ${waysOut(view, volume)}`
+    : `${nodeName(twin)} has joined again with this volume, so remove its old entry: skep node rm ${volume.nodeId}`;
 }
 
 /** Records that a volume belongs to a node. The node must have created the volume already. */
@@ -119,12 +70,17 @@ export function createVolumeRule(
   const before = view.volumes.get(name);
   const isGone =
     before !== undefined && (countsAsRemovedAtMs(view, before) ?? Number.POSITIVE_INFINITY) <= context.nowMs;
-  if (before !== undefined && !isGone) {
+  const isUndecided = before?.spec.scope === 'one-node' && before.nodeId === '';
+  if (before !== undefined && !isGone && !isUndecided) {
+    requireNotLost(view, before);
     const holder = view.nodes.get(before.nodeId);
     if (before.spec.scope === scope && holder?.id === node?.id) return { changes: [], result: before };
     const location = holder === undefined ? 'already exists' : `is on ${nodeName(holder)}`;
     throw new SkepError('ALREADY_EXISTS', `volume ${name} ${location}`, {
-      help: `move it with skep volume move ${name} --to NODE, or remove it first`,
+      help:
+        holder?.status.state === 'down'
+          ? downNodeAdvice(view, before)
+          : `move it with skep volume move ${name} --to NODE, or remove it first`,
     });
   }
   const others = node === undefined ? [] : [...view.nodes.values()].filter(({ id }) => id !== node.id);
@@ -134,17 +90,8 @@ export function createVolumeRule(
       help: 'create it on the node of that task; you can then move it with skep volume move',
     });
   }
-  const volume = newVolume(context, spec, node?.id ?? '');
+  const volume = newVolume(context.nowMs, spec, node?.id);
   return { changes: [{ kind: 'put', object: volume }], result: volume };
-}
-
-/** Removes the record of a volume. Its node must have removed the content already. */
-export function removeVolumeRule(view: StoreView, name: string): Outcome<undefined> {
-  const isKnown = view.volumes.has(name);
-  return {
-    changes: isKnown ? [{ kind: 'remove', objectKind: 'volume', id: name }] : [],
-    result: undefined,
-  };
 }
 
 /** Returns the volume with its current node. Throws if it is unknown, or if several nodes have such a volume. */
@@ -156,8 +103,11 @@ function volumeToMove(view: StoreView, context: RuleContext, request: MoveVolume
     throw failedPrecondition(`volume ${name} cannot be moved: each node has its own volume with this name`);
   }
   if (stored !== undefined && stored.nodeId !== '') {
+    requireNotLost(view, stored);
     if (from === undefined || from.id === stored.nodeId) return stored;
-    throw failedPrecondition(`volume ${name} is not on ${nodeName(from)}`);
+    throw failedPrecondition(`volume ${name} is not on ${nodeName(from)}`, {
+      help: `to use the folder of that node instead of the current data: skep volume adopt ${name} --node ${nodeName(from)}`,
+    });
   }
   const holders = holdersOf(view, name);
   const [holder] = from === undefined ? holders : holders.filter(({ id }) => id === from.id);
@@ -171,7 +121,7 @@ function volumeToMove(view: StoreView, context: RuleContext, request: MoveVolume
     });
   }
   return {
-    ...(stored ?? newVolume(context, { name, labels: {}, scope: 'one-node' }, '')),
+    ...(stored ?? newVolume(context.nowMs, { name, labels: {}, scope: 'one-node' })),
     nodeId: holder.id,
   };
 }
@@ -219,7 +169,9 @@ export function moveVolumeRule(
       help: 'wait until that move is complete: skep volume ls shows its progress',
     });
   }
-  const held = volumes.find(({ hold }) => hold !== undefined);
+  const held = volumes.find(
+    ({ id, hold }) => hold !== undefined && runOfBackup(view, id, hold.id) === undefined,
+  );
   if (held?.hold !== undefined) {
     throw failedPrecondition(`volume ${held.spec.name} is in use: ${held.hold.reason}`, {
       help: 'try again when the volume is no longer in use',
@@ -265,20 +217,38 @@ function requireSuitableNode(view: StoreView, name: string, to: Node): void {
   }
 }
 
-/** Returns the message of a task that waits for the node of its volume; undefined if the node is ready. */
-export function volumeWaitReason(view: StoreView, task: Task): string | undefined {
-  const node = task.slot === 0 || !isWanted(task) ? undefined : view.nodes.get(task.nodeId);
-  if (node === undefined || node.status.state === 'ready') return undefined;
-  const volume = oneNodeVolumes(view, task.spec).find(({ nodeId }) => nodeId === node.id);
-  return (
-    volume && `waiting for node ${nodeName(node)}, which is ${node.status.state}: it has volume ${volume.id}`
+/** Returns the services that mount a volume with this name, also through a template. */
+export function servicesOfName(
+  { services }: Pick<StoreView, 'services'>,
+  name: string,
+): readonly ServiceSpec[] {
+  return [...services.values()].flatMap(({ spec }) => (mayMount(spec, name) ? [spec] : []));
+}
+
+/** Returns the volumes whose data would be lost with the node. */
+export function onlyCopiesOn(view: StoreView, node: Node): readonly string[] {
+  const tracked = [...view.volumes.values()].filter(
+    (volume) =>
+      volume.nodeId === node.id &&
+      whyLost(view, volume) === undefined &&
+      twinNodeOf(view, volume) === undefined,
   );
+  const others = (node.description?.volumes ?? []).filter((name) => {
+    const volume = view.volumes.get(name);
+    if (volume !== undefined && (volume.nodeId !== '' || volume.spec.scope === 'each-node')) return false;
+    const isMounted = servicesOfName(view, name).some(({ mode }) => !isPerNode(mode));
+    return isMounted && !isOnStorage(node, name) && holdersOf(view, name).length === 1;
+  });
+  return [...tracked.map(({ id }) => id), ...others].sort();
 }
 
 export function listClusterVolumes(view: StoreView): readonly ClusterVolume[] {
   const rows: ClusterVolume[] = [];
+  const onlyCopies = new Map([...view.nodes.values()].map((node) => [node.id, onlyCopiesOn(view, node)]));
   const add = (name: string, node: Node | undefined): void => {
     const volume = view.volumes.get(name);
+    const isOfRecord = volume !== undefined && (node === undefined || node.id === volume.nodeId);
+    const lostBecause = isOfRecord ? whyLost(view, volume) : undefined;
     rows.push({
       name,
       nodeId: node?.id ?? '',
@@ -286,6 +256,9 @@ export function listClusterVolumes(view: StoreView): readonly ClusterVolume[] {
       ...(node === undefined ? {} : { nodeState: node.status.state }),
       users: node === undefined ? [] : tasksUsing(view, name, node.id),
       ...(volume === undefined ? {} : { volume }),
+      services: servicesOfName(view, name).map((spec) => spec.name),
+      ...(lostBecause === undefined ? {} : { lostBecause }),
+      ...(onlyCopies.get(node?.id ?? '')?.includes(name) === true ? { isOnlyCopy: true } : {}),
     });
   };
   for (const node of view.nodes.values()) {

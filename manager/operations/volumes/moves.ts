@@ -31,6 +31,8 @@ interface Move extends NodeCallOptions {
   readonly id: string;
   readonly signal: AbortSignal;
   readonly progress: Map<string, CopyProgress>;
+  /** The identities of the complete copies, by the name of the volume. */
+  readonly identities: Map<string, string | undefined>;
 }
 
 /** Runs the volume moves that the store lists. */
@@ -44,7 +46,13 @@ export function startMoves(options: NodeCallOptions) {
       [...volumes.values()].flatMap(({ id: volume, move }): readonly Job[] => {
         if (move === undefined) return [];
         const { id } = move;
-        return [{ id, fields: { volume }, run: (signal) => runMove({ ...options, id, signal, progress }) }];
+        return [
+          {
+            id,
+            fields: { volume },
+            run: (signal) => runMove({ ...options, id, signal, progress, identities: new Map() }),
+          },
+        ];
       }),
   });
   return { progressOf: (name: string): CopyProgress | undefined => progress.get(name), close };
@@ -59,7 +67,7 @@ async function nextChange({ store, clock, signal }: Move, untilMs: number): Prom
 }
 
 async function runMove(move: Move): Promise<void> {
-  const { store, clock, id, signal, log } = move;
+  const { store, clock, id, signal, log, identities } = move;
   const names = volumesOfMove(store.view(), id).map(({ spec }) => spec.name);
   while (!signal.aborted) {
     const volumes = volumesOfMove(store.view(), id);
@@ -72,7 +80,8 @@ async function runMove(move: Move): Promise<void> {
     else if (step.kind === 'copy') await store.update((view) => beginSwitch(view, id, clock.nowMs()));
     else {
       const problem = step.kind === 'fail' ? step.problem : undefined;
-      await store.update((view) => endMove(view, id, clock.nowMs(), problem));
+      const outcome = problem === undefined ? { identities } : { problem };
+      await store.update((view) => endMove(view, id, clock.nowMs(), outcome));
       log(problem === undefined ? 'info' : 'warn', 'The move of volumes has ended.', {
         volumes: names.join(', '),
         problem,
@@ -114,6 +123,10 @@ async function copy(move: Move, volume: Volume, isFinal: boolean): Promise<void>
   }
 }
 
+function identityOf({ identity }: Volume): { readonly identity?: string } {
+  return identity === undefined ? {} : { identity };
+}
+
 async function copyOnce(move: Move, volume: Volume, isFinal: boolean): Promise<void> {
   const { store, tunnels, progress } = move;
   const { name } = volume.spec;
@@ -132,7 +145,7 @@ async function copyOnce(move: Move, volume: Volume, isFinal: boolean): Promise<v
     abort.abort();
   };
   try {
-    const request = { name, moveId: move.id, toNodeId, exclusive: isFinal };
+    const request = { name, moveId: move.id, toNodeId, exclusive: isFinal, ...identityOf(volume) };
     const offers = callNode(node(volume.nodeId), volumeMovesMethods.offerVolume, request);
     const first = await offers.next();
     const offer: OfferedVolume | undefined = first.done === true ? undefined : first.value;
@@ -143,9 +156,13 @@ async function copyOnce(move: Move, volume: Volume, isFinal: boolean): Promise<v
       ...receiveRequest,
       ...(offer === undefined ? {} : { offer }),
     });
-    for await (const { copiedBytes } of copying) {
+    let isComplete = false;
+    for await (const { copiedBytes, done, identity } of copying) {
+      isComplete = done;
+      if (isFinal && done) move.identities.set(name, identity);
       if (!isFinal) progress.set(name, { copiedBytes, totalBytes: offer?.usedBytes ?? 0 });
     }
+    if (!isComplete) throw new SkepError('UNAVAILABLE', 'the new node ended the copy before it was complete');
   } catch (thrown) {
     throw connectionError ?? thrown;
   } finally {
@@ -162,7 +179,11 @@ async function cleanUp(move: Move, volume: Volume, isMoved: boolean): Promise<vo
   const abort = new AbortController();
   const cancel = clock.schedule(CLEAN_UP_TIMEOUT_MS, () => abort.abort());
   try {
-    await askNode({ tunnels, nodeId, signal: abort.signal }, method, { name: volume.spec.name, moveId });
+    await askNode({ tunnels, nodeId, signal: abort.signal }, method, {
+      name: volume.spec.name,
+      moveId,
+      ...identityOf(volume),
+    });
   } catch (thrown) {
     const error = describeError(thrown);
     log('warn', 'Cannot clean up a volume after its move.', {

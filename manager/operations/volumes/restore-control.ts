@@ -1,16 +1,28 @@
-import type { Node } from '../../../lib/domain/objects.ts';
+import { nodeName } from '../../../lib/cluster/nodes.ts';
+import type { Node, Volume } from '../../../lib/domain/objects.ts';
 import { SkepError } from '../../../lib/errors.ts';
 import { newId } from '../../../lib/identifiers.ts';
 import { timeStamp } from '../../../lib/time/stamp.ts';
 import { requireVolumeName } from '../../../lib/validation/name.ts';
+import { until } from '../../../platform/until.ts';
 import type { NodeProgress, RestoreOrder, VolumeProgress } from '../../../proto/backup-messages.ts';
+import { FOURTH_FORMAT } from '../../../proto/log-format.ts';
+import type { ReplaceVolumeRequest } from '../../../proto/messages.ts';
 import type { Handlers, ServerStreamMethod } from '../../../proto/method.ts';
-import { type controlMethods, volumeCopiesMethods } from '../../../proto/services.ts';
+import { type controlMethods, volumeCopiesMethods, volumeMovesMethods } from '../../../proto/services.ts';
 import { readerOf, storageOf } from '../../api/core/backup-rules.ts';
+import { findNode } from '../../api/core/references.ts';
+import { isOutOfReach, type NewFolder, replaceFolderRule } from '../../api/core/volume-data-rules.ts';
+import { formatOfNode, requireFormat } from '../../store/core/manager-formats.ts';
 import { requireNodeOfVolume, serviceUsingVolume } from '../../store/core/volume-holds.ts';
+import { holdersOf, identityOn } from '../../store/core/volume-places.ts';
 import type { StoreView } from '../../store/store.ts';
 import { askNode, type CalledNode, callNode } from '../call-node.ts';
+import type { Stopping } from './holds.ts';
 import type { VolumeControlOptions } from './volume-operations.ts';
+
+/** A node reports a new folder to the managers well within this time. */
+const REPORT_TIMEOUT_MS = 2_000;
 
 /** Calls a node, and returns its progress with the volume in the form for users. */
 export async function* callWithProgress<Request>(
@@ -27,53 +39,156 @@ export async function* callWithProgress<Request>(
 }
 
 /** Refuses to replace the content of a volume that tasks use. */
-function requireUnused(view: StoreView, volume: string): void {
+function requireUnused(
+  view: StoreView,
+  volume: string,
+  help = '--stop stops it during the restore; --to NAME restores into a new volume',
+): void {
   const user = serviceUsingVolume(view, volume);
   if (user === undefined) return;
-  throw new SkepError('FAILED_PRECONDITION', `service ${user} uses volume ${volume}`, {
-    help: '--stop stops it during the restore; --to NAME restores into a new volume',
+  throw new SkepError('FAILED_PRECONDITION', `service ${user} uses volume ${volume}`, { help });
+}
+
+/** Runs the steps while the services of a volume are stopped. The last step is sent when they may start again. */
+async function* whileStopped(
+  { leading, random }: VolumeControlOptions,
+  stopping: Omit<Stopping, 'id'>,
+  steps: (holdId: string) => AsyncGenerator<VolumeProgress>,
+): AsyncGenerator<VolumeProgress> {
+  const id = newId(random);
+  yield { ...NO_PROGRESS, doing: 'stopping', volume: stopping.volume };
+  const resume = await leading().volumes.holds.stopServices({ ...stopping, id });
+  let last: VolumeProgress | undefined;
+  try {
+    for await (const step of steps(id)) {
+      if (step.doing === 'done') last = step;
+      else yield step;
+    }
+  } finally {
+    await resume();
+  }
+  if (last !== undefined) yield last;
+}
+
+/** Makes the node's folder the data of the volume. Returns the name of a folder that an empty one has replaced. */
+async function useFolder(
+  { store, leading, clock, log }: VolumeControlOptions,
+  node: Node,
+  { empty, ...folder }: Omit<NewFolder, 'nodeId' | 'identity'> & { readonly empty: boolean },
+  signal: AbortSignal,
+): Promise<string> {
+  const { name } = folder;
+  const nodeId = node.id;
+  const { identity, former = '' } =
+    formatOfNode(node) < FOURTH_FORMAT
+      ? {}
+      : await askNode({ ...leading(), nodeId, signal }, volumeMovesMethods.identifyVolume, { name, empty });
+  // Until the node has reported the folder, the volume would count as lost.
+  const isReported = () => identityOn(store.view().nodes.get(nodeId) ?? node, name) === identity;
+  await until(clock, isReported, { watch: store.watch, timeoutMs: REPORT_TIMEOUT_MS, signal });
+  await store.update((view) => replaceFolderRule(view, { ...folder, nodeId, identity }));
+  log('info', 'A volume got another folder.', { name, nodeId });
+  return former;
+}
+
+/**
+ * Restores into a new volume, or replaces the content of a volume while no service uses it. A volume whose data is out
+ * of reach gets the restored folder, on whichever node.
+ */
+async function* restore(
+  options: VolumeControlOptions,
+  node: Node,
+  order: RestoreOrder,
+  stop: boolean,
+  signal: AbortSignal,
+): AsyncGenerator<VolumeProgress> {
+  const { store, leading } = options;
+  const { volume: name, into, verify, snapshot } = order;
+  const target = { ...leading(), nodeId: node.id, signal };
+  const steps = () => callWithProgress(target, volumeCopiesMethods.restoreVolume, order, into || name);
+  if (verify || into !== '') return yield* steps();
+  const view = store.view();
+  const volume = view.volumes.get(name);
+  const stopping = { volume: name, reason: `volume ${name} is being restored`, signal };
+  const isGone = volume !== undefined && isOutOfReach(view, volume);
+  if (!isGone) requireSameNode(view, name, node, snapshot);
+  if (!isGone && !stop) requireUnused(view, name);
+  if (volume?.spec.scope !== 'one-node')
+    return yield* stop ? whileStopped(options, stopping, steps) : steps();
+  requireReady(node);
+  yield* whileStopped(options, stopping, async function* (holdId) {
+    for await (const step of steps()) {
+      const folder = { name, holdId, empty: false, isSameData: true, replacesData: false };
+      if (step.doing === 'done') await useFolder(options, node, folder, signal);
+      yield step;
+    }
+  });
+}
+
+function requireReady(node: Node): void {
+  if (node.status.state === 'ready') return;
+  throw new SkepError('FAILED_PRECONDITION', `node ${nodeName(node)} is ${node.status.state}`, {
+    help: 'choose another node with --node',
+  });
+}
+
+/** Throws unless the node can give the volume other data. */
+function requireReplaceable(
+  view: StoreView,
+  node: Node,
+  { name, content, stop }: ReplaceVolumeRequest,
+): Volume {
+  const volume = view.volumes.get(name);
+  if (volume?.spec.scope !== 'one-node' || volume.nodeId === '') {
+    throw new SkepError('NOT_FOUND', `no volume ${name} is bound to a node`, {
+      help: `skep volume ls lists the volumes; skep volume create ${name} --node NODE binds one`,
+    });
+  }
+  requireReady(node);
+  requireFormat(view, 'replacing volumes', FOURTH_FORMAT);
+  if (formatOfNode(node) < FOURTH_FORMAT) {
+    throw new SkepError('FAILED_PRECONDITION', `node ${nodeName(node)} has an earlier version of Skep`, {
+      help: 'upgrade it first',
+    });
+  }
+  if (content === 'existing' && !holdersOf(view, name).includes(node)) {
+    throw new SkepError('NOT_FOUND', `no such volume on ${nodeName(node)}: ${name}`, {
+      help: 'skep volume ls lists the volumes of all nodes',
+    });
+  }
+  if (isOutOfReach(view, volume)) return volume;
+  if (content === 'empty') {
+    throw new SkepError('FAILED_PRECONDITION', `volume ${name} is not lost, and its node is not down`, {
+      help: `to delete its data, scale its services to 0 and run skep volume rm ${name}`,
+    });
+  }
+  if (!stop && node.id !== volume.nodeId) requireUnused(view, name, '--stop stops it during the change');
+  return volume;
+}
+
+/** Gives a volume an empty folder, or the folder that a node has. */
+async function* replaceVolume(
+  options: VolumeControlOptions,
+  request: ReplaceVolumeRequest,
+  signal: AbortSignal,
+): AsyncGenerator<VolumeProgress> {
+  const { name } = request;
+  const view = options.store.view();
+  const node = findNode(view, request.node);
+  const volume = requireReplaceable(view, node, request);
+  const replacesData = !isOutOfReach(view, volume);
+  const done = { ...NO_PROGRESS, doing: 'done', volume: name };
+  if (replacesData && node.id === volume.nodeId) return yield done;
+  const stopping = { volume: name, reason: `volume ${name} gets other data`, signal };
+  yield* whileStopped(options, stopping, async function* (holdId) {
+    const folder = { name, holdId, empty: request.content === 'empty', isSameData: false, replacesData };
+    yield { ...done, former: await useFolder(options, node, folder, signal) };
   });
 }
 
 /** Returns the calls that make snapshots and replace the content of volumes, which run on the leader. */
-export function restoreControl({ store, leading, clock, random }: VolumeControlOptions) {
-  async function* whileStopped(
-    volume: string,
-    reason: string,
-    signal: AbortSignal,
-    steps: () => AsyncGenerator<VolumeProgress>,
-  ): AsyncGenerator<VolumeProgress> {
-    const stopping = { volume, id: newId(random), reason, signal };
-    yield { ...NO_PROGRESS, doing: 'stopping', volume };
-    const resume = await leading().volumes.holds.stopServices(stopping);
-    try {
-      yield* steps();
-    } finally {
-      await resume();
-    }
-  }
-
-  /** Restores into a new volume, or replaces the content of a volume while no service uses it. */
-  async function* restore(
-    node: Node,
-    order: RestoreOrder,
-    stop: boolean,
-    signal: AbortSignal,
-  ): AsyncGenerator<VolumeProgress> {
-    const { volume, into, verify, snapshot } = order;
-    const steps = () =>
-      callWithProgress(
-        { ...leading(), nodeId: node.id, signal },
-        volumeCopiesMethods.restoreVolume,
-        order,
-        into || volume,
-      );
-    if (verify || into !== '') return yield* steps();
-    requireSameNode(store.view(), volume, node, snapshot);
-    if (!stop) requireUnused(store.view(), volume);
-    yield* stop ? whileStopped(volume, `volume ${volume} is being restored`, signal, steps) : steps();
-  }
-
+export function restoreControl(options: VolumeControlOptions) {
+  const { store, leading, clock } = options;
   return {
     async *restoreBackup(
       { backup, id, into, stop, verify, environment, secret, node: requestedNode },
@@ -86,8 +201,9 @@ export function restoreControl({ store, leading, clock, random }: VolumeControlO
       const storage = storageOf(view, place, { secret, environment });
       const node = readerOf(view, volume, storage.to, requestedNode);
       const order = { volume, into, verify, storage, backupId: id, snapshot: '' };
-      yield* restore(node, order, stop, signal);
+      yield* restore(options, node, order, stop, signal);
     },
+    replaceVolume: (request, { signal }) => replaceVolume(options, request, signal),
     async *snapshotVolume({ volume, name, during }, { signal }) {
       const node = requireNodeOfVolume(store.view(), volume);
       const into = `${volume}_${name === '' ? `snapshot_${timeStamp(clock.nowMs())}` : name}`;
@@ -101,7 +217,11 @@ export function restoreControl({ store, leading, clock, random }: VolumeControlO
           into,
         );
       if (during !== 'stop') return yield* steps();
-      yield* whileStopped(volume, `a snapshot of volume ${volume} is being made`, signal, steps);
+      yield* whileStopped(
+        options,
+        { volume, reason: `a snapshot of volume ${volume} is being made`, signal },
+        steps,
+      );
     },
     async listSnapshots({ reference }, { signal }) {
       // Ask every node that may have snapshots, because the volume may have moved since they were made.
@@ -119,7 +239,7 @@ export function restoreControl({ store, leading, clock, random }: VolumeControlO
     async *restoreSnapshot({ volume, snapshot, into, stop }, { signal }) {
       if (into !== '') requireVolumeName('volume', into);
       const node = requireNodeOfVolume(store.view(), snapshot);
-      yield* restore(node, { volume, into, verify: false, backupId: '', snapshot }, stop, signal);
+      yield* restore(options, node, { volume, into, verify: false, backupId: '', snapshot }, stop, signal);
     },
   } satisfies Partial<Handlers<typeof controlMethods>>;
 }

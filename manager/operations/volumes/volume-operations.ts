@@ -4,6 +4,7 @@ import type { NodeCallOptions, Tunnels } from '../call-node.ts';
 import { startBackups } from './backups.ts';
 import { startHolds } from './holds.ts';
 import { startMoves } from './moves.ts';
+import { startIdentifying } from './volume-broker.ts';
 
 export type VolumeOperations = ReturnType<typeof startVolumeOperations>;
 
@@ -19,12 +20,13 @@ export function startVolumeOperations(options: NodeCallOptions) {
   const holds = startHolds(options);
   const moves = startMoves(options);
   const backups = startBackups(options, holds);
+  const identifying = startIdentifying(options);
   return {
     holds,
     moves,
     backups,
     close() {
-      for (const operation of [moves, backups, holds]) operation.close();
+      for (const operation of [moves, backups, identifying, holds]) operation.close();
     },
   };
 }

@@ -1,34 +1,46 @@
 import { nodeName } from '../../../lib/cluster/nodes.ts';
 import {
   type Change,
+  hasReached,
   isTerminal,
   type Node,
   type Service,
+  type Task,
   type Volume,
 } from '../../../lib/domain/objects.ts';
 import { SkepError } from '../../../lib/errors.ts';
+import { volumeMounts } from '../../../lib/services/volume-mounts.ts';
 import type { StoreView } from '../store.ts';
-import { servicesMounting, volumeMounts } from './volume-places.ts';
+import { holdersOf, servicesMounting, waysOut, whyLost } from './volume-places.ts';
 
 /*
  * A hold keeps the services of a volume stopped while the volume is saved or restored. The hold is stored in the
  * volume object, and the services start again when the hold ends.
  */
 
+export function requireNotLost(view: Pick<StoreView, 'nodes'>, volume: Volume): void {
+  const reason = whyLost(view, volume);
+  if (reason === undefined) return;
+  throw new SkepError('FAILED_PRECONDITION', `volume ${volume.id} is lost, because ${reason}`, {
+    help: waysOut(view, volume),
+  });
+}
+
 /**
- * Returns the node of a volume. Throws NOT_FOUND when no node has the volume, and FAILED_PRECONDITION when several
- * nodes have a volume of this name or the node cannot be reached.
+ * Returns the node of a volume. Throws NOT_FOUND when no node has the volume, and FAILED_PRECONDITION when it is
+ * lost, several nodes have a volume of this name, or the node cannot be reached.
  */
 export function requireNodeOfVolume(view: Pick<StoreView, 'nodes' | 'volumes'>, name: string): Node {
   const volume = view.volumes.get(name);
-  const owners = [...view.nodes.values()].filter(({ description }) => description?.volumes?.includes(name));
+  if (volume !== undefined) requireNotLost(view, volume);
+  const owners = holdersOf(view, name);
   const [owner] = volume === undefined || volume.nodeId === '' ? owners : [view.nodes.get(volume.nodeId)];
   if (owner === undefined) {
     throw new SkepError('NOT_FOUND', `no such volume: ${name}`, {
       help: 'skep volume ls lists the volumes of all nodes',
     });
   }
-  const isOnSeveralNodes = volume?.spec.scope === 'each-node' || (volume === undefined && owners.length > 1);
+  const isOnSeveralNodes = volume?.spec.scope === 'each-node' || (!volume?.nodeId && owners.length > 1);
   if (isOnSeveralNodes) {
     throw new SkepError('FAILED_PRECONDITION', `volume "${name}" exists separately on each node`, {
       help: 'only a volume on a single node can be backed up: create one with skep volume create NAME --node NODE',
@@ -69,7 +81,9 @@ export function beginHold(
       help: 'pause its containers instead, or stop the service first',
     });
   }
-  if (volume.move !== undefined) {
+  // A move waits for a backup that has begun.
+  const isAwaited = volume.move?.phase === 'copying' && runOfBackup(view, name, id) !== undefined;
+  if (volume.move !== undefined && !isAwaited) {
     throw new SkepError('FAILED_PRECONDITION', `volume ${name} is being moved to another node`, {
       help: 'try again when the move is complete',
     });
@@ -92,9 +106,24 @@ export function endHolds(
   );
 }
 
+/** Returns the ID of a running backup of the volume, which must be `runId` if that is given. */
+export function runOfBackup(
+  { backups }: Pick<StoreView, 'backups'>,
+  name: string,
+  runId?: string,
+): string | undefined {
+  return [...backups.values()].find(
+    ({ spec, run }) => spec.volume === name && run !== undefined && (runId ?? run.id) === run.id,
+  )?.run?.id;
+}
+
+/** Returns a service with a task that has the volume. Tasks on a node that is down do not count: nothing stops them. */
 export function serviceUsingVolume(view: StoreView, name: string): string | undefined {
-  const { nodeId = '' } = view.volumes.get(name) ?? {};
-  return servicesMounting(view, name).find(({ id }) =>
-    view.tasksOfService(id).some((task) => task.nodeId === nodeId && !isTerminal(task.status.state)),
-  )?.spec.name;
+  const nodeId = view.volumes.get(name)?.nodeId;
+  const isUsing = (task: Task): boolean =>
+    (nodeId === '' || task.nodeId === nodeId) &&
+    hasReached(task.status.state, 'ASSIGNED') &&
+    !isTerminal(task.status.state) &&
+    (view.nodes.get(task.nodeId)?.status.state ?? 'down') !== 'down';
+  return servicesMounting(view, name).find(({ id }) => view.tasksOfService(id).some(isUsing))?.spec.name;
 }

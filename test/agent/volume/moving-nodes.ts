@@ -40,7 +40,13 @@ export async function startMovingNodes(folder: string, toFolder = join(folder, '
       log,
     });
     const identity = await identityOf(authority, nodeId, CLUSTER_ID);
-    const moves = createVolumeMoves({ volumes, identity: () => identity, clock: systemClock, log });
+    const moves = createVolumeMoves({
+      nodeName: 'h1',
+      volumes,
+      identity: () => identity,
+      clock: systemClock,
+      log,
+    });
     const exchange = memoryExchange();
     const server = await startTransferServer({
       ...{ exchange, images: exchange.images, tls: () => identity, onTlsChange: () => () => undefined },

@@ -25,7 +25,13 @@ function observation(
     ...{ container: undefined, startTried: false, health: 'none', taskHealth: undefined },
     ...{ staysUnhealthy: false, hasNewFiles: false, withdrawn: false, healthOutput: '', stop: null },
     ...{ webPorts: [], portsCheck: null },
-    ...{ stopSignal: 15, hasEndpoint: false, nowMs: NOW_MS, sidecars: progressOfSidecars(sidecars) },
+    ...{
+      stopSignal: 15,
+      volumeWait: null,
+      hasEndpoint: false,
+      nowMs: NOW_MS,
+      sidecars: progressOfSidecars(sidecars),
+    },
     ...changes,
   };
 }

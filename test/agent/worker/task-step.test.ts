@@ -36,6 +36,7 @@ function observation(changes: Partial<TaskObservation> = {}): TaskObservation {
     stop: null,
     stopSignal: 15,
     sidecars: progressOfSidecars([]),
+    volumeWait: null,
     hasEndpoint: (changes.task?.attachments ?? []).length > 0,
     nowMs: NOW_MS,
     ...changes,

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { volumesOf, volumeUser } from '../../../agent/worker/core/task-record.ts';
+import { volumesOf } from '../../../agent/worker/core/task-record.ts';
 import { imageVolumeTargets } from '../../../lib/containers/anonymous-volumes.ts';
 import type { Mount } from '../../../lib/domain/container-spec.ts';
 import { sampleTask } from './sample-task.ts';
@@ -23,7 +23,6 @@ describe('the volumes of a task', () => {
       { name: 'task1-1', target: '/own', copiesImage: true, anonymous: true },
       { name: 'db-3', target: '/db', copiesImage: false, anonymous: false },
     ]);
-    assert.deepEqual(volumeUser(task), { taskId: 'task1', name: 'web.3.task1' });
   });
 
   it('are not filled from the image if only a subpath is mounted', () => {

@@ -59,6 +59,7 @@ export function createNode(folder: string) {
   const open = (): Promise<Worker> => {
     containers.clear();
     return createWorker({
+      claims: { claim: async () => null },
       executor: {
         list: async () => {
           answer();

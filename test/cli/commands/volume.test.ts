@@ -18,7 +18,7 @@ function volumeDouble(swarmState: 'active' | 'inactive' = 'inactive') {
   const created: CreateVolumeRequest[] = [];
   const pruned: PruneVolumesRequest[] = [];
   const local = {
-    info: async () => sampleInfo({ swarmState, role: 'manager', hostname: 'h1' }),
+    info: async () => sampleInfo({ swarmState, role: 'manager', hostname: 'h1', nodeId: 'n1' }),
     createVolume: async (request: CreateVolumeRequest) => {
       created.push(request);
       return volume(request.name || 'f00d');

@@ -22,7 +22,7 @@ const old = (name: string, leader?: boolean, isReachable?: boolean) =>
 
 function planOf(nodes: readonly Node[], facts: Partial<UpgradeFacts> = {}) {
   const { isDone, steps, findings } = planUpgrade({
-    ...{ target, nodes, services: [], tasks: [], heartbeatPeriodMs: 10_000, managersVote: true },
+    ...{ target, nodes, services: [], tasks: [], volumes: [], heartbeatPeriodMs: 10_000, managersVote: true },
     ...facts,
   });
   const found = (subject: string) => findings.find((finding) => finding.subject === subject);

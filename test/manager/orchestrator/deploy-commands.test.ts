@@ -9,10 +9,10 @@ import {
 } from '../../../lib/domain/objects.ts';
 import { scaleFromZero } from '../../../lib/services/autoscale.ts';
 import { newDeployment, withoutCommands } from '../../../lib/services/deploy-commands.ts';
+import { volumeMounts } from '../../../lib/services/volume-mounts.ts';
 import { decideDeployCommands } from '../../../manager/orchestrator/deploy-commands.ts';
 import { decideJobs } from '../../../manager/orchestrator/jobs.ts';
 import { replaceSpec } from '../../../manager/store/core/service-revisions.ts';
-import { volumeMounts } from '../../../manager/store/core/volume-places.ts';
 import {
   CONTROLLERS,
   type ModelStore,

@@ -244,6 +244,9 @@ function carryOut(agent: Agent, record: TaskRecord, step: TaskStep): boolean {
       );
       return false;
     }
+    case 'checkVolumes':
+      record.volumeWait = null;
+      return true;
     case 'start':
       record.startTried = true;
       record.fileVersions = versionsWanted(record.task);

@@ -1,0 +1,210 @@
+import { MAX_REPORTED_VOLUMES } from '../../lib/defaults.ts';
+import type { NodeDescription } from '../../lib/domain/objects.ts';
+import { describeError, hasCode, SkepError } from '../../lib/errors.ts';
+import type { Clock, Log } from '../../lib/seams.ts';
+import { pause } from '../../platform/system-clock.ts';
+import type { PruneVolumesResponse } from '../../proto/messages.ts';
+import type { RpcClient } from '../../proto/rpc.ts';
+import type { volumeBrokerMethods } from '../../proto/services.ts';
+import { hasStorage, isAnonymous, isBeingReceived } from './core/volume-record.ts';
+import type { VolumeWait } from './core/wanted-volume.ts';
+import type { VolumeStore } from './volume-store.ts';
+import type { Volume } from './volume-table.ts';
+
+/*
+ * The volumes of a node in a swarm. Only the managers know which folder is the data of a service, so the node asks the
+ * leader before a task starts on a folder, and before it prunes one.
+ */
+
+const CALL_TIMEOUT_MS = 5_000;
+/** A list is answered without the leader after this time. */
+const LIST_TIMEOUT_MS = 1_000;
+/** How long a removal or a prune tries to reach the leader, which covers an election. */
+const PATIENCE_MS = 5_000;
+const RETRY_MS = 250;
+/** How soon a waiting task asks the leader again. */
+const CLAIM_AGAIN_MS = 500;
+
+export interface VolumeBrokerSession {
+  readonly calls: RpcClient<typeof volumeBrokerMethods>;
+  readonly sessionId: string;
+}
+
+export interface VolumeClaimsOptions {
+  readonly volumes: VolumeStore;
+  /** Resolves when the managers have the newest description of this node. */
+  readonly described: () => Promise<void>;
+  readonly clock: Clock;
+  readonly log: Log;
+}
+
+export type VolumeClaims = ReturnType<typeof createVolumeClaims>;
+
+export function createVolumeClaims({ volumes, described, clock, log }: VolumeClaimsOptions) {
+  let current: VolumeBrokerSession | null = null;
+
+  const session = (): VolumeBrokerSession => {
+    if (current !== null) return current;
+    throw new SkepError('UNAVAILABLE', 'this node is not connected to a manager');
+  };
+  const patiently = async <Result>(ask: () => Promise<Result>): Promise<Result> => {
+    const deadlineMs = clock.nowMs() + PATIENCE_MS;
+    for (;;) {
+      try {
+        return await ask();
+      } catch (thrown) {
+        if (hasCode(thrown, 'UNIMPLEMENTED') || clock.nowMs() >= deadlineMs) throw thrown;
+        await pause(clock, RETRY_MS);
+      }
+    }
+  };
+  const mountedAmong = async (names: readonly string[], timeoutMs: number): Promise<ReadonlySet<string>> => {
+    const { calls, sessionId } = session();
+    const answer = await calls.findVolumeServices({ sessionId, names }, { timeoutMs });
+    return new Set(answer.volumes.map(({ name }) => name));
+  };
+  const askForClaim = async (taskId: string, identities: Record<string, string>) => {
+    try {
+      await described();
+      const { calls, sessionId } = session();
+      const answer = await calls.claimVolumes(
+        { sessionId, taskId, identities },
+        { timeoutMs: CALL_TIMEOUT_MS },
+      );
+      return answer.waitReason;
+    } catch (thrown) {
+      // A leader with an earlier version knows no identities.
+      if (hasCode(thrown, 'UNIMPLEMENTED')) return undefined;
+      return `waiting for the managers to confirm its volumes: ${describeError(thrown)}`;
+    }
+  };
+
+  return {
+    /** Starts using a session. Returns a function that stops using it. */
+    open(opened: VolumeBrokerSession): () => void {
+      current = opened;
+      return () => {
+        if (current === opened) current = null;
+      };
+    },
+    /** Asks whether the folders with these names are the volumes of the task. Returns null if they are. */
+    async claim(taskId: string, names: readonly string[]): Promise<VolumeWait | null> {
+      const identities: Record<string, string> = {};
+      for (const name of names) identities[name] = (await volumes.identify(name)).identity;
+      const reason = await askForClaim(taskId, identities);
+      return reason === undefined ? null : { reason, untilMs: clock.nowMs() + CLAIM_AGAIN_MS };
+    },
+    /** Returns those of the names that a service mounts; undefined if the leader does not answer at once. */
+    mountedAmong: (names: readonly string[]) => mountedAmong(names, LIST_TIMEOUT_MS).catch(() => undefined),
+    /** Reports whether a service mounts the volume. Throws if the leader cannot tell. */
+    async isMounted(name: string): Promise<boolean> {
+      try {
+        return (await patiently(() => mountedAmong([name], CALL_TIMEOUT_MS))).has(name);
+      } catch (cause) {
+        const reason = hasCode(cause, 'UNIMPLEMENTED')
+          ? 'the leader has an earlier version of Skep'
+          : describeError(cause);
+        throw new SkepError(
+          'FAILED_PRECONDITION',
+          `cannot tell whether a service mounts volume ${name}: ${reason}`,
+          {
+            help: 'try again when the managers answer, or name the volumes with skep volume rm',
+            cause,
+          },
+        );
+      }
+    },
+    /** Tells the leader that a folder is gone. If that fails, its volume counts as lost, which a user can end. */
+    async release({ name, identity = '', isOfService }: Volume, wasNamed: boolean): Promise<void> {
+      const tell = async () => {
+        await described();
+        const { calls, sessionId } = session();
+        await calls.releaseVolume({ sessionId, name, identity, wasNamed }, { timeoutMs: CALL_TIMEOUT_MS });
+      };
+      await (isOfService === true ? patiently(tell) : tell()).catch((thrown: unknown) => {
+        if (isOfService !== true || hasCode(thrown, 'UNIMPLEMENTED')) return;
+        log('warn', 'Cannot tell the managers that a volume was removed.', {
+          name,
+          error: describeError(thrown),
+        });
+      });
+    },
+  };
+}
+
+/** The volumes of a node, with its connection to the leader unless it is in no swarm. */
+export interface NodeVolumes {
+  readonly volumes: VolumeStore;
+  readonly claims: VolumeClaims | undefined;
+}
+
+/** Reports whether a service can mount the volume. It cannot get the anonymous volume of a container. */
+function canBeMounted({ taskId }: Volume): boolean {
+  return taskId === '';
+}
+
+/** Returns the unused volumes that services mount. Without an answer, these are all that a service has ever used. */
+export async function neededVolumes({ volumes, claims }: NodeVolumes): Promise<ReadonlySet<string>> {
+  const unused = volumes.list().filter((volume) => canBeMounted(volume) && volume.users.length === 0);
+  const mounted =
+    unused.length === 0 ? undefined : await claims?.mountedAmong(unused.map(({ name }) => name));
+  return mounted ?? new Set(unused.flatMap(({ name, isOfService }) => (isOfService === true ? [name] : [])));
+}
+
+/** Removes a volume that a user has named, even if a service without tasks mounts it. */
+export async function removeNamedVolume(
+  { volumes, claims }: NodeVolumes,
+  name: string,
+  force: boolean,
+): Promise<void> {
+  const volume = volumes.list().find((candidate) => candidate.name === name);
+  await volumes.remove(name, { force });
+  if (volume !== undefined && canBeMounted(volume)) await claims?.release(volume, true);
+}
+
+/**
+ * Removes unused volumes, except those that services mount. Outside of a swarm, it keeps all that a service has used,
+ * because the swarm that the node has left may wait for them.
+ */
+export async function pruneVolumes(
+  { volumes, claims }: NodeVolumes,
+  selection: { readonly all: boolean; readonly matches: (volume: Volume) => boolean },
+): Promise<PruneVolumesResponse> {
+  const kept: string[] = [];
+  const isKept = async (volume: Volume): Promise<boolean> => {
+    if (!canBeMounted(volume)) return false;
+    const isNeeded = (await claims?.isMounted(volume.name)) ?? volume.isOfService === true;
+    if (isNeeded) kept.push(volume.name);
+    return isNeeded;
+  };
+  const before = volumes.list().filter(({ isOfService }) => isOfService === true);
+  try {
+    return { ...(await volumes.prune({ ...selection, isKept })), kept };
+  } finally {
+    const left = new Set(volumes.list().map(({ identity }) => identity));
+    for (const volume of before) if (!left.has(volume.identity)) await claims?.release(volume, false);
+  }
+}
+
+/** Returns what a node reports about its volumes. If there are too many, those of services come first. */
+export function describeVolumes(all: readonly Volume[]): Pick<NodeDescription, 'volumes' | 'volumeDetails'> {
+  const rank = ({ isOfService }: Volume): number => (isOfService === true ? 0 : 1);
+  const byName = (left: Volume, right: Volume): number => (left.name < right.name ? -1 : 1);
+  const named = all.filter((volume) => !isAnonymous(volume) || volume.isOfService === true);
+  const complete = named
+    .filter((volume) => !isBeingReceived(volume))
+    .sort((left, right) => rank(left) - rank(right) || byName(left, right))
+    .slice(0, MAX_REPORTED_VOLUMES)
+    .sort(byName);
+  const identities = [...complete, ...named.filter(isBeingReceived)].flatMap(
+    ({ name, identity, isOfService }) =>
+      identity !== undefined && isOfService === true ? [[name, identity] as const] : [],
+  );
+  return {
+    volumes: complete.map(({ name }) => name),
+    volumeDetails: {
+      identities: Object.fromEntries(identities),
+      onStorage: complete.filter(hasStorage).map(({ name }) => name),
+    },
+  };
+}

@@ -1,0 +1,67 @@
+import { SkepError } from '../../../lib/errors.ts';
+import { THIRD_FORMAT } from '../../../proto/log-format.ts';
+import type { ClusterVolume, RemoveNodeResponse } from '../../../proto/messages.ts';
+import type { Context } from '../../context.ts';
+
+/** Returns the volumes of all nodes; none if the leader has a release that does not know them. */
+export async function volumesOfCluster(context: Context): Promise<readonly ClusterVolume[]> {
+  const control = context.control();
+  const { nodes } = await control.listNodes({});
+  const leader = nodes.find(({ manager }) => manager?.leader === true);
+  if (leader !== undefined && (leader.description?.logFormat ?? 0) < THIRD_FORMAT) return [];
+  return (await control.listClusterVolumes({})).volumes;
+}
+
+/** Returns the volumes of which the node has the only copy. */
+async function onlyCopies(context: Context, nodeId: string): Promise<readonly ClusterVolume[]> {
+  // A leader with an earlier version does not send `services` and `isOnlyCopy`.
+  const isOnlyCopy = ({ isOnlyCopy, volume, lostBecause }: ClusterVolume): boolean =>
+    isOnlyCopy === true ||
+    (volume?.nodeId === nodeId && volume.identity === undefined && lostBecause === undefined);
+  return (await volumesOfCluster(context)).filter((row) => row.nodeId === nodeId && isOnlyCopy(row));
+}
+
+/** Throws if data would be lost with the node. `subject` names it in the message. */
+export async function requireNoOnlyCopy(context: Context, nodeId: string, subject: string): Promise<void> {
+  const names = (await onlyCopies(context, nodeId)).map(({ name }) => name);
+  if (names.length === 0) return;
+  const noun = names.length === 1 ? 'volume' : 'volumes';
+  throw new SkepError('FAILED_PRECONDITION', `${subject} has the only copy of ${noun} ${names.join(', ')}`, {
+    help: 'first move each with skep volume move VOLUME --to NODE, or remove it with skep volume rm VOLUME',
+  });
+}
+
+/** Returns the volumes whose tasks stay on the node when it is drained. */
+export async function volumesKeepingTasks(context: Context, nodeId: string): Promise<readonly string[]> {
+  return (await onlyCopies(context, nodeId))
+    .filter(({ volume, users }) => volume !== undefined && volume.move === undefined && users.length > 0)
+    .map(({ name }) => name);
+}
+
+/** Tells the user what a drain means for the services that have their data on the node. */
+export async function warnOfDrain(context: Context, nodeId: string, hasDeadline: boolean): Promise<void> {
+  for (const { name, nodeName, volume, services = [], users } of await onlyCopies(context, nodeId)) {
+    if (services.length + users.length === 0 || volume?.move !== undefined) continue;
+    const until = hasDeadline ? 'until the deadline' : 'until it is moved';
+    const effect =
+      volume === undefined
+        ? 'tasks on other nodes get an empty one'
+        : `running tasks stay there ${until}, and no new ones can start`;
+    context.terminal.writeError(
+      `Warning: ${nodeName} has the only copy of volume ${name}, so ${effect}: skep volume move ${name} --to NODE\n`,
+    );
+  }
+}
+
+/** Tells the user which volumes were lost with a removed node. */
+export function printLost(
+  { terminal }: Context,
+  node: string,
+  { lostVolumes = [] }: RemoveNodeResponse,
+): void {
+  for (const name of lostVolumes) {
+    terminal.writeError(
+      `Warning: volume ${name} is lost with ${node}: restore it with skep volume backup restore ${name} --node NODE, or accept an empty one with skep volume reset ${name} --node NODE\n`,
+    );
+  }
+}

@@ -1,0 +1,97 @@
+import type { Volume } from '../../../lib/domain/objects.ts';
+import type { Clock } from '../../../lib/seams.ts';
+import { FOURTH_FORMAT } from '../../../proto/log-format.ts';
+import type { Call, Handlers } from '../../../proto/method.ts';
+import { type volumeBrokerMethods, volumeMovesMethods } from '../../../proto/services.ts';
+import { commit } from '../../api/control-api.ts';
+import { claimVolumesRule, releaseVolumeRule } from '../../api/core/volume-data-rules.ts';
+import { servicesOfName } from '../../api/core/volume-rules.ts';
+import { commonFormat } from '../../store/core/manager-formats.ts';
+import { withFolder } from '../../store/core/volume-places.ts';
+import type { Replica } from '../../store/replica.ts';
+import type { StoreView } from '../../store/store.ts';
+import { askNode, type NodeCallOptions } from '../call-node.ts';
+import { type Runner, startRunner } from '../runner.ts';
+
+const RETRY_MS = 1_000;
+const MAX_QUESTIONS_AT_ONCE = 8;
+
+export interface VolumeBrokerOptions extends Pick<Replica, 'store' | 'readBarrier'> {
+  readonly clock: Clock;
+  /** Returns the calling node. Throws unless it has this session with this leader. */
+  readonly nodeIdOf: (sessionId: string, call: Call) => string;
+}
+
+/**
+ * Returns the handlers for the questions of nodes about their volumes. The answers come after a read barrier, because
+ * a leader that was cut off would let a task start on old data, or let a prune remove what a new service mounts.
+ */
+export function volumeBrokerHandlers(options: VolumeBrokerOptions): Handlers<typeof volumeBrokerMethods> {
+  const { store, readBarrier, clock, nodeIdOf } = options;
+  return {
+    async claimVolumes(request, call) {
+      const nodeId = nodeIdOf(request.sessionId, call);
+      await readBarrier();
+      const waitReason = await commit(store, (view) => claimVolumesRule(view, nodeId, request));
+      return waitReason === undefined ? {} : { waitReason };
+    },
+    async findVolumeServices({ sessionId, names }, call) {
+      nodeIdOf(sessionId, call);
+      await readBarrier();
+      const volumes = names.map((name) => ({
+        name,
+        services: servicesOfName(store.view(), name).map((spec) => spec.name),
+      }));
+      return { volumes: volumes.filter(({ services }) => services.length > 0) };
+    },
+    async releaseVolume(request, call) {
+      const nodeId = nodeIdOf(request.sessionId, call);
+      await store.update((view) => releaseVolumeRule(view, clock.nowMs(), nodeId, request));
+      return {};
+    },
+  };
+}
+
+/** Returns the volumes that have a folder on their node, but no identity yet. */
+function unidentified(view: StoreView): readonly Volume[] {
+  const found = [...view.volumes.values()].filter(({ id, nodeId, identity }) => {
+    const node = identity === undefined ? view.nodes.get(nodeId) : undefined;
+    const { volumes = [], volumeDetails } = node?.description ?? {};
+    return node?.status.state === 'ready' && volumeDetails !== undefined && volumes.includes(id);
+  });
+  return found.length > 0 && commonFormat(view) < FOURTH_FORMAT ? [] : found;
+}
+
+/**
+ * Asks nodes for the identities of volumes that no task has claimed, such as those of earlier versions. The description
+ * of a node would not do: it may still show a folder that a user has just replaced.
+ */
+export function startIdentifying(options: NodeCallOptions): Runner {
+  const { store, tunnels } = options;
+  const identify = async ({ id: name, nodeId, version }: Volume, signal: AbortSignal): Promise<void> => {
+    const request = { name, empty: false };
+    const { identity } = await askNode(
+      { tunnels, nodeId, signal },
+      volumeMovesMethods.identifyVolume,
+      request,
+    );
+    await store.update((view) => {
+      const volume = view.volumes.get(name);
+      return volume?.version === version
+        ? [{ kind: 'put', object: withFolder(volume, nodeId, identity) }]
+        : [];
+    });
+  };
+  return startRunner(options, {
+    failure: 'Cannot get the identity of a volume; retrying.',
+    kinds: ['volume', 'node'],
+    limit: MAX_QUESTIONS_AT_ONCE,
+    retryMs: RETRY_MS,
+    pending: (view) =>
+      unidentified(view).map((volume) => ({
+        id: volume.id,
+        fields: { volume: volume.id },
+        run: (signal) => identify(volume, signal),
+      })),
+  });
+}

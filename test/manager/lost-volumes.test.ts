@@ -1,0 +1,360 @@
+import assert from 'node:assert/strict';
+import { describe, it } from 'node:test';
+import type { Node, ServiceSpec } from '../../lib/domain/objects.ts';
+import { mayMount } from '../../lib/services/volume-mounts.ts';
+import { planUpgrade } from '../../lib/upgrade/upgrade-plan.ts';
+import { withWaitingReason } from '../../manager/api/core/dependency-rules.ts';
+import { removeNodeRule, updateNodeRule } from '../../manager/api/core/node-rules.ts';
+import {
+  claimVolumesRule,
+  planRemoval,
+  releaseVolumeRule,
+  replaceFolderRule,
+} from '../../manager/api/core/volume-data-rules.ts';
+import { createVolumeRule, listClusterVolumes } from '../../manager/api/core/volume-rules.ts';
+import { beginHold, endHolds } from '../../manager/store/core/volume-holds.ts';
+import { LOG_FORMAT } from '../../proto/log-format.ts';
+import { createSwarm, host, mounting } from './volume-swarm.ts';
+
+type Swarm = ReturnType<typeof createSwarm>;
+
+/** Returns a worker that reports folders, by name with their identity. */
+function worker(
+  id: string,
+  identities: Record<string, string> = {},
+  onStorage: readonly string[] = [],
+): Node {
+  const { spec, description, ...node } = host(id, Object.keys(identities));
+  assert.ok(description !== undefined);
+  return {
+    ...node,
+    spec: { ...spec, role: 'worker' },
+    description: { ...description, volumeDetails: { identities, onStorage } },
+  };
+}
+
+function report(swarm: Swarm, node: Node): void {
+  swarm.plane.apply([{ kind: 'put', object: node }]);
+  swarm.agents.run(10_000);
+}
+
+function wantedTasks({ plane: { view } }: Swarm) {
+  return [...view.tasks.values()].filter(({ desiredState }) => ['READY', 'RUNNING'].includes(desiredState));
+}
+
+function reasons(swarm: Swarm): string {
+  return wantedTasks(swarm)
+    .map(withWaitingReason(swarm.plane.view))
+    .map(({ status }) => status.error)
+    .join('\n');
+}
+
+function claim(swarm: Swarm, nodeId: string, identity: string): string | undefined {
+  const taskId = wantedTasks(swarm).find((task) => task.nodeId === nodeId)?.id ?? '';
+  const { changes, result } = claimVolumesRule(swarm.plane.view, nodeId, {
+    taskId,
+    identities: { data: identity },
+  });
+  swarm.plane.apply(changes);
+  return result;
+}
+
+/** Returns a swarm whose service `db` runs on h2, with the folder `first`. */
+function withDatabase(changes: Partial<ServiceSpec> = {}): Swarm {
+  const swarm = createSwarm([host('h1'), worker('h2', { data: 'first' }), worker('h3')]);
+  swarm.create(mounting('db', changes));
+  assert.equal(claim(swarm, 'h2', 'first'), undefined);
+  return swarm;
+}
+
+function removeNode(swarm: Swarm, id: string, force: boolean): readonly string[] {
+  const { changes, result } = removeNodeRule(swarm.plane.view, id, force);
+  swarm.plane.apply(changes);
+  swarm.agents.run(600_000);
+  return result.lostVolumes;
+}
+
+function replicas(count: number): Partial<ServiceSpec> {
+  return { mode: { kind: 'replicated', replicas: count } };
+}
+
+function constrained(constraint: string): Partial<ServiceSpec> {
+  const { task } = mounting('db');
+  return { task: { ...task, placement: { ...task.placement, constraints: [constraint] } } };
+}
+
+function runsOn(swarm: Swarm, ...ids: readonly string[]): readonly string[] {
+  return ids.filter((id) => swarm.agents.runningOn(id).length > 0);
+}
+
+describe('the identity of a volume', () => {
+  it('is that of the first folder, and no task starts on another one', () => {
+    const swarm = withDatabase();
+    assert.deepEqual([swarm.volume()?.identity, swarm.volume()?.lineage], ['first', 'first']);
+    assert.equal(claim(swarm, 'h2', 'first'), undefined);
+    assert.match(claim(swarm, 'h2', 'second') ?? '', /^volume data is lost.*skep volume reset data/);
+    assert.equal(swarm.volume()?.identity, 'first');
+  });
+
+  it('is found on a machine that joins again with a new ID, unlike a folder with the same name', () => {
+    const swarm = withDatabase();
+    swarm.setState('h2', 'down');
+    report(swarm, worker('h3', { data: 'other' }));
+    assert.throws(() => removeNode(swarm, 'h2', false), /only copy of volume data/);
+    report(swarm, worker('h3', { data: 'first' }));
+    assert.match(reasons(swarm), /h3 has joined again with this volume.*skep node rm h2/);
+    assert.deepEqual(removeNode(swarm, 'h2', false), []);
+    assert.deepEqual(runsOn(swarm, 'h1', 'h3'), ['h3']);
+  });
+});
+
+describe('a lost volume', () => {
+  it('keeps its tasks waiting with the ways out, also those of a new service', () => {
+    const swarm = withDatabase();
+    report(swarm, worker('h3', { data: 'leftover' }));
+    swarm.setState('h2', 'down');
+    assert.deepEqual(removeNode(swarm, 'h2', true), ['data']);
+    const lost = /volume data is lost, because its node h2 was removed: restore it.*or accept an empty one/;
+    assert.match(reasons(swarm), lost);
+    const [id = ''] = swarm.plane.view.services.keys();
+    swarm.plane.apply([{ kind: 'remove', objectKind: 'service', id }]);
+    swarm.agents.run(600_000);
+    assert.match(swarm.create(mounting('again')).join(), lost);
+    assert.deepEqual(runsOn(swarm, 'h1', 'h3'), []);
+    const rows = listClusterVolumes(swarm.plane.view).map(({ nodeId, lostBecause }) => [nodeId, lostBecause]);
+    assert.deepEqual(rows, [
+      ['', 'its node h2 was removed'],
+      ['h3', undefined],
+    ]);
+  });
+
+  it('is also one whose node no longer has the folder', () => {
+    const swarm = withDatabase(replicas(1));
+    swarm.update('db', mounting('db', replicas(0)));
+    report(swarm, worker('h2'));
+    swarm.update('db', mounting('db'));
+    swarm.agents.run(600_000);
+    assert.deepEqual(swarm.places(), []);
+    assert.match(reasons(swarm), /is lost, because h2 no longer has it/);
+  });
+
+  it('has no scheduled backups until it has data again', () => {
+    const swarm = withDatabase();
+    swarm.setState('h2', 'down');
+    removeNode(swarm, 'h2', true);
+    const keep = { last: 1, daily: 0, weekly: 0, monthly: 0 };
+    const spec = {
+      volume: 'data',
+      to: '/b',
+      schedule: '* * * * *',
+      timeZone: 'UTC',
+      keep,
+      before: '',
+      during: 'run',
+      secret: '',
+    } as const;
+    const times = { version: 0, createdAtMs: 0, updatedAtMs: 0, nextAtMs: swarm.plane.nowMs() };
+    swarm.plane.apply([
+      { kind: 'put', object: { kind: 'backup', id: 'b', ...times, spec, environment: {} } },
+    ]);
+    swarm.agents.run(600_000);
+    assert.equal(swarm.plane.view.backups.get('b')?.run, undefined);
+    report(swarm, worker('h3', { data: 'first' }));
+    assert.notEqual(swarm.plane.view.backups.get('b')?.run, undefined);
+  });
+
+  it('gets a restored folder while its node is down, but not once that is back', () => {
+    const swarm = withDatabase({ onPartition: { action: 'keep' } });
+    const { plane } = swarm;
+    const folder = {
+      name: 'data',
+      nodeId: 'h3',
+      identity: 'restored',
+      isSameData: true,
+      replacesData: false,
+      holdId: 'hold',
+    };
+    report(swarm, worker('h3', { data: 'restored' }));
+    plane.apply(beginHold(plane.view, 'data', 'hold', 'it is being restored', 0));
+    assert.throws(() => replaceFolderRule(plane.view, folder), /h2 is back with its data/);
+    swarm.setState('h2', 'down');
+    const [reset] = replaceFolderRule(plane.view, { ...folder, isSameData: false });
+    assert.equal(reset?.kind === 'put' && reset.object.kind === 'volume' && reset.object.lineage, 'restored');
+    plane.apply(replaceFolderRule(plane.view, folder));
+    plane.apply(endHolds(plane.view, () => true));
+    swarm.agents.run(10_000);
+    assert.deepEqual(runsOn(swarm, 'h1', 'h3'), ['h3']);
+    assert.deepEqual([swarm.volume()?.identity, swarm.volume()?.lineage], ['restored', 'first']);
+  });
+});
+
+describe('the removal of a volume', () => {
+  const request = { reference: 'data', force: false };
+
+  it('needs a node if several have the name, and keeps the record when it is a leftover', () => {
+    const swarm = withDatabase();
+    swarm.update('db', mounting('db', replicas(0)));
+    report(swarm, worker('h3', { data: 'leftover' }));
+    const { view } = swarm.plane;
+    assert.throws(() => planRemoval(view, request), /several nodes have a volume data: h2, h3/);
+    assert.deepEqual(planRemoval(view, { ...request, node: 'h3' }), { node: view.nodes.get('h3') });
+    assert.equal(planRemoval(view, { ...request, node: 'h2' }).volume, swarm.volume());
+    assert.deepEqual(
+      releaseVolumeRule(view, 0, 'h3', { name: 'data', identity: 'leftover', wasNamed: true }),
+      [],
+    );
+  });
+
+  it('lets its service start anew only if the user named it', () => {
+    const swarm = withDatabase();
+    const release = { name: 'data', identity: 'first', wasNamed: false };
+    assert.deepEqual(releaseVolumeRule(swarm.plane.view, 0, 'h2', release), []);
+    swarm.plane.apply(releaseVolumeRule(swarm.plane.view, 0, 'h2', { ...release, wasNamed: true }));
+    assert.deepEqual([swarm.volume()?.identity, swarm.volume()?.lineage], [undefined, undefined]);
+  });
+
+  it('is refused while tasks wait for it', () => {
+    const swarm = withDatabase();
+    swarm.setState('h2', 'down');
+    removeNode(swarm, 'h2', true);
+    assert.throws(
+      () => planRemoval(swarm.plane.view, { ...request, force: true }),
+      /service db waits for the volume/,
+    );
+  });
+
+  it('is not done by a prune while a template of a service can produce the name', () => {
+    const matches = (source: string, name: string) => mayMount(mounting('db', {}, source), name);
+    assert.ok(matches('data-{{.Task.Slot}}', 'data-2'));
+    assert.ok(matches('{{ .Service.Name }}-{{.Node.ID}}-log', 'db-x-log'));
+    assert.ok(!matches('{{.Service.Name}}-{{.Node.ID}}-log', 'web-x-log'));
+    assert.ok(!matches('a{{.Task.Slot}}a', 'a'));
+    assert.ok(!matches('scratch-{{.Task.ID}}', 'scratch-x'));
+  });
+});
+
+describe('a drained node', () => {
+  const drain = (swarm: Swarm, more = {}) => {
+    const { spec, version } = swarm.plane.view.nodes.get('h2') ?? assert.fail();
+    const request = { reference: 'h2', version, spec: { ...spec, availability: 'drain', ...more } } as const;
+    swarm.plane.apply(updateNodeRule(swarm.plane.view, request, swarm.plane.nowMs()).changes);
+  };
+
+  it('keeps a task with its volume until that has moved', () => {
+    const swarm = withDatabase();
+    const running = swarm.agents.runningOn('h2');
+    drain(swarm);
+    swarm.agents.run(3_600_000);
+    assert.deepEqual(swarm.agents.runningOn('h2'), running);
+    assert.match(reasons(swarm), /stays on the drained node with volume data: skep service move db/);
+    const move = swarm.move('h3');
+    for (const kind of ['copy', 'finish']) {
+      assert.equal(swarm.step(move), kind);
+      swarm.agents.run(5_000);
+    }
+    assert.deepEqual(swarm.places(), ['h3']);
+  });
+
+  it('stops that task at the deadline', () => {
+    const swarm = withDatabase();
+    drain(swarm, { drainDeadlineMs: 60_000 });
+    swarm.agents.run(50_000);
+    assert.deepEqual(swarm.places(), ['h2']);
+    swarm.agents.run(20_000);
+    assert.deepEqual(swarm.places(), []);
+  });
+});
+
+describe('a new service with a volume', () => {
+  it('waits if only a node that it may not use has the volume', () => {
+    const swarm = createSwarm([host('h1', ['data']), host('h2'), host('h3')]);
+    const warnings = swarm.create(mounting('db', constrained('node.hostname==h3')));
+    assert.match(warnings.join(), /volume data is on h1, which does not satisfy the constraints/);
+    assert.deepEqual(swarm.places(), []);
+  });
+
+  it('waits for a choice if several nodes have the volume', () => {
+    const swarm = createSwarm([host('h1', ['data']), host('h2'), host('h3', ['data'])]);
+    assert.match(swarm.create(mounting('db')).join(), /several nodes have a volume data \(h1, h3\)/);
+    assert.deepEqual(swarm.places(), []);
+    const spec = { name: 'data', labels: {}, scope: 'one-node' } as const;
+    swarm.plane.apply(createVolumeRule(swarm.plane.view, swarm.context(), { spec, node: 'h3' }).changes);
+    swarm.agents.run(5_000);
+    assert.deepEqual(swarm.places(), ['h3']);
+  });
+
+  it('runs only where the volume was created with its storage', () => {
+    const swarm = createSwarm([host('h1'), worker('h2'), worker('h3', { data: 'share' }, ['data'])]);
+    assert.match(swarm.create(mounting('web', replicas(2))).join(), /with its storage only on h3/);
+    assert.deepEqual(swarm.places(), ['h3', 'h3']);
+  });
+
+  it('gets a warning when several tasks write to one folder, or one task has several folders', () => {
+    assert.match(
+      withDatabase()
+        .update('db', mounting('db', replicas(3)))
+        .join(),
+      /3 tasks will write to the same/,
+    );
+    const swarm = createSwarm();
+    swarm.create(mounting('web', replicas(3)));
+    assert.match(swarm.update('web', mounting('web')).join(), /each node has a separate volume data/);
+    swarm.agents.run(60_000);
+    assert.equal(swarm.volume(), undefined, 'more tasks can still use other nodes');
+  });
+});
+
+describe('a volume of an earlier version', () => {
+  /** Returns a swarm with a service from before the managers tracked volumes, and a function that upgrades it. */
+  function beforeUpgrade(spec: ServiceSpec) {
+    const swarm = createSwarm([host('h1', [], 6), host('h2', [], 6), host('h3', [], 6)]);
+    swarm.create(spec);
+    const upgrade = (...holders: readonly string[]) => {
+      swarm.plane.apply(
+        ['h1', 'h2', 'h3'].map((id) => ({
+          kind: 'put',
+          object: host(id, holders.includes(id) ? ['data'] : []),
+        })),
+      );
+      swarm.agents.run(5_000);
+    };
+    const doubts = () => {
+      const { nodes, services, tasks, volumes } = swarm.plane.view;
+      const { findings } = planUpgrade({
+        ...{
+          nodes: [...nodes.values()],
+          services: [...services.values()],
+          tasks: [...tasks.values()],
+          volumes: [...volumes.values()],
+        },
+        ...{ target: { name: 'next', logFormat: LOG_FORMAT }, heartbeatPeriodMs: 10_000, managersVote: true },
+      });
+      return JSON.stringify(findings).match(/it is not clear which node[^;]*/g) ?? [];
+    };
+    return { swarm, upgrade, doubts };
+  }
+
+  it('belongs to the node of its running task, whichever nodes have the name', () => {
+    const { swarm, upgrade, doubts } = beforeUpgrade(mounting('db'));
+    const [home] = swarm.places();
+    assert.deepEqual([swarm.volume(), doubts()], [undefined, []]);
+    upgrade('h1', 'h2', 'h3');
+    assert.equal(swarm.volume()?.nodeId, home);
+  });
+
+  it('belongs to the only node that has it, if no task runs', () => {
+    const { swarm, upgrade } = beforeUpgrade(mounting('db', replicas(0)));
+    upgrade('h3');
+    assert.equal(swarm.volume()?.nodeId, 'h3');
+  });
+
+  it('is listed by the plan and waits for a choice, if several nodes may have the data', () => {
+    const { swarm, upgrade, doubts } = beforeUpgrade(mounting('db', replicas(0)));
+    assert.match(doubts().join(), /volume data, because no task uses it now/);
+    upgrade('h1', 'h3');
+    assert.match(doubts().join(), /volume data, because h1(,| and) h3 each have one/);
+    swarm.update('db', mounting('db'));
+    swarm.agents.run(60_000);
+    assert.match(reasons(swarm), /several nodes have a volume data/);
+  });
+});
