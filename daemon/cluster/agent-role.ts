@@ -109,13 +109,7 @@ export async function startAgent(dependencies: AgentDependencies): Promise<Agent
   // Load the existing encryption keys first. If the session reported no keys, other nodes would discard them.
   await engine.network.encryption()?.applied();
   const copies = await openVolumeCopies(dependencies);
-  const moves = createVolumeMoves({
-    volumes: engine.volumes,
-    nodeName: options.hostname,
-    identity: identities.current,
-    clock,
-    log,
-  });
+  const moves = openVolumeMoves(dependencies);
   const transfer = await startNodeTransfer({
     ...dependencies,
     images: engine.images,
@@ -251,6 +245,11 @@ function openTaskSecrets({ options, log }: AgentDependencies, { broker }: NodeTr
   const { runRoot, hostname } = options;
   const contentOf = createContentOf(broker);
   return createTaskSecrets({ folder: join(runRoot, 'secrets'), hostname, contentOf, log });
+}
+
+function openVolumeMoves({ options, engine, identities, clock, log }: AgentDependencies): VolumeMoves {
+  const { volumes } = engine;
+  return createVolumeMoves({ volumes, nodeName: options.hostname, identity: identities.current, clock, log });
 }
 
 function openVolumeCopies(dependencies: AgentDependencies): Promise<VolumeCopies> {
