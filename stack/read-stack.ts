@@ -1,3 +1,4 @@
+import { parseBeforeTimeout } from '../lib/backups/before-command.ts';
 import { formatDestination, parseDestination } from '../lib/backups/destination.ts';
 import { KEEP_ALL, parseRetention } from '../lib/backups/retention.ts';
 import type { BackupSpec } from '../lib/domain/objects.ts';
@@ -130,7 +131,18 @@ export function readProject(
   });
 }
 
-const BACKUP_KEYS = ['to', 'schedule', 'time-zone', 'keep', 'before', 'pause', 'stop', 'secret'];
+const BACKUP_KEYS = [
+  'to',
+  'schedule',
+  'time-zone',
+  'keep',
+  'before',
+  'before-service',
+  'before-timeout',
+  'pause',
+  'stop',
+  'secret',
+];
 
 /** Reads `x-backup:` of a volume; undefined, with an error, when it is invalid. */
 function backupOf(scope: Scope, key: string, volume: Value, backup: Value): BackupSpec | undefined {
@@ -163,12 +175,17 @@ function backupOf(scope: Scope, key: string, volume: Value, backup: Value): Back
     if (cron !== '') requireSchedule({ cron, timeZone, name: key }, 0);
     return cron;
   });
+  const beforeTimeoutMs = read('before-timeout', (limit) =>
+    limit === '' ? undefined : parseBeforeTimeout(limit),
+  );
   if (to === undefined || keep === undefined || schedule === undefined) return undefined;
   let during: BackupSpec['during'] = 'run';
   if (isPaused) during = 'pause';
   else if (isStopped) during = 'stop';
   const secret = text('secret');
   const file = valueAt(scope.content, 'secrets', secret);
+  const service = text('before-service');
+  const isOfStack = valueAt(scope.content, 'services', service) !== undefined;
   return {
     volume: clusterName(scope.stack, key, volume),
     to,
@@ -176,6 +193,8 @@ function backupOf(scope: Scope, key: string, volume: Value, backup: Value): Back
     timeZone,
     keep,
     before: text('before'),
+    ...(service === '' ? {} : { beforeService: isOfStack ? `${scope.stack}_${service}` : service }),
+    ...(beforeTimeoutMs === undefined ? {} : { beforeTimeoutMs }),
     during,
     secret: file === undefined ? secret : clusterName(scope.stack, secret, file),
   };

@@ -1,6 +1,7 @@
 import { SkepError, toCancellation } from '../../lib/errors.ts';
 import { newId } from '../../lib/identifiers.ts';
 import type { ControlApi } from '../../manager/api/control-api.ts';
+import { requireSupportedBackup } from '../../manager/api/core/backup-rules.ts';
 import { updateNodeRule } from '../../manager/api/core/node-rules.ts';
 import { findNetwork, findService } from '../../manager/api/core/references.ts';
 import { withoutLogin } from '../../manager/api/core/registry-logins.ts';
@@ -32,7 +33,9 @@ import { isSoonUnused } from '../../manager/store/network-users.ts';
 import type { Replica } from '../../manager/store/replica.ts';
 import type { DecisionContext, Store, StoreView } from '../../manager/store/store.ts';
 import { pause, systemClock, systemRandom } from '../../platform/system-clock.ts';
+import type { BackUpVolumeRequest } from '../../proto/backup-messages.ts';
 import type {
+  DeployStackRequest,
   PlanRequest,
   PlanResponse,
   ServiceResponse,
@@ -144,6 +147,11 @@ function requireKnownRequest(view: StoreView, name: MethodName, request: unknown
   } else if (name === 'updateNode') {
     const { spec } = request as UpdateNodeRequest;
     if (spec !== undefined) requireSupportedNodeSettings(view, spec);
+  } else if (name === 'backUpVolume') {
+    requireSupportedBackup(view, request as BackUpVolumeRequest);
+  } else if (name === 'deployStack') {
+    for (const spec of (request as DeployStackRequest).backups?.items ?? [])
+      requireSupportedBackup(view, { spec });
   }
 }
 

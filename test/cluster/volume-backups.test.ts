@@ -121,6 +121,61 @@ describe('backups of volumes', { skip }, () => {
     });
   });
 
+  it('run the command in the chosen service, and kill it after its time limit, a cancel or a removal', async () => {
+    const backUp = (...words: string[]) => skep(cluster, 'h1', 'volume', 'backup', 'data', ...words);
+    const status = () => manage('volume', 'backup', 'ls', '--format', '{{.Last}}');
+    // One process loses its parent, and one leaves the session.
+    const hang = '(sleep 7777 &); setsid sleep 7777 & sleep 7777';
+    const awaitSleepers = (count: number) =>
+      eventually(`${count} processes of the command`, async () => {
+        const found = Number(await onHost('h2', "pgrep -cfx 'sleep 7777' || true"));
+        return found === count ? '' : `there are ${found}`;
+      });
+    const second = ['--mount', 'source=data,target=/data', '--env', 'WHO=app', 'hello-web:1'];
+    await withWriter(() =>
+      withServiceOn(cluster, 'app', second, async () => {
+        const settings = ['--to', KEPT, '--before', 'test "$WHO" = app'];
+        assert.match(
+          (await backUp(...settings)).stderr,
+          /any of the services that mount volume data: app, db/,
+        );
+        await manage('volume', 'backup', 'data', ...settings, '--before-service', 'app');
+        assert.match(
+          (await backUp('--before', hang, '--before-timeout', '1s')).stderr,
+          /did not end within 1s/,
+        );
+        await awaitSleepers(0);
+        for (const ending of ['cancel', 'rm']) {
+          await manage('volume', 'backup', 'data', '--before-timeout', '', '--detach');
+          await awaitSleepers(3);
+          await eventually('the command is shown', async () => {
+            const text = await status();
+            return /^running the command since .*the last good one/.test(text) ? '' : text;
+          });
+          await manage('volume', 'backup', ending, 'data');
+          await awaitSleepers(0);
+          assert.match(await status(), ending === 'rm' ? /^$/ : /the last good one.*cancelled/);
+        }
+      }),
+    );
+  });
+
+  it('fail when the storage has vanished or the volume is suddenly empty, until the user accepts it', async () => {
+    const backUp = (...words: string[]) => skep(cluster, 'h1', 'volume', 'backup', ...words);
+    await manage('volume', 'create', 'notes', '--node', 'h2');
+    const file = '/var/lib/skep/volumes/notes/data/note';
+    await onHost('h2', `echo text > ${file}`);
+    await manage('volume', 'backup', 'notes', '--to', KEPT);
+    await onHost('h2', `rm -r ${KEPT}/notes`);
+    assert.match((await backUp('notes')).stderr, /have vanished.*--new-storage/);
+    await manage('volume', 'backup', 'notes', '--new-storage');
+    await onHost('h2', `rm ${file}`);
+    assert.match((await backUp('notes')).stderr, /has no files.*--allow-empty/);
+    const id = (await manage('volume', 'backup', 'notes', '--allow-empty')).slice(0, 8);
+    assert.match((await backUp('verify', 'notes', id)).stderr, /is empty/);
+    await manage('volume', 'backup', 'rm', 'notes');
+  });
+
   it('do not leave a container paused when the daemon is killed, and continue after its restart', async () => {
     await withWriter(async () => {
       // Enough data to kill the daemon during the copy.

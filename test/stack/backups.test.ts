@@ -30,11 +30,18 @@ describe('x-backup of a volume', () => {
     ]);
   });
 
+  it('names the service and the time limit of the command', () => {
+    const lines = ['to: /backups', 'before: dump', 'before-service: db', 'before-timeout: 30m'];
+    const [backup] = desired(withBackup(lines)).result?.backups ?? [];
+    assert.deepEqual([backup?.beforeService, backup?.beforeTimeoutMs], ['shop_db', 1_800_000]);
+  });
+
   const invalidSettings: readonly (readonly [string, RegExp])[] = [
     ['too: /backups', /stack\.yml:5.*unknown key "too"/],
     ['schedule: "0 3 * * *"', /x-backup\.to: invalid backup destination/],
     ['{ to: /b, schedule: nightly }', /x-backup\.schedule: invalid schedule/],
     ['{ to: /b, keep: many }', /x-backup\.keep: invalid number/],
+    ['{ to: /b, before: x, before-timeout: 30 }', /x-backup\.before-timeout: invalid time limit/],
     ['{ to: /b, pause: true, stop: true }', /either pause or stop/],
   ];
   for (const [line, message] of invalidSettings) {

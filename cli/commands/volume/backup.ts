@@ -1,11 +1,12 @@
 import { readFile } from 'node:fs/promises';
+import { DEFAULT_BEFORE_TIMEOUT_MS, parseBeforeTimeout } from '../../../lib/backups/before-command.ts';
 import { parseCredentials } from '../../../lib/backups/credentials.ts';
 import { formatDestination, parseDestination } from '../../../lib/backups/destination.ts';
 import { formatRetention, KEEP_ALL, parseRetention } from '../../../lib/backups/retention.ts';
 import type { BackupSpec } from '../../../lib/domain/objects.ts';
 import { ensureError, SkepError } from '../../../lib/errors.ts';
-import { formatAgo, formatByteSize } from '../../../lib/text/units.ts';
-import type { BackupState, StoredBackup } from '../../../proto/backup-messages.ts';
+import { formatAgo, formatByteSize, HOUR_MS } from '../../../lib/text/units.ts';
+import type { BackupReference, BackupState, StoredBackup } from '../../../proto/backup-messages.ts';
 import type { Context } from '../../context.ts';
 import { type Flags, textFlag } from '../../flag-values.ts';
 import { agoColumn, type Column, formatList } from '../../format/list.ts';
@@ -38,6 +39,9 @@ function backupSpecOf(volume: string, flags: Flags, known: readonly BackupState[
   const localZone = Intl.DateTimeFormat().resolvedOptions().timeZone;
   let retention = previous?.keep ?? KEEP_ALL;
   if (keep !== undefined) retention = keep === 'all' ? KEEP_ALL : parseRetention(keep);
+  // The managers keep these two if they are absent.
+  const beforeService = textFlag(flags, 'beforeService');
+  const timeout = textFlag(flags, 'beforeTimeout');
   return {
     volume,
     to: address ?? previous?.to ?? '',
@@ -45,6 +49,8 @@ function backupSpecOf(volume: string, flags: Flags, known: readonly BackupState[
     timeZone: textFlag(flags, 'timeZone') ?? (isNewSchedule ? localZone : previous.timeZone),
     keep: retention,
     before: textFlag(flags, 'before') ?? previous?.before ?? '',
+    ...(beforeService === undefined ? {} : { beforeService }),
+    ...(timeout === undefined ? {} : { beforeTimeoutMs: timeout === '' ? 0 : parseBeforeTimeout(timeout) }),
     during: flags.live === true ? 'run' : (duringFlag(flags) ?? previous?.during ?? 'run'),
     secret: textFlag(flags, 'secret') ?? previous?.secret ?? '',
   };
@@ -70,7 +76,16 @@ async function backUp(context: Context, volume: string, flags: Flags): Promise<v
   const environment = await readCredentials(flags);
   const { backups } = await context.control().listBackups({});
   const spec = backupSpecOf(volume, flags, backups);
-  const started = await context.control().backUpVolume({ spec, environment, now: true });
+  const consent = { allowsEmpty: flags.allowEmpty === true, allowsNewStorage: flags.newStorage === true };
+  const started = await context.control().backUpVolume({ spec, environment, now: true, ...consent });
+  if (
+    (spec.beforeService && !started.spec.beforeService) ||
+    (spec.beforeTimeoutMs && !started.spec.beforeTimeoutMs)
+  ) {
+    terminal.writeError(
+      'Warning: the manager runs an earlier version of Skep, and ignores --before-service and --before-timeout.\n',
+    );
+  }
   if (started.newKey !== undefined) printNewKey(context, started.newKey);
   if (flags.detach === true) {
     terminal.writeOut(`${volume}\n`);
@@ -110,6 +125,16 @@ export function addBackup(parent: SkepCommand, context: Context): void {
       'Number of backups to keep: 7, or 7,daily=14,weekly=8,monthly=12 (default all)',
     )
     .option('--before <command>', 'Command to run first in a container that uses the volume: "pg_dump …"')
+    .option('--before-service <service>', 'Service that runs the command, if several mount the volume')
+    .option(
+      '--before-timeout <duration>',
+      `Time after which the command is killed and the backup fails (default ${DEFAULT_BEFORE_TIMEOUT_MS / HOUR_MS}h)`,
+    )
+    .option(
+      '--allow-empty',
+      'Accept this time that the volume has no files, although its last backup has some',
+    )
+    .option('--new-storage', 'Start anew in a storage that no longer has the earlier backups')
     .option('--live', 'Copy while the containers run; overrides an earlier --pause or --stop');
   addDuringOptions(backup);
   addCredentialOptions(backup);
@@ -117,7 +142,19 @@ export function addBackup(parent: SkepCommand, context: Context): void {
   backup.action((volume: string, flags: Flags) => backUp(context, volume, flags));
   addBackupList(backup, context);
   addStoredBackups(backup, context);
+  addBackupCancel(backup, context);
   addBackupKey(backup, context);
+}
+
+function addBackupCancel(parent: SkepCommand, context: Context): void {
+  const cancelCommand = parent
+    .command('cancel')
+    .description('End the running backup of a volume, and keep its settings');
+  cancelCommand.argument('<volume>').option(...FROM);
+  cancelCommand.action(async (volume: string, flags: Flags) => {
+    await context.control().cancelBackup({ volume, to: textFlag(flags, 'from') ?? '' });
+    context.terminal.writeOut(`${volume}\n`);
+  });
 }
 
 function printNewKey({ terminal }: Context, key: string): void {
@@ -149,6 +186,20 @@ function addBackupKey(parent: SkepCommand, context: Context): void {
 }
 
 const FROM = ['--from <storage>', 'Storage of the backup, if the volume uses several'] as const;
+const READER = ['--node <node>', 'Node that reads the storage'] as const;
+const BACKUP_ID = [
+  '[backup]',
+  'ID of the backup (default: the newest of this volume that has files)',
+] as const;
+
+async function referenceOf(volume: string, flags: Flags): Promise<BackupReference> {
+  const access = {
+    node: textFlag(flags, 'node') ?? '',
+    secret: textFlag(flags, 'secret') ?? '',
+    environment: await readCredentials(flags),
+  };
+  return { volume, to: textFlag(flags, 'from') ?? '', access };
+}
 
 async function restore(
   context: Context,
@@ -172,6 +223,7 @@ async function restore(
   const { backupId, fileCount } = result;
   const where = request.into === '' ? '' : `, in volume ${result.volume}`;
   context.terminal.writeOut(`${backupId.slice(0, 8)}: ${fileCount} files restored and compared${where}\n`);
+  if (fileCount === 0) context.terminal.writeError(`Warning: backup ${backupId.slice(0, 8)} is empty.\n`);
 }
 
 /** Adds `restore`, `verify` and `rm`. */
@@ -179,7 +231,7 @@ function addStoredBackups(parent: SkepCommand, context: Context): void {
   const restoreCommand = parent.command('restore').description('Restore a volume from a backup');
   restoreCommand
     .argument('<volume>')
-    .argument('[backup]', 'ID of the backup (default: the newest)')
+    .argument(...BACKUP_ID)
     .option('--to <name>', 'Restore into a new volume instead')
     .option('--stop', 'Stop the services that use the volume during the restore')
     .option(...FROM)
@@ -194,10 +246,10 @@ function addStoredBackups(parent: SkepCommand, context: Context): void {
     .description('Restore a backup to a temporary volume, and compare all files');
   verifyCommand
     .argument('<volume>')
-    .argument('[backup]', 'ID of the backup (default: the newest)')
+    .argument(...BACKUP_ID)
     .option('--to <name>', 'Keep the restored files as a new volume')
     .option(...FROM)
-    .option('--node <node>', 'Node that reads the storage');
+    .option(...READER);
   addCredentialOptions(verifyCommand);
   verifyCommand.action((volume: string, id: string | undefined, flags: Flags) =>
     restore(context, { volume, id: id ?? '', verify: true }, flags),
@@ -210,9 +262,11 @@ function addStoredBackups(parent: SkepCommand, context: Context): void {
   removeCommand
     .argument('<volume>')
     .argument('[backup...]', 'IDs of backups; without IDs, only the schedule is removed')
-    .option(...FROM);
+    .option(...FROM)
+    .option(...READER);
+  addCredentialOptions(removeCommand);
   removeCommand.action(async (volume: string, ids: readonly string[], flags: Flags) => {
-    const backup = { volume, to: textFlag(flags, 'from') ?? '' };
+    const backup = await referenceOf(volume, flags);
     if (ids.length > 0) {
       await untilDone(context, context.control().removeStoredBackups({ backup, ids }));
       context.terminal.writeOut(ids.map((id) => `${id}\n`).join(''));
@@ -242,17 +296,29 @@ function addCredentialOptions(command: SkepCommand): void {
     .option('--secret <name>', 'Secret with these credentials, instead of a file');
 }
 
-function statusOf(
-  { run, last, lastGood, doing = 'starting', copiedBytes = 0, totalBytes = 0 }: BackupState,
-  nowMs: number,
-): string {
-  if (run !== undefined) return copiedLine(doing, copiedBytes, totalBytes);
-  if (last === undefined) return 'none yet';
+function statusOf(state: BackupState, nowMs: number): string {
+  const {
+    spec,
+    run,
+    last,
+    lastGood,
+    commandSinceMs,
+    doing = 'starting',
+    copiedBytes = 0,
+    totalBytes = 0,
+  } = state;
+  const good = last !== undefined && last.problem === undefined ? last : lastGood;
+  const goodOne = good && `the last good one ${formatAgo(good.endedAtMs, nowMs)}`;
+  if (run !== undefined) {
+    const since = commandSinceMs === undefined ? '' : ` since ${formatAgo(commandSinceMs, nowMs)}`;
+    return `${copiedLine(doing, copiedBytes, totalBytes)}${since}${goodOne === undefined ? '' : ` (${goodOne})`}`;
+  }
+  // The settings are new after `stack rm` and a new deploy, but the storage is not.
+  if (last === undefined)
+    return `none with these settings; for earlier ones: skep volume backup ls ${spec.volume}`;
   const ago = formatAgo(last.endedAtMs, nowMs);
   if (last.problem === undefined) return last.warning === undefined ? ago : `${ago}: ${last.warning}`;
-  const good =
-    lastGood === undefined ? 'none succeeded' : `the last good one ${formatAgo(lastGood.endedAtMs, nowMs)}`;
-  return `failed ${ago} (${good}): ${last.problem}`;
+  return `failed ${ago} (${goodOne ?? 'none succeeded'}): ${last.problem}`;
 }
 
 function columns(nowMs: number): readonly Column<BackupState>[] {
@@ -269,6 +335,20 @@ function columns(nowMs: number): readonly Column<BackupState>[] {
   ];
 }
 
+const ORIGIN_NOTES = {
+  current: [],
+  earlier: ['of an earlier volume'],
+  unknown: ['perhaps of an earlier volume'],
+};
+
+function noteOf({ origin = 'current', isEmpty }: StoredBackup): string {
+  return [...ORIGIN_NOTES[origin], ...(isEmpty === true ? ['empty'] : [])].join(', ');
+}
+
+const VOLUME_COLUMNS: readonly Column<string>[] = [
+  { title: 'VOLUME', field: 'Volume', cell: (name) => name },
+];
+
 function storedColumns(nowMs: number): readonly Column<StoredBackup>[] {
   return [
     { title: 'BACKUP', field: 'ID', cell: ({ id }) => id.slice(0, 8), value: ({ id }) => id },
@@ -279,6 +359,7 @@ function storedColumns(nowMs: number): readonly Column<StoredBackup>[] {
       cell: ({ createdAtMs }) => new Date(createdAtMs).toISOString(),
     },
     { title: 'NODE', field: 'Node', cell: ({ nodeName }) => nodeName },
+    { title: 'NOTE', field: 'Note', cell: noteOf },
   ];
 }
 
@@ -292,19 +373,25 @@ function addBackupList(parent: SkepCommand, context: Context): void {
   );
   listCommand
     .argument('[volume]')
-    .option('--from <storage>', 'Storage of the backup, if the volume uses several');
+    .option('--from <storage>', 'Storage of the backups; without a volume, lists the volumes in it')
+    .option(...READER);
+  addCredentialOptions(listCommand);
   listCommand.action(async (volume: string | undefined, options: ListOptions & Flags) => {
     const { terminal } = context;
     const nowMs = terminal.nowMs();
-    if (volume === undefined) {
+    const source = await referenceOf(volume ?? '', options);
+    if (volume === undefined && source.to === '') {
       const { backups } = await context.control().listBackups({});
       const rows = [...backups].sort((left, right) => (left.spec.volume < right.spec.volume ? -1 : 1));
       terminal.writeOut(formatList(columns(nowMs), rows, options, ({ spec }) => spec.volume));
       return;
     }
-    const source = { volume, to: textFlag(options, 'from') ?? '' };
-    for await (const { backups } of context.control().listStoredBackups(source)) {
-      terminal.writeOut(formatList(storedColumns(nowMs), backups, options, ({ id }) => id));
+    for await (const { backups, volumes } of context.control().listStoredBackups(source)) {
+      terminal.writeOut(
+        volume === undefined
+          ? formatList(VOLUME_COLUMNS, volumes, options, (name) => name)
+          : formatList(storedColumns(nowMs), backups, options, ({ id }) => id),
+      );
     }
   });
 }

@@ -1,5 +1,5 @@
 import { UsageError } from '../../../lib/errors.ts';
-import { formatByteSize } from '../../../lib/text/units.ts';
+import { counted, formatByteSize } from '../../../lib/text/units.ts';
 import type { VolumeProgress } from '../../../proto/backup-messages.ts';
 import type { Context } from '../../context.ts';
 import type { Flags } from '../../flag-values.ts';
@@ -32,6 +32,7 @@ export async function untilDone(
 ): Promise<VolumeProgress | undefined> {
   let shown = '';
   for await (const step of steps) {
+    if (step.warning !== undefined) terminal.writeError(`Warning: ${step.warning}\n`);
     if (step.doing === 'done') return step;
     const line = copiedLine(step.doing, step.copiedBytes, step.totalBytes);
     if (line !== shown) terminal.writeError(`${line}\n`);
@@ -44,6 +45,11 @@ export async function untilDone(
 export function printRestored({ terminal }: Context, result: VolumeProgress | undefined): void {
   if (result === undefined) return;
   terminal.writeOut(`${result.volume}\n`);
+  if (result.backupId !== '') {
+    terminal.writeError(
+      `Restored backup ${result.backupId.slice(0, 8)}, with ${counted(result.fileCount, 'file')}.\n`,
+    );
+  }
   if (result.former === '') return;
   terminal.writeError(
     `The previous content is in volume ${result.former}; to remove it: skep volume rm ${result.former}\n`,

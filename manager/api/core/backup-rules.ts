@@ -1,15 +1,28 @@
+import { requireBeforeTimeout } from '../../../lib/backups/before-command.ts';
 import { parseCredentials } from '../../../lib/backups/credentials.ts';
 import { formatDestination, parseDestination } from '../../../lib/backups/destination.ts';
+import { nodeName } from '../../../lib/cluster/nodes.ts';
 import { newObject } from '../../../lib/domain/new-object.ts';
-import type { Backup, BackupSpec, Change, Node } from '../../../lib/domain/objects.ts';
-import { failedPrecondition, hasCode, invalidArgument, notFound, SkepError } from '../../../lib/errors.ts';
+import type {
+  Backup,
+  BackupResult,
+  BackupRun,
+  BackupSpec,
+  Change,
+  Node,
+} from '../../../lib/domain/objects.ts';
+import { failedPrecondition, invalidArgument, notFound, tryOr } from '../../../lib/errors.ts';
 import { isSameData } from '../../../lib/same-data.ts';
 import { nextTimeMs, requireSchedule, scheduleOfBackup } from '../../../lib/schedules/cron.ts';
+import { maxReplicasOf } from '../../../lib/services/autoscale.ts';
+import { isCommandJob } from '../../../lib/services/deploy-commands.ts';
+import { volumeMounts } from '../../../lib/services/volume-mounts.ts';
 import { requireVolumeName } from '../../../lib/validation/name.ts';
-import type { BackUpVolumeRequest, Storage } from '../../../proto/backup-messages.ts';
-import { THIRD_FORMAT } from '../../../proto/log-format.ts';
-import { requireFormat } from '../../store/core/manager-formats.ts';
+import type { BackUpVolumeRequest, CopyOrder, Storage } from '../../../proto/backup-messages.ts';
+import { FOURTH_FORMAT, THIRD_FORMAT } from '../../../proto/log-format.ts';
+import { formatOfNode, requireFormat } from '../../store/core/manager-formats.ts';
 import { requireNodeOfVolume } from '../../store/core/volume-holds.ts';
+import { holdersOf, servicesMounting } from '../../store/core/volume-places.ts';
 import { requireCluster, type StoreView } from '../../store/store.ts';
 import type { Outcome, RuleContext } from '../rule.ts';
 import { findFile, findNode } from './references.ts';
@@ -20,8 +33,103 @@ function credentialsIn(view: StoreView, secret: string): Storage['environment'] 
   return parseCredentials(new TextDecoder().decode(findFile(view.secrets, 'secret', secret).data));
 }
 
-function checkedSpec(view: StoreView, spec: BackupSpec, nowMs: number): BackupSpec {
-  requireVolumeName('volume', spec.volume);
+/** Returns the names of the services in which the command before a backup could run. */
+function servicesForCommand(view: StoreView, volume: string): readonly string[] {
+  const services = servicesMounting(view, volume).filter((service) => !isCommandJob(service));
+  return services.map(({ spec }) => spec.name).sort();
+}
+
+/** Returns the settings of the command. Absent ones keep their stored values, because earlier clients omit them. */
+function withCommandSettings(requested: BackupSpec, stored: BackupSpec | undefined): BackupSpec {
+  const { beforeService: service, beforeTimeoutMs: timeoutMs, ...spec } = requested;
+  if (spec.before === '') {
+    if (!service && !timeoutMs) return spec;
+    throw invalidArgument(
+      `the backup of volume ${spec.volume} has a service or a time limit for its pre-backup command, but no command`,
+      { help: 'specify it with --before, or with before: in x-backup' },
+    );
+  }
+  const beforeService = service ?? stored?.beforeService ?? '';
+  const beforeTimeoutMs = timeoutMs ?? stored?.beforeTimeoutMs ?? 0;
+  if (beforeTimeoutMs !== 0) requireBeforeTimeout(beforeTimeoutMs);
+  return {
+    ...spec,
+    ...(beforeService === '' ? {} : { beforeService }),
+    ...(beforeTimeoutMs === 0 ? {} : { beforeTimeoutMs }),
+  };
+}
+
+const CHOOSE_SERVICE = 'name its service with --before-service, or with before-service: in x-backup';
+
+/** Returns why it is not clear where the command before a backup runs; undefined if it is clear. */
+function unclearCommand(view: StoreView, { volume, before, beforeService }: BackupSpec): string | undefined {
+  const names = before === '' || beforeService !== undefined ? [] : servicesForCommand(view, volume);
+  if (names.length < 2) return undefined;
+  return `the pre-backup command could run in any of the services that mount volume ${volume}: ${names.join(', ')}`;
+}
+
+function requireCommandService(view: StoreView, spec: BackupSpec): void {
+  const { volume, beforeService } = spec;
+  const problem = unclearCommand(view, spec);
+  if (problem !== undefined) throw failedPrecondition(problem, { help: CHOOSE_SERVICE });
+  if (beforeService === undefined) return;
+  const names = servicesForCommand(view, volume);
+  if (names.includes(beforeService)) return;
+  throw failedPrecondition(
+    `the pre-backup command cannot run in service ${beforeService}: no such service mounts volume ${volume}`,
+    { help: names.length === 0 ? 'create the service first' : `choose ${names.join(' or ')}` },
+  );
+}
+
+/** Returns the feature of a backup that needs the fourth format; undefined if it has none. */
+function laterFeatureOf(
+  spec: BackupSpec | undefined,
+  run: Pick<BackupRun, 'allowsEmpty' | 'allowsNewStorage'> = {},
+): string | undefined {
+  if (spec?.beforeService) return 'the service of a pre-backup command';
+  if (spec?.beforeTimeoutMs) return 'the time limit of a pre-backup command';
+  if (run.allowsEmpty === true) return '--allow-empty';
+  return run.allowsNewStorage === true ? '--new-storage' : undefined;
+}
+
+/** Throws if a manager would ignore a part of the request. */
+export function requireSupportedBackup(
+  view: StoreView,
+  request: Pick<BackUpVolumeRequest, 'spec' | 'allowsEmpty' | 'allowsNewStorage'>,
+): void {
+  const feature = laterFeatureOf(request.spec, request);
+  if (feature !== undefined) requireFormat(view, feature, FOURTH_FORMAT);
+}
+
+/** Returns the node that makes a backup now. Throws if none can. */
+function requireMaker(view: StoreView, spec: BackupSpec): Node {
+  const node = requireNodeOfVolume(view, spec.volume);
+  const feature = laterFeatureOf(spec);
+  if (feature === undefined || formatOfNode(node) >= FOURTH_FORMAT) return node;
+  throw failedPrecondition(
+    `volume ${spec.volume} is on ${nodeName(node)}, which runs an earlier version of Skep without support for ${feature}`,
+    { help: 'upgrade the node first, or do not use this setting until then' },
+  );
+}
+
+function requireMayBegin(view: StoreView, spec: BackupSpec, before: Backup | undefined): void {
+  const { volume, to } = spec;
+  if (view.volumes.get(volume)?.move?.phase === 'switching') {
+    throw failedPrecondition(`volume ${volume} cannot be backed up now: it is switching to another node`, {
+      help: 'try again when the move is complete',
+    });
+  }
+  requireMaker(view, spec);
+  if (before?.run === undefined) return;
+  throw failedPrecondition(`volume ${volume} is already being backed up to ${to}`, {
+    help: `skep volume backup ls shows the progress; to end it: skep volume backup cancel ${volume}`,
+  });
+}
+
+function checkedSpec(view: StoreView, requested: BackupSpec, nowMs: number): BackupSpec {
+  requireVolumeName('volume', requested.volume);
+  const to = formatDestination(parseDestination(requested.to));
+  const spec = withCommandSettings({ ...requested, to }, backupsOf(view, requested.volume, to)[0]?.spec);
   const { before, secret } = spec;
   const schedule = scheduleOfBackup(spec);
   if (schedule !== undefined) requireSchedule(schedule, nowMs);
@@ -31,14 +139,17 @@ function checkedSpec(view: StoreView, spec: BackupSpec, nowMs: number): BackupSp
     });
   }
   if (secret !== '') credentialsIn(view, secret);
-  return { ...spec, to: formatDestination(parseDestination(spec.to)) };
+  requireCommandService(view, spec);
+  return spec;
 }
 
-/** Returns the backups of a volume: all of them if `to` is empty, otherwise only the backup with that destination. */
+/** Returns the backups of a volume to a destination. An empty `to` matches all; with a `to`, so does an empty `volume`. */
 function backupsOf(view: Pick<StoreView, 'backups'>, volume: string, to: string): readonly Backup[] {
   const wanted = to === '' ? undefined : formatDestination(parseDestination(to));
-  return [...view.backups.values()].filter(
-    ({ spec }) => spec.volume === volume && (wanted === undefined || spec.to === wanted),
+  return [...view.backups.values()].filter(({ spec }) =>
+    wanted === undefined
+      ? spec.volume === volume
+      : spec.to === wanted && (volume === '' || spec.volume === volume),
   );
 }
 
@@ -65,16 +176,12 @@ export function backUpVolumeRule(
   request: BackUpVolumeRequest,
 ): Outcome<{ readonly backup: Backup; readonly newKey?: string }> {
   requireFormat(view, 'backups of volumes', THIRD_FORMAT);
+  requireSupportedBackup(view, request);
   const { environment, now } = request;
   if (request.spec === undefined) throw invalidArgument('the request does not say which volume to back up');
   const spec = checkedSpec(view, request.spec, nowMs);
-  if (now) requireNodeOfVolume(view, spec.volume);
   const [before] = backupsOf(view, spec.volume, spec.to);
-  if (now && before?.run !== undefined) {
-    throw failedPrecondition(`volume ${spec.volume} is already being backed up to ${spec.to}`, {
-      help: 'skep volume backup ls shows the progress',
-    });
-  }
+  if (now) requireMayBegin(view, spec, before);
   const { nextAtMs: _, ...stored }: Backup = before ?? {
     kind: 'backup',
     ...newObject({ nowMs, newId }),
@@ -84,12 +191,16 @@ export function backUpVolumeRule(
   const isSameSchedule = before?.spec.schedule === spec.schedule && before.spec.timeZone === spec.timeZone;
   const schedule = scheduleOfBackup(spec);
   const nextAtMs = isSameSchedule ? before.nextAtMs : schedule && nextTimeMs(schedule, nowMs);
+  const consent = {
+    ...(request.allowsEmpty === true ? { allowsEmpty: true } : {}),
+    ...(request.allowsNewStorage === true ? { allowsNewStorage: true } : {}),
+  };
   const backup: Backup = {
     ...stored,
     spec,
     environment: Object.keys(environment).length === 0 ? stored.environment : environment,
     ...(nextAtMs === undefined ? {} : { nextAtMs }),
-    ...(now ? { run: { id: newId(), startedAtMs: nowMs } } : {}),
+    ...(now ? { run: { id: newId(), startedAtMs: nowMs, ...consent } } : {}),
   };
   const changes: Change[] = [{ kind: 'put', object: backup }];
   const cluster = requireCluster(view);
@@ -97,6 +208,36 @@ export function backUpVolumeRule(
   const newKey = newId();
   changes.push({ kind: 'put', object: { ...cluster, backupKey: newKey } });
   return { changes, result: { backup, newKey } };
+}
+
+/** Returns why the backups with these settings will fail; undefined if nothing is known against them. */
+function whyFailing(view: StoreView, spec: BackupSpec): string | undefined {
+  const { volume: name, during, before } = spec;
+  const volume = view.volumes.get(name);
+  const services = servicesMounting(view, name);
+  const holders = holdersOf(view, name);
+  const bind = `bind it to one node: skep volume create ${name} --node NODE`;
+  if (volume?.spec.scope === 'each-node') return 'each node has its own volume with this name';
+  if (volume === undefined) {
+    const spread = services.find((service) => maxReplicasOf(service.spec) > 1);
+    if (holders.length > 1) return `several nodes have a volume with this name; ${bind}`;
+    if (services.length + holders.length === 0) return 'no service mounts it, and no node has it';
+    if (during === 'stop') return `stop needs a volume whose node the managers know; use pause, or ${bind}`;
+    if (spread !== undefined) {
+      return `each node that runs a task of service ${spread.spec.name} gets its own volume with this name; ${bind}`;
+    }
+    const hasOptions = services
+      .flatMap((service) => volumeMounts(service.spec.task))
+      .some(({ source, driver }) => source === name && driver !== undefined);
+    if (hasOptions)
+      return `it has a driver or options, so each node that runs its task gets a volume with this name; ${bind}`;
+  }
+  if (before !== '' && services.length === 0)
+    return 'no service mounts it, in which the pre-backup command could run';
+  const node = view.nodes.get(volume?.nodeId ?? '');
+  const feature = laterFeatureOf(spec);
+  if (node === undefined || feature === undefined || formatOfNode(node) >= FOURTH_FORMAT) return undefined;
+  return `its node ${nodeName(node)} runs an earlier version of Skep without support for ${feature}; upgrade it`;
 }
 
 /**
@@ -108,14 +249,18 @@ export function stackBackupsRule(
   context: RuleContext,
   stack: string,
   specs: readonly BackupSpec[],
-): Outcome<{ readonly isKeyNew: boolean }> {
+): Outcome<{ readonly isKeyNew: boolean; readonly warnings: readonly string[] }> {
   const changes: Change[] = [];
+  const warnings: string[] = [];
   let isKeyNew = false;
   const keptIds = new Set<string>();
   for (const spec of specs) {
-    const request = { spec, environment: {}, now: false };
+    // The file has all settings, so those that it omits are removed.
+    const request = { spec: { beforeService: '', beforeTimeoutMs: 0, ...spec }, environment: {}, now: false };
     const { backup, newKey } = backUpVolumeRule(view, context, request).result;
     keptIds.add(backup.id);
+    const problem = whyFailing(view, backup.spec);
+    if (problem !== undefined) warnings.push(`the backups of volume ${spec.volume} can fail: ${problem}`);
     const object = { ...backup, stack };
     if (!isSameData(view.backups.get(backup.id), object)) changes.push({ kind: 'put', object });
     const { cluster } = view;
@@ -126,13 +271,30 @@ export function stackBackupsRule(
   for (const { id, stack: owner } of view.backups.values()) {
     if (owner === stack && !keptIds.has(id)) changes.push({ kind: 'remove', objectKind: 'backup', id });
   }
-  return { changes, result: { isKeyNew } };
+  return { changes, result: { isKeyNew, warnings } };
 }
 
 /** Removes the backup schedule of a volume. Existing data in the storage is not deleted. */
 export function removeBackupRule(view: StoreView, volume: string, to: string): Outcome<Backup> {
   const backup = findBackup(view, volume, to);
   return { changes: [{ kind: 'remove', objectKind: 'backup', id: backup.id }], result: backup };
+}
+
+/** Returns the backup of a volume that is running. Throws if there is none, or several and `to` is empty. */
+export function findRunningBackup(
+  view: StoreView,
+  volume: string,
+  to: string,
+): Backup & { readonly run: BackupRun } {
+  const running = backupsOf(view, volume, to).filter(({ run }) => run !== undefined);
+  const backup =
+    running.length === 0
+      ? undefined
+      : findBackup({ backups: new Map(running.map((one) => [one.id, one])) }, volume, to);
+  if (backup?.run !== undefined) return { ...backup, run: backup.run };
+  throw failedPrecondition(`no backup of volume ${volume} is running${to === '' ? '' : ` to ${to}`}`, {
+    help: 'skep volume backup ls shows the state of each backup',
+  });
 }
 
 /** Replaces the backup key of the cluster, for example with that of an earlier cluster to restore its backups. */
@@ -181,38 +343,109 @@ export function storageOf(
   const to = existing?.spec.to ?? formatDestination(parseDestination(destination.to));
   const secret = credentials.secret === '' ? (existing?.spec.secret ?? '') : credentials.secret;
   const fromSecret = secret === '' ? {} : credentialsIn(view, secret);
+  const { identity, lineage } = view.volumes.get(destination.volume) ?? {};
   return {
     volume: destination.volume,
     to,
     key,
     environment: { ...existing?.environment, ...fromSecret, ...credentials.environment },
+    ...(identity === undefined ? {} : { identity }),
+    ...(lineage === undefined ? {} : { lineage }),
   };
+}
+
+function lastGoodOf({ last, lastGood }: Backup): BackupResult | undefined {
+  return last !== undefined && last.problem === undefined ? last : lastGood;
+}
+
+function isFolder(to: string): boolean {
+  return parseDestination(to).kind === 'folder';
+}
+
+/** What the leader asks of a node for one run of a backup. */
+export interface BackupPlan {
+  readonly nodeId: string;
+  readonly order: CopyOrder & { readonly storage: Storage };
+  /** False if the node would also remove the backups of an earlier volume with the name. */
+  readonly removesExpired: boolean;
+  readonly warnings: readonly string[];
+}
+
+/** Throws if no node can make the backup. */
+export function planBackup(view: StoreView, backup: Backup, run: BackupRun): BackupPlan {
+  const { spec } = backup;
+  const { volume, during, before, beforeService, beforeTimeoutMs } = spec;
+  const node = requireMaker(view, spec);
+  const storage = storageOf(view, spec, { secret: '', environment: {} });
+  const good = run.allowsNewStorage === true ? undefined : lastGoodOf(backup);
+  const maker = view.nodes.get(good?.nodeId ?? '');
+  const otherNode = maker === undefined ? 'a node that was removed' : nodeName(maker);
+  const order = {
+    ...{ id: run.id, volume, during, before, storage, into: '' },
+    ...(storage.identity === undefined ? {} : { identity: storage.identity }),
+    ...(beforeService === undefined ? {} : { beforeService }),
+    ...(beforeTimeoutMs === undefined ? {} : { beforeTimeoutMs }),
+    ...(good === undefined
+      ? {}
+      : { expected: { id: good.backupId, ...(good.nodeId === node.id ? {} : { otherNode }) } }),
+    ...(run.allowsEmpty === true ? { allowsEmpty: true } : {}),
+  };
+  const removesExpired =
+    formatOfNode(node) >= FOURTH_FORMAT || (storage.lineage ?? good?.lineage) === undefined;
+  // Settings that were stored before a second service mounted the volume keep working.
+  const unclear = unclearCommand(view, spec);
+  const warnings = [
+    ...(unclear === undefined ? [] : [`${unclear} (${CHOOSE_SERVICE})`]),
+    ...(removesExpired ? [] : [`old backups are kept until node ${nodeName(node)} is upgraded`]),
+  ];
+  return { nodeId: node.id, order, removesExpired, warnings };
+}
+
+/** Returns what a user should know about the backups of a volume before it moves to another node. */
+export function moveWarnings(view: Pick<StoreView, 'backups'>, volumeName: string): readonly string[] {
+  return backupsOf(view, volumeName, '')
+    .filter(({ spec }) => isFolder(spec.to))
+    .map(
+      ({ spec: { to } }) =>
+        `the backups of volume ${volumeName} go to the folder ${to}, and fail unless the new node has that folder with the earlier backups; to start anew there: skep volume backup ${volumeName} --to ${to} --new-storage`,
+    );
+}
+
+function isReady(node: Node | undefined): node is Node {
+  return node?.status.state === 'ready';
 }
 
 /**
  * Returns a node that can read a volume's backups at the destination `to`. Unless `reference` names a node, this is the
- * node that has the volume or the one that made the last backup.
+ * node that has the volume or the one that made the last backup. If both are lost, any node can read a server.
  */
 export function readerOf(view: StoreView, volume: string, to: string, reference = ''): Node {
-  if (reference !== '') return findNode(view, reference);
-  const backup = [...view.backups.values()].find(
-    ({ spec }) => spec.volume === volume && (to === '' || spec.to === to),
-  );
-  const lastId = backup?.lastGood?.nodeId ?? backup?.last?.nodeId ?? '';
-  const last = view.nodes.get(lastId);
-  // Prefer the node that made the last backup if backups go to a folder, which other nodes may not have.
-  const isFolder = backup !== undefined && parseDestination(backup.spec.to).kind === 'folder';
-  if (isFolder && last?.status.state === 'ready') return last;
-  try {
-    return requireNodeOfVolume(view, volume);
-  } catch (thrown) {
-    if (last?.status.state === 'ready') return last;
-    if (hasCode(thrown, 'NOT_FOUND')) {
-      throw new SkepError('NOT_FOUND', `no node has volume ${volume}`, {
-        help: 'choose the node that restores it with --node',
-        cause: thrown,
-      });
-    }
-    throw thrown;
+  if (reference !== '') {
+    const node = findNode(view, reference);
+    const { state } = node.status;
+    if (state === 'ready') return node;
+    throw failedPrecondition(`node ${nodeName(node)} cannot read the backups: it is ${state}`, {
+      help: 'choose another one with --node',
+    });
   }
+  const [backup] = backupsOf(view, volume, to);
+  const last = view.nodes.get((backup && (lastGoodOf(backup) ?? backup.last))?.nodeId ?? '');
+  const holder = tryOr(() => requireNodeOfVolume(view, volume), undefined);
+  const address = backup?.spec.to ?? to;
+  const isOnNode = address === '' || isFolder(address);
+  const newestFirst = [...view.nodes.values()].sort(
+    (left, right) =>
+      formatOfNode(right) - formatOfNode(left) || nodeName(left).localeCompare(nodeName(right), 'en'),
+  );
+  // Other nodes may not have the folder to which the last backup went.
+  const reader = (isOnNode ? [last, holder] : [holder, last, ...newestFirst]).find(isReady);
+  if (reader !== undefined) return reader;
+  if (!isOnNode) throw failedPrecondition(`no node is ready to read the backups in ${address}`);
+  const reason =
+    last === undefined
+      ? 'no node is known to have this folder'
+      : `they were made on ${nodeName(last)}, which is ${last.status.state}`;
+  throw failedPrecondition(`cannot read the backups in ${address}: ${reason}`, {
+    help: 'choose a node that has the folder with --node',
+  });
 }

@@ -226,7 +226,7 @@ export function* deployStackSteps(
     changes: fitInOneEntry(draft.changes),
     result: {
       parts: [...networks, ...files, ...parts, ...remaining, ...remainingFiles],
-      warnings: [...warnings, ...keyWarnings],
+      warnings: [...warnings, ...backups.result.warnings, ...keyWarnings],
     },
     isCurrent: (current) => draft.isCurrent(current),
   };

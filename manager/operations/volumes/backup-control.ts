@@ -1,19 +1,25 @@
+import { nodeName } from '../../../lib/cluster/nodes.ts';
 import type { Backup } from '../../../lib/domain/objects.ts';
+import { failedPrecondition, invalidArgument, SkepError } from '../../../lib/errors.ts';
 import { newId } from '../../../lib/identifiers.ts';
-import type { BackupState } from '../../../proto/backup-messages.ts';
+import type { BackupReference, BackupState } from '../../../proto/backup-messages.ts';
+import { FOURTH_FORMAT } from '../../../proto/log-format.ts';
 import type { Handlers } from '../../../proto/method.ts';
 import { type controlMethods, volumeCopiesMethods } from '../../../proto/services.ts';
 import { commit } from '../../api/control-api.ts';
 import {
   backUpVolumeRule,
-  findBackup,
+  findRunningBackup,
   readerOf,
   removeBackupRule,
   setBackupKeyRule,
   storageOf,
 } from '../../api/core/backup-rules.ts';
-import { requireCluster } from '../../store/store.ts';
+import { endBackupRun } from '../../orchestrator/volume-backups.ts';
+import { formatOfNode } from '../../store/core/manager-formats.ts';
+import { requireCluster, type StoreView } from '../../store/store.ts';
 import { callNode } from '../call-node.ts';
+import { failedOutcome } from './backups.ts';
 import { callWithProgress } from './restore-control.ts';
 import type { VolumeControlOptions } from './volume-operations.ts';
 
@@ -27,6 +33,12 @@ function stateOf({ id, spec, nextAtMs, run, last, lastGood }: Backup): BackupSta
     ...(last === undefined ? {} : { last }),
     ...(lastGood === undefined ? {} : { lastGood }),
   };
+}
+
+/** Returns the storage that a user names, and the node that reads it. */
+function accessOf(view: StoreView, { volume, to, access }: BackupReference) {
+  const storage = storageOf(view, { volume, to }, access ?? { secret: '', environment: {} });
+  return { storage, node: readerOf(view, volume, storage.to, access?.node) };
 }
 
 /** Returns the calls for backups, which run on the leader. */
@@ -46,26 +58,38 @@ export function backupControl(options: VolumeControlOptions) {
       const { progressOf } = leading().volumes.backups;
       const backups = [...store.view().backups.values()];
       return {
-        backups: backups.map((stored) => ({ ...stateOf(stored), ...progressOf(stored.id) })),
+        backups: backups.map((stored) => ({ ...stateOf(stored), ...progressOf(stored.run?.id ?? '') })),
       };
     },
     removeBackup: async ({ volume, to }) =>
       stateOf(await commit(store, (view) => removeBackupRule(view, volume, to))),
-    async *listStoredBackups({ volume, to }, { signal }) {
-      const storage = storageOf(store.view(), { volume, to }, NO_CREDENTIALS);
-      const nodeId = readerOf(store.view(), volume, storage.to).id;
-      yield* callNode({ ...leading(), nodeId, signal }, volumeCopiesMethods.findBackups, storage);
+    async cancelBackup({ volume, to }) {
+      const ended = await commit(store, (view) => {
+        const backup = findRunningBackup(view, volume, to);
+        const outcome = failedOutcome(new SkepError('CANCELLED', 'it was cancelled'), '');
+        const result = { ...outcome, startedAtMs: backup.run.startedAtMs, endedAtMs: clock.nowMs() };
+        return { changes: endBackupRun(view, backup.run.id, result), result: backup };
+      });
+      return stateOf(store.view().backups.get(ended.id) ?? ended);
     },
-    async *removeStoredBackups({ backup: place, ids }, { signal }) {
-      const backup = findBackup(store.view(), place?.volume ?? '', place?.to ?? '');
-      const { volume, to, timeZone } = backup.spec;
-      const storage = storageOf(store.view(), backup.spec, NO_CREDENTIALS);
-      const node = readerOf(store.view(), volume, to);
+    async *listStoredBackups(reference, { signal }) {
+      const { storage, node } = accessOf(store.view(), reference);
+      if (reference.volume === '' && formatOfNode(node) < FOURTH_FORMAT) {
+        throw failedPrecondition(
+          `node ${nodeName(node)} runs an earlier version of Skep, which cannot list the volumes in a storage`,
+          { help: 'upgrade it, or choose another one with --node' },
+        );
+      }
+      yield* callNode({ ...leading(), nodeId: node.id, signal }, volumeCopiesMethods.findBackups, storage);
+    },
+    async *removeStoredBackups({ backup, ids }, { signal }) {
+      if (!backup?.volume) throw invalidArgument('the request does not say whose backups to remove');
+      const { storage, node } = accessOf(store.view(), backup);
       yield* callWithProgress(
         { ...leading(), nodeId: node.id, signal },
         volumeCopiesMethods.removeBackups,
-        { storage, ids, timeZone },
-        volume,
+        { storage, ids, timeZone: 'UTC' },
+        backup.volume,
       );
     },
     async backupKey({ key }) {
@@ -74,5 +98,3 @@ export function backupControl(options: VolumeControlOptions) {
     },
   } satisfies Partial<Handlers<typeof controlMethods>>;
 }
-
-const NO_CREDENTIALS = { secret: '', environment: {} };

@@ -1,13 +1,12 @@
-import type { Backup, BackupResult } from '../../../lib/domain/objects.ts';
+import type { Backup, BackupResult, BackupRun } from '../../../lib/domain/objects.ts';
 import { describeError, hasCode, SkepError } from '../../../lib/errors.ts';
 import { hiddenInVolume } from '../../../lib/services/hidden-volumes.ts';
 import { pause } from '../../../platform/system-clock.ts';
-import type { CopyOrder, NodeProgress, Storage } from '../../../proto/backup-messages.ts';
+import type { NodeProgress } from '../../../proto/backup-messages.ts';
 import type { ServerStreamMethod } from '../../../proto/method.ts';
 import { volumeCopiesMethods } from '../../../proto/services.ts';
-import { storageOf } from '../../api/core/backup-rules.ts';
+import { planBackup } from '../../api/core/backup-rules.ts';
 import { endBackupRun } from '../../orchestrator/volume-backups.ts';
-import { requireNodeOfVolume } from '../../store/core/volume-holds.ts';
 import { callNode, type NodeCallOptions } from '../call-node.ts';
 import { type Job, startRunner } from '../runner.ts';
 import type { Holds } from './holds.ts';
@@ -20,10 +19,13 @@ export interface BackupProgress {
   readonly doing: string;
   readonly copiedBytes: number;
   readonly totalBytes: number;
+  /** Set while the `before` command runs. */
+  readonly commandSinceMs?: number;
 }
 
 interface BackupContext extends NodeCallOptions, Pick<Holds, 'stopServices'> {
   readonly signal: AbortSignal;
+  /** By the ID of the run. */
   readonly progress: Map<string, BackupProgress>;
 }
 
@@ -37,15 +39,37 @@ export function startBackups(options: NodeCallOptions, { stopServices }: Holds) 
     pending: ({ backups }) =>
       [...backups.values()].flatMap((backup): readonly Job[] => {
         if (backup.run === undefined) return [];
-        const { id } = backup.run;
-        const run = (signal: AbortSignal) =>
-          runBackup({ ...options, signal, progress, stopServices }, backup, id).finally(() =>
-            progress.delete(backup.id),
-          );
+        const started = backup.run;
+        const { id } = started;
+        const run = (leading: AbortSignal) =>
+          whileWanted(options, backup.id, id, leading, (signal) =>
+            runBackup({ ...options, signal, progress, stopServices }, backup, started),
+          ).finally(() => progress.delete(id));
         return [{ id, fields: { volume: backup.spec.volume }, run }];
       }),
   });
-  return { progressOf: (backupId: string): BackupProgress | undefined => progress.get(backupId), close };
+  return { progressOf: (runId: string): BackupProgress | undefined => progress.get(runId), close };
+}
+
+/** Calls `work` with a signal that also aborts when the store no longer has the run: it was canceled or removed. */
+async function whileWanted(
+  { store }: NodeCallOptions,
+  backupId: string,
+  runId: string,
+  signal: AbortSignal,
+  work: (signal: AbortSignal) => Promise<void>,
+): Promise<void> {
+  const unwanted = new AbortController();
+  const unwatch = store.watch(() => {
+    if (store.view().backups.get(backupId)?.run?.id !== runId) unwanted.abort();
+  });
+  try {
+    await work(AbortSignal.any([signal, unwanted.signal]));
+  } catch (thrown) {
+    if (!unwanted.signal.aborted) throw thrown;
+  } finally {
+    unwatch();
+  }
 }
 
 /** Runs a long operation on a node, and returns its last message. */
@@ -72,20 +96,21 @@ async function callWithRetries<Request>(
 
 type BackupOutcome = Omit<BackupResult, 'startedAtMs' | 'endedAtMs'>;
 
-async function makeBackup(
-  context: BackupContext,
-  { id, spec }: Backup,
-  runId: string,
-): Promise<BackupOutcome> {
-  const { store, stopServices, signal, progress } = context;
-  const { volume, during, before, keep, timeZone } = spec;
-  const node = requireNodeOfVolume(store.view(), volume);
-  const storage: Storage = storageOf(store.view(), spec, { secret: '', environment: {} });
-  const order: CopyOrder = { id: runId, volume, during, before, storage, into: '' };
+async function makeBackup(context: BackupContext, backup: Backup, run: BackupRun): Promise<BackupOutcome> {
+  const { store, clock, stopServices, signal, progress } = context;
+  const { volume, during, before, keep, timeZone } = backup.spec;
+  const plan = planBackup(store.view(), backup, run);
+  const { nodeId, order } = plan;
   const reportProgress =
     (doing: string) =>
-    ({ copiedBytes, totalBytes }: Pick<NodeProgress, 'copiedBytes' | 'totalBytes'>): void => {
-      progress.set(id, { doing, copiedBytes, totalBytes });
+    ({
+      copiedBytes,
+      totalBytes,
+      isInCommand,
+    }: Pick<NodeProgress, 'copiedBytes' | 'totalBytes' | 'isInCommand'>): void => {
+      const commandSinceMs = progress.get(run.id)?.commandSinceMs ?? clock.nowMs();
+      const step = isInCommand === true ? { doing: 'running the command', commandSinceMs } : { doing };
+      progress.set(run.id, { ...step, copiedBytes, totalBytes });
     };
   const call = <Request>(
     method: ServerStreamMethod<Request, NodeProgress>,
@@ -93,28 +118,31 @@ async function makeBackup(
     doing: string,
   ): Promise<NodeProgress> => {
     reportProgress(doing)({ copiedBytes: 0, totalBytes: 0 });
-    return callWithRetries(context, node.id, method, request, reportProgress(doing));
+    return callWithRetries(context, nodeId, method, request, reportProgress(doing));
   };
   const { prepareBackup, makeBackup: make, removeBackups } = volumeCopiesMethods;
-  const removal = { storage, ids: [], keep, timeZone };
+  const removal = { storage: order.storage, ids: [], timeZone, ...(plan.removesExpired ? { keep } : {}) };
   try {
     if (before !== '' || during !== 'run') await call(prepareBackup, order, 'copying');
     const reason = `volume ${volume} is being backed up`;
     const resume =
-      during === 'stop' ? await stopServices({ volume, id: runId, reason, signal }) : async () => undefined;
+      during === 'stop' ? await stopServices({ volume, id: run.id, reason, signal }) : async () => undefined;
     const outcome = await call(make, order, 'copying').finally(resume);
-    const { backupId, totalBytes, fileCount, warning } = outcome;
+    const { backupId, totalBytes, fileCount, warning, lineage } = outcome;
     const problem = await call(removeBackups, removal, 'removing old backups').then(
       () => undefined,
       (thrown: unknown) => `old backups were not removed: ${describeError(thrown)}`,
     );
     const hidden = hiddenInVolume(store.view(), volume);
-    const warnings = [warning, ...hidden, problem].filter((text) => text !== undefined).join('; ');
+    const warnings = [...plan.warnings, warning, ...hidden, problem]
+      .filter((text) => text !== undefined)
+      .join('; ');
     return {
-      nodeId: node.id,
+      nodeId,
       backupId,
       totalBytes,
       fileCount,
+      ...(lineage === undefined ? {} : { lineage }),
       ...(warnings === '' ? {} : { warning: warnings }),
     };
   } catch (thrown) {
@@ -123,23 +151,23 @@ async function makeBackup(
     if (hasCode(thrown, 'RESOURCE_EXHAUSTED')) {
       await call(removeBackups, removal, 'cleaning up').catch(() => undefined);
     }
-    return failedOutcome(thrown, node.id);
+    return failedOutcome(thrown, nodeId);
   }
 }
 
-function failedOutcome(thrown: unknown, nodeId: string): BackupOutcome {
+export function failedOutcome(thrown: unknown, nodeId: string): BackupOutcome {
   return { nodeId, backupId: '', totalBytes: 0, fileCount: 0, problem: describeError(thrown) };
 }
 
-async function runBackup(context: BackupContext, backup: Backup, runId: string): Promise<void> {
+async function runBackup(context: BackupContext, backup: Backup, run: BackupRun): Promise<void> {
   const { store, clock, log, signal } = context;
-  const startedAtMs = backup.run?.startedAtMs ?? clock.nowMs();
-  const outcome = await makeBackup(context, backup, runId).catch((thrown: unknown) => {
+  const { startedAtMs } = run;
+  const outcome = await makeBackup(context, backup, run).catch((thrown: unknown) => {
     if (signal.aborted) throw thrown;
     return failedOutcome(thrown, '');
   });
   const result = { ...outcome, startedAtMs, endedAtMs: clock.nowMs() };
-  await store.update((view) => endBackupRun(view, runId, result));
+  await store.update((view) => endBackupRun(view, run.id, result));
   const { volume, to } = backup.spec;
   const { problem } = outcome;
   if (problem === undefined) log('info', 'A volume was backed up.', { volume, to });

@@ -208,7 +208,15 @@ export function restoreControl(options: VolumeControlOptions) {
       const node = requireNodeOfVolume(store.view(), volume);
       const into = `${volume}_${name === '' ? `snapshot_${timeStamp(clock.nowMs())}` : name}`;
       requireVolumeName('volume', into);
-      const order = { id: '', volume, during, before: '', into };
+      const identity = store.view().volumes.get(volume)?.identity;
+      const order = {
+        id: '',
+        volume,
+        during,
+        before: '',
+        into,
+        ...(identity === undefined ? {} : { identity }),
+      };
       const steps = () =>
         callWithProgress(
           { ...leading(), nodeId: node.id, signal },

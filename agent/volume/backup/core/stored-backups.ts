@@ -117,15 +117,20 @@ export function ownBackups(snapshots: readonly Snapshot[], current: CurrentVolum
   return backupsAmong(snapshots).filter((backup) => originOf(backup, current) === 'current');
 }
 
+/** If no volume has the name, as in a new cluster, the volume of the newest backup counts as the current one. */
 export function listedBackups(
   snapshots: readonly Snapshot[],
   current: CurrentVolume,
 ): readonly StoredBackup[] {
-  return backupsAmong(snapshots).map((backup) => ({
+  const backups = backupsAmong(snapshots);
+  const [newest] = backups;
+  const isKnown = current.lineage !== undefined || current.folder !== undefined;
+  const latest = isKnown ? current : { lineage: newest && lineageOf(newest) };
+  return backups.map((backup) => ({
     id: backup.id,
     createdAtMs: backup.createdAtMs,
     nodeName: tagValue(backup, 'node') ?? '',
-    origin: originOf(backup, current),
+    origin: originOf(backup, latest),
     isEmpty: isMarkedEmpty(backup),
   }));
 }
