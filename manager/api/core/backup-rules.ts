@@ -219,7 +219,9 @@ function whyFailing(view: StoreView, spec: BackupSpec): string | undefined {
   const bind = `bind it to one node: skep volume create ${name} --node NODE`;
   if (volume?.spec.scope === 'each-node') return 'each node has its own volume with this name';
   if (volume === undefined) {
-    const spread = services.find((service) => maxReplicasOf(service.spec) > 1);
+    const spread = services.find(
+      (service) => service.hasSeparateVolumes === true || maxReplicasOf(service.spec) > 1,
+    );
     if (holders.length > 1) return `several nodes have a volume with this name; ${bind}`;
     if (services.length + holders.length === 0) return 'no service mounts it, and no node has it';
     if (during === 'stop') return `stop needs a volume whose node the managers know; use pause, or ${bind}`;

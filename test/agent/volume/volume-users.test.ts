@@ -1,7 +1,25 @@
 import assert from 'node:assert/strict';
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
 import { describe, it } from 'node:test';
+import { openSystemPrograms } from '../../../agent/volume/backup/system-programs.ts';
 import { createVolumeUsers } from '../../../agent/volume/backup/volume-users.ts';
 import { notFound } from '../../../lib/errors.ts';
+import { makeFolder } from '../../harness/folder.ts';
+
+describe('the command before a backup', () => {
+  it('is killed when the daemon starts again', async (test) => {
+    const folder = makeFolder(test);
+    const start = () => openSystemPrograms({ cache: folder, temporary: `${folder}/run` }, folder);
+    const command = spawn('sleep', ['60'], { detached: true, stdio: 'ignore' });
+    test.after(() => command.kill());
+    const ended = once(command, 'exit');
+    assert.ok(command.pid !== undefined);
+    await (await start()).watchCommand(command.pid);
+    await start();
+    assert.deepEqual(await ended, [null, 'SIGKILL']);
+  });
+});
 
 describe('a copy of a volume with paused containers', () => {
   it('releases its lock if the volume was removed meanwhile', async () => {

@@ -133,6 +133,7 @@ describe('a deploy with x-backup', () => {
     [[DATA, mounting('db')], { ...SPEC, during: 'stop' }, /^$/],
     [[eachNode, mounting('db')], SPEC, /each node has its own volume/],
     [[mounting('web', 3)], SPEC, /task of service web gets its own volume/],
+    [[{ ...mounting('once'), hasSeparateVolumes: true }], SPEC, /task of service once gets its own volume/],
     [[host('n1'), mounting('db')], { ...SPEC, during: 'stop' }, /stop needs a volume whose node/],
     [[], SPEC, /no service mounts it, and no node has it/],
     [[DATA], DUMP, /pre-backup command could run/],
