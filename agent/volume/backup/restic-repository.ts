@@ -131,7 +131,10 @@ export function resticRepository(access: ResticAccess, volume: string, signal: A
   const opening = { signal, timeoutMs: OPEN_TIMEOUT_MS };
   return {
     async exists() {
-      const end = await runResticUnchecked(access, ['cat', 'config', '--no-lock'], opening);
+      const end = await runResticUnchecked(access, ['cat', 'config', '--no-lock'], {
+        ...opening,
+        endsAt: 'missing',
+      });
       if (end.code === 0) return true;
       if (!end.isTimedOut && problemOf(end.stderr) === 'missing') return false;
       throw failureOf(end, access);

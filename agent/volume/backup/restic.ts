@@ -1,7 +1,7 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { readFile } from 'node:fs/promises';
 import { failedPrecondition, SkepError, systemCodeOf, toCancellation, tryOr } from '../../../lib/errors.ts';
-import { problemOf, type ResticCommand, resticError } from './core/restic-command.ts';
+import { problemOf, type ResticCommand, type ResticProblem, resticError } from './core/restic-command.ts';
 
 /** The timeout for opening a repository, because restic itself would retry for much longer. */
 export const OPEN_TIMEOUT_MS = 40_000;
@@ -26,6 +26,8 @@ export interface ResticRun {
   readonly signal: AbortSignal;
   readonly cwd?: string;
   readonly timeoutMs?: number;
+  /** Ends the run as soon as restic reports this problem, instead of letting it try again. */
+  readonly endsAt?: ResticProblem;
   /** Called for each JSON document that restic prints. */
   readonly onMessage?: (message: Message) => void;
 }
@@ -80,7 +82,7 @@ function readMessages(child: ChildProcess, onMessage: NonNullable<ResticRun['onM
 async function runOnce(
   { args, environment, secrets }: ResticAccess,
   subcommand: readonly string[],
-  { signal, cwd, timeoutMs, onMessage }: ResticRun,
+  { signal, cwd, timeoutMs, endsAt, onMessage }: ResticRun,
 ): Promise<ResticEnd> {
   if (signal.aborted) throw toCancellation(signal);
   const { PATH, HOME = '/root', TMPDIR } = process.env;
@@ -98,6 +100,7 @@ async function runOnce(
   };
   child.stderr.setEncoding('utf8').on('data', (text: string) => {
     stderr = (stderr + text).slice(-MAX_STDERR_CHARACTERS);
+    if (endsAt !== undefined && !child.killed && problemOf(stderr) === endsAt) stop();
   });
   if (onMessage === undefined) child.stdout.resume();
   else readMessages(child, onMessage);

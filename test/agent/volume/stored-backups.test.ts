@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { parseProcess, processesOfCommand } from '../../../agent/volume/backup/core/command-tree.ts';
-import { resticError, restoresHoles } from '../../../agent/volume/backup/core/restic-command.ts';
+import { problemOf, resticError, restoresHoles } from '../../../agent/volume/backup/core/restic-command.ts';
 import {
   backupToCompare,
   choiceWarning,
@@ -102,6 +102,12 @@ describe('the version of restic', () => {
       '/b',
     );
     assert.match(`${message}: ${help}`, /too old.*0\.14 or newer/);
+  });
+
+  it('does not change that a bucket which does not exist yet is a new storage', () => {
+    const stderr =
+      'Stat(<config/>) returned error, retrying after 1.2s: Stat: The specified bucket does not exist';
+    assert.equal(problemOf(stderr), 'missing');
   });
 
   it('does not change how its errors are shown', () => {

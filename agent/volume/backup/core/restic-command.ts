@@ -82,6 +82,8 @@ const PROBLEMS: readonly (readonly [RegExp, ResticProblem])[] = [
   [/no space left on device|disk quota exceeded|XMinioStorageFull/i, 'full'],
   [/repository is already locked/, 'locked'],
   [/config file.*(no such file or directory|does not exist)/s, 'missing'],
+  // Version 0.18 retries this for many minutes, although `init` would create the bucket.
+  [/Stat\(<config\/>\) returned error.*bucket does not exist/, 'missing'],
 ];
 
 export type ResticProblem = 'missing' | 'key' | 'full' | 'locked' | 'version' | 'other';
