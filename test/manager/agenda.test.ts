@@ -15,6 +15,7 @@ import { createAgenda } from '../../manager/agenda.ts';
 import { decideScheduling } from '../../manager/scheduler/scheduling.ts';
 import { applyTransaction, stateFromObjects, viewOfState } from '../../manager/store/core/memory-state.ts';
 import { plainView } from '../../manager/store/core/plain-view.ts';
+import { newVolume } from '../../manager/store/core/volume-places.ts';
 import {
   cluster,
   counter,
@@ -193,6 +194,18 @@ describe('the agenda of a controller', () => {
     const dueAtMs = agenda.dueAtMs() ?? 0;
     assert.ok(dueAtMs > NOW_MS);
     assert.deepEqual([...(agenda.next(view, dueAtMs)?.services ?? [])], ['web']);
+  });
+
+  it('checks the services again that it skipped during a hold on their volume', () => {
+    const volume = newVolume(0, { name: 'data', labels: {}, scope: 'one-node' }, 'n1');
+    const held = { ...volume, hold: { id: 'h1', reason: '', sinceMs: 0 } };
+    const state = stateFromObjects([cluster(), service('db'), held], 1);
+    const view = viewOfState(state);
+    const agenda = createAgenda();
+    agenda.next(view, NOW_MS);
+    agenda.recordDecision({ changes: [] }, NOW_MS);
+    applyTransaction(state, { changes: [{ kind: 'put', object: volume }], proposedAtMs: 1 }, 2);
+    assert.ok(agenda.next(view, NOW_MS)?.services.has('db'));
   });
 
   it('schedules an audit that finds what a wrong index hides, even if other work delays it', () => {

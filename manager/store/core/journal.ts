@@ -31,7 +31,7 @@ function forEachList<Value>(create: (list: List) => Value): ForEachList<Value> {
  * journal, a reader must check everything.
  */
 export interface Journal extends ForEachList<ChangedIds> {
-  /** The number of changes of the cluster object. */
+  /** The number of changes that concern all objects, such as those of the cluster object. */
   clusters: number;
   /** The number of changes of objects whose IDs are not recorded. */
   others: number;
@@ -83,6 +83,12 @@ export function recordChange(journal: Journal, object: StoreObject, previous: St
       return;
     case 'cluster':
       journal.clusters += 1;
+      return;
+    case 'volume':
+      journal.others += 1;
+      // Controllers skip the services of a held volume, so they have to catch up with all that changed meanwhile.
+      if (previous?.kind === 'volume' && previous.hold !== undefined && object.hold === undefined)
+        journal.clusters += 1;
       return;
     case 'revision':
     case 'repository':
