@@ -7,7 +7,7 @@ import { rootsForNodes } from './ca/core/root-rotation.ts';
 import { createJoinToken } from './ca/root-authority.ts';
 import type { AskAuthority } from './ca/sites/acme-client.ts';
 import { createDnsProviders } from './ca/sites/dns-provider.ts';
-import { CONTROLLERS, startControlLoop } from './control-loop.ts';
+import { CONTROLLERS, type ControlLoopDependencies, startControlLoop } from './control-loop.ts';
 import { createDispatcher, type Dispatcher } from './dispatcher/dispatcher.ts';
 import { createLogBroker, type LogBroker } from './logbroker/log-broker.ts';
 import { startCertificateLoop } from './operations/certificates/certificate-steps.ts';
@@ -49,6 +49,8 @@ export interface LeadingDependencies extends Seams {
   readonly copies: WorkingCopies;
   /** Reports whether the machine of a silent node still answers connections. */
   readonly isMachineAnswering: (node: Node) => Promise<boolean>;
+  /** Lets the simulation observe the controllers and audit them more often. */
+  readonly controlLoop?: Pick<ControlLoopDependencies, 'controllers' | 'auditPeriodMs'>;
 }
 
 /** Returns the addresses of all active managers for agents, this one first. */
@@ -108,6 +110,7 @@ function beginLeading(dependencies: LeadingDependencies, onFailure: () => void):
     newId: nextId,
     log,
     loads: dispatcher.loads,
+    ...dependencies.controlLoop,
   });
   const quorumDependencies = { store, quorum: dependencies.quorum, nodeId, clock, log };
   const quorumLoop = startQuorumLoop(quorumDependencies);

@@ -11,15 +11,19 @@ const MAX_CUT_MS = 6_000;
 const MAX_STORM_MS = 4_000;
 const MAX_CLOCK_OFFSET_MS = 500;
 
+interface NamedAgent {
+  readonly name: string;
+}
+
 /** The machines, and what can be done to them. */
-export interface Targets {
+export interface Targets<Agent extends NamedAgent = NamedAgent> {
   readonly inputs: Inputs;
   readonly managers: () => readonly ManagerMachine[];
-  readonly agents: readonly AgentMachine[];
+  readonly agents: readonly Agent[];
   readonly kill: (machine: ManagerMachine, isPowerCut: boolean) => void;
   readonly start: (machine: ManagerMachine) => void;
-  readonly killAgent: (machine: AgentMachine, isReboot: boolean) => void;
-  readonly startAgent: (machine: AgentMachine) => void;
+  killAgent(machine: Agent, isReboot: boolean): void;
+  startAgent(machine: Agent): void;
   readonly replayOld: () => void;
 }
 
@@ -32,20 +36,29 @@ export interface Faults {
   heal(): void;
 }
 
-type Fault = readonly [weight: number, name: string, happen: (targets: Targets, undo: Undo) => void];
+export type Fault<Agent extends NamedAgent> = readonly [
+  weight: number,
+  name: string,
+  happen: (targets: Targets<Agent>, undo: Undo) => void,
+];
 /** Ends a fault after a random time, or when all faults end. */
-type Undo = (maxMs: number, end: () => void) => void;
+export type Undo = (maxMs: number, end: () => void) => void;
 
 function liveManager({ inputs, managers }: Targets): ManagerMachine | undefined {
   const live = managers().filter(({ running, isRetired }) => running !== undefined && !isRetired);
   return live.length === 0 ? undefined : inputs.chance.pick(live);
 }
 
-function leader({ managers }: Targets): ManagerMachine | undefined {
+export function leader({ managers }: Targets): ManagerMachine | undefined {
   return managers().find(({ running }) => running?.leading !== undefined);
 }
 
-function crash(targets: Targets, undo: Undo, machine: ManagerMachine | undefined, isPowerCut: boolean): void {
+export function crash(
+  targets: Targets,
+  undo: Undo,
+  machine: ManagerMachine | undefined,
+  isPowerCut: boolean,
+): void {
   if (machine === undefined) return;
   // Most power failures happen during a write.
   if (isPowerCut && targets.inputs.chance.happens(0.7)) machine.isDoomed = true;
@@ -57,7 +70,12 @@ function crash(targets: Targets, undo: Undo, machine: ManagerMachine | undefined
   });
 }
 
-function stopForAWhile(targets: Targets, undo: Undo, machine: AgentMachine, isReboot: boolean): void {
+function stopForAWhile(
+  targets: Targets<AgentMachine>,
+  undo: Undo,
+  machine: AgentMachine,
+  isReboot: boolean,
+): void {
   const isRunning = machine.running !== undefined;
   targets.killAgent(machine, isReboot);
   if (!isRunning) return;
@@ -65,7 +83,7 @@ function stopForAWhile(targets: Targets, undo: Undo, machine: AgentMachine, isRe
 }
 
 /** Cuts all links between one group of machines and the others, in one or both directions. */
-function cut(targets: Targets, undo: Undo, side: ReadonlySet<string>): void {
+export function cut(targets: Targets, undo: Undo, side: ReadonlySet<string>): void {
   const { network, chance } = targets.inputs;
   const names = [...targets.managers(), ...targets.agents].map(({ name }) => name);
   const isOneWay = chance.happens(0.35);
@@ -93,7 +111,7 @@ function slowDown({ inputs }: Targets, undo: Undo, machine: ManagerMachine | und
   });
 }
 
-const FAULTS: readonly Fault[] = [
+export const FAULTS: readonly Fault<AgentMachine>[] = [
   [3, 'crashes', (targets, undo) => crash(targets, undo, liveManager(targets), false)],
   [6, 'power cuts', (targets, undo) => crash(targets, undo, liveManager(targets), true)],
   [4, 'power cuts of the leader', (targets, undo) => crash(targets, undo, leader(targets), true)],
@@ -206,12 +224,15 @@ const FAULTS: readonly Fault[] = [
     },
   ],
 ];
-const TOTAL_WEIGHT = FAULTS.reduce((sum, [weight]) => sum + weight, 0);
 
 /** Starts random faults until `heal` is called. */
-export function startFaults(targets: Targets): Faults {
+export function startFaults<Agent extends NamedAgent>(
+  faults: readonly Fault<Agent>[],
+  targets: Targets<Agent>,
+): Faults {
+  const totalWeight = faults.reduce((sum, [weight]) => sum + weight, 0);
   const { schedule, chance } = targets.inputs;
-  const counts: Record<string, number> = Object.fromEntries(FAULTS.map(([, name]) => [name, 0]));
+  const counts: Record<string, number> = Object.fromEntries(faults.map(([, name]) => [name, 0]));
   const lasting = new Set<() => void>();
   let isHealed = false;
 
@@ -226,14 +247,15 @@ export function startFaults(targets: Targets): Faults {
     const delayMs = -Math.log(1 - chance.fraction()) * PAUSE_MS * targets.inputs.scale.faultPause;
     schedule.after(WORLD, delayMs, 'fault', () => {
       if (isHealed) return;
-      let draw = chance.below(TOTAL_WEIGHT);
-      const fault = FAULTS.find(([weight]) => {
+      let draw = chance.below(totalWeight);
+      const fault = faults.find(([weight]) => {
         draw -= weight;
         return draw < 0;
       });
       if (fault !== undefined) {
         const [, name, happen] = fault;
         counts[name] = (counts[name] ?? 0) + 1;
+        targets.inputs.log('info', `Fault: ${name}.`);
         happen(targets, undo);
       }
       scheduleNext();

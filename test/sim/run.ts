@@ -1,5 +1,5 @@
 // Simulates one seed with a complete report, or many seeds: `npm run sim -- [--seed S] [--seeds N] [--steps N |
-// --minutes N] [--nodes N] [--threads N]`.
+// --minutes N] [--nodes N] [--volumes] [--threads N] [--trace]`.
 import { availableParallelism } from 'node:os';
 import { parseArgs } from 'node:util';
 import { describeFailure, describeSeeds, runSeeds } from './seeds.ts';
@@ -15,6 +15,8 @@ const { values } = parseArgs({
     minutes: { type: 'string' },
     nodes: { type: 'string' },
     threads: { type: 'string' },
+    volumes: { type: 'boolean', default: false },
+    trace: { type: 'boolean', default: false },
   },
 });
 const numberOf = (name: keyof typeof values, fallback: number): number => {
@@ -31,18 +33,18 @@ const SCOPE = ['steps', 'minutes', 'nodes'] as const;
 
 function scopeOf(): SimulationScope {
   const given = SCOPE.flatMap((name) => (values[name] === undefined ? [] : [[name, numberOf(name, 1)]]));
-  return { steps: DEFAULT_STEPS, ...Object.fromEntries(given) };
+  return { steps: DEFAULT_STEPS, volumes: values.volumes, ...Object.fromEntries(given) };
 }
 
 /** Returns the command that repeats a seed. */
 function commandFor(seed: number): string {
   const scope = SCOPE.flatMap((name) => (values[name] === undefined ? [] : [` --${name} ${values[name]}`]));
-  return `npm run sim -- --seed ${seed}${scope.join('')}`;
+  return `npm run sim --${values.volumes ? ' --volumes' : ''} --seed ${seed}${scope.join('')}`;
 }
 
 async function replay(seed: number): Promise<void> {
   try {
-    const report = await simulate({ ...scopeOf(), seed });
+    const report = await simulate({ ...scopeOf(), seed, ...(values.trace ? { trace: console.log } : {}) });
     console.log(JSON.stringify(report, undefined, 2));
     console.log(`seed ${seed}: digest ${report.digest}`);
   } catch (thrown) {

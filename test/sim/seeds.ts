@@ -1,5 +1,6 @@
 import { Worker } from 'node:worker_threads';
-import type { SimulationReport, SimulationScope } from './simulate.ts';
+import type { SimulationReport } from './cluster/cluster.ts';
+import type { SimulationScope } from './simulate.ts';
 
 /** The tests simulate the seeds from 1 to this number. Together they include every type of event. */
 export const SEEDS_OF_EACH_RUN = 32;

@@ -1,37 +1,18 @@
 import { versionsWanted } from '../../../agent/secret/wanted-files.ts';
-import {
-  type AssignedTasks,
-  openSession,
-  type Session,
-  type SessionDependencies,
-} from '../../../agent/session/session.ts';
+import { type AssignedTasks, openSession, type Session } from '../../../agent/session/session.ts';
 import { createStatusReporter, type StatusReporter } from '../../../agent/session/status-reporter.ts';
 import { beginStop } from '../../../agent/worker/core/drain-step.ts';
 import { newRecord, observe, type TaskRecord } from '../../../agent/worker/core/task-record.ts';
 import { nextStep, type TaskStep } from '../../../agent/worker/core/task-step.ts';
 import type { TaskState, TaskStatus } from '../../../lib/domain/objects.ts';
-import { SkepError } from '../../../lib/errors.ts';
 import type { ServiceLoad } from '../../../proto/messages.ts';
-import type { Caller, CallSettings } from '../world/rpc.ts';
 import { createProcess, isAlive, type SimProcess, WORLD } from '../world/schedule.ts';
+import { connectionTo, type ManagerFacts, NO_INGRESS, NO_KERNEL } from './connection.ts';
 import type { Inputs } from './inputs.ts';
-import { type ManagerMachine, requireLeading } from './manager.ts';
 import { describeNode, MEMORY_BYTES } from './objects.ts';
 import { workMs } from './services.ts';
 
 const STOP_SIGNAL = 15;
-/** Applies every network state immediately. */
-const NO_KERNEL: SessionDependencies['network'] = {
-  apply: () => undefined,
-  applied: async () => undefined,
-  serviceConnections: async () => new Map(),
-  resolvers: { setTasks: () => undefined },
-};
-const NO_INGRESS: SessionDependencies['ingress'] = {
-  apply: () => undefined,
-  applied: async () => undefined,
-  onNeeded: () => () => undefined,
-};
 /** More consecutive steps for one task mean that it is in an endless loop. */
 const MAX_STEPS = 50;
 
@@ -66,10 +47,8 @@ interface Agent {
   readonly inputs: Inputs;
 }
 
-export interface AgentFacts {
-  readonly inputs: Inputs;
+export interface AgentFacts extends ManagerFacts {
   readonly rates: FailureRates;
-  readonly managerOf: (name: string) => ManagerMachine | undefined;
 }
 
 export function createAgentMachine(name: string): AgentMachine {
@@ -92,7 +71,8 @@ export function startAgent(machine: AgentMachine, facts: AgentFacts): void {
     }
     const session = openSession({
       managers: () => inputs.managerNames().map((name) => ({ nodeId: name, address: name })),
-      connectTo: (address) => connectionTo({ name: machine.name, process }, address, facts),
+      connectTo: (address) =>
+        connectionTo({ name: machine.name, nodeId: machine.name, process }, address, facts),
       describeNode: () => description,
       reporter,
       clock: inputs.clock,
@@ -118,62 +98,6 @@ export function stopAgent(machine: AgentMachine, isReboot: boolean, inputs: Inpu
   process.isAlive = false;
   machine.running = undefined;
   inputs.rpc.noteDeath(process, machine.name);
-}
-
-type Connect = Parameters<typeof openSession>[0]['connectTo'];
-
-function connectionTo(caller: Caller, address: string, facts: AgentFacts): ReturnType<Connect> {
-  const { inputs, managerOf } = facts;
-  const manager = managerOf(address);
-  if (manager === undefined) throw new SkepError('UNAVAILABLE', `${address} is not a manager`);
-  const closing = new AbortController();
-  const identity = (signal: AbortSignal) => ({ nodeId: caller.name, address: `${caller.name}:1`, signal });
-  const settingsOf = (settings: CallSettings | undefined): CallSettings => ({
-    timeoutMs: settings?.timeoutMs,
-    signal: settings?.signal ?? closing.signal,
-  });
-  const never = new AbortController().signal;
-  type Handle<R, T> = (request: R) => Promise<T>;
-  const unary =
-    <R, T>(handle: Handle<R, T>) =>
-    (request: R, settings?: CallSettings): Promise<T> =>
-      inputs.rpc.unary(caller, manager, async () => handle(request), settingsOf(settings));
-  const dispatcher = () => requireLeading(manager).dispatcher;
-  const call = {
-    leader: unary(async () => leaderOf(manager)),
-    heartbeat: unary((request: { sessionId: string }) => dispatcher().heartbeat(request, identity(never))),
-    describe: unary((request: Parameters<ReturnType<typeof dispatcher>['describe']>[0]) =>
-      dispatcher().describe(request, identity(never)),
-    ),
-    confirm: unary((request: Parameters<ReturnType<typeof dispatcher>['confirm']>[0]) =>
-      dispatcher().confirm(request, identity(never)),
-    ),
-    updateTaskStatus: unary((request: Parameters<ReturnType<typeof dispatcher>['updateTaskStatus']>[0]) =>
-      dispatcher().updateTaskStatus(request, identity(never)),
-    ),
-    session: (request: Parameters<ReturnType<typeof dispatcher>['session']>[0], settings?: CallSettings) =>
-      inputs.rpc.stream(
-        caller,
-        manager,
-        (signal) => dispatcher().session(request, identity(signal)),
-        settingsOf(settings),
-      ),
-    assignments: (request: { sessionId: string }, settings?: CallSettings) =>
-      inputs.rpc.stream(
-        caller,
-        manager,
-        (signal) => dispatcher().assignments(request, identity(signal)),
-        settingsOf(settings),
-      ),
-  };
-  return { call, close: () => closing.abort() } as unknown as ReturnType<Connect>;
-}
-
-function leaderOf(manager: ManagerMachine): { isSelf: boolean; address: string } {
-  const { running } = manager;
-  if (running?.leading !== undefined) return { isSelf: true, address: '' };
-  const leader = running?.member?.leadership().leader ?? 0;
-  return { isSelf: false, address: leader === 0 || leader === manager.raftId ? '' : `m${leader}` };
 }
 
 /** The period of the simulated load. */

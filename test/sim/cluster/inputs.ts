@@ -1,4 +1,4 @@
-import type { Clock, Random } from '../../../lib/seams.ts';
+import type { Clock, Log, Random } from '../../../lib/seams.ts';
 import type { Chance } from '../../manager/raft/core/simulation/chance.ts';
 import type { ClusterCheck } from '../checks/cluster-check.ts';
 import type { ConsensusCheck } from '../checks/consensus-check.ts';
@@ -27,8 +27,12 @@ export interface Inputs {
   readonly rpc: Rpc;
   readonly clock: Clock;
   readonly random: Random;
+  /** The log of all processes. */
+  readonly log: Log;
   readonly consensusCheck: ConsensusCheck;
   readonly clusterCheck: ClusterCheck;
+  /** Each is called whenever a manager applies an entry. */
+  readonly watchers: ClusterCheck['noteApplied'][];
   /** Returns the managers that agents and clients can ask for the leader. */
   readonly managerNames: () => readonly string[];
   /** Reports an error, which ends the simulation. */

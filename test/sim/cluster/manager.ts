@@ -1,17 +1,14 @@
 import { SkepError } from '../../../lib/errors.ts';
 import { newId } from '../../../lib/identifiers.ts';
+import { createListeners } from '../../../lib/listeners.ts';
+import type { Log } from '../../../lib/seams.ts';
 import { type ControlApi, createControlApi } from '../../../manager/api/control-api.ts';
-import {
-  CONTROLLERS,
-  type ControlLoop,
-  type Controller,
-  MISSED_DECISION_MESSAGE,
-  startControlLoop,
-} from '../../../manager/control-loop.ts';
-import { createDispatcher, type Dispatcher } from '../../../manager/dispatcher/dispatcher.ts';
+import { CONTROLLERS, type Controller, MISSED_DECISION_MESSAGE } from '../../../manager/control-loop.ts';
+import { followLeadership, type LeadershipWatcher, type Leading } from '../../../manager/leading.ts';
 import { type Leadership, type Member, startMember } from '../../../manager/raft/member/member.ts';
 import type { MemberAddress } from '../../../manager/raft/snapshot-envelope.ts';
 import { createStore, type ReplicatedStore } from '../../../manager/store/memory-store.ts';
+import type { Replica, ReplicaLeadership } from '../../../manager/store/replica.ts';
 import type { Decision } from '../../../manager/store/store.ts';
 import { createDisk, type SimDisk } from '../world/disk.ts';
 import type { Endpoint } from '../world/rpc.ts';
@@ -33,14 +30,9 @@ export interface RunningManager {
   readonly store: ReplicatedStore;
   /** Undefined during the start. */
   member: Member | undefined;
-  leading: Leading | undefined;
-}
-
-/** The parts that only a leader runs. */
-interface Leading {
-  readonly dispatcher: Dispatcher;
-  readonly loop: ControlLoop;
   readonly api: ControlApi;
+  /** The parts that only a leader runs. */
+  readonly leading: Leading | undefined;
 }
 
 /** A machine for a manager, which may be stopped. */
@@ -100,10 +92,29 @@ async function boot(
   inputs: Inputs,
 ): Promise<void> {
   const store = createStore({ nowMs: inputs.clock.nowMs, log: () => undefined });
-  const running: RunningManager = { process, store, member: undefined, leading: undefined };
+  const listeners = createListeners<[ReplicaLeadership]>();
+  let watcher: LeadershipWatcher | undefined;
+  const running: RunningManager = {
+    process,
+    store,
+    member: undefined,
+    api: createControlApi({
+      store,
+      nowMs: inputs.clock.nowMs,
+      newId: () => newId(inputs.random),
+      newJoinToken: () => 'SWMTKN-1-simulated',
+      newUnlockKey: () => 'SWMKEY-1-simulated',
+      log: inputs.log,
+    }),
+    get leading() {
+      return watcher?.current() ?? undefined;
+    },
+  };
   machine.running = running;
   machine.isStarting = false;
-  store.watch((changes, index) => inputs.clusterCheck.noteApplied(store.view(), changes, index));
+  store.watch((changes, index) => {
+    for (const watch of inputs.watchers) watch(store.view(), changes, index);
+  });
   const { peers, bootstrapVoters } = facts;
   const { size, beat } = inputs.scale;
   const member = await startMember({
@@ -116,7 +127,7 @@ async function boot(
     apply: store.apply,
     snapshot: store.snapshot,
     restore: store.restore,
-    onLeadership: (leadership) => followLeadership(running, leadership, inputs),
+    onLeadership: (leadership) => listeners.call(ofReplica(leadership)),
     onFailure: (error) => inputs.fail(new Error(`manager ${machine.name} stopped`, { cause: error })),
     log: () => undefined,
     tickMs: TICK_MS * beat,
@@ -126,54 +137,54 @@ async function boot(
   });
   running.member = member;
   store.connect(member);
-  // The manager may have become the leader before the store was connected.
-  followLeadership(running, member.leadership(), inputs);
+  const replica: Replica = {
+    store,
+    leadership: () => ofReplica(member.leadership()),
+    onLeadership: listeners.add,
+    readBarrier: async () => void (await member.readIndex()),
+    close: member.close,
+  };
+  watcher = leadWhenElected(machine.name, replica, inputs);
 }
 
-function followLeadership(running: RunningManager, { isLeader }: Leadership, inputs: Inputs): void {
-  if (isLeader && running.leading === undefined && running.member !== undefined) lead(running, inputs);
-  if (isLeader || running.leading === undefined) return;
-  running.leading.loop.close();
-  running.leading.dispatcher.stop();
-  running.leading = undefined;
+function ofReplica({ isLeader, leader, term }: Leadership): ReplicaLeadership {
+  return { isLeader, leaderId: leader === 0 ? null : `m${leader}`, term };
 }
 
 const ANSWER_MS = 400;
 const ANSWER_RATE = 0.5;
 
-function lead(running: RunningManager, inputs: Inputs): void {
-  const { store } = running;
+function leadWhenElected(nodeId: string, replica: Replica, inputs: Inputs): LeadershipWatcher {
   const { clock, random } = inputs;
-  const nextId = (): string => newId(random);
-  const log = (): void => undefined;
-  const managers = (): readonly { nodeId: string; address: string }[] =>
-    inputs.managerNames().map((name) => ({ nodeId: name, address: name }));
-  // A machine may not respond although its programs are running, and vice versa.
-  const isMachineAnswering = (): Promise<boolean> =>
-    new Promise((resolve) => void clock.schedule(ANSWER_MS, () => resolve(random.fraction() < ANSWER_RATE)));
-  const dispatcher = createDispatcher({ store, clock, random, log, managers, isMachineAnswering });
-  const newJoinToken = (): string => 'SWMTKN-1-simulated';
-  const newUnlockKey = (): string => 'SWMKEY-1-simulated';
-  running.leading = {
-    dispatcher,
-    loop: startControlLoop({
-      store,
+  const log: Log = (level, message, fields) => {
+    if (message === MISSED_DECISION_MESSAGE) inputs.fail(new Error(`${message} ${JSON.stringify(fields)}`));
+    inputs.log(level, message, fields);
+  };
+  const unused = (): Promise<never> =>
+    Promise.reject(new SkepError('UNAVAILABLE', 'the simulation has no servers outside the cluster'));
+  return followLeadership({
+    replica,
+    nodeId,
+    // The simulated operator changes the members.
+    quorum: null,
+    resolve: unused,
+    askAuthority: unused,
+    copies: { read: unused, deploy: unused, remove: unused, clear: async () => undefined },
+    // A machine may not respond although its programs are running, and vice versa.
+    isMachineAnswering: () =>
+      new Promise(
+        (resolve) => void clock.schedule(ANSWER_MS, () => resolve(random.fraction() < ANSWER_RATE)),
+      ),
+    controlLoop: {
       controllers: CONTROLLERS.map((controller) =>
         controller.name === 'update' ? observed(inputs.clusterCheck.noteUpdates, controller) : controller,
       ),
-      clock,
-      newId: nextId,
-      loads: dispatcher.loads,
       auditPeriodMs: AUDIT_PERIOD_MS * inputs.scale.userPause,
-      log: (_level, message, fields) => {
-        if (message === MISSED_DECISION_MESSAGE)
-          inputs.fail(new Error(`${message} ${JSON.stringify(fields)}`));
-      },
-    }),
-    api: createControlApi({ store, nowMs: clock.nowMs, newId: nextId, newJoinToken, newUnlockKey, log }),
-  };
-  // If the leadership is lost meanwhile, the next leader does this.
-  dispatcher.start().catch(() => undefined);
+    },
+    clock,
+    random,
+    log,
+  });
 }
 
 /** Kills the process of the manager. A power failure also discards data that its disk had not synced. */
@@ -186,11 +197,15 @@ export function stopManager(machine: ManagerMachine, isPowerCut: boolean, inputs
   inputs.rpc.noteDeath(running.process, machine.name);
 }
 
-/** Returns the parts of the leader, or throws NOT_LEADER. */
-export function requireLeading(machine: ManagerMachine): Leading {
-  const leading = machine.running?.leading;
-  if (leading === undefined) throw new SkepError('NOT_LEADER', `${machine.name} does not lead`);
-  return leading;
+/** A running manager with the parts of the leader. */
+export type Leader = Leading & Pick<RunningManager, 'store' | 'api'>;
+
+/** Throws NOT_LEADER unless the manager leads. */
+export function requireLeading({ name, running }: ManagerMachine): Leader {
+  const leading = running?.leading;
+  if (running === undefined || leading === undefined)
+    throw new SkepError('NOT_LEADER', `${name} does not lead`);
+  return { ...leading, store: running.store, api: running.api };
 }
 
 /** Returns a controller that also reports its decisions, because the log may not contain the first state of a task. */

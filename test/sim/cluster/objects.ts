@@ -46,7 +46,7 @@ export function firstObjects(
 }
 
 /** The first node is a manager. Entries can contain edits after its agent has reported this. */
-function nodeOf(name: string, place: number): Node {
+export function nodeOf(name: string, place: number): Node {
   return {
     ...META,
     kind: 'node',

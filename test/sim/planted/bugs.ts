@@ -1,20 +1,5 @@
-/** A replacement in the source of a module. The text must be identical in the source and the compiled code. */
-export interface Replacement {
-  /** The end of the path of the module, without its extension. */
-  readonly module: string;
-  readonly from: string;
-  /** Must behave like `from` if `isPlanted` is false, because one process contains all bugs. */
-  readonly to: string;
-}
-
-/** A bug that the simulation must find. */
-export interface PlantedBug {
-  readonly name: string;
-  readonly replacements: readonly Replacement[];
-  readonly hasLyingDisks?: boolean;
-  /** The first seed to try, which is known to find the bug. 1 by default. */
-  readonly firstSeed?: number;
-}
+import type { PlantedBug } from './planted-bug.ts';
+import { VOLUME_BUGS } from './volume-bugs.ts';
 
 const RAFT = 'manager/raft/core/raft';
 const RAFT_LOG = 'manager/raft/core/log/raft-log';
@@ -35,7 +20,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'accepts entries from the leader of an earlier term',
-    firstSeed: 78,
+    firstSeed: 93,
     replacements: [
       { module: RAFT, from: OLD_TERM, to: `${OLD_TERM} && !(isPlanted && message.type === 'MsgApp')` },
     ],
@@ -121,6 +106,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'stops more tasks than a disruption budget allows',
+    firstSeed: 4,
     replacements: [
       {
         module: 'lib/services/disruption-budget',
@@ -142,6 +128,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'stops tasks that still get connections',
+    firstSeed: 2,
     replacements: [
       {
         module: 'agent/session/session',
@@ -150,4 +137,5 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
       },
     ],
   },
+  ...VOLUME_BUGS,
 ];

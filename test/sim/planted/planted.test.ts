@@ -18,10 +18,11 @@ describe('the simulation finds a cluster that', () => {
     }
   });
 
-  for (const { name } of PLANTED_BUGS) {
+  for (const { name, volumeRule } of PLANTED_BUGS) {
     it(name, (t) => {
       const search = searches.get(name);
       assert.ok(search !== undefined && search.seed > 0, search?.message);
+      if (volumeRule !== undefined) assert.match(search.message, new RegExp(`rule ${volumeRule}: `));
       t.diagnostic(search.message);
     });
   }

@@ -1,6 +1,6 @@
 // Hooks for the import of modules (see `module.register` of Node.js). They run in a separate thread.
 import type { LoadHook } from 'node:module';
-import type { Replacement } from './bugs.ts';
+import type { Replacement } from './planted-bug.ts';
 
 let replacements: readonly Replacement[] = [];
 

@@ -3,7 +3,8 @@
 // modules often takes longer than a search.
 import { register } from 'node:module';
 import { describeFailure, SEEDS_OF_EACH_RUN } from '../seeds.ts';
-import { PLANTED_BUGS, type PlantedBug } from './bugs.ts';
+import { PLANTED_BUGS } from './bugs.ts';
+import type { PlantedBug } from './planted-bug.ts';
 
 /** Most bugs are found much earlier. */
 const MAX_SEEDS = 200;
@@ -35,11 +36,19 @@ register(new URL('./replace-text.js', import.meta.url), { data });
 const { DEFAULT_STEPS, simulate } = await import('../simulate.ts');
 Error.stackTraceLimit = 0;
 
-async function search({ name, hasLyingDisks }: PlantedBug, seeds: readonly number[]): Promise<Search> {
+async function search(
+  { name, hasLyingDisks, volumeRule }: PlantedBug,
+  seeds: readonly number[],
+): Promise<Search> {
   globalThis.plantedBug = name;
   for (const seed of seeds) {
     try {
-      await simulate({ seed, steps: DEFAULT_STEPS, hasLyingDisks: hasLyingDisks === true });
+      await simulate({
+        seed,
+        steps: DEFAULT_STEPS,
+        hasLyingDisks: hasLyingDisks === true,
+        volumes: volumeRule !== undefined,
+      });
     } catch (thrown) {
       return { name, seed, message: describeFailure(thrown) };
     }
@@ -48,6 +57,7 @@ async function search({ name, hasLyingDisks }: PlantedBug, seeds: readonly numbe
 }
 
 const found: number[] = [];
+const foundWithVolumes: number[] = [];
 for (const bug of bugs) {
   const { firstSeed = 1 } = bug;
   const result = await search(
@@ -55,8 +65,14 @@ for (const bug of bugs) {
     Array.from({ length: MAX_SEEDS }, (_, place) => firstSeed + place),
   );
   console.log(JSON.stringify(result));
-  if (result.seed > 0) found.push(result.seed);
+  if (result.seed > 0) (bug.volumeRule === undefined ? found : foundWithVolumes).push(result.seed);
 }
-// simulation.test.ts already simulates the first seeds without a bug.
-const others = [...new Set(found)].filter((seed) => seed > SEEDS_OF_EACH_RUN);
-console.log(JSON.stringify(await search({ name: 'nothing', replacements: [] }, others)));
+// The other tests already simulate the first seeds without a bug.
+const later = (seeds: readonly number[]) => [...new Set(seeds)].filter((seed) => seed > SEEDS_OF_EACH_RUN);
+const nothing: PlantedBug = { name: 'nothing', replacements: [] };
+const plain = await search(nothing, later(found));
+console.log(
+  JSON.stringify(
+    plain.seed > 0 ? plain : await search({ ...nothing, volumeRule: 0 }, later(foundWithVolumes)),
+  ),
+);

@@ -1,4 +1,5 @@
 import { SkepError } from '../../../lib/errors.ts';
+import { createSlot } from '../../../proto/slot.ts';
 import type { Network } from './network.ts';
 import { isAlive, type Schedule, type SimProcess } from './schedule.ts';
 
@@ -35,6 +36,14 @@ export interface Rpc {
     caller: Caller,
     endpoint: Endpoint,
     handle: (signal: AbortSignal) => AsyncIterable<Message>,
+    settings?: CallSettings,
+  ): AsyncGenerator<Message>;
+  /** A call with a stream in each direction. */
+  bidi<Request, Message>(
+    caller: Caller,
+    endpoint: Endpoint,
+    requests: AsyncIterable<Request>,
+    handle: (requests: AsyncIterable<Request>, signal: AbortSignal) => AsyncIterable<Message>,
     settings?: CallSettings,
   ): AsyncGenerator<Message>;
   /** Called when a process ends. Its peers notice this if their link works. */
@@ -96,6 +105,8 @@ export function createRpc(schedule: Schedule, network: Network): Rpc {
     unary,
     stream: (caller, endpoint, handle, settings) =>
       callStream({ schedule, network, listen }, { caller, endpoint, handle, settings }),
+    bidi: (caller, endpoint, requests, handle, settings) =>
+      callBidi({ schedule, network, listen }, { caller, endpoint, settings }, requests, handle),
     noteDeath: (process, name) => {
       for (const { caller, onDeath } of listeners.get(process) ?? []) {
         if (!isAlive(caller.process) || network.isCut({ from: name, to: caller.name })) continue;
@@ -179,6 +190,47 @@ async function* callStream<Message>(
     settings?.signal?.removeEventListener('abort', onAbort);
     const stop = (): void => abort.abort();
     if (!network.sendOrdered(forth, server, stop)) noticeLater(server, stop);
+  }
+}
+
+async function* callBidi<Request, Message>(
+  inputs: Inputs,
+  { caller, endpoint, settings }: Omit<StreamCall<Message>, 'handle'>,
+  requests: AsyncIterable<Request>,
+  handle: (requests: AsyncIterable<Request>, signal: AbortSignal) => AsyncIterable<Message>,
+): AsyncGenerator<Message> {
+  const server = endpoint.process();
+  if (server === undefined) throw unreachable(endpoint);
+  const arrived = createSlot<Request>();
+  let taken = Promise.resolve();
+  const ended = new AbortController();
+  const send = (deliver: () => Promise<void> | void): boolean =>
+    inputs.network.sendOrdered({ from: caller.name, to: endpoint.name }, server, () => {
+      taken = taken.then(deliver);
+    });
+  const pump = async (): Promise<void> => {
+    for await (const request of requests) {
+      if (ended.signal.aborted) return;
+      if (send(() => arrived.put(request))) continue;
+      inputs.schedule.after(caller.process, KEEPALIVE_MS, 'keepalive', () => ended.abort());
+      return;
+    }
+    send(() => arrived.end());
+  };
+  void pump();
+  const signal = AbortSignal.any([
+    ended.signal,
+    ...(settings?.signal === undefined ? [] : [settings.signal]),
+  ]);
+  try {
+    yield* callStream(inputs, {
+      caller,
+      endpoint,
+      handle: (callSignal) => handle(arrived.values, callSignal),
+      settings: { signal },
+    });
+  } finally {
+    ended.abort();
   }
 }
 

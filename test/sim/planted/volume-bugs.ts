@@ -1,0 +1,86 @@
+import type { PlantedBug } from './planted-bug.ts';
+
+const CONTENT = 'agent/volume/volume-content';
+const NEW_NODE = 'const nodeId = newNodeOf(view, volume);';
+
+/** Bugs that lose the data of volumes. Earlier versions had each of them. */
+export const VOLUME_BUGS: readonly PlantedBug[] = [
+  {
+    name: 'starts a task on a volume that a stopping container still has',
+    volumeRule: 1,
+    replacements: [
+      {
+        module: 'agent/worker/check-volumes',
+        from: 'context.volumes.stoppingUsers(name)',
+        to: 'isPlanted ? [] : context.volumes.stoppingUsers(name)',
+      },
+    ],
+  },
+  {
+    name: 'creates an empty volume after its node was removed',
+    volumeRule: 2,
+    replacements: [
+      {
+        module: 'manager/orchestrator/volumes',
+        from: NEW_NODE,
+        to: `if (isPlanted && volume.nodeId !== '' && !view.nodes.has(volume.nodeId)) { put(pass, newVolume(nowMs, volume.spec)); continue; } ${NEW_NODE}`,
+      },
+    ],
+  },
+  {
+    name: 'lets the backups of a new volume push out those of an earlier one',
+    volumeRule: 4,
+    replacements: [
+      {
+        module: 'agent/volume/backup/core/stored-backups',
+        from: 'const others = ownBackups(snapshots, current)',
+        to: 'const others = (isPlanted ? backupsAmong(snapshots) : ownBackups(snapshots, current))',
+      },
+    ],
+  },
+  {
+    name: 'backs up the mount point of storage that is not mounted',
+    volumeRule: 4,
+    replacements: [
+      {
+        module: CONTENT,
+        from: 'await table.storage.mount(find(table, name));',
+        to: 'if (!isPlanted) await table.storage.mount(find(table, name));',
+      },
+    ],
+  },
+  {
+    name: 'restores a backup below the mount of other storage',
+    volumeRule: 4,
+    replacements: [
+      { module: CONTENT, from: 'if (hasStorage(record))', to: 'if (!isPlanted && hasStorage(record))' },
+      {
+        module: 'agent/volume/backup/restore-volume',
+        from: 'if (hasStorage(volumes.inspect(volume)))',
+        to: 'if (!isPlanted && hasStorage(volumes.inspect(volume)))',
+      },
+    ],
+  },
+  {
+    name: 'prunes the volume of a service without tasks',
+    volumeRule: 3,
+    replacements: [
+      {
+        module: 'agent/volume/volume-store',
+        from: 'await isKept?.(volume)',
+        to: '!isPlanted && await isKept?.(volume)',
+      },
+    ],
+  },
+  {
+    name: 'removes the data of a volume instead of a leftover with its name',
+    volumeRule: 3,
+    replacements: [
+      {
+        module: 'manager/api/core/volume-data-rules',
+        from: 'if (nodes.length < 2)',
+        to: 'if (isPlanted && owner !== undefined) return owner; if (nodes.length < 2)',
+      },
+    ],
+  },
+];

@@ -1,0 +1,60 @@
+import type { ContainerState } from '../../../agent/executor/executor.ts';
+import type { Session } from '../../../agent/session/session.ts';
+import type { VolumeClaims } from '../../../agent/volume/volume-claims.ts';
+import type { VolumeMoves } from '../../../agent/volume/volume-moves.ts';
+import type { VolumeStore } from '../../../agent/volume/volume-store.ts';
+import type { Worker } from '../../../agent/worker/worker.ts';
+import type { Listeners } from '../../../lib/listeners.ts';
+import type { Endpoint } from '../world/rpc.ts';
+import type { SimProcess } from '../world/schedule.ts';
+import type { Content, VolumeDisk } from './folders.ts';
+
+/** A machine with volumes. Its containers continue when its daemon ends. */
+export interface NodeMachine extends Endpoint {
+  /** Changes when the machine joins again. */
+  nodeId: string;
+  readonly volumes: VolumeDisk;
+  keeper: Keeper;
+  daemon: Daemon | undefined;
+  /** A lost machine never starts again. One that has left may join under a new ID. */
+  membership: 'member' | 'left' | 'lost';
+}
+
+export interface Daemon {
+  readonly process: SimProcess;
+  /** Undefined during the start. */
+  parts: DaemonParts | undefined;
+}
+
+export interface DaemonParts {
+  readonly volumes: VolumeStore;
+  readonly claims: VolumeClaims;
+  readonly moves: VolumeMoves;
+  readonly worker: Worker;
+  readonly session: Session;
+}
+
+/** A container of a task. It writes rows into its volumes, also while it stops and while no daemon is running. */
+export interface Container {
+  state: ContainerState;
+  /** By the name of the volume. */
+  readonly mounts: ReadonlyMap<string, Content>;
+  /** True once its node has been told to stop it, which is before it gets a signal. */
+  isToldToStop: boolean;
+}
+
+/** What the keeper of a machine has. A reboot replaces it. */
+export interface Keeper {
+  readonly instance: string;
+  readonly containers: Map<string, Container>;
+  /** The connection of the current daemon. */
+  link: { readonly process: SimProcess; readonly exits: Listeners<[ContainerState]> } | undefined;
+}
+
+export function createKeeper(instance: string): Keeper {
+  return { instance, containers: new Map(), link: undefined };
+}
+
+export function runningContainers({ containers }: Keeper): readonly Container[] {
+  return [...containers.values()].filter(({ state }) => state.exit === null);
+}

@@ -1,0 +1,151 @@
+import type { StoreObject } from '../../../lib/domain/objects.ts';
+import { newId } from '../../../lib/identifiers.ts';
+import { pause } from '../../../platform/system-clock.ts';
+import {
+  awaitRecovery,
+  bootstrap,
+  type ClusterOptions,
+  createCluster,
+  inVirtualTime,
+  type SimulationReport,
+  start,
+  step,
+} from '../cluster/cluster.ts';
+import { stopManager } from '../cluster/manager.ts';
+import { describeNode, firstObjects } from '../cluster/objects.ts';
+import { startFaults } from '../faults.ts';
+import { createBackupOracle } from './backup-oracle.ts';
+import { createCounts } from './counts.ts';
+import { faultsOf } from './faults.ts';
+import type { NodeMachine } from './machine.ts';
+import { addMachine, killDaemon, startDaemon } from './node.ts';
+import { NODE_COUNT } from './node-commands.ts';
+import { createOracle } from './oracle.ts';
+import { findUnfinished, listAllBackups, repairNodes, takeWaysOut } from './recovery.ts';
+import { type RunningUser, startUser } from './user.ts';
+import { watchStore } from './watch-store.ts';
+import type { VolumeWorld } from './world.ts';
+
+/** A fault every six seconds. Heartbeats and audits are rare, because they would be most of the work. */
+const SCALE = { size: 1, userPause: 10, faultPause: 10, beat: 3 } as const;
+const MANAGERS = 'managers';
+const NODE_BEAT = 2;
+/** Time to start the first services. */
+const CALM_MS = 5_000;
+const DEFAULT_MINUTES = 1;
+const REPAIR_PAUSE_MS = 1_000;
+
+export interface VolumeScenario extends Pick<ClusterOptions, 'seed' | 'trace'> {
+  /** The virtual time with commands and faults. */
+  readonly minutes?: number;
+}
+
+/** Simulates a small cluster whose volumes have content. Throws a SimulationFailure if one of their rules is broken. */
+export function simulateVolumes(options: VolumeScenario): Promise<SimulationReport> {
+  const cluster = createCluster({ ...options, scale: SCALE, managerCounts: [1, 3] });
+  const { inputs } = cluster;
+  const nodes: NodeMachine[] = [];
+  const counts = createCounts();
+  const oracle = createOracle({ inputs, nodes, counts });
+  const world: VolumeWorld = Object.assign(cluster, {
+    nodes,
+    counts,
+    oracle,
+    backupOracle: createBackupOracle(inputs, oracle, counts),
+    devices: new Map(),
+    repositories: new Map(),
+    view: undefined,
+    lastRow: 0,
+  });
+  inputs.watchers.push(watchStore(world));
+  return inVirtualTime(world, options.seed, () => run(world, options));
+}
+
+/** One node without an agent stands for the managers, which tells the format of the log. */
+function firstObjectsOf({ inputs }: VolumeWorld, names: readonly string[]): readonly StoreObject[] {
+  const objects = firstObjects([MANAGERS, ...names], { newId: () => newId(inputs.random), beat: NODE_BEAT });
+  return objects.map((object) =>
+    object.kind === 'node' && object.id === MANAGERS
+      ? { ...object, spec: { ...object.spec, availability: 'drain' }, description: describeNode(MANAGERS) }
+      : object,
+  );
+}
+
+async function runFor(world: VolumeWorld, durationMs: number): Promise<void> {
+  const untilMs = world.schedule.nowMs() + durationMs;
+  while (world.schedule.nowMs() < untilMs) await step(world);
+}
+
+/** Lets the user repeat a repair until nothing is left to do. */
+async function repairUntil(
+  user: RunningUser,
+  repair: () => Promise<void>,
+  findLeft: () => string | undefined,
+): Promise<void> {
+  const { world } = user;
+  let isRepairing = true;
+  let isOver = false;
+  const repeat = async (): Promise<void> => {
+    while (!isOver) {
+      isRepairing = true;
+      await repair();
+      isRepairing = false;
+      await pause(world.inputs.clock, REPAIR_PAUSE_MS);
+    }
+  };
+  world.schedule.after(user.process, 0, 'user repairs', () => void repeat().catch(world.inputs.fail));
+  await awaitRecovery(world, () => findLeft() ?? (isRepairing ? 'a command is running' : undefined));
+  isOver = true;
+}
+
+async function run(
+  world: VolumeWorld,
+  { seed, minutes = DEFAULT_MINUTES }: VolumeScenario,
+): Promise<SimulationReport> {
+  const { inputs, machines, nodes, schedule } = world;
+  const names = Array.from({ length: NODE_COUNT }, () => addMachine(world).name);
+  await bootstrap(world, () => firstObjectsOf(world, names));
+  for (const machine of nodes) startDaemon(world, machine);
+  const user = startUser(world);
+  await runFor(world, CALM_MS);
+  const faults = startFaults(faultsOf(world), {
+    inputs,
+    managers: () => machines,
+    agents: nodes,
+    kill: (machine, isPowerCut) => stopManager(machine, isPowerCut, inputs),
+    start: (machine) => start(world, machine),
+    killAgent: (machine, isReboot) => killDaemon(world, machine, isReboot),
+    startAgent: (machine) => startDaemon(world, machine),
+    replayOld: world.threads.replayOld,
+  });
+  await runFor(world, minutes * 60_000);
+  inputs.log('info', 'The faults end.');
+  faults.heal();
+  world.isHealed = true;
+  user.rest();
+  await awaitRecovery(world, () => (user.isIdle() ? undefined : 'a command does not end'));
+  await repairUntil(
+    user,
+    () => repairNodes(user),
+    () => findUnfinished(world, true),
+  );
+  await repairUntil(
+    user,
+    () => takeWaysOut(user),
+    () => findUnfinished(world, false),
+  );
+  await repairUntil(
+    user,
+    () => listAllBackups(user),
+    () => undefined,
+  );
+  return {
+    seed,
+    managers: world.initialCount,
+    steps: world.steps,
+    virtualMs: Math.round(schedule.nowMs()),
+    digest: schedule.digest().toString(16).padStart(8, '0'),
+    faults: faults.counts(),
+    counts: { leaders: inputs.consensusCheck.leaderCount(), ...world.counts },
+  };
+}
