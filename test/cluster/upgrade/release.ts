@@ -8,6 +8,7 @@ import { pathExists } from '../../../platform/files.ts';
 /** The first release, which users may upgrade from. */
 export const FIRST_RELEASE = 'f74e792';
 export const SECOND_RELEASE = 'fee407b8';
+export const THIRD_RELEASE = '7c07d153';
 const BUILD_TIMEOUT_MS = 600_000;
 
 /** A build of Skep in the folder that contains `bin/`. */

@@ -1,0 +1,145 @@
+import assert from 'node:assert/strict';
+import { after, before, describe, it } from 'node:test';
+import { execInHost, killDaemon } from '../../cli/playground/playground.ts';
+import { placeOf } from './counting-service.ts';
+import { awaitUp, bringUp, eventually, requireSkep, skep, skip, type TestCluster } from './test-cluster.ts';
+
+const STORAGE = '/var/lib/skep/kept';
+/** Notes its start and its end in the volume, and takes a second to stop. */
+const SLOW_TO_STOP =
+  'trap "sleep 1; echo end >> /data/log; exit" TERM; echo start >> /data/log; while :; do sleep 0.05; done';
+
+describe('the data of a service', { skip }, () => {
+  let cluster: TestCluster;
+  before(async () => {
+    cluster = await bringUp('lost', { managers: 1, workers: 2 });
+  });
+  after(() => cluster?.close());
+
+  const manage = (...words: string[]) => requireSkep(cluster, 'h1', ...words);
+  const shell = async (host: string, script: string): Promise<string> => {
+    const result = await execInHost(cluster.name, host, ['sh', '-c', script], { timeoutMs: 60_000 });
+    assert.equal(result.exitCode, 0, `${script}: ${result.stderr}`);
+    return result.stdout;
+  };
+  const logOf = (host: string, volume: string) =>
+    shell(host, `cat /var/lib/skep/volumes/${volume}/data/log || true`);
+  const create = (name: string, volume: string, ...flags: string[]) =>
+    manage(
+      'service',
+      'create',
+      '--detach',
+      '--name',
+      name,
+      '--mount',
+      `source=${volume},target=/data`,
+      ...flags,
+      'hello-web:1',
+      'sh',
+      '-c',
+      SLOW_TO_STOP,
+    );
+  const awaitLog = (host: string, volume: string, expected: string) =>
+    eventually('the log is complete', async () => {
+      const log = await logOf(host, volume);
+      return log.length >= expected.length ? '' : `only "${log}"`;
+    }).then(async () => assert.equal(await logOf(host, volume), expected));
+  const awaitText = (pattern: RegExp, ...words: string[]) =>
+    eventually(`${words.join(' ')} shows ${pattern}`, async () => {
+      const text = await manage(...words);
+      return pattern.test(text) ? '' : text;
+    });
+  const awaitStopped = (host: string, volume: string) =>
+    eventually('no task uses the volume', async () =>
+      (await requireSkep(cluster, host, 'volume', 'inspect', volume, '--format', '{{len .users}}')).replace(
+        /^0\n$/,
+        '',
+      ),
+    );
+
+  it('is not used by a new service while the task of a removed one stops', async () => {
+    await manage('volume', 'create', 'shared', '--node', 'h2');
+    await create('old', 'shared');
+    await awaitLog('h2', 'shared', 'start\n');
+    await manage('service', 'rm', 'old');
+    await create('new', 'shared');
+    await awaitLog('h2', 'shared', 'start\nend\nstart\n');
+    await manage('service', 'scale', '--detach', 'new=0');
+    await awaitStopped('h2', 'shared');
+  });
+
+  it('survives a prune and the removal of a leftover, and ends when the user names it', async () => {
+    await requireSkep(cluster, 'h2', 'volume', 'create', 'unused');
+    assert.equal(await requireSkep(cluster, 'h2', 'volume', 'ls', '-q', '-f', 'dangling=true'), 'unused\n');
+    const pruned = await skep(cluster, 'h2', 'volume', 'prune', '-af');
+    assert.match(pruned.stdout, /^Deleted Volumes:\nunused\n\n/);
+    assert.match(pruned.stderr, /Kept for services: shared/);
+    assert.match(await manage('volume', 'ls'), /shared +h2 +new/);
+
+    await manage('volume', 'create', 'shared');
+    assert.match(
+      (await skep(cluster, 'h1', 'volume', 'rm', 'shared')).stderr,
+      /shared of h1; kept that of h2/,
+    );
+    assert.equal(await logOf('h2', 'shared'), 'start\nend\nstart\nend\n');
+
+    await requireSkep(cluster, 'h2', 'volume', 'rm', 'shared');
+    await manage('service', 'scale', '--detach', 'new=1');
+    await awaitLog(await placeOf(cluster, 'new'), 'shared', 'start\n');
+    await manage('service', 'rm', 'new');
+  });
+
+  it('keeps its task on a drained node, and is found again after the node has joined anew', async () => {
+    await manage('volume', 'create', 'kept', '--node', 'h2');
+    await create('db', 'kept');
+    await awaitUp(cluster, 'db', 1);
+    const drained = await skep(cluster, 'h1', 'node', 'update', '--availability', 'drain', '--wait', 'h2');
+    assert.equal(drained.exitCode, 1);
+    assert.match(
+      drained.stderr,
+      /h2 has the only copy of volume kept.*tasks stay with their volumes \(kept\)/s,
+    );
+    assert.equal(await logOf('h2', 'kept'), 'start\n');
+
+    const oldId = (await manage('node', 'inspect', 'h2', '--format', '{{.ID}}')).trim();
+    await requireSkep(cluster, 'h2', 'swarm', 'leave');
+    assert.match((await skep(cluster, 'h2', 'volume', 'prune', '-af')).stderr, /Kept for services: .*kept/);
+    const [join = ''] = /swarm join .*/.exec(await manage('swarm', 'join-token', 'worker')) ?? [];
+    await requireSkep(cluster, 'h2', ...join.split(' '));
+    await awaitText(new RegExp(`skep node rm ${oldId}`), 'service', 'ps', 'db', '--no-trunc');
+    await manage('node', 'rm', oldId);
+    await awaitLog('h2', 'kept', 'start\nend\nstart\n');
+    await manage('service', 'rm', 'db');
+  });
+
+  it('is restored on another node while its own is down, or waits for a decision after its removal', async () => {
+    for (const name of ['saved', 'unsaved']) {
+      await manage('volume', 'create', name, '--node', 'h3');
+      await create(name, name);
+      await awaitLog('h3', name, 'start\n');
+    }
+    await shell('h3', `mkdir -p ${STORAGE}`);
+    await manage('volume', 'backup', 'saved', '--to', STORAGE);
+    // Like a disk that is moved to another server.
+    const archive = await shell('h3', `tar -C ${STORAGE} -c . | base64 -w 0`);
+    await shell('h1', `mkdir -p ${STORAGE}; echo ${archive} | base64 -d | tar -C ${STORAGE} -x`);
+    await killDaemon(cluster.name, 'h3', { hold: true });
+    await awaitText(/h3 +Down/, 'node', 'ls');
+
+    await manage('volume', 'backup', 'restore', 'saved', '--node', 'h1');
+    await awaitLog('h1', 'saved', 'start\nstart\n');
+
+    assert.match((await skep(cluster, 'h1', 'node', 'rm', 'h3')).stderr, /only copy of volume unsaved/);
+    assert.match((await skep(cluster, 'h1', 'node', 'rm', '--force', 'h3')).stderr, /volume unsaved is lost/);
+    await awaitText(/is lost, because its node h3 was removed/, 'service', 'ps', 'unsaved', '--no-trunc');
+    assert.match(await manage('volume', 'ls'), /unsaved +unsaved +lost: its node h3 was removed/);
+    await manage('volume', 'reset', 'unsaved', '--node', 'h2');
+    await awaitLog('h2', 'unsaved', 'start\n');
+
+    await manage('run', '--rm', '-v', 'unsaved:/data', 'hello-web:1', 'sh', '-c', 'echo found > /data/log');
+    await awaitText(/unsaved +h1 +another folder/, 'volume', 'ls');
+    assert.match((await skep(cluster, 'h1', 'volume', 'adopt', 'unsaved', '--node', 'h1')).stderr, /--stop/);
+    await manage('volume', 'adopt', 'unsaved', '--node', 'h1', '--stop');
+    await awaitLog('h1', 'unsaved', 'found\nstart\n');
+  });
+});
