@@ -1,4 +1,4 @@
-import { isTerminal, type Task, type TaskState } from '../../lib/domain/objects.ts';
+import { isTerminal, isWanted, type Task, type TaskState } from '../../lib/domain/objects.ts';
 import { shortId } from '../../lib/identifiers.ts';
 import { imageWithoutDigest } from '../../lib/images/image-reference.ts';
 import { formatPublished } from '../../lib/network/ports.ts';
@@ -59,8 +59,27 @@ export function arrangeTasks(
 
 const MAX_ERROR_LENGTH = 60;
 
-function shownError({ task, nodeName, isLost }: TaskRow, noTrunc: boolean): string {
-  const reason = isLost ? `lost: ${nodeName} is down` : taskReason(task);
+function reasonOf({ task, nodeName, isLost }: TaskRow): string {
+  // The managers explain why a task on a node that is down is not replaced.
+  const isExplained = isWanted(task) && task.status.error !== undefined;
+  return isLost && !isExplained ? `lost: ${nodeName} is down` : taskReason(task);
+}
+
+/** The most reasons that are repeated below a list. */
+const MAX_FULL_REASONS = 5;
+
+/** Returns the whole reasons of current tasks that the column cuts off, because their end says what to do. */
+export function cutReasons(rows: readonly TaskRow[]): readonly string[] {
+  const names = new Map<string, string>();
+  for (const row of rows) {
+    const reason = isWanted(row.task) && !isTerminal(row.task.status.state) ? reasonOf(row) : '';
+    if (reason.length > MAX_ERROR_LENGTH && !names.has(reason)) names.set(reason, row.name);
+  }
+  return [...names].slice(0, MAX_FULL_REASONS).map(([reason, name]) => `${name}: ${reason}`);
+}
+
+function shownError(row: TaskRow, noTrunc: boolean): string {
+  const reason = reasonOf(row);
   if (reason === '') return '';
   return `"${noTrunc ? reason : ellipsis(reason, MAX_ERROR_LENGTH)}"`;
 }

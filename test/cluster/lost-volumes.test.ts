@@ -121,18 +121,20 @@ describe('the data of a service', { skip }, () => {
     await shell('h3', `mkdir -p ${STORAGE}`);
     await manage('volume', 'backup', 'saved', '--to', STORAGE);
     // Like a disk that is moved to another server.
-    const archive = await shell('h3', `tar -C ${STORAGE} -c . | base64 -w 0`);
-    await shell('h1', `mkdir -p ${STORAGE}; echo ${archive} | base64 -d | tar -C ${STORAGE} -x`);
+    const archive = `${cluster.folder}/backups.tar`;
+    await shell('h3', `tar -C ${STORAGE} -cf ${archive} .`);
+    await shell('h1', `mkdir -p ${STORAGE}; tar -C ${STORAGE} -xf ${archive}`);
     await killDaemon(cluster.name, 'h3', { hold: true });
     await awaitText(/h3 +Down/, 'node', 'ls');
 
     await manage('volume', 'backup', 'restore', 'saved', '--node', 'h1');
     await awaitLog('h1', 'saved', 'start\nstart\n');
 
-    assert.match((await skep(cluster, 'h1', 'node', 'rm', 'h3')).stderr, /only copy of volume unsaved/);
+    assert.match((await skep(cluster, 'h1', 'node', 'rm', 'h3')).stderr, /only copy of volume.* unsaved/);
     assert.match((await skep(cluster, 'h1', 'node', 'rm', '--force', 'h3')).stderr, /volume unsaved is lost/);
     await awaitText(/is lost, because its node h3 was removed/, 'service', 'ps', 'unsaved', '--no-trunc');
     assert.match(await manage('volume', 'ls'), /unsaved +unsaved +lost: its node h3 was removed/);
+    assert.match((await skep(cluster, 'h1', 'service', 'ps', 'unsaved')).stderr, /skep volume reset unsaved/);
     await manage('volume', 'reset', 'unsaved', '--node', 'h2');
     await awaitLog('h2', 'unsaved', 'start\n');
 

@@ -11,7 +11,7 @@ import { inspected } from '../../format/inspection/docker-objects.ts';
 import { filterRows, formatInspection, formatList, isTable } from '../../format/list.ts';
 import { formatRevisions } from '../../format/service-list.ts';
 import { formatServicePretty } from '../../format/service-pretty.ts';
-import { arrangeTasks, RAW_TASK, taskColumns, taskFilters } from '../../format/task-list.ts';
+import { arrangeTasks, cutReasons, RAW_TASK, taskColumns, taskFilters } from '../../format/task-list.ts';
 import type { SkepCommand } from '../../usage.ts';
 import { actOnEach, forEachReference, idsOfKnown } from '../each.ts';
 import { addInspectOptions, addListOptions, type InspectOptions, type ListOptions } from '../options.ts';
@@ -42,6 +42,8 @@ export async function printTasks(
   const matching = filterRows(rows, options.filter ?? [], taskFilters);
   const columns = taskColumns(context.terminal.nowMs(), !options.trunc);
   context.terminal.writeOut(formatList(columns, matching, options, ({ task }) => task.id, RAW_TASK));
+  if (!options.trunc || !isTable(options) || options.quiet === true) return;
+  for (const line of cutReasons(matching)) context.terminal.writeError(`${line}\n`);
 }
 
 /** Describes the last automatic change of the number of tasks. */

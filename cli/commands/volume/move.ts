@@ -38,8 +38,13 @@ async function findVolume(control: ControlClient, name: string): Promise<Cluster
 async function moveVolume(context: Context, name: string, toNode: string, flags: Flags): Promise<void> {
   const control = context.control();
   await warnAboutHiddenVolumesOf(context, ({ spec }) => mountsNamedVolume(spec.task, name));
-  await control.moveVolume({ name, toNode, fromNode: textFlag(flags, 'from') ?? '' });
+  const { move } = await control.moveVolume({ name, toNode, fromNode: textFlag(flags, 'from') ?? '' });
   context.terminal.writeOut(`${name}\n`);
+  const { volumes } = await control.listClusterVolumes({});
+  const ofMove = volumes.filter(({ volume }) => volume?.move?.id === move?.id);
+  for (const warning of ofMove.flatMap(({ moveWarnings = [] }) => moveWarnings)) {
+    context.terminal.writeError(`Warning: ${warning}\n`);
+  }
   if (flags.detach === true) return;
   let row: ClusterVolume | undefined;
   const check = async (): Promise<OperationState> => {

@@ -2,6 +2,7 @@ import { newId } from '../../../lib/identifiers.ts';
 import type { Handlers } from '../../../proto/rpc.ts';
 import { type controlMethods, holdingsMethods } from '../../../proto/services.ts';
 import { commit } from '../../api/control-api.ts';
+import { moveWarnings } from '../../api/core/backup-rules.ts';
 import { planRemoval, releaseVolumeRule } from '../../api/core/volume-data-rules.ts';
 import { createVolumeRule, listClusterVolumes, moveVolumeRule } from '../../api/core/volume-rules.ts';
 import { askNode } from '../call-node.ts';
@@ -14,7 +15,9 @@ export function volumeControl({ store, leading, clock, random, log }: VolumeCont
       const { moves } = leading().volumes;
       const volumes = listClusterVolumes(store.view()).map((row) => {
         const isMoving = row.volume?.move !== undefined && row.volume.nodeId === row.nodeId;
-        return isMoving ? { ...row, ...moves.progressOf(row.name) } : row;
+        return isMoving
+          ? { ...row, ...moves.progressOf(row.name), moveWarnings: moveWarnings(store.view(), row.name) }
+          : row;
       });
       return { volumes };
     },
