@@ -15,7 +15,7 @@ import { findNode } from '../../api/core/references.ts';
 import { isOutOfReach, type NewFolder, replaceFolderRule } from '../../api/core/volume-data-rules.ts';
 import { formatOfNode, requireFormat } from '../../store/core/manager-formats.ts';
 import { requireNodeOfVolume, serviceUsingVolume } from '../../store/core/volume-holds.ts';
-import { holdersOf, identityOn } from '../../store/core/volume-places.ts';
+import { holdersOf, identityOn, isOnStorage } from '../../store/core/volume-places.ts';
 import type { StoreView } from '../../store/store.ts';
 import { askNode, type CalledNode, callNode } from '../call-node.ts';
 import type { Stopping } from './holds.ts';
@@ -32,9 +32,18 @@ export async function* callWithProgress<Request>(
   volume: string,
 ): AsyncGenerator<VolumeProgress> {
   for await (const progress of callNode(node, method, request)) {
-    const { copiedBytes, totalBytes, done, former, backupId, fileCount } = progress;
+    const { copiedBytes, totalBytes, done, former, backupId, fileCount, warning } = progress;
     const doing = done ? 'done' : 'copying';
-    yield { doing, copiedBytes, totalBytes, volume, former, backupId, fileCount };
+    yield {
+      doing,
+      copiedBytes,
+      totalBytes,
+      volume,
+      former,
+      backupId,
+      fileCount,
+      ...(warning === undefined ? {} : { warning }),
+    };
   }
 }
 
@@ -112,6 +121,12 @@ async function* restore(
   const stopping = { volume: name, reason: `volume ${name} is being restored`, signal };
   const isGone = volume !== undefined && isOutOfReach(view, volume);
   if (!isGone) requireSameNode(view, name, node, snapshot);
+  // The node refuses this too, but only after the services have stopped.
+  if (isOnStorage(node, name)) {
+    throw new SkepError('FAILED_PRECONDITION', `cannot restore volume ${name}: it is on other storage`, {
+      help: 'restore into a new volume with --to NAME, and copy the files from there',
+    });
+  }
   if (!isGone && !stop) requireUnused(view, name);
   if (volume?.spec.scope !== 'one-node')
     return yield* stop ? whileStopped(options, stopping, steps) : steps();
@@ -123,6 +138,19 @@ async function* restore(
       yield step;
     }
   });
+}
+
+/** A restore binds a volume that is out of reach to the node that reads the backup, so the user has to choose it. */
+function requireChosenNode(view: StoreView, name: string, reader: Node): void {
+  const volume = view.volumes.get(name);
+  if (volume === undefined || volume.nodeId === reader.id || !isOutOfReach(view, volume)) return;
+  throw new SkepError(
+    'FAILED_PRECONDITION',
+    `volume ${name} cannot be restored on its node, which is down or removed`,
+    {
+      help: 'choose its new node with --node',
+    },
+  );
 }
 
 function requireReady(node: Node): void {
@@ -200,6 +228,7 @@ export function restoreControl(options: VolumeControlOptions) {
       const view = store.view();
       const storage = storageOf(view, place, { secret, environment });
       const node = readerOf(view, volume, storage.to, requestedNode);
+      if (requestedNode === '' && into === '' && !verify) requireChosenNode(view, volume, node);
       const order = { volume, into, verify, storage, backupId: id, snapshot: '' };
       yield* restore(options, node, order, stop, signal);
     },

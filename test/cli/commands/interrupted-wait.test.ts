@@ -23,6 +23,7 @@ describe('Ctrl-C during the drain of skep machine rm', () => {
       updateNode: async () => node,
       listNodes: async () => ({ nodes: [node] }),
       listTasks: async () => ({ tasks: [sampleTask(sampleService({}), 1)] }),
+      listClusterVolumes: async () => ({ volumes: [] }),
       removeNode: record('removeNode'),
     };
     const local = { info: async () => ({ nodeId: node.id }) as never, swarmLeave: record('swarmLeave') };
