@@ -2,7 +2,7 @@ import { mkdir, stat } from 'node:fs/promises';
 
 import { SkepError, systemCodeOf } from '../../lib/errors.ts';
 import { requireResponsiveStorage } from '../../platform/remote-storage.ts';
-import type { ContainerRequest } from './executor.ts';
+import type { ContainerBind } from './executor.ts';
 
 export async function createBindSource(path: string): Promise<void> {
   await mkdir(path, { recursive: true }).catch((thrown: unknown) => {
@@ -12,7 +12,9 @@ export async function createBindSource(path: string): Promise<void> {
 }
 
 /** Throws FAILED_PRECONDITION unless every bind source exists or can be created, and its file system responds. */
-export async function checkBinds(request: Pick<ContainerRequest, 'binds'>): Promise<void> {
+export async function checkBinds(request: {
+  readonly binds: readonly Pick<ContainerBind, 'source' | 'createMountpoint'>[];
+}): Promise<void> {
   for (const bind of request.binds) {
     await requireResponsiveStorage(bind.source);
     try {

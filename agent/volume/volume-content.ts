@@ -1,11 +1,13 @@
 import type { Labels } from '../../lib/domain/objects.ts';
 import { SkepError } from '../../lib/errors.ts';
+import { SNAPSHOT_LABEL } from '../../lib/text/labels.ts';
 import { hasStorage, isBeingReceived, type VolumeRecord } from './core/volume-record.ts';
 import type { MakeContent, VolumeFolder } from './volume-folder.ts';
 import {
   createMissing,
   find,
   isUsed,
+  recheck,
   removeVolume,
   runSerially,
   show,
@@ -68,6 +70,7 @@ async function startReading(table: VolumeTable, name: string, { identity, reason
   };
   try {
     const volume = await runSerially(table, name, async () => {
+      await recheck(table, name);
       requireIdentity(find(table, name), identity);
       table.readers.add(reader);
       await table.storage.mount(find(table, name));
@@ -123,10 +126,7 @@ async function removeLeftover(table: VolumeTable, existing: VolumeRecord): Promi
   // Storage that is not mounted looks empty.
   const isEmpty = !hasStorage(existing) && (await table.disk.isEmpty(name));
   if (!(isBeingReceived(existing) || isEmpty) || isUsed(table, name)) {
-    throw new SkepError(
-      'ALREADY_EXISTS',
-      `the node already has a volume ${name}; remove that one first with skep volume rm ${name} --node NODE`,
-    );
+    throw new SkepError('ALREADY_EXISTS', `the node already has a volume ${name}`);
   }
   await removeVolume(table, name);
 }
@@ -156,11 +156,11 @@ export function volumeContent(table: VolumeTable) {
     replaceWith: (name: string, former: Pick<VolumeRecord, 'name' | 'labels'>, make: MakeContent) =>
       serially(name, () => replaceContent(table, name, former, make)),
     /** Creates the target volume of a move, or returns the existing one. Throws when another volume has this name. */
-    receive: (name: string, moveId: string, labels: Labels) =>
+    receive: (name: string, moveId: string, original: Pick<VolumeRecord, 'labels' | 'createdAtMs'>) =>
       serially(name, async () => {
         const existing = table.records.get(name);
         if (existing !== undefined && existing.moveId !== moveId) await removeLeftover(table, existing);
-        await createMissing(table, { name, labels, taskId: '', moveId, isOfService: true });
+        await createMissing(table, { ...original, name, taskId: '', moveId, isOfService: true });
         return identify(table, name, true);
       }),
     /** Completes a received volume, so that containers can start with it. */
@@ -196,7 +196,9 @@ export function volumeContent(table: VolumeTable) {
           throw new SkepError('FAILED_PRECONDITION', `cannot rename volume ${name}: it is in use`);
         }
         requireFree(table, newName);
-        await replace(table, name, { ...asCopy(record), name: newName });
+        // What is left of a snapshot that has moved is no second snapshot.
+        const { [SNAPSHOT_LABEL]: _, ...labels } = record.labels;
+        await replace(table, name, { ...asCopy(record), labels, name: newName });
       }),
   };
 }

@@ -5,7 +5,7 @@ import { setTimeout } from 'node:timers/promises';
 import type { Labels } from '../../lib/domain/objects.ts';
 import { describeError } from '../../lib/errors.ts';
 import type { Log } from '../../lib/seams.ts';
-import { replaceFile, syncFolder, writeNewFile } from '../../platform/files.ts';
+import { nullIfMissing, replaceFile, syncFolder, writeNewFile } from '../../platform/files.ts';
 import { runProgram } from '../../platform/run-program.ts';
 import { encodeVolumeRecord, parseVolumeRecord, type VolumeRecord } from './core/volume-record.ts';
 import { isMountPoint, mountVolume, unmountVolume } from './volume-mount.ts';
@@ -30,6 +30,8 @@ export interface VolumeFolder {
   /** Deletes a folder that `detach` returned. After a failure, the next start of the daemon deletes it. */
   discard(path: string): Promise<void>;
   dataFolder(name: string): string;
+  /** Returns what is left of a volume: its record and its data, only its record, or nothing. */
+  whatExists(name: string): Promise<'all' | 'record' | 'nothing'>;
   isEmpty(name: string): Promise<boolean>;
   /** Fills an empty volume atomically with the folder `data` that `make` creates in a temporary folder. */
   fill(name: string, make: MakeContent): Promise<void>;
@@ -103,6 +105,13 @@ async function hasNoEntries(path: string): Promise<boolean> {
   }
 }
 
+/** Only lists the folder, because storage that does not answer would block a look at `data` itself. */
+async function whatExists(path: string): ReturnType<VolumeFolder['whatExists']> {
+  const entries = await nullIfMissing(readdir(path));
+  if (entries === null) return 'nothing';
+  return entries.includes('data') ? 'all' : 'record';
+}
+
 async function loadAll(folder: string, log: Log): Promise<readonly VolumeRecord[]> {
   const records: VolumeRecord[] = [];
   for (const entry of await readdir(folder, { withFileTypes: true })) {
@@ -143,6 +152,7 @@ export async function openVolumeFolder(folder: string, log: Log): Promise<Volume
   return {
     load: () => loadAll(folder, log),
     dataFolder,
+    whatExists: (name) => whatExists(join(folder, name)),
     isEmpty: async (name) => {
       const path = dataFolder(name);
       return (await isMountPoint(path)) ? isStorageEmpty(path) : hasNoEntries(path);

@@ -1,5 +1,5 @@
 import type { Duplex } from 'node:stream';
-import { describeError, SkepError } from '../../lib/errors.ts';
+import { describeError, hasCode, SkepError } from '../../lib/errors.ts';
 import type { Clock, Log } from '../../lib/seams.ts';
 import { formatByteSize } from '../../lib/text/units.ts';
 import { timeStamp } from '../../lib/time/stamp.ts';
@@ -121,6 +121,22 @@ function nameAside(name: string, why: 'moved' | 'former', clock: Clock): string 
   return `${name.slice(0, 200)}_${why}_${timeStamp(clock.nowMs())}`;
 }
 
+/** Creates the target of a move. The advice is in the message, because only that is stored with a failed move. */
+function receiveFolder(
+  { volumes, nodeName, clock }: VolumeMovesOptions,
+  { name, moveId, offer }: ReceiveVolumeRequest,
+) {
+  const { labels = {}, createdAtMs = clock.nowMs() } = offer ?? {};
+  return volumes.receive(name, moveId, { labels, createdAtMs }).catch((cause: unknown) => {
+    if (!hasCode(cause, 'ALREADY_EXISTS')) throw cause;
+    throw new SkepError(
+      'ALREADY_EXISTS',
+      `the node already has a volume ${name}, which may have other data; look at it on ${nodeName}, then use it with skep volume adopt ${name} --node ${nodeName} --stop, or delete it with skep volume rm ${name} --node ${nodeName}`,
+      { cause },
+    );
+  });
+}
+
 async function identifyVolume(
   { volumes, clock }: VolumeMovesOptions,
   { name, empty }: IdentifyVolumeRequest,
@@ -157,7 +173,7 @@ export function createVolumeMoves(options: VolumeMovesOptions): VolumeMoves {
     if (!exclusive) await programs.requireCopyPrograms(nodeName);
     const reason = 'is being moved to another node';
     const { volume, end } = await volumes.startReading(name, { identity: request.identity, reason });
-    const { mountpoint, labels } = volume;
+    const { mountpoint, labels, createdAtMs } = volume;
     let unlock = (): void => undefined;
     try {
       if (exclusive) unlock = await lockWhenReleased(volumes, name, reason, clock, signal);
@@ -166,7 +182,7 @@ export function createVolumeMoves(options: VolumeMovesOptions): VolumeMoves {
       // The receiver needs the size only to check its free space for the first copy, which is not exclusive.
       const usedBytes = exclusive ? 0 : await volumes.usedBytes(name);
       offers.set(pathOf(name, moveId), { folder: mountpoint, toNodeId });
-      yield { usedBytes, sinceMs, labels };
+      yield { usedBytes, sinceMs, labels, createdAtMs };
       await untilAborted(signal);
     } finally {
       offers.delete(pathOf(name, moveId));
@@ -210,10 +226,10 @@ export function createVolumeMoves(options: VolumeMovesOptions): VolumeMoves {
   }
 
   async function* receive(request: ReceiveVolumeRequest, { signal }: Call): AsyncGenerator<ReceivedVolume> {
-    const { name, moveId, offer: offered } = request;
+    const { name, moveId } = request;
     if (!request.final) await programs.requireCopyPrograms(nodeName);
     cancel(name);
-    const { mountpoint, identity: ofCopy } = await volumes.receive(name, moveId, offered?.labels ?? {});
+    const { mountpoint, identity: ofCopy } = await receiveFolder(options, request);
     let copiedBytes = 0;
     const end = new AbortController();
     const onBytes = (count: number): void => {

@@ -22,6 +22,7 @@ import {
   find,
   isUsed,
   logLeftover,
+  recheck,
   removeVolume,
   runSerially,
   show,
@@ -77,6 +78,8 @@ export interface VolumeStore extends VolumeContent {
   release(taskId: string): void;
   /** Removes anonymous volumes of unknown tasks, and unmounts storage without users. */
   dropOrphans(isKnown: (taskId: string) => boolean): Promise<void>;
+  /** Notices the volumes of services that have vanished from the disk. */
+  recheck(): Promise<void>;
   /** Returns the users of a volume whose containers were told to stop, and have not ended yet. */
   stoppingUsers(name: string): readonly VolumeUser[];
   /** Calls the listener for each created or removed volume. */
@@ -117,6 +120,15 @@ async function holdVolume(
     throw new SkepError('FAILED_PRECONDITION', `volume ${name} ${lockReason}`, {
       help: 'try again when the volume is free',
     });
+  }
+  if (!(await recheck(context, name))) {
+    throw new SkepError(
+      'FAILED_PRECONDITION',
+      `the data of volume ${name} has vanished from the disk of the node`,
+      {
+        help: `restore it from a backup, or remove the volume with skep volume rm ${name}`,
+      },
+    );
   }
   const taskId = anonymous ? user.taskId : '';
   const record = await createMissing(
@@ -244,6 +256,8 @@ function methods(context: StoreContext): VolumeStore {
     remove: (name, { force }) =>
       runSerially(context, name, async () => {
         if (force && !context.records.has(name)) return;
+        // The user gets what was asked for if the folder has vanished.
+        if (!(await recheck(context, name)) && !context.records.has(name)) return;
         find(context, name);
         const work = workOn(context, name);
         if (work !== undefined) {
@@ -275,6 +289,13 @@ function methods(context: StoreContext): VolumeStore {
       for (const name of context.records.keys())
         void runSerially(context, name, () => unmountUnused(context, name));
       await removeAnonymous(context, ({ taskId, name }) => !isKnown(taskId) && !isUsed(context, name));
+    },
+    recheck: async () => {
+      for (const { name, isOfService } of [...context.records.values()]) {
+        // A volume that is busy, for example with a restore, is checked the next time.
+        if (isOfService === true && !context.queues.has(name))
+          await runSerially(context, name, () => recheck(context, name));
+      }
     },
     stoppingUsers: (name) => usersOf(context, name).filter(({ isStopping }) => isStopping?.() === true),
     ...volumeContent(context),

@@ -84,7 +84,7 @@ export function find(table: VolumeTable, name: string): VolumeRecord {
 
 export async function createMissing(
   table: VolumeTable,
-  record: Omit<VolumeRecord, 'createdAtMs'>,
+  record: Omit<VolumeRecord, 'createdAtMs'> & Partial<Pick<VolumeRecord, 'createdAtMs'>>,
   { make, secretOf }: { readonly make?: MakeContent; readonly secretOf?: SecretOf | undefined } = {},
 ): Promise<VolumeRecord> {
   const existing = table.records.get(record.name);
@@ -98,7 +98,7 @@ export async function createMissing(
   await table.storage.require(record);
   const begun = record.driver === undefined ? {} : { begun: 'create' as const };
   const identity = record.taskId === '' ? { identity: table.newIdentity() } : {};
-  const fresh: VolumeRecord = { ...record, ...begun, ...identity, createdAtMs: table.nowMs() };
+  const fresh: VolumeRecord = { createdAtMs: table.nowMs(), ...record, ...begun, ...identity };
   // Added first, so that the limit includes volumes that are being created.
   table.records.set(fresh.name, fresh);
   try {
@@ -150,6 +150,23 @@ export async function unmountUnused(table: VolumeTable, name: string): Promise<v
     const error = describeError(thrown);
     table.log('warn', 'The storage of a volume cannot be unmounted.', { volume: name, error });
   });
+}
+
+/**
+ * Compares a volume with the disk, where a user or a failure may have removed it. A volume without its folder is
+ * forgotten, and one without its data loses its identity, so that the managers count it as lost. Returns false then.
+ */
+export async function recheck(table: VolumeTable, name: string): Promise<boolean> {
+  const record = table.records.get(name);
+  const found = record === undefined ? 'all' : await table.disk.whatExists(name);
+  if (record === undefined || found === 'all') return true;
+  if (found === 'record' && record.identity === undefined) return false;
+  table.log('warn', 'The data of a volume has vanished from the disk.', { volume: name });
+  const { identity: _, ...withoutIdentity } = record;
+  if (found === 'nothing') table.records.delete(name);
+  else table.records.set(name, withoutIdentity);
+  table.listeners.call(name, found !== 'nothing');
+  return false;
 }
 
 /** Returns what is being done with a volume; undefined if nothing is. */

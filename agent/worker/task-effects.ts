@@ -2,6 +2,8 @@ import { mkdir, rm } from 'node:fs/promises';
 import type { ImageProgress } from '../../lib/domain/image.ts';
 import { isTerminal, type Task, type TaskStatus } from '../../lib/domain/objects.ts';
 import { describeError, hasCode, ignoreNotFound, SkepError, unreachable } from '../../lib/errors.ts';
+import { expandTemplate } from '../../lib/services/task-template.ts';
+import { checkBinds } from '../executor/bind-sources.ts';
 import type { ContainerBind } from '../executor/executor.ts';
 import { startOrFind } from '../executor/executor-calls.ts';
 import type { ResolvedImage } from '../image/image-store.ts';
@@ -9,6 +11,7 @@ import { containerRequest } from '../request/container-request.ts';
 import { changedFiles, signalsOf, versionsWanted } from '../secret/wanted-files.ts';
 import { parseSignal } from '../supervisor/core/stop-step.ts';
 import { afterProgress, NO_PROGRESS, progressText } from '../supply/core/progress-text.ts';
+import { isBeingReceived } from '../volume/core/volume-record.ts';
 import { checkVolumes } from './check-volumes.ts';
 import { beginStop, MAX_WITHDRAWAL_WAIT_MS } from './core/drain-step.ts';
 import {
@@ -84,11 +87,26 @@ async function holdVolumes(
   return record.volumeFolders;
 }
 
+/**
+ * A task that follows its volume to this node checks its bind mounts early. The move then fails while the old task
+ * still runs. Other tasks check them at their start, because their predecessor may create the sources.
+ */
+async function requireBindsOfMove({ volumes, facts }: WorkerContext, record: TaskRecord): Promise<void> {
+  const { task } = record;
+  const binds = task.spec.container.mounts.filter((mount) => mount.kind === 'bind');
+  if (binds.length === 0) return;
+  const held = volumesOf(task, facts.hostname, { volumes: [] });
+  if (!held.some(({ name }) => isBeingReceived(volumes.inspect(name)))) return;
+  const sources = binds.map(({ source }) => expandTemplate(source, { task, nodeHostname: facts.hostname }));
+  await checkBinds({ binds: sources.map((source) => ({ source })) });
+}
+
 async function prepare(context: WorkerContext, record: TaskRecord): Promise<void> {
   try {
     await obtainImage(context, record);
     if (!isWanted(record)) return;
     await holdVolumes(context, record, context.images.resolve(imageOf(record)));
+    await requireBindsOfMove(context, record);
   } catch (thrown) {
     // If the task is no longer wanted, the next step reports that. If the agent is stopping, the task stays as it is.
     if (!isWanted(record) || context.supervisor.isClosed()) return;

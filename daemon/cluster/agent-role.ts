@@ -17,7 +17,7 @@ import { createVolumeMoves, type VolumeMoves } from '../../agent/volume/volume-m
 import { createWorker, type Worker } from '../../agent/worker/worker.ts';
 import { DEFAULT_API_PORT } from '../../lib/defaults.ts';
 import { isTerminal, type NodeDescription, type Task } from '../../lib/domain/objects.ts';
-import { SkepError } from '../../lib/errors.ts';
+import { describeError, SkepError } from '../../lib/errors.ts';
 import { hostRoutesOf } from '../../lib/host-check/route-table.ts';
 import { normalArchitecture } from '../../lib/images/platform.ts';
 import { createListeners } from '../../lib/listeners.ts';
@@ -350,9 +350,12 @@ function describeNode(
 
 /** A node reports at most this many declared volumes of each image. */
 const MAX_IMAGE_VOLUMES = 16;
-/** Lets the node ask the leader about its volumes until the signal aborts. */
+/** How often the node looks whether the volumes of services are still on its disk. */
+const VOLUME_CHECK_PERIOD_MS = 10_000;
+
+/** Lets the node ask the leader about its volumes, and report those that vanish, until the signal aborts. */
 function askAboutVolumes(
-  { identities }: AgentDependencies,
+  { identities, engine, clock, log }: AgentDependencies,
   claims: VolumeClaims,
   {
     address,
@@ -362,7 +365,13 @@ function askAboutVolumes(
 ): Promise<void> {
   return withManager(volumeBrokerMethods, address, channelCredentials(identities), async (calls) => {
     const end = claims.open({ calls, sessionId });
+    const stopChecking = runPeriodically(clock, VOLUME_CHECK_PERIOD_MS, () =>
+      engine.volumes.recheck().catch((thrown: unknown) => {
+        log('warn', 'Cannot compare the volumes with the disk.', { error: describeError(thrown) });
+      }),
+    );
     await untilAborted(signal);
+    stopChecking();
     end();
   });
 }

@@ -1,16 +1,18 @@
 import { nodeName } from '../../lib/cluster/nodes.ts';
 import { type Change, isTerminal, type Task, type Volume } from '../../lib/domain/objects.ts';
-import { runOfBackup } from '../store/core/volume-holds.ts';
+import { jobUsingVolume, runOfBackup } from '../store/core/volume-holds.ts';
 import { servicesMounting, withFolder } from '../store/core/volume-places.ts';
 import type { StoreView } from '../store/store.ts';
 
 /** A move fails if the tasks have not moved to the new node after this time. */
 const MAX_SWITCH_MS = 10 * 60_000;
+/** A move fails if a job still uses its volumes after this time. */
+const MAX_JOB_WAIT_MS = 6 * 3_600_000;
 
 export type MoveStep =
   /** Copy the volumes while their tasks run. */
   | { readonly kind: 'copy' }
-  /** Wait for a backup to end, or for the tasks to stop on the old node. */
+  /** Wait for a backup or a job to end, or for the tasks to stop on the old node. */
   | { readonly kind: 'wait'; readonly untilMs: number }
   /** Nothing uses the volumes: copy the rest. */
   | { readonly kind: 'finish' }
@@ -31,8 +33,37 @@ function nodeProblem({ nodes }: StoreView, nodeId: string): string | undefined {
   return node.status.state === 'down' ? `node ${nodeName(node)} is down` : undefined;
 }
 
-function isBeingBackedUp(view: StoreView, volumes: readonly Volume[]): boolean {
-  return volumes.some(({ id, hold }) => hold !== undefined || runOfBackup(view, id) !== undefined);
+/** Returns the work on a volume that a move does not interrupt. Only the wait for a job needs a limit of its own. */
+function delayOf(
+  view: StoreView,
+  volumes: readonly Volume[],
+): { readonly text: string; readonly isJob: boolean } | undefined {
+  for (const { id, hold } of volumes) {
+    const job = jobUsingVolume(view, id);
+    if (job !== undefined) return { text: `the job ${job}`, isJob: true };
+    if (hold === undefined && runOfBackup(view, id) === undefined) continue;
+    return { text: `the backup of ${id}, which skep volume backup cancel ${id} ends`, isJob: false };
+  }
+  return undefined;
+}
+
+/** Returns what the move of a volume waits for; undefined if it makes progress. */
+export function moveDelayOf(view: StoreView, name: string): string | undefined {
+  const move = view.volumes.get(name)?.move;
+  return move?.phase === 'copying' ? delayOf(view, volumesOfMove(view, move.id))?.text : undefined;
+}
+
+function stepWhileCopying(
+  view: StoreView,
+  volumes: readonly Volume[],
+  startedAtMs: number,
+  nowMs: number,
+): MoveStep {
+  const delay = delayOf(view, volumes);
+  if (delay === undefined) return { kind: 'copy' };
+  const untilMs = (delay.isJob ? startedAtMs : nowMs) + MAX_JOB_WAIT_MS;
+  if (nowMs < untilMs) return { kind: 'wait', untilMs };
+  return { kind: 'fail', problem: `${delay.text} still uses it, and a move does not interrupt a job` };
 }
 
 /** Decides how a move continues. `volumes` must belong to the same move. */
@@ -42,16 +73,13 @@ export function nextMoveStep(view: StoreView, volumes: readonly Volume[], nowMs:
   if (first === undefined || move === undefined) return { kind: 'fail', problem: 'the volume was removed' };
   const problem = nodeProblem(view, move.toNodeId) ?? nodeProblem(view, first.nodeId);
   if (problem !== undefined) return { kind: 'fail', problem };
-  if (move.phase === 'copying') {
-    // A backup has its own time limits.
-    return isBeingBackedUp(view, volumes)
-      ? { kind: 'wait', untilMs: nowMs + MAX_SWITCH_MS }
-      : { kind: 'copy' };
-  }
+  if (move.phase === 'copying') return stepWhileCopying(view, volumes, move.startedAtMs, nowMs);
   const tasks = volumes.flatMap((volume) => tasksMounting(view, volume));
   const failed = tasks.find(
     ({ nodeId, createdAtMs, status }) =>
-      nodeId === move.toNodeId && createdAtMs >= move.phaseAtMs && isTerminal(status.state),
+      nodeId === move.toNodeId &&
+      createdAtMs >= move.phaseAtMs &&
+      ['FAILED', 'REJECTED'].includes(status.state),
   );
   if (failed !== undefined) {
     const reason = failed.status.error ?? failed.status.message;
@@ -69,7 +97,7 @@ export function nextMoveStep(view: StoreView, volumes: readonly Volume[], nowMs:
 /** Returns the changes that start moving the tasks, once the volumes have been copied while in use. */
 export function beginSwitch(view: StoreView, moveId: string, nowMs: number): readonly Change[] {
   const volumes = volumesOfMove(view, moveId);
-  if (isBeingBackedUp(view, volumes)) return [];
+  if (delayOf(view, volumes) !== undefined) return [];
   return volumes.flatMap((volume) =>
     volume.move === undefined
       ? []

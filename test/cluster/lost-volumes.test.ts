@@ -99,6 +99,8 @@ describe('the data of a service', { skip }, () => {
       drained.stderr,
       /h2 has the only copy of volume kept.*tasks stay with their volumes \(kept\)/s,
     );
+    const snapshot = await skep(cluster, 'h1', 'volume', 'snapshot', 'kept', '--stop');
+    assert.match(snapshot.stderr, /db is not stopped, because it could not start again/);
     assert.equal(await logOf('h2', 'kept'), 'start\n');
 
     const oldId = (await manage('node', 'inspect', 'h2', '--format', '{{.ID}}')).trim();
@@ -110,6 +112,46 @@ describe('the data of a service', { skip }, () => {
     await manage('node', 'rm', oldId);
     await awaitLog('h2', 'kept', 'start\nend\nstart\n');
     await manage('service', 'rm', 'db');
+  });
+
+  it('stays with its running service if a move cannot work, and is not stopped for a copy beside a job', async () => {
+    await manage('volume', 'create', 'tied', '--node', 'h2');
+    await shell('h2', `mkdir -p ${STORAGE}-only-here`);
+    await create('tied', 'tied', '--mount', `type=bind,source=${STORAGE}-only-here,target=/x`);
+    await awaitUp(cluster, 'tied', 1);
+    const moved = await skep(cluster, 'h1', 'service', 'move', 'tied', '--to', 'h1');
+    assert.match(
+      moved.stderr,
+      /was not moved: tied cannot start on the new node: bind source path does not exist/,
+    );
+    assert.equal(await logOf('h2', 'tied'), 'start\n');
+
+    const job = ['--mode', 'replicated-job', '--mount', 'source=tied,target=/data', 'hello-web:1'];
+    const work =
+      'echo job >> /data/log; while [ ! -e /data/go ]; do sleep 0.05; done; sleep 2; echo done >> /data/log';
+    await manage('service', 'create', '--detach', '--name', 'work', ...job, 'sh', '-c', work);
+    await awaitLog('h2', 'tied', 'start\njob\n');
+    const copying = manage('volume', 'snapshot', 'tied', '--stop');
+    await shell('h2', 'touch /var/lib/skep/volumes/tied/data/go');
+    await copying;
+    await awaitLog('h2', 'tied', 'start\njob\ndone\nend\nstart\n');
+    assert.match(
+      (await skep(cluster, 'h1', 'service', 'scale', '-d', 'tied=2')).stderr,
+      /2 tasks will write/,
+    );
+    await manage('service', 'rm', 'tied', 'work');
+  });
+
+  it('is lost when its folder vanishes from the disk', async () => {
+    await manage('volume', 'create', 'gone', '--node', 'h2');
+    await create('gone', 'gone');
+    await awaitLog('h2', 'gone', 'start\n');
+    await shell('h2', 'rm -r /var/lib/skep/volumes/gone');
+    await manage('service', 'update', '--detach', '--force', 'gone');
+    await awaitText(/gone +h2 .*lost: h2 no longer has it/, 'volume', 'ls');
+    await manage('volume', 'reset', 'gone', '--node', 'h2');
+    await awaitLog('h2', 'gone', 'start\n');
+    await manage('service', 'rm', 'gone');
   });
 
   it('is restored on another node while its own is down, or waits for a decision after its removal', async () => {

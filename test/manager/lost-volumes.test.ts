@@ -12,6 +12,7 @@ import {
   replaceFolderRule,
 } from '../../manager/api/core/volume-data-rules.ts';
 import { createVolumeRule, listClusterVolumes } from '../../manager/api/core/volume-rules.ts';
+import { beginSwitch, moveDelayOf } from '../../manager/orchestrator/volume-moves.ts';
 import { beginHold, endHolds } from '../../manager/store/core/volume-holds.ts';
 import { LOG_FORMAT } from '../../proto/log-format.ts';
 import { createSwarm, host, mounting } from './volume-swarm.ts';
@@ -90,7 +91,7 @@ function runsOn(swarm: Swarm, ...ids: readonly string[]): readonly string[] {
 describe('the identity of a volume', () => {
   it('is that of the first folder, and no task starts on another one', () => {
     const swarm = withDatabase();
-    assert.deepEqual([swarm.volume()?.identity, swarm.volume()?.lineage], ['first', 'first']);
+    assert.equal(swarm.volume()?.identity, 'first');
     assert.equal(claim(swarm, 'h2', 'first'), undefined);
     assert.match(claim(swarm, 'h2', 'second') ?? '', /^volume data is lost.*skep volume reset data/);
     assert.equal(swarm.volume()?.identity, 'first');
@@ -166,6 +167,8 @@ describe('a lost volume', () => {
   it('gets a restored folder while its node is down, but not once that is back', () => {
     const swarm = withDatabase({ onPartition: { action: 'keep' } });
     const { plane } = swarm;
+    const lineage = swarm.volume()?.lineage;
+    assert.ok(lineage !== undefined);
     const folder = {
       name: 'data',
       nodeId: 'h3',
@@ -178,13 +181,17 @@ describe('a lost volume', () => {
     plane.apply(beginHold(plane.view, 'data', 'hold', 'it is being restored', 0));
     assert.throws(() => replaceFolderRule(plane.view, folder), /h2 is back with its data/);
     swarm.setState('h2', 'down');
-    const [reset] = replaceFolderRule(plane.view, { ...folder, isSameData: false });
-    assert.equal(reset?.kind === 'put' && reset.object.kind === 'volume' && reset.object.lineage, 'restored');
     plane.apply(replaceFolderRule(plane.view, folder));
     plane.apply(endHolds(plane.view, () => true));
     swarm.agents.run(10_000);
     assert.deepEqual(runsOn(swarm, 'h1', 'h3'), ['h3']);
-    assert.deepEqual([swarm.volume()?.identity, swarm.volume()?.lineage], ['restored', 'first']);
+    assert.deepEqual([swarm.volume()?.identity, swarm.volume()?.lineage], ['restored', lineage]);
+    // The first folder has missed what was written since, so its backups must not push out those of that time.
+    plane.apply(beginHold(plane.view, 'data', 'hold', 'it gets other data', 0));
+    const back = { nodeId: 'h2', identity: 'first', isSameData: false, replacesData: true };
+    plane.apply(replaceFolderRule(plane.view, { ...folder, ...back }));
+    assert.equal(swarm.volume()?.identity, 'first');
+    assert.notEqual(swarm.volume()?.lineage, lineage);
   });
 });
 
@@ -211,6 +218,17 @@ describe('the removal of a volume', () => {
     assert.deepEqual(releaseVolumeRule(swarm.plane.view, 0, 'h2', release), []);
     swarm.plane.apply(releaseVolumeRule(swarm.plane.view, 0, 'h2', { ...release, wasNamed: true }));
     assert.deepEqual([swarm.volume()?.identity, swarm.volume()?.lineage], [undefined, undefined]);
+  });
+
+  it('also counts on a machine that has joined again', () => {
+    const swarm = withDatabase(replicas(1));
+    swarm.setState('h2', 'down');
+    const [id = ''] = swarm.plane.view.services.keys();
+    swarm.plane.apply([{ kind: 'remove', objectKind: 'service', id }]);
+    swarm.plane.apply(
+      releaseVolumeRule(swarm.plane.view, 0, 'h3', { name: 'data', identity: 'first', wasNamed: false }),
+    );
+    assert.deepEqual(removeNode(swarm, 'h2', false), []);
   });
 
   it('is refused while tasks wait for it', () => {
@@ -265,6 +283,20 @@ describe('a drained node', () => {
   });
 });
 
+describe('a job on a volume', () => {
+  it('is not interrupted by a move, which says what it waits for and gives up in the end', () => {
+    const swarm = withDatabase();
+    swarm.create(mounting('import', { mode: { kind: 'replicated-job', replicas: 1 } }));
+    const move = swarm.move('h3');
+    assert.equal(swarm.step(move), 'wait');
+    assert.equal(moveDelayOf(swarm.plane.view, 'data'), 'the job import');
+    assert.deepEqual(beginSwitch(swarm.plane.view, move, 0), []);
+    swarm.agents.run(7 * 3_600_000);
+    assert.equal(swarm.step(move), 'fail');
+    assert.deepEqual(swarm.places(), ['h2', 'h2']);
+  });
+});
+
 describe('a new service with a volume', () => {
   it('waits if only a node that it may not use has the volume', () => {
     const swarm = createSwarm([host('h1', ['data']), host('h2'), host('h3')]);
@@ -281,6 +313,14 @@ describe('a new service with a volume', () => {
     swarm.plane.apply(createVolumeRule(swarm.plane.view, swarm.context(), { spec, node: 'h3' }).changes);
     swarm.agents.run(5_000);
     assert.deepEqual(swarm.places(), ['h3']);
+  });
+
+  it('gets a warning if it is global, and the data is on one node', () => {
+    const warnings = withDatabase().create(mounting('all', { mode: { kind: 'global' } }));
+    assert.match(
+      warnings.join(),
+      /volume data is on h2; the tasks of a global service get a separate, empty one/,
+    );
   });
 
   it('runs only where the volume was created with its storage', () => {

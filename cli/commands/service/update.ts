@@ -146,7 +146,8 @@ export async function prepareScale(context: Context, { reference, replicas }: Sc
 
 async function scaleOne(context: Context, wanted: Scale): Promise<Service> {
   const { before, request } = await prepareScale(context, wanted);
-  const { service } = await context.control().updateService(request);
+  const { service, warnings } = await context.control().updateService(request);
+  for (const warning of warnings) context.terminal.writeError(`Warning: ${warning}\n`);
   const { mode, autoscale } = service.spec;
   const replicas = autoscale !== undefined && 'replicas' in mode ? mode.replicas : wanted.replicas;
   context.terminal.writeOut(`${wanted.reference} scaled to ${replicas}\n`);

@@ -218,7 +218,6 @@ async function restore(
     environment: await readCredentials(flags),
   };
   const result = await untilDone(context, context.control().restoreBackup(request));
-  if (result === undefined) return;
   if (!verify) return printRestored(context, result);
   const { backupId, fileCount } = result;
   const where = request.into === '' ? '' : `, in volume ${result.volume}`;

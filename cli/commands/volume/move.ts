@@ -1,6 +1,8 @@
+import { hasReached, isWanted, type Task } from '../../../lib/domain/objects.ts';
 import { SkepError } from '../../../lib/errors.ts';
 import { mountsNamedVolume } from '../../../lib/services/hidden-volumes.ts';
 import { containersOf } from '../../../lib/services/sidecars.ts';
+import { taskReason } from '../../../lib/services/task-reason.ts';
 import { formatByteSize } from '../../../lib/text/units.ts';
 import type { ClusterVolume } from '../../../proto/messages.ts';
 import type { Context, ControlClient } from '../../context.ts';
@@ -10,12 +12,19 @@ import { awaitDone, type OperationState } from '../await-done.ts';
 import { warnAboutHiddenVolumesOf } from '../hidden-volumes.ts';
 
 /** Returns the progress of a move, such as `copying data, 45% of 1.2GB`. */
-export function movingLine({ volume, name, copiedBytes = 0, totalBytes = 0 }: ClusterVolume): OperationState {
+export function movingLine({
+  volume,
+  name,
+  moveWaitsFor,
+  copiedBytes = 0,
+  totalBytes = 0,
+}: ClusterVolume): OperationState {
   if (volume?.move === undefined) {
     const problem = volume?.lastMove?.problem;
     return { line: problem === undefined ? `${name} has moved` : `${name}: ${problem}`, isDone: true };
   }
   if (volume.move.phase === 'switching') return { line: `starting tasks with ${name} there`, isDone: false };
+  if (moveWaitsFor !== undefined) return { line: `waiting for ${moveWaitsFor}`, isDone: false };
   const percent = totalBytes === 0 ? 0 : Math.min(100, Math.round((copiedBytes / totalBytes) * 100));
   const amount = totalBytes === 0 ? '' : `, ${percent}% of ${formatByteSize(totalBytes)}`;
   return { line: `copying ${name}${amount}`, isDone: false };
@@ -34,11 +43,51 @@ async function findVolume(control: ControlClient, name: string): Promise<Cluster
   return row;
 }
 
+/** How long the command waits for the tasks on the new node, after the volume has moved. */
+const START_TIMEOUT_MS = 10 * 60_000;
+
+function notStarted({ name, nodeName }: ClusterVolume, task: Task, fromNodeId: string): SkepError {
+  const reason = taskReason(task) || `its task is ${task.status.state.toLowerCase()}`;
+  return new SkepError(
+    'FAILED_PRECONDITION',
+    `volume ${name} has moved, but ${task.serviceName} does not run on ${nodeName}: ${reason}`,
+    { help: `correct that, or move the volume back: skep volume move ${name} --to ${fromNodeId}` },
+  );
+}
+
+/** Returns a task that has yet to run with a volume that has moved. Throws if one has failed there instead. */
+async function startingTask(
+  control: ControlClient,
+  row: ClusterVolume,
+  fromNodeId: string,
+): Promise<Task | undefined> {
+  const { services = [], nodeId, volume } = row;
+  if (services.length === 0) return undefined;
+  const serviceReferences = (await control.listServices({})).services
+    .filter(({ spec }) => services.includes(spec.name) && spec.mode.kind === 'replicated')
+    .map(({ id }) => id);
+  if (serviceReferences.length === 0) return undefined;
+  const { tasks } = await control.listTasks({ serviceReferences, nodeReferences: [], desiredRunning: false });
+  const starting = tasks.find((task) => isWanted(task) && !hasReached(task.status.state, 'RUNNING'));
+  const failed = tasks.find(
+    ({ status, statusAppliedAtMs, ...task }) =>
+      task.nodeId === nodeId &&
+      ['FAILED', 'REJECTED'].includes(status.state) &&
+      statusAppliedAtMs >= (volume?.lastMove?.endedAtMs ?? 0),
+  );
+  if (failed !== undefined) throw notStarted(row, failed, fromNodeId);
+  return starting;
+}
+
 /** Moves a volume with its tasks, and waits for the result. Throws if the volume was not moved. */
 async function moveVolume(context: Context, name: string, toNode: string, flags: Flags): Promise<void> {
   const control = context.control();
   await warnAboutHiddenVolumesOf(context, ({ spec }) => mountsNamedVolume(spec.task, name));
-  const { move } = await control.moveVolume({ name, toNode, fromNode: textFlag(flags, 'from') ?? '' });
+  const { move, nodeId: fromNodeId } = await control.moveVolume({
+    name,
+    toNode,
+    fromNode: textFlag(flags, 'from') ?? '',
+  });
   context.terminal.writeOut(`${name}\n`);
   const { volumes } = await control.listClusterVolumes({});
   const ofMove = volumes.filter(({ volume }) => volume?.move?.id === move?.id);
@@ -47,9 +96,18 @@ async function moveVolume(context: Context, name: string, toNode: string, flags:
   }
   if (flags.detach === true) return;
   let row: ClusterVolume | undefined;
+  let deadlineMs: number | undefined;
   const check = async (): Promise<OperationState> => {
     row = await findVolume(control, name);
-    return movingLine(row);
+    const state = movingLine(row);
+    const { move: current, lastMove } = row.volume ?? {};
+    if (current !== undefined || lastMove === undefined || lastMove.problem !== undefined) return state;
+    deadlineMs ??= context.terminal.nowMs() + START_TIMEOUT_MS;
+    const starting = await startingTask(control, row, fromNodeId);
+    if (starting === undefined) return state;
+    if (context.terminal.nowMs() < deadlineMs)
+      return { line: `starting tasks with ${name} there`, isDone: false };
+    throw notStarted(row, starting, fromNodeId);
   };
   await awaitDone(context, { name: 'move', check });
   const problem = row?.volume?.move === undefined ? row?.volume?.lastMove?.problem : undefined;

@@ -1,4 +1,4 @@
-import { UsageError } from '../../../lib/errors.ts';
+import { hasCode, SkepError, UsageError } from '../../../lib/errors.ts';
 import { counted, formatByteSize } from '../../../lib/text/units.ts';
 import type { VolumeProgress } from '../../../proto/backup-messages.ts';
 import type { Context } from '../../context.ts';
@@ -25,25 +25,37 @@ export function copiedLine(doing: string, copiedBytes: number, totalBytes: numbe
   return `${doing}, ${percent}% of ${formatByteSize(totalBytes)}`;
 }
 
-/** Prints the progress on standard error when it changes, and returns the result. */
+const AFTER_INTERRUPTION =
+  'the volume has either its old or its new content, and stopped services start again; repeat the command';
+
+/** Prints the progress on standard error when it changes, and returns the result. Throws if there is none. */
 export async function untilDone(
   { terminal }: Context,
   steps: AsyncIterable<VolumeProgress>,
-): Promise<VolumeProgress | undefined> {
+): Promise<VolumeProgress> {
   let shown = '';
-  for await (const step of steps) {
-    if (step.warning !== undefined) terminal.writeError(`Warning: ${step.warning}\n`);
-    if (step.doing === 'done') return step;
-    const line = copiedLine(step.doing, step.copiedBytes, step.totalBytes);
-    if (line !== shown) terminal.writeError(`${line}\n`);
-    shown = line;
+  try {
+    for await (const step of steps) {
+      if (step.warning !== undefined) terminal.writeError(`Warning: ${step.warning}\n`);
+      if (step.doing === 'done') return step;
+      const line = copiedLine(step.doing, step.copiedBytes, step.totalBytes);
+      if (line !== shown) terminal.writeError(`${line}\n`);
+      shown = line;
+    }
+  } catch (thrown) {
+    if (shown === '' || !(hasCode(thrown, 'UNAVAILABLE') || hasCode(thrown, 'NOT_LEADER'))) throw thrown;
+    throw new SkepError(thrown.code, `interrupted: ${thrown.message}`, {
+      help: AFTER_INTERRUPTION,
+      cause: thrown,
+    });
   }
-  return undefined;
+  throw new SkepError('UNAVAILABLE', 'interrupted: the leader did not report a result', {
+    help: AFTER_INTERRUPTION,
+  });
 }
 
 /** Prints the name of the restored volume, and tells the user which volume holds the previous content. */
-export function printRestored({ terminal }: Context, result: VolumeProgress | undefined): void {
-  if (result === undefined) return;
+export function printRestored({ terminal }: Context, result: VolumeProgress): void {
   terminal.writeOut(`${result.volume}\n`);
   if (result.backupId !== '') {
     terminal.writeError(

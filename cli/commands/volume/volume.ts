@@ -36,6 +36,7 @@ import {
 import { type Pruned, printPruned } from '../pruned.ts';
 import { addBackup } from './backup.ts';
 import { addMoveVolume } from './move.ts';
+import { volumesOfCluster } from './node-volumes.ts';
 import { addDuringOptions, duringFlag, printRestored, untilDone } from './volume-progress.ts';
 
 /** The timeout is long, because the daemon measures and removes all data before it answers. */
@@ -63,8 +64,15 @@ async function createInCluster(context: Context, name: string, flags: Flags): Pr
     throw new UsageError('--driver cannot be combined with --node or --scope', help);
   }
   const labels = parseLabels('label', listFlag(flags, 'label'));
+  const folders = (await volumesOfCluster(context)).filter((row) => row.name === name && row.nodeId !== '');
   const volume = await context.control().createClusterVolume({ spec: { name, labels, scope }, node });
   context.terminal.writeOut(`${volume.spec.name}\n`);
+  if (scope === 'each-node' || folders.length === 0 || folders.some(({ nodeId }) => nodeId === volume.nodeId))
+    return;
+  const others = folders.map(({ nodeName }) => nodeName).join(', ');
+  context.terminal.writeError(
+    `Warning: volume ${name} is new and empty; to use the folder of ${others} instead: skep volume adopt ${name} --node NODE\n`,
+  );
 }
 
 async function create(context: Context, name: string, flags: Flags): Promise<void> {
@@ -294,7 +302,7 @@ function addSnapshots(parent: SkepCommand, context: Context): void {
       during: duringFlag(flags) ?? 'run',
     } as const;
     const result = await untilDone(context, context.control().snapshotVolume(request));
-    if (result !== undefined) terminal.writeOut(`${result.volume}\n`);
+    terminal.writeOut(`${result.volume}\n`);
   });
 
   const listCommand = addListOptions(
@@ -355,12 +363,13 @@ interface VolumeRow {
   readonly status: string;
 }
 
-function statusOf({ volume, nodeId, nodeState, lostBecause }: ClusterVolume): string {
+function statusOf({ volume, nodeId, nodeState, lostBecause, hasRejoined }: ClusterVolume): string {
+  if (hasRejoined === true) return `waits for skep node rm ${volume?.nodeId}`;
   if (volume?.spec.scope === 'each-node') return 'one on each node';
   if (lostBecause !== undefined) return `lost: ${lostBecause}`;
   if (volume?.move !== undefined && volume.nodeId === nodeId) return 'moving';
   if (volume !== undefined && nodeId === '') return 'the first task decides its node';
-  if (isOtherFolder(volume, nodeId)) return 'another folder of this name, not used by services';
+  if (isOtherFolder(volume, nodeId)) return 'another folder with this name';
   return nodeState === undefined || nodeState === 'ready' ? '' : `node is ${nodeState}`;
 }
 

@@ -133,6 +133,22 @@ function sharingWarnings(
     );
 }
 
+/** A global service uses the folder of each node, even if the volume has its data on one of them. */
+function globalWarnings(view: StoreView, { task }: ServiceSpec): readonly string[] {
+  const constraints = parseConstraints(task.placement.constraints);
+  return oneNodeVolumes(view, task).flatMap(({ id, nodeId }) => {
+    const owner = view.nodes.get(nodeId);
+    const isElsewhere = [...view.nodes.values()].some(
+      (node) => node !== owner && nodeMatches(constraints, node),
+    );
+    return owner === undefined || !isElsewhere
+      ? []
+      : [
+          `volume ${id} is on ${nodeName(owner)}; the tasks of a global service get a separate, empty one on each other node`,
+        ];
+  });
+}
+
 /** A task of a global service cannot go to the nodes that have the storage. */
 function storageWarnings(view: StoreView, spec: ServiceSpec): readonly string[] {
   const constraints = parseConstraints(spec.task.placement.constraints);
@@ -179,7 +195,7 @@ export function volumeWarnings(
   created: readonly Volume[],
 ): readonly string[] {
   const { spec } = service;
-  if (isPerNode(spec.mode)) return storageWarnings(view, spec);
+  if (isPerNode(spec.mode)) return [...globalWarnings(view, spec), ...storageWarnings(view, spec)];
   return [
     ...placementWarnings(view, spec),
     ...sharingWarnings(view, spec, before?.spec),
@@ -196,6 +212,14 @@ export function volumeWaitReason(view: StoreView, task: Task): string | undefine
     const obstacle = hasStarted ? undefined : volumeObstacle(view, volume, task.spec);
     if (obstacle !== undefined) return obstacle;
     const node = view.nodes.get(volume.nodeId);
+    if (
+      node?.status.state === 'ready' &&
+      node.spec.availability !== 'active' &&
+      task.nodeId === '' &&
+      volume.move === undefined
+    ) {
+      return `volume ${volume.id} is on ${nodeName(node)}, which accepts no tasks: skep volume move ${volume.id} --to NODE, or skep node update --availability active ${nodeName(node)}`;
+    }
     if (node === undefined || node.status.state === 'ready' || ![node.id, ''].includes(task.nodeId)) continue;
     const advice = node.status.state === 'down' ? `; ${downNodeAdvice(view, volume)}` : '';
     return `waiting for node ${nodeName(node)}, which is ${node.status.state}: it has volume ${volume.id}${advice}`;

@@ -73,7 +73,11 @@ export function releaseVolumeRule(
   { name, identity, wasNamed }: Omit<ReleaseVolumeRequest, 'sessionId'>,
 ): readonly Change[] {
   const volume = view.volumes.get(name);
-  if (volume?.nodeId !== nodeId || (volume.identity ?? identity) !== identity) return [];
+  // The identity also counts on another node: the machine may have joined again under a new ID.
+  const isData = volume?.identity === undefined ? volume?.nodeId === nodeId : volume.identity === identity;
+  const isOwnerUp =
+    volume?.nodeId !== nodeId && view.nodes.get(volume?.nodeId ?? '')?.status.state === 'ready';
+  if (volume === undefined || !isData || isOwnerUp) return [];
   if (servicesMounting(view, name).length === 0) return [{ kind: 'remove', objectKind: 'volume', id: name }];
   if (!wasNamed) return [];
   return [{ kind: 'put', object: newVolume(nowMs, { ...volume.spec, scope: 'one-node' }) }];

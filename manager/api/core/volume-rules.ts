@@ -257,6 +257,9 @@ export function listClusterVolumes(view: StoreView): readonly ClusterVolume[] {
       users: node === undefined ? [] : tasksUsing(view, name, node.id),
       ...(volume === undefined ? {} : { volume }),
       services: servicesOfName(view, name).map((spec) => spec.name),
+      ...(volume !== undefined && node !== undefined && twinNodeOf(view, volume) === node
+        ? { hasRejoined: true }
+        : {}),
       ...(lostBecause === undefined ? {} : { lostBecause }),
       ...(onlyCopies.get(node?.id ?? '')?.includes(name) === true ? { isOnlyCopy: true } : {}),
     });

@@ -125,8 +125,12 @@ async function makeBackup(context: BackupContext, backup: Backup, run: BackupRun
   try {
     if (before !== '' || during !== 'run') await call(prepareBackup, order, 'copying');
     const reason = `volume ${volume} is being backed up`;
+    const onJob = (job: string) =>
+      reportProgress(`waiting for job ${job}`)({ copiedBytes: 0, totalBytes: 0 });
     const resume =
-      during === 'stop' ? await stopServices({ volume, id: run.id, reason, signal }) : async () => undefined;
+      during === 'stop'
+        ? await stopServices({ volume, id: run.id, reason, onJob, signal })
+        : async () => undefined;
     const outcome = await call(make, order, 'copying').finally(resume);
     const { backupId, totalBytes, fileCount, warning, lineage } = outcome;
     const problem = await call(removeBackups, removal, 'removing old backups').then(

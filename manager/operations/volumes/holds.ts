@@ -1,6 +1,13 @@
-import { SkepError } from '../../../lib/errors.ts';
+import { SkepError, toCancellation } from '../../../lib/errors.ts';
 import { until } from '../../../platform/until.ts';
-import { beginHold, endHolds, serviceUsingVolume } from '../../store/core/volume-holds.ts';
+import { commit } from '../../api/control-api.ts';
+import {
+  beginHold,
+  endHolds,
+  jobUsingVolume,
+  requireRestartable,
+  serviceUsingVolume,
+} from '../../store/core/volume-holds.ts';
 import type { StoreView } from '../../store/store.ts';
 import { type RunnerOptions, startRunner } from '../runner.ts';
 
@@ -15,6 +22,10 @@ export interface Stopping {
   readonly id: string;
   /** Why the tasks stop: `volume data is being restored`. */
   readonly reason: string;
+  /** The node where the tasks start afterwards; absent = that of the volume. */
+  readonly nodeId?: string;
+  /** Called if the services keep running until this job has ended. */
+  readonly onJob?: (name: string) => void;
   readonly signal: AbortSignal;
 }
 
@@ -25,6 +36,32 @@ export interface Holds {
    */
   stopServices(stopping: Stopping): Promise<() => Promise<void>>;
   close(): void;
+}
+
+/** Holds the volume once no job runs on it. The services continue until then, because a job may take long. */
+async function takeHold({ store, clock }: RunnerOptions, stopping: Stopping): Promise<void> {
+  const { volume, id, reason, signal } = stopping;
+  const deadlineMs = clock.nowMs() + MAX_STOP_MS;
+  for (;;) {
+    const job = await commit(store, (view) => {
+      const changes = beginHold(view, volume, id, reason, clock.nowMs());
+      if (changes.length === 0) return { changes, result: undefined };
+      requireRestartable(view, volume, stopping.nodeId ?? view.volumes.get(volume)?.nodeId ?? '');
+      const running = jobUsingVolume(view, volume);
+      return { changes: running === undefined ? changes : [], result: running };
+    });
+    if (job === undefined) return;
+    stopping.onJob?.(job);
+    const timeoutMs = Math.max(0, deadlineMs - clock.nowMs());
+    const hasEnded = () => jobUsingVolume(store.view(), volume) === undefined;
+    if (timeoutMs > 0 && (await until(clock, hasEnded, { watch: store.watch, timeoutMs, signal }))) continue;
+    if (signal.aborted) throw toCancellation(signal);
+    throw new SkepError(
+      'DEADLINE_EXCEEDED',
+      `job ${job} still uses volume ${volume} after ${MAX_STOP_MS / 60_000} minutes; no service was stopped`,
+      { help: 'try again when the job has ended' },
+    );
+  }
 }
 
 /** Keeps services stopped during backups and restores, and ends the holds that nothing needs any more. */
@@ -56,14 +93,14 @@ export function startHolds(options: RunnerOptions): Holds {
 
   return {
     async stopServices(stopping) {
-      const { volume, id, reason } = stopping;
+      const { id } = stopping;
       needed.add(id);
       const release = async (): Promise<void> => {
         needed.delete(id);
         await store.update((view) => endHolds(view, (holdId) => holdId === id)).catch(runner.wake);
       };
       try {
-        await store.update((view) => beginHold(view, volume, id, reason, clock.nowMs()));
+        await takeHold(options, stopping);
         await untilStopped(stopping);
         return release;
       } catch (thrown) {

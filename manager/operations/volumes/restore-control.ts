@@ -14,7 +14,7 @@ import { readerOf, storageOf } from '../../api/core/backup-rules.ts';
 import { findNode } from '../../api/core/references.ts';
 import { isOutOfReach, type NewFolder, replaceFolderRule } from '../../api/core/volume-data-rules.ts';
 import { formatOfNode, requireFormat } from '../../store/core/manager-formats.ts';
-import { requireNodeOfVolume, serviceUsingVolume } from '../../store/core/volume-holds.ts';
+import { jobUsingVolume, requireNodeOfVolume, serviceUsingVolume } from '../../store/core/volume-holds.ts';
 import { holdersOf, identityOn, isOnStorage } from '../../store/core/volume-places.ts';
 import type { StoreView } from '../../store/store.ts';
 import { askNode, type CalledNode, callNode } from '../call-node.ts';
@@ -60,12 +60,17 @@ function requireUnused(
 
 /** Runs the steps while the services of a volume are stopped. The last step is sent when they may start again. */
 async function* whileStopped(
-  { leading, random }: VolumeControlOptions,
+  { store, leading, random }: VolumeControlOptions,
   stopping: Omit<Stopping, 'id'>,
   steps: (holdId: string) => AsyncGenerator<VolumeProgress>,
 ): AsyncGenerator<VolumeProgress> {
   const id = newId(random);
-  yield { ...NO_PROGRESS, doing: 'stopping', volume: stopping.volume };
+  const job = jobUsingVolume(store.view(), stopping.volume);
+  yield {
+    ...NO_PROGRESS,
+    doing: job === undefined ? 'stopping' : `waiting for job ${job}`,
+    volume: stopping.volume,
+  };
   const resume = await leading().volumes.holds.stopServices({ ...stopping, id });
   let last: VolumeProgress | undefined;
   try {
@@ -115,10 +120,11 @@ async function* restore(
   const { volume: name, into, verify, snapshot } = order;
   const target = { ...leading(), nodeId: node.id, signal };
   const steps = () => callWithProgress(target, volumeCopiesMethods.restoreVolume, order, into || name);
+  if (into !== '') requireNewName(store.view(), into);
   if (verify || into !== '') return yield* steps();
   const view = store.view();
   const volume = view.volumes.get(name);
-  const stopping = { volume: name, reason: `volume ${name} is being restored`, signal };
+  const stopping = { volume: name, reason: `volume ${name} is being restored`, nodeId: node.id, signal };
   const isGone = volume !== undefined && isOutOfReach(view, volume);
   if (!isGone) requireSameNode(view, name, node, snapshot);
   // The node refuses this too, but only after the services have stopped.
@@ -151,6 +157,16 @@ function requireChosenNode(view: StoreView, name: string, reader: Node): void {
       help: 'choose its new node with --node',
     },
   );
+}
+
+/** A folder with the name of another node's volume would not be that volume, which the user may expect. */
+function requireNewName(view: StoreView, name: string): void {
+  const volume = view.volumes.get(name);
+  const node = view.nodes.get(volume?.nodeId ?? '');
+  if (volume === undefined || node === undefined || isOutOfReach(view, volume)) return;
+  throw new SkepError('ALREADY_EXISTS', `there already is a volume ${name}, on ${nodeName(node)}`, {
+    help: 'choose another name',
+  });
 }
 
 function requireReady(node: Node): void {
@@ -207,7 +223,7 @@ async function* replaceVolume(
   const replacesData = !isOutOfReach(view, volume);
   const done = { ...NO_PROGRESS, doing: 'done', volume: name };
   if (replacesData && node.id === volume.nodeId) return yield done;
-  const stopping = { volume: name, reason: `volume ${name} gets other data`, signal };
+  const stopping = { volume: name, reason: `volume ${name} gets other data`, nodeId: node.id, signal };
   yield* whileStopped(options, stopping, async function* (holdId) {
     const folder = { name, holdId, empty: request.content === 'empty', isSameData: false, replacesData };
     yield { ...done, former: await useFolder(options, node, folder, signal) };
@@ -237,6 +253,7 @@ export function restoreControl(options: VolumeControlOptions) {
       const node = requireNodeOfVolume(store.view(), volume);
       const into = `${volume}_${name === '' ? `snapshot_${timeStamp(clock.nowMs())}` : name}`;
       requireVolumeName('volume', into);
+      requireNewName(store.view(), into);
       const identity = store.view().volumes.get(volume)?.identity;
       const order = {
         id: '',

@@ -1,5 +1,6 @@
 import type { Volume } from '../../../lib/domain/objects.ts';
 import type { Clock } from '../../../lib/seams.ts';
+import { until } from '../../../platform/until.ts';
 import { FOURTH_FORMAT } from '../../../proto/log-format.ts';
 import type { Call, Handlers } from '../../../proto/method.ts';
 import { type volumeBrokerMethods, volumeMovesMethods } from '../../../proto/services.ts';
@@ -14,6 +15,7 @@ import { askNode, type NodeCallOptions } from '../call-node.ts';
 import { type Runner, startRunner } from '../runner.ts';
 
 const RETRY_MS = 1_000;
+const IDENTIFY_TIMEOUT_MS = 3_000;
 const MAX_QUESTIONS_AT_ONCE = 8;
 
 export interface VolumeBrokerOptions extends Pick<Replica, 'store' | 'readBarrier'> {
@@ -94,4 +96,18 @@ export function startIdentifying(options: NodeCallOptions): Runner {
         run: (signal) => identify(volume, signal),
       })),
   });
+}
+
+/** Resolves when a volume that was just bound to a node has its identity, unless an earlier version prevents that. */
+export async function untilIdentified(
+  { store, clock }: Pick<NodeCallOptions, 'store' | 'clock'>,
+  name: string,
+  signal: AbortSignal,
+): Promise<void> {
+  const isSettled = (): boolean => {
+    const view = store.view();
+    const { nodeId = '', identity } = view.volumes.get(name) ?? {};
+    return identity !== undefined || view.nodes.get(nodeId)?.description?.volumeDetails === undefined;
+  };
+  await until(clock, isSettled, { watch: store.watch, timeoutMs: IDENTIFY_TIMEOUT_MS, signal });
 }

@@ -5,19 +5,27 @@ import { commit } from '../../api/control-api.ts';
 import { moveWarnings } from '../../api/core/backup-rules.ts';
 import { planRemoval, releaseVolumeRule } from '../../api/core/volume-data-rules.ts';
 import { createVolumeRule, listClusterVolumes, moveVolumeRule } from '../../api/core/volume-rules.ts';
+import { moveDelayOf } from '../../orchestrator/volume-moves.ts';
 import { askNode } from '../call-node.ts';
+import { untilIdentified } from './volume-broker.ts';
 import type { VolumeControlOptions } from './volume-operations.ts';
 
-export function volumeControl({ store, leading, clock, random, log }: VolumeControlOptions) {
+export function volumeControl(options: VolumeControlOptions) {
+  const { store, leading, clock, random, log } = options;
   const context = () => ({ nowMs: clock.nowMs(), newId: () => newId(random) });
   return {
     async listClusterVolumes() {
       const { moves } = leading().volumes;
       const volumes = listClusterVolumes(store.view()).map((row) => {
         const isMoving = row.volume?.move !== undefined && row.volume.nodeId === row.nodeId;
-        return isMoving
-          ? { ...row, ...moves.progressOf(row.name), moveWarnings: moveWarnings(store.view(), row.name) }
-          : row;
+        if (!isMoving) return row;
+        const waitsFor = moveDelayOf(store.view(), row.name);
+        return {
+          ...row,
+          ...moves.progressOf(row.name),
+          moveWarnings: moveWarnings(store.view(), row.name),
+          ...(waitsFor === undefined ? {} : { moveWaitsFor: waitsFor }),
+        };
       });
       return { volumes };
     },
@@ -29,6 +37,8 @@ export function volumeControl({ store, leading, clock, random, log }: VolumeCont
         await askNode({ ...leading(), nodeId, signal }, holdingsMethods.createNodeVolume, volumeRequest);
       }
       const volume = await commit(store, (view) => createVolumeRule(view, context(), request));
+      // A backup that follows at once must already belong to this volume.
+      await untilIdentified(options, volume.id, signal);
       log('info', 'Created a volume.', { name: spec.name, nodeId });
       return store.view().volumes.get(volume.id) ?? volume;
     },

@@ -9,6 +9,7 @@ import {
   type Volume,
 } from '../../../lib/domain/objects.ts';
 import { SkepError } from '../../../lib/errors.ts';
+import { isJob } from '../../../lib/services/service-mode.ts';
 import { volumeMounts } from '../../../lib/services/volume-mounts.ts';
 import type { StoreView } from '../store.ts';
 import { holdersOf, servicesMounting, waysOut, whyLost } from './volume-places.ts';
@@ -117,13 +118,34 @@ export function runOfBackup(
   )?.run?.id;
 }
 
-/** Returns a service with a task that has the volume. Tasks on a node that is down do not count: nothing stops them. */
-export function serviceUsingVolume(view: StoreView, name: string): string | undefined {
+/** Returns the services with a task that has the volume. Tasks on a node that is down do not count: nothing stops them. */
+function servicesUsing(view: StoreView, name: string): readonly Service[] {
   const nodeId = view.volumes.get(name)?.nodeId;
   const isUsing = (task: Task): boolean =>
     (nodeId === '' || task.nodeId === nodeId) &&
     hasReached(task.status.state, 'ASSIGNED') &&
     !isTerminal(task.status.state) &&
     (view.nodes.get(task.nodeId)?.status.state ?? 'down') !== 'down';
-  return servicesMounting(view, name).find(({ id }) => view.tasksOfService(id).some(isUsing))?.spec.name;
+  return servicesMounting(view, name).filter(({ id }) => view.tasksOfService(id).some(isUsing));
+}
+
+export function serviceUsingVolume(view: StoreView, name: string): string | undefined {
+  return servicesUsing(view, name)[0]?.spec.name;
+}
+
+/** Returns a job that is running on the volume. Backups and moves wait for it, because it must not be interrupted. */
+export function jobUsingVolume(view: StoreView, name: string): string | undefined {
+  return servicesUsing(view, name).find(({ spec }) => isJob(spec.mode))?.spec.name;
+}
+
+/** Throws if tasks that are stopped now could not start again on the node. */
+export function requireRestartable(view: StoreView, name: string, nodeId: string): void {
+  const node = view.nodes.get(nodeId);
+  const user = serviceUsingVolume(view, name);
+  if (node === undefined || node.spec.availability === 'active' || user === undefined) return;
+  throw new SkepError(
+    'FAILED_PRECONDITION',
+    `service ${user} is not stopped, because it could not start again: ${nodeName(node)} accepts no tasks`,
+    { help: `use --pause for a copy, or first run skep node update --availability active ${nodeName(node)}` },
+  );
 }

@@ -172,5 +172,6 @@ export function withFolder(
   identity: string | undefined,
 ): Volume {
   if (identity === undefined) return { ...volume, nodeId };
-  return { ...volume, nodeId, identity, lineage: volume.lineage ?? identity };
+  // A folder can become the data again later, and must then not continue the backups that were made in between.
+  return { ...volume, nodeId, identity, lineage: volume.lineage ?? `${identity}-${volume.updatedAtMs}` };
 }

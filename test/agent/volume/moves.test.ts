@@ -95,7 +95,7 @@ describe('copying a volume to another node', { skip: reasonToSkip() }, () => {
 
   it('copies all files again after an interrupted copy', async (test) => {
     const { nodes, mountpoint } = await openNodes(test);
-    const unfinished = await nodes.to.receive('data', 'move-1', {});
+    const unfinished = await nodes.to.receive('data', 'move-1', { labels: {}, createdAtMs: 0 });
     for (const [folder, text] of [
       [mountpoint, 'new'],
       [unfinished.mountpoint, 'old'],

@@ -18,6 +18,8 @@ function nodeWithTasks(...looks: readonly (readonly Task[])[]) {
   const node = () => ({ ...sampleNode('node1', 'h1'), spec });
   const control = {
     getNode: async () => node(),
+    listNodes: async () => ({ nodes: [node()] }),
+    listClusterVolumes: async () => ({ volumes: [] }),
     updateNode: async (request: { spec: NodeSpec }) => {
       spec = request.spec;
       return node();

@@ -62,6 +62,8 @@ volumes: {data: {}}
     const control = {
       getService: async () => services[0],
       listClusterVolumes: async () => ({ volumes: [{ name: 'shop_data' }] }),
+      listNodes: async () => ({ nodes: [] }),
+      listServices: async () => ({ services: [] }),
       moveVolume: async (request: unknown) => moves.push(request),
     };
     const context = { control: () => control, terminal: { writeOut: () => undefined } } as unknown as Context;

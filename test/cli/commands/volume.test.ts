@@ -45,6 +45,28 @@ async function outputOf(line: string, input?: string): Promise<string> {
 }
 
 describe('skep volume', () => {
+  it('does not report a restore as done if its result never came', async () => {
+    const step = {
+      doing: 'copying',
+      copiedBytes: 0,
+      totalBytes: 0,
+      volume: 'db',
+      former: '',
+      backupId: '',
+      fileCount: 0,
+    };
+    const control = {
+      async *restoreBackup() {
+        yield step;
+      },
+    };
+    await withDaemon({ control }, async ({ run }) => {
+      const { exitCode, stderr } = await run(['volume', 'backup', 'restore', 'db']);
+      assert.equal(exitCode, 1);
+      assert.match(stderr, /interrupted: .*either its old or its new content.*repeat the command/);
+    });
+  });
+
   it("lists volumes by name, with Docker's columns", async () => {
     assert.equal(await outputOf('volume ls'), 'DRIVER    VOLUME NAME\nlocal     db\nlocal     web\n');
     assert.equal(await outputOf('volume ls -q'), 'db\nweb\n');

@@ -135,6 +135,7 @@ export function openFolders({ disk, deviceOf, events, inputs }: FolderOptions): 
         await work();
       }),
     withTemporary,
+    whatExists: async (name) => (folders.has(name) ? 'all' : 'nothing'),
     moveContent: async (from, to) => void temporaries.set(to, temporaries.get(from) ?? createContent()),
     replace: async (name, record) => {
       if (record.name !== name) {
