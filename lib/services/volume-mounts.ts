@@ -26,6 +26,10 @@ export function volumeMounts(task: TaskSpec): readonly VolumeMount[] {
   return namedMounts(task).filter(({ source }) => !source.includes('{{'));
 }
 
+export function hasVolumeTemplates(task: TaskSpec): boolean {
+  return namedMounts(task).some(({ source }) => source.includes('{{'));
+}
+
 /** Returns the names of the mounted volumes that are folders of a node. One with options may be on shared storage. */
 export function folderVolumeNames(task: TaskSpec): readonly string[] {
   const isFolder = ({ driver }: VolumeMount): boolean =>

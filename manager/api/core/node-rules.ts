@@ -8,7 +8,7 @@ import type { StoreView } from '../../store/store.ts';
 import type { Outcome } from '../rule.ts';
 import { findNode, requireVersion } from './references.ts';
 import { requireSupportedNodeSettings } from './supported-settings.ts';
-import { onlyCopiesOn } from './volume-rules.ts';
+import { onlyCopies } from './volume-rules.ts';
 
 /** Throws when the role cannot be changed; a worker can always become a manager. */
 function checkRoleChange(view: StoreView, node: Node, role: NodeRole): void {
@@ -62,7 +62,7 @@ export function removeNodeRule(
       { help: 'run skep swarm leave on it first, or remove it with --force' },
     );
   }
-  const lostVolumes = onlyCopiesOn(view, node);
+  const lostVolumes = [...(onlyCopies(view).get(node.id) ?? [])].sort();
   if (lostVolumes.length > 0 && !force) {
     const noun = lostVolumes.length === 1 ? 'volume' : 'volumes';
     throw failedPrecondition(

@@ -4,15 +4,16 @@ import {
   isTerminal,
   isWanted,
   type Node,
-  type ServiceSpec,
+  type Service,
   type Volume,
   type VolumeMove,
 } from '../../../lib/domain/objects.ts';
 import { failedPrecondition, invalidArgument, notFound, SkepError } from '../../../lib/errors.ts';
 import { taskName } from '../../../lib/identifiers.ts';
+import { groupBy } from '../../../lib/lists.ts';
 import { nodeMatches, parseConstraints } from '../../../lib/placement/placement.ts';
 import { isPerNode } from '../../../lib/services/service-mode.ts';
-import { mayMount } from '../../../lib/services/volume-mounts.ts';
+import { hasVolumeTemplates, mayMount, volumeMounts } from '../../../lib/services/volume-mounts.ts';
 import { requireLabels, requireVolumeName } from '../../../lib/validation/name.ts';
 import { THIRD_FORMAT } from '../../../proto/log-format.ts';
 import type {
@@ -217,34 +218,52 @@ function requireSuitableNode(view: StoreView, name: string, to: Node): void {
   }
 }
 
-/** Returns the services that mount a volume with this name, also through a template. */
-export function servicesOfName(
-  { services }: Pick<StoreView, 'services'>,
-  name: string,
-): readonly ServiceSpec[] {
-  return [...services.values()].flatMap(({ spec }) => (mayMount(spec, name) ? [spec] : []));
+/** Returns a function that finds the services that mount a volume with a name, also through a template. */
+export function createMountLookup({
+  services,
+}: Pick<StoreView, 'services'>): (name: string) => readonly Service[] {
+  const all = [...services.values()];
+  const mounts = all.flatMap((service) =>
+    volumeMounts(service.spec.task).map(({ source }) => ({ source, service })),
+  );
+  const bySource = groupBy(mounts, ({ source }) => source);
+  const withTemplates = all.filter(({ spec }) => hasVolumeTemplates(spec.task));
+  return (name) => [
+    ...new Set([
+      ...(bySource.get(name) ?? []).map(({ service }) => service),
+      ...withTemplates.filter(({ spec }) => mayMount(spec, name)),
+    ]),
+  ];
 }
 
-/** Returns the volumes whose data would be lost with the node. */
-export function onlyCopiesOn(view: StoreView, node: Node): readonly string[] {
-  const tracked = [...view.volumes.values()].filter(
-    (volume) =>
-      volume.nodeId === node.id &&
-      whyLost(view, volume) === undefined &&
-      twinNodeOf(view, volume) === undefined,
+/** Returns the volumes whose data would be lost with a node, by the ID of the node. */
+export function onlyCopies(
+  view: StoreView,
+  servicesOf = createMountLookup(view),
+): ReadonlyMap<string, ReadonlySet<string>> {
+  const found = new Map<string, Set<string>>();
+  const add = (nodeId: string, name: string) =>
+    found.set(nodeId, (found.get(nodeId) ?? new Set<string>()).add(name));
+  for (const volume of view.volumes.values()) {
+    const hasData = volume.nodeId !== '' && whyLost(view, volume) === undefined;
+    if (hasData && twinNodeOf(view, volume) === undefined) add(volume.nodeId, volume.id);
+  }
+  const folders = [...view.nodes.values()].flatMap((node) =>
+    (node.description?.volumes ?? []).map((name) => ({ node, name })),
   );
-  const others = (node.description?.volumes ?? []).filter((name) => {
+  for (const [name, [folder, ...others]] of groupBy(folders, (each) => each.name)) {
     const volume = view.volumes.get(name);
-    if (volume !== undefined && (volume.nodeId !== '' || volume.spec.scope === 'each-node')) return false;
-    const isMounted = servicesOfName(view, name).some(({ mode }) => !isPerNode(mode));
-    return isMounted && !isOnStorage(node, name) && holdersOf(view, name).length === 1;
-  });
-  return [...tracked.map(({ id }) => id), ...others].sort();
+    const isDecided = volume !== undefined && (volume.nodeId !== '' || volume.spec.scope === 'each-node');
+    if (isDecided || folder === undefined || others.length > 0 || isOnStorage(folder.node, name)) continue;
+    if (servicesOf(name).some(({ spec }) => !isPerNode(spec.mode))) add(folder.node.id, name);
+  }
+  return found;
 }
 
 export function listClusterVolumes(view: StoreView): readonly ClusterVolume[] {
   const rows: ClusterVolume[] = [];
-  const onlyCopies = new Map([...view.nodes.values()].map((node) => [node.id, onlyCopiesOn(view, node)]));
+  const servicesOf = createMountLookup(view);
+  const endangered = onlyCopies(view, servicesOf);
   const add = (name: string, node: Node | undefined): void => {
     const volume = view.volumes.get(name);
     const isOfRecord = volume !== undefined && (node === undefined || node.id === volume.nodeId);
@@ -256,12 +275,12 @@ export function listClusterVolumes(view: StoreView): readonly ClusterVolume[] {
       ...(node === undefined ? {} : { nodeState: node.status.state }),
       users: node === undefined ? [] : tasksUsing(view, name, node.id),
       ...(volume === undefined ? {} : { volume }),
-      services: servicesOfName(view, name).map((spec) => spec.name),
+      services: servicesOf(name).map(({ spec }) => spec.name),
       ...(volume !== undefined && node !== undefined && twinNodeOf(view, volume) === node
         ? { hasRejoined: true }
         : {}),
       ...(lostBecause === undefined ? {} : { lostBecause }),
-      ...(onlyCopies.get(node?.id ?? '')?.includes(name) === true ? { isOnlyCopy: true } : {}),
+      ...(endangered.get(node?.id ?? '')?.has(name) === true ? { isOnlyCopy: true } : {}),
     });
   };
   for (const node of view.nodes.values()) {

@@ -6,7 +6,7 @@ import type { Call, Handlers } from '../../../proto/method.ts';
 import { type volumeBrokerMethods, volumeMovesMethods } from '../../../proto/services.ts';
 import { commit } from '../../api/control-api.ts';
 import { claimVolumesRule, releaseVolumeRule } from '../../api/core/volume-data-rules.ts';
-import { servicesOfName } from '../../api/core/volume-rules.ts';
+import { createMountLookup } from '../../api/core/volume-rules.ts';
 import { commonFormat } from '../../store/core/manager-formats.ts';
 import { withFolder } from '../../store/core/volume-places.ts';
 import type { Replica } from '../../store/replica.ts';
@@ -40,9 +40,10 @@ export function volumeBrokerHandlers(options: VolumeBrokerOptions): Handlers<typ
     async findVolumeServices({ sessionId, names }, call) {
       nodeIdOf(sessionId, call);
       await readBarrier();
+      const servicesOf = createMountLookup(store.view());
       const volumes = names.map((name) => ({
         name,
-        services: servicesOfName(store.view(), name).map((spec) => spec.name),
+        services: servicesOf(name).map(({ spec }) => spec.name),
       }));
       return { volumes: volumes.filter(({ services }) => services.length > 0) };
     },

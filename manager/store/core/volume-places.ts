@@ -94,7 +94,7 @@ export function isOnStorage({ description }: Node, name: string): boolean {
 /** Returns another node that has the very folder of a volume, as after its machine has joined again. */
 export function twinNodeOf(view: Nodes, { id, nodeId, identity }: Volume): Node | undefined {
   if (identity === undefined) return undefined;
-  return holdersOf(view, id).find((node) => node.id !== nodeId && identityOn(node, id) === identity);
+  return [...view.nodes.values()].find((node) => node.id !== nodeId && identityOn(node, id) === identity);
 }
 
 /** Returns why the data of a volume is gone; undefined if its node has it, even a node that is down. */
