@@ -90,7 +90,7 @@ async function remove(context: Context, text: string, flags: Flags): Promise<voi
       .catch((thrown: unknown) => {
         if (!force) throw thrown;
       });
-    printLost(context, removed, await cluster.control().removeNode({ reference: nodeId, force: true }));
+    await printLost(context, removed, await cluster.control().removeNode({ reference: nodeId, force: true }));
   }
   const { [removed]: _, ...nodeIds } = saved.nodeIds ?? {};
   await saveCluster(context, name, {

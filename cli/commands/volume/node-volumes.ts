@@ -54,14 +54,19 @@ export async function warnOfDrain(context: Context, nodeId: string, hasDeadline:
 }
 
 /** Tells the user which volumes were lost with a removed node. */
-export function printLost(
-  { terminal }: Context,
+export async function printLost(
+  context: Context,
   node: string,
   { lostVolumes = [] }: RemoveNodeResponse,
-): void {
+): Promise<void> {
+  if (lostVolumes.length === 0) return;
+  // The names matter more than the advice, so they are printed even if the leader is gone now.
+  const rows = await volumesOfCluster(context).catch(() => undefined);
   for (const name of lostVolumes) {
-    terminal.writeError(
-      `Warning: volume ${name} is lost with ${node}: restore it with skep volume backup restore ${name} --node NODE, or accept an empty one with skep volume reset ${name} --node NODE\n`,
-    );
+    const isTracked = rows?.some((row) => row.name === name && row.lostBecause !== undefined) ?? true;
+    const effect = isTracked
+      ? `restore it with skep volume backup restore ${name} --node NODE, or accept an empty one with skep volume reset ${name} --node NODE`
+      : 'each node has a separate volume with this name, so its tasks start with an empty one';
+    context.terminal.writeError(`Warning: volume ${name} is lost with ${node}: ${effect}\n`);
   }
 }

@@ -129,7 +129,7 @@ function sharingWarnings(
     .filter(({ id }) => written.includes(id))
     .map(
       ({ id }) =>
-        `${maxReplicasOf(spec)} tasks will write to the same volume ${id} on one node, which destroys the data of most databases; for a volume for each task, mount source=${id}-{{.Task.Slot}}`,
+        `${maxReplicasOf(spec)} tasks will write to the same volume ${id} on one node, which destroys the data of most databases; for several database servers, create a service and a volume for each`,
     );
 }
 
