@@ -168,7 +168,9 @@ export async function makeBackup(
       throw thrown;
     }
     const { id: backupId, totalBytes, fileCount, missesFiles } = made;
-    const warning = [missingBackupWarning(snapshots, order.expected), missesFiles ? MISSED_FILES : undefined]
+    // A run that a new leader repeats may have removed the previous backup itself.
+    const missing = earlier === undefined ? missingBackupWarning(snapshots, order.expected) : undefined;
+    const warning = [missing, missesFiles ? MISSED_FILES : undefined]
       .filter((text) => text !== undefined)
       .join('; ');
     return { backupId, totalBytes, fileCount, lineage, ...(warning === '' ? {} : { warning }) };

@@ -131,6 +131,15 @@ describe('a backup', { skip: reasonToSkip(), concurrency: 2 }, () => {
     assert.deepEqual(readdirSync(storage.to), []);
   });
 
+  it('warns that the previous one is gone, unless its own run has removed that', async (test) => {
+    const { backUp, keepOne } = await openNode(test);
+    const expected = { id: (await backUp()).backupId };
+    await backUp({ id: 'repeated', expected });
+    await keepOne();
+    assert.equal((await backUp({ id: 'repeated', expected })).warning, undefined);
+    assert.match((await backUp({ expected })).warning ?? '', /no longer has the previous backup/);
+  });
+
   it('of release 7c07d153 is listed, restored and pruned, and those of earlier volumes are kept', async (test) => {
     const { place, copies, storage, env, backUp, restore, list, keepOne } = await openNode(test);
     const options = { env: { ...env, TZ: 'UTC' }, cwd: dirname(place.data('data')) };
