@@ -12,8 +12,11 @@ import {
   replaceFolderRule,
 } from '../../manager/api/core/volume-data-rules.ts';
 import { createVolumeRule, listClusterVolumes } from '../../manager/api/core/volume-rules.ts';
+import { startHolds } from '../../manager/operations/volumes/holds.ts';
 import { beginSwitch, moveDelayOf } from '../../manager/orchestrator/volume-moves.ts';
 import { beginHold, endHolds } from '../../manager/store/core/volume-holds.ts';
+import type { Store } from '../../manager/store/store.ts';
+import { systemClock } from '../../platform/system-clock.ts';
 import { LOG_FORMAT } from '../../proto/log-format.ts';
 import { createSwarm, host, mounting } from './volume-swarm.ts';
 
@@ -396,5 +399,17 @@ describe('a volume of an earlier version', () => {
     swarm.update('db', mounting('db'));
     swarm.agents.run(60_000);
     assert.match(reasons(swarm), /several nodes have a volume data/);
+  });
+});
+
+describe('the wait for the services of a volume to stop', () => {
+  it('ends when the manager no longer leads', { timeout: 30_000 }, async (test) => {
+    const { view } = withDatabase().plane;
+    const update = async (decide: (current: typeof view) => unknown) => void decide(view);
+    const store = { view: () => view, update, watch: () => () => undefined };
+    const holds = startHolds({ store: store as unknown as Store, clock: systemClock, log: () => undefined });
+    const stopped = holds.stopServices({ volume: 'data', id: 'hold', reason: '', signal: test.signal });
+    holds.close();
+    await assert.rejects(stopped, /the leader changed while the services of volume data were stopping/);
   });
 });

@@ -68,6 +68,7 @@ async function takeHold({ store, clock }: RunnerOptions, stopping: Stopping): Pr
 export function startHolds(options: RunnerOptions): Holds {
   const { store, clock } = options;
   const needed = new Set<string>();
+  const term = new AbortController();
   const endStale = (view: StoreView) =>
     endHolds(view, (id) => !needed.has(id) && ![...view.backups.values()].some(({ run }) => run?.id === id));
   const runner = startRunner(options, {
@@ -82,9 +83,14 @@ export function startHolds(options: RunnerOptions): Holds {
 
   async function untilStopped({ volume, signal }: Stopping): Promise<void> {
     const user = () => serviceUsingVolume(store.view(), volume);
-    await until(clock, () => user() === undefined, { watch: store.watch, timeoutMs: MAX_STOP_MS, signal });
+    const limits = { timeoutMs: MAX_STOP_MS, signal: AbortSignal.any([signal, term.signal]) };
+    await until(clock, () => user() === undefined, { watch: store.watch, ...limits });
     if (signal.aborted) {
       throw new SkepError('CANCELLED', `cancelled while the services of volume ${volume} were stopping`);
+    }
+    if (term.signal.aborted) {
+      const problem = `the leader changed while the services of volume ${volume} were stopping`;
+      throw new SkepError('UNAVAILABLE', problem, { help: 'the volume is unchanged; try again' });
     }
     if (user() === undefined) return;
     const problem = `service ${user()} did not stop within ${MAX_STOP_MS / 60_000} minutes`;
@@ -100,7 +106,7 @@ export function startHolds(options: RunnerOptions): Holds {
         await store.update((view) => endHolds(view, (holdId) => holdId === id)).catch(runner.wake);
       };
       try {
-        await takeHold(options, stopping);
+        await takeHold(options, { ...stopping, signal: AbortSignal.any([stopping.signal, term.signal]) });
         await untilStopped(stopping);
         return release;
       } catch (thrown) {
@@ -108,6 +114,9 @@ export function startHolds(options: RunnerOptions): Holds {
         throw thrown;
       }
     },
-    close: runner.close,
+    close() {
+      term.abort(new SkepError('UNAVAILABLE', 'the leader changed', { help: 'try again' }));
+      runner.close();
+    },
   };
 }
