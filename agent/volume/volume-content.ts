@@ -141,6 +141,9 @@ export function volumeContent(table: VolumeTable) {
     withTemporary: table.disk.withTemporary,
     /** Returns the volume with its identity, and records that a service uses it. */
     identify: (name: string) => serially(name, () => identify(table, name, true)),
+    /** Lets a volume count as created now, so that no older backup without a lineage counts as one of its own. */
+    renew: (name: string) =>
+      serially(name, () => replace(table, name, { ...find(table, name), createdAtMs: table.nowMs() })),
     /**
      * Makes the files that containers see readable at `mountpoint`, and protects the volume from removal, until `end`
      * is called. Throws if the folder is not the expected volume, or its storage cannot be mounted.

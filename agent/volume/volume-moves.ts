@@ -139,7 +139,7 @@ function receiveFolder(
 
 async function identifyVolume(
   { volumes, clock }: VolumeMovesOptions,
-  { name, empty }: IdentifyVolumeRequest,
+  { name, empty, renews }: IdentifyVolumeRequest,
 ): Promise<IdentifiedVolume> {
   const exists = volumes.list().some((volume) => volume.name === name);
   const former = empty && exists ? nameAside(name, 'former', clock) : '';
@@ -151,6 +151,7 @@ async function identifyVolume(
       `volume ${name} of this node is an incomplete copy from a move`,
     );
   }
+  if (renews === true) await volumes.renew(name);
   return { identity: (await volumes.identify(name)).identity, former };
 }
 

@@ -67,3 +67,16 @@ export function backupsToRemove(
   }
   return newestFirst.filter(({ id }) => !kept.has(id)).map(({ id }) => id);
 }
+
+/**
+ * Returns the lineage for data that begins in a folder. It differs each time, because a folder can become the data of a
+ * volume again, and must then not push out the backups that were made in between.
+ */
+export function newLineage(identity: string, atMs: number): string {
+  return `${identity}-${atMs}`;
+}
+
+/** Reports whether the data of a lineage began in this folder. A volume that the managers do not track has no time. */
+export function beganIn(lineage: string | undefined, identity: string | undefined): boolean {
+  return lineage === identity || lineage?.startsWith(`${identity}-`) === true;
+}

@@ -183,7 +183,11 @@ describe('the data of a service', { skip }, () => {
     await manage('run', '--rm', '-v', 'unsaved:/data', 'hello-web:1', 'sh', '-c', 'echo found > /data/log');
     await awaitText(/unsaved +h1 +another folder/, 'volume', 'ls');
     assert.match((await skep(cluster, 'h1', 'volume', 'adopt', 'unsaved', '--node', 'h1')).stderr, /--stop/);
+    const createdAt = async () =>
+      Number(await manage('volume', 'inspect', 'unsaved', '--format', '{{json .createdAtMs}}'));
+    const earlier = await createdAt();
     await manage('volume', 'adopt', 'unsaved', '--node', 'h1', '--stop');
+    assert.ok((await createdAt()) > earlier, 'older backups without a lineage are not its own');
     await awaitLog('h1', 'unsaved', 'found\nstart\n');
   });
 });

@@ -96,7 +96,11 @@ async function useFolder(
   const { identity, former = '' } =
     formatOfNode(node) < FOURTH_FORMAT
       ? {}
-      : await askNode({ ...leading(), nodeId, signal }, volumeMovesMethods.identifyVolume, { name, empty });
+      : await askNode({ ...leading(), nodeId, signal }, volumeMovesMethods.identifyVolume, {
+          name,
+          empty,
+          renews: !folder.isSameData,
+        });
   // Until the node has reported the folder, the volume would count as lost.
   const isReported = () => identityOn(store.view().nodes.get(nodeId) ?? node, name) === identity;
   await until(clock, isReported, { watch: store.watch, timeoutMs: REPORT_TIMEOUT_MS, signal });

@@ -1,3 +1,4 @@
+import { newLineage } from '../../../lib/backups/retention.ts';
 import { nodeName } from '../../../lib/cluster/nodes.ts';
 import { MAX_REPORTED_VOLUMES } from '../../../lib/defaults.ts';
 import type { Node, Service, ServiceMode, Task, TaskSpec, Volume } from '../../../lib/domain/objects.ts';
@@ -172,6 +173,5 @@ export function withFolder(
   identity: string | undefined,
 ): Volume {
   if (identity === undefined) return { ...volume, nodeId };
-  // A folder can become the data again later, and must then not continue the backups that were made in between.
-  return { ...volume, nodeId, identity, lineage: volume.lineage ?? `${identity}-${volume.updatedAtMs}` };
+  return { ...volume, nodeId, identity, lineage: volume.lineage ?? newLineage(identity, volume.updatedAtMs) };
 }

@@ -1,4 +1,4 @@
-import { backupsToRemove } from '../../../../lib/backups/retention.ts';
+import { backupsToRemove, beganIn } from '../../../../lib/backups/retention.ts';
 import type { BackupRetention } from '../../../../lib/domain/objects.ts';
 import { failedPrecondition, SkepError } from '../../../../lib/errors.ts';
 import { counted } from '../../../../lib/text/units.ts';
@@ -94,7 +94,7 @@ export function currentVolumeOf(
     return { lineage: known.lineage ?? known.identity };
   }
   const lineage = known.lineage ?? folder.identity;
-  const isFirst = folder.moveId === undefined && lineage === folder.identity;
+  const isFirst = folder.moveId === undefined && beganIn(lineage, folder.identity);
   return { lineage, folder: { createdAtMs: folder.createdAtMs, isFirst } };
 }
 
