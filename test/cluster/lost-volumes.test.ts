@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import { writeFile } from 'node:fs/promises';
 import { after, before, describe, it } from 'node:test';
 import { execInHost, killDaemon } from '../../cli/playground/playground.ts';
 import { placeOf } from './counting-service.ts';
@@ -89,6 +90,25 @@ describe('the data of a service', { skip }, () => {
     await manage('service', 'rm', 'new');
   });
 
+  it('survives the end of a Compose project whose volume a service has taken over', async () => {
+    const file = `${cluster.folder}/compose.yaml`;
+    await writeFile(
+      file,
+      'name: cp\nservices: {a: {image: "hello-web:1", volumes: ["nm:/n"], stop_grace_period: 0s}}\nvolumes: {nm: {}}\n',
+    );
+    await manage('compose', '-f', file, 'up', '-d');
+    await create('taken', 'cp_nm', '--replicas', '0');
+    assert.match(
+      (await skep(cluster, 'h1', 'compose', '-f', file, 'down', '-v')).stderr,
+      /cp_nm is kept for a service/,
+    );
+    await manage('service', 'rm', 'taken');
+    assert.match(
+      (await skep(cluster, 'h1', 'compose', '-f', file, 'down', '-v')).stderr,
+      /Volume cp_nm +Removed/,
+    );
+  });
+
   it('keeps its task on a drained node, and is found again after the node has joined anew', async () => {
     await manage('volume', 'create', 'kept', '--node', 'h2');
     await create('db', 'kept');
@@ -162,6 +182,9 @@ describe('the data of a service', { skip }, () => {
     }
     await shell('h3', `mkdir -p ${STORAGE}`);
     await manage('volume', 'backup', 'saved', '--to', STORAGE);
+    const unknown = await skep(cluster, 'h1', 'volume', 'backup', 'restore', 'saved', 'zzzz', '--stop');
+    assert.match(unknown.stderr, /^Error: there is no backup zzzz/);
+    assert.equal(await logOf('h3', 'saved'), 'start\n');
     // Like a disk that is moved to another server.
     const archive = `${cluster.folder}/backups.tar`;
     await shell('h3', `tar -C ${STORAGE} -cf ${archive} .`);

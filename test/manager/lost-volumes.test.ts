@@ -132,6 +132,13 @@ describe('a lost volume', () => {
     ]);
   });
 
+  it('can go back to the copy that its last move left', () => {
+    const swarm = withDatabase();
+    report(swarm, worker('h3', { data_moved_20260101: 'a', data_moved_20260202: 'b' }));
+    swarm.setState('h2', 'down');
+    assert.match(reasons(swarm), /skep volume restore data data_moved_20260202,/);
+  });
+
   it('is also one whose node no longer has the folder', () => {
     const swarm = withDatabase(replicas(1));
     swarm.update('db', mounting('db', replicas(0)));

@@ -270,8 +270,14 @@ async function removeNetworks(context: Context, project: string): Promise<void> 
 
 async function removeVolumes(context: Context, project: string): Promise<void> {
   const { volumes } = await context.local().listVolumes({});
-  for (const { name, labels } of volumes) {
+  for (const { name, labels, isNeeded } of volumes) {
     if (ownEntry(labels, LABELS.project) !== project) continue;
+    if (isNeeded === true) {
+      context.terminal.writeError(
+        `Warning: volume ${name} is kept for a service; to remove it: skep volume rm ${name}\n`,
+      );
+      continue;
+    }
     await context.local().removeVolume({ reference: name, force: false }, { timeoutMs: REMOVE_TIMEOUT_MS });
     context.terminal.writeError(`Volume ${name}  Removed\n`);
   }

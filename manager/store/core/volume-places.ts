@@ -115,7 +115,17 @@ export function whyLost({ nodes }: Nodes, volume: Volume): string | undefined {
 export function waysOut(view: Nodes, { id, nodeId }: Volume): string {
   const hasFolder = holdersOf(view, id).some((node) => node.id !== nodeId || node.status.state === 'ready');
   const adopt = hasFolder ? `, use a node's folder with skep volume adopt ${id} --node NODE` : '';
-  return `restore it with skep volume backup restore ${id} --node NODE${adopt}, or accept an empty one with skep volume reset ${id} --node NODE`;
+  const copies = [...view.nodes.values()].flatMap(({ status, description }) =>
+    status.state === 'ready'
+      ? (description?.volumes ?? []).filter((name) => name.startsWith(`${id}_moved_`))
+      : [],
+  );
+  const newest = copies.sort().at(-1);
+  const moved =
+    newest === undefined
+      ? ''
+      : `, go back to the copy from before a move with skep volume restore ${id} ${newest}`;
+  return `restore it with skep volume backup restore ${id} --node NODE${moved}${adopt}, or accept an empty one with skep volume reset ${id} --node NODE`;
 }
 
 /**
