@@ -7,6 +7,7 @@ const NEW_NODE = 'const nodeId = newNodeOf(view, volume);';
 export const VOLUME_BUGS: readonly PlantedBug[] = [
   {
     name: 'starts a task on a volume that a stopping container still has',
+    firstSeed: 2,
     volumeRule: 1,
     replacements: [
       {
@@ -18,6 +19,7 @@ export const VOLUME_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'creates an empty volume after its node was removed',
+    firstSeed: 2,
     volumeRule: 2,
     replacements: [
       {
@@ -29,6 +31,7 @@ export const VOLUME_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'lets the backups of a new volume push out those of an earlier one',
+    firstSeed: 2,
     volumeRule: 4,
     replacements: [
       {
@@ -51,6 +54,7 @@ export const VOLUME_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'restores a backup below the mount of other storage',
+    firstSeed: 11,
     volumeRule: 4,
     replacements: [
       { module: CONTENT, from: 'if (hasStorage(record))', to: 'if (!isPlanted && hasStorage(record))' },
@@ -58,6 +62,11 @@ export const VOLUME_BUGS: readonly PlantedBug[] = [
         module: 'agent/volume/backup/restore-volume',
         from: 'if (hasStorage(volumes.inspect(volume)))',
         to: 'if (!isPlanted && hasStorage(volumes.inspect(volume)))',
+      },
+      {
+        module: 'manager/operations/volumes/restore-control',
+        from: 'if (isOnStorage(node, name))',
+        to: 'if (!isPlanted && isOnStorage(node, name))',
       },
     ],
   },
@@ -74,6 +83,7 @@ export const VOLUME_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'removes the data of a volume instead of a leftover with its name',
+    firstSeed: 44,
     volumeRule: 3,
     replacements: [
       {

@@ -186,6 +186,28 @@ async function pruneWithoutService(user: User, subject: Subject): Promise<void> 
   await Promise.all([prune(user, subject.holder), createSoon]);
 }
 
+/** Removes a folder that only has the name of the volume, while no task protects the real one. */
+async function removeLeftover(user: User, subject: Subject): Promise<void> {
+  await leaveLeftover(user, subject);
+  await whileScaledDown(() => removeVolume(user, { ...subject, holder: subject.machine }))(user, subject);
+}
+
+async function backUpAndRestore(user: User, subject: Subject): Promise<void> {
+  const { clock, chance } = user.world.inputs;
+  if (!(await backUp(user, subject))) return;
+  await pause(clock, chance.below(MAX_WAIT_MS));
+  await restore(user, subject.volume, undefined, true);
+}
+
+/** Gives up on the node of a volume as soon as it is down, although it may return with its tasks still running. */
+async function rescue(user: User, { volume, machine }: Subject): Promise<void> {
+  const { view, repositories, inputs } = user.world;
+  const nodeId = view?.volumes.get(volume)?.nodeId ?? '';
+  if (nodeId === '' || view?.nodes.get(nodeId)?.status.state === 'ready') return;
+  if (repositories.has(volume) && inputs.chance.happens(0.7)) return restore(user, volume, machine, false);
+  return replace(user, machine.volumes.folders.has(volume) ? 'adopt' : 'reset', volume, machine, false);
+}
+
 const often = ({ world }: User): boolean => world.inputs.chance.happens(0.7);
 
 export const SERVICE_COMMANDS: readonly Command[] = [
@@ -196,7 +218,7 @@ export const SERVICE_COMMANDS: readonly Command[] = [
   [3, (user, { holder }) => prune(user, holder)],
   [2, whileScaledDown((user, { holder }) => prune(user, holder))],
   [2, (user, { holder }) => setAvailability(user, holder.nodeId, 'drain')],
-  [1, pruneWithoutService],
+  [2, pruneWithoutService],
   [4, activateNodes],
   [1, leaveAndJoin],
   [4, join],
@@ -212,7 +234,10 @@ export const VOLUME_COMMANDS: readonly Command[] = [
   [3, (user, { volume, machine }) => restore(user, volume, machine, often(user))],
   [2, (user, { volume, machine }) => replace(user, 'reset', volume, machine, often(user))],
   [2, (user, { volume, holder }) => replace(user, 'adopt', volume, holder, often(user))],
-  [3, leaveLeftover],
-  [4, removeVolume],
-  [3, whileScaledDown(removeVolume)],
+  [3, backUpAndRestore],
+  [6, rescue],
+  [2, leaveLeftover],
+  [4, removeLeftover],
+  [3, removeVolume],
+  [2, whileScaledDown(removeVolume)],
 ];

@@ -1,5 +1,6 @@
-import type { StoreObject } from '../../../lib/domain/objects.ts';
+import type { StoreObject, Volume } from '../../../lib/domain/objects.ts';
 import { newId } from '../../../lib/identifiers.ts';
+import { createListeners } from '../../../lib/listeners.ts';
 import { pause } from '../../../platform/system-clock.ts';
 import {
   awaitRecovery,
@@ -55,6 +56,7 @@ export function simulateVolumes(options: VolumeScenario): Promise<SimulationRepo
     devices: new Map(),
     repositories: new Map(),
     view: undefined,
+    volumeChanges: createListeners<[Volume]>(),
     lastRow: 0,
   });
   inputs.watchers.push(watchStore(world));

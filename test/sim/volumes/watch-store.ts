@@ -16,6 +16,7 @@ export function watchStore(
     const { id, nodeId, identity, lineage, move, hold, lastMove } = volume;
     const before = volumes.get(id)?.move;
     volumes.set(id, volume);
+    world.volumeChanges.call(volume);
     inputs.log('debug', 'A volume is stored.', {
       id,
       nodeId,

@@ -1,4 +1,6 @@
 import type { Snapshot } from '../../../agent/volume/backup/core/stored-backups.ts';
+import type { Volume } from '../../../lib/domain/objects.ts';
+import type { Listeners } from '../../../lib/listeners.ts';
 import type { StoreView } from '../../../manager/store/store.ts';
 import type { Cluster } from '../cluster/cluster.ts';
 import type { BackupOracle } from './backup-oracle.ts';
@@ -25,5 +27,7 @@ export interface VolumeWorld extends Cluster {
   readonly counts: Counts;
   /** The newest state that any manager has applied. */
   view: StoreView | undefined;
+  /** Called for each volume that the managers store. */
+  readonly volumeChanges: Listeners<[Volume]>;
   lastRow: number;
 }
