@@ -4,25 +4,22 @@ import { SkepError } from '../../../lib/errors.ts';
 import { newId } from '../../../lib/identifiers.ts';
 import { timeStamp } from '../../../lib/time/stamp.ts';
 import { requireVolumeName } from '../../../lib/validation/name.ts';
-import { until } from '../../../platform/until.ts';
 import type { NodeProgress, RestoreOrder, VolumeProgress } from '../../../proto/backup-messages.ts';
 import { FOURTH_FORMAT } from '../../../proto/log-format.ts';
 import type { ReplaceVolumeRequest } from '../../../proto/messages.ts';
 import type { Handlers, ServerStreamMethod } from '../../../proto/method.ts';
-import { type controlMethods, volumeCopiesMethods, volumeMovesMethods } from '../../../proto/services.ts';
+import { type controlMethods, volumeCopiesMethods } from '../../../proto/services.ts';
 import { readerOf, storageOf } from '../../api/core/backup-rules.ts';
 import { findNode } from '../../api/core/references.ts';
 import { isOutOfReach, type NewFolder, replaceFolderRule } from '../../api/core/volume-data-rules.ts';
 import { formatOfNode, requireFormat } from '../../store/core/manager-formats.ts';
 import { jobUsingVolume, requireNodeOfVolume, serviceUsingVolume } from '../../store/core/volume-holds.ts';
-import { holdersOf, identityOn, isOnStorage } from '../../store/core/volume-places.ts';
+import { holdersOf, isOnStorage } from '../../store/core/volume-places.ts';
 import type { StoreView } from '../../store/store.ts';
 import { askNode, type CalledNode, callNode } from '../call-node.ts';
 import type { Stopping } from './holds.ts';
+import { identifyFolder } from './volume-broker.ts';
 import type { VolumeControlOptions } from './volume-operations.ts';
-
-/** A node reports a new folder to the managers well within this time. */
-const REPORT_TIMEOUT_MS = 2_000;
 
 /** Calls a node, and returns its progress with the volume in the form for users. */
 export async function* callWithProgress<Request>(
@@ -86,24 +83,19 @@ async function* whileStopped(
 
 /** Makes the node's folder the data of the volume. Returns the name of a folder that an empty one has replaced. */
 async function useFolder(
-  { store, leading, clock, log }: VolumeControlOptions,
+  options: VolumeControlOptions,
   node: Node,
   { empty, ...folder }: Omit<NewFolder, 'nodeId' | 'identity'> & { readonly empty: boolean },
   signal: AbortSignal,
 ): Promise<string> {
+  const { store, leading, log } = options;
   const { name } = folder;
   const nodeId = node.id;
+  const request = { name, empty, renews: !folder.isSameData };
   const { identity, former = '' } =
     formatOfNode(node) < FOURTH_FORMAT
       ? {}
-      : await askNode({ ...leading(), nodeId, signal }, volumeMovesMethods.identifyVolume, {
-          name,
-          empty,
-          renews: !folder.isSameData,
-        });
-  // Until the node has reported the folder, the volume would count as lost.
-  const isReported = () => identityOn(store.view().nodes.get(nodeId) ?? node, name) === identity;
-  await until(clock, isReported, { watch: store.watch, timeoutMs: REPORT_TIMEOUT_MS, signal });
+      : await identifyFolder(options, { ...leading(), nodeId, signal }, request);
   await store.update((view) => replaceFolderRule(view, { ...folder, nodeId, identity }));
   log('info', 'A volume got another folder.', { name, nodeId });
   return former;

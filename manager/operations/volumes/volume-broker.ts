@@ -2,19 +2,21 @@ import type { Volume } from '../../../lib/domain/objects.ts';
 import type { Clock } from '../../../lib/seams.ts';
 import { until } from '../../../platform/until.ts';
 import { FOURTH_FORMAT } from '../../../proto/log-format.ts';
+import type { IdentifiedVolume, IdentifyVolumeRequest } from '../../../proto/messages.ts';
 import type { Call, Handlers } from '../../../proto/method.ts';
 import { type volumeBrokerMethods, volumeMovesMethods } from '../../../proto/services.ts';
 import { commit } from '../../api/control-api.ts';
 import { claimVolumesRule, releaseVolumeRule } from '../../api/core/volume-data-rules.ts';
 import { createMountLookup } from '../../api/core/volume-rules.ts';
 import { commonFormat } from '../../store/core/manager-formats.ts';
-import { withFolder } from '../../store/core/volume-places.ts';
+import { identityOn, withFolder } from '../../store/core/volume-places.ts';
 import type { Replica } from '../../store/replica.ts';
 import type { StoreView } from '../../store/store.ts';
-import { askNode, type NodeCallOptions } from '../call-node.ts';
+import { askNode, type CalledNode, type NodeCallOptions } from '../call-node.ts';
 import { type Runner, startRunner } from '../runner.ts';
 
 const RETRY_MS = 1_000;
+/** A node reports a new identity to the managers well within this time. */
 const IDENTIFY_TIMEOUT_MS = 3_000;
 const MAX_QUESTIONS_AT_ONCE = 8;
 
@@ -55,6 +57,24 @@ export function volumeBrokerHandlers(options: VolumeBrokerOptions): Handlers<typ
   };
 }
 
+/** Asks a node for the identity of a folder, and waits until it has also reported it: until then it would count as lost. */
+export async function identifyFolder(
+  { store, clock }: Pick<NodeCallOptions, 'store' | 'clock'>,
+  called: CalledNode,
+  request: IdentifyVolumeRequest,
+): Promise<IdentifiedVolume> {
+  const { nodeId, signal } = called;
+  const answer = await askNode(called, volumeMovesMethods.identifyVolume, request);
+  const isReported = (): boolean => {
+    const view = store.view();
+    const node = view.nodes.get(nodeId);
+    if (node === undefined || commonFormat(view) < FOURTH_FORMAT) return true;
+    return identityOn(node, request.name) === answer.identity;
+  };
+  await until(clock, isReported, { watch: store.watch, timeoutMs: IDENTIFY_TIMEOUT_MS, signal });
+  return answer;
+}
+
 /** Returns the volumes that have a folder on their node, but no identity yet. */
 function unidentified(view: StoreView): readonly Volume[] {
   const found = [...view.volumes.values()].filter(({ id, nodeId, identity }) => {
@@ -72,12 +92,7 @@ function unidentified(view: StoreView): readonly Volume[] {
 export function startIdentifying(options: NodeCallOptions): Runner {
   const { store, tunnels } = options;
   const identify = async ({ id: name, nodeId, version }: Volume, signal: AbortSignal): Promise<void> => {
-    const request = { name, empty: false };
-    const { identity } = await askNode(
-      { tunnels, nodeId, signal },
-      volumeMovesMethods.identifyVolume,
-      request,
-    );
+    const { identity } = await identifyFolder(options, { tunnels, nodeId, signal }, { name, empty: false });
     await store.update((view) => {
       const volume = view.volumes.get(name);
       return volume?.version === version
