@@ -13,7 +13,7 @@ import { isPerNode } from '../../lib/services/service-mode.ts';
 import { waitsForPredecessor } from '../../lib/services/sibling-tasks.ts';
 import { differsBeyondConstraints } from '../store/core/outdated.ts';
 import type { PlacementCheck } from '../store/core/placement-check.ts';
-import { volumeElsewhere, volumeHere } from '../store/core/volume-places.ts';
+import { arrivingVolume, volumeElsewhere, volumeHere } from '../store/core/volume-places.ts';
 import type { StoreView } from '../store/store.ts';
 import type { DependencyCheck } from './dependents.ts';
 import { type Pass, put, type ServicePass, waitsUntil } from './pass.ts';
@@ -101,7 +101,9 @@ export interface MovesContext extends ServicePass {
 export function createMoves(scope: MovesContext): Moves {
   const { view, service, placement } = scope;
   const departureOf = departuresOf(view, service, placement);
-  const turns = createTurns(scope, service.spec.update.parallelism);
+  // No task starts before all have left a volume that moves, so they cannot take turns.
+  const isAtOnce = arrivingVolume(view, service.spec.task) !== undefined;
+  const turns = createTurns(scope, isAtOnce ? 0 : service.spec.update.parallelism);
   let budget: StopBudget | undefined;
   let remainingMoves: number | undefined;
   return {
@@ -131,6 +133,7 @@ export function createMoves(scope: MovesContext): Moves {
       return hasTurn;
     },
     mayBegin() {
+      if (isAtOnce) return true;
       remainingMoves ??= allowedMoves(scope);
       remainingMoves -= 1;
       return remainingMoves >= 0;

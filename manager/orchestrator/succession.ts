@@ -1,6 +1,6 @@
 import { hasReached, isTerminal, type Node, type Service, type Task } from '../../lib/domain/objects.ts';
 import type { OutdatedCheck } from '../store/core/outdated.ts';
-import { exclusiveVolume } from '../store/core/volume-places.ts';
+import { arrivingVolume, exclusiveVolume } from '../store/core/volume-places.ts';
 import type { StoreView } from '../store/store.ts';
 import { isRunning } from './slots.ts';
 import { activePolicy } from './update-progress.ts';
@@ -24,7 +24,7 @@ export function wasPrepared(task: Task): boolean {
 
 /**
  * Reports whether a new task starts while the old tasks still run (start-first). Otherwise the old tasks stop once the
- * new task is prepared. That is always the case when only one task may use a volume.
+ * new task is prepared. That is always the case when only one task may use a volume, and while a volume moves.
  */
 export function startsBeside(
   view: Pick<StoreView, 'volumes'>,
@@ -32,7 +32,7 @@ export function startsBeside(
   others: readonly Task[],
 ): boolean {
   if (activePolicy(service).order !== 'start-first' || !others.some(isRunning)) return false;
-  return exclusiveVolume(view, service.spec) === undefined;
+  return (exclusiveVolume(view, service.spec) ?? arrivingVolume(view, service.spec.task)) === undefined;
 }
 
 export interface SuccessionRules {

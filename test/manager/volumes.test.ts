@@ -118,6 +118,23 @@ describe('a move of a volume', () => {
     assert.deepEqual([swarm.volume()?.nodeId, swarm.volume()?.move], ['h3', undefined]);
   });
 
+  it('stops all tasks that share the volume, whatever their update policy', () => {
+    for (const policy of [{ order: 'start-first' }, { delayMs: 1_000 }] as const) {
+      const swarm = createSwarm([host('h1', ['data']), host('h2'), host('h3')]);
+      const spec = mounting('db', { update: { ...serviceSpec().update, ...policy } });
+      swarm.create(spec);
+      swarm.update('db', { ...spec, mode: { kind: 'replicated', replicas: 2 } });
+      swarm.agents.run(5_000);
+      assert.deepEqual(swarm.places(), ['h1', 'h1']);
+      const move = swarm.move('h3');
+      for (const kind of ['copy', 'finish']) {
+        assert.equal(swarm.step(move), kind);
+        swarm.agents.run(5_000);
+      }
+      assert.deepEqual(swarm.places(), ['h3', 'h3']);
+    }
+  });
+
   it('includes the other volumes of its tasks', () => {
     const swarm = createSwarm();
     const { container, ...task } = mounting('db').task;
