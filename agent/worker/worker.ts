@@ -117,6 +117,8 @@ function updateTask(context: WorkerContext, record: TaskRecord, task: Task): voi
   // A state that only managers set, such as ORPHANED, ends the task.
   if (compareTaskStates(task.status.state, record.status.state) > 0) record.status = task.status;
   if (record.task.version === task.version) return;
+  // Managers that were restored from a backup have forgotten what this node reported since.
+  if (compareTaskStates(task.status.state, record.status.state) < 0) context.report(task.id, record.status);
   record.task = task;
   if (!isWanted(record)) record.cancelImage?.();
   drive(context, record);

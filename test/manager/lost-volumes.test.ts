@@ -139,6 +139,13 @@ describe('a lost volume', () => {
     assert.match(reasons(swarm), /skep volume restore data data_moved_20260202,/);
   });
 
+  it('is also shown by a task that still runs on its deleted folder', () => {
+    const swarm = withDatabase();
+    report(swarm, worker('h2'));
+    assert.deepEqual(swarm.places(), ['h2']);
+    assert.match(reasons(swarm), /volume data is lost/);
+  });
+
   it('is also one whose node no longer has the folder', () => {
     const swarm = withDatabase(replicas(1));
     swarm.update('db', mounting('db', replicas(0)));

@@ -87,6 +87,24 @@ interface ActionProps {
   readonly onClose: () => void;
 }
 
+/** Names the volumes whose data is only on this node. */
+function OnlyCopies({ node, effect }: { readonly node: Node; readonly effect: string }) {
+  const { answer } = useAnswer(
+    (connection) => connection.call('listClusterVolumes', {}),
+    'cluster volumes',
+    [],
+  );
+  const names = (answer?.volumes ?? []).flatMap(({ name, nodeId, isOnlyCopy }) =>
+    nodeId === node.id && isOnlyCopy === true ? [name] : [],
+  );
+  if (names.length === 0) return null;
+  return (
+    <p class="warning">
+      {nodeName(node)} has the only copy of these volumes: {names.join(', ')}. {effect}
+    </p>
+  );
+}
+
 function ChangeAvailability({
   node,
   availability,
@@ -101,7 +119,14 @@ function ChangeAvailability({
       change={{ kind: 'node', node, spec: { ...node.spec, availability } }}
       command={commandLine('skep', 'node', 'update', '--availability', availability, name)}
       onClose={onClose}
-    />
+    >
+      {availability === 'drain' && (
+        <OnlyCopies
+          node={node}
+          effect="Tasks that are bound to a volume stay here and cannot restart, until it is moved."
+        />
+      )}
+    </PlannedChange>
   );
 }
 
@@ -179,6 +204,7 @@ function RemoveNode({ node, onClose }: ActionProps) {
         The node is deleted from the cluster. Only a node that is down can be removed: run{' '}
         <code>skep swarm leave</code> on it first, or switch it off.
       </p>
+      <OnlyCopies node={node} effect="Move or restore them first; only skep node rm --force gives them up." />
     </CallDialog>
   );
 }

@@ -120,6 +120,7 @@ function MoveVolume({ volume: { name, node }, onClose, onDone }: VolumeDialog) {
 }
 
 function RemoveVolume({ volume: { name, node }, onClose, onDone }: VolumeDialog) {
+  const users = byName(useLive().cluster.services).filter(({ volumes }) => volumes.includes(name));
   return (
     <CallDialog
       title={`Remove ${name} from ${node.name}`}
@@ -136,7 +137,23 @@ function RemoveVolume({ volume: { name, node }, onClose, onDone }: VolumeDialog)
         The data of this volume on {node.name} is deleted and cannot be restored. A volume that a container
         uses cannot be removed. Run the command on {node.name}.
       </p>
+      {users.length > 0 && (
+        <p class="warning">
+          {name} is mounted by {shortList(users.map((service) => service.name))}. If this is its data, the
+          next task starts with an empty volume.
+        </p>
+      )}
     </CallDialog>
+  );
+}
+
+function LostVolume({ name, reason }: { readonly name: string; readonly reason: string }) {
+  return (
+    <p class="warning">
+      Volume {name} is lost, because {reason}. Restore it with{' '}
+      <code>skep volume backup restore {name} --node NODE</code>, or accept an empty one with{' '}
+      <code>skep volume reset {name} --node NODE</code>.
+    </p>
   );
 }
 
@@ -170,10 +187,14 @@ export function VolumesView() {
   const nodeNameOf = (id: string): string => cluster.nodes.get(id)?.name ?? id;
   const answers = result.answer ?? [];
   const services = byName(cluster.services);
+  const reported = known.answer?.volumes;
+  const namesOn = ({ id }: NodeRow): readonly string[] =>
+    reported?.flatMap(({ name, nodeId }) => (nodeId === id ? [name] : [])) ??
+    knownVolumes(id, services, groups);
   const listed = answers.flatMap(({ node, volumes, problem }): readonly VolumeOnNode[] =>
     problem === ''
       ? volumes.filter(({ anonymous }) => !anonymous).map((held) => ({ node, name: held.name, held }))
-      : knownVolumes(node.id, services, groups).map((name) => ({ node, name, held: undefined })),
+      : namesOn(node).map((name) => ({ node, name, held: undefined })),
   );
   const usersOf = ({ name }: VolumeOnNode) => services.filter(({ volumes }) => volumes.includes(name));
   const columns: readonly Column<VolumeOnNode>[] = [
@@ -208,10 +229,13 @@ export function VolumesView() {
           <p key={node.id} class={problem === '' ? 'faint' : 'warning'}>
             {problem === ''
               ? `${node.name} has ${total} volumes, of which ${volumes.length} are listed.`
-              : `${problem}. Volumes that services used there are listed without their size.`}
+              : `${problem}. Its last known volumes are listed without their size.`}
           </p>
         );
       })}
+      {reported?.map(({ name, lostBecause }) =>
+        lostBecause === undefined ? null : <LostVolume key={name} name={name} reason={lostBecause} />,
+      )}
       {result.answer !== undefined && listed.length === 0 && (
         <Empty command="skep volume create data">There are no named volumes yet.</Empty>
       )}

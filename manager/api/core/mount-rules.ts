@@ -209,7 +209,7 @@ export function volumeWaitReason(view: StoreView, task: Task): string | undefine
   if (task.slot === 0 || !isWanted(task) || isTerminal(task.status.state)) return undefined;
   const hasStarted = hasReached(task.status.state, 'RUNNING');
   for (const volume of oneNodeVolumes(view, task.spec)) {
-    const obstacle = hasStarted ? undefined : volumeObstacle(view, volume, task.spec);
+    const obstacle = hasStarted && volume.nodeId === '' ? undefined : volumeObstacle(view, volume, task.spec);
     if (obstacle !== undefined) return obstacle;
     const node = view.nodes.get(volume.nodeId);
     if (

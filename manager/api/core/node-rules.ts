@@ -68,7 +68,7 @@ export function removeNodeRule(
     throw failedPrecondition(
       `node "${nodeName(node)}" has the only copy of ${noun} ${lostVolumes.join(', ')}`,
       {
-        help: 'start the node and move its volumes with skep volume move, or remove the node with --force',
+        help: 'start the node and move its volumes with skep volume move; if it is gone, give each other data with skep volume backup restore or skep volume adopt, or remove the node with --force',
       },
     );
   }

@@ -63,6 +63,18 @@ describe('a task whose image is not on the node', () => {
     assert.equal(stored.imageId, ID);
   });
 
+  it('reports its end again to managers that were restored to a time before it', async () => {
+    (await startTask({ version: 5 })).fail(new SkepError('NOT_FOUND', 'no such image'));
+    await until(() => node.last().state === 'REJECTED');
+    assign(taskOf({ version: 9, status: node.last() }));
+    node.reports.length = 0;
+    assign(taskOf({ version: 5 }));
+    assert.deepEqual(
+      node.reports.map(({ state }) => state),
+      ['REJECTED'],
+    );
+  });
+
   it('reports the progress at most once per second', async () => {
     const { reportProgress } = await startTask();
     reportProgress(startMessage);
