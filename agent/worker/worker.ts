@@ -118,7 +118,8 @@ function updateTask(context: WorkerContext, record: TaskRecord, task: Task): voi
   if (compareTaskStates(task.status.state, record.status.state) > 0) record.status = task.status;
   if (record.task.version === task.version) return;
   // Managers that were restored from a backup have forgotten what this node reported since.
-  if (compareTaskStates(task.status.state, record.status.state) < 0) context.report(task.id, record.status);
+  if (compareTaskStates(task.status.state, record.task.status.state) < 0)
+    context.report(task.id, record.status);
   record.task = task;
   if (!isWanted(record)) record.cancelImage?.();
   drive(context, record);
