@@ -1,8 +1,9 @@
 import assert from 'node:assert/strict';
 import { writeFile } from 'node:fs/promises';
 import { after, before, describe, it } from 'node:test';
+import { hostAddress } from '../../cli/playground/core/names.ts';
 import { execInHost, killDaemon } from '../../cli/playground/playground.ts';
-import { placeOf } from './counting-service.ts';
+import { COUNTING, countOn, placeOf } from './counting-service.ts';
 import { awaitUp, bringUp, eventually, requireSkep, skep, skip, type TestCluster } from './test-cluster.ts';
 
 const STORAGE = '/var/lib/skep/kept';
@@ -212,5 +213,35 @@ describe('the data of a service', { skip }, () => {
     await manage('volume', 'adopt', 'unsaved', '--node', 'h1', '--stop');
     assert.ok((await createdAt()) > earlier, 'older backups without a lineage are not its own');
     await awaitLog('h1', 'unsaved', 'found\nstart\n');
+  });
+});
+
+describe('the data of a service after swarm snapshot restore', { skip }, () => {
+  it('waits for a decision if it has moved since the snapshot', async () => {
+    const cluster = await bringUp('rewound', { managers: 1, workers: 2 });
+    const manage = (...words: string[]) => requireSkep(cluster, 'h1', ...words);
+    try {
+      const snapshot = `${cluster.folder}/swarm.backup`;
+      await manage('volume', 'create', 'data', '--node', 'h3');
+      await manage('service', 'create', '--detach', '--name', 'db', ...COUNTING);
+      await awaitUp(cluster, 'db', 1);
+      await manage('swarm', 'snapshot', 'save', snapshot);
+      await manage('service', 'move', 'db', '--to', 'h2');
+      const count = await countOn(cluster, 'h2');
+      await manage('swarm', 'leave', '--force');
+      const address = hostAddress(cluster.state.subnet, 'h1');
+      await manage('swarm', 'snapshot', 'restore', snapshot, '--advertise-addr', address);
+      await eventually('the task waits, and h2 is back', async () => {
+        const text = (await manage('service', 'ps', 'db', '--no-trunc')) + (await manage('volume', 'ls'));
+        return /Pending.*is lost, because h3 no longer has it.*data +h2 +another folder/s.test(text)
+          ? ''
+          : text;
+      });
+      await manage('volume', 'adopt', 'data', '--node', 'h2');
+      assert.equal(await placeOf(cluster, 'db'), 'h2');
+      assert.ok((await countOn(cluster, 'h2')) >= count);
+    } finally {
+      await cluster.close();
+    }
   });
 });
