@@ -7,7 +7,7 @@ const NEW_NODE = 'const nodeId = newNodeOf(view, volume);';
 export const VOLUME_BUGS: readonly PlantedBug[] = [
   {
     name: 'starts a task on a volume that a stopping container still has',
-    firstSeed: 2,
+    firstSeed: 3,
     volumeRule: 1,
     replacements: [
       {
@@ -19,7 +19,7 @@ export const VOLUME_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'creates an empty volume after its node was removed',
-    firstSeed: 2,
+    firstSeed: 6,
     volumeRule: 2,
     replacements: [
       {
@@ -31,7 +31,7 @@ export const VOLUME_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'lets the backups of a new volume push out those of an earlier one',
-    firstSeed: 2,
+    firstSeed: 7,
     volumeRule: 4,
     replacements: [
       {
@@ -54,7 +54,7 @@ export const VOLUME_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'restores a backup below the mount of other storage',
-    firstSeed: 11,
+    firstSeed: 36,
     volumeRule: 4,
     replacements: [
       { module: CONTENT, from: 'if (hasStorage(record))', to: 'if (!isPlanted && hasStorage(record))' },
@@ -83,7 +83,7 @@ export const VOLUME_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'removes the data of a volume instead of a leftover with its name',
-    firstSeed: 44,
+    firstSeed: 49,
     volumeRule: 3,
     replacements: [
       {
