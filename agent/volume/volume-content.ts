@@ -7,8 +7,8 @@ import {
   createMissing,
   find,
   isUsed,
-  recheck,
   removeVolume,
+  requireData,
   runSerially,
   show,
   unmountUnused,
@@ -70,7 +70,7 @@ async function startReading(table: VolumeTable, name: string, { identity, reason
   };
   try {
     const volume = await runSerially(table, name, async () => {
-      await recheck(table, name);
+      await requireData(table, name);
       requireIdentity(find(table, name), identity);
       table.readers.add(reader);
       await table.storage.mount(find(table, name));
@@ -140,7 +140,11 @@ export function volumeContent(table: VolumeTable) {
     /** Calls `work` with a folder on the disk of the volumes, which is removed afterwards. */
     withTemporary: table.disk.withTemporary,
     /** Returns the volume with its identity, and records that a service uses it. */
-    identify: (name: string) => serially(name, () => identify(table, name, true)),
+    identify: (name: string) =>
+      serially(name, async () => {
+        await requireData(table, name);
+        return identify(table, name, true);
+      }),
     /** Lets a volume count as created now, so that no older backup without a lineage counts as one of its own. */
     renew: (name: string) =>
       serially(name, () => replace(table, name, { ...find(table, name), createdAtMs: table.nowMs() })),

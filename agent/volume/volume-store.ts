@@ -24,6 +24,7 @@ import {
   logLeftover,
   recheck,
   removeVolume,
+  requireData,
   runSerially,
   show,
   unmountUnused,
@@ -121,15 +122,7 @@ async function holdVolume(
       help: 'try again when the volume is free',
     });
   }
-  if (!(await recheck(context, name))) {
-    throw new SkepError(
-      'FAILED_PRECONDITION',
-      `the data of volume ${name} has vanished from the disk of the node`,
-      {
-        help: `restore it from a backup, or remove the volume with skep volume rm ${name}`,
-      },
-    );
-  }
+  await requireData(context, name);
   const taskId = anonymous ? user.taskId : '';
   const record = await createMissing(
     context,

@@ -169,6 +169,18 @@ export async function recheck(table: VolumeTable, name: string): Promise<boolean
   return false;
 }
 
+/** Throws if the data of a volume has vanished from the disk. */
+export async function requireData(table: VolumeTable, name: string): Promise<void> {
+  if (await recheck(table, name)) return;
+  throw new SkepError(
+    'FAILED_PRECONDITION',
+    `the data of volume ${name} has vanished from the disk of the node`,
+    {
+      help: `restore it from a backup; to go on without it, run skep volume reset ${name} --node NODE for a service, or else skep volume rm ${name}`,
+    },
+  );
+}
+
 /** Returns what is being done with a volume; undefined if nothing is. */
 export function workOn({ locks, readers }: VolumeTable, name: string): VolumeWork | undefined {
   return [...readers, ...locks].find((work) => work.name === name);

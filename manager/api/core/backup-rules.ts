@@ -159,7 +159,7 @@ export function findBackup(view: Pick<StoreView, 'backups'>, volume: string, to:
   const [backup] = found;
   if (backup === undefined) {
     throw notFound(`volume ${volume} has no backup${to === '' ? '' : ` in ${to}`}`, {
-      help: `skep volume backup ls lists the backups; create one with skep volume backup ${volume} --to STORAGE`,
+      help: `skep volume backup ls lists the backups, and --from STORAGE reads others; create one with skep volume backup ${volume} --to STORAGE`,
     });
   }
   if (found.length === 1) return backup;

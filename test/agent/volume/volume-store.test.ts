@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict';
-import { existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, it } from 'node:test';
+import { setImmediate } from 'node:timers/promises';
 import fc from 'fast-check';
 import { ANONYMOUS_VOLUME_LABEL } from '../../../lib/text/labels.ts';
 import { refusal } from '../../harness/refusal.ts';
@@ -28,6 +29,19 @@ describe('the volumes of a node', { skip }, () => {
       users: [],
     });
     assert.equal(readFileSync(join(volume.mountpoint, 'row'), 'utf8'), 'one');
+  });
+
+  it('lose their identity with their data, and cannot get a new one without it', async (test) => {
+    const place = volumePlace(test);
+    const store = await place.open();
+    await store.create(plain('db'));
+    await store.identify('db');
+    await setImmediate(); // A volume is not checked while a call works on it.
+    rmSync(place.data('db'), { recursive: true });
+    await store.recheck();
+    assert.equal(store.inspect('db').identity, undefined);
+    await assert.rejects(store.identify('db'), /data of volume db has vanished/);
+    await store.remove('db', { force: false });
   });
 
   it('are created only once with the same name', async (test) => {
