@@ -26,14 +26,18 @@ async function write(cluster: NumberCluster, value: number): Promise<void> {
   });
 }
 
-/** Repeats a change of the members while another one is in progress, or until a snapshot exists. */
+/**
+ * Repeats a change of the members while another one is in progress, until a snapshot exists, or until the voters have
+ * answered the leader since its last check of the quorum.
+ */
 async function change(leader: ChildMember, request: Parameters<ChildMember['ask']>[0]): Promise<void> {
   await eventually('a change of the members', async () => {
     try {
       await leader.ask(request);
       return true;
     } catch (thrown) {
-      if (thrown instanceof Error && /try again in a moment/.test(thrown.message)) return undefined;
+      if (thrown instanceof Error && /try again in a moment|not a quorum/.test(thrown.message))
+        return undefined;
       throw thrown;
     }
   });
