@@ -16,9 +16,9 @@ import {
   waitsForNode,
 } from './pass.ts';
 import { firstDesiredState } from './promotion.ts';
+import { isPaused } from './rollout/update-progress.ts';
 import { createTask, groupSlots, type Slot, shutDown, slotPhase, versionToStart } from './slots.ts';
 import { stopSurplus } from './surplus.ts';
-import { isPaused } from './update-progress.ts';
 
 /** Reports whether a node may keep the tasks of a global service: it exists, is up, not drained, and suitable. */
 export function mayKeepGlobalTask(

@@ -17,8 +17,8 @@ import { arrivingVolume, volumeElsewhere, volumeHere } from '../store/core/volum
 import type { StoreView } from '../store/store.ts';
 import type { DependencyCheck } from './dependents.ts';
 import { type Pass, put, type ServicePass, waitsUntil } from './pass.ts';
+import { canStart, isPrepared, startsBeside } from './rollout/succession.ts';
 import { isRunning, type Slot, shutDown } from './slots.ts';
-import { canStart, isPrepared, startsBeside } from './succession.ts';
 
 /**
  * Why a running task must move: its node is drained or no longer satisfies a constraint, its volume moves to another

@@ -25,8 +25,8 @@ import {
   waitsForNode,
   wakeAt,
 } from './pass.ts';
+import { tasksNeededByUpdate } from './rollout/update-progress.ts';
 import { groupSlots, hasStopped, type Slot } from './slots.ts';
-import { tasksNeededByUpdate } from './update-progress.ts';
 
 /**
  * Deletes unneeded tasks: those marked for removal, once stopped, and the oldest ended tasks of each slot beyond the

@@ -5,8 +5,8 @@ import { createPlacementCheck, type PlacementCheck } from '../store/core/placeme
 import type { Decide, DecisionContext, Focus, StoreView } from '../store/store.ts';
 import { type Departure, departuresOf, isStartingSoon, MAX_DRAIN_WAIT_MS } from './leaving.ts';
 import { createPass, existingServices, type Pass, put, toDecision, waitsUntil, wakeAt } from './pass.ts';
+import { isPaused, isUpdating } from './rollout/update-progress.ts';
 import { isRunning } from './slots.ts';
-import { isPaused, isUpdating } from './update-progress.ts';
 
 /** The maximum number of concurrent moves when the service has no update parallelism. */
 const MAX_MOVES = 100;

@@ -5,10 +5,11 @@ import { createOutdatedCheck } from '../store/core/outdated.ts';
 import { createPlacementCheck, type PlacementCheck } from '../store/core/placement-check.ts';
 import type { Decide } from '../store/store.ts';
 import { withDependents } from './dependents.ts';
-import { lanesOf } from './lanes.ts';
 import { departuresOf } from './leaving.ts';
 import { createPass, isFull, type Pass, put, type ServicePass, servicesToCheck, toDecision } from './pass.ts';
 import { firstDesiredState } from './promotion.ts';
+import { lanesOf } from './rollout/lanes.ts';
+import { isPaused } from './rollout/update-progress.ts';
 import {
   createTask,
   groupSlots,
@@ -19,7 +20,6 @@ import {
   versionToStart,
 } from './slots.ts';
 import { slotsToRemove, stopSurplus } from './surplus.ts';
-import { isPaused } from './update-progress.ts';
 
 /** Keeps one task in as many slots as the service has replicas, and marks tasks of removed services for removal. */
 export const decideReplicated: Decide = (view, context, focus) => {

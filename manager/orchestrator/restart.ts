@@ -15,7 +15,6 @@ import { createPlacementCheck } from '../store/core/placement-check.ts';
 import { arrivingVolume, volumeElsewhere, volumeHere } from '../store/core/volume-places.ts';
 import type { Decide, StoreView } from '../store/store.ts';
 import { createDependencyCheck, type DependencyCheck, withDependents } from './dependents.ts';
-import { lanesOf } from './lanes.ts';
 import {
   constraintReason,
   createMoves,
@@ -36,6 +35,9 @@ import {
   wakeAt,
 } from './pass.ts';
 import { firstDesiredState, isPortOrAddressTaken, promotionAtMs } from './promotion.ts';
+import { lanesOf } from './rollout/lanes.ts';
+import { isPrepared, startsBeside, wasPrepared } from './rollout/succession.ts';
+import { isUpdating } from './rollout/update-progress.ts';
 import {
   createTask,
   groupSlots,
@@ -46,8 +48,6 @@ import {
   slotKeyOf,
   type TaskVersion,
 } from './slots.ts';
-import { isPrepared, startsBeside, wasPrepared } from './succession.ts';
-import { isUpdating } from './update-progress.ts';
 
 /**
  * Replaces tasks that ended, or whose node is down, removed or drained, according to their restart policy, and promotes

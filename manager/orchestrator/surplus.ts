@@ -3,8 +3,8 @@ import type { StopBudget } from '../../lib/services/disruption-budget.ts';
 import { waitsForPredecessor } from '../../lib/services/sibling-tasks.ts';
 import { reportBudgetWait } from './leaving.ts';
 import { type Pass, put } from './pass.ts';
+import { isPrepared, isSuccessorOf, type SuccessionRules } from './rollout/succession.ts';
 import { isRunning, type Slot, shutDown } from './slots.ts';
-import { isPrepared, isSuccessorOf, type SuccessionRules } from './succession.ts';
 
 interface SurplusContext {
   readonly pass: Pass;

@@ -16,7 +16,7 @@ import {
 import type { Decide, Focus, StoreView } from '../store/store.ts';
 import { stoppedByManagers } from './leaving.ts';
 import { createPass, put, remove, toDecision, wakeAt } from './pass.ts';
-import { isPrepared, wasPrepared } from './succession.ts';
+import { isPrepared, wasPrepared } from './rollout/succession.ts';
 
 /**
  * Records the node of each volume: the one where the first task has prepared it. If that node is gone, the volume is

@@ -235,7 +235,7 @@ function followersOf(view: StoreView, { kind, id }: Secret | Config): readonly F
     .sort((left, right) => (left.serviceName < right.serviceName ? -1 : 1));
 }
 
-/** Changes content or labels. orchestrator/file-versions.ts then updates the services that use the newest version. */
+/** Changes content or labels. orchestrator/rollout/file-versions.ts then updates the services that use the newest version. */
 export function updateFileRule(
   view: StoreView,
   context: RuleContext,

@@ -4,7 +4,7 @@ import type { FileKind, FileReference } from '../../../lib/domain/objects.ts';
 import { MAX_CONFIG_BYTES, MAX_SECRET_BYTES } from '../../../lib/services/file-versions.ts';
 import { deployFileRule } from '../../../manager/api/core/file-rules.ts';
 import { fileOfTask } from '../../../manager/dispatcher/core/task-file.ts';
-import { decideFiles } from '../../../manager/orchestrator/file-versions.ts';
+import { decideFiles } from '../../../manager/orchestrator/rollout/file-versions.ts';
 import type { CreateFileRequest } from '../../../proto/messages.ts';
 import { assertRefused, CLUSTER, openApi, PRESENT_CLUSTER } from './api-store.ts';
 import { counter, NOW_MS, serviceSpec, task, taskSpec } from './cluster-samples.ts';

@@ -10,8 +10,8 @@ import {
 import { scaleFromZero } from '../../../lib/services/autoscale.ts';
 import { newDeployment, withoutCommands } from '../../../lib/services/deploy-commands.ts';
 import { volumeMounts } from '../../../lib/services/volume-mounts.ts';
-import { decideDeployCommands } from '../../../manager/orchestrator/deploy-commands.ts';
 import { decideJobs } from '../../../manager/orchestrator/jobs.ts';
+import { decideDeployCommands } from '../../../manager/orchestrator/rollout/deploy-commands.ts';
 import { replaceSpec } from '../../../manager/store/core/service-revisions.ts';
 import {
   CONTROLLERS,

@@ -3,10 +3,10 @@ import type { Change, Service, StoreObject, Task } from '../../../lib/domain/obj
 import { decideConstraints } from '../../../manager/orchestrator/constraint-enforcer.ts';
 import { decideGlobal } from '../../../manager/orchestrator/global.ts';
 import { decideOrphans, decideReaper } from '../../../manager/orchestrator/reaper.ts';
-import { decideReleases } from '../../../manager/orchestrator/releases.ts';
 import { decideReplicated } from '../../../manager/orchestrator/replicated.ts';
 import { decideRestart } from '../../../manager/orchestrator/restart.ts';
-import { decideUpdate } from '../../../manager/orchestrator/update.ts';
+import { decideReleases } from '../../../manager/orchestrator/rollout/releases.ts';
+import { decideUpdate } from '../../../manager/orchestrator/rollout/update.ts';
 import {
   applyChanges,
   type MemoryState,

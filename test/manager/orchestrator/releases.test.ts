@@ -10,7 +10,7 @@ import {
   type TaskState,
 } from '../../../lib/domain/objects.ts';
 import { type LoadWindow, type LoadWindows, RESPONSE_BOUNDS_MS } from '../../../lib/services/load-windows.ts';
-import { decideReleases } from '../../../manager/orchestrator/releases.ts';
+import { decideReleases } from '../../../manager/orchestrator/rollout/releases.ts';
 import { replaceSpec } from '../../../manager/store/core/service-revisions.ts';
 import { nodeDescription } from '../../samples/node.ts';
 import {

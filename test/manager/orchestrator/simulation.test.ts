@@ -15,8 +15,8 @@ import {
 import { minAvailableOf } from '../../../lib/services/disruption-budget.ts';
 import { getsTraffic, isReleasing } from '../../../lib/services/release.ts';
 import { needsGlobalTask } from '../../../manager/orchestrator/global.ts';
+import { decideUpdate } from '../../../manager/orchestrator/rollout/update.ts';
 import { groupSlots, isRunning } from '../../../manager/orchestrator/slots.ts';
-import { decideUpdate } from '../../../manager/orchestrator/update.ts';
 import { createPlacementCheck } from '../../../manager/store/core/placement-check.ts';
 import type { StoreView } from '../../../manager/store/store.ts';
 import {

@@ -1,4 +1,4 @@
-import { DEFAULT_UPDATE_DEADLINE_MS } from '../../lib/defaults.ts';
+import { DEFAULT_UPDATE_DEADLINE_MS } from '../../../lib/defaults.ts';
 import {
   isTerminal,
   isWanted,
@@ -7,17 +7,17 @@ import {
   type ReleaseNumbers,
   type Service,
   type Task,
-} from '../../lib/domain/objects.ts';
-import { taskPlace } from '../../lib/identifiers.ts';
-import { ingressOf } from '../../lib/ingress/ingress.ts';
-import { isSameData } from '../../lib/same-data.ts';
+} from '../../../lib/domain/objects.ts';
+import { taskPlace } from '../../../lib/identifiers.ts';
+import { ingressOf } from '../../../lib/ingress/ingress.ts';
+import { isSameData } from '../../../lib/same-data.ts';
 import {
   LOAD_WINDOW_MS,
   type LoadWindow,
   requestsSince,
   responseTimeMs,
   slowerThan,
-} from '../../lib/services/load-windows.ts';
+} from '../../../lib/services/load-windows.ts';
 import {
   DEFAULT_KEEP_MS,
   DEFAULT_PAUSE_MS,
@@ -33,15 +33,15 @@ import {
   shareOfStep,
   withdrawRelease,
   withNextStep,
-} from '../../lib/services/release.ts';
-import { endedByItself, mayRestart } from '../../lib/services/restart-rule.ts';
-import { replicasOf } from '../../lib/services/service-mode.ts';
-import { hasWebServer } from '../store/core/manager-formats.ts';
-import type { OutdatedCheck } from '../store/core/outdated.ts';
-import { revisionChanges } from '../store/core/service-revisions.ts';
-import { exclusiveVolume } from '../store/core/volume-places.ts';
-import type { Decide, DecisionContext, StoreView } from '../store/store.ts';
-import { stoppedByManagers } from './leaving.ts';
+} from '../../../lib/services/release.ts';
+import { endedByItself, mayRestart } from '../../../lib/services/restart-rule.ts';
+import { replicasOf } from '../../../lib/services/service-mode.ts';
+import { hasWebServer } from '../../store/core/manager-formats.ts';
+import type { OutdatedCheck } from '../../store/core/outdated.ts';
+import { revisionChanges } from '../../store/core/service-revisions.ts';
+import { exclusiveVolume } from '../../store/core/volume-places.ts';
+import type { Decide, DecisionContext, StoreView } from '../../store/store.ts';
+import { stoppedByManagers } from '../leaving.ts';
 import {
   addChanges,
   createPass,
@@ -52,8 +52,8 @@ import {
   toDecision,
   waitsUntil,
   wakeAt,
-} from './pass.ts';
-import { endedWithin, isRunning, slotKeyOf } from './slots.ts';
+} from '../pass.ts';
+import { endedWithin, isRunning, slotKeyOf } from '../slots.ts';
 import { describeFailure, monitorMs } from './update-progress.ts';
 
 /**

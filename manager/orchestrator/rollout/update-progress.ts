@@ -1,4 +1,4 @@
-import { DEFAULT_UPDATE_DEADLINE_MS } from '../../lib/defaults.ts';
+import { DEFAULT_UPDATE_DEADLINE_MS } from '../../../lib/defaults.ts';
 import {
   hasReached,
   isTerminal,
@@ -6,11 +6,11 @@ import {
   type Service,
   type Task,
   type UpdatePolicy,
-} from '../../lib/domain/objects.ts';
-import { taskPlace } from '../../lib/identifiers.ts';
-import { endedByItself, mayRestart } from '../../lib/services/restart-rule.ts';
-import type { OutdatedCheck } from '../store/core/outdated.ts';
-import { endedWithin, groupSlots, isRunning, type Slot, slotPhase } from './slots.ts';
+} from '../../../lib/domain/objects.ts';
+import { taskPlace } from '../../../lib/identifiers.ts';
+import { endedByItself, mayRestart } from '../../../lib/services/restart-rule.ts';
+import type { OutdatedCheck } from '../../store/core/outdated.ts';
+import { endedWithin, groupSlots, isRunning, type Slot, slotPhase } from '../slots.ts';
 
 /**
  * The update state of a slot. `up-to-date`: nothing to do. `outdated`: still to be updated. `changing`: the new task is

@@ -1,11 +1,11 @@
-import { hasReached, isTerminal, type Service, type Task } from '../../lib/domain/objects.ts';
-import type { StopBudget } from '../../lib/services/disruption-budget.ts';
-import { waitsForPredecessor } from '../../lib/services/sibling-tasks.ts';
-import type { OutdatedCheck } from '../store/core/outdated.ts';
-import type { StoreView } from '../store/store.ts';
-import { holdBack, type Turns } from './leaving.ts';
-import { type Pass, put, wakeAt } from './pass.ts';
-import { isRunning, type Slot, shutDown } from './slots.ts';
+import { hasReached, isTerminal, type Service, type Task } from '../../../lib/domain/objects.ts';
+import type { StopBudget } from '../../../lib/services/disruption-budget.ts';
+import { waitsForPredecessor } from '../../../lib/services/sibling-tasks.ts';
+import type { OutdatedCheck } from '../../store/core/outdated.ts';
+import type { StoreView } from '../../store/store.ts';
+import { holdBack, type Turns } from '../leaving.ts';
+import { type Pass, put, wakeAt } from '../pass.ts';
+import { isRunning, type Slot, shutDown } from '../slots.ts';
 import { canStart, startsBeside } from './succession.ts';
 import type { SlotProgress } from './update-progress.ts';
 

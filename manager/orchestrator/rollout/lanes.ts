@@ -1,6 +1,6 @@
-import type { Service, Task, TaskSpec } from '../../lib/domain/objects.ts';
-import { isOfRelease, isReleasing, newTasksOf } from '../../lib/services/release.ts';
-import type { StoreView } from '../store/store.ts';
+import type { Service, Task, TaskSpec } from '../../../lib/domain/objects.ts';
+import { isOfRelease, isReleasing, newTasksOf } from '../../../lib/services/release.ts';
+import type { StoreView } from '../../store/store.ts';
 
 /** A lane is one version of a service with its tasks. Controllers treat it like a separate service. */
 export interface Lane {

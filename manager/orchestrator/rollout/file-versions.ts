@@ -1,4 +1,4 @@
-import type { ContainerSpec } from '../../lib/domain/container-spec.ts';
+import type { ContainerSpec } from '../../../lib/domain/container-spec.ts';
 import {
   type Config,
   type FileKind,
@@ -8,13 +8,13 @@ import {
   type Secret,
   type Service,
   type Task,
-} from '../../lib/domain/objects.ts';
-import { isSameData } from '../../lib/same-data.ts';
-import { fileIdOf, filesOfSpec, filesOfTask, versionOf } from '../../lib/services/file-versions.ts';
-import { hasVersions, isVersionNeeded, newestFiles } from '../store/core/file-users.ts';
-import { differsBeyondConstraints } from '../store/core/outdated.ts';
-import { replaceSpec, revisionChanges } from '../store/core/service-revisions.ts';
-import type { Decide, StoreView } from '../store/store.ts';
+} from '../../../lib/domain/objects.ts';
+import { isSameData } from '../../../lib/same-data.ts';
+import { fileIdOf, filesOfSpec, filesOfTask, versionOf } from '../../../lib/services/file-versions.ts';
+import { hasVersions, isVersionNeeded, newestFiles } from '../../store/core/file-users.ts';
+import { differsBeyondConstraints } from '../../store/core/outdated.ts';
+import { replaceSpec, revisionChanges } from '../../store/core/service-revisions.ts';
+import type { Decide, StoreView } from '../../store/store.ts';
 import {
   addChanges,
   createPass,
@@ -24,7 +24,7 @@ import {
   put,
   remove,
   toDecision,
-} from './pass.ts';
+} from '../pass.ts';
 
 type Files = ReadonlyMap<string, Secret | Config>;
 

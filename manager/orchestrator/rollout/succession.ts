@@ -1,8 +1,8 @@
-import { hasReached, isTerminal, type Node, type Service, type Task } from '../../lib/domain/objects.ts';
-import type { OutdatedCheck } from '../store/core/outdated.ts';
-import { arrivingVolume, exclusiveVolume } from '../store/core/volume-places.ts';
-import type { StoreView } from '../store/store.ts';
-import { isRunning } from './slots.ts';
+import { hasReached, isTerminal, type Node, type Service, type Task } from '../../../lib/domain/objects.ts';
+import type { OutdatedCheck } from '../../store/core/outdated.ts';
+import { arrivingVolume, exclusiveVolume } from '../../store/core/volume-places.ts';
+import type { StoreView } from '../../store/store.ts';
+import { isRunning } from '../slots.ts';
 import { activePolicy } from './update-progress.ts';
 
 /** Reports whether the task's image and volumes are ready on its node. */

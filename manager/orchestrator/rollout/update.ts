@@ -5,23 +5,22 @@ import {
   type Task,
   type UpdateState,
   type UpdateStatus,
-} from '../../lib/domain/objects.ts';
-import { taskPlace } from '../../lib/identifiers.ts';
-import { jobOf } from '../../lib/schedules/schedule.ts';
-import { withStateOf } from '../../lib/services/autoscale.ts';
-import { isHeldBack, withoutCommands } from '../../lib/services/deploy-commands.ts';
-import { stopBudget } from '../../lib/services/disruption-budget.ts';
-import { isReleasing } from '../../lib/services/release.ts';
-import { waitsForPredecessor } from '../../lib/services/sibling-tasks.ts';
-import { hostPortKeys } from '../store/core/node-use.ts';
-import { createOutdatedCheck, type OutdatedCheck } from '../store/core/outdated.ts';
-import { createPlacementCheck, type PlacementCheck } from '../store/core/placement-check.ts';
-import { revisionChanges } from '../store/core/service-revisions.ts';
-import type { Decide, StoreView } from '../store/store.ts';
-import { createDependencyCheck, type DependencyCheck, withDependents } from './dependents.ts';
-import { needsGlobalTask } from './global.ts';
-import { countLateStarts, replaceOldTasks } from './handover.ts';
-import { createTurns, isPaced, startingTasks } from './leaving.ts';
+} from '../../../lib/domain/objects.ts';
+import { taskPlace } from '../../../lib/identifiers.ts';
+import { jobOf } from '../../../lib/schedules/schedule.ts';
+import { withStateOf } from '../../../lib/services/autoscale.ts';
+import { isHeldBack, withoutCommands } from '../../../lib/services/deploy-commands.ts';
+import { stopBudget } from '../../../lib/services/disruption-budget.ts';
+import { isReleasing } from '../../../lib/services/release.ts';
+import { waitsForPredecessor } from '../../../lib/services/sibling-tasks.ts';
+import { hostPortKeys } from '../../store/core/node-use.ts';
+import { createOutdatedCheck, type OutdatedCheck } from '../../store/core/outdated.ts';
+import { createPlacementCheck, type PlacementCheck } from '../../store/core/placement-check.ts';
+import { revisionChanges } from '../../store/core/service-revisions.ts';
+import type { Decide, StoreView } from '../../store/store.ts';
+import { createDependencyCheck, type DependencyCheck, withDependents } from '../dependents.ts';
+import { needsGlobalTask } from '../global.ts';
+import { createTurns, isPaced, startingTasks } from '../leaving.ts';
 import {
   addChanges,
   createPass,
@@ -32,10 +31,11 @@ import {
   type ServicePass,
   toDecision,
   wakeAt,
-} from './pass.ts';
-import { firstDesiredState } from './promotion.ts';
+} from '../pass.ts';
+import { firstDesiredState } from '../promotion.ts';
+import { createTask, groupSlots, isRunning, type Slot, slotKeyOf, slotPhase } from '../slots.ts';
+import { countLateStarts, replaceOldTasks } from './handover.ts';
 import { beginRelease } from './releases.ts';
-import { createTask, groupSlots, isRunning, type Slot, slotKeyOf, slotPhase } from './slots.ts';
 import { startsBeside } from './succession.ts';
 import {
   activePolicy,

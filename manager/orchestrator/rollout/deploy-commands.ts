@@ -1,4 +1,4 @@
-import { nodeName } from '../../lib/cluster/nodes.ts';
+import { nodeName } from '../../../lib/cluster/nodes.ts';
 import {
   type DeployCommand,
   type DeployResult,
@@ -9,8 +9,8 @@ import {
   type Task,
   type TaskSpec,
   type UpdateStatus,
-} from '../../lib/domain/objects.ts';
-import { isSameData } from '../../lib/same-data.ts';
+} from '../../../lib/domain/objects.ts';
+import { isSameData } from '../../../lib/same-data.ts';
 import {
   commandProblem,
   commandSpec,
@@ -18,15 +18,15 @@ import {
   isCommandJob,
   isHeldBack,
   newDeployment,
-} from '../../lib/services/deploy-commands.ts';
-import { withSidecarContainers } from '../../lib/services/sidecars.ts';
-import { formatDuration } from '../../lib/text/units.ts';
-import { createOutdatedCheck } from '../store/core/outdated.ts';
-import { createPlacementCheck } from '../store/core/placement-check.ts';
-import { oneNodeVolumes } from '../store/core/volume-places.ts';
-import type { Decide, StoreView } from '../store/store.ts';
-import { withDependents } from './dependents.ts';
-import { needsGlobalTask } from './global.ts';
+} from '../../../lib/services/deploy-commands.ts';
+import { withSidecarContainers } from '../../../lib/services/sidecars.ts';
+import { formatDuration } from '../../../lib/text/units.ts';
+import { createOutdatedCheck } from '../../store/core/outdated.ts';
+import { createPlacementCheck } from '../../store/core/placement-check.ts';
+import { oneNodeVolumes } from '../../store/core/volume-places.ts';
+import type { Decide, StoreView } from '../../store/store.ts';
+import { withDependents } from '../dependents.ts';
+import { needsGlobalTask } from '../global.ts';
 import {
   createPass,
   type Pass,
@@ -36,8 +36,8 @@ import {
   servicesToCheck,
   toDecision,
   wakeAt,
-} from './pass.ts';
-import { isRunning } from './slots.ts';
+} from '../pass.ts';
+import { isRunning } from '../slots.ts';
 import { isPaused, isUpdating } from './update-progress.ts';
 
 /** The time limit for the start of a command, unless the update policy sets another one. */
