@@ -9,8 +9,8 @@ import { addNetwork } from './commands/network/network.ts';
 import { addService } from './commands/service/service.ts';
 import { addStack } from './commands/stack/stack.ts';
 import { type Context, createContext, DEFAULT_HOST, type Terminal } from './context.ts';
+import { chooseDaemon } from './daemon-choice.ts';
 import { clientVersion } from './project.ts';
-import { addressOfCluster, readSavedClusters } from './remote/saved-clusters.ts';
 import { processTerminal } from './terminal.ts';
 import {
   commandPath,
@@ -24,12 +24,7 @@ import {
 
 function buildProgram(terminal: Terminal, exitWith: (code: number) => void) {
   const program = new SkepCommand('skep');
-  const host = () =>
-    program.opts<{ host?: string }>().host ??
-    terminal.environment.SKEP_HOST ??
-    currentCluster(terminal.environment) ??
-    DEFAULT_HOST;
-  const context = createContext(terminal, host, exitWith);
+  const context = createContext(terminal, chooseDaemon(program, terminal), exitWith);
   program
     .description('Skep runs services on a swarm of hosts.')
     .option('-v, --version', 'Print the version')
@@ -43,13 +38,6 @@ function buildProgram(terminal: Terminal, exitWith: (code: number) => void) {
     )
     .enablePositionalOptions();
   return { program, context };
-}
-
-/** Returns the address of the cluster that `skep cluster use` selected, if any. */
-function currentCluster(environment: Terminal['environment']): string | undefined {
-  const { current, clusters } = readSavedClusters(environment);
-  const cluster = current === undefined ? undefined : clusters[current];
-  return cluster === undefined ? undefined : addressOfCluster(cluster);
 }
 
 /** Returns the program with all commands loaded, without running any. */

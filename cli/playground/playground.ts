@@ -304,8 +304,14 @@ async function insideHost(name: string, host: string, argv: readonly string[]): 
 }
 
 function environmentInside(): Readonly<Record<string, string | undefined>> {
-  const { SKEP_HOST: _, DOCKER_CONTEXT: _context, ...environment } = process.env;
-  return { ...environment, PATH: hostPath(), DOCKER_HOST: 'unix:///run/skep/docker.sock' };
+  const { DOCKER_CONTEXT: _, ...environment } = process.env;
+  // Hosts share the home folder, so without SKEP_HOST their commands would go to the user's saved cluster.
+  return {
+    ...environment,
+    PATH: hostPath(),
+    SKEP_HOST: 'unix:///run/skep/skep.sock',
+    DOCKER_HOST: 'unix:///run/skep/docker.sock',
+  };
 }
 
 /** Runs a command on a host and collects its output. Resolves for every exit code. */

@@ -3,6 +3,7 @@ import { mkdir } from 'node:fs/promises';
 import { homedir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { SkepError, systemCodeOf } from '../../lib/errors.ts';
+import { shortList } from '../../lib/lists.ts';
 import { replaceFile } from '../../platform/files.ts';
 
 /** A cluster that this machine controls over SSH. */
@@ -67,6 +68,11 @@ export async function writeSavedClusters(environment: Environment, saved: SavedC
 /** Returns the address of the daemons of a saved cluster, which are tried in this order. */
 export function addressOfCluster({ servers }: SavedCluster): string {
   return `ssh://${servers.join(',')}`;
+}
+
+/** Names a cluster in messages: `cluster main (root@a, root@b)`. */
+export function clusterTitle(name: string, { servers }: SavedCluster): string {
+  return `cluster ${name} (${shortList(servers)})`;
 }
 
 /** Moves the managers to the front of their cluster's server list, so that commands try them first. */

@@ -4,7 +4,7 @@ import { SkepError } from '../../../lib/errors.ts';
 import { type Context, createContext, SWARM_CALL_TIMEOUT_MS } from '../../context.ts';
 import { booleanFlag, type Flags, listFlag, textFlag } from '../../flag-values.ts';
 import { clientVersion } from '../../project.ts';
-import { addressOfCluster, type SavedCluster } from '../../remote/saved-clusters.ts';
+import { addressOfCluster, clusterTitle, type SavedCluster } from '../../remote/saved-clusters.ts';
 import { parseSshTarget } from '../../remote/ssh.ts';
 import type { SkepCommand } from '../../usage.ts';
 import { awaitEmptyNode, changeNode } from '../node/manage.ts';
@@ -26,7 +26,7 @@ function contextWithout(context: Context, { servers }: SavedCluster, removed: st
   const others = servers.filter((text) => text !== removed);
   if (others.length === 0) {
     throw new SkepError('FAILED_PRECONDITION', `${removed} is the only server of the cluster`, {
-      help: `to delete the swarm, run: ssh ${removed} skep swarm leave --force`,
+      help: `to delete the swarm, run: skep --host ssh://${removed} swarm leave --force`,
     });
   }
   const host = addressOfCluster({ servers: others });
@@ -56,6 +56,7 @@ async function remove(context: Context, text: string, flags: Flags): Promise<voi
       help: `its servers are ${saved.servers.join(', ')}`,
     });
   }
+  terminal.writeError(`On ${clusterTitle(name, saved)}\n`);
   const cluster = contextWithout(context, saved, removed);
   const server = createContext(terminal, () => `ssh://${removed}`, context.exitWith);
   const force = booleanFlag(flags, 'force') === true;

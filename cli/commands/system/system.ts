@@ -18,7 +18,7 @@ import { localMachine } from '../../../platform/machine.ts';
 import { localOperatingSystem } from '../../../platform/operating-system.ts';
 import { LOG_FORMAT } from '../../../proto/log-format.ts';
 import type { NodeInfo } from '../../../proto/messages.ts';
-import type { Context } from '../../context.ts';
+import { type Context, isRemote } from '../../context.ts';
 import { type Flags, listFlag, textFlag } from '../../flag-values.ts';
 import { formatDiskUsage } from '../../format/disk-usage.ts';
 import { inspected } from '../../format/inspection/docker-objects.ts';
@@ -127,6 +127,7 @@ async function info(context: Context, format: string | undefined): Promise<void>
   context.terminal.writeOut(`${lines.join('\n')}\n`);
   const managers = managerCountWarning(answer.managers.length);
   if (managers !== undefined) context.terminal.writeError(`WARNING: ${managers}\n`);
+  if (isRemote(context.host())) return;
   for (const warning of await hostWarnings(answer)) context.terminal.writeError(`WARNING: ${warning}\n`);
 }
 

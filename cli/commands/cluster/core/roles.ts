@@ -29,7 +29,7 @@ export interface SetUpPlan<Server extends Member> {
 }
 
 function refusalOf({ info, name }: Member, clusterId: string): Refusal | undefined {
-  const leaveHelp = `remove it from that swarm: ssh ${name} skep swarm leave --force`;
+  const leaveHelp = `remove it from that swarm: skep --host ssh://${name} swarm leave --force`;
   switch (info.swarmState) {
     case 'inactive':
       return undefined;
@@ -38,7 +38,10 @@ function refusalOf({ info, name }: Member, clusterId: string): Refusal | undefin
         ? undefined
         : { reason: 'it is a node of another swarm', help: leaveHelp };
     case 'locked':
-      return { reason: 'its manager is locked after a restart', help: 'unlock it with skep swarm unlock' };
+      return {
+        reason: 'its manager is locked after a restart',
+        help: `unlock it with skep --host ssh://${name} swarm unlock`,
+      };
     case 'pending':
       return { reason: 'it is a node of a swarm whose managers do not answer', help: leaveHelp };
     default:
