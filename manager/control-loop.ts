@@ -101,6 +101,7 @@ export function startControlLoop(dependencies: ControlLoopDependencies): Control
   let running = false;
   let changed = false;
   let auditAtMs = clock.nowMs() + auditPeriodMs;
+  let lastRunAtMs = clock.nowMs();
   const nextRun = createDelayedRun(clock, run);
 
   function nextWakeMs(): number {
@@ -112,6 +113,12 @@ export function startControlLoop(dependencies: ControlLoopDependencies): Control
     if (running || closed) return;
     running = true;
     changed = false;
+    // After the clock was set back, the times that the controllers requested may be far away.
+    if (clock.nowMs() < lastRunAtMs) {
+      auditAtMs = clock.nowMs() + auditPeriodMs;
+      for (const { agenda } of scheduled) agenda.reset();
+    }
+    lastRunAtMs = clock.nowMs();
     if (clock.nowMs() >= auditAtMs) {
       auditAtMs = clock.nowMs() + auditPeriodMs;
       for (const { agenda } of scheduled) agenda.audit();
@@ -122,7 +129,7 @@ export function startControlLoop(dependencies: ControlLoopDependencies): Control
     if (failed) nextRun.in(RETRY_MS);
     else if (changed) nextRun.in(COALESCE_MS);
     else if (scheduled.some(({ agenda }) => agenda.hasMore())) nextRun.in(0);
-    else nextRun.in(Math.max(MIN_PAUSE_MS, nextWakeMs() - clock.nowMs()));
+    else nextRun.in(Math.max(MIN_PAUSE_MS, Math.min(auditPeriodMs, nextWakeMs() - clock.nowMs())));
   }
 
   const unwatch = store.watch(() => {

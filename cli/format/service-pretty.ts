@@ -229,6 +229,7 @@ function scheduleLines(service: Service, nowMs: number): readonly string[] {
     ['Source', service.spec.schedule === undefined ? 'labels of swarm-cronjob' : undefined],
     ['Overlap', schedule.overlap],
     ['Deadline', schedule.deadlineMs === undefined ? undefined : formatDuration(schedule.deadlineMs)],
+    ['Timeout', schedule.timeoutMs === undefined ? undefined : formatDuration(schedule.timeoutMs)],
     [
       'Next run',
       nextAtMs === undefined ? summary.next : `${localTimeText(nextAtMs, timeZone)} (${summary.next})`,

@@ -44,6 +44,8 @@ interface CronField {
   readonly isAny: boolean;
   /** The field contains `*` or a step. */
   readonly isRepeated: boolean;
+  /** A part of the field is `*` without a step. */
+  readonly hasPlainStar: boolean;
 }
 
 type Cron =
@@ -63,6 +65,8 @@ export interface CronSchedule {
   readonly timeZone: string;
   /** The name whose hash chooses the values for `H`. */
   readonly name: string;
+  /** True if `*` with a step restricts a field for days, as in swarm-cronjob. In crontab it does not. */
+  readonly stepsRestrictDays?: boolean;
 }
 
 export function scheduleOfBackup({ volume, schedule, timeZone }: BackupSpec): CronSchedule | undefined {
@@ -125,7 +129,7 @@ function parseSteps(text: string, range: FieldRange, { cron, name }: CronSchedul
   let last = stepText === undefined ? first : highest;
   if (to !== undefined) last = numberOf(to);
   // At the end of a range such as `fri-sun`, Sunday is 7 rather than 0.
-  if (isWeekday && to !== undefined && last === 0) last = 7;
+  if (isWeekday && to !== undefined && last === 0 && first > 0) last = 7;
   if (last < first) throw refuse('the range ends before it begins; use two ranges');
   return { first, last, step };
 }
@@ -142,6 +146,7 @@ function parseField(text: string, range: FieldRange, schedule: CronSchedule): Cr
     values: [...values].sort((left, right) => left - right),
     isAny: /^[*?]/.test(text),
     isRepeated: /[*?/]/.test(text),
+    hasPlainStar: text.split(',').some((part) => /^[*?](?:\/0?1)?$/.test(part)),
   };
 }
 
@@ -164,6 +169,9 @@ function parse(schedule: CronSchedule): Cron {
   const [minute, hour, day, month, weekday] = RANGES.map((range, index) =>
     parseField(fields[index] ?? '', range, schedule),
   ) as [CronField, CronField, CronField, CronField, CronField];
+  const needsBoth = [day, weekday].some((field) =>
+    schedule.stepsRestrictDays === true ? field.hasPlainStar : field.isAny,
+  );
   return {
     kind: 'fields',
     minutes: minute.values,
@@ -175,7 +183,7 @@ function parse(schedule: CronSchedule): Cron {
       const isDay = day.values.includes(date.getUTCDate());
       const isWeekday = weekday.values.includes(date.getUTCDay());
       // As in crontab(5), if both the day and the weekday are restricted, either may match.
-      return day.isAny || weekday.isAny ? isDay && isWeekday : isDay || isWeekday;
+      return needsBoth ? isDay && isWeekday : isDay || isWeekday;
     },
   };
 }
@@ -185,7 +193,7 @@ const cache = new Map<string, Cron>();
 const MAX_CACHED = 10_000;
 
 function parseCached(schedule: CronSchedule): Cron {
-  const key = `${schedule.cron}\n${schedule.name}`;
+  const key = `${schedule.cron}\n${schedule.name}\n${schedule.stepsRestrictDays}`;
   const found = cache.get(key) ?? parse(schedule);
   if (cache.size >= MAX_CACHED) cache.clear();
   cache.set(key, found);

@@ -14,6 +14,7 @@ const CAUSES: Readonly<Record<NonNullable<ServiceRun['cause']>, string>> = {
   late: 'it could not start within the deadline',
   replaced: 'the next run replaced it',
   'no-node': 'no node could run it',
+  timeout: 'it was stopped at its timeout',
 };
 
 /** Returns why a run failed, was skipped or stopped; may be empty. */

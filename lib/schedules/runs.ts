@@ -1,5 +1,5 @@
 import type { Service, ServiceRun, ServiceRuns, Task } from '../domain/objects.ts';
-import { latestTimeMs, nextTimeMs } from './cron.ts';
+import { type CronSchedule, latestTimeMs, nextTimeMs } from './cron.ts';
 import { type ServiceSchedule, scheduleOf } from './schedule.ts';
 
 const NO_RUNS: ServiceRuns = { plannedBy: '', items: [] };
@@ -61,8 +61,8 @@ function trimHistory(items: readonly ServiceRun[], history: number): readonly Se
 
 function withRun(service: Service, run: ServiceRun, history: number): Service {
   const { items, ...runs } = service.runs ?? NO_RUNS;
-  const all = [...items, run].sort((left, right) => left.plannedAtMs - right.plannedAtMs);
-  return { ...service, runs: { ...runs, items: trimHistory(all, history) } };
+  // Runs stay in the order in which they began. Their times can be out of order after a clock was corrected.
+  return { ...service, runs: { ...runs, items: trimHistory([...items, run], history) } };
 }
 
 /** Returns the service with changed runs, which are found by their planned time. */
@@ -105,6 +105,14 @@ export function beginRun(
   );
 }
 
+/** Returns the next due time that has no run. Only after the clock was set back can a later time have one. */
+function nextFreeTimeMs(times: CronSchedule, runs: readonly ServiceRun[], nowMs: number): number | undefined {
+  let atMs = nextTimeMs(times, nowMs);
+  while (atMs !== undefined && runs.some(({ plannedAtMs }) => plannedAtMs === atMs))
+    atMs = nextTimeMs(times, atMs);
+  return atMs;
+}
+
 /** Identifies the schedule for which the next time was calculated. */
 function planOf({ times: { cron, timeZone } }: ServiceSchedule): string {
   return `${cron} ${timeZone}`;
@@ -115,7 +123,7 @@ export const MAX_MISSED = 1_000;
 
 /**
  * Starts the next run if it is due, and sets the time of the run after it. If several runs were missed, only the latest
- * starts.
+ * starts. If the clock was set back, the next run is planned again.
  */
 export function withDueRun(service: Service, schedule: ServiceSchedule, nowMs: number): Service {
   const { times, deadlineMs = Number.POSITIVE_INFINITY } = schedule;
@@ -123,8 +131,8 @@ export function withDueRun(service: Service, schedule: ServiceSchedule, nowMs: n
   const { nextAtMs, suspended } = runs;
   const plannedBy = planOf(schedule);
   const withNextTime = (next: Service): Service => {
-    const atMs = suspended === true ? undefined : nextTimeMs(times, nowMs);
     const items = next.runs?.items ?? runs.items;
+    const atMs = suspended === true ? undefined : nextFreeTimeMs(times, items, nowMs);
     const suspension = suspended === true ? { suspended } : {};
     return {
       ...next,
@@ -135,7 +143,11 @@ export function withDueRun(service: Service, schedule: ServiceSchedule, nowMs: n
     const isUpToDate = plannedBy === runs.plannedBy && nextAtMs === undefined;
     return isUpToDate ? service : withNextTime(service);
   }
-  if (nextAtMs === undefined || nowMs < nextAtMs) return service;
+  if (nextAtMs === undefined) return service;
+  if (nowMs < nextAtMs) {
+    const isTooLate = nextAtMs > (nextFreeTimeMs(times, runs.items, nowMs) ?? nextAtMs);
+    return isTooLate ? withNextTime(service) : service;
+  }
   const plannedAtMs = latestTimeMs(times, nextAtMs, nowMs);
   let missed = 0;
   for (let atMs = nextAtMs; atMs < plannedAtMs && missed < MAX_MISSED; missed++) {
@@ -158,6 +170,6 @@ export function withSuspension(service: Service, isSuspended: boolean, nowMs: nu
   const { nextAtMs: _, suspended: _before, ...runs } = service.runs ?? NO_RUNS;
   const plannedBy = planOf(schedule);
   if (isSuspended) return { ...service, runs: { ...runs, plannedBy, suspended: true } };
-  const nextAtMs = nextTimeMs(schedule.times, nowMs);
+  const nextAtMs = nextFreeTimeMs(schedule.times, runs.items, nowMs);
   return { ...service, runs: { ...runs, plannedBy, ...(nextAtMs === undefined ? {} : { nextAtMs }) } };
 }

@@ -11,6 +11,7 @@ export interface ServiceSchedule {
   readonly times: CronSchedule;
   readonly overlap: NonNullable<Schedule['overlap']>;
   readonly deadlineMs?: number;
+  readonly timeoutMs?: number;
   /** How many runs are kept. */
   readonly history: number;
   readonly job: Job;
@@ -22,7 +23,7 @@ const PREFIX = 'swarm.cronjob.';
 
 /** The labels of the tool swarm-cronjob that Skep supports. Its other labels have no effect. */
 interface CronLabels {
-  readonly cron: string;
+  readonly times: Omit<CronSchedule, 'name'>;
   readonly overlap: 'skip' | 'replace';
   readonly replicas: number;
   /** Why the labels are invalid; absent if they are valid. */
@@ -32,21 +33,25 @@ interface CronLabels {
 /** A cache, because the managers need all schedules in every pass. Labels are never changed in place. */
 const cache = new WeakMap<Labels, CronLabels | null>();
 
+/** Reads a schedule of swarm-cronjob, which may begin with a time zone and with a field for seconds. */
+function readTimes(text: string): CronLabels['times'] {
+  const [, timeZone = 'UTC', rest = ''] = /^(?:(?:CRON_)?TZ=(\S*)\s*)?(.*)$/s.exec(text) ?? [];
+  const fields = rest.split(/\s+/);
+  const hasSeconds = fields.length === 6 && !rest.startsWith('@');
+  return { cron: fields.slice(hasSeconds ? 1 : 0).join(' '), timeZone, stepsRestrictDays: true };
+}
+
 function readLabels(labels: Labels): CronLabels | null {
   const label = (name: string): string => (labels[`${PREFIX}${name}`] ?? '').trim();
   if (parseBoolean(label('enable')) !== true) return null;
-  const fields = label('schedule').split(/\s+/);
-  // With six fields, the first is the seconds, which Skep drops.
-  const cron = (fields.length === 6 && !label('schedule').startsWith('@') ? fields.slice(1) : fields).join(
-    ' ',
-  );
+  const times = readTimes(label('schedule'));
   const replicas = Number(label('replicas') || 1);
   const isSkipping = parseBoolean(label('skip-running')) === true;
-  const parsed: CronLabels = { cron, overlap: isSkipping ? 'skip' : 'replace', replicas };
+  const parsed: CronLabels = { times, overlap: isSkipping ? 'skip' : 'replace', replicas };
   if (!Number.isInteger(replicas) || replicas < 1)
     return { ...parsed, problem: `${PREFIX}replicas must be an integer of at least 1` };
   try {
-    requireSchedule({ cron, timeZone: 'UTC', name: '' }, 0);
+    requireSchedule({ ...times, name: '' }, 0);
     return parsed;
   } catch (thrown) {
     if (!(thrown instanceof SkepError)) throw thrown;
@@ -74,20 +79,22 @@ function labelledJob({ mode, task }: Scheduled, replicas: number): Job | undefin
 export function scheduleOf(spec: Scheduled): ServiceSchedule | undefined {
   const { name, mode, schedule } = spec;
   if (schedule !== undefined && isJob(mode)) {
-    const { cron, timeZone = 'UTC', overlap = 'skip', deadlineMs, history = DEFAULT_RUN_HISTORY } = schedule;
+    const { cron, timeZone = 'UTC', overlap = 'skip', history = DEFAULT_RUN_HISTORY } = schedule;
+    const { deadlineMs, timeoutMs } = schedule;
     return {
       times: { cron, timeZone, name },
       overlap,
       history,
       job: mode,
       ...(deadlineMs === undefined ? {} : { deadlineMs }),
+      ...(timeoutMs === undefined ? {} : { timeoutMs }),
     };
   }
   const labels = cronLabels(spec.labels);
   if (labels === null || labels.problem !== undefined) return undefined;
   const job = labelledJob(spec, labels.replicas);
   if (job === undefined) return undefined;
-  const times = { cron: labels.cron, timeZone: 'UTC', name };
+  const times = { ...labels.times, name };
   return { times, overlap: labels.overlap, history: DEFAULT_RUN_HISTORY, job };
 }
 

@@ -366,6 +366,8 @@ const scheduleFields = {
   ),
   /** Zero means none. */
   deadline: valueField(scheduled(ofSchedule('deadlineMs')), readDuration, 0),
+  /** Zero means none. */
+  timeout: valueField(scheduled(ofSchedule('timeoutMs')), readDuration, 0),
   history: valueField(scheduled(ofSchedule('history')), readCount, DEFAULT_RUN_HISTORY),
 };
 

@@ -10,7 +10,7 @@ const MAX_CRON_LENGTH = 500;
 
 export function validateSchedule(subject: string, { name, mode, schedule }: ServiceSpec): void {
   if (schedule === undefined) return;
-  const { cron, timeZone = 'UTC', overlap, deadlineMs, history } = schedule;
+  const { cron, timeZone = 'UTC', overlap, deadlineMs, timeoutMs, history } = schedule;
   if (cron.trim() === '') {
     throw invalid(subject, 'the schedule is missing', 'for example --schedule "0 3 * * *"');
   }
@@ -34,6 +34,7 @@ export function validateSchedule(subject: string, { name, mode, schedule }: Serv
     );
   }
   if (deadlineMs !== undefined) requireDuration(subject, 'schedule-deadline', deadlineMs, 1_000);
+  if (timeoutMs !== undefined) requireDuration(subject, 'schedule-timeout', timeoutMs, 1_000);
   if (history !== undefined) {
     requireInteger(subject, 'schedule-history', history, { min: 1, max: MAX_HISTORY });
   }

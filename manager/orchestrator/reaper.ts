@@ -76,8 +76,10 @@ function tasksOverLimit(view: StoreView, service: Service, slot: Slot, limit: nu
   const stopped = slot.tasks.filter(hasStopped);
   if (stopped.length === 0) return stopped;
   if (isPerNode(service.spec.mode) && !view.nodes.has(String(slot.key))) return stopped;
-  const excess = stopped.slice(0, Math.max(0, stopped.length - limit));
-  if (excess.length === 0) return excess;
+  if (stopped.length <= limit) return [];
+  const firstCrashes = limit >= MIN_LIMIT_FOR_FIRST_CRASHES ? startOfCrashLoop(slot) : [];
+  const excess = stopped.filter((task) => !firstCrashes.includes(task)).slice(0, stopped.length - limit);
+  const ofListedRuns = limit > 0 ? lastTasksOfRuns(service, slot) : [];
   // An update in progress needs these tasks to determine the state of the slot.
   const neededByUpdate = tasksNeededByUpdate(service, slot);
   // The last task of an empty slot shows whether the slot may be filled again.
@@ -86,8 +88,30 @@ function tasksOverLimit(view: StoreView, service: Service, slot: Slot, limit: nu
     (task) =>
       task !== lastTask &&
       !neededByUpdate.includes(task) &&
+      !ofListedRuns.includes(task) &&
       !slot.wanted.includes(task) &&
       !isCompletedJobTask(service, task),
+  );
+}
+
+/** The start of a crash loop takes up to two places in the history, and the latest crash needs another. */
+const MIN_LIMIT_FOR_FIRST_CRASHES = 3;
+
+/**
+ * Returns the tasks whose logs most likely show the cause of a crash loop: the first that failed soon after its start,
+ * and the failed task that it replaced.
+ */
+function startOfCrashLoop({ tasks }: Slot): readonly Task[] {
+  const first = tasks.findLastIndex(({ restarts }) => (restarts?.quickFailures ?? 0) === 0);
+  if (first < 0 || first === tasks.length - 1) return [];
+  const from = tasks[first]?.restarts === undefined ? first : Math.max(0, first - 1);
+  return tasks.slice(from, first + 1).filter(({ status }) => status.state === 'FAILED');
+}
+
+/** Returns the last task of each run that `service runs` lists, because a log is deleted with its task. */
+function lastTasksOfRuns({ runs }: Service, { tasks }: Slot): readonly Task[] {
+  return (runs?.items ?? []).flatMap(
+    (run) => tasks.findLast(({ specVersion }) => specVersion === run.specVersion) ?? [],
   );
 }
 

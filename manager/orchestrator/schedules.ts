@@ -45,7 +45,11 @@ export const decideSchedules: Decide = (view, context, focus) => {
     }
     const scope = { pass, view, context, service };
     const ended = openRuns(service).flatMap(
-      (run) => skippedIfLate(scope, run, schedule) ?? finishedRun(scope, run, schedule.job, placement) ?? [],
+      (run) =>
+        skippedIfLate(scope, run, schedule) ??
+        finishedRun(scope, run, schedule.job, placement) ??
+        limitedRun(scope, run, schedule) ??
+        [],
     );
     const running = isJob(service.spec.mode) ? activeTask(view, service) : undefined;
     const adopted = running === undefined ? service : withAdoptedRun(service, running);
@@ -84,6 +88,21 @@ function skippedIfLate(
   if (nowMs > untilMs) return { ...run, state: 'skipped', cause: 'late', endedAtMs: nowMs };
   wakeAt(pass, untilMs + 1);
   return undefined;
+}
+
+/** Returns the run if its timeout changes it. decideJobs stops the tasks of a run that has failed. */
+function limitedRun(
+  { pass, context: { nowMs } }: ServicePass,
+  run: ServiceRun,
+  { timeoutMs }: ServiceSchedule,
+): ServiceRun | undefined {
+  const { startedAtMs } = run;
+  if (timeoutMs === undefined || startedAtMs === undefined) return undefined;
+  if (nowMs >= startedAtMs + timeoutMs)
+    return { ...run, state: 'failed', cause: 'timeout', endedAtMs: nowMs };
+  wakeAt(pass, Math.min(nowMs, startedAtMs) + timeoutMs);
+  // After the clock was set back, the time counts from now.
+  return startedAtMs > nowMs ? { ...run, startedAtMs: nowMs } : undefined;
 }
 
 /** Returns the run with its result; undefined until all of its tasks have ended. */

@@ -1,5 +1,6 @@
 import type { Backup, BackupResult, Change } from '../../lib/domain/objects.ts';
 import { nextTimeMs, scheduleOfBackup } from '../../lib/schedules/cron.ts';
+import { MINUTE_MS } from '../../lib/text/units.ts';
 import { whyLost } from '../store/core/volume-places.ts';
 import type { Decide, StoreView } from '../store/store.ts';
 import { createPass, put, toDecision, wakeAt } from './pass.ts';
@@ -14,8 +15,11 @@ export const decideBackups: Decide = (view, { nowMs, newId }) => {
   for (const backup of view.backups.values()) {
     const { nextAtMs, run, spec } = backup;
     if (nextAtMs === undefined || run !== undefined) continue;
-    if (nowMs < nextAtMs) wakeAt(pass, nextAtMs);
-    else if (!isResting(view, spec.volume)) {
+    if (nowMs < nextAtMs) {
+      const planned = withCorrectedTime(backup, nextAtMs, nowMs);
+      if (planned !== backup) put(pass, planned);
+      wakeAt(pass, planned.nextAtMs ?? nextAtMs);
+    } else if (!isResting(view, spec.volume)) {
       put(pass, { ...withNextTime(backup, nowMs), run: { id: newId(), startedAtMs: nowMs } });
     }
   }
@@ -33,6 +37,12 @@ function withNextTime({ nextAtMs: _, ...backup }: Backup, nowMs: number): Backup
   const schedule = scheduleOfBackup(backup.spec);
   const nextAtMs = schedule === undefined ? undefined : nextTimeMs(schedule, nowMs);
   return nextAtMs === undefined ? backup : { ...backup, nextAtMs };
+}
+
+/** Plans again if the clock was set back. The margin keeps a new leader whose clock is behind from repeating a run. */
+function withCorrectedTime(backup: Backup, storedMs: number, nowMs: number): Backup {
+  const { nextAtMs = storedMs } = withNextTime(backup, nowMs + MINUTE_MS);
+  return nextAtMs < storedMs ? withNextTime(backup, nowMs) : backup;
 }
 
 export function endBackupRun(

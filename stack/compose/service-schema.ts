@@ -348,6 +348,7 @@ const scheduleFields = fields({
   'time-zone': text,
   overlap: word,
   deadline: duration,
+  timeout: duration,
   history: integer(1),
 });
 

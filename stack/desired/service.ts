@@ -63,6 +63,7 @@ const SCHEDULE_HANDLERS = {
   'time-zone': valueHandler(schedule.timeZone),
   overlap: valueHandler(schedule.overlap),
   deadline: valueHandler(schedule.deadline),
+  timeout: valueHandler(schedule.timeout),
   history: valueHandler(schedule.history),
 };
 

@@ -20,13 +20,14 @@ describe('x-schedule of a service', () => {
       'time-zone: Europe/Berlin',
       'overlap: Allow',
       'deadline: 10m',
+      'timeout: 1h',
       'history: 5',
     ];
     assert.deepEqual(read('x-schedule:', ...settings.map((line) => `  ${line}`)), {
       mode: 'replicated-job',
       schedule: {
         ...{ cron: '0 3 * * *', timeZone: 'Europe/Berlin', overlap: 'allow' },
-        ...{ deadlineMs: 600_000, history: 5 },
+        ...{ deadlineMs: 600_000, timeoutMs: 3_600_000, history: 5 },
       },
       messages: '',
     });

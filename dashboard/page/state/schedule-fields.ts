@@ -35,6 +35,12 @@ export const SCHEDULE: readonly ServiceField[] = [
     example: 'unlimited',
     none: '0',
   }),
+  value('Stop a run after', 'schedule-timeout', 'schedule.timeoutMs', {
+    field: schedule.timeout,
+    text: (spec) => durationText(spec.schedule?.timeoutMs),
+    example: 'unlimited',
+    none: '0',
+  }),
   value('Number of runs to keep', 'schedule-history', 'schedule.history', {
     field: schedule.history,
     text: (spec) => countText(spec.schedule?.history),

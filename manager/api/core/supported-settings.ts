@@ -1,6 +1,6 @@
 import { changesSecurityModules } from '../../../lib/containers/security-modules.ts';
 import type { NodeSpec, ServiceSpec } from '../../../lib/domain/objects.ts';
-import { THIRD_FORMAT } from '../../../proto/log-format.ts';
+import { FOURTH_FORMAT, THIRD_FORMAT } from '../../../proto/log-format.ts';
 import { requireFormat } from '../../store/core/manager-formats.ts';
 import type { StoreView } from '../../store/store.ts';
 
@@ -32,6 +32,7 @@ export function requireSupportedSettings(view: Pick<StoreView, 'nodes'>, spec: S
   if (spec.ingress !== undefined) requireFormat(view, 'domains', THIRD_FORMAT);
   if (spec.deployCommands !== undefined) requireFormat(view, 'commands for deploys', THIRD_FORMAT);
   if (spec.schedule !== undefined) requireFormat(view, 'schedules', THIRD_FORMAT);
+  if (spec.schedule?.timeoutMs !== undefined) requireFormat(view, 'timeouts of runs', FOURTH_FORMAT);
   if (spec.autoscale !== undefined) requireFormat(view, 'services that scale themselves', THIRD_FORMAT);
   if (task.sidecars !== undefined) requireFormat(view, 'sidecars', THIRD_FORMAT);
 }

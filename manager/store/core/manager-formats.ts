@@ -63,7 +63,7 @@ const FOURTH_FIELDS: FieldPaths = {
     ['description', 'volumeDetails'],
     ['description', 'images', 'volumes'],
   ],
-  service: [['hasSeparateVolumes']],
+  service: [['hasSeparateVolumes'], ['spec', 'schedule', 'timeoutMs']],
   volume: [['identity'], ['lineage'], ['removedNodeName']],
   backup: [
     ['spec', 'beforeService'],

@@ -25,6 +25,28 @@ describe('the reaper', () => {
     assert.deepEqual(kept([cluster(0), WEB, ...old, task('now', WEB)]), ['now']);
   });
 
+  it('keeps the start of a crash loop within the limit', () => {
+    const after = (quickFailures: number) => ({ restarts: { count: 1, quickFailures, recentAtMs: [] } });
+    const loop = ['d', 'e', 'f', 'g', 'h'].map((id, index) => ended(id, after(index + 1)));
+    const looping = task('now', WEB, {}, after(6));
+    assert.deepEqual(kept([cluster(3), WEB, ended('a'), ended('c'), ...loop, looping]), [
+      'c',
+      'g',
+      'h',
+      'now',
+    ]);
+    // Task b ran for a long time before it failed.
+    const earlier = [ended('a'), ended('b', after(0)), ended('c', after(0)), ...loop];
+    assert.deepEqual(kept([cluster(4), WEB, ...earlier, looping]), ['b', 'c', 'g', 'h', 'now']);
+    assert.deepEqual(kept([cluster(1), WEB, ...earlier, looping]), ['h', 'now']);
+    assert.deepEqual(kept([cluster(3), WEB, ...earlier, task('now', WEB, {}, after(0))]), [
+      'f',
+      'g',
+      'h',
+      'now',
+    ]);
+  });
+
   it('applies the limit to each slot, and to each node of a global service', () => {
     const global = service({ id: 'agent', mode: { kind: 'global' } });
     const stopped = { state: 'FAILED', desired: 'SHUTDOWN' } as const;

@@ -247,6 +247,70 @@ describe('a service with a schedule', () => {
   });
 });
 
+describe('a schedule whose clock is set back', () => {
+  const runAt = (store: ModelStore, atMs: number, exitCode = 0) => {
+    later(store, atMs);
+    for (const task of wanted(store)) end(store, task, exitCode);
+  };
+
+  it('continues at once, and its newest run is the last one that began', () => {
+    const store = started({ cron: '* * * * *', history: 2 });
+    runAt(store, at('03-22T12:00'));
+    later(store, at('01-01T12:00') + 15_000);
+    assert.equal(webOf(store).runs?.nextAtMs, at('01-01T12:01'));
+    runAt(store, at('01-01T12:01'), 1);
+    assert.deepEqual(runsOf(store).map(summaryOf), ['03-22T12:00 succeeded', '01-01T12:01 failed']);
+    runAt(store, at('01-01T12:02'));
+    assert.deepEqual(runsOf(store).map(summaryOf), ['01-01T12:01 failed', '01-01T12:02 succeeded']);
+  });
+
+  it('does not repeat a run', () => {
+    const store = started({ cron: '0 3 * * *' });
+    runAt(store, at('01-02T03:00'));
+    later(store, at('01-02T02:58'));
+    assert.equal(webOf(store).runs?.nextAtMs, at('01-03T03:00'));
+    runAt(store, at('01-02T03:00'));
+    assert.equal(tasksOf(store).length, 1);
+  });
+
+  it('still stops a run at its timeout', () => {
+    const store = started({ cron: '0 3 * * *', timeoutMs: MINUTE_MS });
+    later(store, at('03-22T03:00'));
+    later(store, at('01-01T12:00'));
+    later(store, at('01-01T12:01'));
+    assert.deepEqual(runsOf(store).map(summaryOf), ['03-22T03:00 failed timeout']);
+  });
+});
+
+describe('the runs of a schedule', () => {
+  it('fail at their timeout, so that the next one can start', () => {
+    const store = started({ cron: '0 * * * *', timeoutMs: 10 * MINUTE_MS });
+    later(store, at('01-01T13:00'));
+    assert.equal(store.wakeAtMs, at('01-01T13:10'));
+    later(store, at('01-01T13:10'));
+    assert.equal(wanted(store).length, 0);
+    later(store, at('01-01T14:00'));
+    for (const task of wanted(store)) noteEnd(store, task, 0);
+    // The run ended in time, although the leader sees this only later.
+    later(store, at('01-01T14:30'));
+    assert.deepEqual(runsOf(store).map(summaryOf), ['01-01T13:00 failed timeout', '01-01T14:00 succeeded']);
+  });
+
+  it('keep their tasks, and so their logs, as long as they are listed', () => {
+    const store = started({ cron: '0 * * * *' });
+    for (let hour = 1; hour <= 14; hour++) {
+      later(store, at('01-01T12:00') + hour * HOUR_MS);
+      for (const task of wanted(store)) end(store, task, hour % 2);
+    }
+    const versions = runsOf(store).map(({ specVersion }) => specVersion);
+    assert.equal(versions.length, 10);
+    assert.deepEqual(
+      tasksOf(store).map(({ specVersion }) => specVersion),
+      versions,
+    );
+  });
+});
+
 describe('labels of swarm-cronjob', () => {
   const labels = { 'swarm.cronjob.enable': 'true', 'swarm.cronjob.schedule': '0 0 * * * *' };
   const withLabels = (more: Record<string, string>, replicas = 0) => {
@@ -266,6 +330,18 @@ describe('labels of swarm-cronjob', () => {
     for (const task of wanted(store)) end(store, task);
     assert.deepEqual(runsOf(store).map(summaryOf), ['01-01T13:00 succeeded', '01-01T14:00 skipped overlap']);
   });
+
+  for (const [schedule, next] of [
+    ['CRON_TZ=Asia/Tokyo 0 3 * * *', '01-01T18:00'],
+    ['TZ=Asia/Tokyo  0 0 3 * * *', '01-01T18:00'],
+    ['CRON_TZ=Asia/Tokyo @daily', '01-01T15:00'],
+    ['0 0 */2 * mon', '01-03T00:00'],
+    ['0 0 * * mon', '01-05T00:00'],
+  ] as const) {
+    it(`are due as in swarm-cronjob: ${schedule}`, () => {
+      assert.equal(webOf(withLabels({ 'swarm.cronjob.schedule': schedule })).runs?.nextAtMs, at(next));
+    });
+  }
 
   it('do not affect a service with replicas, or with invalid labels', () => {
     const withReplicas = withLabels({}, 2);

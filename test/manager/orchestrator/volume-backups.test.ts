@@ -189,3 +189,23 @@ describe('a hold on a volume', () => {
     );
   });
 });
+
+describe('the schedule of a backup whose clock is set back', () => {
+  it('is planned again, unless the clock is only a little behind', () => {
+    const store = storeWith();
+    stored(store);
+    const nextAt = (nowMs: number) => {
+      store.nowMs = nowMs;
+      step(store, decideBackups);
+      const [backup] = store.view.backups.values();
+      assert.ok(backup !== undefined);
+      const { run: _, ...ended } = backup;
+      apply(store, [{ kind: 'put', object: ended }]);
+      return backup.nextAtMs;
+    };
+    assert.equal(nextAt(NOW + HOUR_MS), NOW + 25 * HOUR_MS);
+    assert.equal(nextAt(NOW + HOUR_MS - 5_000), NOW + 25 * HOUR_MS);
+    assert.equal(nextAt(NOW + 80 * 24 * HOUR_MS), NOW + (80 * 24 + 1) * HOUR_MS);
+    assert.equal(nextAt(NOW + 2 * HOUR_MS), NOW + 25 * HOUR_MS);
+  });
+});

@@ -27,6 +27,11 @@ export const SCHEDULE: ServiceFlags = [
     'Skip a run that cannot start within this time (0 = unlimited)',
     schedule.deadline,
   ),
+  valueFlag(
+    '--schedule-timeout <duration>',
+    'Stop a run that takes longer, and count it as failed (0 = unlimited)',
+    schedule.timeout,
+  ),
   valueFlag('--schedule-history <count>', 'Number of runs to keep (default 10)', schedule.history),
 ];
 
