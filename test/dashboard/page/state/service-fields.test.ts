@@ -65,7 +65,7 @@ const INPUTS: Readonly<Record<string, readonly [string, string]>> = {
   'time-zone': ['Europe/Berlin', 'Asia/Kolkata'],
   overlap: ['replace', 'allow'],
   'schedule-deadline': ['10m0s', ''],
-  'schedule-timeout': ['1h', ''],
+  'schedule-timeout': ['1h0m0s', ''],
   'schedule-history': ['3', ''],
   'before-deploy': ["sh -c 'a && b'", './migrate'],
   'before-deploy-timeout': ['10m0s', '1m0s'],
