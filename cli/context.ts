@@ -74,6 +74,8 @@ export interface Context extends NodeClients {
   localUrl(url: string): Promise<string>;
   /** Sets the exit code of a command that ends without an error. */
   exitWith(code: number): void;
+  /** Gets the warnings about stack files, which are printed too. */
+  readonly onWarning?: (text: string) => void;
 }
 
 /** Returns the path in `unix:///run/x`. Rejects TCP addresses, because TCP does not identify the calling user. */

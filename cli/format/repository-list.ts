@@ -1,5 +1,6 @@
 import type { Repository } from '../../lib/domain/objects.ts';
-import { formatAgo } from '../../lib/text/units.ts';
+import { shortList } from '../../lib/lists.ts';
+import { counted, formatAgo } from '../../lib/text/units.ts';
 import type { Column, FilterTests } from './list.ts';
 
 const SHORT_COMMIT_LENGTH = 7;
@@ -13,6 +14,23 @@ const WORDS: Readonly<Record<Repository['status']['state'], string>> = {
 
 export function stateOfRepository({ spec, status }: Repository): string {
   return spec.suspended ? 'Suspended' : WORDS[status.state];
+}
+
+/** Managers of 0.3.0 send no warnings. */
+export function warningsOfRepository({ status: { warnings = [] } }: Repository): readonly string[] {
+  return warnings;
+}
+
+function messageOf(repository: Repository): string {
+  const { state, message, attempt } = repository.status;
+  const updating = state === 'failed' ? [] : (attempt?.updating ?? []);
+  const { length } = warningsOfRepository(repository);
+  const parts = [
+    message,
+    updating.length === 0 ? '' : `still updating ${shortList(updating)}`,
+    length === 0 ? '' : counted(length, 'warning'),
+  ];
+  return parts.filter((part) => part !== '').join('; ');
 }
 
 export function repositoryColumns(nowMs: number): readonly Column<Repository>[] {
@@ -32,7 +50,7 @@ export function repositoryColumns(nowMs: number): readonly Column<Repository>[] 
       cell: ({ status }) => formatAgo(status.sinceMs, nowMs),
       value: ({ status }) => new Date(status.sinceMs).toISOString(),
     },
-    { title: 'MESSAGE', field: 'Message', cell: ({ status }) => status.message },
+    { title: 'MESSAGE', field: 'Message', cell: messageOf },
   ];
 }
 
@@ -49,6 +67,11 @@ export function repositoryFields(nowMs: number): readonly Column<Repository>[] {
     { title: 'SELF HEAL', field: 'SelfHeal', cell: ({ spec }) => flag(spec.selfHeal) },
     { title: 'PRUNE', field: 'Prune', cell: ({ spec }) => flag(spec.prune) },
     { title: 'WEBHOOK', field: 'Webhook', cell: ({ id }) => `/hooks/${id}` },
+    {
+      title: 'WARNINGS',
+      field: 'Warnings',
+      cell: (repository) => warningsOfRepository(repository).join('\n'),
+    },
     { title: 'DIFFERENCES', field: 'Differences', cell: ({ status }) => status.differences },
   ];
 }

@@ -5,6 +5,7 @@ import { requireSupportedBackup } from '../../manager/api/core/backup-rules.ts';
 import { updateNodeRule } from '../../manager/api/core/node-rules.ts';
 import { findNetwork, findService } from '../../manager/api/core/references.ts';
 import { withoutLogin } from '../../manager/api/core/registry-logins.ts';
+import { authorWithCommit } from '../../manager/api/core/repository-deploy.ts';
 import { rollBackServiceRule } from '../../manager/api/core/revision-rules.ts';
 import { createServiceRule, updateServiceRule } from '../../manager/api/core/service-rules.ts';
 import {
@@ -216,6 +217,8 @@ async function untilUnused(store: Store, networkId: string, signal: AbortSignal)
 export function controlHandlers(options: ControlHandlersOptions): Control {
   const { api, store, logBroker, dispatcher, resolve, authorOf } = options;
   const readEvents = followObjects(store);
+  const authorOfDeploy = ({ commit }: { readonly commit?: string }, call: Call) =>
+    authorWithCommit(authorOf(call), commit);
   return {
     ...api,
     ...options.root,
@@ -225,11 +228,16 @@ export function controlHandlers(options: ControlHandlersOptions): Control {
     createService: async (request, call) => {
       const answer = await answerForRequest(store, resolve, request, call.signal);
       const { registryLogin, writtenForm } = request;
-      return api.createService(request.spec, { registryLogin, writtenForm, answer, author: authorOf(call) });
+      return api.createService(request.spec, {
+        registryLogin,
+        writtenForm,
+        answer,
+        author: authorOfDeploy(request, call),
+      });
     },
     updateService: async (request, call) => {
       const answer = await answerForRequest(store, resolve, request, call.signal);
-      return api.updateService(request, answer, authorOf(call));
+      return api.updateService(request, answer, authorOfDeploy(request, call));
     },
     abortService: ({ reference }, call) => api.abortService(reference, authorOf(call)),
     rollBackService: (request, call) => api.rollBackService(request, authorOf(call)),
@@ -253,7 +261,7 @@ export function controlHandlers(options: ControlHandlersOptions): Control {
     },
     deployStack: async (request, call) => {
       const answers = await answersForStack(store, resolve, request, call.signal);
-      return api.deployStack(request, answers, authorOf(call));
+      return api.deployStack(request, answers, authorOfDeploy(request, call));
     },
     planStack: async (request, { signal }) =>
       api.planStack(request, await answersForStack(store, resolve, request, signal)),

@@ -17,17 +17,6 @@ export function isHeldBack({ deployment }: DeployedService): boolean {
   return deployment?.phase === 'before' || deployment?.phase === 'failed';
 }
 
-/**
- * Returns the previous specification if the service may run it to scale up from zero while the current version is held
- * back; otherwise undefined. Only a service that autoscales to zero may do so. Any other service without tasks waits
- * until the before-deploy command has succeeded.
- */
-export function specForWaking(service: Service): ServiceSpec | undefined {
-  const { spec, previousSpec, deployment } = service;
-  const mayWake = isHeldBack(service) && spec.autoscale?.minReplicas === 0;
-  return mayWake && deployment?.previousHeldBack !== true ? previousSpec : undefined;
-}
-
 export function newDeployment(
   { before, after }: { readonly [Side in keyof DeployCommands]?: DeployCommands[Side] | undefined } = {},
   previous?: Deployment,

@@ -89,25 +89,59 @@ export function isSameTaskSpec(current: TaskSpec, wanted: TaskSpec, isJob = fals
 
 type ChangeReferences = (references: readonly FileReference[], kind: FileKind) => readonly FileReference[];
 
-function withReferences(spec: ServiceSpec, change: ChangeReferences): ServiceSpec {
-  const { secrets, configs } = spec.task.container;
+function withTaskReferences(task: TaskSpec, change: ChangeReferences): TaskSpec {
+  const { secrets, configs } = task.container;
   const container = {
-    ...spec.task.container,
+    ...task.container,
     ...(secrets === undefined ? {} : { secrets: { items: change(secrets.items, 'secret') } }),
     ...(configs === undefined ? {} : { configs: { items: change(configs.items, 'config') } }),
   };
-  return { ...spec, task: { ...spec.task, container } };
+  return { ...task, container };
 }
+
+function withReferences(spec: ServiceSpec, change: ChangeReferences): ServiceSpec {
+  return { ...spec, task: withTaskReferences(spec.task, change) };
+}
+
+const ofAnyContent: ChangeReferences = (references) =>
+  references.map((reference) => {
+    const { version: _followed, ...rest } = reference;
+    return reference.fixed === true ? reference : { ...rest, id: fileIdOf(reference.id ?? '') };
+  });
 
 /** Reports whether two specifications differ at most in the contents of secrets and configs that are not pinned. */
 export function isSameButForContents(left: ServiceSpec, right: ServiceSpec): boolean {
   if (left === right) return true;
-  const ofAnyContent: ChangeReferences = (references) =>
-    references.map((reference) => {
-      const { version: _followed, ...rest } = reference;
-      return reference.fixed === true ? reference : { ...rest, id: fileIdOf(reference.id ?? '') };
-    });
   return isSameData(withReferences(left, ofAnyContent), withReferences(right, ofAnyContent));
+}
+
+/** Like {@link isSameButForContents}, for the specifications of tasks. */
+export function isSameTaskButForContents(left: TaskSpec, right: TaskSpec): boolean {
+  if (left === right) return true;
+  return isSameData(withTaskReferences(left, ofAnyContent), withTaskReferences(right, ofAnyContent));
+}
+
+/**
+ * Returns `earlier` with the versions of secrets that `current` has, because their old content may have been revoked.
+ * If the two differ only in contents, `earlier` is unchanged: returning to it takes back a rotation on purpose.
+ * `newestOf` returns the newest version of a secret that `current` does not use.
+ */
+export function withSecretsOf(
+  current: TaskSpec,
+  earlier: TaskSpec,
+  newestOf?: (fileId: string) => Pick<FileReference, 'id' | 'version'> | undefined,
+): TaskSpec {
+  if (earlier.container.secrets === undefined || isSameTaskButForContents(current, earlier)) return earlier;
+  const followed = filesOfSpec(current.container, 'secret').filter(({ fixed }) => fixed !== true);
+  const follow = (reference: FileReference): FileReference => {
+    const fileId = fileIdOf(reference.id ?? '');
+    const now = followed.find(({ id = '' }) => fileIdOf(id) === fileId) ?? newestOf?.(fileId);
+    const { id = '', version = 1 } = now ?? {};
+    const isNewer = reference.fixed !== true && version > (reference.version ?? 1);
+    return isNewer ? { ...reference, id, version } : reference;
+  };
+  const task = withTaskReferences(earlier, (all, kind) => (kind === 'secret' ? all.map(follow) : all));
+  return isSameData(task, earlier) ? earlier : task;
 }
 
 /**

@@ -4,18 +4,18 @@ import type {
   ReleaseNumbers,
   ReleasePolicy,
   Service,
-  ServiceSpec,
   Task,
 } from '../domain/objects.ts';
 import { formatDuration } from '../text/units.ts';
-import { withStateOf } from './autoscale.ts';
-import { withoutCommands } from './deploy-commands.ts';
+import { takeBack } from './previous-version.ts';
 
 export const DEFAULT_PAUSE_MS = 5 * 60_000;
 export const DEFAULT_KEEP_MS = 5 * 60_000;
 const DEFAULT_SUCCESS_RATE = 99;
 /** The minimum number of requests needed to judge a new version. */
 export const MIN_REQUESTS = 20;
+/** If this many requests have failed and none has succeeded, the new version is judged without waiting for more. */
+const MIN_FAILED_REQUESTS = 3;
 /** The percentage of responses that may exceed the latency limit. */
 const SLOW_PERCENT = 5;
 
@@ -27,6 +27,11 @@ export function isReleasing({ release }: { readonly release?: Release | undefine
 /** Reports whether the new version of a release has replaced the old one for all clients. */
 export function hasAllTraffic({ release }: Pick<Service, 'release'>): boolean {
   return release?.state === 'keeping' || release?.state === 'finishing';
+}
+
+/** Reports whether the current version of the service is being released, and not a version that it has replaced. */
+export function isReleasingCurrent(service: Pick<Service, 'release' | 'specVersion'>): boolean {
+  return isReleasing(service) && service.release?.newVersion === service.specVersion;
 }
 
 /** Reports whether the task runs the new version. */
@@ -70,23 +75,16 @@ export function withNextStep(release: Release, nowMs: number, toEnd = false): Re
   return { ...others, state: 'starting', sinceMs: nowMs, step };
 }
 
-/** Returns the specification from before the release, for the current number of replicas. */
-function specBefore({ spec, previousSpec = spec }: Service): ServiceSpec {
-  return { ...withStateOf(spec, previousSpec), mode: spec.mode };
-}
-
-/** Withdraws a release: returns the service with its old version, which gets all the traffic at once. */
+/** Withdraws a release: the old version keeps the current number of replicas, and gets all the traffic at once. */
 export function withdrawRelease(
   service: Service,
   { failure, reason }: { readonly failure: ReleaseFailure; readonly reason: string },
   nowMs: number,
 ): Service {
-  const { previousSpec: _restored, unproven: _left, release, ...others } = withoutCommands(service);
+  const { release, spec, ...others } = takeBack(service, reason, nowMs);
   return {
     ...others,
-    spec: specBefore(service),
-    specVersion: service.specVersion + 1,
-    updateStatus: { state: 'rollback_started', startedAtMs: nowMs, message: reason, reason },
+    spec: { ...spec, mode: service.spec.mode },
     ...(release === undefined
       ? {}
       : { release: { ...release, state: 'withdrawing', sinceMs: nowMs, share: 0, failure } }),
@@ -118,10 +116,12 @@ function isSignificant(count: number, expected: number): boolean {
 
 export function judgeNumbers(policy: ReleasePolicy, numbers: ReleaseNumbers | undefined): Judgement {
   if (!isMeasured(policy)) return { verdict: 'good' };
-  if (numbers === undefined || numbers.requests < MIN_REQUESTS) return { verdict: 'few' };
+  if (numbers === undefined) return { verdict: 'few' };
   const { requests, errors, slow, latencyMs } = numbers;
   const limit = minSuccessRate(policy);
   const allowed = (requests * (100 - limit)) / 100;
+  const isDead = errors >= MIN_FAILED_REQUESTS && errors === requests && isSignificant(errors, allowed);
+  if (requests < MIN_REQUESTS && !isDead) return { verdict: 'few' };
   const judge = (count: number, allowedCount: number, failure: ReleaseFailure): Judgement | undefined =>
     count <= allowedCount
       ? undefined

@@ -7,6 +7,7 @@ import { mainReservations } from '../../lib/services/sidecars.ts';
 import { NANO_PER_CPU } from '../../lib/text/units.ts';
 import type { Decide } from '../store/store.ts';
 import { createPass, existingServices, put, toDecision, wakeAt } from './pass.ts';
+import { phaseOf } from './rollout/phase.ts';
 
 /** How often the load is compared with the targets. Samples are a second apart. */
 const CHECK_MS = 500;
@@ -71,8 +72,30 @@ export function scaled(service: Service, window: LoadWindow | undefined, nowMs: 
   if (replicas === 0 && minReplicas > 0) return service;
   const allowed = Math.min(maxReplicas, Math.max(minReplicas, replicas));
   if (allowed !== replicas) return rescaled(service, allowed, { cause: 'limits', changedAtMs: nowMs });
+  if (replicas === 0 && needsTasks(service))
+    return rescaled(service, 1, { cause: 'update', changedAtMs: nowMs });
   const samples = samplesBetween(window?.samples ?? [], nowMs - SCALE_DOWN_WINDOW_MS, nowMs);
   return scaledUp(service, samples, nowMs) ?? scaledDown(service, samples, nowMs) ?? service;
+}
+
+/** Reports whether a new version is being tried, which takes tasks even if the service has no visitors. */
+function needsTasks(service: Service): boolean {
+  const phase = phaseOf(service);
+  switch (phase.kind) {
+    case 'awaiting-trial':
+    case 'updating':
+      return true;
+    case 'releasing':
+      return phase.release.state === 'starting';
+    case 'steady':
+    case 'preparing':
+    case 'command-failed':
+    case 'ending-release':
+    case 'paused':
+    case 'rolling-back':
+    case 'rollback-paused':
+      return false;
+  }
 }
 
 function samplesBetween(
@@ -176,7 +199,8 @@ function scaledDown(service: Service, samples: readonly LoadSample[], nowMs: num
   if (hasGrown && nowMs - scaling.changedAtMs < SCALE_DOWN_WINDOW_MS) return undefined;
   const past = samples.filter(({ atMs }) => atMs > nowMs - SCALE_DOWN_WINDOW_MS);
   if (!isWithoutGaps(past, nowMs)) return undefined;
-  if (minReplicas === 0 && past.every(({ requests, connections }) => requests === 0 && connections === 0))
+  const isIdle = past.every(({ requests, connections }) => requests === 0 && connections === 0);
+  if (minReplicas === 0 && isIdle && !needsTasks(service))
     return rescaled(service, 0, { cause: 'idle', changedAtMs: nowMs });
   const needs: Need[] = [];
   for (const target of targets(service.spec)) {

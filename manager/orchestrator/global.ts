@@ -17,7 +17,8 @@ import {
 } from './pass.ts';
 import { firstDesiredState } from './promotion.ts';
 import { isPaused } from './rollout/update-progress.ts';
-import { createTask, groupSlots, type Slot, shutDown, slotPhase, versionToStart } from './slots.ts';
+import { versionToStart } from './rollout/version-to-start.ts';
+import { createTask, groupSlots, type Slot, shutDown, slotPhase } from './slots.ts';
 import { stopSurplus } from './surplus.ts';
 
 /** Reports whether a node may keep the tasks of a global service: it exists, is up, not drained, and suitable. */

@@ -1,11 +1,10 @@
 import { isWanted, type Node, type Rebalancing, type Service, type Task } from '../../lib/domain/objects.ts';
-import { isReleasing } from '../../lib/services/release.ts';
 import { wholeFocus } from '../store/core/draft.ts';
 import { createPlacementCheck, type PlacementCheck } from '../store/core/placement-check.ts';
 import type { Decide, DecisionContext, Focus, StoreView } from '../store/store.ts';
 import { type Departure, departuresOf, isStartingSoon, MAX_DRAIN_WAIT_MS } from './leaving.ts';
 import { createPass, existingServices, type Pass, put, toDecision, waitsUntil, wakeAt } from './pass.ts';
-import { isPaused, isUpdating } from './rollout/update-progress.ts';
+import { phaseOf } from './rollout/phase.ts';
 import { isRunning } from './slots.ts';
 
 /** The maximum number of concurrent moves when the service has no update parallelism. */
@@ -89,8 +88,7 @@ function rebalance(scope: RebalanceContext, service: Service): boolean {
     return false;
   }
   // Other changes affect the distribution, so wait for them.
-  const isChanging = isUpdating(service) || isPaused(service) || isReleasing(service);
-  if (isChanging || tasks.some(isStartingSoon)) return false;
+  if (phaseOf(service).kind !== 'steady' || tasks.some(isStartingSoon)) return false;
   const running = tasks.filter(isRunning);
   if (running.some(({ nodeId }) => isUnconfirmed(view.nodes.get(nodeId)))) return false;
   const { parallelism } = service.spec.update;

@@ -10,15 +10,8 @@ import { createPass, isFull, type Pass, put, type ServicePass, servicesToCheck, 
 import { firstDesiredState } from './promotion.ts';
 import { lanesOf } from './rollout/lanes.ts';
 import { isPaused } from './rollout/update-progress.ts';
-import {
-  createTask,
-  groupSlots,
-  markForRemoval,
-  type Slot,
-  type SlotKey,
-  slotPhase,
-  versionToStart,
-} from './slots.ts';
+import { versionToStart } from './rollout/version-to-start.ts';
+import { createTask, groupSlots, markForRemoval, type Slot, type SlotKey, slotPhase } from './slots.ts';
 import { slotsToRemove, stopSurplus } from './surplus.ts';
 
 /** Keeps one task in as many slots as the service has replicas, and marks tasks of removed services for removal. */

@@ -7,10 +7,9 @@ import {
   type Service,
   type Task,
 } from '../../lib/domain/objects.ts';
-import { isHeldBack, specForWaking } from '../../lib/services/deploy-commands.ts';
 import { endedByItself, MAX_REMEMBERED_RESTARTS, mayRestart } from '../../lib/services/restart-rule.ts';
 import { labelsForTemplates } from '../../lib/services/task-template.ts';
-import type { DecisionContext, StoreView } from '../store/store.ts';
+import type { DecisionContext } from '../store/store.ts';
 
 /** The slot number for a replicated service, or the node ID for a global service. */
 export type SlotKey = number | string;
@@ -128,20 +127,6 @@ export function createTask(request: NewTask, context: DecisionContext): Task {
     ...(request.restarts === undefined ? {} : { restarts: request.restarts }),
     ...labelsForTemplates(spec.container, service.spec.labels),
   };
-}
-
-/**
- * Returns the version for new tasks of a service. Until the pre-deploy command has succeeded, this is the last version
- * that ran, or the previous one for a service that has scaled itself to zero. Without such a version, returns
- * undefined, and no task may start.
- */
-export function versionToStart(view: StoreView, service: Service): TaskVersion | undefined {
-  if (!isHeldBack(service)) return currentVersion(service);
-  const isEarlier = ({ specVersion, runningSinceMs, withdrawnBecause }: Task) =>
-    specVersion !== service.specVersion && runningSinceMs !== undefined && withdrawnBecause === undefined;
-  const spec = specForWaking(service)?.task;
-  const previous = spec === undefined ? undefined : { spec, specVersion: service.specVersion - 1 };
-  return view.tasksOfService(service.id).findLast(isEarlier) ?? previous;
 }
 
 /** A task that failed within this time after its start indicates a crash loop. */

@@ -1,13 +1,13 @@
 import { hasReached, isTerminal, type Network, type Service } from '../../lib/domain/objects.ts';
 import { ingressOf } from '../../lib/ingress/ingress.ts';
 import { shortList } from '../../lib/lists.ts';
-import { specForWaking } from '../../lib/services/deploy-commands.ts';
+import { mayStartPrevious } from '../../lib/services/previous-version.ts';
 import { isReleasing } from '../../lib/services/release.ts';
 import type { StoreView } from './store.ts';
 
 /** Reports whether new tasks of the service may need the network, including those that get its previous version. */
 function isConnected(service: Service, { id }: Network): boolean {
-  const previous = isReleasing(service) ? service.previousSpec : specForWaking(service);
+  const previous = isReleasing(service) || mayStartPrevious(service) ? service.previousSpec : undefined;
   return [service.spec, previous].some((spec) => spec?.task.networks.some(({ target }) => target === id));
 }
 

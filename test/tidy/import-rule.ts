@@ -10,6 +10,8 @@ const MANAGER_IMPORTS: Readonly<Record<string, readonly string[]>> = {
   // Both send requests to nodes over streams that the nodes opened.
   logbroker: ['manager/logbroker/', 'manager/node-streams/', 'manager/store/'],
   tunnel: ['manager/tunnel/', 'manager/node-streams/', 'manager/store/'],
+  // The rules for requests depend on the phase of a rollout.
+  api: ['manager/api/', 'manager/store/', 'manager/orchestrator/rollout/phase.ts'],
   // Runs the controllers of the leader on a copy of the state.
   plan: ['manager/'],
   // The leader's work with side effects, which needs rules, controllers and connections to nodes.

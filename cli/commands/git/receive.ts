@@ -1,13 +1,16 @@
 import { mkdir, readdir, rm } from 'node:fs/promises';
 import { basename, resolve } from 'node:path';
 import { text } from 'node:stream/consumers';
-import { SkepError } from '../../../lib/errors.ts';
+import { describeError, SkepError } from '../../../lib/errors.ts';
+import { canFallBack, pauseReasonOf } from '../../../lib/services/previous-version.ts';
+import { stackOf } from '../../../lib/text/labels.ts';
 import { runGit, tryGit } from '../../../platform/git.ts';
 import type { Context } from '../../context.ts';
 import type { Flags } from '../../flag-values.ts';
 import { type SkepCommand, UsageError } from '../../usage.ts';
 import { deployFolder, findService, SERVICE_FLAGS, stackFileIn, writeDockerfile } from '../deploy/deploy.ts';
 import { isAbsent, type PushedRef, parsePushedRefs, planPush } from './core/pushed-refs.ts';
+import { withCommit } from './with-commit.ts';
 
 const CHECKOUT = 'skep-checkout';
 const INDEX = 'skep-index';
@@ -67,6 +70,32 @@ async function deployCheckout(
   return deployFolder(context, checkout, { name, ...(isNew ? settings : {}) });
 }
 
+/** Runs the deploy of a push. If it fails, git keeps the previous commit, so the updates that it paused are taken back. */
+async function orRollBack(context: Context, name: string, deploy: () => Promise<void>): Promise<void> {
+  const control = context.control();
+  const servicesOfPush = async () =>
+    (await control.listServices({})).services.filter(
+      (service) => service.spec.name === name || stackOf(service) === name,
+    );
+  const versions = new Map((await servicesOfPush()).map(({ id, version }) => [id, version]));
+  try {
+    await deploy();
+  } catch (thrown) {
+    // The error of the deploy matters more than one of this request.
+    for (const service of await servicesOfPush().catch(() => [])) {
+      const { id, version, spec } = service;
+      if (version === versions.get(id) || pauseReasonOf(service) === undefined || !canFallBack(service))
+        continue;
+      const note = await control.updateService({ reference: id, version, rollback: true }).then(
+        () => 'returns to its previous version',
+        (cause: unknown) => `keeps its paused update: ${describeError(cause)}`,
+      );
+      context.terminal.writeError(`Service ${spec.name} ${note}\n`);
+    }
+    throw thrown;
+  }
+}
+
 /** Deploys a push. Runs in the pre-receive hook, so git accepts the new commits only if this command succeeds. */
 async function receive(context: Context): Promise<void> {
   const { environment } = context.terminal;
@@ -93,7 +122,10 @@ async function receive(context: Context): Promise<void> {
     await runGit(['--work-tree', checkout, 'read-tree', '--reset', '-u', deployed.after], {
       env: { ...env, GIT_INDEX_FILE: index },
     });
-    await deployCheckout(context, checkout, name, await readSettings(env));
+    const settings = await readSettings(env);
+    await orRollBack(context, name, () =>
+      deployCheckout(withCommit(context, deployed.after), checkout, name, settings),
+    );
   } finally {
     await clear();
   }

@@ -5,14 +5,24 @@ import { SkepError, systemCodeOf } from '../../../lib/errors.ts';
 import { sidecarsOf } from '../../../lib/services/sidecars.ts';
 import type { DeployStackRequest } from '../../../proto/messages.ts';
 import type { Context } from '../../context.ts';
-import { type Flags, textFlag } from '../../flag-values.ts';
+import { booleanFlag, type Flags, textFlag } from '../../flag-values.ts';
 import type { SkepCommand } from '../../usage.ts';
 import { stackFileIn } from '../deploy/deploy.ts';
+import { withCommit } from '../git/with-commit.ts';
 import { withImages } from '../stack/build-images.ts';
-import { changesText, compareStack, requireNoFolders, stackRequest } from '../stack/deploy.ts';
+import {
+  addDeployOptions,
+  changesText,
+  compareStack,
+  deployStack,
+  requireNoFolders,
+  stackRequest,
+} from '../stack/deploy.ts';
 
 /** Longer diffs are truncated, because the managers store them in the status of the repository. */
 const MAX_DIFFERENCES_LENGTH = 16_384;
+const MAX_WARNINGS = 20;
+const MAX_WARNING_LENGTH = 500;
 
 /** Returns the stack file at `path` in the repository. `path` names either the file or its directory. */
 async function findStackFile(root: string, path: string): Promise<string> {
@@ -39,14 +49,28 @@ function fingerprintOf(request: DeployStackRequest, commit: string): string {
   return createHash('sha256').update(text).digest('hex');
 }
 
-async function compare(context: Context, name: string, flags: Flags): Promise<void> {
+/** Limits the warnings, and removes the folder of the checkout from them. */
+function shownWarnings(warnings: readonly string[], root: string): readonly string[] {
+  const all = [...new Set(warnings)].map((text) =>
+    text.replaceAll(`${root}/`, '').slice(0, MAX_WARNING_LENGTH),
+  );
+  if (all.length <= MAX_WARNINGS) return all;
+  return [
+    ...all.slice(0, MAX_WARNINGS),
+    `and ${all.length - MAX_WARNINGS} more, which skep stack diff shows`,
+  ];
+}
+
+async function compare(caller: Context, name: string, flags: Flags): Promise<void> {
+  const fileWarnings: string[] = [];
+  const context: Context = { ...caller, onWarning: (text) => fileWarnings.push(text) };
   const root = resolve(textFlag(flags, 'root') ?? '.');
   const file = await findStackFile(root, textFlag(flags, 'path') ?? '');
   const { services } = await context.control().listServices({});
   const stackFlags = { composeFile: [file], resolveImage: 'changed' };
   let fingerprint = '';
   let serviceCount = 0;
-  const { changes } = await compareStack(context, name, stackFlags, async (stack) => {
+  const { changes, warnings } = await compareStack(context, name, stackFlags, async (stack) => {
     requireNoFolders(root, stack);
     const commit = stack.builds.length === 0 ? '' : (textFlag(flags, 'commit') ?? '');
     fingerprint = fingerprintOf(await stackRequest(context, stackFlags, stack), commit);
@@ -76,11 +100,31 @@ async function compare(context: Context, name: string, flags: Flags): Promise<vo
         ? `${differences.slice(0, MAX_DIFFERENCES_LENGTH)}\n…\n`
         : differences,
     orphans: orphans.map(({ kind, name: part }) => `${kind} ${part}`),
+    warnings: shownWarnings([...fileWarnings, ...warnings], root),
   };
   context.terminal.writeOut(`${JSON.stringify(result)}\n`);
 }
 
+function deploy(context: Context, name: string, flags: Flags): Promise<void> {
+  const repository = {
+    fingerprint: textFlag(flags, 'fingerprint') ?? '',
+    isRepeated: booleanFlag(flags, 'repeated') === true,
+  };
+  const stackFlags = { ...flags, detach: true, quiet: true, withRegistryAuth: true };
+  return deployStack(withCommit(context, textFlag(flags, 'commit') ?? '', repository), name, stackFlags);
+}
+
 export function addCompare(parent: SkepCommand, context: Context): void {
+  const deployCommand = parent
+    .command('deploy')
+    .description('Deploy the files of a commit; managers run this command');
+  addDeployOptions(deployCommand.argument('<stack>'));
+  deployCommand
+    .option('--commit <id>', 'The commit')
+    .option('--fingerprint <hash>', 'The fingerprint that gitops compare printed')
+    .option('--repeated', 'Refuse versions that have failed')
+    .action((name: string, flags: Flags) => deploy(context, name, flags));
+
   const command = parent
     .command('compare')
     .description('Compare a stack with the files of a commit; managers run this command');

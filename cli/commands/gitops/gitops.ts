@@ -5,7 +5,7 @@ const PARTS: readonly CommandPart[] = [
     names: ['add', 'ls', 'list', 'diff', 'sync', 'suspend', 'resume', 'rm', 'remove'],
     load: async () => (await import('./repositories.ts')).addRepositories,
   },
-  { names: ['compare'], load: async () => (await import('./compare.ts')).addCompare },
+  { names: ['compare', 'deploy'], load: async () => (await import('./compare.ts')).addCompare },
 ];
 
 export const addGitops: AddCommands = (program, context, words) => {

@@ -9,6 +9,7 @@ import {
   repositoryFields,
   repositoryFilters,
   stateOfRepository,
+  warningsOfRepository,
 } from '../../format/repository-list.ts';
 import type { SkepCommand } from '../../usage.ts';
 import { awaitDone } from '../await-done.ts';
@@ -40,6 +41,12 @@ async function find(context: Context, reference: string): Promise<Repository> {
   throw new SkepError('NOT_FOUND', `No such repository: ${reference}`, { help });
 }
 
+function printWarnings({ terminal }: Context, repository: Repository): void {
+  for (const warning of warningsOfRepository(repository)) {
+    terminal.writeError(`Warning: stack ${repository.spec.name}: ${warning}\n`);
+  }
+}
+
 /** Waits until the leader has deployed the repository and the services run. Throws when the deploy failed. */
 async function awaitSync(context: Context, { id, spec, syncRequests }: Repository): Promise<void> {
   let current: Repository | undefined;
@@ -53,6 +60,7 @@ async function awaitSync(context: Context, { id, spec, syncRequests }: Repositor
     return { line, isDone };
   };
   if (!(await awaitDone(context, { name: 'deploy', check }))) return;
+  if (current !== undefined) printWarnings(context, current);
   if (current?.status.state !== 'failed') return waitForStack(context, spec.name, {});
   throw new SkepError('FAILED_PRECONDITION', `stack ${spec.name}: ${current.status.message}`);
 }
@@ -82,10 +90,13 @@ async function list(context: Context, options: ListOptions): Promise<void> {
   const matching = filterRows(repositories, options.filter ?? [], repositoryFilters);
   const columns = (isTable(options) ? repositoryColumns : repositoryFields)(context.terminal.nowMs());
   context.terminal.writeOut(formatList(columns, matching, options, ({ spec }) => spec.name));
+  if (isTable(options)) for (const repository of matching) printWarnings(context, repository);
 }
 
 async function diff(context: Context, name: string): Promise<void> {
-  const { differences, message, state } = (await find(context, name)).status;
+  const repository = await find(context, name);
+  const { differences, message, state } = repository.status;
+  printWarnings(context, repository);
   if (state === 'failed') context.terminal.writeError(`Warning: ${message}\n`);
   context.terminal.writeOut(differences === '' ? 'No changes.\n' : differences);
   if (differences !== '') context.exitWith(CHANGES_EXIT_CODE);

@@ -232,7 +232,15 @@ function versionText({ number, createdAtMs, users }: FileVersion): string {
 }
 
 const ACTIONS: Readonly<Record<FileFollower['action'], (follower: FileFollower) => string>> = {
-  restart: () => 'its tasks are replaced according to its update policy',
+  restart: ({ delay, serviceName }) => {
+    if (delay === 'paused') {
+      return `its update is paused, so its tasks keep the old content until you update it again or run skep service rollback ${serviceName}`;
+    }
+    const replaced = 'its tasks are replaced according to its update policy';
+    return delay === 'release'
+      ? `${replaced}; the old ones keep the old content until that update ends`
+      : replaced;
+  },
   signal: ({ signal }) => `its running tasks get the content and the signal ${signal}`,
   none: () => 'only new tasks get the content',
   fixed: () => 'it is pinned to its version',
@@ -240,12 +248,11 @@ const ACTIONS: Readonly<Record<FileFollower['action'], (follower: FileFollower) 
 
 function formatFileUpdate(kind: FileKind, { file, isNewContent, followers }: UpdateFileResponse): string {
   const { spec, number = 1 } = file;
-  if (!isNewContent)
-    return `The ${kind} ${spec.name} already has this content and stays at version ${number}\n`;
   const lines = followers.map(
     (follower) => `${follower.serviceName}: ${ACTIONS[follower.action](follower)}\n`,
   );
-  return `The ${kind} ${spec.name} is now at version ${number}\n${lines.join('')}`;
+  const state = isNewContent ? 'is now' : 'already has this content and stays';
+  return `The ${kind} ${spec.name} ${state} at version ${number}\n${lines.join('')}`;
 }
 
 function formatFilePretty({ id, createdAtMs, updatedAtMs, spec, data, versions = [] }: StoredFile): string {

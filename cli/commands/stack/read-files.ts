@@ -41,6 +41,7 @@ function report(context: Context, findings: readonly Finding[]): void {
   for (const finding of findings) {
     const kind = finding.severity === 'error' ? 'Error' : 'Warning';
     context.terminal.writeError(`${kind}: ${formatFinding(finding)}\n`);
+    if (finding.severity !== 'error') context.onWarning?.(formatFinding(finding));
   }
 }
 

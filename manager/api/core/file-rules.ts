@@ -14,6 +14,7 @@ import { failedPrecondition, notFound, SkepError } from '../../../lib/errors.ts'
 import { shortList } from '../../../lib/lists.ts';
 import { isSameData } from '../../../lib/same-data.ts';
 import { fileIdOf, filesOfSpec, versionId, versionOf } from '../../../lib/services/file-versions.ts';
+import { staysPausedForContents } from '../../../lib/services/previous-version.ts';
 import { isJob } from '../../../lib/services/service-mode.ts';
 import { isSameName, spellingHint } from '../../../lib/text/same-name.ts';
 import { validateStoredFile } from '../../../lib/validation/stored-file.ts';
@@ -218,16 +219,23 @@ function followerOf(service: Service, { fixed, onChange = 'restart', signal }: F
   const serviceName = service.spec.name;
   if (fixed === true) return { serviceName, action: 'fixed' };
   if (isJob(service.spec.mode)) return { serviceName, action: 'none' };
-  return signal === undefined ? { serviceName, action: onChange } : { serviceName, action: onChange, signal };
+  if (signal !== undefined) return { serviceName, action: onChange, signal };
+  const delay = onChange === 'restart' ? delayOf(service) : undefined;
+  return { serviceName, action: onChange, ...(delay === undefined ? {} : { delay }) };
 }
 
-/** Returns how each service that uses the file reacts to new content, sorted by service name. */
+function delayOf(service: Service): FileFollower['delay'] {
+  if (staysPausedForContents(service)) return 'paused';
+  return service.spec.release === undefined ? undefined : 'release';
+}
+
+/** Returns how each service with an older version of the file reacts to this one, sorted by service name. */
 function followersOf(view: StoreView, { kind, id }: Secret | Config): readonly FileFollower[] {
   const fileId = fileIdOf(id);
   return [...view.services.values()]
     .flatMap((service) => {
       const actions = filesOfSpec(service.spec.task.container, kind)
-        .filter((reference) => fileIdOf(reference.id ?? '') === fileId)
+        .filter((reference) => reference.id !== id && fileIdOf(reference.id ?? '') === fileId)
         .map((reference) => followerOf(service, reference));
       // If the service mounts the file several times, a restart takes precedence, because it updates all mounts.
       return actions.find(({ action }) => action === 'restart') ?? actions[0] ?? [];
@@ -247,13 +255,14 @@ export function updateFileRule(
   const spec = { ...current.spec, labels: { ...Object.fromEntries(keptLabels), ...addLabels } };
   const { changes, result } = changeFile(context, current, { spec, data: data ?? current.data });
   const isNewContent = result.id !== current.id;
+  const file = showFile(result);
+  if (isNewContent) return { changes, result: { file, isNewContent, followers: followersOf(view, result) } };
+  // The same content again reaches the services that were rolled back from it.
+  const behind =
+    data === undefined ? [] : followersOf(view, result).filter(({ action }) => action !== 'fixed');
   return {
-    changes,
-    result: {
-      file: showFile(result),
-      isNewContent,
-      followers: isNewContent ? followersOf(view, result) : [],
-    },
+    changes: behind.length === 0 ? changes : [{ kind: 'put', object: { ...result, spreading: true } }],
+    result: { file, isNewContent, followers: behind },
   };
 }
 

@@ -8,8 +8,9 @@ import {
   parseReference,
   repositoryOf,
 } from '../../../lib/images/image-reference.ts';
+import { awaitsTrial } from '../../../lib/services/previous-version.ts';
 import { counted } from '../../../lib/text/units.ts';
-import { replaceSpec, revisionChanges } from '../../store/core/service-revisions.ts';
+import { replaceSpec, revisionChanges, triedSpecs } from '../../store/core/service-revisions.ts';
 import type { StoreView } from '../../store/store.ts';
 import type { Outcome, RuleContext } from '../rule.ts';
 
@@ -266,8 +267,23 @@ export function pinContainer(
   }
 }
 
+/**
+ * Reports whether the service has given up the image. Before the first lookup, this includes an image that ran, because
+ * a user may have rolled back from it.
+ */
+function wasGivenUp(view: StoreView, service: Service, image: string): boolean {
+  const tried = triedSpecs(view, service).filter(({ spec }) => spec.task.container.image === image);
+  if (tried.length > 0 && (service.imageTracking?.digest ?? '') === '') return true;
+  return tried.some(({ outcome }) => outcome === 'failed') && tried.every(({ outcome }) => outcome !== 'ran');
+}
+
 /** Records a registry's response; a new digest replaces the one in the specification. */
-function withRegistryAnswer(service: Service, answer: RegistryAnswer, nowMs: number): Service {
+function withRegistryAnswer(
+  view: StoreView,
+  service: Service,
+  answer: RegistryAnswer,
+  nowMs: number,
+): Service {
   const { imageTracking, spec } = service;
   const { container } = spec.task;
   const known = imageTracking?.digest ?? '';
@@ -280,10 +296,11 @@ function withRegistryAnswer(service: Service, answer: RegistryAnswer, nowMs: num
   if (answer.kind === 'failed' || answer.digest === known) return tracked;
   if (parseReference(container.image).digest === answer.digest) return tracked;
   const image = formatReference({ ...parseReference(answer.reference), digest: answer.digest });
+  if (wasGivenUp(view, service, image)) return tracked;
   const { imageId: _before, ...unpinned } = container;
   const next = replaceSpec(tracked, { ...spec, task: { ...spec.task, container: { ...unpinned, image } } });
-  // Leave the status unset: decideUpdate begins a canary or blue-green update only if no update is in progress.
-  if (spec.release !== undefined) return next;
+  // Leave the status unset: a canary, or the waking of an idle service, only begins if no update is in progress.
+  if (spec.release !== undefined || awaitsTrial(next)) return next;
   const message = `${answer.reference} refers to a new image in its registry`;
   return { ...next, updateStatus: { state: 'updating', startedAtMs: nowMs, message, reason: message } };
 }
@@ -303,7 +320,7 @@ export function trackImageRule(
   const isTracked =
     container?.imagePolicy === 'track' && imageWithoutDigest(container.image) === answer.reference;
   if (service === undefined || !isTracked) return { changes: [], result: { isUpdated: false } };
-  const next = withRegistryAnswer(service, answer, context.nowMs);
+  const next = withRegistryAnswer(view, service, answer, context.nowMs);
   const authorship = { nowMs: context.nowMs, author: 'new image in the registry' };
   return {
     changes: [{ kind: 'put', object: next }, ...revisionChanges(view, service, next, authorship)],

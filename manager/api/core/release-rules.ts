@@ -1,7 +1,11 @@
 import type { Release, Service, ServiceSpec } from '../../../lib/domain/objects.ts';
 import { failedPrecondition, invalidArgument } from '../../../lib/errors.ts';
+import { filesOfSpec } from '../../../lib/services/file-versions.ts';
+import { awaitsTrial } from '../../../lib/services/previous-version.ts';
 import { isReleasing, releaseText, withdrawRelease, withNextStep } from '../../../lib/services/release.ts';
+import { replicasOf } from '../../../lib/services/service-mode.ts';
 import type { PromoteServiceRequest, ServiceResponse } from '../../../proto/messages.ts';
+import { phaseOf } from '../../orchestrator/rollout/phase.ts';
 import { isUnproven, revisionChanges } from '../../store/core/service-revisions.ts';
 import { exclusiveVolume } from '../../store/core/volume-places.ts';
 import type { StoreView } from '../../store/store.ts';
@@ -20,9 +24,20 @@ export function requirePossibleRelease(view: Pick<StoreView, 'volumes'>, spec: S
 
 /** Reports whether the old version still runs, so that the service can return to it at once. */
 export function canAbort(service: Service): boolean {
-  const { release, specVersion } = service;
-  const isCurrent = release !== undefined && isReleasing(service) && specVersion === release.newVersion;
-  return isCurrent && release.state !== 'finishing';
+  const phase = phaseOf(service);
+  return (
+    phase.kind === 'releasing' && phase.release.state !== 'finishing' && phase.release.state !== 'withdrawing'
+  );
+}
+
+/** Warns that a stopped service will start with its previous version. */
+export function trialWarnings(service: Service): readonly string[] {
+  const { name, mode, release, autoscale } = service.spec;
+  const isStopped = replicasOf(mode) === 0 && autoscale?.minReplicas !== 0;
+  if (release === undefined || !isStopped || !awaitsTrial(service)) return [];
+  return [
+    `service "${name}" has no replicas, so its new version is not tried yet: it will start with the previous version and a ${release.kind} update`,
+  ];
 }
 
 function requireRelease(service: Service): Release {
@@ -55,6 +70,16 @@ export function promoteServiceRule(
   return { changes: [{ kind: 'put', object: next }], result: next };
 }
 
+/** Warns about each secret whose old content a rollback restores. */
+export function contentWarnings(current: ServiceSpec, restored: ServiceSpec): readonly string[] {
+  const secrets = filesOfSpec(current.task.container, 'secret');
+  return filesOfSpec(restored.task.container, 'secret').flatMap(({ name, version = 1, fixed }) => {
+    const isOlder = secrets.some((secret) => secret.name === name && (secret.version ?? 1) > version);
+    if (!isOlder || fixed === true) return [];
+    return `service "${current.name}" returns to version ${version} of the secret ${name}; skep secret update gives it the newest content again`;
+  });
+}
+
 /** Returns to the old version of a service, whose tasks still run. */
 export function abortRelease(
   view: StoreView,
@@ -67,11 +92,18 @@ export function abortRelease(
   const next: Service = {
     ...withdrawRelease(service, { failure: { cause: 'aborted' }, reason }, nowMs),
     previousSpec: service.spec,
-    ...(wasUnproven ? { unproven: 'previousSpec' } : {}),
+    ...(wasUnproven ? { unproven: 'previousSpec', previousOutcome: 'failed' } : {}),
   };
+  const revisions = revisionChanges(
+    view,
+    service,
+    next,
+    { nowMs, author },
+    wasUnproven ? 'failed' : undefined,
+  );
   return {
-    changes: [{ kind: 'put', object: next }, ...revisionChanges(view, service, next, { nowMs, author })],
-    result: { service: next, warnings: [] },
+    changes: [{ kind: 'put', object: next }, ...revisions],
+    result: { service: next, warnings: contentWarnings(service.spec, next.spec) },
   };
 }
 

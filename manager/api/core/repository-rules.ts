@@ -67,6 +67,7 @@ export function newStatus(nowMs: number): RepositoryStatus {
     differences: '',
     knownHosts: '',
     syncAnswers: 0,
+    warnings: [],
   };
 }
 
@@ -94,7 +95,7 @@ export function followRepositoryRule(
     status: initialStatus,
   };
   // Removes the failure, so that the leader reads the repository again immediately.
-  const { failure: _, ...status } = stored.status;
+  const { failure: _, attempt, ...status } = stored.status;
   const suspended = before?.spec.suspended ?? spec.suspended;
   const isSameFolder = before?.spec.path === spec.path && before.spec.branch === spec.branch;
   const commit = isSameFolder ? status.commit : '';
@@ -105,7 +106,15 @@ export function followRepositoryRule(
     ...stored,
     spec: { ...spec, suspended },
     syncRequests: stored.syncRequests + (startsPruning ? 1 : 0),
-    status: { ...status, commit, state, message, differences, sinceMs: nowMs },
+    status: {
+      ...status,
+      ...(isSameFolder && attempt !== undefined ? { attempt } : {}),
+      commit,
+      state,
+      message,
+      differences,
+      sinceMs: nowMs,
+    },
   };
   return { changes: [{ kind: 'put', object: repository }], result: repository };
 }

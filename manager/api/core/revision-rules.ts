@@ -4,7 +4,7 @@ import { isSameData } from '../../../lib/same-data.ts';
 import type { RollBackServiceRequest, ServiceResponse, ServiceRevision } from '../../../proto/messages.ts';
 import { unpackSpec } from '../../../proto/packed-spec.ts';
 import { requireFormat } from '../../store/core/manager-formats.ts';
-import { outcomeOf, replaceSpec, revisionsOf } from '../../store/core/service-revisions.ts';
+import { outcomeOf, outcomeOfVersion, revisionsOf } from '../../store/core/service-revisions.ts';
 import type { StoreView } from '../../store/store.ts';
 import type { Outcome, RuleContext } from '../rule.ts';
 import { findService, requireServiceVersion } from './references.ts';
@@ -72,6 +72,7 @@ export function rollBackServiceRule(
       help: `skep service history ${name} lists the other revisions`,
     });
   }
-  // The restored version counts as new. If it fails, a rollback returns to the last version that ran.
-  return rollBackTo(view, context, service, replaceSpec(service, spec));
+  // Revisions of earlier releases may have no result; rollbacks to them always were immediate.
+  const hasRun = (outcomeOfVersion(view, service, spec.task) ?? 'ran') === 'ran';
+  return rollBackTo(view, context, service, { spec, hasRun, isPrevious: false });
 }

@@ -16,6 +16,7 @@ import { mayRestart } from '../../../lib/services/restart-rule.ts';
 import { isJob, isPerNode } from '../../../lib/services/service-mode.ts';
 import { imageProgress, taskReason } from '../../../lib/services/task-reason.ts';
 import type { ProgressQuestion, ServiceProgress, SlotProgress } from '../../../proto/messages.ts';
+import { phaseOf } from '../../orchestrator/rollout/phase.ts';
 import { createOutdatedCheck, type OutdatedCheck } from '../../store/core/outdated.ts';
 import { createPlacementCheck } from '../../store/core/placement-check.ts';
 import type { StoreView } from '../../store/store.ts';
@@ -221,6 +222,10 @@ function isWaitingForUser({ release }: Service): boolean {
   return release?.state === 'watching' && release.policy.promote === 'manual';
 }
 
+function isAboutToBeTried(service: Service): boolean {
+  return service.spec.autoscale?.minReplicas === 0 && phaseOf(service).kind === 'awaiting-trial';
+}
+
 function verdictOf(
   observation: Observation,
   status: UpdateStatus | undefined,
@@ -237,7 +242,8 @@ function verdictOf(
   if (replicaProblem !== undefined) return { outcome: 'failed', message: replicaProblem, help: '' };
   // If an update was paused before this operation and tasks still have problems, fail instead of waiting forever.
   const { updateStatus, deployment } = observation.service;
-  const isDeploying = ['before', 'rolling', 'after'].includes(deployment?.phase ?? '');
+  const isDeploying =
+    ['before', 'rolling', 'after'].includes(deployment?.phase ?? '') || isAboutToBeTried(observation.service);
   const paused = isComplete || status !== undefined ? undefined : failureOf(observation, updateStatus);
   if (paused !== undefined && slots.some(({ reason }) => reason !== '')) return paused;
   return {

@@ -16,8 +16,13 @@ import { isSameData } from '../../../lib/same-data.ts';
 import { scheduleWarnings } from '../../../lib/schedules/schedule.ts';
 import { withReplicasOf, withStateOf } from '../../../lib/services/autoscale.ts';
 import { newDeployment, withDeployment, withoutCommands } from '../../../lib/services/deploy-commands.ts';
-import { withCurrentContents } from '../../../lib/services/file-versions.ts';
+import { versionOf, withCurrentContents, withSecretsOf } from '../../../lib/services/file-versions.ts';
 import { hiddenVolumeWarnings } from '../../../lib/services/hidden-volumes.ts';
+import {
+  pauseReasonOf,
+  previousOutcomeOf,
+  withFailedOrigin,
+} from '../../../lib/services/previous-version.ts';
 import { isJob, replicasOf } from '../../../lib/services/service-mode.ts';
 import { containerNamed, withSidecarContainers } from '../../../lib/services/sidecars.ts';
 import { formatChoice } from '../../../lib/specification/autoscale-fields.ts';
@@ -25,6 +30,7 @@ import { stackOf } from '../../../lib/text/labels.ts';
 import { validateServiceSpec } from '../../../lib/validation/service-spec.ts';
 import { validateTemplates } from '../../../lib/validation/templates.ts';
 import type { ServiceResponse, UpdateServiceRequest } from '../../../proto/messages.ts';
+import { newestFiles } from '../../store/core/file-users.ts';
 import { isUnproven, replaceSpec, revisionChanges } from '../../store/core/service-revisions.ts';
 import type { StoreView } from '../../store/store.ts';
 import { affinityWarnings, budgetWarnings, strategyWarnings } from '../placement-checks.ts';
@@ -37,7 +43,13 @@ import { volumesOfNewMounts, volumeWarnings, withSeparateVolumes } from './mount
 import { encryptionWarnings } from './network-rules.ts';
 import { findService, requireServiceVersion } from './references.ts';
 import { withLogin } from './registry-logins.ts';
-import { abortRelease, canAbort, requirePossibleRelease } from './release-rules.ts';
+import {
+  abortRelease,
+  canAbort,
+  contentWarnings,
+  requirePossibleRelease,
+  trialWarnings,
+} from './release-rules.ts';
 import {
   aliasWarnings,
   constraintWarnings,
@@ -75,7 +87,11 @@ function storeService(
     ],
     result: {
       service,
-      warnings: [...warnings, ...volumeWarnings(withVolumes, service, before, volumes)],
+      warnings: [
+        ...warnings,
+        ...trialWarnings(service),
+        ...volumeWarnings(withVolumes, service, before, volumes),
+      ],
     },
   };
 }
@@ -225,12 +241,13 @@ export function createServiceRule(
   return withLogin(storeService(view, context, undefined, { service, warnings }), registryLogin);
 }
 
-/** Swaps the current and the previous specification. `unproven` keeps pointing to the one that never ran. */
-function swapSpecs(service: Service, previousSpec: ServiceSpec): Service {
-  const { unproven: _before, ...next } = replaceSpec(service, previousSpec);
+/** Swaps the current and the previous specification, and remembers if the current one never ran. */
+function swapSpecs(service: Service, spec: ServiceSpec): Service {
+  const { unproven: _unproven, previousOutcome: _outcome, ...next } = replaceSpec(service, spec);
   const swapped = { ...next, previousSpec: service.spec };
-  if (isUnproven(service)) return { ...swapped, unproven: 'previousSpec' };
-  return service.unproven === 'previousSpec' ? { ...swapped, unproven: 'spec' } : swapped;
+  if (!isUnproven(service)) return swapped;
+  const previousOutcome = pauseReasonOf(service) === undefined ? 'untried' : 'failed';
+  return { ...swapped, unproven: 'previousSpec', previousOutcome };
 }
 
 function rollbackStatus({ nowMs }: RuleContext): UpdateStatus {
@@ -238,24 +255,39 @@ function rollbackStatus({ nowMs }: RuleContext): UpdateStatus {
 }
 
 function rollBack(view: StoreView, context: RuleContext, service: Service): Outcome<ServiceResponse> {
-  const { previousSpec } = service;
+  const { previousSpec, spec } = service;
   if (canAbort(service)) return abortRelease(view, context, service);
   if (previousSpec === undefined) {
-    throw failedPrecondition(`service "${service.spec.name}" has no previous specification`, {
+    throw failedPrecondition(`service "${spec.name}" has no previous specification`, {
       help: 'a previous specification exists after an update, until an automatic rollback restores it',
     });
   }
-  return rollBackTo(view, context, service, swapSpecs(service, previousSpec));
+  const outcome = previousOutcomeOf(service);
+  if (outcome === 'failed' && !isSameData(previousSpec.task, spec.task)) {
+    throw failedPrecondition(
+      `service "${spec.name}" does not roll back to its previous version, which failed`,
+      {
+        help: `to try it again or to choose another one, find its number with skep service history ${spec.name}, and use skep service rollback --to NUMBER ${spec.name}`,
+      },
+    );
+  }
+  return rollBackTo(view, context, service, {
+    spec: previousSpec,
+    hasRun: outcome === 'ran',
+    isPrevious: true,
+  });
 }
 
-/** Rolls out `next`, which is the service with an earlier specification. Throws if that is no longer valid. */
-export function rollBackTo(
-  view: StoreView,
-  context: RuleContext,
-  service: Service,
-  next: Service,
-): Outcome<ServiceResponse> {
-  const spec = withStateOf(service.spec, next.spec);
+interface RollbackTarget {
+  readonly spec: ServiceSpec;
+  readonly hasRun: boolean;
+  /** True for `previousSpec`, false for a revision. */
+  readonly isPrevious: boolean;
+}
+
+/** Returns an earlier specification with today's secrets. Throws if it is no longer valid. */
+function restoredSpec(view: StoreView, service: Service, earlier: ServiceSpec): ServiceSpec {
+  const spec = withStateOf(service.spec, earlier);
   validateServiceSpec(spec);
   validateTemplates(spec, undefined);
   resolveNetworks(view, spec);
@@ -263,11 +295,42 @@ export function rollBackTo(
   requirePossibleReservation(view, spec);
   requirePossibleDomains(view, spec, service);
   requireSupportedSettings(view, spec);
+  const task = withSecretsOf(service.spec.task, spec.task, (fileId) => {
+    const newest = newestFiles(view.secrets).get(fileId);
+    return newest && { id: newest.id, version: versionOf(newest) };
+  });
   // Referenced objects may have been removed and created again.
-  const container = resolveFiles(view, `service "${spec.name}"`, spec.task.container);
-  const restored = { ...withoutCommands(next), spec: { ...spec, task: { ...spec.task, container } } };
+  const container = resolveFiles(view, `service "${spec.name}"`, task.container);
+  return { ...spec, task: { ...task, container } };
+}
+
+/**
+ * Returns to an earlier specification. One that never ran gets an ordinary update, with its commands and its canary.
+ * Throws if the specification is no longer valid.
+ */
+export function rollBackTo(
+  view: StoreView,
+  context: RuleContext,
+  current: Service,
+  { spec: earlier, hasRun, isPrevious }: RollbackTarget,
+): Outcome<ServiceResponse> {
+  const spec = restoredSpec(view, current, earlier);
+  const reason = pauseReasonOf(current) ?? 'update rolled back by a user';
+  const service = isUnproven(current) ? withFailedOrigin(current, reason) : current;
+  const warnings = [...constraintWarnings(view, spec), ...contentWarnings(service.spec, spec)];
+  // A revision counts as a new version. If it fails, a rollback returns to the last version that ran.
+  const next = isPrevious && hasRun ? swapSpecs(service, spec) : replaceSpec(service, spec);
+  if (!hasRun && (spec.deployCommands !== undefined || spec.release !== undefined)) {
+    const isNew = next.specVersion !== service.specVersion;
+    const untried = `service "${spec.name}": this version has never run, so it is rolled out like an update`;
+    return storeService(view, context, service, {
+      service: next,
+      warnings: isNew ? [untried, ...warnings] : warnings,
+    });
+  }
+  const restored = withoutCommands(next);
   const started = isJob(spec.mode) ? restored : { ...restored, updateStatus: rollbackStatus(context) };
-  return storeService(view, context, service, { service: started, warnings: constraintWarnings(view, spec) });
+  return storeService(view, context, service, { service: started, warnings });
 }
 
 /** Stores a changed service, or returns to its previous specification. Throws like {@link createServiceRule}. */

@@ -22,6 +22,7 @@ import { decideAbout, type Outcome, type RuleContext, type Steps } from '../rule
 import { deployFileRule, filesOf, removalOf } from './file-rules.ts';
 import type { RegistryAnswer } from './image-pinning.ts';
 import { requireFreeDomains, requireOpenWebPorts } from './ingress-rules.ts';
+import { changesWithOrigin } from './repository-deploy.ts';
 import { requireFreePorts } from './service-checks.ts';
 import { completeServiceSpec } from './service-completion.ts';
 import { createServiceRule, imageToLookUp, updateServiceRule } from './service-rules.ts';
@@ -227,7 +228,7 @@ function keptImageWarnings(
 export function* deployServices(
   draft: Draft,
   context: RuleContext,
-  { name, services, resolveImage }: DeployStackRequest,
+  { name, services, resolveImage, repository }: DeployStackRequest,
   answers: StackAnswers,
 ): Steps<{ readonly parts: readonly StackPart[]; readonly warnings: readonly string[] }> {
   const existing = servicesOfStack(draft.view, name);
@@ -255,7 +256,10 @@ export function* deployServices(
       requireFreeDomains(draft.view, spec, before, hintFor);
       return deployService(draft, context, { ...service, spec }, deployment);
     });
-    draft.add(changes);
+    const deployed = { before, service: result.service, isChanged: outcome !== 'unchanged' };
+    draft.add(
+      repository === undefined ? changes : changesWithOrigin(draft.view, repository, deployed, changes),
+    );
     parts.set(spec.name, { kind: 'service', id: result.service.id, name: spec.name, outcome });
     warnings.push(...result.warnings.map((warning) => `${spec.name}: ${warning}`));
     yield;

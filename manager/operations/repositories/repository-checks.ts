@@ -3,9 +3,22 @@ import { describeError } from '../../../lib/errors.ts';
 import { isSameData } from '../../../lib/same-data.ts';
 import { createSlots } from '../../../platform/slots.ts';
 import { findFile } from '../../api/core/references.ts';
+import { failureOfOrigin } from '../../api/core/repository-deploy.ts';
+import { servicesOfStack } from '../../api/core/stack-services.ts';
+import { isUnderWay } from '../../orchestrator/rollout/phase.ts';
 import type { Store, StoreView } from '../../store/store.ts';
 import { type Job, type RunnerOptions, startRunner } from '../runner.ts';
-import { afterDeploy, type Comparison, type Finding, nextCheckMs, nextStep } from './core/sync-step.ts';
+import {
+  afterDeploy,
+  beforeDeploy,
+  type Comparison,
+  type DeployCause,
+  type Finding,
+  isRepeated,
+  nextCheckMs,
+  nextStep,
+  withRollout,
+} from './core/sync-step.ts';
 import type { WorkingCopies } from './working-copies.ts';
 
 /** Limited because each check starts processes: git, and the comparison of the files with the running stack. */
@@ -21,7 +34,7 @@ export interface RepositoryLoopOptions extends RunnerOptions {
 interface Deploy {
   readonly comparison: Comparison;
   readonly knownHosts: string;
-  readonly because: 'commit' | 'request' | 'drift';
+  readonly because: DeployCause;
 }
 
 interface LastCheck {
@@ -56,7 +69,7 @@ async function readRepository(
 async function writeStatus(
   store: Store,
   { id, spec }: Pick<Repository, 'id' | 'spec'>,
-  change: (current: Repository) => Repository['status'],
+  change: (current: Repository, view: StoreView) => Repository['status'],
 ): Promise<void> {
   await store.update((view) => {
     const current = view.repositories.get(id);
@@ -64,9 +77,25 @@ async function writeStatus(
     // Ignore `suspended` in the comparison, so that a deploy that ends after a suspension is still recorded.
     const { suspended } = current.spec;
     if (!isSameData(current.spec, { ...spec, suspended })) return [];
-    const status = change(current);
+    const status = change(current, view);
     return isSameData(status, current.status) ? [] : [{ kind: 'put', object: { ...current, status } }];
   });
+}
+
+/** Returns the status of a repository with the state of the updates that its last deploy began. */
+function statusWithRollout(view: StoreView, repository: Repository, nowMs: number): Repository['status'] {
+  const { spec, status } = repository;
+  if (status.attempt === undefined) return status;
+  const { fingerprint } = status.attempt;
+  const services = [...servicesOfStack(view, spec.name).values()].filter(
+    ({ origin }) => origin?.fingerprint === fingerprint,
+  );
+  const [failure] = services.flatMap((service) => {
+    const reason = failureOfOrigin(service, fingerprint);
+    return reason === undefined ? [] : { service: service.spec.name, reason };
+  });
+  const updating = services.filter((service) => service.origin?.failure === undefined && isUnderWay(service));
+  return withRollout(repository, { failure, updating: updating.map((service) => service.spec.name) }, nowMs);
 }
 
 export interface RepositoryLoop {
@@ -87,24 +116,31 @@ export function startRepositoryLoop(options: RepositoryLoopOptions): RepositoryL
   let isReady = false;
 
   const deploy = async (
-    { id, spec, syncRequests }: Repository,
+    repository: Repository,
     { comparison, knownHosts, because }: Deploy,
     signal: AbortSignal,
   ): Promise<void> => {
+    const { id, spec, syncRequests } = repository;
+    await writeStatus(store, repository, (current) => beforeDeploy({ ...current, syncRequests }, comparison));
+    signal.throwIfAborted();
     log('info', 'Deploying a commit.', { stack: spec.name, commit: comparison.commit, because });
     let problem: string | undefined;
     try {
-      await copies.deploy({ id, spec }, { asksRegistries: because !== 'drift', signal });
+      const asksRegistries = because !== 'drift';
+      await copies.deploy(
+        { id, spec },
+        { comparison, asksRegistries, isRepeated: isRepeated(because), signal },
+      );
     } catch (thrown) {
       signal.throwIfAborted();
       problem = describeError(thrown);
       log('warn', 'A commit was not deployed.', { stack: spec.name, commit: comparison.commit, problem });
     }
     const result = { problem, syncAnswers: syncRequests, nowMs: clock.nowMs() };
-    await writeStatus(store, { id, spec }, (current) => ({
-      ...afterDeploy(current, comparison, result),
-      knownHosts,
-    }));
+    await writeStatus(store, { id, spec }, (current, view) => {
+      const status = { ...afterDeploy(current, comparison, result), knownHosts };
+      return statusWithRollout(view, { ...current, status }, result.nowMs);
+    });
   };
 
   const checkRepository = async (repository: Repository, signal: AbortSignal): Promise<void> => {
@@ -115,10 +151,11 @@ export function startRepositoryLoop(options: RepositoryLoopOptions): RepositoryL
     );
     // The finding is discarded if the repository was removed or its settings changed in the meantime.
     const currentIfUnchanged = (): Repository | undefined => {
-      const current = store.view().repositories.get(id);
+      const view = store.view();
+      const current = view.repositories.get(id);
       return current === undefined || !isSameData(current.spec, spec)
         ? undefined
-        : { ...current, syncRequests };
+        : { ...current, syncRequests, status: statusWithRollout(view, current, clock.nowMs()) };
     };
     const current = currentIfUnchanged();
     if (current === undefined) return;
@@ -155,13 +192,23 @@ export function startRepositoryLoop(options: RepositoryLoopOptions): RepositoryL
       return copies.remove(id);
     },
   });
-  const pending = ({ repositories }: StoreView): readonly Job[] => [
-    ...[...lastChecks.keys()].filter((id) => !repositories.has(id)).map(removalOf),
-    ...[...repositories.values()].flatMap(checkOf),
+  const reportOf = (view: StoreView, repository: Repository): readonly Job[] => {
+    const { id, spec, status } = repository;
+    if (isSameData(statusWithRollout(view, repository, clock.nowMs()), status)) return [];
+    const run = () =>
+      writeStatus(store, repository, (current, now) => statusWithRollout(now, current, clock.nowMs()));
+    return [{ id, fields: { stack: spec.name }, run }];
+  };
+  const pending = (view: StoreView): readonly Job[] => [
+    ...[...lastChecks.keys()].filter((id) => !view.repositories.has(id)).map(removalOf),
+    ...[...view.repositories.values()].flatMap((repository) => [
+      ...reportOf(view, repository),
+      ...checkOf(repository),
+    ]),
   ];
   const runner = startRunner(options, {
     failure: 'Cannot check a repository, or remove its working copy.',
-    kinds: ['repository'],
+    kinds: ['repository', 'service'],
     retryMs: RETRY_MS,
     pending: (view) => (isReady ? pending(view) : []),
   });

@@ -44,15 +44,20 @@ export interface Reading {
   readonly knownHosts: string;
 }
 
+export interface DeployOptions {
+  readonly comparison: Pick<Comparison, 'commit' | 'fingerprint'>;
+  readonly asksRegistries: boolean;
+  /** See RepositoryDeploy. */
+  readonly isRepeated: boolean;
+  readonly signal: AbortSignal;
+}
+
 /** The local copies of the repositories that stacks follow. */
 export interface WorkingCopies {
   /** Fetches the newest commit and compares its stack with the cluster. Throws when either fails. */
   read(source: RepositorySource, signal: AbortSignal): Promise<Reading>;
   /** Deploys the last fetched commit. Throws the reason of a failure. */
-  deploy(
-    source: Pick<RepositorySource, 'id' | 'spec'>,
-    options: { readonly asksRegistries: boolean; readonly signal: AbortSignal },
-  ): Promise<void>;
+  deploy(source: Pick<RepositorySource, 'id' | 'spec'>, options: DeployOptions): Promise<void>;
   remove(id: string): Promise<void>;
   /** Removes all copies, also those of an earlier run. */
   clear(): Promise<void>;
@@ -202,14 +207,15 @@ export function createWorkingCopies(options: WorkingCopiesOptions): WorkingCopie
       const knownHosts = (await nullIfMissing(readFile(paths.knownHosts, 'utf8'))) ?? '';
       return { comparison: { ...comparison, commit }, knownHosts };
     },
-    async deploy({ id, spec }, { asksRegistries, signal }) {
+    async deploy({ id, spec }, { comparison, asksRegistries, isRepeated, signal }) {
       const flags = [
-        ...['--detach', '--quiet', '--with-registry-auth'],
+        ...['--commit', comparison.commit, '--fingerprint', comparison.fingerprint],
+        ...(isRepeated ? ['--repeated'] : []),
         ...['--resolve-image', asksRegistries ? 'always' : 'changed'],
         ...(spec.prune ? ['--prune'] : []),
         ...['--compose-file', stackFiles.get(id) ?? ''],
       ];
-      await runSkep(['stack', 'deploy', ...flags, spec.name], pathsOf(id).files, DEPLOY_TIMEOUT_MS, signal);
+      await runSkep(['gitops', 'deploy', ...flags, spec.name], pathsOf(id).files, DEPLOY_TIMEOUT_MS, signal);
     },
     async remove(id) {
       commits.delete(id);

@@ -7,10 +7,21 @@ import {
   isTerminal,
   type Secret,
   type Service,
+  type ServiceSpec,
   type Task,
+  type TaskSpec,
 } from '../../../lib/domain/objects.ts';
 import { isSameData } from '../../../lib/same-data.ts';
-import { fileIdOf, filesOfSpec, filesOfTask, versionOf } from '../../../lib/services/file-versions.ts';
+import { withStateOf } from '../../../lib/services/autoscale.ts';
+import {
+  fileIdOf,
+  filesOfSpec,
+  filesOfTask,
+  isSameButForContents,
+  isSameTaskSpec,
+  versionOf,
+} from '../../../lib/services/file-versions.ts';
+import { specBefore, staysPausedForContents } from '../../../lib/services/previous-version.ts';
 import { hasVersions, isVersionNeeded, newestFiles } from '../../store/core/file-users.ts';
 import { differsBeyondConstraints } from '../../store/core/outdated.ts';
 import { replaceSpec, revisionChanges } from '../../store/core/service-revisions.ts';
@@ -58,10 +69,30 @@ function withNewest(container: ContainerSpec, file: Secret | Config): ContainerS
   return file.kind === 'secret' ? { ...container, secrets: { items } } : { ...container, configs: { items } };
 }
 
-/** Returns the service with the new container. If no task must be replaced, the status of the last update is kept. */
-function withContainer(service: Service, container: ContainerSpec): Service {
-  const { spec, updateStatus, unproven } = service;
-  const next = replaceSpec(service, { ...spec, task: { ...spec.task, container } });
+function withFile(spec: ServiceSpec, file: Secret | Config): ServiceSpec {
+  const container = withNewest(spec.task.container, file);
+  return container === spec.task.container ? spec : { ...spec, task: { ...spec.task, container } };
+}
+
+/**
+ * Returns the service with the version of the file; the same object if it has it. The previous version gets it too, so
+ * that taking back an update does not take back the content.
+ */
+function withVersion(service: Service, file: Secret | Config): Service {
+  const spec = withFile(service.spec, file);
+  const next = spec === service.spec ? service : withContents(service, spec);
+  const { previousSpec } = next;
+  if (previousSpec === undefined) return next;
+  const followed = withFile(previousSpec, file);
+  const isRotation = isSameButForContents({ ...withStateOf(spec, previousSpec), mode: spec.mode }, spec);
+  return followed === previousSpec || isRotation ? next : { ...next, previousSpec: followed };
+}
+
+/** Returns the service with new contents. If no task must be replaced, the status of the last update is kept. */
+function withContents(service: Service, spec: ServiceSpec): Service {
+  const { updateStatus, unproven } = service;
+  const next = replaceSpec(service, spec);
+  if (staysPausedForContents(service)) return { ...service, spec, specVersion: next.specVersion };
   if (next.specVersion !== service.specVersion) return next;
   const { unproven: _now, ...rest } = next;
   return {
@@ -77,11 +108,10 @@ function applyVersion(pass: Pass, view: StoreView, nowMs: number, file: Secret |
   const author = `${kind} ${spec.name}, version ${versionOf(file)}`;
   let isDone = true;
   for (const service of view.services.values()) {
-    const container = withNewest(service.spec.task.container, file);
-    if (container === service.spec.task.container) continue;
+    const next = withVersion(service, file);
+    if (next === service) continue;
     isDone = false;
     if (isFull(pass)) break;
-    const next = withContainer(service, container);
     put(pass, next);
     addChanges(pass, revisionChanges(view, service, next, { nowMs, author }));
   }
@@ -106,12 +136,18 @@ function hasSignalledFiles({ spec }: Service): boolean {
 }
 
 /** Returns the files that a running task should have. Only files that are reloaded by a signal can change. */
-function filesFor(task: Task, service: Service, kind: FileKind): readonly FileReference[] {
-  const wanted = filesOfSpec(service.spec.task.container, kind);
+function filesFor(task: Task, spec: TaskSpec, kind: FileKind): readonly FileReference[] {
+  const wanted = filesOfSpec(spec.container, kind);
   return filesOfTask(task, kind).map((current, index) => {
     const next = wanted[index];
     return next?.onChange === 'signal' ? next : current;
   });
+}
+
+/** Returns the previous version if the task has it. Such a task may serve for long, during a canary or paused update. */
+function previousSpecOf(service: Service, task: Task): TaskSpec | undefined {
+  const previous = specBefore(service).task;
+  return isSameTaskSpec(task.spec, previous) ? previous : undefined;
 }
 
 /** Gives the tasks of a service the new versions of the files that they reload on a signal. */
@@ -119,10 +155,10 @@ function updateTaskFiles(pass: Pass, view: StoreView, service: Service): void {
   for (const task of view.tasksOfService(service.id)) {
     if (isFull(pass)) return;
     if (isTerminal(task.status.state) || hasReached(task.desiredState, 'SHUTDOWN')) continue;
-    // Outdated tasks are replaced by an update instead.
-    if (differsBeyondConstraints(service, task)) continue;
-    const secrets = filesFor(task, service, 'secret');
-    const configs = filesFor(task, service, 'config');
+    const spec = differsBeyondConstraints(service, task) ? previousSpecOf(service, task) : service.spec.task;
+    if (spec === undefined) continue;
+    const secrets = filesFor(task, spec, 'secret');
+    const configs = filesFor(task, spec, 'config');
     const isUpToDate =
       isSameData(secrets, filesOfTask(task, 'secret')) && isSameData(configs, filesOfTask(task, 'config'));
     if (!isUpToDate) put(pass, { ...task, files: { secrets, configs } });

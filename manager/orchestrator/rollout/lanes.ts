@@ -1,6 +1,8 @@
-import type { Service, Task, TaskSpec } from '../../../lib/domain/objects.ts';
-import { isOfRelease, isReleasing, newTasksOf } from '../../../lib/services/release.ts';
+import type { Service, Task } from '../../../lib/domain/objects.ts';
+import { specBefore } from '../../../lib/services/previous-version.ts';
+import { isOfRelease, newTasksOf } from '../../../lib/services/release.ts';
 import type { StoreView } from '../../store/store.ts';
+import { phaseOf } from './phase.ts';
 
 /** A lane is one version of a service with its tasks. Controllers treat it like a separate service. */
 export interface Lane {
@@ -14,11 +16,14 @@ export interface Lane {
  * out.
  */
 export function lanesOf(view: StoreView, service: Service): readonly Lane[] {
-  const { release, spec } = service;
-  if (release === undefined || !isReleasing(service)) return [{ view, service }];
+  const phase = phaseOf(service);
   // If the service changed after the release began, there are no lanes until `decideReleases` has ended the release.
-  if (service.specVersion !== release.newVersion || spec.mode.kind !== 'replicated') return [];
-  const { updateStatus: _, ...others } = service;
+  if (phase.kind === 'ending-release') return [];
+  if (phase.kind !== 'releasing') return [{ view, service }];
+  const { release } = phase;
+  const { spec } = service;
+  if (spec.mode.kind !== 'replicated') return [];
+  const { updateStatus: _status, release: _release, unproven: _unproven, ...others } = service;
   const tasks = view.tasksOfService(service.id);
   const newTasks = tasks.filter((task) => isOfRelease(release, task));
   const oldTasks = tasks.filter((task) => !isOfRelease(release, task));
@@ -29,15 +34,7 @@ export function lanesOf(view: StoreView, service: Service): readonly Lane[] {
   const mode = { ...spec.mode, replicas: newTasksOf(release, spec.mode.replicas) };
   const newLane = laneOf(newTasks, { spec: { ...spec, mode } });
   if (release.state === 'finishing') return [newLane];
-  const task = newestSpec(oldTasks) ?? service.previousSpec?.task ?? spec.task;
+  if (release.state === 'withdrawing') return [];
+  const { task } = specBefore(service);
   return [laneOf(oldTasks, { spec: { ...spec, task }, specVersion: release.newVersion - 1 }), newLane];
-}
-
-/** Returns the specification of the newest version among the tasks that should run. */
-function newestSpec(tasks: readonly Task[]): TaskSpec | undefined {
-  const wanted = tasks.filter(({ desiredState }) => desiredState === 'RUNNING');
-  return wanted.reduce<Task | undefined>(
-    (newest, task) => (newest !== undefined && newest.specVersion >= task.specVersion ? newest : task),
-    undefined,
-  )?.spec;
 }

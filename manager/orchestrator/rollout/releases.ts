@@ -18,6 +18,7 @@ import {
   responseTimeMs,
   slowerThan,
 } from '../../../lib/services/load-windows.ts';
+import { canFallBack } from '../../../lib/services/previous-version.ts';
 import {
   DEFAULT_KEEP_MS,
   DEFAULT_PAUSE_MS,
@@ -26,7 +27,6 @@ import {
   isLastStep,
   isMeasured,
   isOfRelease,
-  isReleasing,
   judgeNumbers,
   newTasksOf,
   releaseText,
@@ -54,6 +54,7 @@ import {
   wakeAt,
 } from '../pass.ts';
 import { endedWithin, isRunning, slotKeyOf } from '../slots.ts';
+import { phaseOf } from './phase.ts';
 import { describeFailure, monitorMs } from './update-progress.ts';
 
 /**
@@ -64,8 +65,8 @@ import { describeFailure, monitorMs } from './update-progress.ts';
 export const decideReleases: Decide = (view, context, focus) => {
   const pass = createPass();
   for (const service of existingServices(pass, view, focus)) {
-    const { release } = service;
-    if (release !== undefined && isReleasing(service)) advance({ pass, view, context, service, release });
+    const phase = phaseOf(service);
+    if ('release' in phase) advance({ pass, view, context, service, release: phase.release });
   }
   return toDecision(pass);
 };
@@ -76,7 +77,7 @@ interface ReleasePass extends ServicePass {
 
 /**
  * Returns the service with a release of its new specification. Returns undefined if an ordinary update must replace the
- * tasks: for example, when the service has no release policy, or no old task runs that could serve the traffic.
+ * tasks: for example, when the service has no release policy, or no old version could serve the traffic.
  */
 export function beginRelease(
   view: StoreView,
@@ -84,11 +85,13 @@ export function beginRelease(
   service: Service,
   isOutdated: OutdatedCheck,
 ): Service | undefined {
-  const { spec, specVersion, previousSpec } = service;
+  const { spec, specVersion, unproven } = service;
   const { release: policy, mode } = spec;
-  if (policy === undefined || previousSpec === undefined || mode.kind !== 'replicated') return undefined;
-  const isServed = view.tasksOfService(service.id).some((task) => isRunning(task) && isOutdated(task));
-  if (!isServed || mode.replicas === 0 || exclusiveVolume(view, spec) !== undefined) return undefined;
+  if (policy === undefined || mode.kind !== 'replicated' || mode.replicas === 0) return undefined;
+  if (unproven !== 'spec' || !canFallBack(service) || exclusiveVolume(view, spec) !== undefined)
+    return undefined;
+  // Old tasks that are only starting, or were lost with their node, will serve again.
+  if (view.tasksOfService(service.id).filter(isOutdated).every(hasNeverStarted)) return undefined;
   const release: Release = {
     state: 'starting',
     sinceMs: nowMs,
@@ -99,6 +102,11 @@ export function beginRelease(
     share: 0,
   };
   return withRelease(service, release);
+}
+
+/** Reports whether the task belongs to the first version of its service, and has found a reason why it cannot run. */
+function hasNeverStarted({ specVersion, runningSinceMs, restarts, status }: Task): boolean {
+  return specVersion === 1 && runningSinceMs === undefined && (status.error ?? restarts) !== undefined;
 }
 
 /**
@@ -125,15 +133,16 @@ function advance(scope: ReleasePass): void {
 
 /** Returns the service after the next step of its release, and stops the tasks of an abandoned version. */
 function nextService(scope: ReleasePass): Service {
-  const { view, context, service, release } = scope;
-  const { nowMs } = context;
+  const { view, service, release } = scope;
   const tasks = view.tasksOfService(service.id);
   if (release.state === 'withdrawing') return stopNewTasks(scope, tasks);
   if (release.state === 'finishing') return stopOldTasks(scope, tasks);
   if (service.specVersion !== release.newVersion) return endSuperseded(scope);
-  // If a user scaled the service to zero, finish the release. If autoscaling did, the release continues.
-  const isScaledToZero = replicasOf(service.spec.mode) === 0 && service.spec.autoscale === undefined;
-  if (isScaledToZero) return withRelease(service, { ...release, state: 'finishing', sinceMs: nowMs });
+  if (replicasOf(service.spec.mode) === 0) {
+    if (service.spec.autoscale?.minReplicas !== 0) return endStopped(scope);
+    // decideAutoscale starts the tasks that the step needs.
+    if (release.state === 'starting') return service;
+  }
   const failure = findFailure(scope, tasks);
   if (failure !== undefined) return withdraw(scope, failure);
   if (release.state === 'starting') return withRelease(service, awaitTasks(scope, tasks));
@@ -161,6 +170,12 @@ function endSuperseded({ context, service, release }: ReleasePass): Service {
     ? { ...release, state: 'finishing', sinceMs }
     : { ...release, state: 'withdrawing', sinceMs, share: 0, failure: { cause: 'replaced' } };
   return { ...service, release: next };
+}
+
+/** Ends the release of a service that a user has stopped. Unless it had succeeded, it begins again with the next start. */
+function endStopped(scope: ReleasePass): Service {
+  const { updateStatus: _, ...service } = endSuperseded(scope);
+  return service;
 }
 
 interface Failure {
@@ -295,7 +310,8 @@ function stopOldTasks({ pass, context, service, release }: ReleasePass, tasks: r
   if (service.specVersion !== release.newVersion) return ended;
   const { completedAtMs = nowMs } = service.updateStatus ?? {};
   const times = { startedAtMs: release.startedAtMs, completedAtMs };
-  return { ...ended, updateStatus: { state: 'completed', ...times, message: 'update completed' } };
+  const { unproven: _, ...proven } = ended;
+  return { ...proven, updateStatus: { state: 'completed', ...times, message: 'update completed' } };
 }
 
 /** Stops the tasks of the new version. An ordinary rollback or update then replaces what still differs. */

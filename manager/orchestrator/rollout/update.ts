@@ -8,10 +8,9 @@ import {
 } from '../../../lib/domain/objects.ts';
 import { taskPlace } from '../../../lib/identifiers.ts';
 import { jobOf } from '../../../lib/schedules/schedule.ts';
-import { withStateOf } from '../../../lib/services/autoscale.ts';
-import { isHeldBack, withoutCommands } from '../../../lib/services/deploy-commands.ts';
 import { stopBudget } from '../../../lib/services/disruption-budget.ts';
-import { isReleasing } from '../../../lib/services/release.ts';
+import { canFallBack, takeBack } from '../../../lib/services/previous-version.ts';
+import { replicasOf } from '../../../lib/services/service-mode.ts';
 import { waitsForPredecessor } from '../../../lib/services/sibling-tasks.ts';
 import { hostPortKeys } from '../../store/core/node-use.ts';
 import { createOutdatedCheck, type OutdatedCheck } from '../../store/core/outdated.ts';
@@ -35,18 +34,31 @@ import {
 import { firstDesiredState } from '../promotion.ts';
 import { createTask, groupSlots, isRunning, type Slot, slotKeyOf, slotPhase } from '../slots.ts';
 import { countLateStarts, replaceOldTasks } from './handover.ts';
+import { type ByPhase, phaseOf } from './phase.ts';
 import { beginRelease } from './releases.ts';
 import { startsBeside } from './succession.ts';
 import {
   activePolicy,
   blockingReason,
   describeFailure,
-  isPaused,
-  isUpdating,
   measureProgress,
   monitorMs,
   type SlotProgress,
 } from './update-progress.ts';
+
+/** What this controller does in each phase. It leaves a service to other controllers, or a paused one to the user. */
+const STEPS: ByPhase<'start' | 'advance' | 'leave'> = {
+  steady: 'start',
+  preparing: 'leave',
+  'command-failed': 'leave',
+  'awaiting-trial': 'start',
+  releasing: 'leave',
+  'ending-release': 'leave',
+  updating: 'advance',
+  paused: 'leave',
+  'rolling-back': 'advance',
+  'rollback-paused': 'leave',
+};
 
 /**
  * Rolls out a changed specification, monitors the new tasks, and pauses or rolls back after too many failures (swarmkit
@@ -63,10 +75,11 @@ export const decideUpdate: Decide = (view, context, focus) => {
       markProven(scope, (task) => task.specVersion !== service.specVersion);
       continue;
     }
-    if (isHeldBack(service) || isReleasing(service)) continue;
+    const step = STEPS[phaseOf(service).kind];
+    if (step === 'leave') continue;
     const isOutdated = createOutdatedCheck(view, service, placement);
     const shouldSkip = slotFilter(view, service, placement);
-    if (isUpdating(service)) advance(scope, dependencies, isOutdated, shouldSkip);
+    if (step === 'advance') advance(scope, dependencies, isOutdated, shouldSkip);
     else startIfDue(scope, isOutdated, shouldSkip);
   }
   return dependencies.hasDependencies() ? { ...toDecision(pass), waitsFor: 'anything' } : toDecision(pass);
@@ -87,8 +100,8 @@ function startIfDue(
   shouldSkip: (slot: Slot) => boolean,
 ): void {
   const { pass, view, context, service } = scope;
-  // Only the user can continue a paused update.
-  if (isPaused(service)) return;
+  // The trial waits for replicas; the tasks that are left are being removed.
+  if (phaseOf(service).kind === 'awaiting-trial' && replicasOf(service.spec.mode) === 0) return;
   const tasks = view.tasksOfService(service.id);
   const isDue =
     tasks.some(isOutdated) &&
@@ -209,11 +222,11 @@ function stopOnFailures(
     pause(pass, service, `rollback paused: ${cause}`);
   } else if (policy.failureAction === 'pause') {
     pause(pass, service, `update paused: ${cause}`);
-  } else if (service.previousSpec === undefined || service.unproven === 'previousSpec') {
+  } else if (!canFallBack(service)) {
     const problem = 'no earlier version of the service ran, so it cannot roll back';
     pause(pass, service, `update paused: ${cause}; ${problem}`);
   } else {
-    const next = rolledBack(service, context.nowMs, `update rolled back: ${cause}`);
+    const next = takeBack(service, `update rolled back: ${cause}`, context.nowMs);
     put(pass, next);
     const authorship = { nowMs: context.nowMs, author: 'automatic rollback' };
     addChanges(pass, revisionChanges(view, service, next, authorship, 'failed'));
@@ -225,17 +238,6 @@ function causeOf(failed: Task): string {
   const isLate = !isTerminal(failed.status.state) && failed.runningSinceMs === undefined;
   if (isLate) return `${taskPlace(failed)} did not start in time: ${failed.status.message}`;
   return describeFailure(failed);
-}
-
-/** Restores the previous specification and clears `previousSpec`, so that there is only one automatic rollback. */
-function rolledBack(service: Service, nowMs: number, reason: string): Service {
-  const { previousSpec, unproven: _, ...rest } = withoutCommands(service);
-  return {
-    ...rest,
-    spec: withStateOf(service.spec, previousSpec ?? service.spec),
-    specVersion: service.specVersion + 1,
-    updateStatus: { state: 'rollback_started', startedAtMs: nowMs, message: reason, reason },
-  };
 }
 
 function pause(pass: Pass, service: Service, message: string): void {

@@ -10,6 +10,7 @@ import {
   type Task,
 } from '../../../lib/domain/objects.ts';
 import { fileIdOf, filesOfSpec, filesOfTask, versionOf } from '../../../lib/services/file-versions.ts';
+import { mayStartPrevious } from '../../../lib/services/previous-version.ts';
 import { isReleasing } from '../../../lib/services/release.ts';
 import { unpackSpec } from '../../../proto/packed-spec.ts';
 import type { StoreView } from '../store.ts';
@@ -34,7 +35,9 @@ export function isUsedBy(service: Service, file: Secret | Config): boolean {
   if (isNamedBy(spec.task.container, file)) return true;
   // `updateStatus` is not enough: it shows a blue-green update as completed while the old tasks are still kept.
   const isUpdating =
-    isReleasing(service) || (updateStatus !== undefined && !updateStatus.state.endsWith('completed'));
+    isReleasing(service) ||
+    mayStartPrevious(service) ||
+    (updateStatus !== undefined && !updateStatus.state.endsWith('completed'));
   return isUpdating && previousSpec !== undefined && isNamedBy(previousSpec.task.container, file);
 }
 

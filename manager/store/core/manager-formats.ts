@@ -63,7 +63,11 @@ const FOURTH_FIELDS: FieldPaths = {
     ['description', 'volumeDetails'],
     ['description', 'images', 'volumes'],
   ],
-  service: [['hasSeparateVolumes'], ['spec', 'schedule', 'timeoutMs']],
+  repository: [
+    ['status', 'attempt'],
+    ['status', 'warnings'],
+  ],
+  service: [['hasSeparateVolumes'], ['spec', 'schedule', 'timeoutMs'], ['previousOutcome'], ['origin']],
   volume: [['identity'], ['lineage'], ['removedNodeName']],
   backup: [
     ['spec', 'beforeService'],

@@ -1,11 +1,12 @@
-import type { Change, Revision, Service, ServiceSpec } from '../../../lib/domain/objects.ts';
+import type { Change, Revision, Service, ServiceSpec, TaskSpec } from '../../../lib/domain/objects.ts';
 import { ingressOf } from '../../../lib/ingress/ingress.ts';
 import { canServePorts } from '../../../lib/network/ports.ts';
 import { isSameData } from '../../../lib/same-data.ts';
 import { isSameButForReplicas, withStateOf } from '../../../lib/services/autoscale.ts';
-import { withDeployment } from '../../../lib/services/deploy-commands.ts';
-import { isSameTaskSpec } from '../../../lib/services/file-versions.ts';
-import { hasAllTraffic, isReleasing } from '../../../lib/services/release.ts';
+import { isHeldBack, withDeployment } from '../../../lib/services/deploy-commands.ts';
+import { isSameTaskButForContents, isSameTaskSpec } from '../../../lib/services/file-versions.ts';
+import { pauseReasonOf, previousOutcomeOf } from '../../../lib/services/previous-version.ts';
+import { hasAllTraffic, isReleasingCurrent } from '../../../lib/services/release.ts';
 import { isJob } from '../../../lib/services/service-mode.ts';
 import { SECOND_FORMAT } from '../../../proto/log-format.ts';
 import { packSpec, unpackSpec } from '../../../proto/packed-spec.ts';
@@ -34,10 +35,10 @@ export function outcomeOf(
   { tasksOfService }: Pick<StoreView, 'tasksOfService'>,
   service: Service,
 ): RevisionOutcome {
-  const { id, specVersion, unproven, updateStatus } = service;
+  const { id, specVersion, scaling, updateStatus } = service;
   const state = updateStatus?.state;
   if (state === 'paused' || state === 'rollback_paused') return 'failed';
-  const isUpdating = !hasAllTraffic(service) && (unproven === 'spec' || state === 'updating');
+  const isUpdating = isUnproven(service);
   // The end of an update proves that the specification ran. The first specification had no update, so check its tasks.
   if (!isUpdating && specVersion > 1) return 'ran';
   let outcome: RevisionOutcome = 'untried';
@@ -47,7 +48,8 @@ export function outcomeOf(
     if (state === 'COMPLETE' || (!isUpdating && task.runningSinceMs !== undefined)) return 'ran';
     if (state === 'FAILED' || state === 'REJECTED') outcome = 'failed';
   }
-  return outcome;
+  // The tasks that ran are removed when a service scales to zero.
+  return outcome === 'untried' && !isUpdating && scaling !== undefined ? 'ran' : outcome;
 }
 
 function revisionOf({ id, spec }: Service, number: number, { nowMs, author }: Authorship): Revision {
@@ -80,6 +82,29 @@ export function revisionsOf(
   const isFirst = service.specVersion === 1 && service.previousSpec === undefined;
   const unknownAuthor = { nowMs: isFirst ? service.createdAtMs : 0, author: '' };
   return [...stored, revisionOf(service, (newest?.number ?? 0) + 1, unknownAuthor)];
+}
+
+/** Returns the stored specifications of a service with their results, oldest first. The last one is current. */
+export function triedSpecs(
+  view: Pick<StoreView, 'revisionsOfService' | 'tasksOfService'>,
+  service: Service,
+): readonly { readonly spec: ServiceSpec; readonly outcome: RevisionOutcome | undefined }[] {
+  const revisions = revisionsOf(view, service);
+  return revisions.map(({ packedSpec }, index) => {
+    const next = revisions[index + 1];
+    const outcome = next === undefined ? outcomeOf(view, service) : next.formerOutcome;
+    return { spec: unpackSpec(packedSpec), outcome };
+  });
+}
+
+/** Returns the latest result of this version of the tasks; undefined if no stored revision tells it. */
+export function outcomeOfVersion(
+  view: Pick<StoreView, 'revisionsOfService' | 'tasksOfService'>,
+  service: Service,
+  task: TaskSpec,
+): RevisionOutcome | undefined {
+  const same = triedSpecs(view, service).filter(({ spec }) => isSameData(spec.task, task));
+  return (same.findLast(({ outcome }) => outcome !== 'untried') ?? same[0])?.outcome;
 }
 
 /** Returns the specification that the service had at an earlier version; undefined when it is no longer stored. */
@@ -125,7 +150,8 @@ export function revisionChanges(
 export function isUnproven(service: Service): boolean {
   const { unproven, updateStatus } = service;
   // A gradual release that has moved all traffic to the new version has proven that version.
-  if (hasAllTraffic(service)) return false;
+  if (hasAllTraffic(service) && isReleasingCurrent(service)) return false;
+  if (isHeldBack(service)) return true;
   return unproven === 'spec' || updateStatus?.state === 'updating' || updateStatus?.state === 'paused';
 }
 
@@ -140,19 +166,52 @@ function needsWebAddress(spec: ServiceSpec): boolean {
  */
 export function replaceSpec(service: Service, spec: ServiceSpec): Service {
   if (isSameData(withStateOf(service.spec, spec), service.spec)) return { ...service, spec };
-  const { updateStatus: _ended, unproven: _before, ...rest } = service;
+  const {
+    updateStatus: _ended,
+    unproven: _before,
+    previousOutcome: _outcome,
+    origin: _origin,
+    ...rest
+  } = service;
   const isTaskChanged =
     !isSameTaskSpec(service.spec.task, spec.task, isJob(spec.mode)) ||
     !canServePorts(service.spec.endpoint.ports, spec.endpoint.ports) ||
     (needsWebAddress(spec) && !needsWebAddress(service.spec));
   // When a service is only scaled during a release, a rollback still returns to the specification before the release.
-  const keepsPreviousSpec = isUnproven(service) || (!isTaskChanged && isReleasing(service));
+  const isOpen = isUnproven(service) || (!isTaskChanged && isReleasingCurrent(service));
+  // A version that ran must not give way to one that did not, even while its tasks are replaced.
+  const keepsPreviousSpec = isOpen && (service.unproven === 'spec' || previousOutcomeOf(service) === 'ran');
+  const origin = originAfter(service, spec);
   const next: Service = {
     ...rest,
     spec,
     specVersion: isTaskChanged ? service.specVersion + 1 : service.specVersion,
-    previousSpec: (keepsPreviousSpec ? service.previousSpec : undefined) ?? service.spec,
+    ...previousAfter(service, keepsPreviousSpec),
     ...(isTaskChanged || keepsPreviousSpec ? { unproven: 'spec' } : {}),
+    ...(origin === undefined ? {} : { origin }),
   };
   return withDeployment(next, service, isTaskChanged);
+}
+
+function previousAfter(
+  service: Service,
+  keepsPreviousSpec: boolean,
+): Pick<Service, 'previousSpec' | 'previousOutcome'> {
+  const { spec, previousSpec, deployment } = service;
+  if (keepsPreviousSpec && previousSpec !== undefined) {
+    const previousOutcome = previousOutcomeOf(service);
+    return previousOutcome === 'ran' ? { previousSpec } : { previousSpec, previousOutcome };
+  }
+  if (!isHeldBack(service)) return { previousSpec: spec };
+  return { previousSpec: spec, previousOutcome: deployment?.phase === 'failed' ? 'failed' : 'untried' };
+}
+
+/** The origin stays while its version is tried, and after that version has failed. */
+function originAfter(service: Service, spec: ServiceSpec): Service['origin'] {
+  const { origin } = service;
+  if (origin === undefined || origin.failure !== undefined) return origin;
+  const isTried = isUnproven(service) || isReleasingCurrent(service);
+  if (isTried && isSameTaskButForContents(service.spec.task, spec.task)) return origin;
+  const failure = pauseReasonOf(service);
+  return failure === undefined ? undefined : { ...origin, failure };
 }

@@ -31,9 +31,12 @@ describe('the steps of a release', () => {
 });
 
 describe('the evaluation of a new version', () => {
-  it('requires 20 requests', () => {
+  it('requires 20 requests, or three without a success', () => {
     assert.equal(judgeNumbers(CANARY, undefined).verdict, 'few');
-    assert.equal(judgeNumbers(CANARY, numbers(19, 19)).verdict, 'few');
+    assert.equal(judgeNumbers(CANARY, numbers(19, 18)).verdict, 'few');
+    assert.equal(judgeNumbers(CANARY, numbers(2, 2)).verdict, 'few');
+    assert.equal(judgeNumbers(CANARY, numbers(3, 3)).verdict, 'bad');
+    assert.equal(judgeNumbers({ ...CANARY, successRate: 10 }, numbers(3, 3)).verdict, 'few');
     assert.equal(judgeNumbers(CANARY, numbers(20, 20)).verdict, 'bad');
   });
 

@@ -96,14 +96,14 @@ describe('a service whose command before the deployment failed', () => {
     assert.deepEqual([service.deployment?.phase, service.updateStatus?.state], ['failed', 'paused']);
   });
 
-  it('does not run the command again for a rollback', async () => {
+  it('refuses a rollback to the version whose command failed', async () => {
     const { api, version } = await openFailed();
     const image = { ...spec.task, container: { ...spec.task.container, image: 'shop:2' } };
     const { service } = await api.updateService({
       ...{ reference: 'shop', version, rollback: false },
       spec: { ...spec, task: image },
     });
-    const back = await api.updateService({ reference: 'shop', version: service.version, rollback: true });
-    assert.equal(back.service.deployment?.phase, 'done');
+    const back = api.updateService({ reference: 'shop', version: service.version, rollback: true });
+    await assert.rejects(back, /previous version, which failed/);
   });
 });

@@ -35,7 +35,7 @@ function released(release: ReleasePolicy, options: ServiceOptions = {}): ModelSt
   const full: ServiceOptions = { mode: { kind: 'replicated', replicas: 4 }, release, ...options };
   const before = service(full);
   const tasks = NODES.map((nodeId, at) => task(`old${at + 1}`, before, { slot: at + 1, nodeId }));
-  const after = changed(before, { ...full, image: 'web:2' });
+  const after = replaceSpec(before, withImage(before.spec, 'web:2'));
   const store = modelStore([after, ...NODES.map((id) => node(id)), ...tasks], START);
   settle(store);
   return store;
@@ -189,7 +189,7 @@ describe('a canary release', () => {
 
   it('ends if a user scales the service to zero, but not if autoscaling does', () => {
     for (const [autoscale, expected] of [
-      [undefined, ['promoted', 'completed']],
+      [undefined, ['withdrawn', undefined]],
       [{ minReplicas: 0, maxReplicas: 4 }, ['watching', 'updating']],
     ] as const) {
       const store = released({ ...CANARY, promote: 'manual' });
@@ -204,7 +204,6 @@ describe('a canary release', () => {
       withReplicas(0);
       applyDesiredStates(store);
       assert.deepEqual(stateOf(store), expected);
-      if (autoscale === undefined) continue;
       withReplicas(4);
       applyDesiredStates(store);
       assert.deepEqual(runningTasks(store), [4, 1, 10]);
@@ -300,7 +299,8 @@ describe('the analysis of a canary release', () => {
 
   const cases: readonly [string, Parameters<typeof loadsOf>[0], string, string | undefined][] = [
     ['continues', { requests: 1_000, errors: 10 }, 'starting', undefined],
-    ['waits for enough requests', { requests: 19, errors: 19 }, 'watching', undefined],
+    ['waits for enough requests', { requests: 19, errors: 18 }, 'watching', undefined],
+    ['rolls back a version that answers nothing', { requests: 3, errors: 3 }, 'withdrawing', 'success-rate'],
     ['waits while errors can be coincidental', { requests: 60, errors: 1 }, 'watching', undefined],
     ['rolls back because of errors', { requests: 200, errors: 10 }, 'withdrawing', 'success-rate'],
     ['rolls back because of latency', { requests: 200, slow: 40 }, 'withdrawing', 'latency'],

@@ -1,4 +1,5 @@
-import type { Repository, RepositoryStatus } from '../../../../lib/domain/objects.ts';
+import type { FailedUpdate, Repository, RepositoryStatus } from '../../../../lib/domain/objects.ts';
+import { isSameData } from '../../../../lib/same-data.ts';
 import { pauseAfterMs } from '../../../../lib/time/timing.ts';
 
 /** A failed deploy is tried again after these pauses, or with the next commit. */
@@ -16,13 +17,17 @@ export interface Comparison {
   readonly differences: string;
   /** Parts of the stack that are not in the files. */
   readonly orphans: readonly string[];
+  readonly warnings: readonly string[];
 }
 
 /** The result of a check of a repository: a comparison, or why there is none. */
 export type Finding = Comparison | { readonly problem: string };
 
+/** Why a deploy runs. `retry`: the deploy of these files was refused or interrupted. */
+export type DeployCause = 'commit' | 'request' | 'retry' | 'drift';
+
 export type SyncStep =
-  | { readonly kind: 'deploy'; readonly because: 'commit' | 'request' | 'drift' }
+  | { readonly kind: 'deploy'; readonly because: DeployCause }
   | { readonly kind: 'report'; readonly status: RepositoryStatus };
 
 type State = Pick<RepositoryStatus, 'state' | 'message' | 'differences'>;
@@ -71,7 +76,8 @@ function orphanNote({ orphans }: Comparison, { prune }: Repository['spec']): str
  */
 export function nextStep(repository: Repository, finding: Finding, nowMs: number): SyncStep {
   const { spec, status, syncRequests } = repository;
-  const answered = { ...status, syncAnswers: syncRequests };
+  const warnings = 'problem' in finding ? status.warnings : finding.warnings;
+  const answered = { ...status, syncAnswers: syncRequests, warnings };
   const report = (state: State): SyncStep => ({ kind: 'report', status: withState(answered, state, nowMs) });
   if ('problem' in finding) return report({ state: 'failed', message: finding.problem, differences: '' });
   const { commit, fingerprint, serviceCount, differences, orphans } = finding;
@@ -79,15 +85,29 @@ export function nextStep(repository: Repository, finding: Finding, nowMs: number
     const message = `the files of commit ${commit.slice(0, 7)} have no services; nothing was changed`;
     return report({ state: 'failed', message, differences: '' });
   }
-  if (syncRequests > status.syncAnswers) return { kind: 'deploy', because: 'request' };
-  const { failure } = status;
+  const { failure, attempt } = status;
+  // The commit counts too, because an upgrade of Skep may change the fingerprint of the same commit.
+  const isAttempted = attempt?.fingerprint === fingerprint || attempt?.commit === commit;
+  if (syncRequests > status.syncAnswers) {
+    const isRetry = isAttempted && attempt?.syncRequests === syncRequests;
+    return { kind: 'deploy', because: isRetry ? 'retry' : 'request' };
+  }
+  const isDifferent = differences !== '' || (spec.prune && orphans.length > 0);
+  if (isAttempted && attempt?.failure !== undefined) {
+    return report({
+      state: 'failed',
+      message: failedUpdateMessage(spec.name, attempt.commit, attempt.failure),
+      differences,
+    });
+  }
   if (failure?.commit === commit && failure.retryAtMs > nowMs) {
     return report({ state: 'failed', message: failure.message, differences });
   }
-  // The commit must differ too, because an upgrade of Skep may change the fingerprint of the same commit.
   if (commit !== status.commit && fingerprint !== status.fingerprint)
+    return { kind: 'deploy', because: isAttempted ? 'retry' : 'commit' };
+  // The stack may have a part of another commit, whose deploy was interrupted.
+  if (attempt !== undefined && !isAttempted && attempt.fingerprint !== status.fingerprint)
     return { kind: 'deploy', because: 'commit' };
-  const isDifferent = differences !== '' || (spec.prune && orphans.length > 0);
   if (isDifferent && spec.selfHeal) return { kind: 'deploy', because: 'drift' };
   const updated = { ...withoutFailure(answered), commit, fingerprint };
   const state = differences === '' ? 'synced' : 'out-of-sync';
@@ -95,6 +115,48 @@ export function nextStep(repository: Repository, finding: Finding, nowMs: number
     kind: 'report',
     status: withState(updated, { state, message: orphanNote(finding, spec), differences }, nowMs),
   };
+}
+
+/** Reports whether a deploy for this reason must leave out versions that failed. */
+export function isRepeated(because: DeployCause): boolean {
+  return because === 'retry' || because === 'drift';
+}
+
+/** Returns the status to store before a deploy. */
+export function beforeDeploy(
+  { status, syncRequests }: Repository,
+  { commit, fingerprint }: Comparison,
+): RepositoryStatus {
+  return { ...status, attempt: { commit, fingerprint, syncRequests, updating: [] } };
+}
+
+function failedUpdateMessage(stack: string, commit: string, { service, reason }: FailedUpdate): string {
+  const help = `push a fix, or try again with skep gitops sync ${stack}`;
+  return `commit ${commit.slice(0, 7)} failed: service ${service}: ${reason} (${help})`;
+}
+
+/** How the updates that a deploy began are doing. */
+export interface Rollout {
+  readonly failure: FailedUpdate | undefined;
+  readonly updating: readonly string[];
+}
+
+/**
+ * Returns the status with the state of the updates. A failure stays until the next attempt, or until a user has
+ * continued the update, so that removing the failed service does not deploy it again.
+ */
+export function withRollout({ spec, status }: Repository, rollout: Rollout, nowMs: number): RepositoryStatus {
+  if (status.attempt === undefined) return status;
+  const { failure: earlier, ...attempt } = { ...status.attempt, updating: rollout.updating };
+  const isContinued = earlier !== undefined && rollout.updating.includes(earlier.service);
+  const failure = rollout.failure ?? (isContinued ? undefined : earlier);
+  if (failure === undefined && earlier === undefined) return { ...status, attempt };
+  if (failure === undefined)
+    return withState({ ...status, attempt }, { state: 'synced', message: '', differences: '' }, nowMs);
+  const failed = { ...status, attempt: { ...attempt, failure } };
+  if (isSameData(failure, earlier)) return failed;
+  const message = failedUpdateMessage(spec.name, attempt.commit, failure);
+  return withState(failed, { state: 'failed', message, differences: status.differences }, nowMs);
 }
 
 /** Returns the status after a deploy; `problem` is undefined when it succeeded. */
@@ -113,7 +175,7 @@ export function afterDeploy(
   },
 ): RepositoryStatus {
   const { commit, fingerprint } = comparison;
-  const answered = { ...status, syncAnswers };
+  const answered = { ...status, syncAnswers, warnings: comparison.warnings };
   if (problem === undefined) {
     const state = { state: 'synced', message: orphanNote(comparison, spec), differences: '' } as const;
     return { ...withState(withoutFailure(answered), state, nowMs), commit, fingerprint };

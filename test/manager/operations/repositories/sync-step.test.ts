@@ -31,7 +31,19 @@ function repository({ spec, status, syncRequests = 0 }: Given = {}): Repository 
 }
 
 const SYNCED = { state: 'synced', commit: OLD, fingerprint: 'f1' } as const;
-const SAME: Comparison = { commit: OLD, fingerprint: 'f1', serviceCount: 2, differences: '', orphans: [] };
+const SAME: Comparison = {
+  commit: OLD,
+  fingerprint: 'f1',
+  serviceCount: 2,
+  differences: '',
+  orphans: [],
+  warnings: [],
+};
+
+const FAILED_ATTEMPT = {
+  ...{ commit: OLD, fingerprint: 'f1', syncRequests: 0, updating: [] },
+  failure: { service: 'shop_web', reason: 'update paused' },
+};
 
 describe('the next step for a repository', () => {
   const failure = { commit: NEW, message: 'build failed', attempts: 1, retryAtMs: NOW_MS + 1 };
@@ -105,6 +117,24 @@ describe('the next step for a repository', () => {
       'deploy: commit',
     ],
     [
+      'does not heal a commit whose update failed',
+      { status: { ...SYNCED, attempt: FAILED_ATTEMPT }, spec: { selfHeal: true } },
+      { ...SAME, commit: NEW, differences: 'x' },
+      'failed: commit aaaaaaa failed: service shop_web: update paused (push a fix, or try again with skep gitops sync shop)',
+    ],
+    [
+      'tries such a commit again on request',
+      { status: { ...SYNCED, attempt: FAILED_ATTEMPT }, syncRequests: 1 },
+      SAME,
+      'deploy: request',
+    ],
+    [
+      'leaves out failed versions when an earlier leader had begun the deploy',
+      { status: { ...SYNCED, attempt: { commit: NEW, fingerprint: 'f2', syncRequests: 0, updating: [] } } },
+      { ...SAME, commit: NEW, fingerprint: 'f2' },
+      'deploy: retry',
+    ],
+    [
       'deploys the next commit after a failed one',
       { status: { ...SYNCED, failure } },
       { ...SAME, commit: 'c'.repeat(40), fingerprint: 'f3' },
@@ -139,6 +169,7 @@ describe('the next step for a repository', () => {
     serviceCount: fc.nat(2),
     differences: fc.constantFrom('', 'x'),
     orphans: fc.constantFrom([], ['service shop_old']),
+    warnings: fc.constantFrom([], ['DB_PASSWORD is not set']),
   });
 
   it('is never a deployment of an empty or unreadable repository', () => {

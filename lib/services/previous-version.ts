@@ -1,0 +1,78 @@
+import type { Service, ServiceSpec } from '../domain/objects.ts';
+import { withoutConstraints } from '../placement/placement.ts';
+import { withStateOf } from './autoscale.ts';
+import { isHeldBack, withoutCommands } from './deploy-commands.ts';
+import { isSameTaskButForContents, isSameTaskSpec, withSecretsOf } from './file-versions.ts';
+
+/*
+ * The previous version of a service is the one that it returns to, and that new tasks get while the current one may not
+ * start.
+ */
+
+export function previousOutcomeOf(service: Service): NonNullable<Service['previousOutcome']> | 'ran' {
+  const { previousOutcome, unproven, deployment } = service;
+  // Formats before 8 only have these two fields.
+  const isUntried = unproven === 'previousSpec' || deployment?.previousHeldBack === true;
+  return previousOutcome ?? (isUntried ? 'untried' : 'ran');
+}
+
+/** Reports whether the service has a previous version that ran. */
+export function canFallBack(service: Service): boolean {
+  return service.previousSpec !== undefined && previousOutcomeOf(service) === 'ran';
+}
+
+/** Returns the previous specification, with today's secrets and runtime state. */
+export function specBefore({ spec, previousSpec = spec }: Service): ServiceSpec {
+  return { ...withStateOf(spec, previousSpec), task: withSecretsOf(spec.task, previousSpec.task) };
+}
+
+/**
+ * Reports whether the current version waits for an update that tries it beside or after the previous one. This takes a
+ * moment, unless the service has no tasks.
+ */
+export function awaitsTrial(service: Service): boolean {
+  const { spec, previousSpec, unproven, updateStatus } = service;
+  if (unproven !== 'spec' || updateStatus !== undefined || previousSpec === undefined) return false;
+  if (spec.release === undefined && spec.autoscale?.minReplicas !== 0) return false;
+  if (!canFallBack(service)) return false;
+  return !isSameTaskSpec(withoutConstraints(specBefore(service).task), withoutConstraints(spec.task));
+}
+
+/** Returns why the update to the current version has stopped; undefined if it has not. */
+export function pauseReasonOf({ updateStatus }: Service): string | undefined {
+  return updateStatus?.state === 'paused' ? updateStatus.message : undefined;
+}
+
+/**
+ * Reports whether new content of a secret or config leaves the update of the service paused, so that it does not bring
+ * back a version that failed. It does continue an update that only changes contents, and one without an alternative.
+ */
+export function staysPausedForContents(service: Service): boolean {
+  if (pauseReasonOf(service) === undefined || !canFallBack(service)) return false;
+  return !isSameTaskButForContents(specBefore(service).task, service.spec.task);
+}
+
+/** Reports whether new tasks may get the previous version, so that they need its networks, secrets and configs. */
+export function mayStartPrevious(service: Service): boolean {
+  const mayWake = service.spec.autoscale?.minReplicas === 0 && isHeldBack(service);
+  const isStopped = pauseReasonOf(service) !== undefined && !isHeldBack(service);
+  return canFallBack(service) && (mayWake || isStopped || awaitsTrial(service));
+}
+
+/** Records in the service's origin that its current version was given up, so that its repository does not restore it. */
+export function withFailedOrigin(service: Service, failure: string): Service {
+  const { origin } = service;
+  return origin === undefined ? service : { ...service, origin: { failure, ...origin } };
+}
+
+/** Begins to roll back a version that failed. The service then has no previous version, so this happens only once. */
+export function takeBack(service: Service, reason: string, nowMs: number): Service {
+  const failed = withFailedOrigin(withoutCommands(service), reason);
+  const { previousSpec: _restored, previousOutcome: _ran, unproven: _left, ...others } = failed;
+  return {
+    ...others,
+    spec: specBefore(service),
+    specVersion: service.specVersion + 1,
+    updateStatus: { state: 'rollback_started', startedAtMs: nowMs, message: reason, reason },
+  };
+}

@@ -1,0 +1,52 @@
+import type { Service, Task } from '../../../lib/domain/objects.ts';
+import { jobOf } from '../../../lib/schedules/schedule.ts';
+import { isSameTaskButForContents, withSecretsOf } from '../../../lib/services/file-versions.ts';
+import { canFallBack, specBefore } from '../../../lib/services/previous-version.ts';
+import type { StoreView } from '../../store/store.ts';
+import type { TaskVersion } from '../slots.ts';
+import { phaseOf } from './phase.ts';
+
+/**
+ * Returns the version for a task that fills an empty slot. A version that has failed, or has yet to pass its command or
+ * its trial, only gets tasks from an update. Undefined = no task may start.
+ */
+export function versionToStart(view: StoreView, service: Service): TaskVersion | undefined {
+  const current = { spec: service.spec.task, specVersion: service.specVersion };
+  switch (phaseOf(service).kind) {
+    case 'steady':
+    case 'updating':
+    case 'rolling-back':
+    case 'rollback-paused':
+      return current;
+    // `lanesOf` gives controllers each version of a release as a steady service.
+    case 'releasing':
+    case 'ending-release':
+      return undefined;
+    case 'awaiting-trial':
+      return previousVersion(service);
+    case 'paused':
+      return canFallBack(service) ? previousVersion(service) : current;
+    case 'preparing':
+    case 'command-failed':
+      return versionWhileHeldBack(view, service);
+  }
+}
+
+function previousVersion(service: Service): TaskVersion {
+  return { spec: specBefore(service).task, specVersion: service.specVersion - 1 };
+}
+
+/** A service that was stopped stays without tasks until its command has succeeded, unless a request may wake it. */
+function versionWhileHeldBack(view: StoreView, service: Service): TaskVersion | undefined {
+  const { spec } = service;
+  const hasRun = ({ specVersion, runningSinceMs, withdrawnBecause }: Task) =>
+    specVersion !== service.specVersion && runningSinceMs !== undefined && withdrawnBecause === undefined;
+  const last = view.tasksOfService(service.id).findLast(hasRun);
+  const previous = canFallBack(service) ? previousVersion(service) : undefined;
+  if (last === undefined) return spec.autoscale?.minReplicas === 0 ? previous : undefined;
+  // The last task may belong to an update that failed. A job has no updates: it goes on with what it ran last.
+  const prefersPrevious = previous !== undefined && jobOf(spec) === undefined;
+  if (prefersPrevious && !isSameTaskButForContents(previous.spec, last.spec)) return previous;
+  const task = prefersPrevious ? previous.spec : withSecretsOf(spec.task, last.spec);
+  return { spec: task, specVersion: last.specVersion };
+}

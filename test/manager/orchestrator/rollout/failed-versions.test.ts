@@ -1,0 +1,247 @@
+import assert from 'node:assert/strict';
+import { describe, it } from 'node:test';
+import type { ServiceSpec } from '../../../../lib/domain/objects.ts';
+import { scaleFromZero } from '../../../../lib/services/autoscale.ts';
+import { trackImageRule } from '../../../../manager/api/core/image-pinning.ts';
+import { abortServiceRule, promoteServiceRule } from '../../../../manager/api/core/release-rules.ts';
+import { listRevisions, rollBackServiceRule } from '../../../../manager/api/core/revision-rules.ts';
+import { deployStackSteps } from '../../../../manager/api/core/stack-rules.ts';
+import { CANARY, FROM_ZERO, MIGRATION, openShop, type Shop, shopSpec, shopWith, withImage } from './shop.ts';
+
+const abort = (shop: Shop) => shop.ask((view, context) => abortServiceRule(view, context, 'shop'));
+const promote = (shop: Shop) =>
+  shop.ask((view, context) => promoteServiceRule(view, context, { reference: 'shop', full: true }));
+const rollBackTo = (shop: Shop, number: number) =>
+  shop.ask((view, context) => rollBackServiceRule(view, context, { reference: 'shop', version: 0, number }));
+const outcomes = ({ view }: Shop) => listRevisions(view, 'shop').map(({ outcome }) => outcome);
+const wake = (shop: Shop) =>
+  shop.ask((_, { nowMs }) => {
+    const object = scaleFromZero(shop.service(), nowMs);
+    assert.ok(object !== undefined);
+    return { changes: [{ kind: 'put', object }], result: undefined };
+  });
+
+describe('a rollback', () => {
+  it('does not return to a version whose command failed', () => {
+    const shop = shopWith(MIGRATION);
+    shop.update('app:unmigrated');
+    shop.rollBack();
+    assert.throws(shop.rollBack, /previous version, which failed/);
+    assert.deepEqual(shop.starts, ['migrate app:unmigrated']);
+    assert.deepEqual(outcomes(shop), ['ran', 'failed', 'ran']);
+  });
+
+  it('does not return to a paused or aborted version', () => {
+    const paused = shopWith({});
+    paused.update('app:crash');
+    paused.rollBack();
+    const aborted = shopWith(CANARY);
+    aborted.update('app:2');
+    abort(aborted);
+    for (const shop of [paused, aborted]) {
+      assert.throws(shop.rollBack, /previous version, which failed/);
+      assert.deepEqual(shop.running(), ['app:1 pw1']);
+    }
+  });
+
+  it('does not return to a first version whose command failed, also when it is automatic', () => {
+    const shop = openShop();
+    shop.create(withImage(shopSpec(MIGRATION, 'rollback'), 'app:unmigrated'));
+    shop.change(({ deployCommands: _, ...spec }) => withImage(spec, 'app:2'));
+    assert.throws(shop.rollBack, /previous version, which failed/);
+    shop.update('app:crash');
+    assert.deepEqual(shop.running(), ['app:2 pw1']);
+    assert.ok(!shop.starts.includes('app:unmigrated'));
+  });
+
+  it('goes back and forth between versions that ran, without commands', () => {
+    const shop = shopWith(MIGRATION);
+    shop.update('app:2');
+    shop.rollBack();
+    assert.deepEqual(shop.running(), ['app:1 pw1']);
+    shop.rollBack();
+    assert.deepEqual(shop.running(), ['app:2 pw1']);
+    assert.deepEqual(
+      shop.starts.filter((start) => start.startsWith('migrate')),
+      ['migrate app:2'],
+    );
+  });
+
+  it('to a revision that never ran repeats its command and its canary', () => {
+    const migrated = shopWith(MIGRATION);
+    migrated.update('app:unmigrated');
+    migrated.rollBack();
+    assert.match(rollBackTo(migrated, 2).warnings.join(), /has never run/);
+    assert.deepEqual(migrated.starts, ['migrate app:unmigrated', 'migrate app:unmigrated']);
+    const released = shopWith(CANARY);
+    released.update('app:2');
+    abort(released);
+    rollBackTo(released, 2);
+    assert.deepEqual(released.running(), ['app:1 pw1', 'app:2 pw1']);
+  });
+});
+
+describe('a rotated secret', () => {
+  it('stays when a canary is aborted', () => {
+    const shop = shopWith(CANARY);
+    shop.update('app:2');
+    assert.equal(shop.rotate('second').followers[0]?.delay, 'release');
+    assert.deepEqual(abort(shop).warnings, []);
+    assert.deepEqual(shop.running(), ['app:1 pw2']);
+  });
+
+  it('does not continue a failed update, and stays when that is rolled back', () => {
+    for (const [settings, image] of [
+      [MIGRATION, 'app:unmigrated'],
+      [{}, 'app:crash'],
+    ] as const) {
+      const shop = shopWith(settings);
+      shop.update(image);
+      const { updateStatus, deployment } = shop.service();
+      assert.equal(shop.rotate('second').followers[0]?.delay, 'paused');
+      assert.deepEqual([shop.service().updateStatus, shop.service().deployment], [updateStatus, deployment]);
+      shop.rollBack();
+      assert.deepEqual(shop.running(), ['app:1 pw2']);
+    }
+  });
+
+  it('stays in a rollback to an old revision', () => {
+    const shop = shopWith({});
+    shop.update('app:2');
+    shop.rotate('second');
+    rollBackTo(shop, 1);
+    assert.deepEqual(shop.running(), ['app:1 pw2']);
+  });
+
+  it('is taken back by a rollback of the rotation itself, with a warning, until the update is repeated', () => {
+    const shop = shopWith({});
+    shop.rotate('second');
+    assert.match(shop.rollBack().warnings.join(), /returns to version 1 of the secret pw/);
+    assert.deepEqual(shop.running(), ['app:1 pw1']);
+    const { isNewContent, followers } = shop.rotate('second');
+    assert.deepEqual([isNewContent, followers.length, shop.running()], [false, 1, ['app:1 pw2']]);
+    assert.deepEqual(shop.rotate('second').followers, []);
+  });
+
+  it('reaches the old tasks of a canary if they get a signal', () => {
+    const spec = shopSpec(CANARY);
+    const items = (spec.task.container.secrets?.items ?? []).map((secret) => ({
+      ...secret,
+      onChange: 'signal' as const,
+      signal: 'HUP',
+    }));
+    const shop = shopWith({
+      ...CANARY,
+      task: { ...spec.task, container: { ...spec.task.container, secrets: { items } } },
+    });
+    shop.update('app:2');
+    shop.rotate('second');
+    assert.deepEqual(shop.running(), ['app:1 pw2', 'app:2 pw2']);
+  });
+});
+
+describe('a service without tasks', () => {
+  it('wakes for a canary', () => {
+    const shop = shopWith({ ...FROM_ZERO, ...CANARY });
+    shop.scale(0);
+    shop.update('app:2');
+    assert.deepEqual([shop.running(), shop.service().release?.share], [['app:1 pw1', 'app:2 pw1'], 50]);
+    assert.deepEqual(outcomes(shop), ['ran', 'pending']);
+  });
+
+  it('wakes for an update, which rolls back a version that crashes', () => {
+    const shop = shopWith(FROM_ZERO, 'rollback');
+    shop.scale(0);
+    shop.update('app:crash');
+    assert.deepEqual([shop.running(), outcomes(shop)], [['app:1 pw1'], ['ran', 'failed', 'ran']]);
+  });
+
+  it('wakes with the version that ran while an update is paused', () => {
+    for (const [settings, image] of [
+      [MIGRATION, 'app:unmigrated'],
+      [{}, 'app:crash'],
+    ] as const) {
+      const shop = shopWith({ ...FROM_ZERO, ...settings });
+      shop.update(image);
+      shop.scale(0);
+      shop.starts.length = 0;
+      wake(shop);
+      assert.deepEqual(shop.starts, ['app:1']);
+    }
+  });
+
+  it('starts with its canary after a user had stopped it, before or during the update', () => {
+    for (const isStoppedFirst of [true, false]) {
+      const shop = shopWith(CANARY);
+      if (isStoppedFirst) shop.scale(0);
+      const updated = shop.update('app:2');
+      assert.match((isStoppedFirst ? updated : shop.scale(0)).warnings.join(), /not tried yet/);
+      assert.deepEqual(shop.running(), []);
+      shop.scale(2);
+      assert.deepEqual(shop.running(), ['app:1 pw1', 'app:2 pw1']);
+      promote(shop);
+      assert.deepEqual(shop.running(), ['app:2 pw1']);
+    }
+  });
+});
+
+describe('a tracked tag', () => {
+  it('does not bring back an image that failed', () => {
+    const digestOf = (digit: string) => `sha256:${digit.repeat(64)}`;
+    const spec = withImage(shopSpec(CANARY), `app:1@${digestOf('1')}`);
+    const shop = openShop();
+    shop.create({
+      ...spec,
+      task: { ...spec.task, container: { ...spec.task.container, imagePolicy: 'track' } },
+    });
+    const lookUp = (digit: string) => {
+      const answer = { kind: 'digest', reference: 'app:1', digest: digestOf(digit) } as const;
+      return shop.ask((view, context) => trackImageRule(view, context, shop.service().id, answer)).isUpdated;
+    };
+    shop.update(`app:1@${digestOf('2')}`);
+    abort(shop);
+    assert.deepEqual(['2', '1', '2', '3'].map(lookUp), [false, false, false, true]);
+  });
+});
+
+describe('a deploy from a repository', () => {
+  function deploy(shop: Shop, spec: ServiceSpec, fingerprint: string, isRepeated: boolean) {
+    const rest = {
+      networks: [],
+      externalNetworks: [],
+      files: [],
+      prune: false,
+      resolveImage: 'never',
+    } as const;
+    const request = { ...rest, name: 'go', services: [{ spec }], repository: { fingerprint, isRepeated } };
+    return shop.ask((view, context) => {
+      const steps = deployStackSteps(view, context, request, new Map());
+      for (let step = steps.next(); ; step = steps.next()) if (step.done) return step.value;
+    });
+  }
+
+  for (const [what, settings, image] of [
+    ['whose command failed', MIGRATION, 'app:unmigrated'],
+    ['whose canary was withdrawn', CANARY, 'app:crash'],
+    ['whose update is paused', {}, 'app:crash'],
+  ] as const) {
+    it(`tries a version ${what} again only on request`, () => {
+      const shop = openShop();
+      const bad = withImage(shopSpec(settings), image);
+      deploy(shop, shopSpec(settings), 'good', false);
+      deploy(shop, bad, 'bad', false);
+      shop.starts.length = 0;
+      assert.throws(() => deploy(shop, bad, 'bad', true), /service "shop": update (paused|rolled back)/);
+      deploy(shop, bad, 'bad', false);
+      assert.ok(shop.starts.some((start) => start.endsWith(image)));
+    });
+  }
+
+  it('reverts a change by hand that failed', () => {
+    const shop = openShop();
+    deploy(shop, shopSpec(MIGRATION), 'good', false);
+    shop.update('app:unmigrated');
+    deploy(shop, shopSpec(MIGRATION), 'good', true);
+    assert.equal(shop.service().spec.task.container.image, 'app:1');
+  });
+});
