@@ -110,9 +110,13 @@ export function createContext(
 ): Context {
   let daemon: Promise<RemoteDaemon> | undefined;
   const openRemote = () => {
-    daemon ??= import('./remote/remote-socket.ts').then(({ openRemoteDaemon }) =>
-      openRemoteDaemon(host(), terminal.environment),
-    );
+    daemon ??= import('./remote/remote-socket.ts')
+      .then(({ openRemoteDaemon }) => openRemoteDaemon(host(), terminal.environment))
+      .catch((thrown: unknown) => {
+        // The next call tries again, because the daemon may be starting.
+        daemon = undefined;
+        throw thrown;
+      });
     return daemon;
   };
   const lazily = <Table extends MethodTable>(table: CallTable<Table>): (() => RpcClient<Table>) => {

@@ -9,18 +9,20 @@ const PREFIX = 'ssh://';
 const DAEMON_SOCKET = '/run/skep/skep.sock';
 const GREETING_TIMEOUT_MS = 10_000;
 
-/** Reports whether a daemon answers on a forwarded socket. ssh accepts connections even when no daemon is running. */
-function isDaemonAnswering(path: string, signal?: AbortSignal): Promise<boolean> {
+type Answer = 'answered' | 'closed' | 'silent';
+
+/** Greets the daemon on a forwarded socket. ssh accepts connections even when no daemon is running. */
+function greet(path: string, signal?: AbortSignal): Promise<Answer> {
   return new Promise((resolve) => {
     const socket = connect(path, () => socket.write(`${GREETING}\n`));
-    const end = (answers: boolean) => {
+    const end = (answer: Answer) => {
       socket.destroy();
-      resolve(answers);
+      resolve(answer);
     };
-    signal?.addEventListener('abort', () => end(false), { once: true });
-    socket.setTimeout(GREETING_TIMEOUT_MS, () => end(false));
-    socket.once('data', () => end(true));
-    for (const event of ['error', 'close']) socket.once(event, () => end(false));
+    signal?.addEventListener('abort', () => end('silent'), { once: true });
+    socket.setTimeout(GREETING_TIMEOUT_MS, () => end('silent'));
+    socket.once('data', () => end('answered'));
+    for (const event of ['error', 'close']) socket.once(event, () => end('closed'));
   });
 }
 
@@ -32,15 +34,24 @@ export interface RemoteDaemon {
 }
 
 async function openDaemonOf(connection: SshConnection, signal?: AbortSignal): Promise<RemoteDaemon> {
-  const socketPath = await connection.forward(DAEMON_SOCKET);
-  if (!(await isDaemonAnswering(socketPath, signal))) {
-    throw new SkepError('UNAVAILABLE', `the Skep daemon on ${connection.target.text} does not answer`, {
+  const server = connection.target.text;
+  const forwarded = await connection.forward(DAEMON_SOCKET);
+  const answer = await greet(forwarded, signal);
+  // With AllowTcpForwarding no, sshd closes the connection, as it does when no daemon is running.
+  const relayed = answer === 'closed' ? await connection.relay(DAEMON_SOCKET) : undefined;
+  if ((relayed === undefined ? answer : await greet(relayed, signal)) !== 'answered') {
+    throw new SkepError('UNAVAILABLE', `the Skep daemon on ${server} does not answer`, {
       help: 'check that skepd runs there, and that the user is root or in the group skep',
     });
   }
   return {
-    socketPath,
+    socketPath: relayed ?? forwarded,
     async localUrl(url) {
+      if (relayed !== undefined) {
+        throw new SkepError('FAILED_PRECONDITION', `sshd on ${server} does not forward ports`, {
+          help: 'set AllowTcpForwarding local in its /etc/ssh/sshd_config, or serve the dashboard for a team (docs/dashboard.md)',
+        });
+      }
       const local = new URL(url);
       local.port = String(await connection.forwardPort(Number(local.port)));
       return local.href;

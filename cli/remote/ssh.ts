@@ -1,5 +1,5 @@
 import { spawn } from 'node:child_process';
-import { createHash } from 'node:crypto';
+import { createHash, randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { createReadStream } from 'node:fs';
 import { lstat, mkdir, rm } from 'node:fs/promises';
@@ -8,7 +8,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { pipeline } from 'node:stream/promises';
 import { describeError, SkepError } from '../../lib/errors.ts';
+import { withoutInput } from '../../lib/text/shell-script.ts';
 import { type ProgramResult, runUntilExit } from '../../platform/run-program.ts';
+import { relayCommand, serveRelay } from './relay.ts';
 
 /** The address of a server. Everything else, such as keys and jump hosts, is in the user's ssh configuration. */
 export interface SshTarget {
@@ -56,6 +58,8 @@ export interface SshConnection {
   upload(path: string): Promise<string>;
   /** Returns the path of a local socket that leads to a socket on the server. */
   forward(remotePath: string): Promise<string>;
+  /** Like `forward`, for servers that forbid forwarding. It is slower, and ends with this process. */
+  relay(remotePath: string): Promise<string>;
   /** Returns a local port that leads to a port of the server's loopback address. */
   forwardPort(remotePort: number): Promise<number>;
   close(): Promise<void>;
@@ -123,8 +127,9 @@ export async function connectSsh(target: SshTarget, options: SshOptions): Promis
     .update(`${destination} ${port ?? ''}`)
     .digest('hex')
     .slice(0, 16);
+  const controlPath = join(folder, `${key}.control`);
   const sshArguments = (...more: readonly string[]): string[] => [
-    ...['-o', `ControlPath=${join(folder, `${key}.control`)}`, '-o', `ConnectTimeout=${CONNECT_TIMEOUT_S}`],
+    ...['-o', `ControlPath=${controlPath}`, '-o', `ConnectTimeout=${CONNECT_TIMEOUT_S}`],
     ...['-o', 'ServerAliveInterval=10', '-o', 'ServerAliveCountMax=3', '-T'],
     ...(port === undefined ? [] : ['-p', port]),
     ...more,
@@ -137,6 +142,8 @@ export async function connectSsh(target: SshTarget, options: SshOptions): Promis
     });
 
   async function logIn(): Promise<void> {
+    // If a killed ssh left its socket, the new one would log in without sharing its connection.
+    if (!(await isAnswering(controlPath))) await rm(controlPath, { force: true });
     const persistent = ['-o', 'ControlMaster=yes', '-o', `ControlPersist=${IDLE_TIMEOUT_S}`, '-N', '-f'];
     const batchMode = ['-o', `BatchMode=${options.mayAsk ? 'no' : 'yes'}`];
     const newKeys = options.acceptsNewKeys ? ['-o', 'StrictHostKeyChecking=accept-new'] : [];
@@ -173,11 +180,11 @@ export async function connectSsh(target: SshTarget, options: SshOptions): Promis
     run(script, { timeoutMs, sudoPassword }) {
       // sudo takes the first line of input as the password. -k makes it always ask, so the shell never gets that line.
       let command = 'sh -s';
-      let input = script;
+      let input = withoutInput(script);
       if (sudoPassword === null) command = 'sudo -n sh -s';
       else if (sudoPassword !== undefined) {
         command = "sudo -k -S -p '' sh -s";
-        input = `${sudoPassword}\n${script}`;
+        input = `${sudoPassword}\n${input}`;
       }
       const settings = { env, input, timeoutMs, maxCharacters: MAX_OUTPUT_CHARACTERS };
       return runUntilExit('ssh', sshArguments('-o', 'BatchMode=yes', destination, command), settings);
@@ -221,6 +228,12 @@ export async function connectSsh(target: SshTarget, options: SshOptions): Promis
         'UNAVAILABLE',
         `cannot forward ${remotePath} of ${target.text}: ${reasonOf(stderr)}`,
       );
+    },
+    async relay(remotePath) {
+      const localPath = join(folder, `${key}.${randomBytes(4).toString('hex')}`);
+      const words = sshArguments('-o', 'BatchMode=yes', destination, relayCommand(remotePath));
+      await serveRelay(localPath, () => spawn('ssh', words, { env }));
+      return localPath;
     },
     async forwardPort(remotePort) {
       const localPort = await findFreePort();
