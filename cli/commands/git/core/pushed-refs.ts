@@ -1,3 +1,5 @@
+import { isPrivateAddress } from '../../cluster/core/server-facts.ts';
+
 /** Branches whose pushes are deployed; the first one wins when a push has both. */
 const DEPLOYED = ['refs/heads/main', 'refs/heads/master'];
 
@@ -43,6 +45,7 @@ export function planPush(name: string, refs: readonly PushedRef[]): PushPlan {
 }
 
 const SSH_PORT = '22';
+const UNKNOWN_HOST = 'YOUR-SERVER';
 
 export interface PushTarget {
   /** The user who owns the repository. */
@@ -55,7 +58,10 @@ export interface PushTarget {
 
 /** Returns the address of a repository in the home folder of a user, for `git remote add`. */
 export function pushUrl(name: string, { user, connection, nodeAddress }: PushTarget): string {
-  const [, , address = nodeAddress, port = SSH_PORT] = connection === '' ? [] : connection.split(' ');
+  const [client, , own = nodeAddress, port = SSH_PORT] = connection === '' ? [] : connection.split(' ');
+  // Behind the NAT of a cloud, the server does not know the address that the client used.
+  const isTranslated = client !== undefined && isPrivateAddress(own) && !isPrivateAddress(client);
+  const address = isTranslated ? UNKNOWN_HOST : own;
   const host = address.includes(':') && !address.startsWith('[') ? `[${address}]` : address;
   return port === SSH_PORT ? `${user}@${host}:${name}` : `ssh://${user}@${host}:${port}/~/${name}`;
 }
