@@ -1,9 +1,10 @@
 #!/bin/sh
-# usage: build.sh [--folder FOLDER] [--url URL] [--key KEY] [--no-build]
+# usage: build.sh [--folder FOLDER] [--url URL] [--key KEY] [--arch amd64|arm64] [--no-build]
 # Builds all packages of Skep in FOLDER (default build/packages): the npm package, and a Debian package and an archive for
 # each architecture. Also creates the other files that a web server at URL needs for installations and upgrades:
 # SHA256SUMS, install.sh, and an apt repository, signed with the gpg key KEY. Keeps earlier versions in FOLDER, and reuses
-# its URL and KEY. `--no-build` only updates the lists of packages, for example after one was removed.
+# its URL and KEY. `--arch` builds for one architecture, in half the time.
+# `--no-build` only updates the lists of packages, for example after one was removed.
 set -eu
 umask 022
 
@@ -16,16 +17,18 @@ folder=$(dirname "$0")/../build/packages
 url=
 key=
 build=yes
+architectures='amd64 arm64'
 while [ $# -gt 0 ]; do
   case $1 in
     --no-build) build= && shift && continue ;;
-    --folder | --url | --key) [ -n "${2:-}" ] || fail "$1 needs a value" ;;
-    *) fail "unknown option $1: use --folder FOLDER, --url URL, --key KEY or --no-build" ;;
+    --folder | --url | --key | --arch) [ -n "${2:-}" ] || fail "$1 needs a value" ;;
+    *) fail "unknown option $1: use --folder FOLDER, --url URL, --key KEY, --arch NAME or --no-build" ;;
   esac
   case $1 in
     --folder) folder=$2 ;;
     --url) url=${2%/} ;;
     --key) key=$2 ;;
+    --arch) architectures=$2 && case $2 in amd64 | arm64) ;; *) fail "there is no package for $2: use --arch amd64 or --arch arm64" ;; esac ;;
   esac
   shift 2
 done
@@ -78,7 +81,8 @@ choose_key() {
 build_packages() {
   name=$(npm pack --silent --pack-destination "$work" | tail -n 1)
   echo "package: compressing, which takes a few minutes"
-  sh packaging/assemble.sh "$work/$name" "$work" amd64 arm64
+  # shellcheck disable=SC2086
+  sh packaging/assemble.sh "$work/$name" "$work" $architectures
   replaced=$folder/$name
   if [ -n "$key" ] && [ -e "$replaced" ] && ! cmp -s "$work/$name" "$replaced"; then
     echo "package: $name in $folder was replaced by a different build. Servers that already have this version do not upgrade: for an upgrade, change the version in package.json"

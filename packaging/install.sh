@@ -89,14 +89,21 @@ main() {
   # usage: install_with_apt skep|FILE
   install_with_apt() {
     set -- install "$1"
-    # The package lists may be missing, as on a new server, or out of date.
-    if ! apt --download-only "$@" && ! { update_lists && apt --download-only "$@"; }; then
+    # Without package lists, as on a new server, apt would skip the recommended packages and report success.
+    update_lists -o Acquire::Retries=0 -o Acquire::http::Timeout=10 -o Acquire::https::Timeout=10 || true
+    if ! apt --download-only "$@"; then
       set -- --no-install-recommends "$@"
       apt --download-only "$@" ||
         fail_with_log "apt cannot install Skep, for the reason above: it needs Debian 12, Ubuntu 22.04 or newer"
-      echo "This server cannot download the packages that Skep recommends. To serve domains, install haproxy later."
     fi
     apt "$@" || fail_with_log "apt could not install Skep: solve the problem above, then run this again"
+  }
+
+  report_missing() {
+    for need in 'haproxy:domains' 'rsync:moves of volumes' 'restic:backups of volumes' 'git:deploys from git'; do
+      PATH=$PATH:/usr/sbin command -v "${need%%:*}" >/dev/null ||
+        echo "install.sh: ${need%%:*} is missing on this server: install it for ${need#*:}" >&2
+    done
   }
 
   install_archive() {
@@ -143,6 +150,7 @@ main() {
     fetch_newest "_$architecture.deb"
     install_with_apt "$work/$name"
   fi
+  report_missing
   echo "$(skep --version) is installed. \`skep swarm init\` starts a swarm on this server."
 }
 

@@ -76,6 +76,8 @@ export function describePublished(packages: () => string): void {
       await requirePublished('--url', ADDRESS, '--key', 'release@example.com');
       machine = await bootInNamespaces(join(folder, 'server'));
       server = machine;
+      // The server cannot reach the mirrors of this machine.
+      await runOn(server, 'rm -f /etc/apt/sources.list /etc/apt/sources.list.d/*');
       await runOn(server, `busybox httpd -p ${ADDRESS.replace('http://', '')} -h /mnt/web`);
     });
     after(() => close());
@@ -135,6 +137,20 @@ export function describePublished(packages: () => string): void {
       await runOn(server, INSTALL);
     });
 
+    it('fetch the package lists for the recommended packages, and name those that stay missing', async () => {
+      const control =
+        'Package: rsync\\nVersion: 9\\nArchitecture: all\\nMaintainer: test\\nDescription: test\\n';
+      await runOn(
+        server,
+        `set -e; mkdir -p /srv/debian/rsync/DEBIAN; cd /srv/debian; printf '${control}' > rsync/DEBIAN/control
+        dpkg-deb --build rsync; apt-ftparchive packages . > Packages
+        echo 'deb [trusted=yes] file:/srv/debian ./' > /etc/apt/sources.list
+        dpkg --purge --force-depends skep rsync; rm -r /var/lib/apt/lists/*`,
+      );
+      assert.match(await runOn(server, INSTALL), /^install\.sh: rsync is missing on this server/m);
+      await runOn(server, 'dpkg-query --status rsync | grep -x "Version: 9"');
+    });
+
     it('install Skep from the archive on a server without apt', async () => {
       await runOn(server, 'apt-get purge --yes skep; mv /usr/bin/apt-get .');
       assert.match(await runOn(server, INSTALL), /^Skep version \S+ is installed/m);
@@ -168,6 +184,7 @@ export function describePublished(packages: () => string): void {
       "--url https://packages.example.com/'": /contains characters that are not allowed/,
       '--key nobody@example.com': /gpg has no secret key nobody@example\.com/,
       '--key': /--key needs a value/,
+      '--arch x64': /there is no package for x64: use --arch amd64/,
       '--sign': /unknown option --sign: use --folder/,
     };
     for (const [options, message] of Object.entries(wrong)) {
