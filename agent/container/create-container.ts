@@ -4,12 +4,14 @@ import type { LocalContainerSpec } from '../../lib/domain/local-container.ts';
 import { failedPrecondition, SkepError } from '../../lib/errors.ts';
 import { shortId } from '../../lib/identifiers.ts';
 import { makeUpName } from '../../lib/made-up-name.ts';
+import { version1Warnings } from '../../lib/services/version-1-settings.ts';
 import { hexOf } from '../../lib/text/units.ts';
 import {
   requireContainerName,
   splitVolumesFrom,
   validateLocalContainer,
 } from '../../lib/validation/local-container.ts';
+import { localOperatingSystem } from '../../platform/operating-system.ts';
 import { argvOf } from '../request/container-request.ts';
 import { CONTAINER_ID_BYTES, type JoinedNetwork, newContainer } from './core/container-record.ts';
 import {
@@ -59,6 +61,11 @@ function warningsOf(spec: LocalContainerSpec, joined: readonly JoinedNetwork[]):
   const canPublish = hasOwnAddress(spec) && !isOnMacvlan({ joined });
   if (!publishesPorts || canPublish) return [];
   return [`published ports are ignored: the container uses network ${spec.network}`];
+}
+
+async function nodeWarnings({ container }: LocalContainerSpec): Promise<readonly string[]> {
+  const warnings = version1Warnings(container);
+  return warnings.length > 0 && (await localOperatingSystem()).cgroupVersion === '2' ? warnings : [];
 }
 
 /** With the `host` network, the host name defaults to that of the node, as in Docker. */
@@ -118,7 +125,7 @@ export async function createContainer(
     context.reservedNames.delete(name);
   }
   addRecord(context, record);
-  return { id: stored.id, warnings: warningsOf(spec, joined) };
+  return { id: stored.id, warnings: [...warningsOf(spec, joined), ...(await nodeWarnings(spec))] };
 }
 
 /** Returns the anonymous volumes that a container mounts by name, itself or through --volumes-from. */

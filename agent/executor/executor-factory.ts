@@ -36,6 +36,7 @@ import { type KeeperLink, openKeeperLink } from './keeper-link.ts';
 import type { SecurityLabels } from './label-plan.ts';
 import { encodeLogSettings } from './log-fields.ts';
 import { chownToMappedIds } from './mapped-owners.ts';
+import { withMemoryProtection } from './memory-protection.ts';
 import { withNamedDevices } from './named-devices.ts';
 import { findDevices } from './node-devices.ts';
 import {
@@ -456,8 +457,11 @@ export async function createExecutor(options: ExecutorOptions): Promise<NodeExec
   };
 
   const modules = openSecurityModules(options.log, () => listLabels(link));
-  const actions = containerActions(link, exits, host, modules, options);
   const { writableFolder, log } = options;
+  const { cgroups, cgroupParent } = host;
+  const plain = containerActions(link, exits, host, modules, options);
+  const actions =
+    cgroups.version === 1 ? plain : withMemoryProtection(plain, `${cgroups.mountPoint}${cgroupParent}`, log);
   const layers = writableFolder === undefined ? null : await openWritableLayers(writableFolder, log);
   return {
     ...(layers === null ? actions : withWritableLayers(actions, layers)),

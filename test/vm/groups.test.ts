@@ -32,6 +32,8 @@ describe('a container on a node with control groups of version 2 only', { skip }
     assert.equal(read('free', 'pids.current'), '1');
     assert.equal(read('free', 'cgroup.procs'), String(state.pid));
     assert.ok(Number(read('free', 'memory.current')) > 0);
+    assert.match(read('free', 'cgroup.controllers'), /cpuset.* io /);
+    assert.ok(existsSync(join(groupOf('free'), 'io.stat')));
     await node.executor.kill('free');
   });
 

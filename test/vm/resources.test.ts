@@ -62,10 +62,24 @@ describe('limits of a container with control groups of version 2', { skip }, () 
       assert.match(weight, /does not support the limit: its kernel has no io\./);
   });
 
-  it('are refused if version 2 or the machine does not support them', async () => {
-    await assert.rejects(startWith('swappy', { memorySwappiness: 1 }), /cannot set --memory-swappiness/);
-    await assert.rejects(startWith('undying', { oomKillDisable: true }), /cannot set --oom-kill-disable/);
+  it('are left out if version 2 does not have them', async () => {
+    const file = await startWith('swappy', { memorySwappiness: 1, oomKillDisable: true });
+    assert.equal(file('pids.current'), '1');
+  });
+
+  it('protect the sum of the reserved memory in the parent group', async () => {
+    const protectedBytes = () =>
+      Number(readFileSync(join('/sys/fs/cgroup', node.cgroupParent, 'memory.low'), 'utf8'));
+    const before = protectedBytes();
+    await startWith('small', {}, { memoryReservationBytes: 8 * MEBIBYTE });
+    await startWith('large', {}, { memoryReservationBytes: 16 * MEBIBYTE });
+    assert.equal(protectedBytes() - before, 24 * MEBIBYTE);
+    await node.end('large');
+    assert.equal(protectedBytes() - before, 8 * MEBIBYTE);
+  });
+
+  it('are refused if the machine does not support them', async () => {
     await assert.rejects(startWith('nocpu', { cpusetCpus: '4000' }), /--cpuset-cpus to 4000/);
-    for (const id of ['swappy', 'undying', 'nocpu']) assert.deepEqual(node.cgroups(id), []);
+    assert.deepEqual(node.cgroups('nocpu'), []);
   });
 });

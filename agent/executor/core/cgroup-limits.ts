@@ -256,12 +256,9 @@ export function version1Limits(
 }
 
 function version2Memory(folder: string, limits: CgroupLimits, settings: ControlGroupSettings): Step[] {
-  const { memorySwapBytes, memorySwappiness, oomKillDisable } = settings;
+  // Version 2 has no swappiness, and cannot disable the OOM killer. Users get a warning at the creation.
+  const { memorySwapBytes } = settings;
   const steps: Step[] = [];
-  if (memorySwappiness !== undefined)
-    throw unsupportedLimit('--memory-swappiness', 'not supported by control groups version 2');
-  if (oomKillDisable === true)
-    throw unsupportedLimit('--oom-kill-disable', 'not supported by control groups version 2');
   if (limits.memoryBytes !== null) steps.push(writeLimit(folder, 'memory.max', String(limits.memoryBytes)));
   if (memorySwapBytes === undefined && limits.memoryBytes !== null) {
     steps.push(writeLimit(folder, 'memory.swap.max', String(limits.memoryBytes), true));

@@ -63,7 +63,8 @@ const ADDITIONAL_CONTROLLERS: readonly string[] = ['cpuset', 'blkio'];
 const UNIFIED = 'unified';
 /** The hierarchies in which systemd groups its units. They limit nothing. */
 const UNIT_CONTROLLERS: readonly string[] = ['name=systemd', UNIFIED];
-const VERSION_2_NAMES: Readonly<Record<string, string>> = { cpuset: 'cpuset', blkio: 'io' };
+/** Also without limits, `io` counts the disk traffic, and containers may hand it and `cpuset` on to their own groups. */
+const VERSION_2_CONTROLLERS: readonly string[] = [...REQUIRED_CONTROLLERS, 'cpuset', 'io'];
 
 const DEFAULT_DEVICES: GroupDevices = {
   rules: DEFAULT_DEVICE_RULES,
@@ -277,11 +278,8 @@ function planVersion2(
   devices: GroupDevices,
 ): CgroupPlan {
   const folder = `${mountPoint}${parent}/${id}`;
-  const additional = [...additionalControllers(limits.controlGroup).keys()].map(
-    (name) => VERSION_2_NAMES[name] ?? name,
-  );
   const keeperSteps: Step[] = [
-    ...delegateControllers(mountPoint, parent, [...REQUIRED_CONTROLLERS, ...additional]),
+    ...delegateControllers(mountPoint, parent, VERSION_2_CONTROLLERS),
     { kind: 'cgroup', name: `make the control group ${folder}`, path: folder },
     ...(devices.rules === null ? [] : [filterDevices(folder, devices.rules)]),
     ...version2Limits(folder, limits, devices.blockNumbers),

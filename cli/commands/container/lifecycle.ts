@@ -1,4 +1,5 @@
 import { hasCode } from '../../../lib/errors.ts';
+import { version1Warnings } from '../../../lib/services/version-1-settings.ts';
 import { createSlots } from '../../../platform/slots.ts';
 import type { LocalContainerMessage } from '../../../proto/messages.ts';
 import { type ContainersClient, type Context, NO_TIMEOUT } from '../../context.ts';
@@ -141,6 +142,11 @@ async function update(context: Context, reference: string, flags: Flags): Promis
   const { controlGroup } = container;
   const settings = controlGroup === undefined ? {} : { controlGroup };
   await context.containers().update({ reference: id, limits, reservations, restart, ...settings });
+  const warnings = version1Warnings(container).filter(
+    (text) => !version1Warnings(before.container).includes(text),
+  );
+  if (warnings.length > 0 && (await context.local().info({})).system?.cgroupVersion === '2')
+    for (const warning of warnings) context.terminal.writeError(`WARNING: ${warning}\n`);
   return reference;
 }
 

@@ -21,6 +21,7 @@ import {
 import type { CgroupLimits, ContainerRequest } from '../../../agent/executor/executor.ts';
 import type { Step } from '../../../agent/executor/protocol.ts';
 import type { ControlGroupSettings } from '../../../lib/domain/container-spec.ts';
+import { version1Warnings } from '../../../lib/services/version-1-settings.ts';
 import { controlGroup } from '../../samples/container.ts';
 
 const V2: CgroupLayout = { version: 2, mountPoint: '/cg' };
@@ -113,15 +114,19 @@ describe('the limits in control groups version 2', () => {
     assert.ok(writesOf(V1, {}, request).includes(`limit memory/skep/c1/memory.soft_limit_in_bytes ${bytes}`));
   });
 
-  it('are refused if version 2 does not support them', () => {
-    assert.throws(() => writesOf(V2, { memorySwappiness: 0 }), /cannot set --memory-swappiness/);
-    assert.throws(() => writesOf(V2, { oomKillDisable: true }), /cannot set --oom-kill-disable/);
+  it('are left out with a warning if version 2 does not support them', () => {
+    const settings = { memorySwappiness: 0, oomKillDisable: true };
+    assert.deepEqual(writesOf(V2, settings), writesOf(V2, {}));
+    const warnings = version1Warnings({ controlGroup: controlGroup(settings) });
+    assert.match(
+      warnings.join('\n'),
+      /^--memory-swappiness has no effect.*\n--oom-kill-disable has no effect/,
+    );
+    assert.deepEqual(version1Warnings({ controlGroup: controlGroup({ oomKillDisable: false }) }), []);
   });
 
-  it('enable their controllers in the parent groups', () => {
-    const writes = plan(V2, { controlGroup: controlGroup({ ...RATES, cpusetCpus: '0' }) }).keeperSteps.map(
-      textOf,
-    );
+  it('have their controllers in the parent groups, also before they are set', () => {
+    const writes = plan(V2, {}).keeperSteps.map(textOf);
     for (const folder of ['/cg/', 'skep/']) {
       const control = `hostWrite ${folder}cgroup.subtree_control`.replace('/cg/', '');
       for (const name of ['cpu', 'memory', 'pids', 'cpuset', 'io']) {
@@ -131,7 +136,6 @@ describe('the limits in control groups version 2', () => {
         );
       }
     }
-    assert.ok(!plan(V2, {}).keeperSteps.some((step) => text(step.bytes) === '+io'));
   });
 });
 
