@@ -14,6 +14,8 @@ export interface SavedCluster {
   readonly nodeIds?: Readonly<Record<string, string>>;
   /** The requested number of managers. The default is three, or one in a cluster of fewer than three servers. */
   readonly managers?: number;
+  /** The heartbeat period to restore, while `machine upgrade` has set a longer one. */
+  readonly usualHeartbeatMs?: number;
 }
 
 export interface SavedClusters {

@@ -16,6 +16,11 @@ const PASSWORD = 'a password';
 /** A user who needs a password for sudo. */
 const ADD_USER = `useradd --create-home --groups sudo --shell /bin/bash admin; echo 'admin:${PASSWORD}' | chpasswd
   cp -r .ssh ~admin/; chown -R admin ~admin/.ssh`;
+/** A server that forwards nothing, has a talkative profile, and lacks a recommended program. */
+const HARDEN = `echo 'AllowTcpForwarding no' > /etc/ssh/sshd_config.d/hard.conf; systemctl reload ssh
+  sed -i '1i echo welcome' ~admin/.bashrc; rm -f /usr/bin/rsync /etc/apt/sources.list /etc/apt/sources.list.d/*`;
+/** Unlike dash, bash does not read a script from standard input in advance. */
+const STRICT_SHELL = 'ln -sf bash /bin/sh';
 /** The servers of the README. `b` can only be reached through `a`. */
 const SSH_CONFIG = `
 Host a.example.com
@@ -70,7 +75,8 @@ describe('skep cluster up', {
     network = await bootNetwork(join(installation.folder, 'servers'), ['a', 'b', 'c', 'd']);
     booted.push(network);
     await network.writeSshConfig(SSH_CONFIG);
-    await Promise.all([runOn(network.server('c'), ENABLE_FIREWALL), runOn(network.server('d'), ADD_USER)]);
+    const changes = { b: STRICT_SHELL, c: ENABLE_FIREWALL, d: `${ADD_USER}; ${HARDEN}` };
+    await Promise.all(Object.entries(changes).map(([name, script]) => runOn(network.server(name), script)));
   });
   after(() => close());
 
@@ -85,7 +91,7 @@ describe('skep cluster up', {
   });
 
   it('completes an interrupted run', async () => {
-    const line = `${await lineOfReadme('skep cluster up')} --open-firewall`;
+    const line = `${await lineOfReadme('skep cluster up')} --open-firewall --default-addr-pool 10.77.0.0/16`;
     await skep(line, { prefix: ['timeout', '6'] });
     const { exitCode, text } = await skep(line);
     assert.equal(exitCode, 0, text);
@@ -95,6 +101,23 @@ describe('skep cluster up', {
     assert.deepEqual(managers, ['a:Ready:Reachable', 'b:Ready:Reachable', 'c:Ready:Reachable']);
     const again = await skep('skep cluster up');
     assert.deepEqual(again, { exitCode: 0, text: 'Cluster main has 3 of 3 servers\n' });
+  });
+
+  it('uses the address pool, and refuses to change it', async () => {
+    assert.match((await skep('skep network inspect ingress')).text, /"Subnet": "10\.77\./);
+    const other = await skep('skep cluster up --default-addr-pool 10.78.0.0/16');
+    assert.equal(other.exitCode, 1);
+    assert.match(other.text, /already exists, with the address pool 10\.77\.0\.0\/16/);
+  });
+
+  it('leaves connections that work again after ssh was killed', async () => {
+    const check = 'for socket in ~/skep-ssh/*.control; do ssh -O check -S "$socket" server 2>&1; done';
+    const { stdout } = await network.onLaptop(['sh', '-c', check]);
+    const pids = [...stdout.matchAll(/pid=(\d+)/g)].map(([, pid]) => Number(pid));
+    assert.ok(pids.length > 0);
+    for (const pid of pids) process.kill(pid, 'SIGKILL');
+    const { exitCode, text } = await skep('skep node ls');
+    assert.equal(exitCode, 0, text);
   });
 
   it('creates a cluster that runs an application with HTTPS', async () => {
@@ -116,9 +139,42 @@ describe('skep cluster up', {
     const options = '--open-firewall --sudo-password-stdin';
     const added = await skep(`skep machine add ${options} admin@d.example.com`, { input: PASSWORD });
     assert.match(added.text, /admin@d\.example\.com: joined as a worker/);
+    assert.match(added.text, /admin@d\.example\.com lacks rsync \(for moves of volumes\);/);
+    assert.match(added.text, /traffic between the servers is not encrypted/);
+    const [, closing = ''] =
+      /d\.example\.com: TCP 7946, and probably UDP 4789\n +(.*)/.exec(added.text) ?? [];
+    const reachPort = () => network.onLaptop(['timeout', '2', 'bash', '-c', ': </dev/tcp/198.51.100.4/7946']);
+    assert.equal((await reachPort()).exitCode, 0);
+    await runOn(network.server('d'), closing);
+    assert.notEqual((await reachPort()).exitCode, 0);
     const removed = await skep('skep machine rm root@c.example.com');
     assert.equal(removed.exitCode, 0, removed.text);
+    assert.match(removed.text, /Warning: with 2 managers/);
     const nodes = await skep('skep node ls --format {{.Hostname}}');
     assert.deepEqual(nodes.text.trim().split('\n').sort(), ['a', 'b', 'd']);
+  });
+
+  it('installs the package again after it was removed', async () => {
+    await runOn(network.server('c'), 'apt-get remove --yes skep');
+    const { exitCode, text } = await skep('skep machine add --open-firewall root@c.example.com');
+    assert.equal(exitCode, 0, text);
+    assert.match(text, /root@c\.example\.com: installing .*root@c\.example\.com: joined/s);
+  });
+
+  it('is not touched by the shutdown of a machine that has saved it', async () => {
+    const key = (
+      await runOn(network.server('c'), "ssh-keygen -q -t ed25519 -N '' -f .ssh/id_ed25519; cat .ssh/*.pub")
+    ).trim();
+    await runOn(network.server('a'), `echo '${key}' >> .ssh/authorized_keys`);
+    const saved = JSON.stringify({ current: 'main', clusters: { main: { servers: ['root@198.51.100.1'] } } });
+    await runOn(
+      network.server('c'),
+      `set -e; ssh -o StrictHostKeyChecking=accept-new root@198.51.100.1 true
+      mkdir -p .config/skep; echo '${saved}' > .config/skep/clusters.json
+      [ "$(skep info --format {{.Name}})" = a ]
+      skep system stop
+      while systemctl --quiet is-active skepd; do sleep 0.1; done`,
+    );
+    await runOn(network.server('a'), 'skep info');
   });
 });

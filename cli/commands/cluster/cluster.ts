@@ -1,5 +1,4 @@
 import { SkepError } from '../../../lib/errors.ts';
-import { tryPorts } from '../../../platform/try-ports.ts';
 import type { Context } from '../../context.ts';
 import { countFlag, type Flags, textFlag } from '../../flag-values.ts';
 import { formatList } from '../../format/list.ts';
@@ -8,15 +7,13 @@ import { parseSshTarget } from '../../remote/ssh.ts';
 import { type SkepCommand, UsageError } from '../../usage.ts';
 import { forEachReference } from '../each.ts';
 import { addListCommand, addListOption, type ListOptions } from '../options.ts';
-import { isPrivateAddress } from './core/server-facts.ts';
+import { warnOfExposure } from './exposure.ts';
 import { type ClusterUp, setUpServers } from './up.ts';
 
 const DEFAULT_NAME = 'main';
 /** The reserved cluster name that selects the daemon of this machine. */
 const LOCAL_NAME = 'local';
 const NAME_PATTERN = /^[a-z0-9][a-z0-9_.-]*$/i;
-/** Ports for traffic between nodes, which should not be public (docs/install.md#ports). */
-const NODE_PORTS = [2377, 2378, 7946];
 
 function requireName(name: string): string {
   if (name !== LOCAL_NAME && NAME_PATTERN.test(name)) return name;
@@ -59,24 +56,6 @@ export async function saveCluster(
   });
 }
 
-/** Warns about NODE_PORTS that this machine can reach at a public address of a server. */
-async function warnOfOpenPorts({ terminal }: Context, { servers }: ClusterUp): Promise<void> {
-  const addresses = servers.flatMap(({ name, facts }) =>
-    facts.addresses.filter((address) => !isPrivateAddress(address)).map((address) => ({ name, address })),
-  );
-  const openPorts = await Promise.all(
-    addresses.map(async ({ name, address }) => {
-      const open = (await tryPorts(address, NODE_PORTS)).filter(({ reached }) => reached);
-      return open.length === 0 ? '' : `    ${name}: ${open.map(({ port }) => port).join(', ')}\n`;
-    }),
-  );
-  const lines = openPorts.join('');
-  if (lines === '') return;
-  terminal.writeOut(
-    `These ports are open to this machine, and perhaps to the internet. Only the servers need them:\n${lines}`,
-  );
-}
-
 export async function upAndSave(
   context: Context,
   name: string,
@@ -93,10 +72,10 @@ export async function upAndSave(
   const nodeIds = { ...saved?.nodeIds, ...result.nodeIds };
   // Commands go to the first server that answers, and most of them need a manager.
   const ordered = [...new Set([...result.managers, ...servers])];
-  const cluster = { servers: ordered, nodeIds, ...(managers === undefined ? {} : { managers }) };
+  const cluster = { ...saved, servers: ordered, nodeIds, ...(managers === undefined ? {} : { managers }) };
   await saveCluster(context, name, cluster, makeCurrent);
   const count = `${result.servers.length} of ${servers.length} servers`;
-  if (result.isChanged) await warnOfOpenPorts(context, result);
+  if (result.isChanged) await warnOfExposure(context, result.servers);
   terminal.writeOut(`Cluster ${name} has ${count}\n`);
   if (!result.isNew || !makeCurrent) return result;
   terminal.writeOut(
@@ -187,6 +166,11 @@ export function addCluster(program: SkepCommand, context: Context): void {
     .argument('[user@host...]', 'servers, as for ssh')
     .option('--name <name>', `Name of the cluster on this machine (default ${DEFAULT_NAME})`)
     .option('--managers <number>', 'Number of managers (default 3, or 1 with fewer than three servers)');
+  addListOption(
+    upCommand,
+    '--default-addr-pool <cidr>',
+    'Addresses for the networks of a new swarm, as for swarm init',
+  );
   addSetUpOptions(upCommand);
   upCommand.addHelpText('after', EXAMPLES);
   upCommand.action((servers: string[], flags: Flags) => up(context, servers, flags));

@@ -1,17 +1,14 @@
-import { setTimeout as pause } from 'node:timers/promises';
 import { quorumOf } from '../../../lib/cluster/nodes.ts';
 import { SkepError } from '../../../lib/errors.ts';
 import { type Context, createContext, SWARM_CALL_TIMEOUT_MS } from '../../context.ts';
-import { booleanFlag, type Flags, listFlag, textFlag } from '../../flag-values.ts';
-import { clientVersion } from '../../project.ts';
+import { booleanFlag, type Flags, textFlag } from '../../flag-values.ts';
 import { addressOfCluster, clusterTitle, type SavedCluster } from '../../remote/saved-clusters.ts';
 import { parseSshTarget } from '../../remote/ssh.ts';
 import type { SkepCommand } from '../../usage.ts';
-import { awaitEmptyNode, changeNode } from '../node/manage.ts';
+import { awaitEmptyNode, changeNode, warnOfManagerCount } from '../node/manage.ts';
 import { printLost, requireNoOnlyCopy } from '../volume/node-volumes.ts';
 import { addInstallOptions, addSetUpOptions, requireCluster, saveCluster, upAndSave } from './cluster.ts';
-import { openServers, readPasswords, type Server } from './servers.ts';
-import { awaitDaemon, installOn } from './up.ts';
+import { upgradeServers } from './upgrade.ts';
 
 async function add(context: Context, targets: readonly string[], flags: Flags): Promise<void> {
   const { name, cluster } = requireCluster(context, textFlag(flags, 'cluster'));
@@ -100,61 +97,7 @@ async function remove(context: Context, text: string, flags: Flags): Promise<voi
     servers: saved.servers.filter((each) => each !== removed),
   });
   terminal.writeOut(`${removed}\n`);
-}
-
-/** Sorts servers for an upgrade: workers, managers, then the leader, so that leadership changes only once. */
-async function inUpgradeOrder(cluster: Context, servers: readonly Server[]): Promise<readonly Server[]> {
-  const { nodes } = await cluster.control().listNodes({});
-  const managers = new Map(nodes.map(({ id, manager }) => [id, manager]));
-  const ranked = await Promise.all(
-    servers.map(async (server) => {
-      const manager = managers.get((await server.node.local().info({})).nodeId);
-      return { server, rank: Number(manager !== undefined) + Number(manager?.leader === true) };
-    }),
-  );
-  return ranked.toSorted((left, right) => left.rank - right.rank).map(({ server }) => server);
-}
-
-const READY_TIMEOUT_MS = 60_000;
-const POLL_MS = 300;
-
-/** Waits until the managers see an upgraded node as ready, so that only one node is down at a time. */
-async function awaitReady(cluster: Context, nodeId: string): Promise<void> {
-  const deadlineMs = Date.now() + READY_TIMEOUT_MS;
-  for (;;) {
-    // The call may fail, because the restarting node may be the leader.
-    const node = await cluster
-      .control()
-      .getNode({ reference: nodeId })
-      .catch(() => undefined);
-    const isReachable = node?.manager === undefined || node.manager.reachability === 'reachable';
-    if (node?.status.state === 'ready' && isReachable) return;
-    if (Date.now() > deadlineMs) {
-      throw new SkepError('DEADLINE_EXCEEDED', `node ${nodeId} is not ready after the upgrade`, {
-        help: 'the remaining servers were not upgraded; check the log of the node: journalctl --unit skepd',
-      });
-    }
-    await pause(POLL_MS);
-  }
-}
-
-async function upgrade(context: Context, targets: readonly string[], flags: Flags): Promise<void> {
-  const { terminal } = context;
-  const { cluster: saved } = requireCluster(context, textFlag(flags, 'cluster'));
-  const passwords = await readPasswords(context, booleanFlag(flags, 'sudoPasswordStdin') === true);
-  const servers = await openServers(context, targets.length > 0 ? targets : saved.servers, passwords);
-  const cluster = createContext(terminal, () => addressOfCluster(saved), context.exitWith);
-  const packages = listFlag(flags, 'package');
-  for (const server of await inUpgradeOrder(cluster, servers)) {
-    if (packages.length === 0 && server.facts.version === clientVersion()) {
-      terminal.writeOut(`${server.name}: already has version ${server.facts.version}\n`);
-      continue;
-    }
-    await installOn(context, server, packages);
-    const { nodeId } = await awaitDaemon(server);
-    await awaitReady(cluster, nodeId);
-    terminal.writeOut(`${server.name}: upgraded\n`);
-  }
+  await warnOfManagerCount(cluster);
 }
 
 export function addMachine(program: SkepCommand, context: Context): void {
@@ -175,8 +118,9 @@ export function addMachine(program: SkepCommand, context: Context): void {
   upgradeCommand
     .argument('[user@host...]', 'servers (default all)')
     .option('--cluster <name>', 'Cluster (default the current one)');
+  upgradeCommand.option('--no-snapshot', 'Do not save the state of the swarm on this machine first');
   addInstallOptions(upgradeCommand);
-  upgradeCommand.action((targets: string[], flags: Flags) => upgrade(context, targets, flags));
+  upgradeCommand.action((targets: string[], flags: Flags) => upgradeServers(context, targets, flags));
   parent
     .command('rm')
     .alias('remove')

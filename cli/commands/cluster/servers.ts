@@ -27,6 +27,8 @@ export interface Server {
   /** The SSH address, as written by the user. */
   readonly name: string;
   readonly facts: ServerFacts;
+  /** The port at which sshd accepted the connection. */
+  readonly sshPort: string;
   /** Runs a shell script as root; returns its standard output. */
   run(script: string, timeoutMs?: number): Promise<string>;
   upload(path: string): Promise<string>;
@@ -101,6 +103,7 @@ async function openServer(
   return {
     name,
     facts,
+    sshPort: markedLines(stdout).get('sshPort')?.[0] || (target.port ?? '22'),
     run,
     upload: (path) => connection.upload(path),
     async reconnect() {

@@ -1,11 +1,13 @@
-import { setTimeout as pause } from 'node:timers/promises';
 import { DEFAULT_CLUSTER_SPEC } from '../../../lib/defaults.ts';
-import { SkepError } from '../../../lib/errors.ts';
+import type { ClusterSpec } from '../../../lib/domain/objects.ts';
+import { failedPrecondition, SkepError } from '../../../lib/errors.ts';
+import { validateClusterSpec } from '../../../lib/validation/cluster-spec.ts';
 import type { NodeInfo } from '../../../proto/messages.ts';
 import { type Context, SWARM_CALL_TIMEOUT_MS } from '../../context.ts';
 import { booleanFlag, countFlag, type Flags, listFlag } from '../../flag-values.ts';
 import { confirm } from '../confirm.ts';
 import { changeNode } from '../node/manage.ts';
+import { applyClusterFlags } from '../swarm/init.ts';
 import {
   type ChosenAddress,
   chooseAddress,
@@ -16,52 +18,9 @@ import {
 } from './core/paths.ts';
 import { planSetUp, type SetUpPlan } from './core/roles.ts';
 import { type Refusal, refusalOf } from './core/server-facts.ts';
+import { awaitDaemon, installOn, warnOfMissingPrograms } from './install.ts';
 import { findPackage } from './package-file.ts';
 import { openServers, readPasswords, reportServerError, type Server } from './servers.ts';
-
-const INSTALL_TIMEOUT_MS = 5 * 60_000;
-const DAEMON_TIMEOUT_MS = 60_000;
-const POLL_MS = 200;
-
-/**
- * Returns a script that installs a package file. On a new server, the script may first have to fetch the package list,
- * and wait for automatic updates to release the dpkg lock. If the installation fails, it is retried without the
- * recommended HAProxy, which is only needed to serve domains.
- */
-const installScript = (file: string) => `
-export DEBIAN_FRONTEND=noninteractive
-exec </dev/null 2>&1
-trap 'rm -f ${file}' EXIT
-options='-o DPkg::Lock::Timeout=180 -o Acquire::Retries=0 -o Acquire::http::Timeout=10 -o Acquire::https::Timeout=10'
-command -v haproxy >/dev/null || apt-cache show haproxy >/dev/null 2>&1 || timeout 60 apt-get $options --quiet update
-apt-get $options --yes --quiet install ${file} ||
-  apt-get $options --yes --quiet --no-install-recommends install ${file} || exit 1
-[ -z "\${SUDO_USER:-}" ] || usermod --append --groups skep "$SUDO_USER"
-`;
-
-export async function installOn(
-  context: Context,
-  server: Server,
-  packages: readonly string[],
-): Promise<void> {
-  const path = await findPackage(context.terminal, server.facts.architecture, packages);
-  context.terminal.writeOut(`${server.name}: installing ${path.slice(path.lastIndexOf('/') + 1)}\n`);
-  await server.run(installScript(await server.upload(path)), INSTALL_TIMEOUT_MS);
-  // The first installation adds the user to the group skep, which takes effect at the next login.
-  if (server.facts.version === '') await server.reconnect();
-}
-
-export async function awaitDaemon({ node }: Server): Promise<NodeInfo> {
-  const deadlineMs = Date.now() + DAEMON_TIMEOUT_MS;
-  for (;;) {
-    try {
-      return await node.local().info({});
-    } catch (thrown) {
-      if (Date.now() > deadlineMs) throw thrown;
-      await pause(POLL_MS);
-    }
-  }
-}
 
 /** Runs `act` for all servers concurrently. Reports failures, and returns the successful results. */
 async function forEachServer<Result>(
@@ -155,18 +114,35 @@ async function findAddresses(
   return addresses;
 }
 
-async function startSwarm(context: Context, server: Server, address: string): Promise<void> {
+async function startSwarm(
+  context: Context,
+  server: Server,
+  address: string,
+  spec: ClusterSpec,
+): Promise<void> {
   const request = {
     advertiseAddress: address,
     listenAddress: '',
     dataPathAddress: '',
     availability: 'active',
     storeAddress: '',
-    spec: DEFAULT_CLUSTER_SPEC,
+    spec,
     forceNewCluster: false,
   };
   await server.node.local().swarmInit(request, { timeoutMs: SWARM_CALL_TIMEOUT_MS });
   context.terminal.writeOut(`${server.name}: started the swarm as its first manager\n`);
+}
+
+/** Throws when `--default-addr-pool` differs from the pools of the existing swarm, which cannot change. */
+async function requireSamePools(manager: Server, flags: Flags): Promise<void> {
+  if (listFlag(flags, 'defaultAddrPool').length === 0) return;
+  const { spec } = await manager.node.control().getCluster({});
+  const poolsOf = (each: ClusterSpec) =>
+    [...each.defaultAddressPools, each.defaultAddressPool6 ?? []].flat().join(', ');
+  if (poolsOf(applyClusterFlags(spec, flags)) === poolsOf(spec)) return;
+  throw failedPrecondition(`the swarm already exists, with the address pool ${poolsOf(spec)}`, {
+    help: 'leave out --default-addr-pool, which only applies to a new swarm',
+  });
 }
 
 async function joinSwarm(
@@ -268,6 +244,8 @@ export async function setUpServers(
   flags: Flags,
   formerNodes: readonly string[],
 ): Promise<ClusterUp> {
+  const spec = applyClusterFlags(DEFAULT_CLUSTER_SPEC, flags);
+  validateClusterSpec(spec);
   const supported = await openSupportedServers(context, targets, flags);
   const running = await forEachServer(
     context,
@@ -276,6 +254,10 @@ export async function setUpServers(
   );
   const isMember = (server: Server) =>
     running.some((each) => each.server === server && each.result.swarmState === 'active');
+  const firstManager = running.find(
+    ({ result }) => result.swarmState === 'active' && result.role === 'manager',
+  );
+  if (firstManager !== undefined) await requireSamePools(firstManager.server, flags);
   const allJoined = supported.every(isMember);
   const addresses = allJoined ? new Map<Server, string>() : await findAddresses(context, supported, flags);
   const reachable = allJoined ? supported : [...addresses.keys()];
@@ -289,7 +271,7 @@ export async function setUpServers(
   for (const { server, refusal } of plan.refused) reportRefusal(context, server.name, refusal);
   const manager = (plan.manager ?? plan.first)?.server;
   if (manager === undefined) throw new SkepError('UNAVAILABLE', 'none of the servers can become a manager');
-  if (plan.first !== undefined) await startSwarm(context, manager, addresses.get(manager) ?? '');
+  if (plan.first !== undefined) await startSwarm(context, manager, addresses.get(manager) ?? '', spec);
   const joined = await joinAll(context, plan.joining, manager, addresses);
   for (const { server, info } of plan.promoted) await promote(context, manager, server, info.nodeId);
   const isRefused = (server: Server) => plan.refused.some((each) => each.server.server === server);
@@ -297,6 +279,8 @@ export async function setUpServers(
     .filter(({ info }) => info.swarmState === 'active')
     .map(({ server }) => server);
   const servers = [...new Set([manager, ...existingNodes, ...joined])].filter((server) => !isRefused(server));
+  const newNodes = plan.first === undefined ? joined : [manager, ...joined];
+  await forEachServer(context, newNodes, (server) => warnOfMissingPrograms(context, server));
   const ids = await Promise.all(
     servers.map(async ({ name, node }) => [name, (await node.local().info({})).nodeId] as const),
   );

@@ -196,6 +196,10 @@ async function setRole(context: Context, references: readonly string[], role: No
         : `Manager ${reference} demoted in the swarm.`;
     context.terminal.writeOut(`${changed ? done : `Node ${reference} is already a ${role}.`}\n`);
   });
+  await warnOfManagerCount(context);
+}
+
+export async function warnOfManagerCount(context: Context): Promise<void> {
   // Listing the nodes may fail, because this node may have just been demoted.
   const { nodes } = await context
     .control()

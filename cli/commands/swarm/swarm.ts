@@ -268,7 +268,12 @@ async function* backupParts(
   onSize(total);
 }
 
-async function saveTo(context: Context, path: string, flags: Flags, signal: AbortSignal): Promise<void> {
+export async function saveSnapshot(
+  context: Context,
+  path: string,
+  flags: Flags = {},
+  signal = new AbortController().signal,
+): Promise<void> {
   const { terminal } = context;
   if (path === '-') {
     for await (const part of backupParts(context, signal, () => undefined)) await terminal.writeBytes(part);
@@ -296,7 +301,7 @@ async function save(context: Context, path: string, flags: Flags): Promise<void>
   const abort = new AbortController();
   const stopListening = terminal.onInterrupt(() => abort.abort());
   try {
-    await saveTo(context, path, flags, abort.signal);
+    await saveSnapshot(context, path, flags, abort.signal);
   } catch (thrown) {
     if (!abort.signal.aborted) throw thrown;
     terminal.writeError('Error: interrupted; the backup was not saved\n');

@@ -311,7 +311,7 @@ const COLUMNS: readonly Column<Step>[] = [
   { title: 'VERSION', field: 'Version', cell: ({ version }) => version },
 ];
 
-async function readPlan(context: Context): Promise<UpgradePlan> {
+export async function readPlan(context: Context): Promise<UpgradePlan> {
   const control = context.control();
   const everything = { serviceReferences: [], nodeReferences: [], desiredRunning: false };
   const [{ quorum }, { nodes }, { services }, { tasks }, { spec }, volumes] = await Promise.all([

@@ -1,4 +1,5 @@
 import { blockContains, parseAddress } from '../../../../lib/network/ip-address.ts';
+import { withoutInput } from '../../../../lib/text/shell-script.ts';
 
 /** A program that listens on a port that Skep needs. */
 export interface PortHolder {
@@ -13,7 +14,7 @@ export interface ServerFacts {
   readonly kernel: string;
   readonly hasApt: boolean;
   readonly hasSystemd: boolean;
-  /** The installed version of Skep; empty when Skep is not installed. */
+  /** The installed version of Skep; empty when the package is missing, removed or not configured. */
   readonly version: string;
   readonly freeKibibytes: number;
   readonly ufwIsActive: boolean;
@@ -40,7 +41,7 @@ say architecture "$(dpkg --print-architecture 2>/dev/null || uname -m)"
 say kernel "$(uname -r)"
 has apt-get && say apt yes
 [ -d /run/systemd/system ] && say systemd yes
-say version "$(dpkg-query --show --showformat='\${Version}' skep 2>/dev/null)"
+say version "$(dpkg-query --show --showformat='\${db:Status-Status} \${Version}' skep 2>/dev/null | sed -En 's/^(installed|triggers-[a-z]*) //p')"
 say free "$(df --portability --block-size=1024 /var/lib | awk 'NR == 2 { print $4 }')"
 has ufw && ufw status 2>/dev/null | grep -q '^Status: active' && say ufw yes
 ip -4 route get 192.0.2.255 2>/dev/null | sed -n 's/.* src \\([0-9.]*\\).*/${MARK}address=\\1/p'
@@ -51,15 +52,16 @@ ss --no-header --listening --numeric --tcp --udp --processes 2>/dev/null | awk '
 exit 0
 `;
 
-/** Prints {@link RootAccess}. If no password is needed, also prints the facts, to avoid a second command over SSH. */
+/** Prints {@link RootAccess} and the port of sshd. If no password is needed, also prints the facts, to avoid a second command over SSH. */
 export const FIRST_SCRIPT = `
 if [ "$(id -u)" = 0 ]; then access=is-root root=
 elif ! command -v sudo >/dev/null; then access=none
 elif sudo -n true 2>/dev/null; then access=sudo root='sudo -n'
 else access=password; fi
 echo "skep:access=$access"
+echo "skep:sshPort=\${SSH_CONNECTION##* }"
 case $access in is-root | sudo) $root sh -s <<'END'
-${FACTS_SCRIPT}
+${withoutInput(FACTS_SCRIPT)}
 END
 esac`;
 
