@@ -1,4 +1,4 @@
-import { mkdir, readdir, readFile, stat } from 'node:fs/promises';
+import { mkdir, readFile } from 'node:fs/promises';
 import { release } from 'node:os';
 import { dirname } from 'node:path';
 import { SkepError } from '../../lib/errors.ts';
@@ -56,6 +56,7 @@ import {
 } from './protocol.ts';
 import { createFilterSource, parseKernelRelease } from './seccomp/filter-source.ts';
 import { openSecurityModules, type SecurityModules } from './security-modules.ts';
+import { thermalPaths } from './thermal-paths.ts';
 import { openWritableLayers, removeLeftovers, type WritableLayers } from './writable-layers.ts';
 
 export interface ExecutorOptions {
@@ -197,18 +198,6 @@ async function runExec(
   if (failure.kind === 'step-failed' && exitCode !== 125)
     return { exitCode, timedOut: false, output: failure.text };
   throw keeperError(`exec in container ${id}`, failure, true);
-}
-
-const PROCESSORS = '/sys/devices/system/cpu';
-
-/** Returns the CPU thermal paths to mask, because they reveal other containers' activity (GHSA-6fw5-f8r9-fgfm). */
-async function thermalPaths(): Promise<readonly string[]> {
-  const names = await readdir(PROCESSORS).catch(() => []);
-  const paths = names
-    .filter((name) => /^cpu\d+$/.test(name))
-    .map((name) => `${PROCESSORS}/${name}/thermal_throttle`);
-  const states = await Promise.all(paths.map((path) => stat(path).catch(() => null)));
-  return paths.filter((_, index) => states[index] !== null);
 }
 
 async function hostFacts(options: ExecutorOptions): Promise<HostFacts> {

@@ -5,6 +5,7 @@ import { errorFinding, type Finding, okFinding, warningFinding } from '../host-c
 import { shortList } from '../lists.ts';
 import { copiesInUse, ownVolumeNames } from '../services/volume-mounts.ts';
 import { formatDuration } from '../text/units.ts';
+import { labelFindings } from './label-findings.ts';
 
 /** A daemon usually restarts within seconds, but a slow disk or an upgrade of other packages may take this long. */
 const LONG_RESTART_MS = 30_000;
@@ -199,6 +200,7 @@ export function planUpgrade(facts: UpgradeFacts): UpgradePlan {
     ),
   );
   findings.push(restartFinding(facts, toUpgrade), ...volumeFindings(facts));
+  findings.push(...labelFindings(nodes, facts.services));
   const leaderRisk = leaderVersionFinding(facts);
   if (leaderRisk !== undefined) findings.push(leaderRisk);
   const managerRisk = managersFinding(facts, toUpgrade);

@@ -25,6 +25,7 @@ import {
 } from '../../../lib/services/previous-version.ts';
 import { isJob, replicasOf } from '../../../lib/services/service-mode.ts';
 import { containerNamed, withSidecarContainers } from '../../../lib/services/sidecars.ts';
+import { version1Warnings } from '../../../lib/services/version-1-settings.ts';
 import { formatChoice } from '../../../lib/specification/autoscale-fields.ts';
 import { stackOf } from '../../../lib/text/labels.ts';
 import { validateServiceSpec } from '../../../lib/validation/service-spec.ts';
@@ -194,6 +195,7 @@ function resolveSpec(
       ...dependencyWarnings(view, spec),
       ...ingressWarnings(view, spec),
       ...scheduleWarnings(spec),
+      ...version1Warnings(spec.task.container),
       ...hiddenVolumeWarnings(view.nodes.values(), spec.task),
     ],
   };

@@ -51,6 +51,24 @@ describe('planUpgrade', () => {
     assert.deepEqual([unknown.steps, unknown.found('version')?.state], [['h2', 'h1'], 'worse']);
   });
 
+  it('warns of labels that only the new managers follow', () => {
+    const label = ['swarm.cronjob.enable=true', 'swarm.cronjob.schedule=0 3 * * *'];
+    const traefik = [
+      'traefik.enable=true',
+      'traefik.http.routers.site.rule=Host(`shop.example.com`)',
+      'traefik.http.services.site.loadbalancer.server.port=80',
+    ];
+    const services = [
+      sampleService({ name: 'job', replicas: '0', label }),
+      sampleService({ name: 'site', label: traefik }),
+    ];
+    const { found } = planOf(three, { services });
+    assert.match(found('schedules')?.text ?? '', /swarm-cronjob and starts job$/);
+    assert.match(found('domains')?.text ?? '', /Traefik and serves site on ports 80 and 443/);
+    const later = planOf([nodeOf('h1', '0.3.0', 7, true)], { services });
+    assert.deepEqual([later.found('schedules'), later.found('domains')], [undefined, undefined]);
+  });
+
   it('fails if a node has a later version than the target', () => {
     const plan = planOf([nodeOf('h1', '0.3.0', 5, true), old('h2')]);
     assert.deepEqual(plan.steps, ['h2']);
