@@ -55,8 +55,11 @@ export const DEFAULT_CLUSTER_SPEC: ClusterSpec = {
   autolockManagers: false,
 };
 
-/** A node is down after this many missed heartbeat periods. */
-export const HEARTBEATS_BEFORE_DOWN = 3;
+/** A node is silent after this many missed heartbeat periods. */
+export const HEARTBEATS_BEFORE_SILENT = 3;
+
+/** A silent node is down after this time, unless the swarm has another setting. */
+export const DEFAULT_REPLACE_AFTER_MS = 15_000;
 
 /** A node reports at most this many volumes to the managers. */
 export const MAX_REPORTED_VOLUMES = 1_000;

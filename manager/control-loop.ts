@@ -19,6 +19,7 @@ import { decideReleases } from './orchestrator/rollout/releases.ts';
 import { decideUpdate } from './orchestrator/rollout/update.ts';
 import { decideSchedules } from './orchestrator/schedules.ts';
 import { decideStacks } from './orchestrator/stacks.ts';
+import { decideStandIns } from './orchestrator/stand-ins.ts';
 import { decideBackups } from './orchestrator/volume-backups.ts';
 import { decideHolds, decideVolumes } from './orchestrator/volumes.ts';
 import { planRebalance } from './scheduler/rebalance-plan.ts';
@@ -55,6 +56,7 @@ export const CONTROLLERS: readonly Controller[] = [
   { name: 'update', decide: decideUpdate },
   { name: 'autoscale', decide: decideAutoscale },
   { name: 'rebalance', decide: rebalanceBy(planRebalance) },
+  { name: 'stand-ins', decide: decideStandIns },
   { name: 'restart', decide: decideRestart },
   { name: 'replicated', decide: decideReplicated },
   { name: 'global', decide: decideGlobal },

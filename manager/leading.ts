@@ -93,6 +93,7 @@ function beginLeading(dependencies: LeadingDependencies, onFailure: () => void):
   const newJoinToken = (rootCertificatePem: string) => createJoinToken(rootCertificatePem, random);
   const dispatcher = createDispatcher({
     store,
+    nodeId,
     clock,
     random,
     log,

@@ -28,6 +28,7 @@ const FIELD_BITS: Readonly<Record<EditedField, number>> = {
   madeRoomFor: 1 << 26,
   files: 1 << 27,
   withdrawnBecause: 1 << 29,
+  standsInFor: 1 << 30,
 };
 const FIELDS = Object.entries(FIELD_BITS) as readonly (readonly [EditedField, number])[];
 

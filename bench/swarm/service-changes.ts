@@ -40,7 +40,7 @@ const ROWS: readonly Row[] = [
   },
   {
     what: 'a host loses its network, until its tasks run on other hosts',
-    goal: 0.2,
+    goal: 0.8,
     work: async (peer) => {
       await cutHost(peer.playground, LOST_HOST);
       await untilCount('tasks on other hosts', REPLICAS, async () => {

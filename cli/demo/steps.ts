@@ -154,7 +154,7 @@ const REQUESTS_PER_SECOND = 50;
 /** Enough requests to reach each of twelve replicas through the load balancer. */
 const PROBE_REQUESTS = 150;
 const PROBE_PER_SECOND = 150;
-/** Detecting a dead host takes three heartbeats; the rest is for replacing its tasks. */
+/** Noticing a dead host takes up to three heartbeats; the rest is for starting tasks in place of its own. */
 const RECOVERY_TIMEOUT_MS = 60_000;
 /** How long the load runs before and after an update, so that it covers the whole update. */
 const MARGIN_MS = 1_000;

@@ -1,7 +1,17 @@
-import type { Node } from '../domain/objects.ts';
+import { DEFAULT_REPLACE_AFTER_MS } from '../defaults.ts';
+import type { ClusterSpec, Node } from '../domain/objects.ts';
 import { failedPrecondition, type SkepError } from '../errors.ts';
 
-/** Returns when a node went down. Earlier versions did not store this time, so the last update stands in for it. */
+/** Reports whether the node has missed its heartbeats, so that its tasks get no traffic. It may not be down yet. */
+export function isSilent({ status }: Pick<Node, 'status'>): boolean {
+  return status.state === 'down' || (status.state === 'disconnected' && status.downSinceMs !== undefined);
+}
+
+export function replaceAfterMs(spec: Pick<ClusterSpec, 'replaceAfterMs'> | undefined): number {
+  return spec?.replaceAfterMs ?? DEFAULT_REPLACE_AFTER_MS;
+}
+
+/** Returns when a node fell silent. Earlier versions did not store this time, so the last update stands in for it. */
 export function downSinceMs({ status, updatedAtMs }: Pick<Node, 'status' | 'updatedAtMs'>): number {
   return status.downSinceMs ?? updatedAtMs;
 }

@@ -1,3 +1,4 @@
+import { isSilent } from '../cluster/nodes.ts';
 import { isWanted, type Node, type Service, type ServiceSpec, type Task } from '../domain/objects.ts';
 import { getsTraffic } from './release.ts';
 import { isPerNode } from './service-mode.ts';
@@ -60,11 +61,13 @@ function budgetOf(
   };
 }
 
-/** Counts the replicas of a replicated service, or the nodes of a global one that are not being drained. */
+/** Counts the replicas of a replicated service, or the nodes of a global one that are neither down nor being drained. */
 function countSlots({ spec }: Service, tasks: readonly Task[], nodes: Nodes): number {
   if (!isPerNode(spec.mode)) return 'replicas' in spec.mode ? spec.mode.replicas : 0;
   const nodeIds = new Set(tasks.filter(isWanted).map(({ nodeId }) => nodeId));
-  return [...nodeIds].filter((nodeId) => nodes.get(nodeId)?.spec.availability !== 'drain').length;
+  const isLeft = (node: Node | undefined) =>
+    node?.spec.availability === 'drain' || node?.status.state === 'down';
+  return [...nodeIds].filter((nodeId) => !isLeft(nodes.get(nodeId))).length;
 }
 
 /** Reports whether a task accepts traffic, according to the last report of its node. */
@@ -73,9 +76,7 @@ function serves(task: Task, nodes: Nodes): boolean {
   // `failing` still counts as healthy: the last probe failed, but retries remain.
   const isHealthy = health === undefined || health === 'healthy' || health === 'failing';
   const node = nodes.get(task.nodeId);
-  return (
-    state === 'RUNNING' && isWanted(task) && isHealthy && node !== undefined && node.status.state !== 'down'
-  );
+  return state === 'RUNNING' && isWanted(task) && isHealthy && node !== undefined && !isSilent(node);
 }
 
 /**

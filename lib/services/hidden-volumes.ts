@@ -37,6 +37,15 @@ function declaredVolumes(nodes: readonly Node[], container: ContainerSpec): read
   return nodes.flatMap(({ description }) => description?.images.find(isImage)?.volumes ?? []);
 }
 
+/** Reports whether a task on this node writes to a bind mount or a volume, also to one that its image declares. */
+export function hasWritableMount(node: Node, task: TaskSpec): boolean {
+  return containersOf(task).some(
+    (container) =>
+      container.mounts.some(({ kind, readOnly }) => kind !== 'tmpfs' && !readOnly) ||
+      imageVolumeTargets(container.mounts, { volumes: declaredVolumes([node], container) }).length > 0,
+  );
+}
+
 /** Reports whether a task mounts a named volume; with `name`, that volume. */
 export function mountsNamedVolume(task: TaskSpec, name?: string): boolean {
   return containersOf(task).some((container) => hasNamedVolume(container, name));

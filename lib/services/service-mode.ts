@@ -1,4 +1,4 @@
-import type { ServiceMode } from '../domain/objects.ts';
+import type { Node, Service, ServiceMode } from '../domain/objects.ts';
 
 export type Job = Extract<ServiceMode, { readonly kind: 'replicated-job' | 'global-job' }>;
 
@@ -15,4 +15,12 @@ export function replicasOf(mode: ServiceMode): number {
 /** Reports whether the service runs one task per node, with the nodes as slots. */
 export function isPerNode(mode: ServiceMode): boolean {
   return mode.kind === 'global' || mode.kind === 'global-job';
+}
+
+/**
+ * Reports whether a global service has stopped waiting for its task on this node. The task continues if the node
+ * returns, but until then it does not count.
+ */
+export function isLeftBehind({ spec }: Service, node: Node | undefined): boolean {
+  return isPerNode(spec.mode) && node?.status.state === 'down';
 }

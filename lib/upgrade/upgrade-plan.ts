@@ -1,5 +1,5 @@
 import { nodeName, quorumOf } from '../cluster/nodes.ts';
-import { HEARTBEATS_BEFORE_DOWN } from '../defaults.ts';
+import { HEARTBEATS_BEFORE_SILENT } from '../defaults.ts';
 import { isWanted, type Node, type Service, type Task, type Volume } from '../domain/objects.ts';
 import { errorFinding, type Finding, okFinding, warningFinding } from '../host-check/finding.ts';
 import { shortList } from '../lists.ts';
@@ -9,10 +9,12 @@ import { labelFindings } from './label-findings.ts';
 
 /** A daemon usually restarts within seconds, but a slow disk or an upgrade of other packages may take this long. */
 const LONG_RESTART_MS = 30_000;
-const LONG_HEARTBEAT_MS = LONG_RESTART_MS / HEARTBEATS_BEFORE_DOWN;
+const LONG_HEARTBEAT_MS = LONG_RESTART_MS / HEARTBEATS_BEFORE_SILENT;
 
 /** Nodes report their volumes from this format on (proto/log-format.ts). */
 const FORMAT_WITH_VOLUMES = 7;
+/** A leader with an earlier format replaces the tasks of a node as soon as it is silent. */
+const FORMAT_WITH_REPLACE_AFTER = 8;
 
 /** A version's name, and the newest format of stored state that it reads. */
 export interface Version {
@@ -29,6 +31,7 @@ export interface UpgradeFacts {
   /** The volumes that the managers track. */
   readonly volumes: readonly Volume[];
   readonly heartbeatPeriodMs: number;
+  readonly replaceAfterMs: number;
   /** True if the managers form a Raft quorum; false if the state is in etcd, which has its own quorum. */
   readonly managersVote: boolean;
 }
@@ -118,7 +121,12 @@ function atRisk({ services, tasks }: UpgradeFacts, toUpgrade: readonly Node[]): 
 }
 
 function restartFinding(facts: UpgradeFacts, toUpgrade: readonly Node[]): Finding {
-  const allowedMs = facts.heartbeatPeriodMs * HEARTBEATS_BEFORE_DOWN;
+  const silentMs = facts.heartbeatPeriodMs * HEARTBEATS_BEFORE_SILENT;
+  const hasEarlierManager = facts.nodes.some(
+    ({ manager, description }) =>
+      manager !== undefined && (description?.logFormat ?? 0) < FORMAT_WITH_REPLACE_AFTER,
+  );
+  const allowedMs = hasEarlierManager ? silentMs : Math.max(silentMs, facts.replaceAfterMs);
   const effect = `a node counts as down when its daemon is away for ${formatDuration(allowedMs)}, and its tasks are replaced`;
   if (allowedMs >= LONG_RESTART_MS) return okFinding('restarts', effect);
   const risks = atRisk(facts, toUpgrade);

@@ -9,6 +9,7 @@ export const MIN_CERTIFICATE_EXPIRY_MS = 3_600_000;
 /** With a shorter period, a busy manager would consider healthy nodes down. */
 const MIN_HEARTBEAT_PERIOD_MS = 100;
 const MAX_HEARTBEAT_PERIOD_MS = 3_600_000;
+const MAX_REPLACE_AFTER_MS = 3_600_000;
 /** Other durations are limited to one year, but a certificate may live as long as its root. */
 const MAX_CERTIFICATE_EXPIRY_MS = 20 * 365 * 24 * 3_600_000;
 /** Old tasks per slot; each uses memory on every manager. */
@@ -83,6 +84,11 @@ export function validateClusterSpec(spec: ClusterSpec): void {
   requireDuration(subject, 'dispatcher-heartbeat', spec.heartbeatPeriodMs, MIN_HEARTBEAT_PERIOD_MS);
   if (spec.heartbeatPeriodMs > MAX_HEARTBEAT_PERIOD_MS) {
     throw invalid(subject, `dispatcher-heartbeat must be at most one hour, not ${spec.heartbeatPeriodMs} ms`);
+  }
+  if (spec.replaceAfterMs !== undefined) {
+    requireDuration(subject, 'replace-after', spec.replaceAfterMs);
+    if (spec.replaceAfterMs > MAX_REPLACE_AFTER_MS)
+      throw invalid(subject, `replace-after must be at most one hour, not ${spec.replaceAfterMs} ms`);
   }
   if (!(spec.certificateExpiryMs >= MIN_CERTIFICATE_EXPIRY_MS)) {
     throw invalid(subject, `cert-expiry must be at least one hour, not ${spec.certificateExpiryMs} ms`);

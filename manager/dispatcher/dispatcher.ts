@@ -1,4 +1,4 @@
-import { HEARTBEATS_BEFORE_DOWN } from '../../lib/defaults.ts';
+import { HEARTBEATS_BEFORE_SILENT } from '../../lib/defaults.ts';
 import type { AssignmentMessage } from '../../lib/domain/assignment.ts';
 import type { Change } from '../../lib/domain/objects.ts';
 import { SkepError } from '../../lib/errors.ts';
@@ -173,7 +173,7 @@ export function createDispatcher(options: DispatcherOptions): Dispatcher {
       const periodMs = jitteredPeriodMs(heartbeatPeriodMs(store.view()), random.fraction());
       const seenAtMs = clock.nowMs();
       recordHeartbeat(sessions.table, caller.nodeId, request.sessionId, { seenAtMs, periodMs });
-      const untilMs = seenAtMs + periodMs * HEARTBEATS_BEFORE_DOWN;
+      const untilMs = seenAtMs + periodMs * HEARTBEATS_BEFORE_SILENT;
       connections.note(caller.nodeId, request.serviceRates ?? [], untilMs);
       if (request.load !== undefined) loads.record(store.view(), caller.nodeId, request.load, seenAtMs);
       if (request.neededServices?.length) wakeServices(store, request.neededServices, seenAtMs);

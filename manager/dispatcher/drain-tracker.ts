@@ -1,3 +1,4 @@
+import { isSilent } from '../../lib/cluster/nodes.ts';
 import { hasReached, type Task } from '../../lib/domain/objects.ts';
 import { type Bookmark, bookmark, changedSince } from '../store/core/journal.ts';
 import type { StoreView } from '../store/store.ts';
@@ -111,13 +112,13 @@ function nextChallenges(previous: AwaitedVersions, view: StoreView, version: num
 }
 
 /**
- * Returns the version that all nodes have applied. Nodes that are down do not count. All other nodes count even without
+ * Returns the version that all nodes have applied. Silent nodes do not count. All other nodes count even without
  * a session, because they keep using their last network state.
  */
 function versionOfAllNodes(view: StoreView, confirmed: Confirmations): number {
   let lowest = Number.POSITIVE_INFINITY;
   for (const { id, status, description } of view.nodes.values()) {
-    if (status.state === 'down' || description === undefined) continue;
+    if (isSilent({ status }) || description === undefined) continue;
     lowest = Math.min(lowest, confirmed.get(id) ?? 0);
   }
   return lowest;

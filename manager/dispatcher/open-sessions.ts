@@ -7,13 +7,14 @@ import type { Wakeup } from '../../lib/time/timing.ts';
 import type { ClusterRoots, ManagerAddress } from '../../proto/messages.ts';
 import type { Call } from '../../proto/method.ts';
 import type { Store } from '../store/store.ts';
-import { checkNodes, heartbeatPeriodMs } from './core/liveness.ts';
+import { checkNodes, heartbeatPeriodMs, type Term } from './core/liveness.ts';
 import {
   closeSession,
   createSessionTable,
   openSession,
   recordProbe,
   type SessionTable,
+  skipTime,
 } from './core/session-table.ts';
 
 export interface Caller {
@@ -30,6 +31,8 @@ export function callerOf({ nodeId }: Pick<Caller, 'nodeId'>, call: Call): Caller
 
 export interface DispatcherOptions {
   readonly store: Store;
+  /** The node of this manager. */
+  readonly nodeId: string;
   readonly clock: Clock;
   readonly random: Random;
   readonly log: Log;
@@ -160,6 +163,7 @@ export function startLivenessCheck(
 ): () => void {
   const { store, clock, log } = options;
   let cancel: () => void = () => undefined;
+  let term: Term = { leaderId: options.nodeId, startedAtMs };
   const probing = new Set<string>();
 
   const probeSuspect = async (nodeId: string): Promise<void> => {
@@ -174,7 +178,7 @@ export function startLivenessCheck(
 
   const check = (): void => {
     const nowMs = clock.nowMs();
-    const decision = checkNodes(store.view(), sessions.table, startedAtMs, nowMs);
+    const decision = checkNodes(store.view(), sessions.table, term, nowMs);
     for (const nodeId of decision.expired) {
       log('warn', 'A node missed its heartbeats.', { nodeId });
       const session = sessions.byNode.get(nodeId);
@@ -187,7 +191,7 @@ export function startLivenessCheck(
     }
     if (decision.changes.length > 0) {
       store
-        .update((view) => checkNodes(view, sessions.table, startedAtMs, nowMs).changes)
+        .update((view) => checkNodes(view, sessions.table, term, nowMs).changes)
         .catch((thrown: unknown) => {
           log('warn', 'Cannot store the state of nodes.', { reason: describeError(thrown) });
         });
@@ -202,9 +206,11 @@ export function startLivenessCheck(
     const delayMs = Math.max(1, Math.min(periodMs, (nextAtMs ?? Number.POSITIVE_INFINITY) - nowMs));
     cancel = clock.schedule(delayMs, () => {
       const lateByMs = clock.nowMs() - (nowMs + delayMs);
-      // If this process was stalled, heartbeats may be waiting unread. Postpone the check, or nodes would seem down.
-      if (lateByMs > periodMs) schedule(undefined);
-      else check();
+      if (Math.abs(lateByMs) <= periodMs) return check();
+      // If this process was stalled, heartbeats may be waiting unread. Postpone the check, or nodes would seem silent.
+      skipTime(sessions.table, lateByMs, clock.nowMs());
+      term = { ...term, startedAtMs: term.startedAtMs + lateByMs };
+      schedule(undefined);
     });
   };
 

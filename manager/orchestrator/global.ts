@@ -4,17 +4,10 @@ import { stopBudget } from '../../lib/services/disruption-budget.ts';
 import { createOutdatedCheck } from '../store/core/outdated.ts';
 import { createPlacementCheck, type PlacementCheck } from '../store/core/placement-check.ts';
 import type { Decide } from '../store/store.ts';
+import { isGivenUp, outlastsNode } from './absent-nodes.ts';
 import { withDependents } from './dependents.ts';
 import { isOverdue, reportBudgetWait } from './leaving.ts';
-import {
-  createPass,
-  existingServices,
-  isFull,
-  put,
-  type ServicePass,
-  toDecision,
-  waitsForNode,
-} from './pass.ts';
+import { createPass, existingServices, isFull, put, type ServicePass, toDecision } from './pass.ts';
 import { firstDesiredState } from './promotion.ts';
 import { isPaused } from './rollout/update-progress.ts';
 import { versionToStart } from './rollout/version-to-start.ts';
@@ -40,6 +33,13 @@ export function needsGlobalTask(service: Service, node: Node, placement: Placeme
   return node.spec.availability === 'active' && mayKeepGlobalTask(service, node, placement);
 }
 
+/** Reports whether the slot of a node that is down keeps its tasks for the node's return. */
+export function awaitsReturn(scope: ServicePass, { key, wanted }: Slot): boolean {
+  const node = scope.view.nodes.get(String(key));
+  if (node?.status.state !== 'down') return false;
+  return !isGivenUp(scope, node) || wanted.some((task) => outlastsNode(scope, task, node));
+}
+
 /** Keeps one task of each global service on every suitable node and stops those on other nodes. */
 export const decideGlobal: Decide = (view, context, focus) => {
   const pass = createPass();
@@ -62,8 +62,7 @@ function keepOnNodes(scope: ServicePass, placement: PlacementCheck): void {
   for (const slot of slots.values()) {
     if (isFull(pass)) return;
     const node = view.nodes.get(String(slot.key));
-    const mayReturn = node?.status.state === 'down' && waitsForNode(scope, node);
-    if (mayReturn || mayKeepGlobalTask(service, node, placement)) {
+    if (awaitsReturn(scope, slot) || mayKeepGlobalTask(service, node, placement)) {
       keptSlots.push(slot);
       continue;
     }

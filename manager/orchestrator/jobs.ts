@@ -4,7 +4,7 @@ import { jobOf } from '../../lib/schedules/schedule.ts';
 import { createPlacementCheck, type PlacementCheck } from '../store/core/placement-check.ts';
 import type { Decide } from '../store/store.ts';
 import { withDependents } from './dependents.ts';
-import { mayKeepGlobalTask, needsGlobalTask } from './global.ts';
+import { awaitsReturn, mayKeepGlobalTask, needsGlobalTask } from './global.ts';
 import { createPass, existingServices, isFull, put, type ServicePass, toDecision, wakeAt } from './pass.ts';
 import { firstDesiredState, stopDeadlineMs, stoppingTasks } from './promotion.ts';
 import { freeNumbers } from './replicated.ts';
@@ -130,7 +130,8 @@ function stoppingSlots(
 function fillNodes(run: Run, placement: PlacementCheck): void {
   const { pass, view, service, slots } = run;
   for (const slot of slots.values()) {
-    if (mayKeepGlobalTask(service, view.nodes.get(String(slot.key)), placement)) continue;
+    if (awaitsReturn(run, slot) || mayKeepGlobalTask(service, view.nodes.get(String(slot.key)), placement))
+      continue;
     for (const task of slot.wanted) put(pass, shutDown(task));
   }
   for (const node of view.nodes.values()) {

@@ -203,8 +203,22 @@ function shouldStopNow(
   if (lost.some(({ status }) => isTerminal(status.state))) return true;
   if (successor === undefined) return false;
   if (isReady) return true;
-  if (!hasReached(successor.status.state, 'ASSIGNED') && successor.status.error !== undefined) return true;
+  const isUnplaced = !hasReached(successor.status.state, 'ASSIGNED') && successor.status.error !== undefined;
+  if (isUnplaced && !mayFindNodeSoon({ pass, view, context, service }, successor)) return true;
   return !waitsUntil({ pass, context }, successor.createdAtMs + MAX_DRAIN_WAIT_MS);
+}
+
+/** The time that the scheduler gets to use a node that has returned. */
+const RESCHEDULE_MS = 1_000;
+
+/** Reports whether a node that may have room for the task is only away for a moment, or has just returned. */
+function mayFindNodeSoon(scope: ServicePass, task: Task): boolean {
+  return [...scope.view.nodes.values()].some(({ spec, status, updatedAtMs }) => {
+    if (spec.availability !== 'active') return false;
+    if (status.state === 'disconnected' || status.state === 'unknown')
+      return waitsUntil(scope, scope.context.nowMs + RESCHEDULE_MS);
+    return updatedAtMs > task.updatedAtMs && waitsUntil(scope, updatedAtMs + RESCHEDULE_MS);
+  });
 }
 
 /**

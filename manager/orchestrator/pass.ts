@@ -1,10 +1,7 @@
 import { type ChangeBudget, emptyBudget, isBudgetSpent, putWithin } from '../../lib/cluster/change-budget.ts';
-import { downSinceMs } from '../../lib/cluster/nodes.ts';
-import type { Change, Node, Service, StoreObject } from '../../lib/domain/objects.ts';
-import { isPerNode } from '../../lib/services/service-mode.ts';
+import type { Change, Service, StoreObject } from '../../lib/domain/objects.ts';
 import { wholeFocus } from '../store/core/draft.ts';
 import { heldServices } from '../store/core/volume-holds.ts';
-import { oneNodeVolumes } from '../store/core/volume-places.ts';
 import type { Decision, DecisionContext, Focus, StoreView } from '../store/store.ts';
 
 /** A sliced pass (`Focus.isSliced`) ends after about this many tasks, which takes one or two milliseconds. */
@@ -131,24 +128,4 @@ export function toDecision({ budget: { changes }, wakes, unfinished }: Pass): De
   let wakeAtMs = Number.POSITIVE_INFINITY;
   for (const atMs of wakes.values()) wakeAtMs = Math.min(wakeAtMs, atMs);
   return { changes, unfinished, wakes, wakeAtMs };
-}
-
-/** Returns when the service's tasks on a node that is down are replaced. On a drained node, that is at once. */
-function replacementTimeMs(view: StoreView, { spec }: Service, node: Node): number {
-  const { onPartition, mode, task } = spec;
-  const volumes = isPerNode(mode) ? [] : oneNodeVolumes(view, task);
-  // The volume is on this node, so a replacement could not run anywhere else.
-  if (volumes.some(({ nodeId }) => nodeId === node.id)) return Number.POSITIVE_INFINITY;
-  // A user gave up on the node, and the volume is on another one now.
-  if (volumes.some(({ nodeId }) => nodeId !== '')) return 0;
-  if (onPartition === undefined || node.spec.availability === 'drain') return 0;
-  if (onPartition.action === 'keep') return Number.POSITIVE_INFINITY;
-  return onPartition.action === 'wait' ? downSinceMs(node) + (onPartition.waitMs ?? 0) : 0;
-}
-
-/** Reports whether the service still waits for a node that is down. If so, requests a pass for the end of the wait. */
-export function waitsForNode({ pass, view, context: { nowMs }, service }: ServicePass, node: Node): boolean {
-  const atMs = replacementTimeMs(view, service, node);
-  if (nowMs < atMs && Number.isFinite(atMs)) wakeAt(pass, atMs);
-  return nowMs < atMs;
 }

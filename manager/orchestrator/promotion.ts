@@ -1,5 +1,6 @@
 import { isWanted, type PortConfig, type Task } from '../../lib/domain/objects.ts';
 import type { StoreView } from '../store/store.ts';
+import { isStopAwaited } from './absent-nodes.ts';
 import { hasStopped, type Slot } from './slots.ts';
 
 /** How long a new task waits for its predecessor beyond the drain and grace periods (swarmkit `restart.go`). */
@@ -7,11 +8,7 @@ export const MAX_STOP_WAIT_MS = 60_000;
 
 /** Returns the tasks that a successor waits for: stopping, and on a node that can still report the end. */
 export function stoppingTasks(view: StoreView, tasks: readonly Task[]): readonly Task[] {
-  return tasks.filter((task) => {
-    if (isWanted(task) || hasStopped(task)) return false;
-    const node = view.nodes.get(task.nodeId);
-    return node !== undefined && node.status.state !== 'down';
-  });
+  return tasks.filter((task) => !isWanted(task) && !hasStopped(task) && isStopAwaited(view, task));
 }
 
 /** Returns when a task should have stopped, counted from its last change: the stop request, or a later report. */

@@ -12,6 +12,7 @@ import { activeJobVersions } from '../../lib/schedules/runs.ts';
 import { jobOf } from '../../lib/schedules/schedule.ts';
 import { isPerNode } from '../../lib/services/service-mode.ts';
 import type { Decide, StoreView } from '../store/store.ts';
+import { isGivenUp, outlastsNode } from './absent-nodes.ts';
 import {
   createPass,
   isFull,
@@ -22,7 +23,6 @@ import {
   type ServicePass,
   servicesToCheck,
   toDecision,
-  waitsForNode,
   wakeAt,
 } from './pass.ts';
 import { tasksNeededByUpdate } from './rollout/update-progress.ts';
@@ -147,7 +147,8 @@ export const decideOrphans: Decide = (view, context, focus) => {
 /** Reports whether the service keeps the task until the node returns, even after more than a day. */
 function isKeptForReturn(scope: Omit<ServicePass, 'service'>, task: Task, node: Node): boolean {
   const service = scope.view.services.get(task.serviceId);
-  return service !== undefined && isWanted(task) && waitsForNode({ ...scope, service }, node);
+  if (service === undefined || !isWanted(task)) return false;
+  return !isGivenUp({ ...scope, service }, node) || outlastsNode({ ...scope, service }, task, node);
 }
 
 function orphaned(task: Task, nowMs: number, reason: string): Task {

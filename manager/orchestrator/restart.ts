@@ -14,6 +14,7 @@ import { createOutdatedCheck, differsBeyondConstraints, type OutdatedCheck } fro
 import { createPlacementCheck } from '../store/core/placement-check.ts';
 import { arrivingVolume, volumeElsewhere, volumeHere } from '../store/core/volume-places.ts';
 import type { Decide, StoreView } from '../store/store.ts';
+import { isGivenUp, outlastsNode } from './absent-nodes.ts';
 import { createDependencyCheck, type DependencyCheck, withDependents } from './dependents.ts';
 import {
   constraintReason,
@@ -24,16 +25,7 @@ import {
   type MovesContext,
   stoppedByManagers,
 } from './leaving.ts';
-import {
-  createPass,
-  existingServices,
-  isFull,
-  put,
-  type ServicePass,
-  toDecision,
-  waitsForNode,
-  wakeAt,
-} from './pass.ts';
+import { createPass, existingServices, isFull, put, type ServicePass, toDecision, wakeAt } from './pass.ts';
 import { firstDesiredState, isPortOrAddressTaken, promotionAtMs } from './promotion.ts';
 import { lanesOf } from './rollout/lanes.ts';
 import { isPrepared, startsBeside, wasPrepared } from './rollout/succession.ts';
@@ -110,7 +102,8 @@ function isLost(scope: RestartPass, task: Task): boolean {
     return true;
   const node = view.nodes.get(task.nodeId);
   if (node === undefined) return true;
-  if (node.status.state === 'down') return !waitsForNode(scope, node);
+  if (isGivenUp(scope, node)) return !outlastsNode(scope, task, node);
+  if (node.status.state === 'down') return false;
   if (node.spec.availability !== 'drain' || moves.departureOf(task) !== undefined) return false;
   // A task that has started stays with its volume, until that moves or the deadline of the drain has passed.
   const staysWithVolume = hasReached(task.status.state, 'STARTING') && volumeHere(view, task) !== undefined;
@@ -270,7 +263,7 @@ function promote(scope: SlotPass): void {
   for (const waiting of slot.wanted.filter(waitsAtReady)) {
     if (isLost(scope, waiting)) continue;
     // The controller that created this task will stop its predecessors.
-    if (waitsForPredecessor(waiting) && slot.wanted.length > 1) continue;
+    if (waitsForPredecessor(waiting) && slot.all.filter(isWanted).length > 1) continue;
     const atMs = promotionAtMs(view, slot, waiting);
     if (context.nowMs < atMs) wakeAt(pass, atMs);
     // The predecessor still holds the port or address. Stop this task; the next pass creates one with its own.

@@ -18,7 +18,7 @@ export interface Slot {
   readonly key: SlotKey;
   /** All tasks, including those marked for removal. */
   readonly all: readonly Task[];
-  /** All tasks except those with desired state REMOVE. */
+  /** All tasks except those with desired state REMOVE, and stand-ins, which belong to `decideStandIns`. */
   readonly tasks: readonly Task[];
   readonly wanted: readonly Task[];
 }
@@ -58,6 +58,7 @@ export function groupSlots(tasks: readonly Task[]): ReadonlyMap<SlotKey, Slot> {
       slots.set(key, slot);
     }
     slot.all.push(task);
+    if (task.standsInFor !== undefined) continue;
     if (task.desiredState !== 'REMOVE') slot.tasks.push(task);
     if (isWanted(task)) slot.wanted.push(task);
   }

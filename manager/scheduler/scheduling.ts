@@ -75,7 +75,12 @@ function groupOf(pass: SchedulingPass, task: Task): Group {
     budget.changes.flatMap((change) =>
       change.kind === 'put' && change.object.kind === 'task' ? change.object : [],
     );
-  const demand = demandOf(task, { view, table, placed, rows: () => table.byId.values() });
+  // The tasks that stand-ins replace must not keep them out of a zone.
+  const rows = (): Iterable<NodeRow> =>
+    task.standsInFor === undefined
+      ? table.byId.values()
+      : [...table.byId.values()].filter(({ node }) => node.status.state !== 'down');
+  const demand = demandOf(task, { view, table, placed, rows });
   rules.push(...demand.rules);
   const group = { demand, refusalOf: nodeCheckFor(demand) };
   pass.groups.set(key, group);
@@ -165,9 +170,15 @@ function startPreemptionSearch(
   return createPreemptionSearch(preemption, nodes, refusalOf);
 }
 
+/** Reports whether the task stands in for one whose node is not down yet, which is no reason to stop other tasks. */
+function standsInForAWhile({ tasks, nodes }: StoreView, { standsInFor }: Task): boolean {
+  const original = tasks.get(standsInFor ?? '');
+  return original !== undefined && nodes.get(original.nodeId)?.status.state !== 'down';
+}
+
 /** Stops tasks of lower priority and reserves their resources. Returns false when that does not help. */
 function preempt(pass: SchedulingPass, task: Task, search: PreemptionSearch | undefined): boolean {
-  const plan = search?.(task);
+  const plan = standsInForAWhile(pass.view, task) ? undefined : search?.(task);
   const row = plan === undefined ? undefined : pass.rows.byId.get(plan.node.id);
   if (plan === undefined || row === undefined) return false;
   const { nowMs } = pass.context;
@@ -340,7 +351,8 @@ function adjustRefusals(
 
 /** Tasks of a group have the same specification and host ports. */
 function groupKey(task: Task): string {
-  return `${task.serviceId}/${task.specVersion}/${hostPortKeys(task.ports).join(',')}`;
+  const role = task.standsInFor === undefined ? '' : '/stand-in';
+  return `${task.serviceId}/${task.specVersion}/${hostPortKeys(task.ports).join(',')}${role}`;
 }
 
 /** Groups the tasks of a service that can be placed together. */
@@ -350,7 +362,10 @@ function groupsOf(tasks: readonly Task[]): Iterable<readonly Task[]> {
   let group: Task[] = [];
   for (const task of tasks) {
     // Most tasks belong to the same group as the previous one, so their key is not needed.
-    const isSame = last?.specVersion === task.specVersion && last.ports === task.ports;
+    const isSame =
+      last?.specVersion === task.specVersion &&
+      last.ports === task.ports &&
+      last.standsInFor === task.standsInFor;
     if (!isSame) {
       const key = groupKey(task);
       group = groups.get(key) ?? [];

@@ -123,9 +123,12 @@ export function createStore(options: StoreOptions): ReplicatedStore {
   const enqueue = (decided: readonly Change[], waiter: Waiter): void => {
     if (decided.length > MAX_CHANGES_PER_ENTRY) throw tooManyChanges(decided.length);
     const pending = currentPendingState();
-    const readable = isReadableByAll(LOG_FORMAT)
-      ? decided
-      : decided.map((change) => withoutLaterFields(pending.view, change, readableFormat()));
+    // The first entry of a swarm is written before its only manager has reported a format.
+    const isFirstEntry = pending.view.cluster === undefined && pending.view.nodes.size === 0;
+    const readable =
+      isFirstEntry || isReadableByAll(LOG_FORMAT)
+        ? decided
+        : decided.map((change) => withoutLaterFields(pending.view, change, readableFormat()));
     const { changes, bytes } = asReadFromLog(readable, pending.view, isReadableByAll(SECOND_FORMAT));
     if (bytes > MAX_ENTRY_BYTES) throw tooManyBytes(bytes, changes.length);
     const entry = entryWithSpace(changes.length, bytes, pending.view.index + 1);

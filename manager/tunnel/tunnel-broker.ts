@@ -1,3 +1,4 @@
+import { isSilent } from '../../lib/cluster/nodes.ts';
 import { invalidArgument, notFound, SkepError, toSkepError } from '../../lib/errors.ts';
 import type { Clock } from '../../lib/seams.ts';
 import type { TunnelFrame, TunnelOpening, TunnelTarget } from '../../proto/messages.ts';
@@ -231,8 +232,8 @@ function nodeDisconnected(table: TunnelTable, nodeId: string): SkepError {
 function whyUnreachable(table: TunnelTable, nodeId: string): SkepError | undefined {
   const node = table.store.view().nodes.get(nodeId);
   if (node === undefined) return notFound(`node ${nodeId} was removed from the cluster`);
-  if (node.status.state !== 'down') return undefined;
-  return unavailable(`node ${nameOf(table, nodeId)} is down`, 'skep node ls lists the nodes');
+  if (!isSilent(node)) return undefined;
+  return unavailable(`node ${nameOf(table, nodeId)} is ${node.status.state}`, 'skep node ls lists the nodes');
 }
 
 /** Adds a tunnel and notifies its node, which then connects. Throws when that is impossible. */

@@ -196,7 +196,7 @@ describe('invalid input', { skip }, () => {
   let managerAddress = '';
 
   before(async () => {
-    cluster = await bringUp('bad', { managers: 1, workers: 2 });
+    cluster = await bringUp('bad', { managers: 1, workers: 2, replaceAfter: '0s' });
     await requireSkep(cluster, OUTSIDER, 'swarm', 'leave');
     const outsider = await nodeOf(cluster, OUTSIDER);
     await eventually('the former node is down', async () => {

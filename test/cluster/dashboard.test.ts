@@ -157,7 +157,7 @@ describe('the dashboard in a browser', { skip }, () => {
       await browser.page.evaluate(`location.hash = '#/nodes/h2/disk'`);
       await browser.page
         .getByRole('alert')
-        .getByText(/node h2 is (?:down|not connected)/)
+        .getByText(/node h2 is (?:down|disconnected|not connected)/)
         .waitFor();
       await browser.page.evaluate(`location.hash = '#/'`);
     } finally {

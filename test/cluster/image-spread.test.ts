@@ -61,7 +61,7 @@ function create(cluster: TestCluster, name: string, image: string, hosts: readon
 describe('images on the nodes of a cluster', { skip }, () => {
   let cluster: TestCluster;
   before(async () => {
-    cluster = await bringUp('spread', { managers: 1, workers: 3 });
+    cluster = await bringUp('spread', { managers: 1, workers: 3, replaceAfter: '0s' });
   });
   after(() => cluster?.close());
 

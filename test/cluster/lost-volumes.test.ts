@@ -14,7 +14,7 @@ const SLOW_TO_STOP =
 describe('the data of a service', { skip }, () => {
   let cluster: TestCluster;
   before(async () => {
-    cluster = await bringUp('lost', { managers: 1, workers: 2 });
+    cluster = await bringUp('lost', { managers: 1, workers: 2, replaceAfter: '0s' });
   });
   after(() => cluster?.close());
 
@@ -218,7 +218,7 @@ describe('the data of a service', { skip }, () => {
 
 describe('the data of a service after swarm snapshot restore', { skip }, () => {
   it('waits for a decision if it has moved since the snapshot', async () => {
-    const cluster = await bringUp('rewound', { managers: 1, workers: 2 });
+    const cluster = await bringUp('rewound', { managers: 1, workers: 2, replaceAfter: '0s' });
     const manage = (...words: string[]) => requireSkep(cluster, 'h1', ...words);
     try {
       const snapshot = `${cluster.folder}/swarm.backup`;

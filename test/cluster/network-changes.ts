@@ -1,6 +1,6 @@
 import { awaitReady } from '../../cli/playground/form.ts';
 import { startHost, stopHost } from '../../cli/playground/playground.ts';
-import { DEFAULT_CLUSTER_SPEC, HEARTBEATS_BEFORE_DOWN } from '../../lib/defaults.ts';
+import { DEFAULT_CLUSTER_SPEC, HEARTBEATS_BEFORE_SILENT } from '../../lib/defaults.ts';
 import { breakHost, FAULTS, type Fault, mendHost } from './manager-faults.ts';
 import { LOSS_MS, RETURN_MS, type TrialEvent } from './network-verdict.ts';
 import { ask, eventually, formatTask, isUp, requireSkep, type TestCluster } from './test-cluster.ts';
@@ -163,7 +163,7 @@ async function lose(trial: TrialCluster, change: 'power cut' | Fault): Promise<T
   if (change === 'full disk') return { what, startMs, endMs };
   const onlyDaemon = change === 'kill' || change === 'pause';
   const effectMs =
-    LOSS_MS + HEARTBEATS_BEFORE_DOWN * (trial.heartbeatMs - DEFAULT_CLUSTER_SPEC.heartbeatPeriodMs);
+    LOSS_MS + HEARTBEATS_BEFORE_SILENT * (trial.heartbeatMs - DEFAULT_CLUSTER_SPEC.heartbeatPeriodMs);
   return { what, lost: host, losesPower: change === 'power cut', onlyDaemon, effectMs, startMs, endMs };
 }
 

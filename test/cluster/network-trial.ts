@@ -331,7 +331,12 @@ export async function runTrial(options: TrialOptions): Promise<TrialReport> {
     heartbeatMs = DEFAULT_CLUSTER_SPEC.heartbeatPeriodMs,
   } = options;
   log(`seed ${options.seed}`);
-  const cluster = await bringUp(options.name, { managers, workers, dataLimitBytes: DATA_LIMIT_BYTES });
+  const cluster = await bringUp(options.name, {
+    managers,
+    workers,
+    dataLimitBytes: DATA_LIMIT_BYTES,
+    replaceAfter: '4s',
+  });
   let companion: Companion | undefined;
   let outside: ChildProcess | undefined;
   let report: TrialReport | undefined;

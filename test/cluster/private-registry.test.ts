@@ -70,7 +70,7 @@ async function asBob(host: string, ...words: string[]): Promise<string> {
 describe('images of a private registry', { skip }, () => {
   before(async () => {
     const daemonOptions = ['--insecure-registry', '172.30.0.0/16'];
-    cluster = await bringUp('images', { managers: 1, workers: 2, daemonOptions });
+    cluster = await bringUp('images', { managers: 1, workers: 2, daemonOptions, replaceAfter: '0s' });
     await startRegistry();
   });
   after(async () => {

@@ -26,7 +26,7 @@ describe('a swarm with autolock and backups', { skip }, () => {
   let unlockKey = '';
 
   before(async () => {
-    cluster = await bringUp('recovery', { managers: 3, workers: 1 });
+    cluster = await bringUp('recovery', { managers: 3, workers: 1, replaceAfter: '0s' });
     await createWeb(cluster, 4);
   });
 

@@ -23,7 +23,7 @@ describe('backups that their schedule starts', { skip }, () => {
   let cluster: TestCluster;
   let storages: Readonly<Record<(typeof VOLUMES)[number], Omit<TestStorage, 'close'>>>;
   before(async () => {
-    cluster = await bringUp('scheduled-backups', { managers: 1, workers: 1 });
+    cluster = await bringUp('scheduled-backups', { managers: 1, workers: 1, replaceAfter: '0s' });
     const { name, state, folder } = cluster;
     // The servers end with their host.
     const host: ServerHost = {

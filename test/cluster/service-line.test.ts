@@ -41,7 +41,7 @@ describe('a service in a cluster', { skip }, () => {
   let stage: Stage;
 
   before(async () => {
-    cluster = await bringUp('line', { managers: 1, workers: 2 });
+    cluster = await bringUp('line', { managers: 1, workers: 2, replaceAfter: '0s' });
     await importHelloWeb(cluster, '2');
     const silent = () => undefined;
     const screen = {

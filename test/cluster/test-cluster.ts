@@ -58,6 +58,8 @@ export async function bringUp(
     readonly workers: number;
     readonly dataLimitBytes?: number;
     readonly daemonOptions?: readonly string[];
+    /** The swarm's `--replace-after`, for tests that would otherwise wait for a lost node. */
+    readonly replaceAfter?: string;
   },
 ): Promise<TestCluster> {
   const name = `t-${purpose}-${process.pid}`;
@@ -73,6 +75,8 @@ export async function bringUp(
     const state = await bringUpPatiently({ name, ...shape });
     const hosts = state.hosts.map(({ host }) => host).filter((host) => host !== CLIENT_HOST);
     const cluster = { name, state, hosts, folder, close };
+    if (shape.replaceAfter !== undefined)
+      await requireSkep(cluster, 'h1', 'swarm', 'update', '--replace-after', shape.replaceAfter);
     await importHelloWeb(cluster, '1');
     return cluster;
   } catch (thrown) {

@@ -30,7 +30,7 @@ describe('requests under load', { skip }, () => {
   let load: Load;
 
   before(async () => {
-    cluster = await bringUp('traffic', { managers: 1, workers: 2 });
+    cluster = await bringUp('traffic', { managers: 1, workers: 2, replaceAfter: '0s' });
     await manage(
       ...['service', 'create', '--quiet', '--name', 'web', '--replicas', '3'],
       ...(await steadyServer(cluster)),

@@ -35,7 +35,7 @@ function commandsOf(heading: string): readonly string[] {
 describe('backups of volumes', { skip }, () => {
   let cluster: TestCluster;
   before(async () => {
-    cluster = await bringUp('backups', { managers: 1, workers: 1 });
+    cluster = await bringUp('backups', { managers: 1, workers: 1, replaceAfter: '0s' });
     for (const host of cluster.hosts) await onHost(host, `mkdir -p ${KEPT}`);
   });
   after(() => cluster?.close());

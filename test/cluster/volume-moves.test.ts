@@ -19,7 +19,12 @@ const MEBIBYTE = 1024 * 1024;
 describe('a service that moves with its volume', { skip }, () => {
   let cluster: TestCluster;
   before(async () => {
-    cluster = await bringUp('moves', { managers: 1, workers: 2, dataLimitBytes: 220 * MEBIBYTE });
+    cluster = await bringUp('moves', {
+      managers: 1,
+      workers: 2,
+      dataLimitBytes: 220 * MEBIBYTE,
+      replaceAfter: '0s',
+    });
   });
   after(() => cluster?.close());
 

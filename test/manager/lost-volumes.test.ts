@@ -385,6 +385,7 @@ describe('a volume of an earlier version', () => {
           volumes: [...volumes.values()],
         },
         ...{ target: { name: 'next', logFormat: LOG_FORMAT }, heartbeatPeriodMs: 10_000, managersVote: true },
+        replaceAfterMs: 15_000,
       });
       return JSON.stringify(findings).match(/it is not clear which node[^;]*/g) ?? [];
     };

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import type { Node, ServiceSpec, StoreObject, Volume } from '../../lib/domain/objects.ts';
+import type { Node, ServiceSpec, StoreObject, Task, Volume } from '../../lib/domain/objects.ts';
 import { createServiceRule, updateServiceRule } from '../../manager/api/core/service-rules.ts';
 import { moveVolumeRule } from '../../manager/api/core/volume-rules.ts';
 import {
@@ -44,7 +44,7 @@ export function mounting(name: string, changes: Partial<ServiceSpec> = {}, sourc
 /** Returns a cluster with three managers and simulated containers. */
 export function createSwarm(
   hosts: readonly Node[] = NAMES.map((id) => host(id)),
-  program: (image: string) => Program = () => ({}),
+  program: (image: string, task: Task) => Program = () => ({}),
 ) {
   const ingress = network('ingress', { ingress: true }, '10.0.0.0/16');
   const objects: readonly StoreObject[] = [cluster(), ingress, ...hosts];

@@ -31,10 +31,12 @@ export function applyClusterFlags(existing: ClusterSpec, flags: Flags): ClusterS
     );
   }
   const acme = applyAcmeFlags(existing.acme, flags);
+  const replaceAfterMs = durationFlag(flags, 'replaceAfter') ?? existing.replaceAfterMs;
   return {
     name: existing.name,
     taskHistoryLimit: countFlag(flags, 'taskHistoryLimit') ?? existing.taskHistoryLimit,
     heartbeatPeriodMs: durationFlag(flags, 'dispatcherHeartbeat') ?? existing.heartbeatPeriodMs,
+    ...(replaceAfterMs === undefined ? {} : { replaceAfterMs }),
     certificateExpiryMs: durationFlag(flags, 'certExpiry') ?? existing.certificateExpiryMs,
     defaultAddressPools: pools.length > 0 ? pools : existing.defaultAddressPools,
     defaultAddressPoolMaskLength:
@@ -72,6 +74,7 @@ const NEW_SWARM_FLAGS = [
   'store',
   'taskHistoryLimit',
   'dispatcherHeartbeat',
+  'replaceAfter',
   'certExpiry',
   'defaultAddrPool',
   'defaultAddrPoolMaskLength',
@@ -130,6 +133,10 @@ export function addClusterOptions(command: SkepCommand): void {
   command
     .option('--task-history-limit <count>', 'Task history retention limit (default 5)')
     .option('--dispatcher-heartbeat <duration>', 'Dispatcher heartbeat period (default 1s)')
+    .option(
+      '--replace-after <duration>',
+      'Time before the tasks of a disconnected node are replaced (default 15s)',
+    )
     .option('--cert-expiry <duration>', 'Validity period for node certificates (default 2160h)');
   addSwitchOption(
     command,

@@ -73,7 +73,7 @@ async function update(context: Context, flags: Flags): Promise<void> {
   const cluster = await context.control().getCluster({});
   const spec = applyClusterFlags(cluster.spec, flags);
   const acmeBinding = await readAcmeBinding(flags);
-  await context.control().updateCluster({
+  const updated = await context.control().updateCluster({
     version: cluster.version,
     spec,
     rotateWorkerToken: false,
@@ -81,6 +81,15 @@ async function update(context: Context, flags: Flags): Promise<void> {
     rotateUnlockKey: false,
     ...(acmeBinding === undefined ? {} : { acmeBinding }),
   });
+  if (flags.replaceAfter !== undefined && updated.spec.replaceAfterMs === undefined) {
+    throw new SkepError(
+      'FAILED_PRECONDITION',
+      'the managers run an earlier version of Skep, which ignored --replace-after',
+      {
+        help: 'upgrade all managers first',
+      },
+    );
+  }
   context.terminal.writeOut('Swarm updated.\n');
   if (spec.autolockManagers && !cluster.spec.autolockManagers) {
     context.terminal.writeOut(`\n${unlockInstructions(await fetchUnlockKey(context))}`);

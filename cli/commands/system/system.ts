@@ -4,7 +4,7 @@ import { eventJson } from '../../../docker-api/swarm/event-json.ts';
 import { clusterJson, swarmInfoJson } from '../../../docker-api/swarm/swarm-json.ts';
 import { infoJson } from '../../../docker-api/system/info-json.ts';
 import { versionJson } from '../../../docker-api/system/version-json.ts';
-import { managerCountWarning } from '../../../lib/cluster/nodes.ts';
+import { managerCountWarning, replaceAfterMs } from '../../../lib/cluster/nodes.ts';
 import type { Event } from '../../../lib/domain/objects.ts';
 import { describeError, SkepError } from '../../../lib/errors.ts';
 import { EVENT_FILTERS, eventFilter } from '../../../lib/events/event-filter.ts';
@@ -80,6 +80,7 @@ async function managerLines(context: Context, { clusterId, quorum }: NodeInfo): 
       `  Data Path Port: ${cluster.spec.dataPathPort}`,
       `  Task History Retention Limit: ${cluster.spec.taskHistoryLimit}`,
       `  Heartbeat Period: ${formatDuration(cluster.spec.heartbeatPeriodMs)}`,
+      `  Replace After: ${formatDuration(replaceAfterMs(cluster.spec))}`,
     ];
   } catch (thrown) {
     // Without a leader, the lines about the quorum explain the problem better.
@@ -329,6 +330,7 @@ export async function readPlan(context: Context): Promise<UpgradePlan> {
     tasks,
     volumes: volumes.flatMap(({ volume }) => volume ?? []),
     heartbeatPeriodMs: spec.heartbeatPeriodMs,
+    replaceAfterMs: replaceAfterMs(spec),
     managersVote: (quorum?.storeAddress ?? '') === '',
   });
 }

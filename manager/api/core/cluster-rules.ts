@@ -2,7 +2,7 @@ import type { Change, Cluster, ClusterSpec } from '../../../lib/domain/objects.t
 import { failedPrecondition, invalidArgument } from '../../../lib/errors.ts';
 import { isSameData } from '../../../lib/same-data.ts';
 import { validateClusterSpec } from '../../../lib/validation/cluster-spec.ts';
-import { THIRD_FORMAT } from '../../../proto/log-format.ts';
+import { FOURTH_FORMAT, THIRD_FORMAT } from '../../../proto/log-format.ts';
 import type { AcmeBinding, ClusterResponse, UpdateClusterRequest } from '../../../proto/messages.ts';
 import { requireFormat } from '../../store/core/manager-formats.ts';
 import { requireCluster, type StoreView } from '../../store/store.ts';
@@ -53,7 +53,9 @@ export function updateClusterRule(
 ): Outcome<Cluster> {
   const cluster = requireCluster(view);
   requireVersion('cluster', request.version, cluster.version);
-  const spec = request.spec ?? cluster.spec;
+  const { replaceAfterMs } = cluster.spec;
+  // Earlier clients do not know this setting.
+  const spec = { ...(replaceAfterMs !== undefined && { replaceAfterMs }), ...(request.spec ?? cluster.spec) };
   validateClusterSpec(spec);
   for (const [field, option] of FIXED_FIELDS) {
     if (isSameData(spec[field], cluster.spec[field])) continue;
@@ -63,6 +65,7 @@ export function updateClusterRule(
   }
   if (!isSameData(spec.acme, cluster.spec.acme))
     requireFormat(view, 'certificates of web sites', THIRD_FORMAT);
+  if (spec.replaceAfterMs !== replaceAfterMs) requireFormat(view, '--replace-after', FOURTH_FORMAT);
   const { certificatePem } = cluster.rootAuthority;
   const joinTokens = {
     worker: request.rotateWorkerToken ? newJoinToken(certificatePem) : cluster.joinTokens.worker,

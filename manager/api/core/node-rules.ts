@@ -1,4 +1,4 @@
-import { nodeName, refuseManagerLoss } from '../../../lib/cluster/nodes.ts';
+import { isSilent, nodeName, refuseManagerLoss } from '../../../lib/cluster/nodes.ts';
 import type { Change, Node, NodeRole, NodeSpec } from '../../../lib/domain/objects.ts';
 import { failedPrecondition, invalidArgument, type SkepError } from '../../../lib/errors.ts';
 import { requireLabels } from '../../../lib/validation/name.ts';
@@ -56,7 +56,7 @@ export function removeNodeRule(
 ): Outcome<{ readonly node: Node; readonly lostVolumes: readonly string[] }> {
   const node = findNode(view, reference);
   if (node.spec.role === 'manager' || node.manager !== undefined) checkManagerRemoval(view, node, force);
-  if (node.status.state !== 'down' && !force) {
+  if (!isSilent(node) && !force) {
     throw failedPrecondition(
       `node "${nodeName(node)}" is still up; only a node that is down can be removed`,
       { help: 'run skep swarm leave on it first, or remove it with --force' },
@@ -108,9 +108,9 @@ function checkManagerRemoval(view: StoreView, node: Node, force: boolean): void 
 
 /** Reports whether the other managers cannot reach this one. If that is unknown, reports whether it is down. */
 function isUnreachable({ manager, status }: Node): boolean {
-  if (manager === undefined) return status.state === 'down';
+  if (manager === undefined) return isSilent({ status });
   if (manager.leader || manager.reachability === 'reachable') return false;
-  return manager.reachability === 'unreachable' || status.state === 'down';
+  return manager.reachability === 'unreachable' || isSilent({ status });
 }
 
 export function listNodes(view: StoreView): readonly Node[] {

@@ -13,7 +13,7 @@ import { nodeMatches, parseConstraints } from '../../../lib/placement/placement.
 import { scheduleOf } from '../../../lib/schedules/schedule.ts';
 import { isReleasing, releaseText } from '../../../lib/services/release.ts';
 import { mayRestart } from '../../../lib/services/restart-rule.ts';
-import { isJob, isPerNode } from '../../../lib/services/service-mode.ts';
+import { isJob, isLeftBehind, isPerNode } from '../../../lib/services/service-mode.ts';
 import { imageProgress, taskReason } from '../../../lib/services/task-reason.ts';
 import type { ProgressQuestion, ServiceProgress, SlotProgress } from '../../../proto/messages.ts';
 import { phaseOf } from '../../orchestrator/rollout/phase.ts';
@@ -114,11 +114,12 @@ function slotsOf(observation: Observation): readonly SlotWithFailure[] {
   const live = [...groups.keys()].filter((key) => isFilled(groups.get(key) ?? [])).sort(compareSlots);
   const { mode } = service.spec;
   if (mode.kind === 'global' || mode.kind === 'global-job') {
-    const labelOf = (key: string) => {
+    return live.flatMap((key) => {
       const node = nodes.find(({ id }) => id === key);
-      return node === undefined ? key : nodeName(node);
-    };
-    return live.map((key) => slotProgress(labelOf(key), groups.get(key) ?? [], observation));
+      const slotTasks = groups.get(key) ?? [];
+      if (isLeftBehind(service, node) && slotTasks.some(isWanted)) return [];
+      return slotProgress(node === undefined ? key : nodeName(node), slotTasks, observation);
+    });
   }
   const count = Math.max(mode.replicas, live.length);
   return Array.from({ length: count }, (_, index) =>

@@ -1,7 +1,9 @@
+import { isSilent } from '../../../lib/cluster/nodes.ts';
 import { compareTaskStates, isTerminal, type Service } from '../../../lib/domain/objects.ts';
 import { runVersion } from '../../../lib/schedules/runs.ts';
 import { jobOf } from '../../../lib/schedules/schedule.ts';
 import { isCommandJob } from '../../../lib/services/deploy-commands.ts';
+import { isLeftBehind } from '../../../lib/services/service-mode.ts';
 import type { ListServicesResponse, ServiceStatus } from '../../../proto/messages.ts';
 import { createOutdatedCheck } from '../../store/core/outdated.ts';
 import { createPlacementCheck } from '../../store/core/placement-check.ts';
@@ -24,9 +26,10 @@ export function serviceStatus(
   for (const task of view.tasksOfService(service.id)) {
     if (task.status.state === 'COMPLETE' && task.specVersion === version) completed += 1;
     if (compareTaskStates(task.desiredState, 'RUNNING') > 0) continue;
-    if (!isTerminal(task.status.state)) wanted += 1;
     const node = view.nodes.get(task.nodeId);
-    if (task.status.state === 'RUNNING' && node !== undefined && node.status.state !== 'down') {
+    if (isLeftBehind(service, node)) continue;
+    if (!isTerminal(task.status.state) && task.standsInFor === undefined) wanted += 1;
+    if (task.status.state === 'RUNNING' && node !== undefined && !isSilent(node)) {
       running += 1;
       if (isOutdated(task)) outdated += 1;
     }

@@ -1,3 +1,4 @@
+import { isSilent } from '../../../lib/cluster/nodes.ts';
 import type {
   AssignmentItem,
   AssignmentKey,
@@ -130,10 +131,10 @@ export function changedItems(
   return items;
 }
 
-/** Returns the tasks on disconnected nodes, which get traffic only while their service has no ready task elsewhere. */
+/** Returns the tasks on nodes that are late for a new leader. They get traffic only if no other task is ready. */
 function* tasksOnDisconnectedNodes(view: StoreView): Iterable<Task> {
-  for (const { id, status } of view.nodes.values()) {
-    if (status.state === 'disconnected') yield* view.tasksOfNode(id);
+  for (const node of view.nodes.values()) {
+    if (node.status.state === 'disconnected' && !isSilent(node)) yield* view.tasksOfNode(node.id);
   }
 }
 
@@ -267,7 +268,7 @@ function containerItems(view: StoreView): readonly BackendItem[] {
       nodeId,
       taskName: containerName,
       attachments: [...(before?.attachments ?? []), taskAttachment],
-      ready: node.status.state !== 'down',
+      ready: !isSilent(node),
     });
   }
   return [...items.values()];

@@ -1,4 +1,5 @@
-import { DEFAULT_CLUSTER_SPEC, HEARTBEATS_BEFORE_DOWN } from '../../../lib/defaults.ts';
+import { isSilent, replaceAfterMs } from '../../../lib/cluster/nodes.ts';
+import { DEFAULT_CLUSTER_SPEC, HEARTBEATS_BEFORE_SILENT } from '../../../lib/defaults.ts';
 import type { Change, Node, NodeState } from '../../../lib/domain/objects.ts';
 import type { StoreView } from '../../store/store.ts';
 import type { Heartbeat, ProbeResult, SessionTable } from './session-table.ts';
@@ -35,20 +36,27 @@ export interface LivenessDecision {
   readonly expired: readonly string[];
   /** Nodes whose machine the leader should try to reach now. */
   readonly suspects: readonly string[];
-  /** When the nodes must be checked again; undefined if all of them have expired. */
+  /** When the nodes must be checked again; undefined if all of them are down. */
   readonly nextAtMs: number | undefined;
 }
 
+/** The leader that checks the nodes. */
+export interface Term {
+  readonly leaderId: string;
+  readonly startedAtMs: number;
+}
+
 /**
- * Compares the heartbeats with the nodes' stored state. A node with a session is ready. It is down after
- * HEARTBEATS_BEFORE_DOWN periods without a heartbeat, or earlier if its machine does not answer either. After a change of
- * leader, every node gets LEADER_START_GRACE_MS more. Once most nodes have a session with the new leader, the others
- * count as disconnected.
+ * Compares the heartbeats with the nodes' stored state. A node with a session is ready. It is silent, and shown as
+ * disconnected, after HEARTBEATS_BEFORE_SILENT periods without a heartbeat, or earlier if its machine does not answer
+ * either. It is down when the swarm's `replaceAfterMs` have passed too. A new leader counts that time from its own
+ * start, and gives every node LEADER_START_GRACE_MS more for its heartbeats. Once most nodes have a session with it, the
+ * others count as disconnected.
  */
 export function checkNodes(
   view: StoreView,
   table: SessionTable,
-  startedAtMs: number,
+  term: Term,
   nowMs: number,
 ): LivenessDecision {
   const changes: Change[] = [];
@@ -56,25 +64,32 @@ export function checkNodes(
   const suspects: string[] = [];
   const hasMostHeartbeats = receivesMostHeartbeats(view, table, nowMs);
   let nextAtMs: number | undefined;
-  const disconnectedAtMs = startedAtMs + DISCONNECTED_AFTER_MS;
+  const disconnectedAtMs = term.startedAtMs + DISCONNECTED_AFTER_MS;
   const hasMostSessions = isMajorityConnected(view, table);
   for (const node of view.nodes.values()) {
     const hasSession = table.sessions.has(node.id);
-    const heartbeat = table.heartbeats.get(node.id) ?? {
-      seenAtMs: Math.max(startedAtMs + LEADER_START_GRACE_MS, node.createdAtMs),
+    // This code runs on that node, so a late heartbeat only shows that the machine is busy.
+    if (node.id === term.leaderId) {
+      if (hasSession && node.status.state !== 'ready') changes.push(withState(node, 'ready', ''));
+      continue;
+    }
+    const last = table.heartbeats.get(node.id);
+    const expectedSinceMs = Math.max(term.startedAtMs, node.createdAtMs);
+    const heartbeat = last ?? {
+      seenAtMs: Math.max(term.startedAtMs + LEADER_START_GRACE_MS, expectedSinceMs),
       periodMs: heartbeatPeriodMs(view),
     };
-    const missedAtMs = heartbeat.seenAtMs + HEARTBEATS_BEFORE_DOWN * heartbeat.periodMs;
+    const missedAtMs = heartbeat.seenAtMs + HEARTBEATS_BEFORE_SILENT * heartbeat.periodMs;
     const probe = table.probes.get(node.id);
-    const isSilent = probe?.isAnswering === false && probe.triedAtMs >= suspectAtMs(heartbeat);
-    if (nowMs < missedAtMs && !(isSilent && hasMostHeartbeats)) {
+    const isMachineGone = probe?.isAnswering === false && probe.triedAtMs >= suspectAtMs(heartbeat);
+    if (nowMs < missedAtMs && !(isMachineGone && hasMostHeartbeats)) {
       // When many heartbeats are late, this manager is busy, and probes would only add to its load.
       const probeAtMs = hasMostHeartbeats ? nextProbeMs(heartbeat, probe) : Number.POSITIVE_INFINITY;
       if (nowMs >= probeAtMs) suspects.push(node.id);
       const earliestCheckMs = nowMs + PERIODS_BETWEEN_CHECKS * heartbeat.periodMs;
       nextAtMs = Math.min(nextAtMs ?? missedAtMs, missedAtMs, Math.max(probeAtMs, earliestCheckMs));
       if (hasSession && node.status.state !== 'ready') changes.push(withState(node, 'ready', ''));
-      if (node.status.state === 'unknown' && !hasSession && !table.heartbeats.has(node.id)) {
+      if (node.status.state === 'unknown' && !hasSession && last === undefined) {
         if (nowMs < disconnectedAtMs) nextAtMs = Math.min(nextAtMs, disconnectedAtMs);
         else if (!hasMostSessions) nextAtMs = Math.min(nextAtMs, nowMs + CHECK_AGAIN_MS);
         else changes.push(withState(node, 'disconnected', 'not connected to the new leader yet'));
@@ -82,11 +97,20 @@ export function checkNodes(
       continue;
     }
     if (hasSession) expired.push(node.id);
-    if (node.status.state !== 'down') {
-      changes.push(withState(node, 'down', 'no heartbeat', nowMs));
-    }
+    if (node.status.state === 'down') continue;
+    const downAtMs =
+      (last === undefined ? expectedSinceMs : suspectAtMs(last)) + replaceAfterMs(view.cluster?.spec);
+    if (nowMs < downAtMs) nextAtMs = Math.min(nextAtMs ?? downAtMs, downAtMs);
+    changes.push(...markSilent(node, nowMs < downAtMs ? 'disconnected' : 'down', nowMs));
   }
   return { changes, expired, suspects, nextAtMs };
+}
+
+function markSilent(node: Node, state: NodeState, nowMs: number): readonly Change[] {
+  const { status } = node;
+  const message = 'no heartbeat';
+  if (status.state === state && status.message === message) return [];
+  return [withState(node, state, message, status.downSinceMs ?? nowMs)];
 }
 
 function suspectAtMs({ seenAtMs, periodMs }: Heartbeat): number {
@@ -107,19 +131,19 @@ function nextProbeMs(heartbeat: Heartbeat, probe: ProbeResult | undefined): numb
 function receivesMostHeartbeats(view: StoreView, table: SessionTable, nowMs: number): boolean {
   let upCount = 0;
   let onTimeCount = 0;
-  for (const { id, status } of view.nodes.values()) {
-    if (status.state === 'down') continue;
-    const heartbeat = table.heartbeats.get(id);
+  for (const node of view.nodes.values()) {
+    if (isSilent(node)) continue;
+    const heartbeat = table.heartbeats.get(node.id);
     upCount++;
     if (heartbeat !== undefined && nowMs < suspectAtMs(heartbeat)) onTimeCount++;
   }
   return 2 * onTimeCount >= upCount;
 }
 
-/** Reports whether more than half of the nodes that are not down have a session. */
+/** Reports whether more than half of the nodes that are not silent have a session. */
 function isMajorityConnected(view: StoreView, table: SessionTable): boolean {
   let upCount = 0;
-  for (const { status } of view.nodes.values()) if (status.state !== 'down') upCount += 1;
+  for (const node of view.nodes.values()) if (!isSilent(node)) upCount += 1;
   return 2 * table.sessions.size > upCount;
 }
 

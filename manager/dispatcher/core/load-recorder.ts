@@ -1,3 +1,4 @@
+import { isSilent } from '../../../lib/cluster/nodes.ts';
 import type { Task } from '../../../lib/domain/objects.ts';
 import {
   addCounts,
@@ -231,7 +232,7 @@ function takeSample(window: ServiceRecord, view: StoreView, serviceId: string, n
       requests += report.requestsPerSecond ?? 0;
       connections += report.open;
       sinceMs = Math.max(sinceMs, report.sinceMs);
-    } else if (status.state !== 'down') {
+    } else if (!isSilent({ status })) {
       const missingSinceMs = window.missingSinceMs.get(id) ?? nowMs;
       window.missingSinceMs.set(id, missingSinceMs);
       isComplete = false;

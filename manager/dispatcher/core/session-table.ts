@@ -64,6 +64,19 @@ export function recordHeartbeat(
   return true;
 }
 
+/**
+ * Leaves out time that the leader has not observed: its process stood still, or its clock was set. A node with a session
+ * may have sent heartbeats meanwhile, so it counts as seen now.
+ */
+export function skipTime(table: SessionTable, skippedMs: number, nowMs: number): void {
+  for (const [nodeId, { seenAtMs, periodMs }] of table.heartbeats) {
+    const shiftedMs = table.sessions.has(nodeId) ? nowMs : Math.min(nowMs, seenAtMs + skippedMs);
+    table.heartbeats.set(nodeId, { seenAtMs: shiftedMs, periodMs });
+  }
+  for (const [nodeId, probe] of table.probes)
+    table.probes.set(nodeId, { ...probe, triedAtMs: Math.min(nowMs, probe.triedAtMs + skippedMs) });
+}
+
 /** Records a probe. Failures only count after a first success, because a firewall may block all probes. */
 export function recordProbe(table: SessionTable, nodeId: string, probe: ProbeResult): void {
   if (probe.isAnswering || table.probes.has(nodeId)) table.probes.set(nodeId, probe);

@@ -1,3 +1,4 @@
+import { isSilent } from '../../../lib/cluster/nodes.ts';
 import type { BackendItem, TrafficSplit } from '../../../lib/domain/assignment.ts';
 import type { Service, Task } from '../../../lib/domain/objects.ts';
 import { ingressOf } from '../../../lib/ingress/ingress.ts';
@@ -15,10 +16,10 @@ export function createTrafficShares(view: StoreView): (task: Task) => TrafficSha
   const weightsByService = new Map<string, VersionWeights>();
   const connectedServices = new Map<string, boolean>();
   const isReady = (task: Task): boolean => {
-    const state = view.nodes.get(task.nodeId)?.status.state ?? 'down';
-    if (!isServing(task) || state === 'down') return false;
-    if (state !== 'disconnected') return true;
-    // A task on a disconnected node is only used if the service has no task on a connected node.
+    const node = view.nodes.get(task.nodeId);
+    if (!isServing(task) || node === undefined || isSilent(node)) return false;
+    if (node.status.state !== 'disconnected') return true;
+    // A task on a node that is late for a new leader is only used if the service has no task on a connected node.
     const hasOtherTask = connectedServices.get(task.serviceId) ?? hasConnectedTask(view, task.serviceId);
     connectedServices.set(task.serviceId, hasOtherTask);
     return !hasOtherTask;

@@ -109,7 +109,7 @@ async function copyInUse(move: Move, volume: Volume): Promise<void> {
 }
 
 async function copy(move: Move, volume: Volume, isFinal: boolean): Promise<void> {
-  for (let attempt = 1; ; attempt++) {
+  for (let attempt = 1; ; ) {
     try {
       return await copyOnce(move, volume, isFinal);
     } catch (thrown) {
@@ -118,6 +118,9 @@ async function copy(move: Move, volume: Volume, isFinal: boolean): Promise<void>
       const view = move.store.view();
       const step = nextMoveStep(view, volumesOfMove(view, move.id), move.clock.nowMs());
       if (step.kind === 'fail') throw new SkepError('UNAVAILABLE', step.problem, { cause: thrown });
+      // A disconnected node soon returns or is down.
+      const ends = [volume.nodeId, volume.move?.toNodeId ?? ''];
+      if (!ends.some((id) => view.nodes.get(id)?.status.state === 'disconnected')) attempt += 1;
       await pause(move.clock, RETRY_MS, move.signal);
     }
   }

@@ -19,6 +19,7 @@ import {
   isHeldBack,
   newDeployment,
 } from '../../../lib/services/deploy-commands.ts';
+import { isLeftBehind } from '../../../lib/services/service-mode.ts';
 import { withSidecarContainers } from '../../../lib/services/sidecars.ts';
 import { formatDuration } from '../../../lib/text/units.ts';
 import { createOutdatedCheck } from '../../store/core/outdated.ts';
@@ -245,7 +246,9 @@ function isUpdated({ view, service }: ServicePass): boolean {
   if (isUpdating(service) || isPaused(service)) return false;
   const placement = createPlacementCheck();
   const isOutdated = createOutdatedCheck(view, service, placement);
-  const tasks = view.tasksOfService(service.id).filter(isWanted);
+  const tasks = view
+    .tasksOfService(service.id)
+    .filter((task) => isWanted(task) && !isLeftBehind(service, view.nodes.get(task.nodeId)));
   const { mode } = service.spec;
   const nodes = [...view.nodes.values()].filter((node) => needsGlobalTask(service, node, placement));
   const desired = 'replicas' in mode ? mode.replicas : nodes.length;

@@ -188,7 +188,9 @@ function findFailure(scope: ReleasePass, tasks: readonly Task[]): Failure | unde
   const { service, release } = scope;
   const { update } = service.spec;
   const newTasks = tasks.filter((task) => isOfRelease(release, task) && task.desiredState !== 'REMOVE');
-  const failed = newTasks.filter((task) => hasFailed(task, monitorMs(update)));
+  const failed = newTasks.filter(
+    (task) => task.standsInFor === undefined && hasFailed(task, monitorMs(update)),
+  );
   const count = new Set(failed.map(slotKeyOf)).size;
   const total = newTasksOf(release, replicasOf(service.spec.mode));
   const [first] = failed;

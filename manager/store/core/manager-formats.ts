@@ -59,6 +59,8 @@ const THIRD_FIELDS: FieldPaths = {
 };
 
 const FOURTH_FIELDS: FieldPaths = {
+  cluster: [['spec', 'replaceAfterMs']],
+  task: [['standsInFor']],
   node: [
     ['description', 'volumeDetails'],
     ['description', 'images', 'volumes'],

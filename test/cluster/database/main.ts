@@ -15,7 +15,7 @@ import { PROCEDURES } from './steps.ts';
 /** A server notices within a minute that another one has removed its lock file. Only then are rows lost. */
 const LATE_CHECK_MS = 70_000;
 const MAX_ATTEMPTS = 3;
-const SHAPE = { managers: 3, workers: 1 };
+const SHAPE = { managers: 3, workers: 1, replaceAfter: '0s' };
 
 const { values } = parseArgs({
   options: { only: { type: 'string', default: '' }, list: { type: 'boolean' }, release: { type: 'string' } },

@@ -23,6 +23,7 @@ const old = (name: string, leader?: boolean, isReachable?: boolean) =>
 function planOf(nodes: readonly Node[], facts: Partial<UpgradeFacts> = {}) {
   const { isDone, steps, findings } = planUpgrade({
     ...{ target, nodes, services: [], tasks: [], volumes: [], heartbeatPeriodMs: 10_000, managersVote: true },
+    replaceAfterMs: 15_000,
     ...facts,
   });
   const found = (subject: string) => findings.find((finding) => finding.subject === subject);
@@ -89,6 +90,14 @@ describe('planUpgrade', () => {
     assert.match(risk?.text ?? '', /a node counts as down when its daemon is away for 3s, and its tasks/);
     assert.match(risk?.remedy ?? '', /--dispatcher-heartbeat 10s, .* --dispatcher-heartbeat 1s$/);
     assert.equal(planOf(three, { ...facts, heartbeatPeriodMs: 10_000 }).found('restarts')?.state, 'fine');
+  });
+
+  it('names the setting of the swarm once all managers know it', () => {
+    const nodes = [nodeOf('h1', '0.4.0', 8, true), old('w1')];
+    const risk = (replaceAfterMs: number) =>
+      planOf(nodes, { heartbeatPeriodMs: 1_000, replaceAfterMs }).found('restarts');
+    assert.match(risk(15_000)?.text ?? '', /away for 15s/);
+    assert.equal(risk(60_000)?.state, 'fine');
   });
 
   const quorums: readonly (readonly [string, readonly Node[], string | undefined, boolean?])[] = [

@@ -19,6 +19,7 @@ it('the dispatcher stores complete node descriptions when all managers support t
   const manager = { role: 'manager', availability: 'active', labels: {} } as const;
   await put(store, clusterObject(), nodeObject('m', { spec: manager }), nodeObject('w'));
   const dispatcher = createDispatcher({
+    nodeId: 'leader',
     ...{ store, clock, random: systemRandom, log: () => undefined, managers: () => [] },
   });
   await dispatcher.start();

@@ -4,6 +4,7 @@ import type { AssignmentMessage } from '../../../lib/domain/assignment.ts';
 import { DISCONNECTED_AFTER_MS, LEADER_START_GRACE_MS } from '../../../manager/dispatcher/core/liveness.ts';
 import { createDispatcher, type Dispatcher } from '../../../manager/dispatcher/dispatcher.ts';
 import { systemRandom } from '../../../platform/system-clock.ts';
+import { LOG_FORMAT } from '../../../proto/log-format.ts';
 import type { SessionMessage, TaskStatusUpdate } from '../../../proto/messages.ts';
 import { refusal } from '../../harness/refusal.ts';
 import { sampleService, sampleTask } from '../store/store-samples.ts';
@@ -26,7 +27,7 @@ async function startDispatcher() {
   const record = createLogRecord();
   await put(store, clusterObject(undefined, undefined, { heartbeatPeriodMs: PERIOD_MS }), nodeObject('n1'));
   const managers = () => [{ nodeId: 'm1', address: '192.0.2.1:2377' }];
-  const options = { store, clock: time.clock, random: systemRandom, log: record.log, managers };
+  const options = { store, nodeId: 'm1', clock: time.clock, random: systemRandom, log: record.log, managers };
   return { time, store, record, options, dispatcher: createDispatcher(options) };
 }
 
@@ -180,7 +181,7 @@ describe('the state of a node', () => {
   const stateOf = (store: ReturnType<typeof createTestStore>, id = 'n1') =>
     store.view().nodes.get(id)?.status.state;
 
-  it('is ready while heartbeats arrive, and down after three are missing', async () => {
+  it('is ready while heartbeats arrive, disconnected after three are missing, and down after 15 s', async () => {
     const { dispatcher, store, time } = await startDispatcher();
     await dispatcher.start();
     const { sessionId, caller, next } = await open(dispatcher);
@@ -192,23 +193,90 @@ describe('the state of a node', () => {
     await time.advance(2.6 * PERIOD_MS);
     assert.equal(stateOf(store), 'ready');
     await time.advance(0.8 * PERIOD_MS);
-    assert.equal(stateOf(store), 'down');
+    assert.equal(stateOf(store), 'disconnected');
     await assert.rejects(next, refusal('DEADLINE_EXCEEDED', /missed its heartbeats/));
+    const { downSinceMs } = store.view().nodes.get('n1')?.status ?? {};
+    await time.advance(12 * PERIOD_MS);
+    assert.equal(stateOf(store), 'disconnected');
+    await time.advance(2 * PERIOD_MS);
+    assert.deepEqual(
+      [stateOf(store), store.view().nodes.get('n1')?.status.downSinceMs],
+      ['down', downSinceMs],
+    );
     dispatcher.stop();
   });
+
+  it('is down after the time that the swarm sets', async () => {
+    const { dispatcher, store, time } = await startDispatcher();
+    const manager = nodeObject('m1');
+    const description = { ...descriptionOf('m1'), logFormat: LOG_FORMAT };
+    await put(store, { ...manager, spec: { ...manager.spec, role: 'manager' }, description });
+    await put(store, clusterObject(undefined, undefined, { replaceAfterMs: 60_000 }));
+    await dispatcher.start();
+    await open(dispatcher);
+    await time.advance(60_000);
+    assert.equal(stateOf(store), 'disconnected');
+    await time.advance(2 * PERIOD_MS);
+    assert.equal(stateOf(store), 'down');
+    dispatcher.stop();
+  });
+
+  it('stays ready without heartbeats if it is the leader', async () => {
+    const { options, store, time } = await startDispatcher();
+    const dispatcher = createDispatcher({ ...options, nodeId: 'n1' });
+    await dispatcher.start();
+    const { sessionId, caller } = await open(dispatcher);
+    await time.advance(60_000);
+    assert.equal(stateOf(store), 'ready');
+    await dispatcher.heartbeat({ sessionId }, caller);
+    dispatcher.stop();
+  });
+
+  it('gets the whole time again from a new leader', async () => {
+    const { dispatcher, options, store, time } = await startDispatcher();
+    await dispatcher.start();
+    await open(dispatcher);
+    await time.advance(14_000);
+    dispatcher.stop();
+    const next = createDispatcher(options);
+    await next.start();
+    await time.advance(14_000);
+    assert.equal(stateOf(store), 'disconnected');
+    await time.advance(1_001);
+    assert.equal(stateOf(store), 'down');
+    next.stop();
+  });
+
+  for (const jumpMs of [3_600_000, -3_600_000]) {
+    it(`is down on time if the clock of the leader jumps by ${jumpMs} ms`, async () => {
+      const { options, store, time } = await startDispatcher();
+      let offsetMs = 0;
+      const clock = { ...time.clock, nowMs: () => time.clock.nowMs() + offsetMs };
+      const dispatcher = createDispatcher({ ...options, clock });
+      await dispatcher.start();
+      await open(dispatcher);
+      await time.advance(5_000);
+      offsetMs = jumpMs;
+      await time.advance(10_000);
+      assert.equal(stateOf(store), 'disconnected');
+      await time.advance(2_000);
+      assert.equal(stateOf(store), 'down');
+      dispatcher.stop();
+    });
+  }
 
   it('is ready again after the next session starts', async () => {
     const { dispatcher, store, time } = await startDispatcher();
     await dispatcher.start();
     await open(dispatcher);
-    await time.advance(10 * PERIOD_MS);
+    await time.advance(20 * PERIOD_MS);
     assert.equal(stateOf(store), 'down');
     await open(dispatcher);
     assert.equal(stateOf(store), 'ready');
     dispatcher.stop();
   });
 
-  it('is unknown after a new leader starts, and only becomes down after a grace period', async () => {
+  it('is unknown after a new leader starts, and only becomes disconnected after a grace period', async () => {
     const { dispatcher, store, time } = await startDispatcher();
     const ready = { state: 'ready', message: '', address: '' } as const;
     await put(store, nodeObject('n1', { status: ready }), nodeObject('n2', { status: ready }));
@@ -220,7 +288,7 @@ describe('the state of a node', () => {
     await dispatcher.heartbeat({ sessionId }, caller);
     assert.deepEqual([stateOf(store), stateOf(store, 'n2')], ['ready', 'unknown']);
     await time.advance(PERIOD_MS + 1);
-    assert.deepEqual([stateOf(store), stateOf(store, 'n2')], ['ready', 'down']);
+    assert.deepEqual([stateOf(store), stateOf(store, 'n2')], ['ready', 'disconnected']);
     dispatcher.stop();
   });
 });

@@ -31,7 +31,12 @@ async function checkFirstNode({ silentMs, answers = [] }: Facts) {
     const answer: ProbeResult = { isAnswering, triedAtMs: nowMs - agoMs };
     recordProbe(table, 'n1', answer);
   }
-  const { changes, expired, suspects } = checkNodes(store.view(), table, 0, nowMs);
+  const { changes, expired, suspects } = checkNodes(
+    store.view(),
+    table,
+    { leaderId: 'm1', startedAtMs: 0 },
+    nowMs,
+  );
   assert.equal(changes.length, expired.length);
   return { expired, suspects };
 }

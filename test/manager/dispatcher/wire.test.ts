@@ -27,6 +27,7 @@ describe('the dispatcher on the port of the cluster', () => {
   before(async () => {
     port = await startClusterPort({}, (server, store, authorizer: CallAuthorizer) => {
       dispatcher = createDispatcher({
+        nodeId: 'leader',
         store,
         clock: systemClock,
         random: systemRandom,

@@ -61,6 +61,7 @@ async function startThreeNodes() {
   await put(store, clusterObject(), ...nodes, servingTask());
   const managers = () => [];
   const dispatcher = createDispatcher({
+    nodeId: 'leader',
     ...{ store, clock: time.clock, random: systemRandom, log: () => undefined, managers },
   });
   await dispatcher.start();

@@ -39,7 +39,7 @@ describe('a global service', () => {
     ['ready', { labels: SSD }, true],
     ['paused', { labels: SSD, availability: 'pause' }, true],
     ['drained', { labels: SSD, availability: 'drain' }, false],
-    ['down', { labels: SSD, state: 'down' }, false],
+    ['down', { labels: SSD, state: 'down' }, true],
     ['unfit', {}, false],
     ['removed', undefined, false],
   ];

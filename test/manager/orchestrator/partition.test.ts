@@ -24,7 +24,7 @@ const REPLACED = [
   [false, 'RUNNING'],
 ];
 
-describe('a task on a disconnected node', () => {
+describe('a task on a node that is down', () => {
   const cases: readonly [string, PartitionPolicy | undefined, number, unknown][] = [
     ['is replaced immediately by default', undefined, 0, REPLACED],
     ['is kept during the configured waiting time', WAIT, 59_999, KEPT],
@@ -58,15 +58,12 @@ describe('a task on a disconnected node', () => {
     assert.equal(tasksOf(store)[0]?.desiredState, 'SHUTDOWN');
   });
 
-  it('of a global service continues when its node returns, unless it was replaced', () => {
-    for (const [policy, desired] of [
-      [undefined, 'SHUTDOWN'],
-      [WAIT, 'RUNNING'],
-    ] as const) {
-      const { store } = after(0, policy, { kind: 'global' });
+  it('of a global service continues when its node returns', () => {
+    for (const policy of [undefined, WAIT]) {
+      const { store } = after(120_000, policy, { kind: 'global' });
       setObject(store, node('n1'));
       settle(store);
-      assert.equal(tasksOf(store)[0]?.desiredState, desired);
+      assert.equal(tasksOf(store)[0]?.desiredState, 'RUNNING');
     }
   });
 });

@@ -1,0 +1,86 @@
+import { downSinceMs, isSilent, replaceAfterMs } from '../../lib/cluster/nodes.ts';
+import { hasReached, isTerminal, type Node, type Service, type Task } from '../../lib/domain/objects.ts';
+import { ingressOf } from '../../lib/ingress/ingress.ts';
+import { jobOf } from '../../lib/schedules/schedule.ts';
+import { isCommandJob } from '../../lib/services/deploy-commands.ts';
+import { hasWritableMount } from '../../lib/services/hidden-volumes.ts';
+import { isPerNode } from '../../lib/services/service-mode.ts';
+import { FOURTH_FORMAT } from '../../proto/log-format.ts';
+import { commonFormat } from '../store/core/manager-formats.ts';
+import { oneNodeVolumes, volumeElsewhere } from '../store/core/volume-places.ts';
+import type { StoreView } from '../store/store.ts';
+import { type ServicePass, wakeAt } from './pass.ts';
+
+/*
+ * The rules for tasks whose node is disconnected or down (docs/services.md, "Disconnected nodes"). The dispatcher
+ * decides when one state becomes the other.
+ */
+
+export function isAbsent({ status }: Node): boolean {
+  return status.state === 'disconnected' || status.state === 'down';
+}
+
+/** Returns when the service's tasks on a silent node are replaced. On a drained node, that is at once. */
+function replacementTimeMs(view: StoreView, { spec }: Service, node: Node): number {
+  const { onPartition, mode, task } = spec;
+  const volumes = isPerNode(mode) ? [] : oneNodeVolumes(view, task);
+  // The volume is on this node, so a replacement could not run anywhere else.
+  if (volumes.some(({ nodeId }) => nodeId === node.id)) return Number.POSITIVE_INFINITY;
+  // A user gave up on the node, and the volume is on another one now.
+  if (volumes.some(({ nodeId }) => nodeId !== '')) return 0;
+  if (onPartition === undefined || node.spec.availability === 'drain') return 0;
+  if (onPartition.action === 'keep') return Number.POSITIVE_INFINITY;
+  return onPartition.action === 'wait' ? downSinceMs(node) + (onPartition.waitMs ?? 0) : 0;
+}
+
+/** Reports whether the service still waits for a silent node. If so, requests a pass for the end of the wait. */
+function waitsForNode({ pass, view, context: { nowMs }, service }: ServicePass, node: Node): boolean {
+  const atMs = replacementTimeMs(view, service, node);
+  if (nowMs < atMs && Number.isFinite(atMs)) wakeAt(pass, atMs);
+  return nowMs < atMs;
+}
+
+/** Reports whether the service no longer waits for the node. `--on-partition wait` may end before the node is down. */
+export function isGivenUp(scope: ServicePass, node: Node): boolean {
+  const hasOwnLimit = scope.service.spec.onPartition?.action === 'wait';
+  return (hasOwnLimit ? isSilent(node) : node.status.state === 'down') && !waitsForNode(scope, node);
+}
+
+/** Reports whether the task's container exists, as far as the managers know, and should continue. */
+function isUnderway({ desiredState, status }: Task): boolean {
+  return desiredState === 'RUNNING' && hasReached(status.state, 'STARTING') && !isTerminal(status.state);
+}
+
+/**
+ * Reports whether the task continues although its node is given up, because nothing has taken its place. The task of a
+ * global service can run nowhere else. Any other task is stopped when its stand-in starts.
+ */
+export function outlastsNode({ view, service }: ServicePass, task: Task, node: Node): boolean {
+  if (!isUnderway(task) || node.spec.availability === 'drain') return false;
+  return isPerNode(service.spec.mode) || mayHaveStandIn(view, service, task);
+}
+
+/** A command of a deploy is never repeated. Earlier managers would take a stand-in for a surplus task. */
+export function mayHaveStandIn(view: StoreView, service: Service, task: Task): boolean {
+  if (isCommandJob(service) || volumeElsewhere(view, service.spec.mode, task) !== undefined) return false;
+  return commonFormat(view) >= FOURTH_FORMAT;
+}
+
+/** Reports whether clients wait for the task, and a second one can do no harm while it may still run. */
+export function isReplacedEarly(view: StoreView, { spec }: Service, task: Task, node: Node): boolean {
+  if (spec.mode.kind !== 'replicated' || jobOf(spec) !== undefined) return false;
+  if ((spec.onPartition?.action ?? 'replace') !== 'replace') return false;
+  if (spec.endpoint.ports.length === 0 && ingressOf(spec) === undefined) return false;
+  return !hasWritableMount(node, task.spec) && oneNodeVolumes(view, task.spec).length === 0;
+}
+
+/** Reports whether a successor waits for the node to report that this task has stopped. */
+export function isStopAwaited(view: StoreView, task: Task): boolean {
+  const node = view.nodes.get(task.nodeId);
+  if (node === undefined || node.status.state === 'down') return false;
+  const service = view.services.get(task.serviceId);
+  if (service === undefined || !isSilent(node)) return true;
+  const { action, waitMs = 0 } = service.spec.onPartition ?? {};
+  const isImpatient = action === 'wait' && waitMs < replaceAfterMs(view.cluster?.spec);
+  return !isImpatient && !isReplacedEarly(view, service, task, node);
+}
