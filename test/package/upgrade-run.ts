@@ -1,5 +1,6 @@
 // Upgrades servers from the last release with `skep machine upgrade`, and takes them back as docs/upgrades.md says.
 import assert from 'node:assert/strict';
+import { existsSync } from 'node:fs';
 import { copyFile, mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
@@ -22,6 +23,7 @@ const SETTING = 'SKEPD_OPTIONS="--label disk=ssd"';
 const GO_BACK = 'apt-get install --yes --allow-downgrades -o Dpkg::Options::=--force-confold';
 const STATE = `dpkg-query --show --showformat='\${db:Status-Status} ' skep; tail -n 1 /etc/skep/skepd.conf`;
 const CONTAINERS = 'pgrep --exact httpd';
+const SECOND_FORMAT = 6;
 const THIRD_FORMAT = 7;
 const TIMEOUT_MS = 60_000;
 
@@ -29,7 +31,7 @@ const TIMEOUT_MS = 60_000;
 const PACK_RELEASE = `cp -a "$1" release; cd release; rm -r node_modules; cp -a "$0/node_modules" .
   cp -a "$0/build/package" build/; sh scripts/prepare.sh; sh packaging/native.sh amd64
   sh packaging/assemble.sh --uncompressed "$(npm pack --silent --ignore-scripts | tail -n 1)" . amd64
-  mv skep_*_amd64.deb "$2"; cd ..; rm -r release`;
+  mv skep_*_amd64.deb "$2.$$"; mv "$2.$$" "$2"; cd ..; rm -r release`;
 
 describe('skep machine upgrade, with edited settings and the defaults of dpkg', { skip }, () => {
   let installation: Installation;
@@ -61,6 +63,13 @@ describe('skep machine upgrade, with edited settings and the defaults of dpkg', 
     assert.equal(await on(name, STATE), `installed ${SETTING}\n`);
     assert.deepEqual(await onAll(CONTAINERS), containers);
   };
+  /** Takes a server back to a release. A restart may take longer than earlier managers wait for a node by default. */
+  const goBack = async (name: string, commit: string, format: number) => {
+    await skep('swarm update --dispatcher-heartbeat 10s');
+    await on(name, `${GO_BACK} /mnt/${commit}.deb`);
+    await requireFormat(name, format);
+    await skep('swarm update --dispatcher-heartbeat 1s');
+  };
   const heartbeat = async () => /Heartbeat Period: (.*)/.exec(await skep('info'))?.[1];
 
   before(async () => {
@@ -73,7 +82,9 @@ describe('skep machine upgrade, with edited settings and the defaults of dpkg', 
     });
     for (const commit of [SECOND_RELEASE, THIRD_RELEASE]) {
       const { root } = await buildRelease(commit);
-      await run('sh', '-ec', PACK_RELEASE, projectRoot(), root, join(folder, `${commit}.deb`));
+      const cached = `${root}.deb`;
+      if (!existsSync(cached)) await run('sh', '-ec', PACK_RELEASE, projectRoot(), root, cached);
+      await copyFile(cached, join(folder, `${commit}.deb`));
       earlierSkep = join(root, 'bin', 'skep');
     }
     const cache = join(folder, 'skep');
@@ -98,8 +109,7 @@ describe('skep machine upgrade, with edited settings and the defaults of dpkg', 
     await skep(`machine upgrade ${targetOf('d')} ${targetOf('c')}`);
     for (const name of ['d', 'c']) {
       await requireFormat(name, LOG_FORMAT);
-      await on(name, `${GO_BACK} /mnt/${THIRD_RELEASE}.deb`);
-      await requireFormat(name, THIRD_FORMAT);
+      await goBack(name, THIRD_RELEASE, THIRD_FORMAT);
     }
   });
 
@@ -124,11 +134,9 @@ describe('skep machine upgrade, with edited settings and the defaults of dpkg', 
   });
 
   it('lets a worker go back afterwards, and upgrades it over a skepd.conf that differs in the package', async () => {
-    await on('d', `${GO_BACK} /mnt/${THIRD_RELEASE}.deb`);
-    await requireFormat('d', THIRD_FORMAT);
+    await goBack('d', THIRD_RELEASE, THIRD_FORMAT);
     await skep('machine upgrade');
-    await on('d', `${GO_BACK} /mnt/${SECOND_RELEASE}.deb`);
-    await requireFormat('d', 6);
+    await goBack('d', SECOND_RELEASE, SECOND_FORMAT);
     await skep('machine upgrade');
     await requireFormat('d', LOG_FORMAT);
   });
