@@ -9,7 +9,7 @@ import { labelFindings } from './label-findings.ts';
 
 /** A daemon usually restarts within seconds, but a slow disk or an upgrade of other packages may take this long. */
 const LONG_RESTART_MS = 30_000;
-const LONG_HEARTBEAT_MS = LONG_RESTART_MS / HEARTBEATS_BEFORE_SILENT;
+export const LONG_HEARTBEAT_MS = LONG_RESTART_MS / HEARTBEATS_BEFORE_SILENT;
 
 /** Nodes report their volumes from this format on (proto/log-format.ts). */
 const FORMAT_WITH_VOLUMES = 7;

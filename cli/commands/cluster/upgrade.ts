@@ -5,6 +5,7 @@ import { setTimeout as pause } from 'node:timers/promises';
 import type { Node } from '../../../lib/domain/objects.ts';
 import { describeError, failedPrecondition, SkepError } from '../../../lib/errors.ts';
 import { formatDuration } from '../../../lib/text/units.ts';
+import { LONG_HEARTBEAT_MS } from '../../../lib/upgrade/upgrade-plan.ts';
 import { LOG_FORMAT } from '../../../proto/log-format.ts';
 import type { NodeInfo } from '../../../proto/messages.ts';
 import { type Context, createContext } from '../../context.ts';
@@ -22,7 +23,6 @@ import { openServers, readPasswords, type Server } from './servers.ts';
 
 const READY_TIMEOUT_MS = 60_000;
 const POLL_MS = 300;
-const LONG_HEARTBEAT_MS = 10_000;
 const KEPT_SNAPSHOTS = 5;
 const REST_UNCHANGED = 'the remaining servers were not upgraded';
 
