@@ -41,7 +41,7 @@ import type { RegistryAnswer } from './core/image-pinning.ts';
 import { createNetworkRule, networkUse, removeNetworkRule } from './core/network-rules.ts';
 import { listNodes, removeNodeRule, updateNodeRule } from './core/node-rules.ts';
 import { findNetwork, findNode, findService, findTask } from './core/references.ts';
-import { refreshLoginsRule, withoutLogin } from './core/registry-logins.ts';
+import { loginsOf, refreshLoginsRule, replacedLoginWarnings, withoutLogin } from './core/registry-logins.ts';
 import { abortServiceRule, promoteServiceRule } from './core/release-rules.ts';
 import { getRevision, listRevisions, rollBackServiceRule } from './core/revision-rules.ts';
 import { runServiceRule, suspendServiceRule } from './core/run-rules.ts';
@@ -81,6 +81,17 @@ export async function commit<T>(store: Store, rule: Rule<T>): Promise<T> {
   return outcome.result;
 }
 
+/** Passes the logins of these services on to others with the same images. `before` is absent if none was sent. */
+async function shareLogins(
+  store: Store,
+  serviceIds: readonly string[],
+  before: ReadonlyMap<string, RegistryLogin> | undefined,
+): Promise<readonly string[]> {
+  if (before === undefined) return [];
+  for (const id of serviceIds) while ((await commit(store, (view) => refreshLoginsRule(view, id))) > 0);
+  return replacedLoginWarnings(store.view(), before);
+}
+
 /** Creates the handlers of calls that start or move tasks of a service, without changing its specification. */
 function taskCalls(
   { store, log }: ControlApiDependencies,
@@ -113,19 +124,14 @@ function taskCalls(
 export function createControlApi(dependencies: ControlApiDependencies) {
   const { store, nowMs, newId, newJoinToken, newUnlockKey, log, defer = setImmediate } = dependencies;
   const context = (author = '') => ({ nowMs: nowMs(), newId, author });
-  /** Updates the login in all services that use the same registry and user name. */
-  const refreshLogins = async (login: RegistryLogin | undefined): Promise<void> => {
-    if (login === undefined) return;
-    while ((await commit(store, (view) => refreshLoginsRule(view, login))) > 0);
-  };
   const asStored = (service: Service) => withoutLogin(store.view().services.get(service.id) ?? service);
   const changeService = async (message: string, rule: Rule<ServiceResponse>, login?: RegistryLogin) => {
+    const logins = login && loginsOf(store.view());
     const { service, warnings } = await commit(store, rule);
     const { id: serviceId, spec, specVersion } = service;
     log('info', message, { serviceId, name: spec.name, specVersion });
-    const response: ServiceResponse = { service: asStored(service), warnings };
-    await refreshLogins(login);
-    return response;
+    const stored = asStored(service);
+    return { service: stored, warnings: [...warnings, ...(await shareLogins(store, [serviceId], logins))] };
   };
 
   const calls = {
@@ -232,18 +238,18 @@ export function createControlApi(dependencies: ControlApiDependencies) {
     /** `answers` are the results of looking up the stack's images in their registries. */
     deployStack: async (request: DeployStackRequest, answers: StackAnswers, author: string) => {
       const rule = (view: StoreView) => deployStackSteps(view, context(author), request, answers);
+      const withLogins = request.services.filter(({ registryLogin }) => registryLogin !== undefined);
+      const logins = withLogins.length === 0 ? undefined : loginsOf(store.view());
       const response = await commitInSteps(store, rule, defer);
       const changedParts = response.parts.filter(
         ({ outcome }) => outcome !== 'unchanged' && outcome !== 'left',
       );
       log('info', 'Deployed a stack.', { name: request.name, changed: changedParts.length });
-      const logins = new Map(
-        request.services.flatMap(({ registryLogin: login }) =>
-          login === undefined ? [] : [[`${login.server} ${login.username}`, login]],
-        ),
+      const names = new Set(withLogins.map(({ spec }) => spec.name));
+      const ids = response.parts.flatMap(({ kind, id, name }) =>
+        kind === 'service' && names.has(name) ? id : [],
       );
-      for (const login of logins.values()) await refreshLogins(login);
-      return response;
+      return { ...response, warnings: [...response.warnings, ...(await shareLogins(store, ids, logins))] };
     },
     planStack: async (request: DeployStackRequest, answers: StackAnswers): Promise<StackPlan> => {
       const steps = deployStackSteps(store.view(), context(), request, answers);

@@ -2,7 +2,9 @@ import { emptyBudget, isBudgetSpent, putWithin } from '../../../lib/cluster/chan
 import type { RegistryLogin } from '../../../lib/domain/image.ts';
 import type { Change, Service } from '../../../lib/domain/objects.ts';
 import { invalidArgument } from '../../../lib/errors.ts';
+import { isDigest, parseReference } from '../../../lib/images/image-reference.ts';
 import { isSameData } from '../../../lib/same-data.ts';
+import { containersOf } from '../../../lib/services/sidecars.ts';
 import type { ServiceResponse } from '../../../proto/messages.ts';
 import type { StoreView } from '../../store/store.ts';
 import type { Outcome } from '../rule.ts';
@@ -49,18 +51,68 @@ export function withLogin(
   return { changes, result: { service, warnings } };
 }
 
+/** Returns the images of a service without their tags and digests. */
+function repositoriesOf({ spec }: Service): readonly string[] {
+  return containersOf(spec.task).flatMap(({ image }) => {
+    if (isDigest(image)) return [];
+    const { domain, path } = parseReference(image);
+    return `${domain}/${path}`;
+  });
+}
+
 /**
- * Updates the login in services that use the same registry and user name, as many as fit in one log entry. Returns the
- * number of updated services; the caller repeats the call until that number is 0.
+ * Copies the login of a service to the services with the same user and the same image repositories, as many as fit in
+ * one log entry. The user alone does not identify an account: some registries have one name for all their tokens.
+ * Returns the number of updated services; the caller repeats the call until that number is 0.
  */
-export function refreshLoginsRule(view: StoreView, login: RegistryLogin): Outcome<number> {
+export function refreshLoginsRule(view: StoreView, sourceId: string): Outcome<number> {
+  const source = view.services.get(sourceId);
+  const login = source?.registryLogin;
+  if (source === undefined || login === undefined) return { changes: [], result: 0 };
+  const readable = repositoriesOf(source);
   const budget = emptyBudget();
   for (const service of view.services.values()) {
     const { registryLogin } = service;
     if (registryLogin?.server !== login.server || registryLogin.username !== login.username) continue;
     if (isSameData(registryLogin, login)) continue;
+    const needed = repositoriesOf(service);
+    if (needed.length === 0 || !needed.every((name) => readable.includes(name))) continue;
     if (isBudgetSpent(budget)) break;
     putWithin(budget, { ...service, registryLogin: login });
   }
   return { changes: budget.changes, result: budget.changes.length };
+}
+
+/** Returns the login of each service that has one, by the ID of the service. */
+export function loginsOf({ services }: StoreView): ReadonlyMap<string, RegistryLogin> {
+  return new Map(
+    [...services.values()].flatMap(({ id, registryLogin }) => (registryLogin ? [[id, registryLogin]] : [])),
+  );
+}
+
+const MAX_NAMED = 5;
+
+/** Names the services that still have a password which others had in `before` and have since replaced. */
+export function replacedLoginWarnings(
+  view: StoreView,
+  before: ReadonlyMap<string, RegistryLogin>,
+): readonly string[] {
+  const keyOf = ({ server, username, password, identityToken }: RegistryLogin) =>
+    JSON.stringify([server, username, password, identityToken]);
+  const replaced = new Set<string>();
+  for (const [id, login] of before) {
+    const current = view.services.get(id)?.registryLogin;
+    if (current?.server !== login.server || current.username !== login.username) continue;
+    if (!isSameData(current, login)) replaced.add(keyOf(login));
+  }
+  const names = [...view.services.values()].flatMap(({ spec, registryLogin }) =>
+    registryLogin !== undefined && replaced.has(keyOf(registryLogin)) ? spec.name : [],
+  );
+  if (names.length === 0) return [];
+  const listed = [...names.sort().slice(0, MAX_NAMED), ...(names.length > MAX_NAMED ? ['...'] : [])].join(
+    ', ',
+  );
+  return [
+    `services with other images keep the previous registry password (${listed}): if it was revoked, update them with --with-registry-auth`,
+  ];
 }

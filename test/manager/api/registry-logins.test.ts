@@ -61,7 +61,7 @@ describe('a registry login that is sent with a service', () => {
     assert.equal(Buffer.from(wire).includes(SECRET), false);
   });
 
-  it('replaces the login of all services with the same user and registry', async () => {
+  it('replaces the login of all services with the same user, registry and image', async () => {
     const other = (id: string, changes: Partial<RegistryLogin>) =>
       service(id, {}, { registryLogin: login({ password: 'old', ...changes }) });
     const { api, store } = await openApi(
@@ -80,6 +80,27 @@ describe('a registry login that is sent with a service', () => {
     await api.updateService(updating(made, next));
     assert.equal(loginOf(store, made.id)?.password, 'new');
     assert.equal(loginOf(store, 'same')?.password, 'new');
+  });
+
+  it('leaves the login of services with other images, and names those that have the previous password', async () => {
+    const other = (id: string, image: string, password: string) => {
+      const { task } = serviceSpec();
+      const spec = { task: { ...task, container: { ...task.container, image } } };
+      return service(id, spec, { registryLogin: login({ password }) });
+    };
+    const { api, store } = await openApi(
+      ...CLUSTER,
+      other('tag', 'web:2', 'old'),
+      other('shared', 'shop:1', 'old'),
+      other('project', 'blog:1', 'own'),
+    );
+    const { service: made } = await api.createService(serviceSpec(), {
+      registryLogin: login({ password: 'old' }),
+    });
+    const { warnings } = await api.updateService(updating(made, login()));
+    const passwords = ['tag', 'shared', 'project'].map((id) => loginOf(store, id)?.password);
+    assert.deepEqual(passwords, [SECRET, 'old', 'own']);
+    assert.match(warnings.join(), /keep the previous registry password \(shared\)/);
   });
 
   it('is replaced in more services than fit in one log entry', async () => {
