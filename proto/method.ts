@@ -61,6 +61,8 @@ export interface Call {
   readonly peerAddress: string;
   /** Aborts when the caller cancels or disconnects. */
   readonly signal: AbortSignal;
+  /** The newest format that the caller knows; null if that is unknown. Absent = the caller has this version. */
+  readonly callerFormat?: number | null;
   header(name: string): string | undefined;
 }
 

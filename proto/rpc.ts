@@ -20,6 +20,7 @@ import {
 } from '@grpc/grpc-js';
 import { ensureError, SkepError, toSkepError } from '../lib/errors.ts';
 import type { Codec } from './codec.ts';
+import { LOG_FORMAT, SECOND_FORMAT } from './log-format.ts';
 import {
   type Call,
   type CallSettings,
@@ -56,6 +57,16 @@ type AnyServerCall = Pick<ServerUnaryCall<unknown, unknown>, 'getAuthContext' | 
   on(event: 'cancelled', listener: () => void): unknown;
 };
 
+/** Tells the server which fields the caller knows, so that an update keeps the others. */
+const FORMAT_HEADER = 'skep-format';
+
+function formatOfCaller(metadata: Metadata): number | null {
+  const [declared] = metadata.get(FORMAT_HEADER);
+  if (declared !== undefined && /^\d{1,6}$/.test(declared.toString())) return Number(declared);
+  // Libraries for gRPC name themselves. Only the command line of release fee407b8 had its own client, which did not.
+  return metadata.get('user-agent').length === 0 ? SECOND_FORMAT : null;
+}
+
 /** The properties of the call are computed on first use, because they are slow and rarely used. */
 function describeCall(call: AnyServerCall): Call {
   let abort: AbortController | undefined;
@@ -76,6 +87,9 @@ function describeCall(call: AnyServerCall): Call {
       abort ??= new AbortController();
       if (isCancelled) abort.abort();
       return abort.signal;
+    },
+    get callerFormat() {
+      return formatOfCaller(call.metadata);
     },
     header: (name) => call.metadata.get(name)[0]?.toString(),
   };
@@ -169,6 +183,7 @@ export function serve<Table extends MethodTable>(
 
 function toMetadata(settings: CallSettings | undefined): Metadata {
   const metadata = new Metadata();
+  metadata.set(FORMAT_HEADER, String(LOG_FORMAT));
   if (settings?.headers === undefined) return metadata;
   for (const [name, value] of Object.entries(settings.headers)) metadata.set(name, value);
   return metadata;

@@ -2,6 +2,7 @@ import { SkepError, toCancellation } from '../../lib/errors.ts';
 import { newId } from '../../lib/identifiers.ts';
 import type { ControlApi } from '../../manager/api/control-api.ts';
 import { requireSupportedBackup } from '../../manager/api/core/backup-rules.ts';
+import { completeRequest, replacesSpec } from '../../manager/api/core/earlier-clients.ts';
 import { updateNodeRule } from '../../manager/api/core/node-rules.ts';
 import { findNetwork, findService } from '../../manager/api/core/references.ts';
 import { withoutLogin } from '../../manager/api/core/registry-logins.ts';
@@ -35,6 +36,7 @@ import type { Replica } from '../../manager/store/replica.ts';
 import type { DecisionContext, Store, StoreView } from '../../manager/store/store.ts';
 import { pause, systemClock, systemRandom } from '../../platform/system-clock.ts';
 import type { BackUpVolumeRequest } from '../../proto/backup-messages.ts';
+import { LOG_FORMAT } from '../../proto/log-format.ts';
 import type {
   DeployStackRequest,
   PlanRequest,
@@ -159,13 +161,34 @@ function requireKnownRequest(view: StoreView, name: MethodName, request: unknown
 type AnyHandler = (request: unknown, call: Call) => unknown;
 type AnyCaller = (request: unknown, settings: CallSettings) => unknown;
 
+/**
+ * Completes the requests of earlier clients. The first manager that gets a call does this, because only it sees the
+ * client, and because the leader may have an earlier version.
+ */
+function forAllClients(
+  answer: ControlAnswer,
+  replica: Pick<Replica, 'readBarrier' | 'store'>,
+): ControlAnswer {
+  return async (name, sent, call) => {
+    if (!replacesSpec(name)) return answer(name, sent, call);
+    const { callerFormat: format = LOG_FORMAT } = call;
+    if (format !== null && format >= LOG_FORMAT) return answer(name, sent, call);
+    await replica.readBarrier();
+    const caller = { format, isForwarded: call.peerCertificate !== null };
+    const { request, warnings } = completeRequest(replica.store.view(), name, sent, caller);
+    const response = (await answer(name, request, call)) as { readonly warnings?: readonly string[] };
+    if (response.warnings === undefined) return response;
+    return { ...response, warnings: [...warnings, ...response.warnings] };
+  };
+}
+
 /** Returns the control API of a manager: reads are served locally, and all other calls run on the leader. */
 export function answerAtManager(
   handlers: Control,
   replica: Pick<Replica, 'readBarrier' | 'store'>,
   toLeader: Pick<ToLeader, 'answer'>,
 ): ControlAnswer {
-  return async (name, request, call) => {
+  const answer: ControlAnswer = async (name, request, call) => {
     const handle = handlers[name] as AnyHandler;
     if (READ_METHODS.has(name)) {
       await replica.readBarrier();
@@ -183,6 +206,7 @@ export function answerAtManager(
       },
     );
   };
+  return forAllClients(answer, replica);
 }
 
 export interface ControlHandlersOptions {

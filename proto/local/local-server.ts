@@ -4,6 +4,7 @@ import { Server, ServerCredentials } from '@grpc/grpc-js';
 import { invalidArgument, SkepError } from '../../lib/errors.ts';
 import type { Codec } from '../codec.ts';
 import { errorToDetail } from '../error-detail.ts';
+import { THIRD_FORMAT } from '../log-format.ts';
 import { type Call, type Handlers, MAX_MESSAGE_BYTES, type Method, type MethodTable } from '../method.ts';
 import { serve } from '../rpc.ts';
 import { drained, untilCancelled } from '../send-requests.ts';
@@ -23,6 +24,12 @@ type AnyHandler = (request: unknown, call: Call) => unknown;
 
 /** The handlers, keyed by method path. */
 type Served = Map<string, { readonly method: Method; readonly handler: AnyHandler }>;
+
+/**
+ * The command line of release 7c07d153 does not name its format over gRPC, so only its greeting identifies it. It is
+ * therefore served with JSON lines, which works as long as its fields keep their names.
+ */
+const THIRD_GREETING = JSON.stringify({ contract: '9c67c24835445619' });
 
 export function createLocalServer(): LocalServer {
   const server = new Server({
@@ -82,15 +89,22 @@ async function answerCaller(socket: Socket, served: Served): Promise<void> {
   const lines = received.values[Symbol.asyncIterator]();
   try {
     const { value: greeting } = await lines.next();
-    socket.write(`${GREETING}\n`);
+    const isThirdRelease = greeting?.text === THIRD_GREETING;
+    socket.write(`${isThirdRelease ? THIRD_GREETING : GREETING}\n`);
     // A different greeting means a different version. The caller then reconnects and uses gRPC.
-    if (greeting?.text !== GREETING) return void socket.end();
+    if (greeting?.text !== GREETING && !isThirdRelease) return void socket.end();
     const { value: opening } = await lines.next();
     const line = opening === undefined ? undefined : readLine(opening);
     const found = line !== undefined && 'call' in line ? served.get(line.call) : undefined;
     if (found === undefined) throw new SkepError('UNIMPLEMENTED', 'the daemon does not support this call');
     const { method, handler } = found;
-    const call: Call = { peerCertificate: null, peerAddress: 'unix:', signal, header: () => undefined };
+    const call: Call = {
+      peerCertificate: null,
+      peerAddress: 'unix:',
+      signal,
+      header: () => undefined,
+      ...(isThirdRelease ? { callerFormat: THIRD_FORMAT } : {}),
+    };
     const requests = requestsOf(method.request, lines);
     for await (const answer of answerCall(method, handler, requests, call)) {
       for await (const piece of piecesOf(method.response, answer)) await send(piece);

@@ -158,7 +158,9 @@ export function applyNodeFlags(spec: NodeSpec, flags: Flags): NodeSpec {
   }
   // Setting --availability clears the deadline of an earlier drain.
   const drainDeadlineMs = deadlineMs ?? (requested === undefined ? spec.drainDeadlineMs : undefined);
+  const { drainDeadlineMs: _, ...others } = spec;
   return {
+    ...others,
     role: role ?? spec.role,
     availability,
     labels: mergeLabels(

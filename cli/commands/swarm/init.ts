@@ -32,8 +32,9 @@ export function applyClusterFlags(existing: ClusterSpec, flags: Flags): ClusterS
   }
   const acme = applyAcmeFlags(existing.acme, flags);
   const replaceAfterMs = durationFlag(flags, 'replaceAfter') ?? existing.replaceAfterMs;
+  const { acme: _, ...others } = existing;
   return {
-    name: existing.name,
+    ...others,
     taskHistoryLimit: countFlag(flags, 'taskHistoryLimit') ?? existing.taskHistoryLimit,
     heartbeatPeriodMs: durationFlag(flags, 'dispatcherHeartbeat') ?? existing.heartbeatPeriodMs,
     ...(replaceAfterMs === undefined ? {} : { replaceAfterMs }),
