@@ -16,7 +16,7 @@ import { withoutCycles } from './desired/dependencies.ts';
 import { desiredFiles } from './desired/files.ts';
 import { attempt } from './desired/key-handlers.ts';
 import { desiredNetworks } from './desired/networks.ts';
-import type { DesiredBuild, DesiredStack } from './desired/objects.ts';
+import type { DesiredBuild, DesiredService, DesiredStack } from './desired/objects.ts';
 import type { DesiredProject } from './desired/project-objects.ts';
 import { desiredProject } from './desired/project-service.ts';
 import { clusterName, type Scope } from './desired/scope.ts';
@@ -77,8 +77,18 @@ function readScope<Desired>(
 ): StackAnswer<Desired> {
   return read(contents, (sources, findings) => {
     const composed = composeStack(request, sources, findings);
-    return composed === undefined ? undefined : make({ stack: name, ...composed, findings });
+    const { refusesHostAddresses = false } = request;
+    return composed && make({ stack: name, ...composed, findings, refusesHostAddresses });
   });
+}
+
+function desiredServices(scope: Scope): readonly DesiredService[] {
+  const services = valueAt(scope.content, 'services');
+  const entries = services?.kind === 'mapping' ? [...services.entries] : [];
+  return withoutCycles(
+    entries.flatMap(([key, entry]) => desiredService(scope, key, entry) ?? []),
+    scope.findings,
+  );
 }
 
 /** Returns the builds sorted by dependency. */
@@ -98,24 +108,33 @@ export function readStack(
 ): StackAnswer<DesiredStack> {
   return readScope(name, request, contents, (scope) => {
     const { content, findings } = scope;
-    const services = content.entries.get('services')?.value;
     attempt(content.place, 'the stack', findings, () => requireName('stack', name));
     const models = content.entries.get('models');
     if (models !== undefined)
       findings.warn(models.keyPlace, 'models are not supported in a swarm', 'run them as services');
-    const desiredServices =
-      services?.kind === 'mapping'
-        ? [...services.entries].flatMap(([key, entry]) => desiredService(scope, key, entry) ?? [])
-        : [];
     return {
       name,
-      services: withoutCycles(desiredServices, findings),
+      services: desiredServices(scope),
       builds: desiredBuilds(scope),
       ...desiredNetworks(scope),
       secrets: desiredFiles(scope, 'secrets'),
       configs: desiredFiles(scope, 'configs'),
       backups: desiredBackups(scope),
     };
+  });
+}
+
+/**
+ * Merges the files of a stack, and checks them as a deploy does. The content of secrets and configs is not read,
+ * because the machine that checks the files often does not have it.
+ */
+export function readChecked(request: ComposeRequest, contents: Contents): StackAnswer<ComposedStack> {
+  return readScope('stack', request, contents, (scope) => {
+    desiredServices(scope);
+    desiredBuilds(scope);
+    desiredNetworks(scope);
+    desiredBackups(scope);
+    return { content: scope.content, project: scope.project };
   });
 }
 

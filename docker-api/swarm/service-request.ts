@@ -16,12 +16,13 @@ import type {
   TaskSpec,
   UpdatePolicy,
 } from '../../lib/domain/objects.ts';
-import { SkepError } from '../../lib/errors.ts';
+import { invalidArgument, SkepError } from '../../lib/errors.ts';
 import { parseSpread } from '../../lib/placement/placement.ts';
 import { isSameData } from '../../lib/same-data.ts';
-import { withScheduledRestart } from '../../lib/schedules/schedule.ts';
+import { forcedUpdateWarnings, withScheduledRestart } from '../../lib/schedules/schedule.ts';
 import { blankServiceSpec } from '../../lib/services/blank-service.ts';
 import { NO_HEALTH_CHECK } from '../../lib/services/health-check.ts';
+import { isJob } from '../../lib/services/service-mode.ts';
 import { normalizeCapability } from '../../lib/specification/container-fields.ts';
 import { LOG_DRIVER_NAMES, logDriverNamed, logOptionNames } from '../../lib/validation/log-driver.ts';
 import { listOr } from '../../lib/validation/rule.ts';
@@ -215,6 +216,21 @@ function withoutStalePin(spec: ServiceSpec, before: ServiceSpec): ServiceSpec {
 }
 
 /**
+ * Handles `docker stack deploy`, which ignores Skep's keys and sends Docker's defaults for the settings that they imply.
+ * Throws INVALID_ARGUMENT if that would turn a scheduled job into a service that always runs.
+ */
+function withImpliedSettings(body: Fields, spec: ServiceSpec, current: ServiceSpec): ServiceSpec {
+  if (spec.schedule !== undefined && !isJob(spec.mode)) {
+    throw invalidArgument(`service "${current.name}" has a schedule, and must stay a job`, {
+      help: 'docker ignores x-schedule: deploy the file with skep stack deploy',
+    });
+  }
+  const hasOrder = body.fields('UpdateConfig').text('Order') !== '';
+  if (spec.release === undefined || hasOrder) return spec;
+  return { ...spec, update: { ...spec.update, order: current.update.order } };
+}
+
+/**
  * Parses an update, in which the client sends back the whole specification that it received. Fields that Docker does
  * not have keep their values, and earlier warnings are not repeated. Throws INVALID_ARGUMENT.
  */
@@ -224,13 +240,17 @@ export function parseServiceUpdate(
 ): ParsedService {
   const { spec: wanted, warnings } = parseService(body);
   const shown = parseService(fieldsOf(asWritten(serviceSpecJson(current), form, true)));
-  const changed = withoutStalePin(withChanges(current, shown.spec, wanted), current);
+  const merged = withImpliedSettings(body, withChanges(current, shown.spec, wanted), current);
+  const changed = withoutStalePin(merged, current);
   const hasNewCondition = changed.task.restart.condition !== current.task.restart.condition;
   const spec = hasNewCondition ? changed : withScheduledRestart(current, changed);
   return {
     spec,
     writtenForm: withPreviousForm(formOf(body, spec), isSameData(spec, current) ? previousForm(form) : form),
-    warnings: warnings.filter((sentence) => !shown.warnings.includes(sentence)),
+    warnings: [
+      ...warnings.filter((sentence) => !shown.warnings.includes(sentence)),
+      ...forcedUpdateWarnings(current, spec),
+    ],
   };
 }
 

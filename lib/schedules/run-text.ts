@@ -1,7 +1,7 @@
 import type { Service, ServiceRun } from '../domain/objects.ts';
 import { formatAge, formatDuration } from '../text/units.ts';
 import { localTimeMs, nextTimeMs } from './cron.ts';
-import { lastResult, MAX_MISSED, openRuns } from './runs.ts';
+import { lastResult, MAX_MISSED, openRuns, planOf } from './runs.ts';
 import { scheduleOf } from './schedule.ts';
 
 /** Formats a time as the clocks of the schedule's time zone show it: `2026-03-29 03:00:00`. */
@@ -50,8 +50,9 @@ export function scheduleSummary(service: Service, nowMs: number): ScheduleSummar
   const schedule = scheduleOf(service.spec);
   if (schedule === undefined) return undefined;
   const { cron, timeZone } = schedule.times;
-  // A new service has no `runs` until the managers have planned it, so its next time is calculated here.
-  const { nextAtMs, suspended } = service.runs ?? { nextAtMs: nextTimeMs(schedule.times, nowMs) };
+  const { plannedBy, nextAtMs: storedMs, suspended } = service.runs ?? {};
+  // Until the managers have planned a new or changed schedule, its next time is calculated here.
+  const nextAtMs = plannedBy === planOf(schedule) ? storedMs : nextTimeMs(schedule.times, nowMs);
   const last = openRuns(service).at(-1) ?? lastResult(service);
   const age =
     nextAtMs === undefined

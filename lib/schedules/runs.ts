@@ -114,7 +114,7 @@ function nextFreeTimeMs(times: CronSchedule, runs: readonly ServiceRun[], nowMs:
 }
 
 /** Identifies the schedule for which the next time was calculated. */
-function planOf({ times: { cron, timeZone } }: ServiceSchedule): string {
+export function planOf({ times: { cron, timeZone } }: ServiceSchedule): string {
   return `${cron} ${timeZone}`;
 }
 

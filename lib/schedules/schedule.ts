@@ -113,6 +113,14 @@ export function scheduleWarnings(spec: Scheduled): readonly string[] {
   return [`no effect of the labels ${PREFIX}*: a service that runs at certain times needs ${need}`];
 }
 
+/** Returns a warning if a forced update, which repeats other jobs, starts no run. */
+export function forcedUpdateWarnings(before: Scheduled, spec: Scheduled): readonly string[] {
+  if (before.task.forceUpdate === spec.task.forceUpdate || scheduleOf(spec) === undefined) return [];
+  return [
+    `service "${spec.name}" has a schedule, so --force starts no run: use skep service run-now ${spec.name}`,
+  ];
+}
+
 /**
  * When an update adds a schedule to a job, replaces unlimited retries (the default for jobs) with no retries. Otherwise
  * a failing run would never end, and all later runs would be skipped.

@@ -66,7 +66,9 @@ function setting<Key extends 'pauseMs' | 'promote' | 'successRate' | 'latencyMs'
 
 const readPercent: ReadValue<number> = (text, refuse) => {
   const percent = parsePercent(text);
-  if (percent === undefined) throw refuse('expected a percentage such as 99%');
+  // Without a percent sign, 0.99 is ambiguous: it could mean 99% or 0.99%.
+  if (percent === undefined || (percent > 0 && percent <= 1 && !text.includes('%')))
+    throw refuse('expected a percentage such as 99%');
   return percent;
 };
 

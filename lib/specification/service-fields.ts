@@ -60,6 +60,7 @@ import { ingressFields } from './ingress-fields.ts';
 import type { NetworkIds } from './inputs.ts';
 import { releaseFields } from './release-fields.ts';
 import { parsePublish, parsePublishRemoval } from './service-port.ts';
+import { shellOperatorWarning } from './shell-operators.ts';
 
 /** Fields of `--network` with a single value, and their names in the specification. */
 const FIXED_ADDRESSES: Readonly<Record<string, 'address' | 'address6' | 'vip' | 'vip6'>> = {
@@ -383,7 +384,12 @@ function deployCommand(side: 'before' | 'after') {
   const commandsField = inside(deployCommands, ofCommands(side), {});
   return {
     command: {
-      read: (text, refuse) => readCommand(text, refuse),
+      read: (text, refuse, { warn }) => {
+        const words = readCommand(text, refuse);
+        const warning = shellOperatorWarning(words);
+        if (warning !== undefined) warn?.(`${side}-deploy: ${warning}`);
+        return words;
+      },
       set: (spec, words) =>
         words.length === 0 || (words.length === 1 && words[0] === 'none')
           ? commandsField.put(spec, undefined)

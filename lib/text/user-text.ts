@@ -117,10 +117,14 @@ function distance(left: string, right: string): number {
 }
 
 /** Returns the known word that was probably meant; null if none is similar. */
-export function nearestWord(word: string, known: readonly string[]): string | null {
+export function nearestWord(
+  word: string,
+  known: readonly string[],
+  maxDistance = MAX_DISTANCE,
+): string | null {
   if (word.length > MAX_LENGTH) return null;
   let best: string | null = null;
-  let bestDistance = MAX_DISTANCE + 1;
+  let bestDistance = maxDistance + 1;
   for (const candidate of known) {
     const found = distance(word.toLowerCase(), candidate.toLowerCase());
     // Fewer than half of the letters may differ, or a short word would match nearly every other short word.

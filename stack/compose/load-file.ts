@@ -63,7 +63,7 @@ const network = fields(
 );
 
 const volume = fields(
-  { name: text, driver: text, driver_opts: keyValues(), external, labels: keyValues() },
+  { name: text, driver: text, driver_opts: keyValues(), external, labels: keyValues(), 'x-backup': anything },
   { nullable: true },
 );
 

@@ -3,6 +3,7 @@ import { listOr, quote } from '../../lib/validation/rule.ts';
 import { MAX_ITEMS } from '../bounds.ts';
 import { type Findings, MAX_FINDINGS } from '../text/findings.ts';
 import { type Entry, itemsOf, kindOf, type Mapping, toData, type Value } from '../text/tree.ts';
+import { checkIgnoredExtension } from './extension-keys.ts';
 
 /** The context for reading the values of a file. */
 export interface ReadContext {
@@ -113,6 +114,8 @@ export function fields(table: Readonly<Record<string, Schema>>, options: FieldsO
     const entries = new Map<string, Entry>();
     for (const [key, entry] of value.entries) {
       const rule = known.get(key) ?? (isExtension(key) ? anything : undefined);
+      if (!known.has(key) && isExtension(key) && context.findings.errorCount() <= MAX_FINDINGS)
+        checkIgnoredExtension(key, entry, path, context.findings);
       if (rule === undefined) refuseUnknownKey(key, entry, path, [...known.keys()], context);
       else addEntry(entries, key, entry, rule, childPath(path, key), context);
     }

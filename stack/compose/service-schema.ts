@@ -209,7 +209,7 @@ const networks = namedOptions(
 );
 
 const fileReference = fields(
-  { source: text, target: text, uid: text, gid: text, mode: fileMode },
+  { source: text, target: text, uid: text, gid: text, mode: fileMode, 'x-on-change': anything },
   { required: ['source'] },
 );
 

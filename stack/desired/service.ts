@@ -5,6 +5,7 @@ import { blankServiceSpec } from '../../lib/services/blank-service.ts';
 import { securityFiles } from '../../lib/specification/container-fields.ts';
 import type { Inputs } from '../../lib/specification/inputs.ts';
 import { serviceFields } from '../../lib/specification/service-fields.ts';
+import { shellOperatorWarning } from '../../lib/specification/shell-operators.ts';
 import { IMAGE_LABEL, STACK_LABEL } from '../../lib/text/labels.ts';
 import { listOr, quote } from '../../lib/validation/rule.ts';
 import { resolveFrom } from '../compose/paths.ts';
@@ -15,6 +16,7 @@ import {
   itemsOf,
   list,
   type Mapping,
+  textListOf,
   textOf,
   type Value,
   valueAt,
@@ -69,7 +71,11 @@ const SCHEDULE_HANDLERS = {
 
 /** The keys below `x-before-deploy` and `x-after-deploy`. */
 const deployCommandHandlers = ({ command: words, timeout }: typeof serviceFields.beforeDeploy) => ({
-  command: command(words),
+  command: ((value, context) => {
+    const warning = shellOperatorWarning(textListOf(value));
+    if (warning !== undefined) warnAt(value, context, warning, '');
+    return command(words)(value, context);
+  }) satisfies KeyHandler,
   timeout: valueHandler(timeout),
 });
 
@@ -79,12 +85,12 @@ const ports: KeyHandler = (value, context) => {
   const texts = itemsOf(value).map((port) => {
     const address = textOf(valueAt(port, 'host_ip')) ?? '';
     if (!EVERY_ADDRESS.includes(address)) {
-      warnAt(
-        port,
-        context,
-        `services publish on all addresses of a node, not only on ${address}`,
-        'restrict access with a firewall, or remove the port: services in the same network do not need it',
-      );
+      const problem = `services publish on all addresses of a node, not only on ${address}`;
+      const remove = 'remove the port: services in the same network do not need it';
+      if (context.scope.refusesHostAddresses === true) {
+        const help = `${remove}; to open it to everybody, remove the address`;
+        context.scope.findings.error(port.place, `${context.path}: ${problem}`, help);
+      } else warnAt(port, context, problem, `restrict access with a firewall, or ${remove}`);
     }
     const parts = ['published', 'target', 'protocol', 'mode'].flatMap((key) => {
       const text = textOf(valueAt(port, key));

@@ -73,6 +73,11 @@ function buildSidecar(
     const unused = entries.get(key);
     if (unused !== undefined) scope.findings.warn(unused.keyPlace, `${path}.${key} has no effect`, help);
   }
+  for (const key of ['x-canary', 'x-blue-green', 'x-autoscale']) {
+    const unused = valueAt(entry.value, 'deploy', key);
+    if (unused !== undefined)
+      scope.findings.warn(unused.place, `${path}.deploy.${key} has no effect`, 'set it on the main service');
+  }
   const containerEntries = [...entries].filter(
     ([key]) => TASK_KEYS[key] === undefined && key !== 'network_mode',
   );

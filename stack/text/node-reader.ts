@@ -76,8 +76,10 @@ class NodeReader {
     const anchor = 'anchor' in node ? node.anchor : undefined;
     if (anchor !== undefined) this.#anchors.set(anchor, null);
     const read = this.#readContent(node, start, level);
-    if (anchor !== undefined) this.#anchors.set(anchor, read);
-    return read;
+    if (anchor === undefined) return read;
+    const anchored = { ...read, value: { ...read.value, hasAnchor: true } };
+    this.#anchors.set(anchor, anchored);
+    return anchored;
   }
 
   #readContent(node: Node, start: number, level: number): SizedValue {

@@ -6,6 +6,8 @@ export type MergeTag = 'reset' | 'override';
 interface Placed {
   readonly place: Position;
   readonly tag?: MergeTag;
+  /** True if aliases can refer to the value. */
+  readonly hasAnchor?: boolean;
 }
 
 /** A string, a number, a boolean, or null. */

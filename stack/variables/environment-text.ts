@@ -109,11 +109,18 @@ export function readEnvironmentText(
   return readStatements(file, text, findings).map(({ line, name, source, quote }) => {
     const place = { file, line, column: 1 };
     if (source === undefined) return { name, value: undefined, place };
+    // The name of the missing variable is left out, because it is often the rest of a password.
+    const warn = () =>
+      findings.warn(
+        place,
+        `${name}: the value contains a variable that is not set: using an empty string for that part`,
+        `use single quotes to keep a dollar sign: ${name}='...'`,
+      );
     try {
       const value =
         quote === "'"
           ? withoutQuoteEscapes(source)
-          : substitute(quote === '"' ? withoutEscapes(source) : source, find);
+          : substitute(quote === '"' ? withoutEscapes(source) : source, find, warn);
       fileVariables.set(name, value);
       return { name, value, place };
     } catch (thrown) {

@@ -6,7 +6,7 @@ import { type CommandResult, requireCommand } from '../../cli/playground/command
 import { CLIENT_HOST } from '../../cli/playground/core/names.ts';
 import { execInHost, killDaemon } from '../../cli/playground/playground.ts';
 import { type SshHost, serveSsh } from './ssh-host.ts';
-import { bringUp, eventually, requireSkep, serviceOf, skip, type TestCluster } from './test-cluster.ts';
+import { bringUp, eventually, requireSkep, serviceOf, skep, skip, type TestCluster } from './test-cluster.ts';
 
 const DOCKERFILE = `FROM hello-web:1
 EXPOSE 8080
@@ -140,6 +140,57 @@ describe('git push to a node', { skip }, () => {
     const { exitCode, stderr } = await push([`root@${ssh.address}:blog`, 'main'], stack);
     assert.equal(exitCode, 0, stderr);
     assert.match(stderr, /^remote: Creating service blog_web/m);
+  });
+
+  it('refuses a port for 127.0.0.1, and repeats warnings after the build', async () => {
+    const stack = join(cluster.folder, 'stack');
+    const text = 'services:\n  web:\n    build: .\n    stop_grace_period: 0s\n    environment: [A=$UNSET]\n';
+    await commit(
+      { Dockerfile: DOCKERFILE, note: 'one', 'compose.yaml': `${text}    ports: ["127.0.0.1:5432:8080"]\n` },
+      stack,
+    );
+    const refused = await push([`root@${ssh.address}:blog`, 'main'], stack);
+    assert.match(refused.stderr, /^remote: Error: .*not only on 127\.0\.0\.1/m);
+    assert.match((await skep(cluster, 'h1', 'deploy', stack)).stderr, /^Error: .*not only on 127\.0\.0\.1/m);
+    await commit({ 'compose.yaml': text, 'compose.override.yaml': 'services: {}' }, stack);
+    const { exitCode, stderr } = await push([`root@${ssh.address}:blog`, 'main'], stack);
+    assert.equal(exitCode, 0, stderr);
+    assert.match(
+      stderr,
+      /COPY note.*The warnings again.*compose\.override\.yaml is not used.*UNSET is not set/s,
+    );
+  });
+
+  it('names a stack as its file does, unless the folder may have been deployed under its own name', async () => {
+    const site = join(cluster.folder, 'site');
+    await mkdir(site);
+    const deploy = async (name: string) => {
+      await writeFile(
+        join(site, 'compose.yaml'),
+        `${name}\nservices: {web: {image: "hello-web:1", scale: 0}}`,
+      );
+      return skep(cluster, 'h1', 'deploy', '--detach', site);
+    };
+    assert.match((await deploy('name: first')).stdout, /Creating service first_web/);
+    assert.match((await deploy('')).stdout, /Creating service site_web/);
+    assert.match((await deploy('name: first')).stdout, /No changes in first/);
+    assert.match((await deploy('name: second')).stderr, /site_web may be an earlier deploy.*--name site/s);
+  });
+
+  it('reads .env next to a Dockerfile only on request, and warns if the image gets it', async () => {
+    const app = join(cluster.folder, 'app');
+    await mkdir(app);
+    await writeFile(join(app, 'Dockerfile'), 'FROM hello-web:1\nCOPY . /app\n');
+    await writeFile(join(app, '.env'), "\uFEFFPW='se$cret'\r\nMODE=file\r\n");
+    const deploy = (...flags: string[]) =>
+      skep(cluster, 'h1', 'deploy', '--detach', '--replicas', '0', ...flags, app);
+    assert.match((await deploy()).stderr, /The warnings again.*--env-file \.env.*add it to \.dockerignore/s);
+    await writeFile(join(app, '.dockerignore'), '.env\n');
+    assert.doesNotMatch(
+      (await deploy('--env-file', join(app, '.env'), '--env', 'MODE=flag')).stderr,
+      /Warning/,
+    );
+    assert.deepEqual((await serviceOf(cluster, 'app')).spec.task.container.env, ['PW=se$cret', 'MODE=flag']);
   });
 
   it('keeps the port of the image when a domain is deployed again', async () => {

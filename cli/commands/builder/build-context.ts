@@ -26,6 +26,8 @@ export interface BuildSource {
   /** A cache key that changes with the files of the context; empty when unknown. */
   readonly contextKey: string;
   readonly content: AsyncIterable<Uint8Array>;
+  /** Reports whether `.dockerignore` excludes a path; absent if the context is not a folder. */
+  readonly isIgnored?: ContextFilter['isIgnored'];
   /** Removes temporary files of the build. */
   readonly discard: () => Promise<void>;
 }
@@ -114,6 +116,7 @@ async function folderSource(
     dockerfileName: name,
     contextKey: key,
     content,
+    isIgnored: filter.isIgnored,
     discard: NO_DISCARD,
   };
 }

@@ -5,6 +5,7 @@ import { SkepError, systemCodeOf } from '../../../lib/errors.ts';
 import { parseDomain } from '../../../lib/ingress/domain.ts';
 import { ingressOf, urlOf } from '../../../lib/ingress/ingress.ts';
 import { stackOf } from '../../../lib/text/labels.ts';
+import { pathExists } from '../../../platform/files.ts';
 import type { Context } from '../../context.ts';
 import { booleanFlag, type Flags, listFlag, textFlag } from '../../flag-values.ts';
 import { localPlatform } from '../../local-platform.ts';
@@ -18,8 +19,11 @@ import { createService } from '../service/create.ts';
 import { withOutputOfFailure } from '../service/deploy-output.ts';
 import { updateService } from '../service/update.ts';
 import { deployStack } from '../stack/deploy.ts';
-import { COMPOSE_FILE_NAMES } from '../stack/read-files.ts';
+import { COMPOSE_FILE_NAMES, warnOfOverrideFile } from '../stack/read-files.ts';
 import { type SuggestedDockerfile, suggestDockerfile } from './dockerfile.ts';
+import { withRepeatedWarnings } from './repeated-warnings.ts';
+import { nameInStackFile } from './stack-name.ts';
+import { copiesVariablesFile, VARIABLES_FILE, withVariablesOfFiles } from './variables.ts';
 
 const DOCKERFILE = 'Dockerfile';
 const STACK_FILES = [
@@ -46,10 +50,14 @@ async function namesIn(folder: string): Promise<readonly string[]> {
 
 /** Derives a valid service or stack name from the name of a directory. */
 function nameOfFolder(folder: string): string {
-  const name = basename(folder)
+  return basename(folder)
     .toLowerCase()
     .replaceAll(/[^a-z0-9]+/g, '-')
     .replace(/^-+|-+$/g, '');
+}
+
+function requireNameOfFolder(folder: string): string {
+  const name = nameOfFolder(folder);
   if (name === '') throw new UsageError(`cannot derive a service name from ${folder}`, 'use --name NAME');
   return name;
 }
@@ -82,6 +90,11 @@ async function buildFolder(context: Context, folder: string, name: string, isQui
 
   const source = await openBuildSource(terminal, folder, undefined);
   try {
+    if (copiesVariablesFile(source) && (await pathExists(join(folder, VARIABLES_FILE)))) {
+      terminal.writeError(
+        `Warning: the ${DOCKERFILE} copies ${VARIABLES_FILE}, so everybody with the image can read it (add it to .dockerignore)\n`,
+      );
+    }
     await runBuild(context, choices, source, []);
   } finally {
     await source.discard();
@@ -163,10 +176,34 @@ async function deployDockerfile(context: Context, folder: string, name: string, 
       help: 'choose another service name with --name',
     });
   }
+  const hasVariablesFile = await pathExists(join(folder, VARIABLES_FILE));
+  if (before === undefined && hasVariablesFile && flags.envFile === undefined) {
+    context.terminal.writeError(
+      `Warning: ${VARIABLES_FILE} does not set variables of the service (use skep deploy --env-file ${VARIABLES_FILE})\n`,
+    );
+  }
+  const serviceFlags = await withVariablesOfFiles(context, flags);
   await buildFolder(context, folder, name, booleanFlag(flags, 'quiet') === true);
-  await withOutputOfFailure(context, before, (check) => rollOut(context, name, before, flags, check));
+  await withOutputOfFailure(context, before, (check) => rollOut(context, name, before, serviceFlags, check));
   const service = await findService(context, name);
   if (service !== undefined) await printAddresses(context, service);
+}
+
+async function deployStackFile(context: Context, folder: string, file: string, flags: Flags): Promise<void> {
+  const unused = SERVICE_FLAGS.find((flag) => flags[flag] !== undefined);
+  if (unused !== undefined)
+    throw new UsageError(`--${unused} works only with a ${DOCKERFILE}`, `set it in ${file}`);
+  const stackFlags = { ...flags, composeFile: [join(folder, file)], refusesHostAddresses: true };
+  const name =
+    textFlag(flags, 'name') ??
+    (await nameInStackFile(context, stackFlags, nameOfFolder(folder))) ??
+    requireNameOfFolder(folder);
+  await warnOfOverrideFile(context, join(folder, file));
+  await deployStack(context, name, stackFlags);
+  const { services } = await context.control().listServices({});
+  for (const service of services) {
+    if (stackOf(service) === name) await printAddresses(context, service);
+  }
 }
 
 export async function deployFolder(
@@ -176,19 +213,9 @@ export async function deployFolder(
 ): Promise<void> {
   const folder = resolve(folderArgument ?? '.');
   const names = await namesIn(folder);
-  const name = textFlag(flags, 'name') ?? nameOfFolder(folder);
   const stackFile = stackFileIn(names);
-  if (stackFile !== undefined) {
-    const unused = SERVICE_FLAGS.find((flag) => flags[flag] !== undefined);
-    if (unused !== undefined)
-      throw new UsageError(`--${unused} works only with a ${DOCKERFILE}`, `set it in ${stackFile}`);
-    await deployStack(context, name, { ...flags, composeFile: [join(folder, stackFile)] });
-    const { services } = await context.control().listServices({});
-    for (const service of services) {
-      if (stackOf(service) === name) await printAddresses(context, service);
-    }
-    return;
-  }
+  if (stackFile !== undefined) return deployStackFile(context, folder, stackFile, flags);
+  const name = textFlag(flags, 'name') ?? requireNameOfFolder(folder);
   if (!names.includes(DOCKERFILE)) {
     await writeDockerfile(folder, names, {
       folderName: folder,
@@ -228,11 +255,21 @@ export function addDeployFolder(parent: SkepCommand, context: Context): void {
     .description('Build the application in a folder, and run it on the swarm');
   command
     .argument('[folder]', 'folder with a Dockerfile or a stack file (default: the current one)')
-    .option('--name <name>', 'Name of the service or stack (default: the name of the folder)')
+    .option(
+      '--name <name>',
+      'Name of the service or stack (default: name: in the stack file, or the name of the folder)',
+    )
     .option('--init', 'Write a Dockerfile for a Node.js, Python or static application that has none')
     .option('-d, --detach', 'Exit immediately instead of waiting')
     .option('-q, --quiet', 'Suppress progress output');
   addServiceFlags(command);
+  addListOption(
+    command,
+    '--env-file <file>',
+    'Read environment variables from a file; with a stack file, its variables instead of .env',
+  );
   command.addHelpText('after', EXAMPLES);
-  command.action((folder: string | undefined, flags: Flags) => deployFolder(context, folder, flags));
+  command.action((folder: string | undefined, flags: Flags) =>
+    withRepeatedWarnings(context, (watched) => deployFolder(watched, folder, flags)),
+  );
 }

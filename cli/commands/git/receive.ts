@@ -9,6 +9,7 @@ import type { Context } from '../../context.ts';
 import type { Flags } from '../../flag-values.ts';
 import { type SkepCommand, UsageError } from '../../usage.ts';
 import { deployFolder, findService, SERVICE_FLAGS, stackFileIn, writeDockerfile } from '../deploy/deploy.ts';
+import { withRepeatedWarnings } from '../deploy/repeated-warnings.ts';
 import { isAbsent, type PushedRef, parsePushedRefs, planPush } from './core/pushed-refs.ts';
 import { withCommit } from './with-commit.ts';
 
@@ -133,5 +134,5 @@ async function receive(context: Context): Promise<void> {
 
 export function addReceive(parent: SkepCommand, context: Context): void {
   const command = parent.command('receive').description('Deploy a push; git runs this command');
-  command.action(() => receive(context));
+  command.action(() => withRepeatedWarnings(context, receive));
 }

@@ -18,6 +18,7 @@ import {
   requireNoFolders,
   stackRequest,
 } from '../stack/deploy.ts';
+import { warnOfOverrideFile } from '../stack/read-files.ts';
 
 /** Longer diffs are truncated, because the managers store them in the status of the repository. */
 const MAX_DIFFERENCES_LENGTH = 16_384;
@@ -67,7 +68,8 @@ async function compare(caller: Context, name: string, flags: Flags): Promise<voi
   const root = resolve(textFlag(flags, 'root') ?? '.');
   const file = await findStackFile(root, textFlag(flags, 'path') ?? '');
   const { services } = await context.control().listServices({});
-  const stackFlags = { composeFile: [file], resolveImage: 'changed' };
+  const stackFlags = { composeFile: [file], resolveImage: 'changed', refusesHostAddresses: true };
+  await warnOfOverrideFile(context, file);
   let fingerprint = '';
   let serviceCount = 0;
   const { changes, warnings } = await compareStack(context, name, stackFlags, async (stack) => {

@@ -32,7 +32,9 @@ async function lastLines(context: Context, taskId: string): Promise<readonly str
 
 async function printLastLines({ terminal }: Context, read: () => Promise<readonly string[]>): Promise<void> {
   try {
-    for (const line of await read()) terminal.writeError(`  | ${line}\n`);
+    const lines = await read();
+    for (const line of lines) terminal.writeError(`  | ${line}\n`);
+    if (lines.length === 0) terminal.writeError('  it printed nothing\n');
   } catch (thrown) {
     if (!(thrown instanceof SkepError)) throw thrown;
     terminal.writeError(`  its output is not available: ${thrown.message}\n`);

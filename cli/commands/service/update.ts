@@ -1,6 +1,8 @@
 import type { Service } from '../../../lib/domain/objects.ts';
 import { SkepError } from '../../../lib/errors.ts';
 import { dataDifferences } from '../../../lib/same-data.ts';
+import { scheduleSentence } from '../../../lib/schedules/run-text.ts';
+import { forcedUpdateWarnings } from '../../../lib/schedules/schedule.ts';
 import { isReleasing, releaseText } from '../../../lib/services/release.ts';
 import { formatChoice } from '../../../lib/specification/autoscale-fields.ts';
 import type { NetworkIds } from '../../../lib/specification/inputs.ts';
@@ -35,8 +37,14 @@ async function awaitUpdate(
   before: Service,
   operation: ProgressQuestion['operation'],
   { detach, quiet }: WaitOptions,
+  after = before,
 ): Promise<boolean> {
   if (detach) return true;
+  const schedule = scheduleSentence(after, context.terminal.nowMs());
+  if (schedule !== undefined) {
+    if (!quiet) context.terminal.writeOut(`${schedule}\n`);
+    return true;
+  }
   const { id: serviceId, spec, updateStatus: earlierStatus } = before;
   const question = { serviceId, operation, ...(earlierStatus === undefined ? {} : { earlierStatus }) };
   return awaitConvergence(context, { ...question, serviceName: spec.name, quiet });
@@ -72,12 +80,12 @@ async function rollBack(context: Context, reference: string, flags: Flags): Prom
   const number = revisionFlag(flags);
   const { before, request } = await prepareRollback(context, reference);
   const { id, version } = before;
-  const { warnings } = await (number === undefined
+  const { service, warnings } = await (number === undefined
     ? context.control().updateService(request)
     : context.control().rollBackService({ reference: id, version, number }));
   for (const warning of warnings) context.terminal.writeError(`Warning: ${warning}\n`);
   context.terminal.writeOut(`${reference}\n`);
-  await awaitUpdate(context, before, 'rollback', waitOptions(flags));
+  await awaitUpdate(context, before, 'rollback', waitOptions(flags), service);
 }
 
 /** The flags that can be combined with `--rollback`, because they do not change the service. */
@@ -113,9 +121,10 @@ export async function updateService(context: Context, reference: string, flags: 
   const { service, warnings } = await (isImageChanged
     ? withRegistryNotice(context, request, answer)
     : answer);
-  for (const warning of warnings) context.terminal.writeError(`Warning: ${warning}\n`);
+  for (const warning of [...warnings, ...forcedUpdateWarnings(before.spec, request.spec ?? before.spec)])
+    context.terminal.writeError(`Warning: ${warning}\n`);
   context.terminal.writeOut(`${reference}\n`);
-  await awaitUpdate(context, before, request.rollback ? 'rollback' : 'update', waitOptions(flags));
+  await awaitUpdate(context, before, request.rollback ? 'rollback' : 'update', waitOptions(flags), service);
   if (isImageChanged) await warnAboutHiddenVolumes(context, [service], warnings);
 }
 

@@ -13,7 +13,7 @@ import type {
   DesiredStack,
   FileReference as StackFileReference,
 } from '../../../stack/desired/objects.ts';
-import { readComposed, readStack } from '../../../stack/read-stack.ts';
+import { readChecked, readStack } from '../../../stack/read-stack.ts';
 import { formatPosition } from '../../../stack/text/position.ts';
 import type { Context, Terminal } from '../../context.ts';
 import { booleanFlag, type Flags, textFlag, wordFlag } from '../../flag-values.ts';
@@ -249,12 +249,14 @@ function withPlace(thrown: unknown, stack: DesiredStack): unknown {
 
 async function printStack(context: Context, flags: Flags): Promise<void> {
   const request = composeRequest(context, flags);
-  const stack = await readStackFiles(context, (contents) => readComposed(request, contents));
+  const stack = await readStackFiles(context, (contents) => readChecked(request, contents));
   context.terminal.writeOut(formatStack(stack));
 }
 
 export function addConfig(parent: SkepCommand, context: Context): void {
-  const command = parent.command('config').description('Print the merged stack file with variables replaced');
+  const command = parent
+    .command('config')
+    .description('Check a stack file, and print it merged and with variables replaced');
   addFileOptions(command);
   command.action((flags: Flags) => printStack(context, flags));
 }

@@ -1,13 +1,14 @@
 import { createReadStream } from 'node:fs';
-import { resolve } from 'node:path';
+import { basename, resolve } from 'node:path';
 import { SkepError, systemCodeOf } from '../../../lib/errors.ts';
+import { pathExists } from '../../../platform/files.ts';
 import type { ComposeRequest } from '../../../stack/compose/compose-stack.ts';
 import type { Contents, WantedFile } from '../../../stack/compose/sources.ts';
 import type { StackAnswer } from '../../../stack/read-stack.ts';
 import { type Finding, formatFinding } from '../../../stack/text/findings.ts';
 import { formatPosition } from '../../../stack/text/position.ts';
 import type { Context } from '../../context.ts';
-import { type Flags, listFlag } from '../../flag-values.ts';
+import { booleanFlag, type Flags, listFlag } from '../../flag-values.ts';
 import { type SkepCommand, UsageError } from '../../usage.ts';
 import { addListOption } from '../options.ts';
 
@@ -45,6 +46,18 @@ function report(context: Context, findings: readonly Finding[]): void {
   }
 }
 
+/** Warns if Docker Compose would merge an override file into this one. Such files are usually for development. */
+export async function warnOfOverrideFile({ terminal, onWarning }: Context, path: string): Promise<void> {
+  if (!COMPOSE_FILE_NAMES.includes(basename(path))) return;
+  for (const ending of ['yaml', 'yml']) {
+    const override = path.replace(/ya?ml$/, `override.${ending}`);
+    if (!(await pathExists(override))) continue;
+    const text = `${basename(override)} is not used (to merge it, pass both files to skep stack deploy)`;
+    terminal.writeError(`Warning: ${text}\n`);
+    onWarning?.(text);
+  }
+}
+
 export function addFileOptions(command: SkepCommand): void {
   addListOption(
     command,
@@ -73,6 +86,7 @@ export function composeRequest(context: Context, flags: Flags): ComposeRequest {
     ...(environment.HOME === undefined ? {} : { home: environment.HOME }),
     ...(environmentFiles.length === 0 ? {} : { environmentFiles }),
     ...(profiles.length === 0 ? {} : { profiles }),
+    refusesHostAddresses: booleanFlag(flags, 'refusesHostAddresses') === true,
   };
 }
 

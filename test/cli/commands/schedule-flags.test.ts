@@ -78,7 +78,7 @@ describe('the runs of a scheduled job', () => {
     ...sampleService({}),
     spec: create({ schedule: '0 3 * * *', timeZone: 'Europe/Berlin' }),
     runs: {
-      plannedBy: '',
+      plannedBy: '0 3 * * * Europe/Berlin',
       nextAtMs: atMs + 48 * 3_600_000,
       items: [
         { ...run, state: 'failed', exitCode: 3 },

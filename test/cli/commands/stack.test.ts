@@ -38,7 +38,19 @@ describe('skep stack config', () => {
     assert.notEqual(exitCode, 0);
     assert.match(stderr, /services\.a has the unknown key "imagee"/m);
     assert.match(stderr, /^Error: -:3:14: services.b.ports must be a list/m);
-    assert.match(stderr, /^Error: the stack file has 2 errors$/m);
+    assert.match(stderr, /^Error: the stack file has 4 errors$/m);
+  });
+
+  it('refuses what a deploy refuses, but does not need the content of secrets', async () => {
+    const check = (input: string) => runSkep(['stack', 'config', '-c', '-'], { input });
+    for (const keys of ['x-autoscale: {max: 2, cpu: 0.7}', 'x-canary: {steps: 10%, promote: manual.}']) {
+      const { exitCode, stdout } = await check(`services: {a: {image: x, deploy: {${keys}}}}`);
+      assert.deepEqual([exitCode, stdout], [1, ''], keys);
+    }
+    const { exitCode, stderr } = await check(
+      '{services: {a: {image: x, secrets: [s]}}, secrets: {s: {file: /missing}}}',
+    );
+    assert.equal(exitCode, 0, stderr);
   });
 
   it('requires a file', async () => {

@@ -139,12 +139,12 @@ describe('an update by an earlier client', () => {
   it('keeps the settings of a mount that moves in its list, but not of one that is replaced', () => {
     const stored = specNamed('full');
     const known = asKnown('ServiceSpec', stored, 0);
-    const [bind, , volume] = known.task.container.mounts;
+    const [, bind, volume] = known.task.container.mounts;
     assert.ok(bind !== undefined && volume?.kind === 'volume');
     const other = { ...volume, source: 'other' };
     const container = { ...known.task.container, mounts: [other, bind] };
     const { spec } = updated(stored, { ...known, task: { ...known.task, container } }, direct(null));
-    assert.deepEqual(spec.task.container.mounts, [other, stored.task.container.mounts[0]]);
+    assert.deepEqual(spec.task.container.mounts, [other, stored.task.container.mounts[1]]);
   });
 
   it('is refused behind an earlier manager only if it is unclear what the client knows', () => {
@@ -192,6 +192,25 @@ describe('an update by an earlier client', () => {
 });
 
 describe('an update by docker', () => {
+  const sent = (spec: ServiceSpec, changes: object) =>
+    parseServiceUpdate(fieldsOf(JSON.parse(JSON.stringify({ ...serviceSpecJson(spec), ...changes }))), {
+      spec,
+    });
+
+  it('keeps the order that a canary needs if the stack file has none, and names the command for a schedule', () => {
+    assert.equal(sent(specNamed('web'), { UpdateConfig: undefined }).spec.update.order, 'start-first');
+    assert.throws(
+      () => sent(specNamed('job'), { Mode: { Replicated: {} } }),
+      refusal('INVALID_ARGUMENT', /must stay a job/),
+    );
+  });
+
+  it('says that --force starts no run of a scheduled job', () => {
+    const job = specNamed('job');
+    const forced = serviceSpecJson({ ...job, task: { ...job.task, forceUpdate: 1 } });
+    assert.match(sent(job, forced).warnings.join(), /starts no run: use skep service run-now job/);
+  });
+
   it('keeps every setting that it does not change', () => {
     for (const spec of SPECS) {
       const body = JSON.parse(JSON.stringify(serviceSpecJson({ ...spec, labels: { changed: '' } })));

@@ -6,23 +6,28 @@ import type { Task } from '../../../../lib/domain/objects.ts';
 import { service, task } from '../../../manager/api/cluster-samples.ts';
 
 describe('a failed deploy', () => {
-  it('prints the output of a task that failed after the last check', async () => {
-    const output: string[] = [];
-    let tasks: readonly Task[] = [];
-    const control = {
-      listTasks: async () => ({ tasks }),
-      async *logs() {
-        yield { lines: [{ data: Buffer.from('no database\n') }] };
-      },
-    };
-    const terminal = { nowMs: () => 0, writeError: (text: string) => output.push(text) };
-    const context = { terminal, control: () => control } as unknown as Context;
-    const deploy = withOutputOfFailure(context, service('web'), async (check) => {
-      await check('web');
-      tasks = [task('t1', 'web', 'FAILED')];
-      throw new Error('service update rolled back');
+  for (const [kind, lines, expected] of [
+    ['the output', [{ data: Buffer.from('no database\n') }], /^Output of .*\.t1:\n {2}\| no database\n$/],
+    ['the silence', [], /^Output of .*\.t1:\n {2}it printed nothing\n$/],
+  ] as const) {
+    it(`reports ${kind} of a task that failed after the last check`, async () => {
+      const output: string[] = [];
+      let tasks: readonly Task[] = [];
+      const control = {
+        listTasks: async () => ({ tasks }),
+        async *logs() {
+          yield { lines };
+        },
+      };
+      const terminal = { nowMs: () => 0, writeError: (text: string) => output.push(text) };
+      const context = { terminal, control: () => control } as unknown as Context;
+      const deploy = withOutputOfFailure(context, service('web'), async (check) => {
+        await check('web');
+        tasks = [task('t1', 'web', 'FAILED')];
+        throw new Error('service update rolled back');
+      });
+      await assert.rejects(deploy, /rolled back/);
+      assert.match(output.join(''), expected);
     });
-    await assert.rejects(deploy, /rolled back/);
-    assert.match(output.join(''), /^Output of .*\.t1:\n {2}\| no database\n$/);
-  });
+  }
 });

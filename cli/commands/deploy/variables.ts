@@ -1,0 +1,42 @@
+import { resolve } from 'node:path';
+import { readVariables } from '../../../stack/read-stack.ts';
+import type { Context } from '../../context.ts';
+import { type Flags, listFlag } from '../../flag-values.ts';
+import type { BuildSource } from '../builder/build-context.ts';
+import { readStackFiles } from '../stack/read-files.ts';
+
+export const VARIABLES_FILE = '.env';
+
+/** Replaces `--env-file` by `--env` flags. The files follow the same rules as next to a stack file. */
+export async function withVariablesOfFiles(context: Context, flags: Flags): Promise<Flags> {
+  const environmentFiles = listFlag(flags, 'envFile');
+  if (environmentFiles.length === 0) return flags;
+  const request = { environmentFiles, environment: {}, folder: resolve('.') };
+  const variables = await readStackFiles(context, (contents) => readVariables(request, contents));
+  const given = listFlag(flags, 'env');
+  const fromFiles = Object.entries(variables)
+    .filter(([name]) => !given.some((entry) => entry.split('=')[0] === name))
+    .map(([name, value]) => `${name}=${value}`);
+  const { envFile: _, ...others } = flags;
+  return { ...others, env: [...fromFiles, ...given] };
+}
+
+/** Reports whether the Dockerfile copies `.env`, by its name or with the whole folder. */
+export function copiesVariablesFile({
+  dockerfile,
+  isIgnored,
+}: Pick<BuildSource, 'dockerfile' | 'isIgnored'>): boolean {
+  if (isIgnored?.(VARIABLES_FILE) === true) return false;
+  return dockerfile
+    .replaceAll(/\\[ \t]*\n/g, ' ')
+    .split('\n')
+    .some((line) => {
+      const [instruction = '', ...words] = line
+        .trim()
+        .split(/[\s",[\]]+/)
+        .filter((word) => word !== '');
+      if (!/^(?:copy|add)$/i.test(instruction) || words.some((word) => word.startsWith('--from=')))
+        return false;
+      return words.slice(0, -1).some((source) => /^(?:\.?\/)?(?:\.?|\.?\*|\.env\*?)$/.test(source));
+    });
+}

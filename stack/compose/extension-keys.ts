@@ -1,0 +1,55 @@
+import { nearestWord } from '../../lib/text/user-text.ts';
+import { quote } from '../../lib/validation/rule.ts';
+import type { Findings } from '../text/findings.ts';
+import type { Entry } from '../text/tree.ts';
+
+const IN_SERVICE = 'directly below a service, beside image:';
+const IN_DEPLOY = 'directly below deploy: of a service';
+
+/** Where each of Skep's keys belongs. */
+const PLACES: Readonly<Record<string, string>> = {
+  'x-ingress': IN_SERVICE,
+  'x-schedule': IN_SERVICE,
+  'x-before-deploy': IN_SERVICE,
+  'x-after-deploy': IN_SERVICE,
+  'x-sidecars': IN_SERVICE,
+  'x-canary': IN_DEPLOY,
+  'x-blue-green': IN_DEPLOY,
+  'x-autoscale': IN_DEPLOY,
+  'x-backup': 'below a volume in the top-level volumes:',
+  'x-on-change': 'beside source: in the secrets or configs of a service',
+};
+
+function lettersOf(key: string): string {
+  return key
+    .slice('x-'.length)
+    .toLowerCase()
+    .replaceAll(/[-_. ]/g, '');
+}
+
+/** Skep's keys by their letters, and by other words for the same. */
+const MEANINGS: ReadonlyMap<string, string> = new Map([
+  ...Object.keys(PLACES).map((key) => [lettersOf(key), key] as const),
+  ['predeploy', 'x-before-deploy'],
+  ['postdeploy', 'x-after-deploy'],
+  ['autoscaling', 'x-autoscale'],
+]);
+const SPELLINGS = [...MEANINGS.keys()];
+
+/**
+ * Reports an extension that Skep ignores in this place, although it resembles one of Skep's keys. A key that may as
+ * well belong to another tool, or be a block for other parts of the file, only causes a warning.
+ */
+export function checkIgnoredExtension(key: string, entry: Entry, path: string, findings: Findings): void {
+  const isTopLevel = path === '';
+  if (isTopLevel && entry.value.hasAnchor === true) return;
+  const letters = lettersOf(key);
+  const closest = nearestWord(letters, SPELLINGS, 1);
+  const meant = MEANINGS.get(closest ?? nearestWord(letters, SPELLINGS) ?? '');
+  if (meant === undefined) return;
+  const place = `belongs ${PLACES[meant]}`;
+  const help = key === meant ? `it ${place}` : `did you mean ${meant}? It ${place}`;
+  const message = `${isTopLevel ? 'the file' : path} has the key ${quote(key)}, which has no effect there`;
+  if (closest === null || isTopLevel) findings.warn(entry.keyPlace, message, help);
+  else findings.error(entry.keyPlace, message, help);
+}

@@ -1,0 +1,70 @@
+import assert from 'node:assert/strict';
+import { describe, it } from 'node:test';
+import { desired, findingsOf } from './reading.ts';
+
+const web = (keys: string, rest = '') => `services: {web: {image: app, ${keys}}}\n${rest}`;
+
+describe("Skep's keys", () => {
+  for (const [file, help] of [
+    [web('x-canary: [10%]'), /it belongs directly below deploy:/],
+    [web('x-autoscale: {max: 3}'), /it belongs directly below deploy:/],
+    [web('deploy: {update_config: {x-canary: 10%}}'), /it belongs directly below deploy:/],
+    [web('deploy: {x-schedule: "@monthly"}'), /it belongs directly below a service/],
+    [web('deploy: {x-before-deploy: "false"}'), /it belongs directly below a service/],
+    [web('x-sidecars: {side: {image: app, x-ingress: a.test}}'), /it belongs directly below a service/],
+    [web('x-backup: {to: /backups}'), /it belongs below a volume/],
+    [web('secrets: [a]', 'secrets: {a: {content: a, x-on-change: none}}'), /it belongs beside source:/],
+    [web('x-before_deploy: migrate'), /did you mean x-before-deploy\?/],
+    [web('x-pre-deploy: migrate'), /did you mean x-before-deploy\?/],
+    [web('x-postDeploy: tell'), /did you mean x-after-deploy\?/],
+    [web('x-Schedule: "@daily"'), /did you mean x-schedule\?/],
+    [web('x-shedule: "@daily"'), /did you mean x-schedule\?/],
+    [web('x-sidecar: {}'), /did you mean x-sidecars\?/],
+    [web('deploy: {x-bluegreen: true}'), /did you mean x-blue-green\?/],
+    [web('init: true', 'volumes: {data: {x-backups: {to: /b}}}'), /did you mean x-backup\?/],
+    [web('deploy: {x-canary: {steps: 50%, success-rate: 0.99}}'), /expected a percentage such as 99%/],
+    [web('deploy: {x-blue-green: {success-rate: 1}}'), /expected a percentage such as 99%/],
+  ] as const) {
+    it(`are refused in ${file.trim().replace('\n', ' ')}`, () => {
+      assert.equal(desired(file).result, undefined);
+      assert.match(findingsOf(file).join('\n'), help);
+    });
+  }
+
+  for (const [file, warning] of [
+    [web('x-egress: none'), /did you mean x-ingress\?/],
+    [web('init: true', 'x-backup: {to: /b}'), /the file has the key "x-backup"/],
+    [
+      web(
+        'x-sidecars: {side: {image: app, deploy: {x-autoscale: {max: 2, cpu: 50}, resources: {limits: {cpus: 1}}}}}',
+      ),
+      /x-autoscale has no effect/,
+    ],
+    [web('x-before-deploy: ./migrate && ./seed'), /without a shell, so "&&"/],
+    [web('x-after-deploy: "./tell; ./clean"'), /without a shell, so ".\/tell;"/],
+  ] as const) {
+    it(`cause a warning in ${file.trim().replace('\n', ' ')}`, () => {
+      assert.notEqual(desired(file).result, undefined);
+      assert.match(findingsOf(file).join('\n'), warning);
+    });
+  }
+
+  it('leave the keys of other tools, blocks with an anchor, and exact values alone', () => {
+    const keys = `x-schedule: *nightly, x-logging: a, x-backend: b, x-bake: c`;
+    assert.deepEqual(findingsOf(`x-schedule: &nightly {cron: 0 3 * * *}\n${web(keys)}`), []);
+    assert.deepEqual(findingsOf(web(`x-before-deploy: "sh -c 'a && b'"`)), []);
+    for (const rate of ['0', '0.5%', '99.5']) {
+      assert.deepEqual(findingsOf(web(`deploy: {x-canary: {steps: 50%, success-rate: ${rate}}}`)), []);
+    }
+  });
+});
+
+describe('a dollar sign in a file of variables', () => {
+  it('causes one warning if it cuts the value, without a part of the value', () => {
+    const files = { 'stack.yml': web('env_file: .env'), '.env': "A='se$cret'\nB=$A\nPW=se$cret\n" };
+    const [warning = '', ...others] = findingsOf(files);
+    assert.match(warning, /^\.env:3:1: PW: .* not set.*single quotes/);
+    assert.doesNotMatch(warning, /cret/);
+    assert.deepEqual(others, []);
+  });
+});
