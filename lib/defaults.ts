@@ -63,3 +63,6 @@ export const DEFAULT_REPLACE_AFTER_MS = 15_000;
 
 /** A node reports at most this many volumes to the managers. */
 export const MAX_REPORTED_VOLUMES = 1_000;
+
+/** A stored time that is further ahead of the leader's clock comes from a wrong clock, and is corrected. */
+export const MAX_CLOCK_SKEW_MS = 60_000;

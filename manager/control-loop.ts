@@ -7,6 +7,7 @@ import { decideAllocation } from './allocator/allocation.ts';
 import { decideAutoscale } from './orchestrator/autoscale.ts';
 import { decideCertificates } from './orchestrator/certificates.ts';
 import { decideConstraints } from './orchestrator/constraint-enforcer.ts';
+import { decideFutureTimes } from './orchestrator/future-times.ts';
 import { decideGlobal } from './orchestrator/global.ts';
 import { decideJobs } from './orchestrator/jobs.ts';
 import { decideOrphans, decideReaper, decideRevisions } from './orchestrator/reaper.ts';
@@ -44,6 +45,7 @@ export interface Controller {
 
 /** The leader's controllers in the order of orchestrator/README.md: later ones see the decisions of earlier ones. */
 export const CONTROLLERS: readonly Controller[] = [
+  { name: 'future-times', decide: decideFutureTimes },
   { name: 'orphans', decide: decideOrphans },
   { name: 'volumes', decide: decideVolumes },
   { name: 'holds', decide: decideHolds },

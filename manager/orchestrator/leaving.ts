@@ -18,7 +18,7 @@ import type { StoreView } from '../store/store.ts';
 import type { DependencyCheck } from './dependents.ts';
 import { type Pass, put, type ServicePass, waitsUntil } from './pass.ts';
 import { canStart, isPrepared, startsBeside } from './rollout/succession.ts';
-import { isRunning, type Slot, shutDown } from './slots.ts';
+import { createdAtMsOf, isRunning, type Slot, shutDown } from './slots.ts';
 
 /**
  * Why a running task must move: its node is drained or no longer satisfies a constraint, its volume moves to another
@@ -205,7 +205,7 @@ function shouldStopNow(
   if (isReady) return true;
   const isUnplaced = !hasReached(successor.status.state, 'ASSIGNED') && successor.status.error !== undefined;
   if (isUnplaced && !mayFindNodeSoon({ pass, view, context, service }, successor)) return true;
-  return !waitsUntil({ pass, context }, successor.createdAtMs + MAX_DRAIN_WAIT_MS);
+  return !waitsUntil({ pass, context }, createdAtMsOf(successor) + MAX_DRAIN_WAIT_MS);
 }
 
 /** The time that the scheduler gets to use a node that has returned. */
@@ -269,7 +269,7 @@ export function isPaced({ spec: { minAvailable, update } }: Service): boolean {
 export function startingTasks(scope: ServicePass): readonly Task[] {
   const tasks = scope.view.tasksOfService(scope.service.id);
   return tasks.filter(
-    (task) => isStartingSoon(task) && waitsUntil(scope, task.createdAtMs + MAX_DRAIN_WAIT_MS),
+    (task) => isStartingSoon(task) && waitsUntil(scope, createdAtMsOf(task) + MAX_DRAIN_WAIT_MS),
   );
 }
 

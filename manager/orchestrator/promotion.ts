@@ -1,7 +1,7 @@
 import { isWanted, type PortConfig, type Task } from '../../lib/domain/objects.ts';
 import type { StoreView } from '../store/store.ts';
 import { isStopAwaited } from './absent-nodes.ts';
-import { hasStopped, type Slot } from './slots.ts';
+import { createdAtMsOf, hasStopped, type Slot } from './slots.ts';
 
 /** How long a new task waits for its predecessor beyond the drain and grace periods (swarmkit `restart.go`). */
 export const MAX_STOP_WAIT_MS = 60_000;
@@ -23,9 +23,9 @@ export function firstDesiredState(view: StoreView, tasks: readonly Task[]): 'REA
 
 /** Returns when a task at READY may run: after its start delay, and once its predecessors stop or time out. */
 export function promotionAtMs(view: StoreView, slot: Slot, waiting: Task): number {
-  const notBeforeMs = waiting.startNotBeforeMs ?? waiting.createdAtMs;
+  const notBeforeMs = waiting.startNotBeforeMs ?? createdAtMsOf(waiting);
   const waits = stoppingTasks(view, slot.all).map((task) =>
-    stopDeadlineMs({ ...task, updatedAtMs: Math.max(waiting.createdAtMs, task.updatedAtMs) }),
+    stopDeadlineMs({ ...task, updatedAtMs: Math.max(createdAtMsOf(waiting), task.updatedAtMs) }),
   );
   return Math.max(notBeforeMs, ...waits);
 }

@@ -35,6 +35,11 @@ export function hasStopped(task: Task): boolean {
   return isTerminal(task.status.state) || (!isWanted(task) && !hasReached(task.status.state, 'ASSIGNED'));
 }
 
+/** Returns when the task was created, or a later time if the clock was ahead then (future-times.ts). */
+export function createdAtMsOf({ createdAtMs, updatedAtMs }: Task): number {
+  return Math.min(createdAtMs, updatedAtMs || createdAtMs);
+}
+
 export function shutDown(task: Task): Task {
   return { ...task, desiredState: 'SHUTDOWN' };
 }
@@ -134,7 +139,7 @@ export function createTask(request: NewTask, context: DecisionContext): Task {
 const QUICK_FAILURE_MS = 10_000;
 
 /** The limit of the back-off in a crash loop, unless the policy's own delay is longer. */
-const MAX_BACK_OFF_MS = 60_000;
+export const MAX_BACK_OFF_MS = 60_000;
 
 const NO_HISTORY: RestartHistory = { count: 0, quickFailures: 0, recentAtMs: [] };
 

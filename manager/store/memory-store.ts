@@ -1,3 +1,4 @@
+import { MAX_CLOCK_SKEW_MS } from '../../lib/defaults.ts';
 import type { Change } from '../../lib/domain/objects.ts';
 import { assert, describeError, ensureError, SkepError } from '../../lib/errors.ts';
 import type { Log } from '../../lib/seams.ts';
@@ -77,12 +78,13 @@ export function createStore(options: StoreOptions): ReplicatedStore {
   let waiting: PendingEntry[] = [];
   let flushIsScheduled = false;
   let isClosed = false;
-  /** Times in the store never decrease, even if a clock is set back or the leader changes. */
+  /** Times in the store only decrease if a clock is set back by more than MAX_CLOCK_SKEW_MS. */
   let latestTimeMs = 0;
   const listeners = new Set<Parameters<Store['watch']>[0]>();
 
   const entryTimeMs = (): number => {
-    latestTimeMs = Math.max(latestTimeMs, nowMs());
+    const clockMs = nowMs();
+    if (clockMs > latestTimeMs || clockMs < latestTimeMs - MAX_CLOCK_SKEW_MS) latestTimeMs = clockMs;
     return latestTimeMs;
   };
 

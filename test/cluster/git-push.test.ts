@@ -126,6 +126,20 @@ describe('git push to a node', { skip }, () => {
     assert.doesNotMatch(stdout, /skep-(?:checkout|index)/);
   });
 
+  it('takes back a version whose migration fails, and names commits in the history', async () => {
+    const migration = "sh -c '! grep -q broken /note'";
+    await requireSkep(cluster, 'h1', 'service', 'update', '--detach', '--before-deploy', migration, 'shop');
+    const { spec } = await serviceOf(cluster, 'shop');
+    await commit({ Dockerfile: DOCKERFILE, note: 'broken' });
+    const { exitCode, stderr } = await push(['skep', 'main']);
+    assert.equal(exitCode, 1);
+    assert.match(stderr, /^remote: Service shop returns to its previous version/m);
+    assert.deepEqual((await serviceOf(cluster, 'shop')).spec, spec);
+    const head = await requireCommand(['git', '-C', folder, 'rev-parse', '--short=7', 'main']);
+    const history = await requireSkep(cluster, 'h1', 'service', 'history', 'shop');
+    assert.match(history, new RegExp(`commit ${head.trim()} on h1 .*failed`));
+  });
+
   it('deploys a stack file, but refuses mounts of the repository', async () => {
     const stack = join(cluster.folder, 'stack');
     await requireCommand(['git', 'init', '--quiet', '--initial-branch=main', stack]);

@@ -194,6 +194,30 @@ describe('a stack that follows a Git repository', { skip }, () => {
     assert.equal((await add()).exitCode, 0);
   });
 
+  it('reports warnings and a failed migration, which --self-heal does not repeat', async () => {
+    await push({ 'compose.yaml': `services:\n${WEB}    x-before-deploy: "false"\n`, '.env': '\n' });
+    await untilListed(
+      '{{.State}} {{.Message}}',
+      /^Failed commit \w{7} failed: service shop_web: .*exit code 1/m,
+    );
+    const job = async () => (await serviceOf(cluster, 'shop_web')).deployment?.result?.endedAtMs;
+    const endedAtMs = await job();
+    // A change of the settings makes the leader check the repository at once.
+    const { exitCode, stderr } = await add('--self-heal');
+    assert.equal(exitCode, 1);
+    assert.match(stderr, /^Warning: stack shop: deploy\/compose.yaml:4:\d+: .*MODE/m);
+    assert.equal(await job(), endedAtMs);
+    assert.match(
+      await requireSkep(cluster, 'h1', 'service', 'history', 'shop_web'),
+      /commit [0-9a-f]{7} on h\d/,
+    );
+    assert.notEqual((await skep(cluster, 'h1', 'gitops', 'sync', 'shop')).exitCode, 0);
+    assert.notEqual(await job(), endedAtMs);
+    const commit = await push({ 'compose.yaml': `services:\n${WEB}`, '.env': 'MODE=five\n' });
+    assert.equal((await add()).exitCode, 0);
+    await untilListed('{{.Commit}} {{.State}} {{.Warnings}}.', new RegExp(`^${commit} Synced \\.$`, 'm'));
+  });
+
   it('completes a deployment that was interrupted by the loss of the leader', async () => {
     const [killed, commit] = [await leader(), await push({ 'compose.yaml': `services:\n${WEB}${BUILT}` })];
     const log = hostPaths(cluster.name, killed).log;

@@ -172,7 +172,8 @@ export function startRepositoryLoop(options: RepositoryLoopOptions): RepositoryL
   const checkOf = (repository: Repository): readonly Job[] => {
     const { id, spec } = repository;
     const last = lastChecks.get(id);
-    const isSame = last !== undefined && isSameData(last.spec, spec);
+    // After the clock was set back, the last check lies in the future.
+    const isSame = last !== undefined && last.atMs <= clock.nowMs() && isSameData(last.spec, spec);
     const regularMs = nextCheckMs(repository, isSame ? last.atMs : undefined);
     if (regularMs === undefined) return [];
     const requestedAtMs = requested.has(id) ? (last?.atMs ?? 0) + MIN_PAUSE_MS : regularMs;

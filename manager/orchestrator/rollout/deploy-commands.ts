@@ -38,7 +38,7 @@ import {
   toDecision,
   wakeAt,
 } from '../pass.ts';
-import { isRunning } from '../slots.ts';
+import { createdAtMsOf, isRunning } from '../slots.ts';
 import { isPaused, isUpdating } from './update-progress.ts';
 
 /** The time limit for the start of a command, unless the update policy sets another one. */
@@ -224,7 +224,7 @@ function outcomeOf(
   }
   const isStarted = task.runningSinceMs !== undefined;
   const limitMs = isStarted ? timeoutMs : (service.spec.update.deadlineMs ?? DEFAULT_START_TIMEOUT_MS);
-  const untilMs = (task.runningSinceMs ?? task.createdAtMs) + limitMs;
+  const untilMs = (task.runningSinceMs ?? createdAtMsOf(task)) + limitMs;
   if (nowMs < untilMs) wakeAt(pass, untilMs);
   else if (isStarted) return { problem: `it ran for more than ${formatDuration(limitMs)}` };
   else if (limitMs > 0) return { problem: `it did not start within ${formatDuration(limitMs)}: ${message}` };

@@ -10,7 +10,7 @@ import {
 import { taskPlace } from '../../../lib/identifiers.ts';
 import { endedByItself, mayRestart } from '../../../lib/services/restart-rule.ts';
 import type { OutdatedCheck } from '../../store/core/outdated.ts';
-import { endedWithin, groupSlots, isRunning, type Slot, slotPhase } from '../slots.ts';
+import { createdAtMsOf, endedWithin, groupSlots, isRunning, type Slot, slotPhase } from '../slots.ts';
 
 /**
  * The update state of a slot. `up-to-date`: nothing to do. `outdated`: still to be updated. `changing`: the new task is
@@ -118,7 +118,7 @@ function deadlineOf(service: Service, policy: UpdatePolicy, slot: Slot, awaited:
   const { deadlineMs = DEFAULT_UPDATE_DEADLINE_MS } = policy;
   if (deadlineMs === 0) return undefined;
   const stopMs = slot.tasks.map(({ spec }) => spec.drainMs + spec.container.stopGracePeriodMs);
-  const sinceMs = Math.max(awaited.createdAtMs, service.updateStatus?.startedAtMs ?? 0);
+  const sinceMs = Math.max(createdAtMsOf(awaited), service.updateStatus?.startedAtMs ?? 0);
   return sinceMs + deadlineMs + Math.max(0, ...stopMs);
 }
 

@@ -65,6 +65,15 @@ describe('the time of a log entry', () => {
     assert.ok(timesMs.every((timeMs) => timeMs === 900));
   });
 
+  it('follows a clock that is corrected by more than a minute', async () => {
+    const { clock, timesMs, put } = openStore();
+    clock.nowMs = 90_000;
+    await put('a');
+    clock.nowMs = 100;
+    await put('b');
+    assert.deepEqual(timesMs, [90_000, 100]);
+  });
+
   it('is not before the time of a restored snapshot', async () => {
     const earlier = openStore();
     earlier.clock.nowMs = 700;

@@ -1,4 +1,9 @@
-import type { FailedUpdate, Repository, RepositoryStatus } from '../../../../lib/domain/objects.ts';
+import type {
+  FailedUpdate,
+  Repository,
+  RepositoryFailure,
+  RepositoryStatus,
+} from '../../../../lib/domain/objects.ts';
 import { isSameData } from '../../../../lib/same-data.ts';
 import { pauseAfterMs } from '../../../../lib/time/timing.ts';
 
@@ -61,6 +66,11 @@ function withState(status: RepositoryStatus, state: State, nowMs: number): Repos
   return { ...status, ...state, sinceMs: isSameState ? status.sinceMs : nowMs };
 }
 
+/** A longer pause than the longest one was stored while the clock was ahead. */
+function isPausing({ retryAtMs }: RepositoryFailure, nowMs: number): boolean {
+  return retryAtMs > nowMs && retryAtMs <= nowMs + RETRIES.longestMs;
+}
+
 function withoutFailure({ failure: _, ...status }: RepositoryStatus): RepositoryStatus {
   return status;
 }
@@ -100,7 +110,7 @@ export function nextStep(repository: Repository, finding: Finding, nowMs: number
       differences,
     });
   }
-  if (failure?.commit === commit && failure.retryAtMs > nowMs) {
+  if (failure?.commit === commit && isPausing(failure, nowMs)) {
     return report({ state: 'failed', message: failure.message, differences });
   }
   if (commit !== status.commit && fingerprint !== status.fingerprint)

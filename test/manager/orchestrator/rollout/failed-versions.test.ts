@@ -245,3 +245,14 @@ describe('a deploy from a repository', () => {
     assert.equal(shop.service().spec.task.container.image, 'app:1');
   });
 });
+
+describe('a canary that began while the clock was ahead', () => {
+  it('goes on when the clock is corrected', () => {
+    const shop = shopWith({ release: { kind: 'canary', steps: [50], pauseMs: 40_000 } });
+    shop.moveClock(86_400_000);
+    shop.update('app:2');
+    shop.moveClock(-86_400_000);
+    for (const _ of [1, 2]) shop.ask(() => ({ changes: [], result: undefined }));
+    assert.deepEqual(shop.running(), ['app:2 pw1']);
+  });
+});

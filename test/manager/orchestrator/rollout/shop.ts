@@ -119,6 +119,9 @@ export function openShop() {
   return {
     view,
     starts,
+    moveClock(byMs: number): void {
+      store.nowMs += byMs;
+    },
     ask,
     service,
     change,
