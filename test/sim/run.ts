@@ -1,5 +1,5 @@
 // Simulates one seed with a complete report, or many seeds: `npm run sim -- [--seed S] [--seeds N] [--steps N |
-// --minutes N] [--nodes N] [--volumes] [--threads N] [--trace]`.
+// --minutes N] [--nodes N] [--volumes | --releases] [--threads N] [--trace]`.
 import { availableParallelism } from 'node:os';
 import { parseArgs } from 'node:util';
 import { describeFailure, describeSeeds, runSeeds } from './seeds.ts';
@@ -16,6 +16,7 @@ const { values } = parseArgs({
     nodes: { type: 'string' },
     threads: { type: 'string' },
     volumes: { type: 'boolean', default: false },
+    releases: { type: 'boolean', default: false },
     trace: { type: 'boolean', default: false },
   },
 });
@@ -33,13 +34,18 @@ const SCOPE = ['steps', 'minutes', 'nodes'] as const;
 
 function scopeOf(): SimulationScope {
   const given = SCOPE.flatMap((name) => (values[name] === undefined ? [] : [[name, numberOf(name, 1)]]));
-  return { steps: DEFAULT_STEPS, volumes: values.volumes, ...Object.fromEntries(given) };
+  return {
+    steps: DEFAULT_STEPS,
+    volumes: values.volumes,
+    releases: values.releases,
+    ...Object.fromEntries(given),
+  };
 }
 
 /** Returns the command that repeats a seed. */
 function commandFor(seed: number): string {
   const scope = SCOPE.flatMap((name) => (values[name] === undefined ? [] : [` --${name} ${values[name]}`]));
-  return `npm run sim --${values.volumes ? ' --volumes' : ''} --seed ${seed}${scope.join('')}`;
+  return `npm run sim --${values.volumes ? ' --volumes' : ''}${values.releases ? ' --releases' : ''} --seed ${seed}${scope.join('')}`;
 }
 
 async function replay(seed: number): Promise<void> {

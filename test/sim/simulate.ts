@@ -26,6 +26,7 @@ import { firstObjects } from './cluster/objects.ts';
 import { type Operator, startOperator } from './cluster/operator.ts';
 import { startUser, type User } from './cluster/user.ts';
 import { FAULTS, type Faults, startFaults } from './faults.ts';
+import { simulateReleases } from './releases/simulate-releases.ts';
 import { simulateVolumes } from './volumes/simulate-volumes.ts';
 
 /** The size and duration of a simulation. */
@@ -38,6 +39,8 @@ export interface SimulationScope {
   readonly nodes?: number;
   /** Whether this is the scenario with volumes, which has a fixed size. */
   readonly volumes?: boolean;
+  /** Whether this is the scenario with releases, which has a fixed size. */
+  readonly releases?: boolean;
 }
 
 export interface SimulationOptions extends SimulationScope {
@@ -73,6 +76,7 @@ interface World extends Cluster {
  */
 export function simulate(options: SimulationOptions): Promise<SimulationReport> {
   if (options.volumes === true) return simulateVolumes(options);
+  if (options.releases === true) return simulateReleases(options);
   const { seed, nodes = LEAST_NODES, minutes } = options;
   const scale = { size: Math.ceil(nodes / LEAST_NODES), ...(minutes === undefined ? SHORT : LONG) };
   const cluster = createCluster({ ...options, scale, managerCounts: [3, 5] });

@@ -4,7 +4,7 @@ import { createStatusReporter, type StatusReporter } from '../../../agent/sessio
 import { beginStop } from '../../../agent/worker/core/drain-step.ts';
 import { newRecord, observe, type TaskRecord } from '../../../agent/worker/core/task-record.ts';
 import { nextStep, type TaskStep } from '../../../agent/worker/core/task-step.ts';
-import type { TaskState, TaskStatus } from '../../../lib/domain/objects.ts';
+import type { Task, TaskState, TaskStatus } from '../../../lib/domain/objects.ts';
 import type { ServiceLoad } from '../../../proto/messages.ts';
 import { createProcess, isAlive, type SimProcess, WORLD } from '../world/schedule.ts';
 import { connectionTo, type ManagerFacts, NO_INGRESS, NO_KERNEL } from './connection.ts';
@@ -22,6 +22,8 @@ export interface FailureRates {
   failureRate: number;
   /** Share of tasks whose image is missing. */
   rejectionRate: number;
+  /** Is told when a container starts. Returns how it ends; undefined if it runs until it is stopped. */
+  program?: (task: Task) => { readonly afterMs: number; readonly exitCode: number } | undefined;
 }
 
 /** A machine with an agent. Its containers continue when the process of the agent ends. */
@@ -243,7 +245,9 @@ function startContainer(agent: Agent, record: TaskRecord): void {
   const startedAtMs = agent.inputs.clock.nowMs();
   record.container = { id: record.task.id, pid: 1, startedAtMs, exit: null };
   const endsAfterMs = workMs(record.task.spec);
-  if (chance.happens(agent.rates.failureRate)) endLater(agent, record, chance.below(3_000), 1);
+  const end = agent.rates.program?.(record.task);
+  if (end !== undefined) endLater(agent, record, end.afterMs, end.exitCode);
+  else if (chance.happens(agent.rates.failureRate)) endLater(agent, record, chance.below(3_000), 1);
   else if (endsAfterMs !== undefined) endLater(agent, record, endsAfterMs, 0);
 }
 

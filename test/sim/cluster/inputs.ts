@@ -1,4 +1,6 @@
 import type { Clock, Log, Random } from '../../../lib/seams.ts';
+import type { ControlApi } from '../../../manager/api/control-api.ts';
+import type { LeadingDependencies } from '../../../manager/leading.ts';
 import type { Chance } from '../../manager/raft/core/simulation/chance.ts';
 import type { ClusterCheck } from '../checks/cluster-check.ts';
 import type { ConsensusCheck } from '../checks/consensus-check.ts';
@@ -35,6 +37,8 @@ export interface Inputs {
   readonly watchers: ClusterCheck['noteApplied'][];
   /** Returns the managers that agents and clients can ask for the leader. */
   readonly managerNames: () => readonly string[];
+  /** The registry and the git server that a leader asks; absent = they do not answer. */
+  outside?: (api: ControlApi) => Pick<LeadingDependencies, 'resolve' | 'copies'>;
   /** Reports an error, which ends the simulation. */
   readonly fail: (error: Error) => void;
 }

@@ -144,7 +144,7 @@ async function boot(
     readBarrier: async () => void (await member.readIndex()),
     close: member.close,
   };
-  watcher = leadWhenElected(machine.name, replica, inputs);
+  watcher = leadWhenElected(machine.name, replica, running.api, inputs);
 }
 
 function ofReplica({ isLeader, leader, term }: Leadership): ReplicaLeadership {
@@ -154,7 +154,12 @@ function ofReplica({ isLeader, leader, term }: Leadership): ReplicaLeadership {
 const ANSWER_MS = 400;
 const ANSWER_RATE = 0.5;
 
-function leadWhenElected(nodeId: string, replica: Replica, inputs: Inputs): LeadershipWatcher {
+function leadWhenElected(
+  nodeId: string,
+  replica: Replica,
+  api: ControlApi,
+  inputs: Inputs,
+): LeadershipWatcher {
   const { clock, random } = inputs;
   const log: Log = (level, message, fields) => {
     if (message === MISSED_DECISION_MESSAGE) inputs.fail(new Error(`${message} ${JSON.stringify(fields)}`));
@@ -170,6 +175,7 @@ function leadWhenElected(nodeId: string, replica: Replica, inputs: Inputs): Lead
     resolve: unused,
     askAuthority: unused,
     copies: { read: unused, deploy: unused, remove: unused, clear: async () => undefined },
+    ...inputs.outside?.(api),
     // A machine may not respond although its programs are running, and vice versa.
     isMachineAnswering: () =>
       new Promise(

@@ -1,4 +1,5 @@
 import type { PlantedBug } from './planted-bug.ts';
+import { RELEASE_BUGS } from './release-bugs.ts';
 import { VOLUME_BUGS } from './volume-bugs.ts';
 
 const RAFT = 'manager/raft/core/raft';
@@ -88,7 +89,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     name: 'stops a task before its successor has its image',
     replacements: [
       {
-        module: 'manager/orchestrator/handover',
+        module: 'manager/orchestrator/rollout/handover',
         from: '!canStart(context.view.nodes, successor) && !isDeadlocked',
         to: '!isPlanted && !canStart(context.view.nodes, successor) && !isDeadlocked',
       },
@@ -138,4 +139,5 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     ],
   },
   ...VOLUME_BUGS,
+  ...RELEASE_BUGS,
 ];

@@ -14,6 +14,8 @@ export interface PlantedBug {
   readonly hasLyingDisks?: boolean;
   /** The rule of volumes that the bug breaks. Such a bug is looked for in the scenario with volumes. */
   readonly volumeRule?: number;
+  /** The same for the rules of releases, and their scenario. */
+  readonly releaseRule?: number;
   /** The first seed to try, which is known to find the bug. 1 by default. */
   readonly firstSeed?: number;
 }

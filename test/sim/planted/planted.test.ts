@@ -18,11 +18,12 @@ describe('the simulation finds a cluster that', () => {
     }
   });
 
-  for (const { name, volumeRule } of PLANTED_BUGS) {
+  for (const { name, volumeRule, releaseRule } of PLANTED_BUGS) {
     it(name, (t) => {
       const search = searches.get(name);
       assert.ok(search !== undefined && search.seed > 0, search?.message);
-      if (volumeRule !== undefined) assert.match(search.message, new RegExp(`rule ${volumeRule}: `));
+      const rule = volumeRule ?? releaseRule;
+      if (rule !== undefined) assert.match(search.message, new RegExp(`rule ${rule}: `));
       t.diagnostic(search.message);
     });
   }

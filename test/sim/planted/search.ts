@@ -37,7 +37,7 @@ const { DEFAULT_STEPS, simulate } = await import('../simulate.ts');
 Error.stackTraceLimit = 0;
 
 async function search(
-  { name, hasLyingDisks, volumeRule }: PlantedBug,
+  { name, hasLyingDisks, volumeRule, releaseRule }: PlantedBug,
   seeds: readonly number[],
 ): Promise<Search> {
   globalThis.plantedBug = name;
@@ -48,6 +48,7 @@ async function search(
         steps: DEFAULT_STEPS,
         hasLyingDisks: hasLyingDisks === true,
         volumes: volumeRule !== undefined,
+        releases: releaseRule !== undefined,
       });
     } catch (thrown) {
       return { name, seed, message: describeFailure(thrown) };
@@ -65,7 +66,9 @@ for (const bug of bugs) {
     Array.from({ length: MAX_SEEDS }, (_, place) => firstSeed + place),
   );
   console.log(JSON.stringify(result));
-  if (result.seed > 0) (bug.volumeRule === undefined ? found : foundWithVolumes).push(result.seed);
+  // The bugs of releases are found within the seeds that other tests simulate.
+  if (result.seed > 0 && bug.releaseRule === undefined)
+    (bug.volumeRule === undefined ? found : foundWithVolumes).push(result.seed);
 }
 // The other tests already simulate the first seeds without a bug.
 const later = (seeds: readonly number[]) => [...new Set(seeds)].filter((seed) => seed > SEEDS_OF_EACH_RUN);

@@ -1,0 +1,57 @@
+import type { PlantedBug } from './planted-bug.ts';
+
+const SYNC_STEP = 'manager/operations/repositories/core/sync-step';
+
+/** Bugs that bring back a failed version or an old secret. Version 0.3.0 had each of them. */
+export const RELEASE_BUGS: readonly PlantedBug[] = [
+  {
+    name: 'heals a stack with a commit that failed',
+    releaseRule: 1,
+    replacements: [
+      {
+        module: SYNC_STEP,
+        from: 'isAttempted && attempt?.failure',
+        to: '!isPlanted && isAttempted && attempt?.failure',
+      },
+      { module: SYNC_STEP, from: "|| because === 'drift'", to: "|| (because === 'drift' && !isPlanted)" },
+    ],
+  },
+  {
+    name: 'takes back a secret together with an image',
+    releaseRule: 2,
+    replacements: [
+      {
+        module: 'lib/services/file-versions',
+        from: 'if (earlier.container.secrets === undefined',
+        to: 'if (isPlanted || earlier.container.secrets === undefined',
+      },
+      {
+        module: 'manager/orchestrator/rollout/file-versions',
+        from: 'followed === previousSpec || isRotation',
+        to: 'isPlanted || followed === previousSpec || isRotation',
+      },
+    ],
+  },
+  {
+    name: 'rolls back to a version that failed',
+    releaseRule: 1,
+    replacements: [
+      {
+        module: 'manager/api/core/service-rules',
+        from: 'const outcome = previousOutcomeOf(service)',
+        to: "const outcome = isPlanted ? 'ran' : previousOutcomeOf(service)",
+      },
+    ],
+  },
+  {
+    name: 'gives a service without tasks a new version without its canary',
+    releaseRule: 1,
+    replacements: [
+      {
+        module: 'lib/services/previous-version',
+        from: "if (unproven !== 'spec' ||",
+        to: "if (isPlanted || unproven !== 'spec' ||",
+      },
+    ],
+  },
+];
