@@ -1,4 +1,3 @@
-import { readFile } from 'node:fs/promises';
 import { cpus, totalmem } from 'node:os';
 import { join } from 'node:path';
 import type { ContainerNetwork } from '../../agent/executor/executor.ts';
@@ -18,7 +17,6 @@ import { createWorker, type Worker } from '../../agent/worker/worker.ts';
 import { DEFAULT_API_PORT } from '../../lib/defaults.ts';
 import { isTerminal, type NodeDescription, type Task } from '../../lib/domain/objects.ts';
 import { describeError, SkepError } from '../../lib/errors.ts';
-import { hostRoutesOf } from '../../lib/host-check/route-table.ts';
 import { normalArchitecture } from '../../lib/images/platform.ts';
 import { createListeners } from '../../lib/listeners.ts';
 import { nodePorts } from '../../lib/network/ports.ts';
@@ -27,6 +25,7 @@ import { isSidecar } from '../../lib/services/sidecars.ts';
 import { NANO_PER_CPU } from '../../lib/text/units.ts';
 import { runPeriodically } from '../../lib/time/timing.ts';
 import { createImageResolver } from '../../manager/operations/images/registry-answers.ts';
+import { readHostRoutes } from '../../platform/host-facts/host-routes.ts';
 import { pause, untilAborted } from '../../platform/system-clock.ts';
 import { LOG_FORMAT } from '../../proto/log-format.ts';
 import type { ManagerAddress, ServiceLoad, SessionMessage, TaskLoad } from '../../proto/messages.ts';
@@ -421,18 +420,12 @@ async function untilTasksEnded(worker: Worker, clock: Clock): Promise<void> {
 /** How often the host's routes are read. Routes change rarely, and no operation waits for a change. */
 const ROUTE_CHECK_PERIOD_MS = 60_000;
 
-async function readRoutes(): Promise<readonly string[]> {
-  // A kernel without IPv6 has no IPv6 route table.
-  const readTable = (path: string) => readFile(path, 'utf8').catch(() => '');
-  return hostRoutesOf(await readTable('/proc/net/route'), await readTable('/proc/net/ipv6_route'));
-}
-
 /** Polls the subnets that this node reaches without Skep. Resolves once they have been read for the first time. */
 async function followHostRoutes(clock: Clock) {
   const listeners = createListeners<[]>();
-  let current = await readRoutes();
+  let current = await readHostRoutes();
   const stop = runPeriodically(clock, ROUTE_CHECK_PERIOD_MS, async () => {
-    const next = await readRoutes();
+    const next = await readHostRoutes();
     if (next.join() === current.join()) return;
     current = next;
     listeners.call();

@@ -6,6 +6,7 @@ import type { Cluster, NodeAvailability, StoreObject } from '../../lib/domain/ob
 import { describeError, failedPrecondition, hasCode, SkepError } from '../../lib/errors.ts';
 import { newId } from '../../lib/identifiers.ts';
 import { validateClusterSpec } from '../../lib/validation/cluster-spec.ts';
+import { initialRanges } from '../../manager/allocator/initial-networks.ts';
 import { decodeBackup, objectsOfBackup } from '../../manager/backup/backup-decoder.ts';
 import { preparedForRestore } from '../../manager/backup/core/only-manager.ts';
 import { signingRoot, trustedRootsPem } from '../../manager/ca/core/root-rotation.ts';
@@ -13,6 +14,7 @@ import { createRootAuthority } from '../../manager/ca/root-authority.ts';
 import { createKeyRing } from '../../manager/raft/keys/key-ring.ts';
 import { seedMember } from '../../manager/raft/member/member-rescue.ts';
 import { encodeParts } from '../../manager/store/replica.ts';
+import { readHostRoutes } from '../../platform/host-facts/host-routes.ts';
 import { createSerialQueue } from '../../platform/slots.ts';
 import { pause } from '../../platform/system-clock.ts';
 import type {
@@ -102,8 +104,10 @@ async function init(context: MembershipContext, request: SwarmInitRequest): Prom
     dataPathPort,
     managers: [{ nodeId, address: addresses.advertiseAddress }],
   };
+  const ranges = initialRanges(request.spec.defaultAddressPools, await readHostRoutes());
   const { cluster, objects } = firstObjects({
     request,
+    ranges,
     authority,
     clusterId,
     nodeId,
@@ -115,7 +119,8 @@ async function init(context: MembershipContext, request: SwarmInitRequest): Prom
     nowMs,
     random,
   });
-  return becomeFirstManager(context, { state, identity, cluster, objects });
+  const response = await becomeFirstManager(context, { state, identity, cluster, objects });
+  return ranges.areFree ? response : { ...response, hasNoFreeRange: true };
 }
 
 async function join(context: MembershipContext, request: SwarmJoinRequest): Promise<SwarmJoinResponse> {

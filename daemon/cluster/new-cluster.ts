@@ -9,7 +9,7 @@ import type {
 import { newId } from '../../lib/identifiers.ts';
 import { formatBlock6 } from '../../lib/network/ip-address.ts';
 import type { Random } from '../../lib/seams.ts';
-import { initialNetworks, routerSubnetFor } from '../../manager/allocator/initial-networks.ts';
+import { type InitialRanges, initialNetworks } from '../../manager/allocator/initial-networks.ts';
 import { createJoinTokens } from '../../manager/ca/root-authority.ts';
 import type { SwarmInitRequest } from '../../proto/messages.ts';
 
@@ -24,6 +24,7 @@ export interface NewClusterFacts {
   readonly raftAddress: string;
   /** Empty without autolock. */
   readonly unlockKey: string;
+  readonly ranges: InitialRanges;
   readonly certificateExpiresAtMs: number;
   readonly nowMs: number;
   readonly random: Random;
@@ -71,12 +72,12 @@ export function firstObjects(facts: NewClusterFacts): {
     spec,
     rootAuthority: facts.authority,
     joinTokens: createJoinTokens(facts.authority.certificatePem, facts.random),
-    routerSubnet: routerSubnetFor(spec.defaultAddressPools),
+    routerSubnet: facts.ranges.routers,
     lastRaftId: facts.raftId,
     unlockKey: facts.unlockKey,
     storeAddress: facts.request.storeAddress,
   };
   const context = { nowMs: facts.nowMs, newId: () => newId(facts.random) };
-  const networks = initialNetworks(context, spec.defaultAddressPools, pool6);
+  const networks = initialNetworks(context, facts.ranges.ingress, pool6);
   return { cluster, objects: [cluster, ...networks, firstNode(facts)] };
 }

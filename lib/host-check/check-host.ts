@@ -166,6 +166,7 @@ function diskFinding(disk: DiskFacts): Finding {
 
 /** A network of Skep with the subnet of its tasks. */
 interface NamedSubnet {
+  readonly isIngress?: boolean;
   readonly name: string;
   readonly subnet: string;
 }
@@ -194,7 +195,7 @@ function addressFindings(
   networks: readonly NamedSubnet[],
 ): readonly Finding[] {
   const subject = 'addresses';
-  const conflicts = networks.flatMap(({ name, subnet }) => {
+  const conflicts = networks.flatMap(({ name, subnet, isIngress }) => {
     const route = routes.find((candidate) => overlaps(candidate, subnet));
     if (route === undefined) return [];
     const text = `this machine's route to ${route} overlaps the subnet ${subnet} of the network ${name}: one of them is unreachable`;
@@ -202,7 +203,9 @@ function addressFindings(
       warningFinding(
         subject,
         text,
-        `skep network create --subnet OTHER, and move the services of ${name} there`,
+        isIngress === true
+          ? `skep network inspect --format '{{.Problem}}' ${name} shows the next step`
+          : `skep network create OTHER, then for each of its services: skep service update --network-rm ${name} --network-add OTHER SERVICE`,
       ),
     ];
   });

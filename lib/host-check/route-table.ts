@@ -1,9 +1,11 @@
 import {
   blockContaining,
+  blockContains,
   blocksOverlap,
   blocksOverlap6,
   formatBlock,
   formatBlock6,
+  parseAddress,
   parseBlock,
   parseBlock6,
 } from '../network/ip-address.ts';
@@ -60,18 +62,50 @@ function route6(line: string): Route | undefined {
   return { text: formatBlock6(block), prefixLength };
 }
 
+/** The addresses that a machine needs, whatever its routes say. */
+export interface NeededAddresses {
+  readonly own: readonly { readonly link: string; readonly address: string }[];
+  /** The text of resolv.conf, and of the one that lists the servers behind a local resolver. */
+  readonly resolvConf: string;
+}
+
+/** Returns the own addresses, gateways and name servers that only the default route covers, or none. */
+function singleAddresses(
+  table4: string,
+  routes: readonly Route[],
+  { own, resolvConf }: NeededAddresses,
+): readonly Route[] {
+  const gateways = table4.split('\n').flatMap((line) => {
+    const [link = '', , gateway = ''] = line.split(/\s+/);
+    return /^[0-9A-F]{8}$/.test(gateway) && !isIgnored(link) ? parseProcNetNumber(gateway) : [];
+  });
+  const named = [
+    ...own.flatMap(({ link, address }) => (isIgnored(link) ? [] : address)),
+    ...[...resolvConf.matchAll(/^\s*nameserver\s+(\S+)/gm)].map(([, address = '']) => address),
+  ];
+  const covered = [...EXCLUDED, ...routes.flatMap(({ text }) => parseBlock(text) ?? [])];
+  return [...gateways, ...named.flatMap((text) => parseAddress(text) ?? [])]
+    .filter((address) => address !== 0 && !covered.some((block) => blockContains(block, address)))
+    .map((first) => ({ text: formatBlock({ first, prefixLength: 32 }), prefixLength: 32 }));
+}
+
 /**
  * Returns the subnets that a node reaches without Skep, from `/proc/net/route` and `/proc/net/ipv6_route`: without
- * default routes, most specific first, at most {@link MAX_HOST_ROUTES}.
+ * default routes but with the needed addresses behind them, most specific first, at most {@link MAX_HOST_ROUTES}.
  */
-export function hostRoutesOf(table4: string, table6: string): readonly string[] {
+export function hostRoutesOf(
+  table4: string,
+  table6: string,
+  needed: NeededAddresses = { own: [], resolvConf: '' },
+): readonly string[] {
   const mostSpecificFirst = (routes: readonly (Route | undefined)[]): readonly string[] => {
     const lengths = new Map(routes.flatMap((route) => (route ? [[route.text, route.prefixLength]] : [])));
     return [...lengths]
       .sort((left, right) => right[1] - left[1] || (left[0] < right[0] ? -1 : 1))
       .map(([text]) => text);
   };
-  const all4 = mostSpecificFirst(table4.split('\n').map(route4));
+  const routes4 = table4.split('\n').flatMap((line) => route4(line) ?? []);
+  const all4 = mostSpecificFirst([...routes4, ...singleAddresses(table4, routes4, needed)]);
   const all6 = mostSpecificFirst(table6.split('\n').map(route6));
   // Half of the list is for IPv6, or more if there are few IPv4 routes.
   const count6 = Math.min(all6.length, Math.max(MAX_HOST_ROUTES / 2, MAX_HOST_ROUTES - all4.length));

@@ -39,6 +39,7 @@ import {
   putNetwork,
 } from './allocation-pass.ts';
 import { allocateEndpoints } from './endpoint.ts';
+import { parseBlocks } from './free-ranges.ts';
 import {
   type AddressRequest,
   type AssignedAddress,
@@ -47,6 +48,7 @@ import {
   grantAddress,
   releaseGrant,
 } from './grant.ts';
+import { ingressAdvice, keepIngressClear } from './ingress-range.ts';
 import {
   addressSpace,
   chooseSubnet,
@@ -80,6 +82,7 @@ export const decideAllocation: Decide = (view, context, focus) => {
 function allocateForAll(pass: AllocationPass): number | undefined {
   allocateRouterAddresses(pass);
   const wakeAtMs = removeIdleSubnets(pass);
+  keepIngressClear(pass, parseBlocks(externalBlocks(pass.view).map(({ text }) => text)));
   allocateSubnets(pass);
   allocateEndpoints(pass, pass.view.services.keys());
   allocateTasks(pass, pass.view.newTasks.services());
@@ -391,7 +394,7 @@ function recordProblems(pass: AllocationPass): void {
     if (isPassFull(pass)) return;
     const full =
       pass.full.get(network.id) ?? (network.problem === undefined ? undefined : explainIfFull(pass, network));
-    const problems = [pass.problems.get(network.id), full, overlapProblem(blocks, network)];
+    const problems = [pass.problems.get(network.id), full, overlapProblem(pass.view, blocks, network)];
     const problem = problems.filter((text) => text !== undefined).join('; ');
     if (problem === (network.problem ?? '')) continue;
     const { problem: _, ...rest } = network;
@@ -407,6 +410,7 @@ function explainIfFull(pass: AllocationPass, network: Network): string | undefin
 
 /** An address or route that nodes use outside the overlay. */
 interface ExternalBlock {
+  readonly text: string;
   readonly subnet: Subnet;
   /** For example `the route 10.1.0.0/16 of node web1`. */
   readonly name: string;
@@ -420,7 +424,7 @@ function externalBlocks(view: StoreView): readonly ExternalBlock[] {
     const existing = blocks.get(text);
     const subnet = existing === undefined ? parseSubnet(text) : undefined;
     if (existing !== undefined) existing.nodes += 1;
-    else if (subnet !== undefined) blocks.set(text, { subnet, name: name(), nodes: 1 });
+    else if (subnet !== undefined) blocks.set(text, { text, subnet, name: name(), nodes: 1 });
   };
   for (const { id, description } of view.nodes.values()) {
     if (description === undefined) continue;
@@ -435,13 +439,18 @@ function externalBlocks(view: StoreView): readonly ExternalBlock[] {
   return [...blocks.values()];
 }
 
-function overlapProblem(blocks: readonly ExternalBlock[], network: Network): string | undefined {
+function overlapProblem(
+  view: StoreView,
+  blocks: readonly ExternalBlock[],
+  network: Network,
+): string | undefined {
   for (const text of [network.subnet, ...(network.moreSubnets ?? []), network.subnet6 ?? '']) {
     const subnet = parseSubnet(text);
     const other = subnet && blocks.find((block) => subnetsOverlap(block.subnet, subnet));
     if (other === undefined) continue;
     const otherNodes = other.nodes > 1 ? ` and of ${other.nodes - 1} more` : '';
-    return `network ${network.spec.name}: its subnet ${text} overlaps ${other.name}${otherNodes}`;
+    const advice = network.spec.ingress ? `; ${ingressAdvice(view, network, text)}` : '';
+    return `network ${network.spec.name}: its subnet ${text} overlaps ${other.name}${otherNodes}${advice}`;
   }
   return undefined;
 }

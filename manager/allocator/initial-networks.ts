@@ -2,14 +2,9 @@ import { DEFAULT_CLUSTER_SPEC, HOST_NETWORK_NAME, INGRESS_NETWORK_NAME } from '.
 import { newObject } from '../../lib/domain/new-object.ts';
 import type { Network } from '../../lib/domain/objects.ts';
 import { invalidArgument } from '../../lib/errors.ts';
-import {
-  type AddressBlock,
-  blockContaining,
-  blockLast,
-  formatBlock,
-  parseBlock,
-} from '../../lib/network/ip-address.ts';
+import { type AddressBlock, blocksOverlap, formatBlock, parseBlock } from '../../lib/network/ip-address.ts';
 import type { DecisionContext } from '../store/store.ts';
+import { chooseRange, parseBlocks } from './free-ranges.ts';
 
 /** The prefix length of the ingress network and of the router subnet, if the pool is large enough. */
 const LARGE_PREFIX_LENGTH = 16;
@@ -30,27 +25,40 @@ function largePrefixLength(pool: AddressBlock): number {
   return Math.max(LARGE_PREFIX_LENGTH, pool.prefixLength + QUARTER_BITS);
 }
 
-/**
- * Returns the subnet for the router addresses of nodes: the last /16 of the first pool, or the last quarter of a small
- * pool.
- */
-export function routerSubnetFor(pools: readonly string[]): string {
-  const pool = firstPool(pools);
-  return formatBlock(blockContaining(blockLast(pool), largePrefixLength(pool)));
+/** The two subnets that a swarm takes at its start. */
+export interface InitialRanges {
+  readonly routers: string;
+  readonly ingress: string;
+  /** False if the pools leave no room beside the routes of the first node. */
+  readonly areFree: boolean;
+}
+
+/** Returns two /16 of the pools, or two quarters of a small pool, that the first node does not need. */
+export function initialRanges(pools: readonly string[], hostRoutes: readonly string[] = []): InitialRanges {
+  const length = largePrefixLength(firstPool(pools));
+  const blocks = parseBlocks(pools);
+  for (const routes of [parseBlocks(hostRoutes), []]) {
+    const routers = chooseRange(blocks, length, [], routes);
+    const ingress = routers && chooseRange(blocks, length, [routers], routes);
+    if (routers === undefined || ingress === undefined) continue;
+    const areFree = !parseBlocks(hostRoutes).some(
+      (route) => blocksOverlap(route, routers) || blocksOverlap(route, ingress),
+    );
+    return { routers: formatBlock(routers), ingress: formatBlock(ingress), areFree };
+  }
+  throw invalidArgument(`the address pool ${pools[0]} is too small`, { help: 'for example: 10.0.0.0/8' });
 }
 
 /**
- * Returns the two networks of a new cluster. `ingress` gets the first /16 of the first pool, and IPv6 if the cluster
- * has an IPv6 pool. Tasks on `host` use the network of their node.
+ * Returns the two networks of a new cluster. `ingress` has IPv6 if the cluster has an IPv6 pool. Tasks on `host` use the
+ * network of their node.
  */
 export function initialNetworks(
   context: DecisionContext,
-  pools: readonly string[] = DEFAULT_CLUSTER_SPEC.defaultAddressPools,
+  subnet = initialRanges(DEFAULT_CLUSTER_SPEC.defaultAddressPools).ingress,
   pool6?: string,
 ): readonly Network[] {
-  const pool = firstPool(pools);
   const common = { labels: {}, internal: false, attachable: false };
-  const subnet = formatBlock(blockContaining(pool.first, largePrefixLength(pool)));
   return [
     {
       kind: 'network',

@@ -15,6 +15,7 @@ import {
   type UsableAddresses,
 } from '../../lib/network/ip-address.ts';
 import type { StoreView } from '../store/store.ts';
+import { parseBlocks, surroundings } from './free-ranges.ts';
 
 /*
  * The first half of this file finds free subnets for networks, and the second half free addresses in a subnet.
@@ -46,6 +47,8 @@ export interface SubnetTable {
   readonly spans: Span[];
   /** `spans` and the routes of the nodes, which automatic subnets avoid if possible. */
   readonly spansWithRoutes: Span[];
+  /** `spans` and the private networks around those routes, which they avoid first. */
+  readonly spansWithSurroundings: Span[];
   /** The same for IPv6. To fit in a `number`, these spans are in units of /64, counted from the start of `pool6`. */
   readonly spans6: Span[];
   readonly spansWithRoutes6: Span[];
@@ -73,6 +76,7 @@ export function takeSubnet(table: SubnetTable, text: string, user: string): void
     table.used.push({ block, user });
     insertSpan(table.spans, spanOf(block));
     insertSpan(table.spansWithRoutes, spanOf(block));
+    insertSpan(table.spansWithSurroundings, spanOf(block));
     return;
   }
   const block6 = parseBlock6(text);
@@ -128,6 +132,7 @@ export function subnetTable(view: StoreView, cluster: Cluster, waiting: readonly
     used6,
     spans,
     spansWithRoutes: [...spans, ...routeSpans].sort(byFirst),
+    spansWithSurroundings: [...spans, ...surroundings(parseBlocks(routes)).map(spanOf)].sort(byFirst),
     spans6,
     spansWithRoutes6: [...spans6, ...routeSpans6].sort(byFirst),
     pool6,
@@ -137,7 +142,7 @@ export function subnetTable(view: StoreView, cluster: Cluster, waiting: readonly
 /** Returns the next free subnet in the IPv4 pools. It does not overlap routes of the nodes if that is possible. */
 export function nextSubnet(cluster: Cluster, table: SubnetTable): SubnetChoice {
   const { defaultAddressPools: pools, defaultAddressPoolMaskLength: length } = cluster.spec;
-  for (const spans of [table.spansWithRoutes, table.spans]) {
+  for (const spans of [table.spansWithSurroundings, table.spansWithRoutes, table.spans]) {
     for (const text of pools) {
       const pool = parseBlock(text);
       if (pool === undefined || length < pool.prefixLength) continue;

@@ -16,10 +16,10 @@ import {
   networkdKeepsRules,
   networkManagerIgnoresTasks,
 } from '../../lib/host-check/machine-texts.ts';
-import { hostRoutesOf } from '../../lib/host-check/route-table.ts';
 import { type ChosenPorts, nodePorts } from '../../lib/network/ports.ts';
 import { isInstalled, type ProgramResult, runUntilExit } from '../run-program.ts';
 import { readDiskFacts } from './disk-facts.ts';
+import { readHostRoutes } from './host-routes.ts';
 import { readPids, readPortHolders } from './port-holders.ts';
 import { readAppArmor, readSelinux } from './security-facts.ts';
 import { textOrNull } from './text-or-null.ts';
@@ -90,8 +90,6 @@ export async function readOtherPrograms(): Promise<OtherProgramFacts> {
 }
 
 export async function readHostFacts(dataRoot: string, ports: ChosenPorts): Promise<HostFacts> {
-  const routes4 = (await textOrNull('/proc/net/route')) ?? '';
-  const routes6 = (await textOrNull('/proc/net/ipv6_route')) ?? '';
   return {
     isRoot: process.getuid?.() === 0,
     kernel: await readKernelFacts(),
@@ -106,7 +104,7 @@ export async function readHostFacts(dataRoot: string, ports: ChosenPorts): Promi
     haproxyVersion: await readHaproxyVersion(),
     hasRsync: await isInstalled('rsync'),
     hasRestic: await isInstalled('restic'),
-    routes: hostRoutesOf(routes4, routes6),
+    routes: await readHostRoutes(),
   };
 }
 

@@ -128,6 +128,12 @@ async function init(context: Context, flags: Flags): Promise<void> {
     `Swarm initialized: current node (${answer.nodeId}) is now a manager.\n\n${firstManagerText(answer)}`,
   );
   if (forceNewCluster) context.terminal.writeError(OLD_MANAGERS_WARNING);
+  if (answer.hasNoFreeRange === true) {
+    context.terminal.writeError(
+      `Warning: this machine has routes to ${request.spec.defaultAddressPools.join(', ')}, from which the swarm takes its addresses, so some of them become unreachable. ` +
+        "To use another range, run 'skep swarm leave --force', then 'skep swarm init --default-addr-pool 172.16.0.0/16'.\n",
+    );
+  }
 }
 
 export function addClusterOptions(command: SkepCommand): void {

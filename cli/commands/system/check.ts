@@ -39,8 +39,8 @@ async function fetchNetworks(context: Context): Promise<Pick<SwarmFacts, 'pools'
       context.control().getCluster({}, settings),
       context.control().listNetworks({}, settings),
     ]);
-    const named = networks.flatMap(({ spec: { name }, subnet, moreSubnets = [] }) =>
-      [subnet, ...moreSubnets].filter(Boolean).map((each) => ({ name, subnet: each })),
+    const named = networks.flatMap(({ spec: { name, ingress }, subnet, moreSubnets = [] }) =>
+      [subnet, ...moreSubnets].filter(Boolean).map((each) => ({ name, subnet: each, isIngress: ingress })),
     );
     return { pools: spec.defaultAddressPools, networks: named };
   } catch {

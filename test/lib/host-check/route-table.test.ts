@@ -24,6 +24,24 @@ describe('hostRoutesOf', () => {
     assert.deepEqual(hostRoutesOf(table, ''), ['192.168.1.7/32', '192.168.1.0/24', '172.16.0.0/12']);
   });
 
+  it('adds the gateways, own addresses and name servers that only the default route covers', () => {
+    const byGateway = row('eth0', '00000000', '00000000', '0003').replace(
+      '\t00000000\t0003',
+      '\t01011FAC\t0003',
+    );
+    const own = [
+      { link: 'eth0', address: '10.0.1.5' },
+      { link: 'eth1', address: '10.9.0.7' },
+      { link: 'skep0', address: '10.255.0.2' },
+    ];
+    const resolvConf =
+      'nameserver 127.0.0.53\r\n# nameserver 10.7.7.7\r\nnameserver\t10.0.0.2\r\nnameserver ::1';
+    assert.deepEqual(
+      hostRoutesOf(HEAD + byGateway + row('eth0', '0001000A', '00FFFFFF'), '', { own, resolvConf }),
+      ['10.0.0.2/32', '10.9.0.7/32', '172.31.1.1/32', '10.0.1.0/24'],
+    );
+  });
+
   it('excludes default routes, those of Skep, unreachable ones, and reserved addresses', () => {
     const table =
       HEAD +

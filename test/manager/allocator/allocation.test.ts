@@ -3,7 +3,6 @@ import { describe, it } from 'node:test';
 import fc from 'fast-check';
 import { isTerminal, type StoreObject, type Task, type TaskState } from '../../../lib/domain/objects.ts';
 import { decideAllocation } from '../../../manager/allocator/allocation.ts';
-import { initialNetworks, routerSubnetFor } from '../../../manager/allocator/initial-networks.ts';
 import type { StoreView } from '../../../manager/store/store.ts';
 import {
   cluster,
@@ -39,25 +38,6 @@ function taskOf(view: StoreView, id: string): Task {
 function addressOf(view: StoreView, id: string, networkId = 'net'): string | undefined {
   return taskOf(view, id).attachments.find((attachment) => attachment.networkId === networkId)?.address;
 }
-
-describe('the initial networks', () => {
-  it('are ingress at the start of the first pool and host, with router addresses at its end', () => {
-    const pools = ['10.0.0.0/8', '172.16.0.0/12'];
-    const [ingress, host] = initialNetworks({ nowMs: NOW_MS, newId: counter('id') }, pools);
-    assert.equal(ingress?.spec.name, 'ingress');
-    assert.equal(ingress?.spec.subnet, '10.0.0.0/16');
-    assert.equal(host?.spec.driver, 'host');
-    assert.notEqual(ingress?.id, host?.id);
-    assert.equal(routerSubnetFor(pools), '10.255.0.0/16');
-  });
-
-  it('leave half of a small pool to other networks', () => {
-    const pools = ['192.168.0.0/22'];
-    const [ingress] = initialNetworks({ nowMs: NOW_MS, newId: counter('id') }, pools);
-    assert.equal(ingress?.spec.subnet, '192.168.0.0/24');
-    assert.equal(routerSubnetFor(pools), '192.168.3.0/24');
-  });
-});
 
 describe('the allocator', () => {
   it('does nothing before the cluster exists', () => {

@@ -23,7 +23,7 @@ describe('the allocator, with IPv6 networks,', () => {
       network('d', { ipv6: true }),
     ]);
     assert.equal(view.networks.get('b')?.subnet6, 'fd12:3456:789a:3::/64');
-    assert.equal(view.networks.get('b')?.subnet, '10.0.1.0/24');
+    assert.equal(view.networks.get('b')?.subnet, '10.1.1.0/24');
     assert.equal(view.networks.get('c')?.subnet6, 'fd12:3456:789a:2::/64');
     assert.equal(view.networks.get('d')?.subnet6, 'fd12:3456:789a:4::/64');
   });

@@ -39,7 +39,7 @@ export function firstObjects(
   const heartbeatPeriodMs = DEFAULT_CLUSTER_SPEC.heartbeatPeriodMs * beat;
   return [
     { ...cluster, spec: { ...cluster.spec, heartbeatPeriodMs } },
-    ...initialNetworks({ nowMs: 0, newId }, DEFAULT_CLUSTER_SPEC.defaultAddressPools, ADDRESS_POOL_6),
+    ...initialNetworks({ nowMs: 0, newId }, undefined, ADDRESS_POOL_6),
     ...agentNames.map(nodeOf),
     ...REGISTER_KEYS.map((key) => registerOf(key, '')),
   ];
