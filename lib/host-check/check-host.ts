@@ -204,7 +204,7 @@ function addressFindings(
         subject,
         text,
         isIngress === true
-          ? `skep network inspect --format '{{.Problem}}' ${name} shows the next step`
+          ? `skep network inspect ${name} shows the next step as "Problem"; a new route takes a minute to get there`
           : `skep network create OTHER, then for each of its services: skep service update --network-rm ${name} --network-add OTHER SERVICE`,
       ),
     ];

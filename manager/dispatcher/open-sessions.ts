@@ -7,7 +7,7 @@ import type { Wakeup } from '../../lib/time/timing.ts';
 import type { ClusterRoots, ManagerAddress } from '../../proto/messages.ts';
 import type { Call } from '../../proto/method.ts';
 import type { Store } from '../store/store.ts';
-import { checkNodes, heartbeatPeriodMs, type Term } from './core/liveness.ts';
+import { beginTerm, checkNodes, DISCONNECTED_AFTER_MS, heartbeatPeriodMs } from './core/liveness.ts';
 import {
   closeSession,
   createSessionTable,
@@ -163,7 +163,8 @@ export function startLivenessCheck(
 ): () => void {
   const { store, clock, log } = options;
   let cancel: () => void = () => undefined;
-  let term: Term = { leaderId: options.nodeId, startedAtMs };
+  let term = beginTerm(store.view(), options.nodeId, startedAtMs);
+  let isOnTime = (): boolean => true;
   const probing = new Set<string>();
 
   const probeSuspect = async (nodeId: string): Promise<void> => {
@@ -171,7 +172,8 @@ export function startLivenessCheck(
     probing.add(nodeId);
     const isAnswering = await probeMachine(sessions, options, nodeId);
     probing.delete(nodeId);
-    if (isAnswering || sessions.stopped !== undefined) return;
+    // If the clock was set meanwhile, the timer has to notice that first.
+    if (isAnswering || sessions.stopped !== undefined || !isOnTime()) return;
     cancel();
     check();
   };
@@ -204,6 +206,7 @@ export function startLivenessCheck(
     const periodMs = heartbeatPeriodMs(store.view());
     const nowMs = clock.nowMs();
     const delayMs = Math.max(1, Math.min(periodMs, (nextAtMs ?? Number.POSITIVE_INFINITY) - nowMs));
+    isOnTime = () => clock.nowMs() >= nowMs && clock.nowMs() <= nowMs + delayMs + periodMs;
     cancel = clock.schedule(delayMs, () => {
       const lateByMs = clock.nowMs() - (nowMs + delayMs);
       if (Math.abs(lateByMs) <= periodMs) return check();
@@ -214,6 +217,6 @@ export function startLivenessCheck(
     });
   };
 
-  schedule(undefined);
+  schedule(startedAtMs + DISCONNECTED_AFTER_MS);
   return () => cancel();
 }

@@ -87,7 +87,8 @@ async function loseHost(cluster: TestCluster, host: string): Promise<string> {
   const [web = [], single = []] = JSON.parse((await client).stdout) as readonly (readonly GapRequest[])[];
   const lastLost = web.findLast(({ outcome }) => outcome !== 'answered');
   const served = single.find(({ sentAtMs, outcome }) => sentAtMs > cutAtMs && outcome === 'answered');
-  assert.ok(lastLost !== undefined && served !== undefined, 'requests fail, and are then answered again');
+  assert.ok(lastLost !== undefined, 'the host got some of the requests');
+  assert.ok(served !== undefined, 'the service with one task is served again');
   await eventually('the other tasks are replaced', async () => {
     const request = { serviceReferences: ['queue', 'database'], nodeReferences: [], desiredRunning: true };
     const { tasks } = await ask(cluster, (call) => call.listTasks(request), witness?.host);

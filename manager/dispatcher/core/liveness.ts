@@ -43,7 +43,14 @@ export interface LivenessDecision {
 /** The leader that checks the nodes. */
 export interface Term {
   readonly leaderId: string;
+  /** Empty if it is unknown. */
+  readonly formerLeaderId: string;
   readonly startedAtMs: number;
+}
+
+export function beginTerm({ nodes }: StoreView, leaderId: string, startedAtMs: number): Term {
+  const former = [...nodes.values()].find(({ manager }) => manager?.leader === true);
+  return { leaderId, formerLeaderId: former?.id ?? '', startedAtMs };
 }
 
 /**
@@ -51,7 +58,7 @@ export interface Term {
  * disconnected, after HEARTBEATS_BEFORE_SILENT periods without a heartbeat, or earlier if its machine does not answer
  * either. It is down when the swarm's `replaceAfterMs` have passed too. A new leader counts that time from its own
  * start, and gives every node LEADER_START_GRACE_MS more for its heartbeats. Once most nodes have a session with it, the
- * others count as disconnected.
+ * others count as disconnected. The former leader does so without that majority, because its loss is the usual cause.
  */
 export function checkNodes(
   view: StoreView,
@@ -91,7 +98,8 @@ export function checkNodes(
       if (hasSession && node.status.state !== 'ready') changes.push(withState(node, 'ready', ''));
       if (node.status.state === 'unknown' && !hasSession && last === undefined) {
         if (nowMs < disconnectedAtMs) nextAtMs = Math.min(nextAtMs, disconnectedAtMs);
-        else if (!hasMostSessions) nextAtMs = Math.min(nextAtMs, nowMs + CHECK_AGAIN_MS);
+        else if (!hasMostSessions && node.id !== term.formerLeaderId)
+          nextAtMs = Math.min(nextAtMs, nowMs + CHECK_AGAIN_MS);
         else changes.push(withState(node, 'disconnected', 'not connected to the new leader yet'));
       }
       continue;

@@ -294,6 +294,24 @@ describe('the state of a node', () => {
 });
 
 describe('a node that does not connect to a new leader', () => {
+  it('is disconnected before the others have connected if it was the leader', async () => {
+    const { dispatcher, store, time } = await startDispatcher();
+    const status = { state: 'ready', message: '', address: '' } as const;
+    const manager = {
+      raftId: 1,
+      address: '',
+      raftAddress: '',
+      leader: true,
+      reachability: 'reachable',
+    } as const;
+    await put(store, nodeObject('n1', { status }), nodeObject('n2', { status, manager }));
+    await dispatcher.start();
+    await time.advance(DISCONNECTED_AFTER_MS);
+    const states = [...store.view().nodes.values()].map((node) => node.status.state);
+    assert.deepEqual(states, ['unknown', 'disconnected']);
+    dispatcher.stop();
+  });
+
   it('is disconnected once most others have connected, and ready when it connects', async () => {
     const { dispatcher, store, time } = await startDispatcher();
     const ready = { state: 'ready', message: '', address: '' } as const;

@@ -34,7 +34,7 @@ async function checkFirstNode({ silentMs, answers = [] }: Facts) {
   const { changes, expired, suspects } = checkNodes(
     store.view(),
     table,
-    { leaderId: 'm1', startedAtMs: 0 },
+    { leaderId: 'm1', formerLeaderId: '', startedAtMs: 0 },
     nowMs,
   );
   assert.equal(changes.length, expired.length);
