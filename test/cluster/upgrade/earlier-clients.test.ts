@@ -18,7 +18,15 @@ import {
   skip,
   type TestCluster,
 } from '../test-cluster.ts';
-import { buildRelease, FIRST_RELEASE, isInHistory, SECOND_RELEASE, THIRD_RELEASE } from './release.ts';
+import { bringUpRelease } from './mixed-cluster.ts';
+import {
+  buildRelease,
+  FIRST_RELEASE,
+  isInHistory,
+  PRESENT,
+  SECOND_RELEASE,
+  THIRD_RELEASE,
+} from './release.ts';
 
 const SPECS = servicesWithEverySetting('hello-web:1', ['/bin/busybox', 'true']);
 const noHistory = (await isInHistory(FIRST_RELEASE))
@@ -194,5 +202,46 @@ describe('the clients of earlier releases', { skip: skip || noHistory }, () => {
       released.filter((name) => !current.has(name)),
       [],
     );
+  });
+});
+
+describe('an earlier client of managers with different versions', { skip: skip || noHistory }, () => {
+  it('loses no setting, whichever of them leads', async () => {
+    const third = await buildRelease(THIRD_RELEASE);
+    const program = join((await buildRelease(SECOND_RELEASE)).root, 'bin', 'skep');
+    const mixed = await bringUpRelease('forward', { managers: 3, workers: 0 }, third);
+    try {
+      const update = (host: string) =>
+        execInHost(mixed.name, host, [
+          program,
+          'service',
+          'update',
+          '--detach',
+          '--label-add',
+          `on=${host}`,
+          'job',
+        ]);
+      const stored = async () => {
+        const { labels, schedule } = (await serviceOf(mixed, 'job')).spec;
+        return [labels.on, schedule?.cron];
+      };
+      const leads = async (host: string) => (await nodeOf(mixed, host)).manager?.leader === true;
+      await mixed.run('h1', 'service', 'create', '--name', 'job', '--schedule', '0 3 29 2 *', 'hello-web:1');
+      const follower = (await leads('h2')) ? 'h3' : 'h2';
+      await mixed.install(follower, PRESENT);
+      assert.equal((await update(follower)).exitCode, 0);
+      assert.deepEqual(await stored(), [follower, '0 3 29 2 *']);
+      await mixed.install(follower === 'h2' ? 'h3' : 'h2', PRESENT);
+      await eventually('an upgraded manager leads', async () => {
+        if ((await leads('h2')) || (await leads('h3'))) return '';
+        await mixed.install('h1', third);
+        return 'h1 leads';
+      });
+      assert.match((await update('h1')).stderr, /would lose schedule.*already upgraded/s);
+      await mixed.run('h1', 'service', 'update', '--detach', '--label-add', 'on=third', 'job');
+      assert.deepEqual(await stored(), ['third', '0 3 29 2 *']);
+    } finally {
+      await mixed.close();
+    }
   });
 });
