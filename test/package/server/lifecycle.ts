@@ -53,9 +53,9 @@ export async function restartMachine(machine: Machine): Promise<void> {
   );
   // The shutdown must not follow a saved cluster.
   const saved = JSON.stringify({ current: 'other', clusters: { other: { servers: ['root@127.0.0.1:1'] } } });
-  await runOn(machine, `mkdir -p /root/.config/skep; echo '${saved}' > /root/.config/skep/clusters.json`);
+  await runOn(machine, `mkdir -p .config/skep; echo '${saved}' > .config/skep/clusters.json`);
   await machine.reboot();
-  await runOn(machine, 'rm -r /root/.config/skep; rmdir --ignore-fail-on-non-empty /root/.config');
+  await runOn(machine, 'rm -r .config/skep; rmdir --ignore-fail-on-non-empty .config');
   await runOn(machine, waitFor(REQUEST));
   await runOn(machine, waitFor(`[ "$(grep --count started ${DATABASE_LOG})" = 2 ]`));
   assert.equal(await runOn(machine, `cat ${DATABASE_LOG}`), 'started\nclean exit\nstarted\n');
