@@ -99,7 +99,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     name: 'updates more tasks at a time than allowed',
     replacements: [
       {
-        module: 'manager/orchestrator/update',
+        module: 'manager/orchestrator/rollout/update',
         from: 'Math.max(0, limit - changing.length - countLateStarts(progress, isOutdated))',
         to: 'isPlanted ? outdated.length : Math.max(0, limit - changing.length - countLateStarts(progress, isOutdated))',
       },
