@@ -38,7 +38,7 @@ import { endedByItself, mayRestart } from '../../../lib/services/restart-rule.ts
 import { replicasOf } from '../../../lib/services/service-mode.ts';
 import { hasWebServer } from '../../store/core/manager-formats.ts';
 import type { OutdatedCheck } from '../../store/core/outdated.ts';
-import { revisionChanges } from '../../store/core/service-revisions.ts';
+import { outcomeOfVersion, revisionChanges } from '../../store/core/service-revisions.ts';
 import { exclusiveVolume } from '../../store/core/volume-places.ts';
 import type { Decide, DecisionContext, StoreView } from '../../store/store.ts';
 import { stoppedByManagers } from '../leaving.ts';
@@ -85,13 +85,14 @@ export function beginRelease(
   service: Service,
   isOutdated: OutdatedCheck,
 ): Service | undefined {
-  const { spec, specVersion, unproven } = service;
+  const { spec, previousSpec = spec, specVersion, unproven } = service;
   const { release: policy, mode } = spec;
   if (policy === undefined || mode.kind !== 'replicated' || mode.replicas === 0) return undefined;
   if (unproven !== 'spec' || !canFallBack(service) || exclusiveVolume(view, spec) !== undefined)
     return undefined;
   // Old tasks that are only starting, or were lost with their node, will serve again.
-  if (view.tasksOfService(service.id).filter(isOutdated).every(hasNeverStarted)) return undefined;
+  const cannotStart = view.tasksOfService(service.id).filter(isOutdated).every(hasNeverStarted);
+  if (cannotStart && outcomeOfVersion(view, service, previousSpec.task) !== 'ran') return undefined;
   const release: Release = {
     state: 'starting',
     sinceMs: nowMs,

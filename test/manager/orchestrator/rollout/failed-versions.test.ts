@@ -149,6 +149,32 @@ describe('a service without tasks', () => {
     assert.deepEqual(outcomes(shop), ['ran', 'pending']);
   });
 
+  it('keeps its canary while no node can run the old version', () => {
+    const shop = shopWith({ ...FROM_ZERO, ...CANARY });
+    const setNodes = (availability: 'active' | 'pause') =>
+      shop.ask(({ nodes }) => ({
+        changes: [...nodes.values()].map((node) => ({
+          kind: 'put',
+          object: { ...node, spec: { ...node.spec, availability } },
+        })),
+        result: undefined,
+      }));
+    shop.scale(0);
+    setNodes('pause');
+    shop.update('app:2');
+    setNodes('active');
+    assert.deepEqual(shop.running(), ['app:1 pw1', 'app:2 pw1']);
+  });
+
+  it('is updated directly if its first version never started', () => {
+    const shop = openShop();
+    const spec = shopSpec(CANARY);
+    const placement = { ...spec.task.placement, constraints: ['node.labels.zone==none'] };
+    shop.create({ ...spec, task: { ...spec.task, placement } });
+    shop.change(() => withImage(spec, 'app:2'));
+    assert.deepEqual([shop.running(), shop.service().release], [['app:2 pw1'], undefined]);
+  });
+
   it('wakes for an update, which rolls back a version that crashes', () => {
     const shop = shopWith(FROM_ZERO, 'rollback');
     shop.scale(0);
