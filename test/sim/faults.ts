@@ -1,3 +1,4 @@
+import { SHORT_GAP_MS } from './checks/gap-check.ts';
 import type { AgentMachine } from './cluster/agent.ts';
 import type { Inputs } from './cluster/inputs.ts';
 import type { ManagerMachine } from './cluster/manager.ts';
@@ -8,6 +9,8 @@ const PAUSE_MS = 600;
 const MAX_DOWN_MS = 5_000;
 const MAX_PAUSE_MS = 4_000;
 const MAX_CUT_MS = 6_000;
+/** Long enough for a node to be down. */
+export const LONG_GAP_MS = 22_000;
 const MAX_STORM_MS = 4_000;
 const MAX_CLOCK_OFFSET_MS = 500;
 
@@ -102,6 +105,34 @@ export function cut(targets: Targets, undo: Undo, side: ReadonlySet<string>): vo
   });
 }
 
+/**
+ * Cuts off a machine completely for this time, even beyond the end of the other faults: the leader's with its node, or
+ * that of a node with running replicas.
+ */
+export function makeGap(targets: Targets<AgentMachine>, durationMs: number): void {
+  const { network, chance, schedule, nodeOfManager } = targets.inputs;
+  const laden = targets.agents.flatMap((agent) =>
+    [...agent.records.values()].flatMap(({ task, container }) =>
+      container?.exit === null && task.slot > 0 ? agent : [],
+    ),
+  );
+  const manager = chance.happens(0.3) ? leader(targets) : undefined;
+  const side =
+    manager === undefined
+      ? [chance.pick(laden.length > 0 ? laden : targets.agents).name]
+      : [manager.name, nodeOfManager?.(manager.raftId) ?? ''];
+  const others = [...targets.managers(), ...targets.agents]
+    .map(({ name }) => name)
+    .filter((name) => !side.includes(name));
+  const links = side.flatMap((inner) =>
+    others.flatMap((outer) => [`${inner}>${outer}`, `${outer}>${inner}`]),
+  );
+  for (const link of links) network.cut.add(link);
+  schedule.after(WORLD, durationMs, 'gap ends', () => {
+    for (const link of links) network.cut.delete(link);
+  });
+}
+
 function slowDown({ inputs }: Targets, undo: Undo, machine: ManagerMachine | undefined): void {
   const process = machine?.running?.process;
   if (process === undefined) return;
@@ -187,6 +218,8 @@ export const FAULTS: readonly Fault<AgentMachine>[] = [
       });
     },
   ],
+  [6, 'short gaps', (targets) => makeGap(targets, targets.inputs.chance.fraction() * SHORT_GAP_MS)],
+  [1, 'long gaps', (targets) => makeGap(targets, LONG_GAP_MS)],
   [2, 'old messages again', ({ replayOld }) => replayOld()],
   [
     2,

@@ -1,6 +1,7 @@
 import assert from 'node:assert/strict';
 import type { TaskRecord } from '../../agent/worker/core/task-record.ts';
 import { newId } from '../../lib/identifiers.ts';
+import { SHORT_GAP_MS } from './checks/gap-check.ts';
 import { findUnfinished } from './checks/recovery.ts';
 import {
   type AgentFacts,
@@ -25,7 +26,7 @@ import { stopManager } from './cluster/manager.ts';
 import { firstObjects } from './cluster/objects.ts';
 import { type Operator, startOperator } from './cluster/operator.ts';
 import { startUser, type User } from './cluster/user.ts';
-import { FAULTS, type Faults, startFaults } from './faults.ts';
+import { FAULTS, type Faults, LONG_GAP_MS, makeGap, startFaults, type Targets } from './faults.ts';
 import { simulateReleases } from './releases/simulate-releases.ts';
 import { simulateVolumes } from './volumes/simulate-volumes.ts';
 
@@ -63,6 +64,8 @@ const CLIENT_COUNT = 5;
 const CALM_MS = 700;
 /** Time for changes by users after the last fault. */
 const BUSY_MS = 4_000;
+/** The share of seeds that end with a gap alone, which no other fault makes longer. */
+const LAST_GAP_RATE = 0.4;
 
 interface World extends Cluster {
   readonly options: SimulationOptions;
@@ -83,6 +86,7 @@ export function simulate(options: SimulationOptions): Promise<SimulationReport> 
   const { inputs, machines, managerOf } = cluster;
   for (const { disk } of machines) disk.isLying = options.hasLyingDisks === true;
   inputs.watchers.push(inputs.clusterCheck.noteApplied);
+  inputs.nodeOfManager = (raftId) => `n${raftId}`;
   const world: World = Object.assign(cluster, {
     options,
     agents: Array.from({ length: nodes }, (_, place) => createAgentMachine(`n${place + 1}`)),
@@ -104,7 +108,7 @@ async function run(world: World): Promise<SimulationReport> {
   const operator = startOperator(inputs, machines, world.initialCount);
   const calmUntilMs = world.schedule.nowMs() + CALM_MS;
   while (world.schedule.nowMs() < calmUntilMs) await step(world);
-  const faults = startFaults(FAULTS, {
+  const targets: Targets<AgentMachine> = {
     inputs,
     managers: present,
     agents,
@@ -113,7 +117,8 @@ async function run(world: World): Promise<SimulationReport> {
     killAgent: (agent, isReboot) => stopAgent(agent, isReboot, inputs),
     startAgent: (agent) => startAgent(agent, world.agentFacts),
     replayOld: world.threads.replayOld,
-  });
+  };
+  const faults = startFaults(FAULTS, targets);
   const lastStep = world.steps + options.steps;
   const untilMs = world.schedule.nowMs() + (options.minutes ?? 0) * 60_000;
   const isOver = (): boolean =>
@@ -128,7 +133,17 @@ async function run(world: World): Promise<SimulationReport> {
   operator.rest();
   clients.rest();
   Object.assign(world.agentFacts.rates, { failureRate: 0, rejectionRate: 0 });
-  await awaitRecovery(world, () => findUnfinished(machines, agents));
+  const recover = () =>
+    awaitRecovery(world, () =>
+      inputs.network.cut.size > 0 ? 'a gap lasts' : findUnfinished(machines, agents),
+    );
+  await recover();
+  if (inputs.chance.happens(LAST_GAP_RATE)) {
+    const isShort = inputs.chance.happens(0.6);
+    if (isShort) inputs.gapCheck.expectNoLoss();
+    makeGap(targets, isShort ? SHORT_GAP_MS : LONG_GAP_MS);
+    await recover();
+  }
   await endServices(world, user);
   clients.checkHistories();
   return reportOf(world, { clients, user, operator, faults });
@@ -175,6 +190,7 @@ function reportOf(world: World, { clients, user, operator, faults }: Participant
       transfers: operator.transfers(),
       requests: user.requests(),
       ...clusterCheck.counts(),
+      ...inputs.gapCheck.counts(),
       ...clients.counts(),
     },
   };

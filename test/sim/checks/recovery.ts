@@ -29,6 +29,8 @@ export function findUnfinished(
     if (node.status.state !== 'ready') return `node ${node.id} is ${node.status.state}`;
     if (node.spec.availability !== 'active') return `node ${node.id} is still ${node.spec.availability}`;
   }
+  const standIn = [...view.tasks.values()].find(({ standsInFor }) => standsInFor !== undefined);
+  if (standIn !== undefined) return `gaps: the stand-in ${standIn.id} is still there`;
   for (const service of view.services.values()) {
     const unfinished = unfinishedService(view, service);
     if (unfinished !== undefined) return unfinished;

@@ -4,6 +4,7 @@ import type { Clock, Log } from '../../../lib/seams.ts';
 import { createChance } from '../../manager/raft/core/simulation/chance.ts';
 import { createClusterCheck } from '../checks/cluster-check.ts';
 import { createConsensusCheck } from '../checks/consensus-check.ts';
+import { createGapCheck } from '../checks/gap-check.ts';
 import type { FaultCounts } from '../faults.ts';
 import type { SimDisk } from '../world/disk.ts';
 import type { Machine } from '../world/file-calls.ts';
@@ -124,6 +125,7 @@ export function createCluster(options: ClusterOptions): Cluster {
     },
     consensusCheck: check,
     clusterCheck: createClusterCheck(fail),
+    gapCheck: createGapCheck(schedule.nowMs, fail),
     watchers: [],
     managerNames: () => machines.filter(({ isRetired }) => !isRetired).map(({ name }) => name),
     fail,

@@ -52,7 +52,11 @@ export function connectionTo(
       inputs.rpc.unary(caller, manager, async () => handle(request), settingsOf(settings));
   const dispatcher = () => requireLeading(manager).dispatcher;
   const call = {
-    leader: unary(async () => leaderOf(manager)),
+    leader: (_request: unknown, settings?: CallSettings) =>
+      inputs.rpc.unary(caller, manager, async () => leaderOf(manager), {
+        ...settingsOf(settings),
+        isFirst: true,
+      }),
     heartbeat: unary((request: { sessionId: string }) => dispatcher().heartbeat(request, identity(never))),
     describe: unary((request: Parameters<ReturnType<typeof dispatcher>['describe']>[0]) =>
       dispatcher().describe(request, identity(never)),

@@ -4,6 +4,7 @@ import type { LeadingDependencies } from '../../../manager/leading.ts';
 import type { Chance } from '../../manager/raft/core/simulation/chance.ts';
 import type { ClusterCheck } from '../checks/cluster-check.ts';
 import type { ConsensusCheck } from '../checks/consensus-check.ts';
+import type { GapCheck } from '../checks/gap-check.ts';
 import type { Network } from '../world/network.ts';
 import type { Rpc } from '../world/rpc.ts';
 import type { Schedule } from '../world/schedule.ts';
@@ -33,6 +34,9 @@ export interface Inputs {
   readonly log: Log;
   readonly consensusCheck: ConsensusCheck;
   readonly clusterCheck: ClusterCheck;
+  readonly gapCheck: GapCheck;
+  /** Returns the node whose agent runs on the machine of a manager; absent = managers have no agents. */
+  nodeOfManager?: (raftId: number) => string;
   /** Each is called whenever a manager applies an entry. */
   readonly watchers: ClusterCheck['noteApplied'][];
   /** Returns the managers that agents and clients can ask for the leader. */

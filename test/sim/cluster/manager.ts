@@ -137,14 +137,15 @@ async function boot(
   });
   running.member = member;
   store.connect(member);
+  const nodeId = inputs.nodeOfManager?.(machine.raftId) ?? machine.name;
   const replica: Replica = {
-    store,
+    store: inputs.gapCheck.observed(store, nodeId),
     leadership: () => ofReplica(member.leadership()),
     onLeadership: listeners.add,
     readBarrier: async () => void (await member.readIndex()),
     close: member.close,
   };
-  watcher = leadWhenElected(machine.name, replica, running.api, inputs);
+  watcher = leadWhenElected(nodeId, replica, running.api, inputs);
 }
 
 function ofReplica({ isLeader, leader, term }: Leadership): ReplicaLeadership {

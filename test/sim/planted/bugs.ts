@@ -1,3 +1,4 @@
+import { GAP_BUGS } from './gap-bugs.ts';
 import type { PlantedBug } from './planted-bug.ts';
 import { RELEASE_BUGS } from './release-bugs.ts';
 import { VOLUME_BUGS } from './volume-bugs.ts';
@@ -138,6 +139,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
       },
     ],
   },
+  ...GAP_BUGS,
   ...VOLUME_BUGS,
   ...RELEASE_BUGS,
 ];

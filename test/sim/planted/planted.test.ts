@@ -4,6 +4,7 @@ import { before, describe, it } from 'node:test';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { PLANTED_BUGS } from './bugs.ts';
+import { GAP_BUGS } from './gap-bugs.ts';
 import type { Search } from './search.ts';
 
 describe('the simulation finds a cluster that', () => {
@@ -24,6 +25,7 @@ describe('the simulation finds a cluster that', () => {
       assert.ok(search !== undefined && search.seed > 0, search?.message);
       const rule = volumeRule ?? releaseRule;
       if (rule !== undefined) assert.match(search.message, new RegExp(`rule ${rule}: `));
+      if (GAP_BUGS.some((bug) => bug.name === name)) assert.match(search.message, /gaps: /);
       t.diagnostic(search.message);
     });
   }

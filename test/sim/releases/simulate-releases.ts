@@ -59,6 +59,7 @@ export function simulateReleases(options: ReleaseScenario): Promise<SimulationRe
     tagged: oracle.addVersion('none'),
   };
   inputs.outside = (api) => serversOf(outside, inputs, oracle, api);
+  inputs.nodeOfManager = (raftId) => `n${raftId}`;
   inputs.watchers.push(oracle.noteApplied);
   return inVirtualTime(world, options.seed, () => run({ world, oracle, outside }, options));
 }
@@ -114,6 +115,6 @@ async function run(
     virtualMs: Math.round(schedule.nowMs()),
     digest: schedule.digest().toString(16).padStart(8, '0'),
     faults: faults.counts(),
-    counts: { leaders: inputs.consensusCheck.leaderCount(), ...oracle.counts },
+    counts: { leaders: inputs.consensusCheck.leaderCount(), ...oracle.counts, ...inputs.gapCheck.counts() },
   };
 }

@@ -31,6 +31,8 @@ import type { VolumeWorld } from './world.ts';
 const SCALE = { size: 1, userPause: 10, faultPause: 10, beat: 3 } as const;
 const MANAGERS = 'managers';
 const NODE_BEAT = 2;
+/** Short enough for many faults to end with a node that is down. */
+const REPLACE_AFTER_MS = 7_000;
 /** Time to start the first services. */
 const CALM_MS = 5_000;
 const DEFAULT_MINUTES = 1;
@@ -66,11 +68,13 @@ export function simulateVolumes(options: VolumeScenario): Promise<SimulationRepo
 /** One node without an agent stands for the managers, which tells the format of the log. */
 function firstObjectsOf({ inputs }: VolumeWorld, names: readonly string[]): readonly StoreObject[] {
   const objects = firstObjects([MANAGERS, ...names], { newId: () => newId(inputs.random), beat: NODE_BEAT });
-  return objects.map((object) =>
-    object.kind === 'node' && object.id === MANAGERS
+  return objects.map((object) => {
+    if (object.kind === 'cluster')
+      return { ...object, spec: { ...object.spec, replaceAfterMs: REPLACE_AFTER_MS } };
+    return object.kind === 'node' && object.id === MANAGERS
       ? { ...object, spec: { ...object.spec, availability: 'drain' }, description: describeNode(MANAGERS) }
-      : object,
-  );
+      : object;
+  });
 }
 
 async function runFor(world: VolumeWorld, durationMs: number): Promise<void> {

@@ -22,6 +22,8 @@ export interface Caller {
 export interface CallSettings {
   readonly timeoutMs?: number | undefined;
   readonly signal?: AbortSignal | undefined;
+  /** Whether the call opens a connection, which the kernel tries again after 1, 3 and 7 s (RFC 6298). */
+  readonly isFirst?: boolean;
 }
 
 /** Requests over connections. Lost messages are noticed, but the result of a request may stay unknown. */
@@ -51,6 +53,7 @@ export interface Rpc {
 }
 
 const DEFAULT_TIMEOUT_MS = 15_000;
+const FIRST_RETRY_MS = 1_000;
 
 interface Listener {
   readonly caller: Caller;
@@ -71,8 +74,10 @@ export function createRpc(schedule: Schedule, network: Network): Rpc {
     new Promise((resolve, reject) => {
       const { signal, timeoutMs = DEFAULT_TIMEOUT_MS } = settings;
       let unlisten = (): unknown => undefined;
+      let cancelRetry = (): void => undefined;
       const settle = (finish: () => void): void => {
         cancelTimeout();
+        cancelRetry();
         signal?.removeEventListener('abort', abort);
         unlisten();
         finish();
@@ -93,12 +98,18 @@ export function createRpc(schedule: Schedule, network: Network): Rpc {
         return;
       }
       unlisten = listen(server, caller, () => settle(() => reject(unreachable(endpoint))));
-      network.sendOrdered({ from: caller.name, to: endpoint.name }, server, () => {
+      const answer = (): void => {
         handle().then(
           (value) => network.sendOrdered(back, caller.process, () => settle(() => resolve(value))),
           (thrown) => network.sendOrdered(back, caller.process, () => settle(() => reject(thrown))),
         );
-      });
+      };
+      const send = (retryMs: number): void => {
+        const isSent = network.sendOrdered({ from: caller.name, to: endpoint.name }, server, answer);
+        if (isSent || settings.isFirst !== true) return;
+        cancelRetry = schedule.after(caller.process, retryMs, 'connect again', () => send(2 * retryMs));
+      };
+      send(FIRST_RETRY_MS);
     });
 
   return {

@@ -1,0 +1,49 @@
+import type { PlantedBug } from './planted-bug.ts';
+
+/** Bugs that break the promises about gaps. */
+export const GAP_BUGS: readonly PlantedBug[] = [
+  {
+    name: 'replaces the tasks of a silent node at once',
+    firstSeed: 2,
+    replacements: [
+      {
+        module: 'manager/orchestrator/absent-nodes',
+        from: 'hasOwnLimit ? isSilent(node)',
+        to: 'hasOwnLimit || isPlanted ? isSilent(node)',
+      },
+    ],
+  },
+  {
+    name: 'counts the node of the leader as lost',
+    firstSeed: 15,
+    replacements: [
+      {
+        module: 'manager/dispatcher/core/liveness',
+        from: 'node.id === term.leaderId',
+        to: 'node.id === term.leaderId && !isPlanted',
+      },
+    ],
+  },
+  {
+    name: 'stops a task that can only run on its node',
+    firstSeed: 5,
+    replacements: [
+      {
+        module: 'manager/orchestrator/absent-nodes',
+        from: '!isUnderway(task) ||',
+        to: 'isPlanted || !isUnderway(task) ||',
+      },
+    ],
+  },
+  {
+    name: 'keeps a stand-in after the return of the node',
+    firstSeed: 8,
+    replacements: [
+      {
+        module: 'manager/orchestrator/stand-ins',
+        from: '&& !isRunning(original)',
+        to: '&& (isPlanted || !isRunning(original))',
+      },
+    ],
+  },
+];
