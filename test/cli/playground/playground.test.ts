@@ -46,6 +46,9 @@ describe('a playground', { skip }, () => {
         .trim()
         .split('\n');
       for (const group of groups) assert.match(group, new RegExp(`/${hostPaths(name, 'h1').cgroup}$`));
+      // This overrides a saved cluster of the user.
+      const daemon = await playground.execInHost(name, 'h1', ['printenv', 'SKEP_HOST']);
+      assert.equal(daemon.stdout, 'unix:///run/skep/skep.sock\n');
       // Container runtimes need access to the cgroups of the machine.
       const mounts = await playground.execInHost(name, 'h1', ['ls', '/sys/fs/cgroup']);
       assert.notEqual(mounts.stdout.trim(), '');
