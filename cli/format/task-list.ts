@@ -1,4 +1,4 @@
-import { isTerminal, isWanted, type Task, type TaskState } from '../../lib/domain/objects.ts';
+import { isTerminal, isWanted, type NodeState, type Task, type TaskState } from '../../lib/domain/objects.ts';
 import { shortId } from '../../lib/identifiers.ts';
 import { imageWithoutDigest } from '../../lib/images/image-reference.ts';
 import { formatPublished } from '../../lib/network/ports.ts';
@@ -14,8 +14,8 @@ export interface TaskRow {
   /** True when a newer task of the same slot is listed before this one. */
   readonly historic: boolean;
   readonly nodeName: string;
-  /** True when the node of the task is down, so that the real state of the task is unknown. */
-  readonly isLost: boolean;
+  /** The state of the node, if it is silent and the task has not ended. */
+  readonly silentState: NodeState | undefined;
 }
 
 export function stateWord(state: TaskState): string {
@@ -34,7 +34,7 @@ function compareText(left: string, right: string): number {
 export function arrangeTasks(
   tasks: readonly Task[],
   nameOfNode: (nodeId: string) => string,
-  isDown: (nodeId: string) => boolean = () => false,
+  silentStateOf: (nodeId: string) => NodeState | undefined = () => undefined,
 ): readonly TaskRow[] {
   const ordered = [...tasks].sort(
     (left, right) =>
@@ -52,17 +52,18 @@ export function arrangeTasks(
       name,
       historic: previous !== undefined && slotName(previous) === name,
       nodeName: nameOfNode(task.nodeId),
-      isLost: !isTerminal(task.status.state) && isDown(task.nodeId),
+      silentState: isTerminal(task.status.state) ? undefined : silentStateOf(task.nodeId),
     };
   });
 }
 
 const MAX_ERROR_LENGTH = 60;
 
-function reasonOf({ task, nodeName, isLost }: TaskRow): string {
+function reasonOf({ task, nodeName, silentState }: TaskRow): string {
   // The managers explain why a task on a node that is down is not replaced.
   const isExplained = isWanted(task) && task.status.error !== undefined;
-  return isLost && !isExplained ? `lost: ${nodeName} is down` : taskReason(task);
+  if (silentState === undefined || isExplained) return taskReason(task);
+  return silentState === 'down' ? `lost: ${nodeName} is down` : `${nodeName} is ${silentState}`;
 }
 
 /** The most reasons that are repeated below a list. */

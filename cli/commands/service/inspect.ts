@@ -1,5 +1,5 @@
 import { serviceJson } from '../../../docker-api/swarm/service-json.ts';
-import { nodeName } from '../../../lib/cluster/nodes.ts';
+import { isSilent, nodeName } from '../../../lib/cluster/nodes.ts';
 import type { Service } from '../../../lib/domain/objects.ts';
 import type { TemplateObject } from '../../../lib/go-template/values.ts';
 import { scheduleSentence } from '../../../lib/schedules/run-text.ts';
@@ -33,11 +33,11 @@ export async function printTasks(
     control.listNodes({}),
   ]);
   const names = new Map(nodes.map((node) => [node.id, nodeName(node)]));
-  const down = new Set(nodes.flatMap(({ id, status }) => (status.state === 'down' ? [id] : [])));
+  const silent = new Map(nodes.filter(isSilent).map(({ id, status }) => [id, status.state]));
   const rows = arrangeTasks(
     tasks,
     (id) => (options.resolve ? (names.get(id) ?? id) : id),
-    (id) => down.has(id),
+    (id) => silent.get(id),
   );
   const matching = filterRows(rows, options.filter ?? [], taskFilters);
   const columns = taskColumns(context.terminal.nowMs(), !options.trunc);

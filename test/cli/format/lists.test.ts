@@ -151,15 +151,20 @@ describe('lists of objects', () => {
     ]);
   });
 
-  it('show tasks on a node that is down as lost', () => {
+  it('show tasks on a node that is down as lost, and name one that is disconnected', () => {
     const tasks = [sampleTask(sampleService(), 1, { nodeId: 'n3', desiredState: 'SHUTDOWN' })];
-    const [row] = arrangeTasks(
-      tasks,
-      () => 'h3',
-      (id) => id === 'n3',
+    const rows = (['down', 'disconnected'] as const).flatMap((state) =>
+      arrangeTasks(
+        tasks,
+        () => 'h3',
+        () => state,
+      ),
     );
     const error = taskColumns(THEN_MS, false).find(({ field }) => field === 'Error');
-    assert.equal(row && error?.cell(row), '"lost: h3 is down"');
+    assert.deepEqual(
+      rows.map((row) => error?.cell(row)),
+      ['"lost: h3 is down"', '"h3 is disconnected"'],
+    );
   });
 
   it('show earlier tasks of a slot below the current one, with errors', () => {

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { ClusterSpec, NetworkSpec, NodeSpec } from '../../../lib/domain/objects.ts';
 import type { ErrorCode } from '../../../lib/errors.ts';
-import { LOG_FORMAT } from '../../../proto/log-format.ts';
+import { FOURTH_FORMAT, LOG_FORMAT, THIRD_FORMAT } from '../../../proto/log-format.ts';
 import { assertRefused, CLUSTER, openApi } from './api-store.ts';
 import { cluster, NOW_MS, network, node, port, service, task, taskSpec } from './cluster-samples.ts';
 
@@ -347,8 +347,20 @@ describe('the cluster', () => {
     assert.equal(store.view().cluster?.rootAuthority.keyPem, 'the private key');
   });
 
+  it('keeps --replace-after for a client that does not know it, and refuses it for an earlier manager', async () => {
+    const manager = (logFormat: number) =>
+      node('m', { spec: { role: 'manager' }, description: { logFormat } });
+    const { api } = await openApi(cluster(), manager(FOURTH_FORMAT));
+    await api.updateCluster(update({ replaceAfterMs: 0 }));
+    assert.equal((await api.updateCluster(update({ taskHistoryLimit: 2 }))).spec.replaceAfterMs, 0);
+    const mixed = await openApi(cluster(), manager(THIRD_FORMAT));
+    const change = () => mixed.api.updateCluster(update({ replaceAfterMs: 0 }));
+    await assertRefused(mixed.store, change, 'FAILED_PRECONDITION', /without support for --replace-after/);
+  });
+
   const refused: readonly (readonly [string, ReturnType<typeof update>, ErrorCode, RegExp])[] = [
     ['an old version', update({}, 99), 'CONFLICT', /cluster: update out of sequence/],
+    ['a wait of two hours', update({ replaceAfterMs: 7_200_000 }), 'INVALID_ARGUMENT', /replace-after/],
     ['a heartbeat of zero', update({ heartbeatPeriodMs: 0 }), 'INVALID_ARGUMENT', /dispatcher-heartbeat/],
     [
       'other address pools',
