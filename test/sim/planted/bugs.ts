@@ -10,7 +10,7 @@ const OLD_TERM = 'message.term !== 0 && message.term < state.term';
 
 /** Bugs that the simulation finds. They are only inserted into modules while these are loaded. */
 export const PLANTED_BUGS: readonly PlantedBug[] = [
-  { name: 'does not sync its disks', firstSeed: 6, replacements: [], hasLyingDisks: true },
+  { name: 'does not sync its disks', firstSeed: 7, replacements: [], hasLyingDisks: true },
   {
     name: 'counts votes of an earlier term',
     firstSeed: 3,
@@ -51,7 +51,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'lets a learner vote',
-    firstSeed: 32,
+    firstSeed: 56,
     replacements: [
       {
         module: TRACKER,
@@ -67,7 +67,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'reads without asking a majority of managers',
-    firstSeed: 292,
+    firstSeed: 335,
     replacements: [
       {
         module: 'manager/raft/core/membership',
@@ -108,7 +108,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'stops more tasks than a disruption budget allows',
-    firstSeed: 4,
+    firstSeed: 6,
     replacements: [
       {
         module: 'lib/services/disruption-budget',
@@ -119,7 +119,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'starts tasks before their dependencies',
-    firstSeed: 3,
+    firstSeed: 4,
     replacements: [
       {
         module: 'manager/orchestrator/dependents',

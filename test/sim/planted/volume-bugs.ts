@@ -19,7 +19,7 @@ export const VOLUME_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'creates an empty volume after its node was removed',
-    firstSeed: 6,
+    firstSeed: 7,
     volumeRule: 2,
     replacements: [
       {
@@ -54,7 +54,7 @@ export const VOLUME_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'restores a backup below the mount of other storage',
-    firstSeed: 36,
+    firstSeed: 81,
     volumeRule: 4,
     replacements: [
       { module: CONTENT, from: 'if (hasStorage(record))', to: 'if (!isPlanted && hasStorage(record))' },
