@@ -230,6 +230,15 @@ function withImpliedSettings(body: Fields, spec: ServiceSpec, current: ServiceSp
   return { ...spec, update: { ...spec.update, order: current.update.order } };
 }
 
+/** Keeps the preferences with a maximum skew, which Docker's clients do not see beside the others. */
+function withBoundsOf({ task: { placement: current } }: ServiceSpec, spec: ServiceSpec): ServiceSpec {
+  const bounds = current.preferences?.bounds;
+  if (bounds === undefined) return spec;
+  const { placement } = spec.task;
+  const preferences = { spread: placement.preferences?.spread ?? [], bounds };
+  return { ...spec, task: { ...spec.task, placement: { ...placement, preferences } } };
+}
+
 /**
  * Parses an update, in which the client sends back the whole specification that it received. Fields that Docker does
  * not have keep their values, and earlier warnings are not repeated. Throws INVALID_ARGUMENT.
@@ -240,7 +249,11 @@ export function parseServiceUpdate(
 ): ParsedService {
   const { spec: wanted, warnings } = parseService(body);
   const shown = parseService(fieldsOf(asWritten(serviceSpecJson(current), form, true)));
-  const merged = withImpliedSettings(body, withChanges(current, shown.spec, wanted), current);
+  const merged = withImpliedSettings(
+    body,
+    withBoundsOf(current, withChanges(current, shown.spec, wanted)),
+    current,
+  );
   const changed = withoutStalePin(merged, current);
   const hasNewCondition = changed.task.restart.condition !== current.task.restart.condition;
   const spec = hasNewCondition ? changed : withScheduledRestart(current, changed);

@@ -29,8 +29,10 @@ function change(current: unknown, shown: unknown, wanted: unknown): unknown {
   if (Array.isArray(current) && Array.isArray(shown) && Array.isArray(wanted)) {
     return current.length === shown.length ? changeList(current, shown, wanted) : wanted;
   }
-  return isRecord(current) && isRecord(shown) && isRecord(wanted)
-    ? changeFields(current, shown, wanted)
+  // If the client saw nothing of an object, it only adds to it.
+  const seen = shown ?? {};
+  return isRecord(current) && isRecord(seen) && isRecord(wanted)
+    ? changeFields(current, seen, wanted)
     : wanted;
 }
 

@@ -169,6 +169,8 @@ interface NamedSubnet {
   readonly isIngress?: boolean;
   readonly name: string;
   readonly subnet: string;
+  /** True for the address of a node in the overlay; `name` is then that of the node. */
+  readonly isNode?: boolean;
 }
 
 const SET_POOL = 'skep swarm init --default-addr-pool SUBNET';
@@ -195,9 +197,15 @@ function addressFindings(
   networks: readonly NamedSubnet[],
 ): readonly Finding[] {
   const subject = 'addresses';
-  const conflicts = networks.flatMap(({ name, subnet, isIngress }) => {
+  const conflicts = networks.flatMap(({ name, subnet, isIngress, isNode }) => {
     const route = routes.find((candidate) => overlaps(candidate, subnet));
     if (route === undefined) return [];
+    if (isNode === true) {
+      const text = `this machine's route to ${route} contains ${subnet}, the address of the node ${name} in the overlay`;
+      return [
+        warningFinding(subject, text, 'give no machine of your network this address: no node could reach it'),
+      ];
+    }
     const text = `this machine's route to ${route} overlaps the subnet ${subnet} of the network ${name}: one of them is unreachable`;
     return [
       warningFinding(

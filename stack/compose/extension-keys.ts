@@ -24,7 +24,8 @@ function lettersOf(key: string): string {
   return key
     .slice('x-'.length)
     .toLowerCase()
-    .replaceAll(/[-_. ]/g, '');
+    .replaceAll(/[-_. ]/g, '')
+    .replace(/^skep/, '');
 }
 
 /** Skep's keys by their letters, and by other words for the same. */
@@ -33,6 +34,23 @@ const MEANINGS: ReadonlyMap<string, string> = new Map([
   ['predeploy', 'x-before-deploy'],
   ['postdeploy', 'x-after-deploy'],
   ['autoscaling', 'x-autoscale'],
+]);
+/** Keys that users take from Skep's flags. Other tools may have the same, so they only cause a warning. */
+const FLAG_KEYS: ReadonlyMap<string, string> = new Map([
+  ...['domain', 'domains'].map((word) => [word, `did you mean x-ingress? It belongs ${IN_SERVICE}`] as const),
+  ['cron', `did you mean x-schedule? It belongs ${IN_SERVICE}`],
+  ...[
+    'image-policy',
+    'min-available',
+    'on-partition',
+    'priority',
+    'rebalance',
+    'affinity',
+    'anti-affinity',
+  ].map(
+    (flag) =>
+      [lettersOf(`x-${flag}`), `stack files have no key for --${flag} of skep service update`] as const,
+  ),
 ]);
 const SPELLINGS = [...MEANINGS.keys()];
 
@@ -46,10 +64,12 @@ export function checkIgnoredExtension(key: string, entry: Entry, path: string, f
   const letters = lettersOf(key);
   const closest = nearestWord(letters, SPELLINGS, 1);
   const meant = MEANINGS.get(closest ?? nearestWord(letters, SPELLINGS) ?? '');
-  if (meant === undefined) return;
+  const message = `${isTopLevel ? 'the file' : path} has the key ${quote(key)}, which has no effect there`;
+  const flagHelp = isTopLevel ? undefined : FLAG_KEYS.get(letters);
+  if (flagHelp !== undefined) findings.warn(entry.keyPlace, message, flagHelp);
+  if (flagHelp !== undefined || meant === undefined) return;
   const place = `belongs ${PLACES[meant]}`;
   const help = key === meant ? `it ${place}` : `did you mean ${meant}? It ${place}`;
-  const message = `${isTopLevel ? 'the file' : path} has the key ${quote(key)}, which has no effect there`;
   if (closest === null || isTopLevel) findings.warn(entry.keyPlace, message, help);
   else findings.error(entry.keyPlace, message, help);
 }

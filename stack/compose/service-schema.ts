@@ -356,6 +356,9 @@ const deployCommandFields = fields({ command, timeout: duration }, { required: [
 
 /** `x-before-deploy` and `x-after-deploy`: a mapping of settings, or only the command. */
 const deployCommand: Schema = schema((value, path, context) => {
+  const words = value.kind === 'mapping' ? value.entries.get('command')?.value : value;
+  if (words?.kind === 'scalar' && words.value === null)
+    return reportWrongType(words, path, 'a command', context);
   if (value.kind === 'mapping') return deployCommandFields.read(value, path, context);
   const read = command.read(value, path, context);
   return read === undefined ? undefined : mapping([['command', read]], value.place);

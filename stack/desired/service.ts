@@ -13,6 +13,7 @@ import { EVERY_ADDRESS } from '../compose/port-schema.ts';
 import {
   type Entry,
   entriesOf,
+  isTrue,
   itemsOf,
   list,
   type Mapping,
@@ -234,6 +235,7 @@ function serviceWithoutSidecars(scope: Scope, name: string, entry: Entry): Desir
     ...joinNetworks(service, name, context),
   ];
   warnOfUnused(service, path, scope);
+  refuseTwoReleases(service, path, scope);
   const references = {
     secrets: fileReferences(scope, 'secrets', service),
     configs: fileReferences(scope, 'configs', service),
@@ -245,6 +247,15 @@ function serviceWithoutSidecars(scope: Scope, name: string, entry: Entry): Desir
   const initial = { ...blank, labels, task: { ...blank.task, container } };
   const spec = buildSpec(initial, steps, keyPlace, scope.findings);
   return spec === undefined || image === undefined ? undefined : { spec, ...references, place: keyPlace };
+}
+
+function refuseTwoReleases(service: Mapping, path: string, { findings }: Scope): void {
+  const steps = textOf(valueAt(service, 'deploy', 'x-canary', 'steps')) ?? '';
+  const blueGreen = valueAt(service, 'deploy', 'x-blue-green', 'on');
+  if (steps === '' || steps === 'none' || blueGreen === undefined || !isTrue(blueGreen)) return;
+  const help =
+    'remove one of them; a later file switches them off with x-canary: none or x-blue-green: false';
+  findings.error(blueGreen.place, `${path}.deploy has both x-canary and x-blue-green`, help);
 }
 
 /**

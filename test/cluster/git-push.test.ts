@@ -140,6 +140,22 @@ describe('git push to a node', { skip }, () => {
     assert.match(history, new RegExp(`commit ${head.trim()} on h1 .*failed`));
   });
 
+  it('takes back all services of a refused commit', async () => {
+    const stack = join(cluster.folder, 'pair');
+    await requireCommand(['git', 'init', '--quiet', '--initial-branch=main', stack]);
+    await client([ssh.client, `root@${ssh.address}`, 'skep git init pair']);
+    const pushVersion = async (version: number) => {
+      const keys = `image: hello-web:1, stop_grace_period: 0s, environment: {V: ${version}}`;
+      const text = `services: {web: {${keys}}, api: {${keys}, x-before-deploy: test ${version} = 1}}`;
+      await commit({ 'compose.yaml': text }, stack);
+      return (await push([`root@${ssh.address}:pair`, 'main'], stack)).exitCode;
+    };
+    assert.deepEqual([await pushVersion(1), await pushVersion(2)], [0, 1]);
+    for (const name of ['pair_web', 'pair_api']) {
+      assert.deepEqual((await serviceOf(cluster, name)).spec.task.container.env, ['V=1']);
+    }
+  });
+
   it('deploys a stack file, but refuses mounts of the repository', async () => {
     const stack = join(cluster.folder, 'stack');
     await requireCommand(['git', 'init', '--quiet', '--initial-branch=main', stack]);

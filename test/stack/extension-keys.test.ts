@@ -19,6 +19,11 @@ describe("Skep's keys", () => {
     [web('x-postDeploy: tell'), /did you mean x-after-deploy\?/],
     [web('x-Schedule: "@daily"'), /did you mean x-schedule\?/],
     [web('x-shedule: "@daily"'), /did you mean x-schedule\?/],
+    [web('x-skep-schedule: "@daily"'), /did you mean x-schedule\?/],
+    [web('x-before-deploy: null'), /remove the key, or add a value/],
+    [web('x-after-deploy: {command: null}'), /remove the key, or add a value/],
+    [web('deploy: {x-canary: [10%], x-blue-green: true}'), /both x-canary and x-blue-green/],
+    [web('deploy: {x-canary: 10%, x-blue-green: {keep: 1m}}'), /both x-canary and x-blue-green/],
     [web('x-sidecar: {}'), /did you mean x-sidecars\?/],
     [web('deploy: {x-bluegreen: true}'), /did you mean x-blue-green\?/],
     [web('init: true', 'volumes: {data: {x-backups: {to: /b}}}'), /did you mean x-backup\?/],
@@ -32,6 +37,8 @@ describe("Skep's keys", () => {
   }
 
   for (const [file, warning] of [
+    [web('x-domains: a.test'), /did you mean x-ingress\?/],
+    [web('deploy: {x-on-partition: keep}'), /no key for --on-partition/],
     [web('x-egress: none'), /did you mean x-ingress\?/],
     [web('init: true', 'x-backup: {to: /b}'), /the file has the key "x-backup"/],
     [
@@ -53,6 +60,10 @@ describe("Skep's keys", () => {
     const keys = `x-schedule: *nightly, x-logging: a, x-backend: b, x-bake: c`;
     assert.deepEqual(findingsOf(`x-schedule: &nightly {cron: 0 3 * * *}\n${web(keys)}`), []);
     assert.deepEqual(findingsOf(web(`x-before-deploy: "sh -c 'a && b'"`)), []);
+    for (const keys of ['x-canary: none, x-blue-green: true', 'x-canary: [10%], x-blue-green: false']) {
+      const { result } = desired(web(`deploy: {${keys}}`));
+      assert.equal(result?.services[0]?.spec.release?.kind, keys.includes('none') ? 'blue-green' : 'canary');
+    }
     for (const rate of ['0', '0.5%', '99.5']) {
       assert.deepEqual(findingsOf(web(`deploy: {x-canary: {steps: 50%, success-rate: ${rate}}}`)), []);
     }

@@ -1,9 +1,10 @@
 import { mkdir, readdir, rm } from 'node:fs/promises';
 import { basename, resolve } from 'node:path';
 import { text } from 'node:stream/consumers';
+import type { Service } from '../../../lib/domain/objects.ts';
 import { describeError, SkepError } from '../../../lib/errors.ts';
-import { canFallBack, pauseReasonOf } from '../../../lib/services/previous-version.ts';
-import { stackOf } from '../../../lib/text/labels.ts';
+import { withStateOf } from '../../../lib/services/autoscale.ts';
+import { isSameButForContents } from '../../../lib/services/file-versions.ts';
 import { runGit, tryGit } from '../../../platform/git.ts';
 import type { Context } from '../../context.ts';
 import type { Flags } from '../../flag-values.ts';
@@ -71,29 +72,40 @@ async function deployCheckout(
   return deployFolder(context, checkout, { name, ...(isNew ? settings : {}) });
 }
 
-/** Runs the deploy of a push. If it fails, git keeps the previous commit, so the updates that it paused are taken back. */
-async function orRollBack(context: Context, name: string, deploy: () => Promise<void>): Promise<void> {
+/** Runs the deploy of a push. If it fails, git keeps the previous commit, so its changes of services are taken back. */
+async function orRollBack(
+  context: Context,
+  commit: string,
+  deploy: (context: Context) => Promise<void>,
+): Promise<void> {
   const control = context.control();
-  const servicesOfPush = async () =>
-    (await control.listServices({})).services.filter(
-      (service) => service.spec.name === name || stackOf(service) === name,
-    );
-  const versions = new Map((await servicesOfPush()).map(({ id, version }) => [id, version]));
+  const before = new Map((await control.listServices({})).services.map(({ id, spec }) => [id, spec]));
+  const changed = new Set<string>();
   try {
-    await deploy();
+    await deploy(withCommit(context, { commit, onChanged: (id) => changed.add(id) }));
   } catch (thrown) {
     // The error of the deploy matters more than one of this request.
-    for (const service of await servicesOfPush().catch(() => [])) {
-      const { id, version, spec } = service;
-      if (version === versions.get(id) || pauseReasonOf(service) === undefined || !canFallBack(service))
+    const { services } = await control.listServices({}).catch(() => ({ services: [] }));
+    for (const service of services.filter(({ id }) => changed.has(id))) {
+      const earlier = before.get(service.id);
+      if (earlier !== undefined && isSameButForContents(withStateOf(service.spec, earlier), service.spec))
         continue;
-      const note = await control.updateService({ reference: id, version, rollback: true }).then(
-        () => 'returns to its previous version',
-        (cause: unknown) => `keeps its paused update: ${describeError(cause)}`,
-      );
-      context.terminal.writeError(`Service ${spec.name} ${note}\n`);
+      const note = earlier === undefined ? 'is new, and stays' : await rollBack(context, service);
+      context.terminal.writeError(`Service ${service.spec.name} ${note}\n`);
     }
     throw thrown;
+  }
+}
+
+/** Returns what became of the service. */
+async function rollBack(context: Context, { id, updateStatus }: Service): Promise<string> {
+  const note = 'returns to its previous version';
+  if (updateStatus?.state.startsWith('rollback') === true) return note;
+  try {
+    await context.control().updateService({ reference: id, version: 0, rollback: true });
+    return note;
+  } catch (thrown) {
+    return `keeps the version of this push: ${describeError(thrown)}`;
   }
 }
 
@@ -124,9 +136,7 @@ async function receive(context: Context): Promise<void> {
       env: { ...env, GIT_INDEX_FILE: index },
     });
     const settings = await readSettings(env);
-    await orRollBack(context, name, () =>
-      deployCheckout(withCommit(context, deployed.after), checkout, name, settings),
-    );
+    await orRollBack(context, deployed.after, (marked) => deployCheckout(marked, checkout, name, settings));
   } finally {
     await clear();
   }

@@ -5,7 +5,7 @@ import { SkepError, systemCodeOf } from '../../../lib/errors.ts';
 import { sidecarsOf } from '../../../lib/services/sidecars.ts';
 import type { DeployStackRequest } from '../../../proto/messages.ts';
 import type { Context } from '../../context.ts';
-import { booleanFlag, type Flags, textFlag } from '../../flag-values.ts';
+import { type Flags, textFlag, wordFlag } from '../../flag-values.ts';
 import type { SkepCommand } from '../../usage.ts';
 import { stackFileIn } from '../deploy/deploy.ts';
 import { withCommit } from '../git/with-commit.ts';
@@ -110,10 +110,14 @@ async function compare(caller: Context, name: string, flags: Flags): Promise<voi
 function deploy(context: Context, name: string, flags: Flags): Promise<void> {
   const repository = {
     fingerprint: textFlag(flags, 'fingerprint') ?? '',
-    isRepeated: booleanFlag(flags, 'repeated') === true,
+    failedVersions: wordFlag(flags, 'failedVersions', ['retry', 'skip', 'refuse']) ?? 'refuse',
   };
   const stackFlags = { ...flags, detach: true, quiet: true, withRegistryAuth: true };
-  return deployStack(withCommit(context, textFlag(flags, 'commit') ?? '', repository), name, stackFlags);
+  return deployStack(
+    withCommit(context, { commit: textFlag(flags, 'commit') ?? '', repository }),
+    name,
+    stackFlags,
+  );
 }
 
 export function addCompare(parent: SkepCommand, context: Context): void {
@@ -124,7 +128,7 @@ export function addCompare(parent: SkepCommand, context: Context): void {
   deployCommand
     .option('--commit <id>', 'The commit')
     .option('--fingerprint <hash>', 'The fingerprint that gitops compare printed')
-    .option('--repeated', 'Refuse versions that have failed')
+    .option('--failed-versions <action>', 'For versions that have failed: retry, skip or refuse (default)')
     .action((name: string, flags: Flags) => deploy(context, name, flags));
 
   const command = parent

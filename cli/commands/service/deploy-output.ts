@@ -26,6 +26,7 @@ async function lastLines(context: Context, taskId: string): Promise<readonly str
   const signal = AbortSignal.timeout(MAX_WAIT_MS);
   for await (const message of context.control().logs(request, { signal })) {
     for (const { data } of message.lines) lines.push(Buffer.from(data).toString('utf8').trimEnd());
+    if (message.warning !== '' && lines.length === 0) throw new SkepError('UNAVAILABLE', message.warning);
   }
   return lines;
 }

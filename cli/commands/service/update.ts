@@ -291,9 +291,10 @@ export function addReleases(parent: SkepCommand, context: Context): void {
   const abortCommand = parent
     .command('abort')
     .description('Withdraw the new version of a canary or blue-green update');
-  actOnEach(abortCommand.argument('<service...>'), context, (reference) =>
-    context.control().abortService({ reference }),
-  );
+  actOnEach(abortCommand.argument('<service...>'), context, async (reference) => {
+    const { warnings } = await context.control().abortService({ reference });
+    for (const warning of warnings) context.terminal.writeError(`Warning: ${warning}\n`);
+  });
 }
 
 function parseRevision(text: string): number {

@@ -1,3 +1,4 @@
+import { nodeName } from '../../../lib/cluster/nodes.ts';
 import { checkHost, NO_SWARM, type SwarmFacts } from '../../../lib/host-check/check-host.ts';
 import {
   errorFinding,
@@ -35,14 +36,18 @@ export async function askDaemon(context: Context): Promise<NodeInfo | null> {
 async function fetchNetworks(context: Context): Promise<Pick<SwarmFacts, 'pools' | 'networks'>> {
   const settings = { timeoutMs: MANAGERS_TIMEOUT_MS };
   try {
-    const [{ spec }, { networks }] = await Promise.all([
+    const [{ spec }, { networks }, { nodes }] = await Promise.all([
       context.control().getCluster({}, settings),
       context.control().listNetworks({}, settings),
+      context.control().listNodes({}, settings),
     ]);
     const named = networks.flatMap(({ spec: { name, ingress }, subnet, moreSubnets = [] }) =>
       [subnet, ...moreSubnets].filter(Boolean).map((each) => ({ name, subnet: each, isIngress: ingress })),
     );
-    return { pools: spec.defaultAddressPools, networks: named };
+    const ofNodes = nodes
+      .filter(({ routerAddress }) => routerAddress !== '')
+      .map((node) => ({ name: nodeName(node), subnet: `${node.routerAddress}/32`, isNode: true }));
+    return { pools: spec.defaultAddressPools, networks: [...named, ...ofNodes] };
   } catch {
     return NO_SWARM;
   }

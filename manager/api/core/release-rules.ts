@@ -80,27 +80,21 @@ export function contentWarnings(current: ServiceSpec, restored: ServiceSpec): re
   });
 }
 
-/** Returns to the old version of a service, whose tasks still run. */
+/** Returns to the old version of a service, whose tasks still run. `hasFailed` keeps the new one from coming back. */
 export function abortRelease(
   view: StoreView,
   context: RuleContext,
   service: Service,
+  hasFailed = isUnproven(service),
 ): Outcome<ServiceResponse> {
   const { nowMs, author = '' } = context;
-  const wasUnproven = isUnproven(service);
   const reason = 'update rolled back: aborted by a user';
   const next: Service = {
     ...withdrawRelease(service, { failure: { cause: 'aborted' }, reason }, nowMs),
     previousSpec: service.spec,
-    ...(wasUnproven ? { unproven: 'previousSpec', previousOutcome: 'failed' } : {}),
+    ...(hasFailed ? { unproven: 'previousSpec', previousOutcome: 'failed' } : {}),
   };
-  const revisions = revisionChanges(
-    view,
-    service,
-    next,
-    { nowMs, author },
-    wasUnproven ? 'failed' : undefined,
-  );
+  const revisions = revisionChanges(view, service, next, { nowMs, author }, hasFailed ? 'failed' : undefined);
   return {
     changes: [{ kind: 'put', object: next }, ...revisions],
     result: { service: next, warnings: contentWarnings(service.spec, next.spec) },
@@ -115,5 +109,5 @@ export function abortServiceRule(
 ): Outcome<ServiceResponse> {
   const service = findService(view, reference);
   requireRelease(service);
-  return abortRelease(view, context, service);
+  return abortRelease(view, context, service, true);
 }

@@ -1,10 +1,11 @@
 import type { Change, Service } from '../../../lib/domain/objects.ts';
 import { failedPrecondition, invalidArgument } from '../../../lib/errors.ts';
-import { isSameData } from '../../../lib/same-data.ts';
+import { withReplicasOf } from '../../../lib/services/autoscale.ts';
+import { isSameButForContents } from '../../../lib/services/file-versions.ts';
 import { pauseReasonOf } from '../../../lib/services/previous-version.ts';
 import type { RepositoryDeploy } from '../../../proto/messages.ts';
 import { isUnderWay } from '../../orchestrator/rollout/phase.ts';
-import { outcomeOfVersion } from '../../store/core/service-revisions.ts';
+import { outcomeOfVersion, triedSpecs } from '../../store/core/service-revisions.ts';
 import type { StoreView } from '../../store/store.ts';
 
 /** Returns the author of a revision. Throws INVALID_ARGUMENT if `commit` is not the ID of a commit. */
@@ -24,49 +25,70 @@ interface DeployedService {
   readonly before: Service | undefined;
   readonly service: Service;
   readonly isChanged: boolean;
+  /** True if this deploy changes the content of one of its secrets or configs. */
+  readonly hasNewContent: boolean;
+}
+
+/** Returns why the deploy must not give the service this specification again; undefined if it may. */
+function earlierFailure(
+  view: StoreView,
+  { fingerprint, failedVersions }: RepositoryDeploy,
+  { before, service, isChanged, hasNewContent }: DeployedService,
+): string | undefined {
+  if (before === undefined || failedVersions === 'retry') return undefined;
+  const failure = failedVersions === 'refuse' ? failureOfOrigin(before, fingerprint) : undefined;
+  if (failure !== undefined || !isChanged || hasNewContent) return failure;
+  const { spec } = service;
+  const same = triedSpecs(view, before).filter((tried) =>
+    isSameButForContents(withReplicasOf(spec, tried.spec), spec),
+  );
+  // A rotation that failed says nothing about the same version with other contents.
+  const hasRun = same.some(({ outcome }) => outcome === 'ran');
+  const hasFailed = hasRun
+    ? outcomeOfVersion(view, before, spec.task) === 'failed'
+    : same.some(({ outcome }) => outcome === 'failed');
+  if (!hasFailed) return undefined;
+  return pauseReasonOf(before) ?? before.origin?.failure ?? 'this version failed before';
 }
 
 /**
- * Returns the service as a deploy from a repository stores it. Throws FAILED_PRECONDITION if a repeated deploy would try
- * a failed version again.
+ * Returns the changes that deploy a service from a repository, and whether it was left out because its version failed
+ * before. Throws FAILED_PRECONDITION if the deploy must not contain such a version.
  */
-function withOrigin(
-  view: StoreView,
-  { fingerprint, isRepeated }: RepositoryDeploy,
-  { before, service, isChanged }: DeployedService,
-): Service {
-  if (before !== undefined && isRepeated) {
-    const hasFailed = isChanged && outcomeOfVersion(view, before, service.spec.task) === 'failed';
-    const failure =
-      failureOfOrigin(before, fingerprint) ?? (hasFailed ? 'this version failed before' : undefined);
-    if (failure !== undefined) {
-      throw failedPrecondition(`service "${before.spec.name}": ${failure}`, {
-        help: 'skep gitops sync tries it again',
-      });
-    }
-  }
-  // An update that an earlier commit began also decides about this commit.
-  const { origin, ...others } = service;
-  const isContinued = origin !== undefined && origin.failure === undefined && isUnderWay(service);
-  if (isChanged || isContinued) return { ...others, origin: { fingerprint } };
-  return origin?.failure === undefined ? service : others;
-}
-
-/** Adds the origin to the changes that deploy a service. Throws like {@link withOrigin}. */
 export function changesWithOrigin(
   view: StoreView,
   repository: RepositoryDeploy,
   deployed: DeployedService,
   changes: readonly Change[],
-): readonly Change[] {
-  const { before, isChanged } = deployed;
-  if (before !== undefined && !isChanged) {
-    const object = withOrigin(view, repository, { ...deployed, service: before });
-    return isSameData(object.origin, before.origin) ? changes : [{ kind: 'put', object }];
+): { readonly changes: readonly Change[]; readonly isSkipped: boolean } {
+  const { fingerprint, failedVersions } = repository;
+  const { before, service, isChanged } = deployed;
+  const failure = earlierFailure(view, repository, deployed);
+  if (before !== undefined && failure !== undefined) {
+    if (failedVersions === 'refuse') {
+      const help = 'skep gitops sync tries it again';
+      throw failedPrecondition(`service "${before.spec.name}": ${failure}`, { help });
+    }
+    // A paused update shows its own failure, until a user continues it.
+    const isPaused = pauseReasonOf(before) !== undefined && isSameButForContents(before.spec, service.spec);
+    const origin = isPaused ? { fingerprint } : { fingerprint, failure };
+    return { changes: [{ kind: 'put', object: { ...before, origin } }], isSkipped: true };
   }
-  return changes.map((change) =>
-    change.kind === 'put' && change.object.kind === 'service'
-      ? { kind: 'put', object: withOrigin(view, repository, { ...deployed, service: change.object }) }
-      : change,
+  if (before !== undefined && !isChanged)
+    return { changes: unchangedOrigin(before, fingerprint), isSkipped: false };
+  const marked = changes.map(
+    (change): Change =>
+      change.kind === 'put' && change.object.kind === 'service'
+        ? { kind: 'put', object: { ...change.object, origin: { fingerprint } } }
+        : change,
   );
+  return { changes: marked, isSkipped: false };
+}
+
+/** An earlier failure is over, and an update that an earlier commit began also decides about this commit. */
+function unchangedOrigin(service: Service, fingerprint: string): readonly Change[] {
+  const { origin, ...others } = service;
+  if (origin?.failure !== undefined) return [{ kind: 'put', object: others }];
+  const isContinued = origin !== undefined && origin.fingerprint !== fingerprint && isUnderWay(service);
+  return isContinued ? [{ kind: 'put', object: { ...others, origin: { fingerprint } } }] : [];
 }

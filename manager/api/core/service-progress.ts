@@ -11,6 +11,7 @@ import { taskName } from '../../../lib/identifiers.ts';
 import { groupBy } from '../../../lib/lists.ts';
 import { nodeMatches, parseConstraints } from '../../../lib/placement/placement.ts';
 import { scheduleOf } from '../../../lib/schedules/schedule.ts';
+import { canFallBack } from '../../../lib/services/previous-version.ts';
 import { isReleasing, releaseText } from '../../../lib/services/release.ts';
 import { mayRestart } from '../../../lib/services/restart-rule.ts';
 import { isJob, isLeftBehind, isPerNode } from '../../../lib/services/service-mode.ts';
@@ -153,10 +154,11 @@ function failureOf(
   const failed = (state: string, help = '') =>
     ({ outcome: 'failed', message: `service ${status?.message || state}`, help }) as const;
   if (status?.state === 'paused') {
-    return failed(
-      'update paused',
-      `run skep service rollback ${service.spec.name} to return to the previous version`,
-    );
+    const { name } = service.spec;
+    const help = canFallBack(service)
+      ? `run skep service rollback ${name} to return to the previous version`
+      : `no earlier version has run; correct the service with skep service update ${name}`;
+    return failed('update paused', help);
   }
   if (status?.state === 'rollback_paused') return failed('rollback paused');
   const isUnrequested = status?.state === 'rollback_completed' && question.operation !== 'rollback';

@@ -28,6 +28,7 @@ import { containerNamed, withSidecarContainers } from '../../../lib/services/sid
 import { version1Warnings } from '../../../lib/services/version-1-settings.ts';
 import { formatChoice } from '../../../lib/specification/autoscale-fields.ts';
 import { stackOf } from '../../../lib/text/labels.ts';
+import { counted } from '../../../lib/text/units.ts';
 import { validateServiceSpec } from '../../../lib/validation/service-spec.ts';
 import { validateTemplates } from '../../../lib/validation/templates.ts';
 import type { ServiceResponse, UpdateServiceRequest } from '../../../proto/messages.ts';
@@ -306,6 +307,13 @@ function restoredSpec(view: StoreView, service: Service, earlier: ServiceSpec): 
   return { ...spec, task: { ...task, container } };
 }
 
+/** A user who takes back a version may not expect that a later `service scale` goes with it. */
+function replicaWarnings(current: ServiceSpec, restored: ServiceSpec): readonly string[] {
+  const [from, to] = [replicasOf(current.mode), replicasOf(restored.mode)];
+  if (from === to || isSameData(current.task, restored.task)) return [];
+  return [`service "${current.name}" also returns from ${from} to ${counted(to, 'replica')}`];
+}
+
 /**
  * Returns to an earlier specification. One that never ran gets an ordinary update, with its commands and its canary.
  * Throws if the specification is no longer valid.
@@ -319,7 +327,11 @@ export function rollBackTo(
   const spec = restoredSpec(view, current, earlier);
   const reason = pauseReasonOf(current) ?? 'update rolled back by a user';
   const service = isUnproven(current) ? withFailedOrigin(current, reason) : current;
-  const warnings = [...constraintWarnings(view, spec), ...contentWarnings(service.spec, spec)];
+  const warnings = [
+    ...constraintWarnings(view, spec),
+    ...contentWarnings(service.spec, spec),
+    ...replicaWarnings(service.spec, spec),
+  ];
   // A revision counts as a new version. If it fails, a rollback returns to the last version that ran.
   const next = isPrevious && hasRun ? swapSpecs(service, spec) : replaceSpec(service, spec);
   if (!hasRun && (spec.deployCommands !== undefined || spec.release !== undefined)) {

@@ -203,7 +203,7 @@ export function* deployStackSteps(
     decideAbout(spec.name, () => deployNetwork(draft, context, name, spec)),
   );
   const files = deployFiles(draft, context, request);
-  const { parts, warnings } = yield* deployServices(draft, context, request, answers);
+  const { parts, warnings } = yield* deployServices(draft, context, request, { answers, files });
   const remainingFiles = leftoverFiles(draft, request);
   const backups = stackBackupsRule(draft.view, context, name, request.backups?.items ?? []);
   draft.add(backups.changes);

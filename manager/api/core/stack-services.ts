@@ -5,7 +5,7 @@ import { formatReference, parseReference } from '../../../lib/images/image-refer
 import { withMaintenanceOf } from '../../../lib/ingress/ingress.ts';
 import { isSameData } from '../../../lib/same-data.ts';
 import { withReplicasOf } from '../../../lib/services/autoscale.ts';
-import { fileIdOf } from '../../../lib/services/file-versions.ts';
+import { fileIdOf, filesOfSpec } from '../../../lib/services/file-versions.ts';
 import { containerNamed, withSidecarContainers } from '../../../lib/services/sidecars.ts';
 import { STACK_LABEL, stackOf } from '../../../lib/text/labels.ts';
 import { isSameName } from '../../../lib/text/same-name.ts';
@@ -224,12 +224,17 @@ function keptImageWarnings(
   });
 }
 
+function usesFile({ task }: ServiceSpec, kind: StackPart['kind'], name: string): boolean {
+  if (kind !== 'secret' && kind !== 'config') return false;
+  return filesOfSpec(task.container, kind).some((reference) => reference.name === name);
+}
+
 /** Deploys the services of a stack, one per step. Throws the first error. */
 export function* deployServices(
   draft: Draft,
   context: RuleContext,
   { name, services, resolveImage, repository }: DeployStackRequest,
-  answers: StackAnswers,
+  { answers, files }: { readonly answers: StackAnswers; readonly files: readonly StackPart[] },
 ): Steps<{ readonly parts: readonly StackPart[]; readonly warnings: readonly string[] }> {
   const existing = servicesOfStack(draft.view, name);
   const withIds = nameToIds(draft.view);
@@ -239,6 +244,7 @@ export function* deployServices(
     const isLeftover = existing.has(key) && !requested.has(key);
     return isLeftover ? `${spec.name} is no longer in the files: --prune removes it` : undefined;
   };
+  const changedFiles = files.filter(({ outcome }) => outcome !== 'unchanged');
   const parts = new Map<string, StackPart>();
   const warnings: string[] = [];
   // Release changed ports and domains first, so that services can exchange them in any order.
@@ -256,11 +262,16 @@ export function* deployServices(
       requireFreeDomains(draft.view, spec, before, hintFor);
       return deployService(draft, context, { ...service, spec }, deployment);
     });
-    const deployed = { before, service: result.service, isChanged: outcome !== 'unchanged' };
-    draft.add(
-      repository === undefined ? changes : changesWithOrigin(draft.view, repository, deployed, changes),
-    );
-    parts.set(spec.name, { kind: 'service', id: result.service.id, name: spec.name, outcome });
+    const { service: next } = result;
+    const hasNewContent = changedFiles.some(({ kind, name }) => usesFile(next.spec, kind, name));
+    const deployed = { before, service: next, isChanged: outcome !== 'unchanged', hasNewContent };
+    const stored =
+      repository === undefined
+        ? { changes, isSkipped: false }
+        : changesWithOrigin(draft.view, repository, deployed, changes);
+    draft.add(stored.changes);
+    const part = { kind: 'service', id: next.id, name: spec.name } as const;
+    parts.set(spec.name, { ...part, outcome: stored.isSkipped ? 'unchanged' : outcome });
     warnings.push(...result.warnings.map((warning) => `${spec.name}: ${warning}`));
     yield;
   }

@@ -13,8 +13,8 @@ import {
   beforeDeploy,
   type Comparison,
   type DeployCause,
+  FAILED_VERSIONS,
   type Finding,
-  isRepeated,
   nextCheckMs,
   nextStep,
   withRollout,
@@ -129,7 +129,7 @@ export function startRepositoryLoop(options: RepositoryLoopOptions): RepositoryL
       const asksRegistries = because !== 'drift';
       await copies.deploy(
         { id, spec },
-        { comparison, asksRegistries, isRepeated: isRepeated(because), signal },
+        { comparison, asksRegistries, failedVersions: FAILED_VERSIONS[because], signal },
       );
     } catch (thrown) {
       signal.throwIfAborted();

@@ -8,6 +8,7 @@ import { nullIfMissing, replaceFile } from '../../../platform/files.ts';
 import { gitProblem, runGit, tryGit } from '../../../platform/git.ts';
 import { type ProgramResult, runUntilExit } from '../../../platform/run-program.ts';
 import { createSerialQueue } from '../../../platform/slots.ts';
+import type { RepositoryDeploy } from '../../../proto/messages.ts';
 import { type GitAccess, gitAccess, isSshKey } from './core/git-access.ts';
 import type { Comparison } from './core/sync-step.ts';
 
@@ -47,8 +48,7 @@ export interface Reading {
 export interface DeployOptions {
   readonly comparison: Pick<Comparison, 'commit' | 'fingerprint'>;
   readonly asksRegistries: boolean;
-  /** See RepositoryDeploy. */
-  readonly isRepeated: boolean;
+  readonly failedVersions: RepositoryDeploy['failedVersions'];
   readonly signal: AbortSignal;
 }
 
@@ -207,10 +207,10 @@ export function createWorkingCopies(options: WorkingCopiesOptions): WorkingCopie
       const knownHosts = (await nullIfMissing(readFile(paths.knownHosts, 'utf8'))) ?? '';
       return { comparison: { ...comparison, commit }, knownHosts };
     },
-    async deploy({ id, spec }, { comparison, asksRegistries, isRepeated, signal }) {
+    async deploy({ id, spec }, { comparison, asksRegistries, failedVersions, signal }) {
       const flags = [
         ...['--commit', comparison.commit, '--fingerprint', comparison.fingerprint],
-        ...(isRepeated ? ['--repeated'] : []),
+        ...['--failed-versions', failedVersions],
         ...['--resolve-image', asksRegistries ? 'always' : 'changed'],
         ...(spec.prune ? ['--prune'] : []),
         ...['--compose-file', stackFiles.get(id) ?? ''],

@@ -61,6 +61,25 @@ describe("a service in Docker's JSON", () => {
     );
   });
 
+  it('keeps a preference with a maximum skew when others are added or removed', () => {
+    const { spec } = service();
+    const bounds = { items: [{ property: 'node.labels.zone', maxSkew: 2 }] };
+    const withPreferences = (preferences: object) =>
+      ({
+        ...spec,
+        task: { ...spec.task, placement: { ...spec.task.placement, ...preferences } },
+      }) as ServiceSpec;
+    const [none, one] = [[], ['node.labels.rack']].map((spread) =>
+      withPreferences({ preferences: { spread, bounds } }),
+    );
+    for (const [from, to] of [
+      [none, one],
+      [one, none],
+    ] as [ServiceSpec, ServiceSpec][]) {
+      assert.deepEqual(parseServiceUpdate(sent(to), { spec: from }).spec, to);
+    }
+  });
+
   it('keeps the current version of its secrets, and gets the newest version of new ones', () => {
     const file = { target: 'pw', uid: '0', gid: '0', mode: 0o444 };
     const current = { ...file, id: 'x1.2', name: 'pw', version: 2, fixed: true };

@@ -194,6 +194,10 @@ describe('checkHost', () => {
     assert.deepEqual(problems({ routes: ['10.0.0.0/16'] }, { networks }), [
       'addresses: worse, with a remedy',
     ]);
+    const nodes = [{ name: 'h2', subnet: '10.255.0.2/32', isNode: true }];
+    assert.deepEqual(problems({ routes: ['10.255.0.0/24'] }, { networks: nodes }), [
+      'addresses: worse, with a remedy',
+    ]);
   });
 
   it('reports connections between nodes that are blocked in one direction', () => {

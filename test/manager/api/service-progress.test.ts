@@ -267,9 +267,10 @@ describe('assessProgress', () => {
   }
 
   it('explains why an update failed', () => {
-    const { message, help } = assessProgress(
-      observation({ ...THREE, updateStatus: updateStatus('paused') }, { operation: 'update' }),
-    );
+    const paused = { ...THREE, updateStatus: updateStatus('paused') };
+    const assess = (service: Service) => assessProgress(observation(service, { operation: 'update' }));
+    const { message, help } = assess({ ...paused, previousSpec: THREE.spec });
+    assert.match(assess(paused).help, /^no earlier version has run/);
     assert.equal(message, 'service update paused');
     assert.equal(help, 'run skep service rollback web to return to the previous version');
   });

@@ -13,7 +13,11 @@ export const RELEASE_BUGS: readonly PlantedBug[] = [
         from: 'isAttempted && attempt?.failure',
         to: '!isPlanted && isAttempted && attempt?.failure',
       },
-      { module: SYNC_STEP, from: "|| because === 'drift'", to: "|| (because === 'drift' && !isPlanted)" },
+      {
+        module: SYNC_STEP,
+        from: "drift: 'refuse'",
+        to: "get drift() { return isPlanted ? 'retry' : 'refuse'; }",
+      },
     ],
   },
   {

@@ -16,8 +16,14 @@ export interface Outside {
   readonly spec: ServiceSpec;
   /** The version of each commit, oldest first. */
   readonly commits: number[];
+  /** The number of commits that changed other services of the stack. */
+  otherChanges: number;
   /** The version that the tag refers to. */
   tagged: number;
+}
+
+export function fingerprintOf({ commits, otherChanges }: Outside): string {
+  return `${commits.at(-1)}-${otherChanges}`;
 }
 
 function requestOf({ spec }: Outside, version: number): DeployStackRequest {
@@ -52,17 +58,18 @@ export function serversOf(
       async read(_source, signal) {
         await runProgram(signal);
         const version = outside.commits.at(-1) ?? 0;
+        const fingerprint = fingerprintOf(outside);
         const commit = String(outside.commits.length).padStart(7, '0').padEnd(40, 'a');
         const { parts } = await api.planStack(requestOf(outside, version), new Map());
         const differences = parts.some(({ outcome }) => outcome !== 'unchanged') ? 'changed' : '';
-        const found = { commit, fingerprint: String(version), serviceCount: 1, differences };
+        const found = { commit, fingerprint, serviceCount: 1, differences };
         return { comparison: { ...found, orphans: [], warnings: [] }, knownHosts: '' };
       },
-      async deploy(_source, { comparison: { fingerprint }, isRepeated, asksRegistries, signal }) {
+      async deploy(_source, { comparison: { fingerprint }, failedVersions, asksRegistries, signal }) {
         await runProgram(signal);
         const request = {
-          ...requestOf(outside, Number(fingerprint)),
-          repository: { fingerprint, isRepeated },
+          ...requestOf(outside, Number.parseInt(fingerprint, 10)),
+          repository: { fingerprint, failedVersions },
         };
         await api.deployStack(request, new Map(), 'repository');
         if (!asksRegistries) oracle.counts['healed drifts'] += 1;

@@ -56,6 +56,7 @@ export function simulateReleases(options: ReleaseScenario): Promise<SimulationRe
   const outside: Outside = {
     spec: drawSpec(FOLLOWED, inputs.chance),
     commits: [],
+    otherChanges: 0,
     tagged: oracle.addVersion('none'),
   };
   inputs.outside = (api) => serversOf(outside, inputs, oracle, api);

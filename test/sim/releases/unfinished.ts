@@ -3,6 +3,7 @@ import { replicasOf } from '../../../lib/services/service-mode.ts';
 import { isUnderWay, phaseOf } from '../../../manager/orchestrator/rollout/phase.ts';
 import { isRunning } from '../../../manager/orchestrator/slots.ts';
 import type { StoreView } from '../../../manager/store/store.ts';
+import { fingerprintOf } from './outside.ts';
 import type { Scene } from './user.ts';
 import { FOLLOWED, NAMES, versionOf } from './versions.ts';
 
@@ -51,7 +52,7 @@ function unfinishedRepository({ outside, oracle }: Scene, view: StoreView): stri
   const version = outside.commits.at(-1) ?? 0;
   if (repository === undefined || service === undefined) return 'there is no repository';
   const { state, attempt, syncAnswers } = repository.status;
-  if (attempt?.fingerprint !== String(version) || syncAnswers < repository.syncRequests) {
+  if (attempt?.fingerprint !== fingerprintOf(outside) || syncAnswers < repository.syncRequests) {
     return 'the newest commit is not deployed';
   }
   const isSynced = versionOf(service.spec.task) === version && !oracle.hasFailed(version);

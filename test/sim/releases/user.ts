@@ -67,6 +67,14 @@ const COMMANDS: readonly (readonly [weight: number, name: string, run: Command])
   [1, 'commit other files', async ({ outside: { commits } }) => commits.push(commits.at(-1) ?? 0)],
   [
     1,
+    'commit another service',
+    async ({ outside }) => {
+      outside.otherChanges += 1;
+      outside.commits.push(outside.commits.at(-1) ?? 0);
+    },
+  ],
+  [
+    1,
     'sync',
     ({ oracle, outside }, { store }) => {
       oracle.order(outside.commits.at(-1) ?? 0);

@@ -6,6 +6,7 @@ import type {
 } from '../../../../lib/domain/objects.ts';
 import { isSameData } from '../../../../lib/same-data.ts';
 import { pauseAfterMs } from '../../../../lib/time/timing.ts';
+import type { RepositoryDeploy } from '../../../../proto/messages.ts';
 
 /** A failed deploy is tried again after these pauses, or with the next commit. */
 const RETRIES = { firstMs: 60_000, longestMs: 3_600_000 };
@@ -127,10 +128,13 @@ export function nextStep(repository: Repository, finding: Finding, nowMs: number
   };
 }
 
-/** Reports whether a deploy for this reason must leave out versions that failed. */
-export function isRepeated(because: DeployCause): boolean {
-  return because === 'retry' || because === 'drift';
-}
+/** What a deploy does with versions that failed, by its cause. */
+export const FAILED_VERSIONS: Readonly<Record<DeployCause, RepositoryDeploy['failedVersions']>> = {
+  request: 'retry',
+  commit: 'skip',
+  retry: 'refuse',
+  drift: 'refuse',
+};
 
 /** Returns the status to store before a deploy. */
 export function beforeDeploy(

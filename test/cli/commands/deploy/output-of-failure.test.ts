@@ -9,6 +9,7 @@ describe('a failed deploy', () => {
   for (const [kind, lines, expected] of [
     ['the output', [{ data: Buffer.from('no database\n') }], /^Output of .*\.t1:\n {2}\| no database\n$/],
     ['the silence', [], /^Output of .*\.t1:\n {2}it printed nothing\n$/],
+    ['the absent node', [], /\n {2}its output is not available: node h3 is down\n$/],
   ] as const) {
     it(`reports ${kind} of a task that failed after the last check`, async () => {
       const output: string[] = [];
@@ -16,7 +17,7 @@ describe('a failed deploy', () => {
       const control = {
         listTasks: async () => ({ tasks }),
         async *logs() {
-          yield { lines };
+          yield { lines, warning: kind === 'the absent node' ? 'node h3 is down' : '' };
         },
       };
       const terminal = { nowMs: () => 0, writeError: (text: string) => output.push(text) };

@@ -4,6 +4,7 @@ import type { ServiceSpec } from '../../../../lib/domain/objects.ts';
 import { scaleFromZero } from '../../../../lib/services/autoscale.ts';
 import { trackImageRule } from '../../../../manager/api/core/image-pinning.ts';
 import { abortServiceRule, promoteServiceRule } from '../../../../manager/api/core/release-rules.ts';
+import { failureOfOrigin } from '../../../../manager/api/core/repository-deploy.ts';
 import { listRevisions, rollBackServiceRule } from '../../../../manager/api/core/revision-rules.ts';
 import { deployStackSteps } from '../../../../manager/api/core/stack-rules.ts';
 import { CANARY, FROM_ZERO, MIGRATION, openShop, type Shop, shopSpec, shopWith, withImage } from './shop.ts';
@@ -31,6 +32,13 @@ describe('a rollback', () => {
     assert.deepEqual(outcomes(shop), ['ran', 'failed', 'ran']);
   });
 
+  it('says that it also takes back a later change of the replicas', () => {
+    const shop = shopWith(MIGRATION);
+    shop.update('app:unmigrated');
+    shop.scale(3);
+    assert.deepEqual(shop.rollBack().warnings, ['service "shop" also returns from 3 to 2 replicas']);
+  });
+
   it('does not return to a paused or aborted version', () => {
     const paused = shopWith({});
     paused.update('app:crash');
@@ -38,7 +46,10 @@ describe('a rollback', () => {
     const aborted = shopWith(CANARY);
     aborted.update('app:2');
     abort(aborted);
-    for (const shop of [paused, aborted]) {
+    const switched = shopWith({ release: { kind: 'blue-green', steps: [] } });
+    switched.update('app:2');
+    abort(switched);
+    for (const shop of [paused, aborted, switched]) {
       assert.throws(shop.rollBack, /previous version, which failed/);
       assert.deepEqual(shop.running(), ['app:1 pw1']);
     }
@@ -231,7 +242,12 @@ describe('a tracked tag', () => {
 });
 
 describe('a deploy from a repository', () => {
-  function deploy(shop: Shop, spec: ServiceSpec, fingerprint: string, isRepeated: boolean) {
+  function deploy(
+    shop: Shop,
+    spec: ServiceSpec,
+    fingerprint: string,
+    failedVersions: 'retry' | 'skip' | 'refuse',
+  ) {
     const rest = {
       networks: [],
       externalNetworks: [],
@@ -239,7 +255,12 @@ describe('a deploy from a repository', () => {
       prune: false,
       resolveImage: 'never',
     } as const;
-    const request = { ...rest, name: 'go', services: [{ spec }], repository: { fingerprint, isRepeated } };
+    const request = {
+      ...rest,
+      name: 'go',
+      services: [{ spec }],
+      repository: { fingerprint, failedVersions },
+    };
     return shop.ask((view, context) => {
       const steps = deployStackSteps(view, context, request, new Map());
       for (let step = steps.next(); ; step = steps.next()) if (step.done) return step.value;
@@ -254,20 +275,25 @@ describe('a deploy from a repository', () => {
     it(`tries a version ${what} again only on request`, () => {
       const shop = openShop();
       const bad = withImage(shopSpec(settings), image);
-      deploy(shop, shopSpec(settings), 'good', false);
-      deploy(shop, bad, 'bad', false);
+      deploy(shop, shopSpec(settings), 'good', 'skip');
+      deploy(shop, bad, 'bad', 'skip');
       shop.starts.length = 0;
-      assert.throws(() => deploy(shop, bad, 'bad', true), /service "shop": update (paused|rolled back)/);
-      deploy(shop, bad, 'bad', false);
+      assert.throws(() => deploy(shop, bad, 'bad', 'refuse'), /service "shop": update (paused|rolled back)/);
+      shop.rotate('second');
+      const [part] = deploy(shop, bad, 'another service changed', 'skip').parts;
+      assert.equal(part?.outcome, 'unchanged');
+      assert.match(failureOfOrigin(shop.service(), 'another service changed') ?? '', /update|failed before/);
+      shop.starts.length = 0;
+      deploy(shop, bad, 'bad', 'retry');
       assert.ok(shop.starts.some((start) => start.endsWith(image)));
     });
   }
 
   it('reverts a change by hand that failed', () => {
     const shop = openShop();
-    deploy(shop, shopSpec(MIGRATION), 'good', false);
+    deploy(shop, shopSpec(MIGRATION), 'good', 'skip');
     shop.update('app:unmigrated');
-    deploy(shop, shopSpec(MIGRATION), 'good', true);
+    deploy(shop, shopSpec(MIGRATION), 'good', 'refuse');
     assert.equal(shop.service().spec.task.container.image, 'app:1');
   });
 });
