@@ -38,7 +38,7 @@ describe('Ctrl-C during the drain of skep machine rm', () => {
         environment,
         onOutput,
       });
-      assert.deepEqual([exitCode, stderr, calls], [130, '', []]);
+      assert.deepEqual([exitCode, stderr, calls], [130, `On cluster main (${servers.join(', ')})\n`, []]);
       assert.deepEqual(readSavedClusters(environment).clusters.main?.servers, servers);
     });
   });
