@@ -25,7 +25,9 @@ const NEEDS_CHOICE: readonly string[] = ['skep swarm leave', 'skep system reset'
 const OWN_TARGET = /^skep (cluster|machine|playground) /;
 
 const DESTROYING_NAMES: readonly string[] =
-  'abort adopt cancel demote down kill prune reset restore rm rmi stop'.split(' ');
+  'abort adopt cancel cp demote deploy down kill maintenance prune reset restart restore rm rmi rollback scale stop up update'.split(
+    ' ',
+  );
 const DESTROYING_FLAGS: readonly string[] = ['prune', 'rotate', 'removeOrphans'];
 
 function destroys(command: Command): boolean {

@@ -121,6 +121,27 @@ export function isSameTaskButForContents(left: TaskSpec, right: TaskSpec): boole
   return isSameData(withTaskReferences(left, ofAnyContent), withTaskReferences(right, ofAnyContent));
 }
 
+type Content = Pick<FileReference, 'id' | 'version'>;
+
+/** Returns the task with newer contents of the files that it follows. `contentOf` gets the ID of a secret or config. */
+function withNewerContents(
+  earlier: TaskSpec,
+  contentOf: (fileId: string, kind: FileKind) => Content | undefined,
+): TaskSpec {
+  const task = withTaskReferences(earlier, (references, kind) =>
+    references.map((reference) => {
+      const { id = '', version = 1 } = contentOf(fileIdOf(reference.id ?? ''), kind) ?? {};
+      const isNewer = reference.fixed !== true && version > (reference.version ?? 1);
+      return isNewer ? { ...reference, id, version } : reference;
+    }),
+  );
+  return isSameData(task, earlier) ? earlier : task;
+}
+
+function followedFile({ container }: TaskSpec, fileId: string, kind: FileKind): FileReference | undefined {
+  return filesOfSpec(container, kind).find(({ id = '', fixed }) => fixed !== true && fileIdOf(id) === fileId);
+}
+
 /**
  * Returns `earlier` with the versions of secrets that `current` has, because their old content may have been revoked.
  * If the two differ only in contents, `earlier` is unchanged: returning to it takes back a rotation on purpose.
@@ -129,19 +150,28 @@ export function isSameTaskButForContents(left: TaskSpec, right: TaskSpec): boole
 export function withSecretsOf(
   current: TaskSpec,
   earlier: TaskSpec,
-  newestOf?: (fileId: string) => Pick<FileReference, 'id' | 'version'> | undefined,
+  newestOf?: (fileId: string) => Content | undefined,
 ): TaskSpec {
   if (earlier.container.secrets === undefined || isSameTaskButForContents(current, earlier)) return earlier;
-  const followed = filesOfSpec(current.container, 'secret').filter(({ fixed }) => fixed !== true);
-  const follow = (reference: FileReference): FileReference => {
-    const fileId = fileIdOf(reference.id ?? '');
-    const now = followed.find(({ id = '' }) => fileIdOf(id) === fileId) ?? newestOf?.(fileId);
-    const { id = '', version = 1 } = now ?? {};
-    const isNewer = reference.fixed !== true && version > (reference.version ?? 1);
-    return isNewer ? { ...reference, id, version } : reference;
-  };
-  const task = withTaskReferences(earlier, (all, kind) => (kind === 'secret' ? all.map(follow) : all));
-  return isSameData(task, earlier) ? earlier : task;
+  return withNewerContents(earlier, (fileId, kind) =>
+    kind === 'secret' ? (followedFile(current, fileId, kind) ?? newestOf?.(fileId)) : undefined,
+  );
+}
+
+/** Returns `other` with the contents that have changed from `before` to `after`. */
+export function withChangedContents(other: TaskSpec, before: TaskSpec, after: TaskSpec): TaskSpec {
+  return withNewerContents(other, (fileId, kind) => {
+    const file = followedFile(after, fileId, kind);
+    return file?.id === followedFile(before, fileId, kind)?.id ? undefined : file;
+  });
+}
+
+/** Describes each secret that has older content in `restored`: `version 1 of the secret pw`. */
+export function olderSecrets(current: TaskSpec, restored: TaskSpec): readonly string[] {
+  return filesOfSpec(restored.container, 'secret').flatMap(({ id = '', name, version = 1, fixed }) => {
+    const isOlder = fixed !== true && (followedFile(current, fileIdOf(id), 'secret')?.version ?? 1) > version;
+    return isOlder ? `version ${version} of the secret ${name}` : [];
+  });
 }
 
 /**

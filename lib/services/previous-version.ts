@@ -1,8 +1,16 @@
 import type { Service, ServiceSpec } from '../domain/objects.ts';
 import { withoutConstraints } from '../placement/placement.ts';
+import { isSameData, ownEntry } from '../same-data.ts';
+import { isRecord } from '../text/json-fields.ts';
 import { withStateOf } from './autoscale.ts';
 import { isHeldBack, withoutCommands } from './deploy-commands.ts';
-import { isSameTaskButForContents, isSameTaskSpec, withSecretsOf } from './file-versions.ts';
+import {
+  isSameButForContents,
+  isSameTaskButForContents,
+  isSameTaskSpec,
+  olderSecrets,
+  withChangedContents,
+} from './file-versions.ts';
 
 /*
  * The previous version of a service is the one that it returns to, and that new tasks get while the current one may not
@@ -21,9 +29,41 @@ export function canFallBack(service: Service): boolean {
   return service.previousSpec !== undefined && previousOutcomeOf(service) === 'ran';
 }
 
-/** Returns the previous specification, with today's secrets and runtime state. */
+/** Returns the previous specification, with today's runtime state. */
 export function specBefore({ spec, previousSpec = spec }: Service): ServiceSpec {
-  return { ...withStateOf(spec, previousSpec), task: withSecretsOf(spec.task, previousSpec.task) };
+  return withStateOf(spec, previousSpec);
+}
+
+/** The settings that apply to the tasks of both versions at once. */
+const SHARED_SETTINGS = ['ingress', 'endpoint', 'labels', 'mode'] as const;
+
+/** Applies the differences between `before` and `after` to `other`. A list changes as a whole. */
+function withDifferences(other: unknown, before: unknown, after: unknown): unknown {
+  if (isSameData(before, after)) return other;
+  if (!isRecord(other) || !isRecord(before) || !isRecord(after)) return after;
+  const entries = [...new Set([...Object.keys(other), ...Object.keys(after)])].map((key) => [
+    key,
+    withDifferences(ownEntry(other, key), ownEntry(before, key), ownEntry(after, key)),
+  ]);
+  return Object.fromEntries(entries.filter(([, value]) => value !== undefined));
+}
+
+/**
+ * Returns the previous specification for a service that changes to `next` before its update has succeeded. What
+ * changes meanwhile is no part of that update, and must not be taken back with it: new content of a secret or config,
+ * a password for a domain, the number of replicas.
+ */
+export function previousAfterChange(service: Service, next: ServiceSpec): ServiceSpec {
+  const { spec, previousSpec = spec } = service;
+  const isRotation = isSameButForContents({ ...withStateOf(spec, previousSpec), mode: spec.mode }, spec);
+  if (!isSameTaskButForContents(spec.task, next.task)) {
+    const keepsContents = isRotation && pauseReasonOf(service) === undefined;
+    return keepsContents ? { ...previousSpec, task: spec.task } : previousSpec;
+  }
+  const task = isRotation ? previousSpec.task : withChangedContents(previousSpec.task, spec.task, next.task);
+  const sharedOf = (from: ServiceSpec) => Object.fromEntries(SHARED_SETTINGS.map((key) => [key, from[key]]));
+  const changed = withDifferences({ ...previousSpec, task }, sharedOf(spec), sharedOf(next)) as ServiceSpec;
+  return isSameData(changed, previousSpec) ? previousSpec : changed;
 }
 
 /**
@@ -66,12 +106,17 @@ export function withFailedOrigin(service: Service, failure: string): Service {
 }
 
 /** Begins to roll back a version that failed. The service then has no previous version, so this happens only once. */
-export function takeBack(service: Service, reason: string, nowMs: number): Service {
+export function takeBack(service: Service, cause: string, nowMs: number): Service {
+  const spec = specBefore(service);
+  const reason = [
+    cause,
+    ...olderSecrets(service.spec.task, spec.task).map((secret) => `back at ${secret}`),
+  ].join('; ');
   const failed = withFailedOrigin(withoutCommands(service), reason);
   const { previousSpec: _restored, previousOutcome: _ran, unproven: _left, ...others } = failed;
   return {
     ...others,
-    spec: specBefore(service),
+    spec,
     specVersion: service.specVersion + 1,
     updateStatus: { state: 'rollback_started', startedAtMs: nowMs, message: reason, reason },
   };

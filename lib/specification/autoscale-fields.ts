@@ -67,7 +67,7 @@ const REASONS = {
   request: 'the first web request after a time without any',
   limits: 'the limits have changed',
   user: 'scaled by a user',
-  update: 'a new version is tried',
+  update: 'the trial of a new version',
 } as const;
 
 /** Formats a scaling event with its reason: `2 to 4 replicas: requests 90/s per task, target 50/s`. */

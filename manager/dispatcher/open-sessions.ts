@@ -205,6 +205,7 @@ export function startLivenessCheck(
   const schedule = (nextAtMs: number | undefined): void => {
     const periodMs = heartbeatPeriodMs(store.view());
     const nowMs = clock.nowMs();
+    sessions.table.checkedAtMs = nowMs;
     const delayMs = Math.max(1, Math.min(periodMs, (nextAtMs ?? Number.POSITIVE_INFINITY) - nowMs));
     isOnTime = () => clock.nowMs() >= nowMs && clock.nowMs() <= nowMs + delayMs + periodMs;
     cancel = clock.schedule(delayMs, () => {

@@ -84,3 +84,19 @@ export function isStopAwaited(view: StoreView, task: Task): boolean {
   const isImpatient = action === 'wait' && waitMs < replaceAfterMs(view.cluster?.spec);
   return !isImpatient && !isReplacedEarly(view, service, task, node);
 }
+
+/** The time that a node needs after its return to report its tasks. */
+const REPORT_MS = 3_000;
+
+/**
+ * Reports whether the task may have ended in time although the managers do not know it, because its node is
+ * disconnected or has just returned. If so, requests another pass.
+ */
+export function mayReportLate({ pass, view, context: { nowMs } }: ServicePass, task: Task): boolean {
+  const node = view.nodes.get(task.nodeId);
+  if (node === undefined || node.status.state === 'down' || !isUnderway(task)) return false;
+  const hasJustChanged = Math.abs(nowMs - node.updatedAtMs) < REPORT_MS;
+  if (node.status.state === 'ready' && !hasJustChanged) return false;
+  wakeAt(pass, nowMs + REPORT_MS);
+  return true;
+}

@@ -74,6 +74,9 @@ export function scaled(service: Service, window: LoadWindow | undefined, nowMs: 
   if (allowed !== replicas) return rescaled(service, allowed, { cause: 'limits', changedAtMs: nowMs });
   if (replicas === 0 && needsTasks(service))
     return rescaled(service, 1, { cause: 'update', changedAtMs: nowMs });
+  // Its only task may have the version that failed. Without it, the next request wakes the previous version.
+  if (replicas > 0 && service.scaling?.cause === 'update' && phaseOf(service).kind === 'paused')
+    return rescaled(service, 0, { cause: 'update', changedAtMs: nowMs });
   const samples = samplesBetween(window?.samples ?? [], nowMs - SCALE_DOWN_WINDOW_MS, nowMs);
   return scaledUp(service, samples, nowMs) ?? scaledDown(service, samples, nowMs) ?? service;
 }

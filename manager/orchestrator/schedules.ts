@@ -13,6 +13,7 @@ import { THIRD_FORMAT } from '../../proto/log-format.ts';
 import { commonFormat } from '../store/core/manager-formats.ts';
 import { createPlacementCheck, type PlacementCheck } from '../store/core/placement-check.ts';
 import type { Decide, StoreView } from '../store/store.ts';
+import { mayReportLate } from './absent-nodes.ts';
 import { withDependents } from './dependents.ts';
 import { needsGlobalTask } from './global.ts';
 import { createPass, existingServices, put, type ServicePass, toDecision, wakeAt } from './pass.ts';
@@ -92,14 +93,19 @@ function skippedIfLate(
 
 /** Returns the run if its timeout changes it. decideJobs stops the tasks of a run that has failed. */
 function limitedRun(
-  { pass, context: { nowMs } }: ServicePass,
+  scope: ServicePass,
   run: ServiceRun,
   { timeoutMs }: ServiceSchedule,
 ): ServiceRun | undefined {
+  const { pass, view, service } = scope;
+  const { nowMs } = scope.context;
   const { startedAtMs } = run;
   if (timeoutMs === undefined || startedAtMs === undefined) return undefined;
-  if (nowMs >= startedAtMs + timeoutMs)
+  if (nowMs >= startedAtMs + timeoutMs) {
+    const isUnknown = (task: Task) => task.specVersion === run.specVersion && mayReportLate(scope, task);
+    if (view.tasksOfService(service.id).some(isUnknown)) return undefined;
     return { ...run, state: 'failed', cause: 'timeout', endedAtMs: nowMs };
+  }
   wakeAt(pass, Math.min(nowMs, startedAtMs) + timeoutMs);
   // After the clock was set back, the time counts from now.
   return startedAtMs > nowMs ? { ...run, startedAtMs: nowMs } : undefined;

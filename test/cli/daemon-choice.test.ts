@@ -70,7 +70,15 @@ describe('with a saved cluster', () => {
     assert.ok(!existsSync(join(environment.PATH, 'called')));
   });
 
-  const destroying = ['service remove web', 'stack rm shop', 'volume rm data', 'rmi web', 'system prune -f'];
+  const destroying = [
+    'service remove web',
+    'stack rm shop',
+    'volume rm data',
+    'rmi web',
+    'system prune -f',
+    'service scale web=0',
+    'node update --availability drain a',
+  ];
   for (const line of [...destroying, 'swarm join-token --rotate worker', 'machine rm root@a.invalid']) {
     it(`${line} names the cluster first`, async (test) => {
       const { stdout, stderr } = await runSkep(line.split(' '), { environment: withCluster(test) });

@@ -70,9 +70,10 @@ async function compare(caller: Context, name: string, flags: Flags): Promise<voi
   const { services } = await context.control().listServices({});
   const stackFlags = { composeFile: [file], resolveImage: 'changed', refusesHostAddresses: true };
   await warnOfOverrideFile(context, file);
+  const planFlags = { ...stackFlags };
   let fingerprint = '';
   let serviceCount = 0;
-  const { changes, warnings } = await compareStack(context, name, stackFlags, async (stack) => {
+  const { changes, warnings } = await compareStack(context, name, planFlags, async (stack) => {
     requireNoFolders(root, stack);
     const commit = stack.builds.length === 0 ? '' : (textFlag(flags, 'commit') ?? '');
     fingerprint = fingerprintOf(await stackRequest(context, stackFlags, stack), commit);
@@ -89,6 +90,8 @@ async function compare(caller: Context, name: string, flags: Flags): Promise<voi
     const current = containers.flatMap(({ name, container: { imageId } }): [string, string][] =>
       imageId === undefined || !built.includes(name) ? [] : [[name, imageId]],
     );
+    // No registry has an image that is yet to be built.
+    if (current.length < built.length) planFlags.resolveImage = 'never';
     return withImages(stack, new Map(current));
   });
   const orphans = changes.filter(({ outcome }) => outcome === 'left');

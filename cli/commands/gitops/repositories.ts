@@ -1,6 +1,7 @@
 import type { Repository } from '../../../lib/domain/objects.ts';
 import { SkepError } from '../../../lib/errors.ts';
 import { isSameName } from '../../../lib/text/same-name.ts';
+import { formatDuration } from '../../../lib/text/units.ts';
 import type { Context } from '../../context.ts';
 import { booleanFlag, durationFlag, type Flags, textFlag } from '../../flag-values.ts';
 import { filterRows, formatList, isTable } from '../../format/list.ts';
@@ -54,8 +55,9 @@ async function awaitSync(context: Context, { id, spec, syncRequests }: Repositor
     current = await find(context, id);
     const { status } = current;
     const isDone = status.state !== 'new' && status.syncAnswers >= syncRequests;
+    const isUpdating = status.state !== 'failed' && (status.attempt?.updating.length ?? 0) > 0;
     const line = isDone
-      ? `${spec.name}: ${stateOfRepository(current)}`
+      ? `${spec.name}: ${isUpdating ? 'updating its services' : stateOfRepository(current)}`
       : `${spec.name}: reading the repository`;
     return { line, isDone };
   };
@@ -97,6 +99,12 @@ async function diff(context: Context, name: string): Promise<void> {
   const repository = await find(context, name);
   const { differences, message, state } = repository.status;
   printWarnings(context, repository);
+  const { suspended, intervalMs } = repository.spec;
+  context.terminal.writeError(
+    suspended
+      ? 'Warning: the repository is suspended, so later changes are missing here; skep stack diff shows them\n'
+      : `As of the last check, at most ${formatDuration(intervalMs)} ago\n`,
+  );
   if (state === 'failed') context.terminal.writeError(`Warning: ${message}\n`);
   context.terminal.writeOut(differences === '' ? 'No changes.\n' : differences);
   if (differences !== '') context.exitWith(CHANGES_EXIT_CODE);

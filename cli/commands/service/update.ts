@@ -1,6 +1,6 @@
 import type { Service } from '../../../lib/domain/objects.ts';
 import { SkepError } from '../../../lib/errors.ts';
-import { dataDifferences } from '../../../lib/same-data.ts';
+import { dataDifferences, isSameData } from '../../../lib/same-data.ts';
 import { scheduleSentence } from '../../../lib/schedules/run-text.ts';
 import { forcedUpdateWarnings } from '../../../lib/schedules/schedule.ts';
 import { isReleasing, releaseText } from '../../../lib/services/release.ts';
@@ -155,7 +155,11 @@ export async function prepareScale(context: Context, { reference, replicas }: Sc
 
 async function scaleOne(context: Context, wanted: Scale): Promise<Service> {
   const { before, request } = await prepareScale(context, wanted);
-  const { service, warnings } = await context.control().updateService(request);
+  // An update that changes nothing would repeat a failed command.
+  const isRetry = before.deployment?.phase === 'failed' && isSameData(request.spec, before.spec);
+  const { service, warnings } = isRetry
+    ? { service: before, warnings: [] }
+    : await context.control().updateService(request);
   for (const warning of warnings) context.terminal.writeError(`Warning: ${warning}\n`);
   const { mode, autoscale } = service.spec;
   const replicas = autoscale !== undefined && 'replicas' in mode ? mode.replicas : wanted.replicas;

@@ -82,6 +82,19 @@ interface List<Item> {
   readonly example: string;
 }
 
+/** Quotes a text that a line cannot hold, because it has line breaks, or spaces at its ends. */
+function asLine(text: string): string {
+  return text !== text.trim() || /[\r\n]|^"/.test(text) ? JSON.stringify(text) : text;
+}
+
+function fromLine(line: string): string {
+  try {
+    return line.startsWith('"') ? String(JSON.parse(line)) : line;
+  } catch {
+    return line;
+  }
+}
+
 /** Returns a field with several items. Changes follow the rules of the command line. */
 export function list<Item>(
   title: string,
@@ -96,11 +109,11 @@ export function list<Item>(
     path,
     example,
     isList: true,
-    lines: (spec, networks) => itemsOf(spec).map((item) => text(item, networks)),
+    lines: (spec, networks) => itemsOf(spec).map((item) => asLine(text(item, networks))),
     edit: (spec, lines, networks) => {
       const networkIds = Object.fromEntries([...networks].map(([id, { name }]) => [name, id]));
       const inputs = { ...NO_INPUTS, networkIds };
-      const wanted = lines.flatMap((line) => field.read(line, refuse, inputs));
+      const wanted = lines.flatMap((line) => field.read(fromLine(line), refuse, inputs));
       const missing = (all: readonly Item[], others: readonly Item[]) => {
         const known = new Set(others.map((item) => text(item, networks)));
         return all.filter((item) => !known.has(text(item, networks)));

@@ -13,6 +13,7 @@ import type {
 import { failedPrecondition, notFound, SkepError } from '../../../lib/errors.ts';
 import { shortList } from '../../../lib/lists.ts';
 import { isSameData } from '../../../lib/same-data.ts';
+import { isCommandJob } from '../../../lib/services/deploy-commands.ts';
 import { fileIdOf, filesOfSpec, versionId, versionOf } from '../../../lib/services/file-versions.ts';
 import { staysPausedForContents } from '../../../lib/services/previous-version.ts';
 import { isJob } from '../../../lib/services/service-mode.ts';
@@ -233,6 +234,7 @@ function delayOf(service: Service): FileFollower['delay'] {
 function followersOf(view: StoreView, { kind, id }: Secret | Config): readonly FileFollower[] {
   const fileId = fileIdOf(id);
   return [...view.services.values()]
+    .filter((service) => !isCommandJob(service))
     .flatMap((service) => {
       const actions = filesOfSpec(service.spec.task.container, kind)
         .filter((reference) => reference.id !== id && fileIdOf(reference.id ?? '') === fileId)

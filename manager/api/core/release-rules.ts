@@ -1,6 +1,6 @@
 import type { Release, Service, ServiceSpec } from '../../../lib/domain/objects.ts';
 import { failedPrecondition, invalidArgument } from '../../../lib/errors.ts';
-import { filesOfSpec } from '../../../lib/services/file-versions.ts';
+import { olderSecrets } from '../../../lib/services/file-versions.ts';
 import { awaitsTrial } from '../../../lib/services/previous-version.ts';
 import { isReleasing, releaseText, withdrawRelease, withNextStep } from '../../../lib/services/release.ts';
 import { replicasOf } from '../../../lib/services/service-mode.ts';
@@ -72,12 +72,10 @@ export function promoteServiceRule(
 
 /** Warns about each secret whose old content a rollback restores. */
 export function contentWarnings(current: ServiceSpec, restored: ServiceSpec): readonly string[] {
-  const secrets = filesOfSpec(current.task.container, 'secret');
-  return filesOfSpec(restored.task.container, 'secret').flatMap(({ name, version = 1, fixed }) => {
-    const isOlder = secrets.some((secret) => secret.name === name && (secret.version ?? 1) > version);
-    if (!isOlder || fixed === true) return [];
-    return `service "${current.name}" returns to version ${version} of the secret ${name}; skep secret update gives it the newest content again`;
-  });
+  return olderSecrets(current.task, restored.task).map(
+    (secret) =>
+      `service "${current.name}" returns to ${secret}; skep secret update gives it the newest content again`,
+  );
 }
 
 /** Returns to the old version of a service, whose tasks still run. `hasFailed` keeps the new one from coming back. */

@@ -48,7 +48,11 @@ function earlierFailure(
     ? outcomeOfVersion(view, before, spec.task) === 'failed'
     : same.some(({ outcome }) => outcome === 'failed');
   if (!hasFailed) return undefined;
-  return pauseReasonOf(before) ?? before.origin?.failure ?? 'this version failed before';
+  return (
+    pauseReasonOf(before) ??
+    before.origin?.failure ??
+    'this version, with these contents of secrets and configs, failed before'
+  );
 }
 
 /**

@@ -73,6 +73,6 @@ export function rollBackServiceRule(
     });
   }
   // Revisions of earlier releases may have no result; rollbacks to them always were immediate.
-  const hasRun = (outcomeOfVersion(view, service, spec.task) ?? 'ran') === 'ran';
-  return rollBackTo(view, context, service, { spec, hasRun, isPrevious: false });
+  const outcome = outcomeOfVersion(view, service, spec.task) ?? 'ran';
+  return rollBackTo(view, context, service, { spec, outcome, isPrevious: false });
 }

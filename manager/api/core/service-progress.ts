@@ -161,8 +161,12 @@ function failureOf(
     return failed('update paused', help);
   }
   if (status?.state === 'rollback_paused') return failed('rollback paused');
-  const isUnrequested = status?.state === 'rollback_completed' && question.operation !== 'rollback';
-  return isUnrequested ? failed('update rolled back') : undefined;
+  if (status?.state !== 'rollback_completed') return undefined;
+  // A rollback to a version that never ran is an update, which the managers may take back.
+  const { release, specVersion } = service;
+  const isAborted = release?.failure?.cause === 'aborted' && release.newVersion === specVersion - 1;
+  const isRequested = question.operation === 'rollback' && (status.reason === undefined || isAborted);
+  return isRequested ? undefined : failed('update rolled back');
 }
 
 /** Returns why no node gets a task of a global service; empty when one will. */

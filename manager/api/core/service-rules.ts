@@ -19,8 +19,10 @@ import { newDeployment, withDeployment, withoutCommands } from '../../../lib/ser
 import { versionOf, withCurrentContents, withSecretsOf } from '../../../lib/services/file-versions.ts';
 import { hiddenVolumeWarnings } from '../../../lib/services/hidden-volumes.ts';
 import {
+  canFallBack,
   pauseReasonOf,
   previousOutcomeOf,
+  specBefore,
   withFailedOrigin,
 } from '../../../lib/services/previous-version.ts';
 import { isJob, replicasOf } from '../../../lib/services/service-mode.ts';
@@ -28,12 +30,17 @@ import { containerNamed, withSidecarContainers } from '../../../lib/services/sid
 import { version1Warnings } from '../../../lib/services/version-1-settings.ts';
 import { formatChoice } from '../../../lib/specification/autoscale-fields.ts';
 import { stackOf } from '../../../lib/text/labels.ts';
-import { counted } from '../../../lib/text/units.ts';
 import { validateServiceSpec } from '../../../lib/validation/service-spec.ts';
 import { validateTemplates } from '../../../lib/validation/templates.ts';
 import type { ServiceResponse, UpdateServiceRequest } from '../../../proto/messages.ts';
 import { newestFiles } from '../../store/core/file-users.ts';
-import { isUnproven, replaceSpec, revisionChanges } from '../../store/core/service-revisions.ts';
+import {
+  isUnproven,
+  outcomeOf,
+  type RevisionOutcome,
+  replaceSpec,
+  revisionChanges,
+} from '../../store/core/service-revisions.ts';
 import type { StoreView } from '../../store/store.ts';
 import { affinityWarnings, budgetWarnings, strategyWarnings } from '../placement-checks.ts';
 import type { Outcome, RuleContext } from '../rule.ts';
@@ -245,11 +252,11 @@ export function createServiceRule(
 }
 
 /** Swaps the current and the previous specification, and remembers if the current one never ran. */
-function swapSpecs(service: Service, spec: ServiceSpec): Service {
+function swapSpecs(view: StoreView, service: Service, spec: ServiceSpec): Service {
   const { unproven: _unproven, previousOutcome: _outcome, ...next } = replaceSpec(service, spec);
   const swapped = { ...next, previousSpec: service.spec };
   if (!isUnproven(service)) return swapped;
-  const previousOutcome = pauseReasonOf(service) === undefined ? 'untried' : 'failed';
+  const previousOutcome = outcomeOf(view, service) === 'failed' ? 'failed' : 'untried';
   return { ...swapped, unproven: 'previousSpec', previousOutcome };
 }
 
@@ -262,7 +269,7 @@ function rollBack(view: StoreView, context: RuleContext, service: Service): Outc
   if (canAbort(service)) return abortRelease(view, context, service);
   if (previousSpec === undefined) {
     throw failedPrecondition(`service "${spec.name}" has no previous specification`, {
-      help: 'a previous specification exists after an update, until an automatic rollback restores it',
+      help: 'a previous specification exists after an update, until an automatic rollback restores it; --to chooses a revision',
     });
   }
   const outcome = previousOutcomeOf(service);
@@ -276,14 +283,14 @@ function rollBack(view: StoreView, context: RuleContext, service: Service): Outc
   }
   return rollBackTo(view, context, service, {
     spec: previousSpec,
-    hasRun: outcome === 'ran',
+    outcome,
     isPrevious: true,
   });
 }
 
 interface RollbackTarget {
   readonly spec: ServiceSpec;
-  readonly hasRun: boolean;
+  readonly outcome: RevisionOutcome;
   /** True for `previousSpec`, false for a revision. */
   readonly isPrevious: boolean;
 }
@@ -298,7 +305,9 @@ function restoredSpec(view: StoreView, service: Service, earlier: ServiceSpec): 
   requirePossibleReservation(view, spec);
   requirePossibleDomains(view, spec, service);
   requireSupportedSettings(view, spec);
-  const task = withSecretsOf(service.spec.task, spec.task, (fileId) => {
+  // Content that came with a version that has not run is part of that version, and may be what is wrong with it.
+  const { task: working } = isUnproven(service) && canFallBack(service) ? specBefore(service) : service.spec;
+  const task = withSecretsOf(working, spec.task, (fileId) => {
     const newest = newestFiles(view.secrets).get(fileId);
     return newest && { id: newest.id, version: versionOf(newest) };
   });
@@ -307,11 +316,12 @@ function restoredSpec(view: StoreView, service: Service, earlier: ServiceSpec): 
   return { ...spec, task: { ...task, container } };
 }
 
-/** A user who takes back a version may not expect that a later `service scale` goes with it. */
-function replicaWarnings(current: ServiceSpec, restored: ServiceSpec): readonly string[] {
-  const [from, to] = [replicasOf(current.mode), replicasOf(restored.mode)];
-  if (from === to || isSameData(current.task, restored.task)) return [];
-  return [`service "${current.name}" also returns from ${from} to ${counted(to, 'replica')}`];
+function stoppedCommandWarnings({ spec: { name }, deployment }: Service): readonly string[] {
+  if (deployment?.jobVersion === undefined) return [];
+  const command = `the command ${deployment.phase} the deploy`;
+  return [
+    `service "${name}": ${command} is stopped, and may be half done; see skep service logs ${name}.deploy`,
+  ];
 }
 
 /**
@@ -322,7 +332,7 @@ export function rollBackTo(
   view: StoreView,
   context: RuleContext,
   current: Service,
-  { spec: earlier, hasRun, isPrevious }: RollbackTarget,
+  { spec: earlier, outcome, isPrevious }: RollbackTarget,
 ): Outcome<ServiceResponse> {
   const spec = restoredSpec(view, current, earlier);
   const reason = pauseReasonOf(current) ?? 'update rolled back by a user';
@@ -330,13 +340,15 @@ export function rollBackTo(
   const warnings = [
     ...constraintWarnings(view, spec),
     ...contentWarnings(service.spec, spec),
-    ...replicaWarnings(service.spec, spec),
+
+    ...stoppedCommandWarnings(service),
   ];
   // A revision counts as a new version. If it fails, a rollback returns to the last version that ran.
-  const next = isPrevious && hasRun ? swapSpecs(service, spec) : replaceSpec(service, spec);
-  if (!hasRun && (spec.deployCommands !== undefined || spec.release !== undefined)) {
+  const next = isPrevious && outcome === 'ran' ? swapSpecs(view, service, spec) : replaceSpec(service, spec);
+  const hasChecks = spec.deployCommands !== undefined || spec.release !== undefined;
+  if (outcome === 'failed' || (outcome === 'untried' && hasChecks)) {
     const isNew = next.specVersion !== service.specVersion;
-    const untried = `service "${spec.name}": this version has never run, so it is rolled out like an update`;
+    const untried = `service "${spec.name}": this version has failed or never run, so it is rolled out like an update, with its own settings`;
     return storeService(view, context, service, {
       service: next,
       warnings: isNew ? [untried, ...warnings] : warnings,

@@ -61,9 +61,11 @@ function hasSameImageName({ spec }: Service, requested: ServiceSpec, sidecar: st
   );
 }
 
+const WITHOUT_KEYS = ['onPartition', 'minAvailable', 'priority', 'rebalance'] as const;
+
 /**
- * Keeps what a file does not specify: the pinned images, the number of forced restarts, the maintenance page, and the
- * replicas of a service that scales itself.
+ * Keeps what a file does not specify: the pinned images, the number of forced restarts, the maintenance page, the
+ * replicas of a service that scales itself, and settings for which files have no key.
  */
 export function keepUnspecified(
   before: Service,
@@ -87,7 +89,12 @@ export function keepUnspecified(
   const task = withSidecarContainers(requested.task, ({ name, container }) => withKeptImage(container, name));
   const scaled = withReplicasOf(before.spec, requested);
   const next = requested.ingress?.maintenance === undefined ? withMaintenanceOf(before.spec, scaled) : scaled;
-  return { ...next, task: { ...task, forceUpdate, container: withKeptImage(task.container) } };
+  const kept = WITHOUT_KEYS.filter((key) => key in before.spec).map((key) => [key, before.spec[key]]);
+  return {
+    ...Object.fromEntries(kept),
+    ...next,
+    task: { ...task, forceUpdate, container: withKeptImage(task.container) },
+  };
 }
 
 /** A tag to look up in a registry before a stack is deployed. */

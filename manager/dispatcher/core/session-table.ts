@@ -24,6 +24,8 @@ export interface SessionTable {
   readonly heartbeats: Map<string, Heartbeat>;
   /** By node ID: whether the machine accepted the leader's last connection attempt. */
   readonly probes: Map<string, ProbeResult>;
+  /** The time of the last check. A heartbeat with an earlier time came while the clock was wrong for a moment. */
+  checkedAtMs?: number;
 }
 
 export interface ProbeResult {
@@ -60,7 +62,10 @@ export function recordHeartbeat(
   heartbeat: Heartbeat,
 ): boolean {
   if (table.sessions.get(nodeId)?.id !== sessionId) return false;
-  table.heartbeats.set(nodeId, heartbeat);
+  table.heartbeats.set(nodeId, {
+    ...heartbeat,
+    seenAtMs: Math.max(heartbeat.seenAtMs, table.checkedAtMs ?? 0),
+  });
   return true;
 }
 

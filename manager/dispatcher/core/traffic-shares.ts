@@ -49,8 +49,8 @@ function versionWeights({ release }: Service, ready: readonly Task[]): VersionWe
   const share = release?.share ?? 0;
   const newTasks = ready.filter((task) => release !== undefined && isOfRelease(release, task)).length;
   const oldTasks = ready.length - newTasks;
-  // If one version has no ready task, the other gets all connections.
-  if (newTasks === 0 || (share === 0 && oldTasks > 0)) return { forOld: 1, forNew: 0 };
+  // If one version has no ready task, the other gets all connections, unless it is new and has no share yet.
+  if (newTasks === 0 || share === 0) return { forOld: 1, forNew: 0 };
   if (oldTasks === 0 || share === 100) return { forOld: 0, forNew: 1 };
   return weightsOf((share * oldTasks) / ((100 - share) * newTasks), ready.length);
 }

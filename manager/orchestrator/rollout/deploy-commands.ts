@@ -26,6 +26,7 @@ import { createOutdatedCheck } from '../../store/core/outdated.ts';
 import { createPlacementCheck } from '../../store/core/placement-check.ts';
 import { oneNodeVolumes } from '../../store/core/volume-places.ts';
 import type { Decide, StoreView } from '../../store/store.ts';
+import { mayReportLate } from '../absent-nodes.ts';
 import { withDependents } from '../dependents.ts';
 import { needsGlobalTask } from '../global.ts';
 import {
@@ -85,8 +86,9 @@ function advance(scope: ServicePass): void {
   }
   const { phase } = deployment;
   if (phase === 'before' && deployCommands.before !== undefined) {
-    if (deployment.jobVersion === undefined) startCommand(scope, job, deployCommands.before);
-    else checkCommand(scope, job, deployCommands.before, 'before');
+    if (deployment.jobVersion !== undefined) checkCommand(scope, job, deployCommands.before, 'before');
+    else if (!waitsForEarlierCommand(scope, job, deployCommands.before))
+      startCommand(scope, job, deployCommands.before);
   } else if (phase === 'after' && deployCommands.after !== undefined) {
     checkCommand(scope, job, deployCommands.after, 'after');
   } else if (phase === 'rolling' && deployCommands.after !== undefined) {
@@ -96,6 +98,26 @@ function advance(scope: ServicePass): void {
     // A rollback may have ended the deployment while the command was running, so stop the command.
     else if (job !== undefined) stopJob(scope, job);
   }
+}
+
+/** Lets the running command of an earlier version end, because a migration must not stop halfway. */
+function waitsForEarlierCommand(
+  scope: ServicePass,
+  job: Service | undefined,
+  command: DeployCommand,
+): boolean {
+  const { pass, view, context, service } = scope;
+  const isStarted = (task: Task) => isWanted(task) && hasReached(task.status.state, 'STARTING');
+  if (job === undefined) return false;
+  const isCurrent = view
+    .tasksOfService(job.id)
+    .some((task) => isStarted(task) && task.specVersion === job.specVersion);
+  if (!isCurrent || outcomeOf(scope, job, command) !== undefined) return false;
+  const message = 'update in progress: waiting for the command of the previous version';
+  if (service.updateStatus?.message !== message) {
+    put(pass, { ...service, updateStatus: { state: 'updating', startedAtMs: context.nowMs, message } });
+  }
+  return true;
 }
 
 function withoutStatus({ updateStatus: _, ...service }: Service): Service {
@@ -208,10 +230,12 @@ type Outcome = Pick<DeployResult, 'problem' | 'exitCode'>;
  * command is not repeated, because it may have done half of its work.
  */
 function outcomeOf(
-  { pass, view, context: { nowMs }, service }: ServicePass,
+  scope: ServicePass,
   job: Service,
   { timeoutMs = DEFAULT_COMMAND_TIMEOUT_MS }: DeployCommand,
 ): Outcome | undefined {
+  const { pass, view, service } = scope;
+  const { nowMs } = scope.context;
   const task = view.tasksOfService(job.id).find(({ specVersion }) => specVersion === job.specVersion);
   if (task === undefined) return undefined;
   const { state, message, error, container } = task.status;
@@ -226,6 +250,7 @@ function outcomeOf(
   const limitMs = isStarted ? timeoutMs : (service.spec.update.deadlineMs ?? DEFAULT_START_TIMEOUT_MS);
   const untilMs = (task.runningSinceMs ?? createdAtMsOf(task)) + limitMs;
   if (nowMs < untilMs) wakeAt(pass, untilMs);
+  else if (mayReportLate(scope, task)) return undefined;
   else if (isStarted) return { problem: `it ran for more than ${formatDuration(limitMs)}` };
   else if (limitMs > 0) return { problem: `it did not start within ${formatDuration(limitMs)}: ${message}` };
   return undefined;

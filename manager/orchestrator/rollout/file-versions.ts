@@ -12,17 +12,19 @@ import {
   type TaskSpec,
 } from '../../../lib/domain/objects.ts';
 import { isSameData } from '../../../lib/same-data.ts';
-import { withStateOf } from '../../../lib/services/autoscale.ts';
 import {
   fileIdOf,
   filesOfSpec,
   filesOfTask,
-  isSameButForContents,
   isSameTaskSpec,
   versionOf,
 } from '../../../lib/services/file-versions.ts';
-import { specBefore, staysPausedForContents } from '../../../lib/services/previous-version.ts';
-import { hasVersions, isVersionNeeded, newestFiles } from '../../store/core/file-users.ts';
+import {
+  previousAfterChange,
+  specBefore,
+  staysPausedForContents,
+} from '../../../lib/services/previous-version.ts';
+import { hasVersions, isNamedBy, isVersionNeeded, newestFiles } from '../../store/core/file-users.ts';
 import { differsBeyondConstraints } from '../../store/core/outdated.ts';
 import { replaceSpec, revisionChanges } from '../../store/core/service-revisions.ts';
 import type { Decide, StoreView } from '../../store/store.ts';
@@ -36,6 +38,7 @@ import {
   remove,
   toDecision,
 } from '../pass.ts';
+import { phaseOf } from './phase.ts';
 
 type Files = ReadonlyMap<string, Secret | Config>;
 
@@ -74,25 +77,28 @@ function withFile(spec: ServiceSpec, file: Secret | Config): ServiceSpec {
   return container === spec.task.container ? spec : { ...spec, task: { ...spec.task, container } };
 }
 
-/**
- * Returns the service with the version of the file; the same object if it has it. The previous version gets it too, so
- * that taking back an update does not take back the content.
- */
+/** Returns the service with the version of the file; the same object if it has it. */
 function withVersion(service: Service, file: Secret | Config): Service {
   const spec = withFile(service.spec, file);
-  const next = spec === service.spec ? service : withContents(service, spec);
-  const { previousSpec } = next;
-  if (previousSpec === undefined) return next;
+  if (spec !== service.spec) return withContents(service, spec);
+  // A rollback must not restore the old content of a secret that only the previous version uses.
+  const { previousSpec } = service;
+  if (previousSpec === undefined || file.kind !== 'secret' || isNamedBy(spec.task.container, file))
+    return service;
   const followed = withFile(previousSpec, file);
-  const isRotation = isSameButForContents({ ...withStateOf(spec, previousSpec), mode: spec.mode }, spec);
-  return followed === previousSpec || isRotation ? next : { ...next, previousSpec: followed };
+  return followed === previousSpec ? service : { ...service, previousSpec: followed };
 }
 
 /** Returns the service with new contents. If no task must be replaced, the status of the last update is kept. */
 function withContents(service: Service, spec: ServiceSpec): Service {
   const { updateStatus, unproven } = service;
   const next = replaceSpec(service, spec);
-  if (staysPausedForContents(service)) return { ...service, spec, specVersion: next.specVersion };
+  // A command that is running is not started again.
+  const isPreparing = phaseOf(service).kind === 'preparing';
+  if (isPreparing || staysPausedForContents(service)) {
+    const previous = service.previousSpec && { previousSpec: previousAfterChange(service, spec) };
+    return { ...service, ...previous, spec, specVersion: next.specVersion };
+  }
   if (next.specVersion !== service.specVersion) return next;
   const { unproven: _now, ...rest } = next;
   return {

@@ -1,4 +1,5 @@
 import type { Service, Task } from '../../../lib/domain/objects.ts';
+import { hasReached, isWanted } from '../../../lib/domain/objects.ts';
 import { specBefore } from '../../../lib/services/previous-version.ts';
 import { isOfRelease, newTasksOf } from '../../../lib/services/release.ts';
 import type { StoreView } from '../../store/store.ts';
@@ -36,5 +37,19 @@ export function lanesOf(view: StoreView, service: Service): readonly Lane[] {
   if (release.state === 'finishing') return [newLane];
   if (release.state === 'withdrawing') return [];
   const { task } = specBefore(service);
-  return [laneOf(oldTasks, { spec: { ...spec, task }, specVersion: release.newVersion - 1 }), newLane];
+  const oldLane = laneOf(oldTasks, { spec: { ...spec, task }, specVersion: release.newVersion - 1 });
+  // When a service wakes up, the old version goes first. Otherwise the new one could get all waiting requests.
+  const isWaking =
+    release.share > 0 && release.share < 100 && !newTasks.some(isWanted) && isOnlyStarting(oldTasks);
+  return isWaking ? [oldLane] : [oldLane, newLane];
+}
+
+/** Reports whether none of the tasks serves yet, and none has met a problem. */
+function isOnlyStarting(tasks: readonly Task[]): boolean {
+  return tasks
+    .filter(isWanted)
+    .every(
+      ({ status, restarts }) =>
+        !hasReached(status.state, 'RUNNING') && (status.error ?? restarts) === undefined,
+    );
 }

@@ -47,6 +47,6 @@ function versionWhileHeldBack(view: StoreView, service: Service): TaskVersion | 
   // The last task may belong to an update that failed. A job has no updates: it goes on with what it ran last.
   const prefersPrevious = previous !== undefined && jobOf(spec) === undefined;
   if (prefersPrevious && !isSameTaskButForContents(previous.spec, last.spec)) return previous;
-  const task = prefersPrevious ? previous.spec : withSecretsOf(spec.task, last.spec);
+  const task = prefersPrevious ? previous.spec : withSecretsOf((previous ?? last).spec, last.spec);
   return { spec: task, specVersion: last.specVersion };
 }

@@ -5,7 +5,11 @@ import { isSameData } from '../../../lib/same-data.ts';
 import { isSameButForReplicas, withStateOf } from '../../../lib/services/autoscale.ts';
 import { isHeldBack, withDeployment } from '../../../lib/services/deploy-commands.ts';
 import { isSameTaskButForContents, isSameTaskSpec } from '../../../lib/services/file-versions.ts';
-import { pauseReasonOf, previousOutcomeOf } from '../../../lib/services/previous-version.ts';
+import {
+  pauseReasonOf,
+  previousAfterChange,
+  previousOutcomeOf,
+} from '../../../lib/services/previous-version.ts';
 import { hasAllTraffic, isReleasingCurrent } from '../../../lib/services/release.ts';
 import { isJob } from '../../../lib/services/service-mode.ts';
 import { SECOND_FORMAT } from '../../../proto/log-format.ts';
@@ -186,7 +190,7 @@ export function replaceSpec(service: Service, spec: ServiceSpec): Service {
     ...rest,
     spec,
     specVersion: isTaskChanged ? service.specVersion + 1 : service.specVersion,
-    ...previousAfter(service, keepsPreviousSpec),
+    ...previousAfter(service, spec, keepsPreviousSpec),
     ...(isTaskChanged || keepsPreviousSpec ? { unproven: 'spec' } : {}),
     ...(origin === undefined ? {} : { origin }),
   };
@@ -195,10 +199,12 @@ export function replaceSpec(service: Service, spec: ServiceSpec): Service {
 
 function previousAfter(
   service: Service,
+  next: ServiceSpec,
   keepsPreviousSpec: boolean,
 ): Pick<Service, 'previousSpec' | 'previousOutcome'> {
-  const { spec, previousSpec, deployment } = service;
-  if (keepsPreviousSpec && previousSpec !== undefined) {
+  const { spec, deployment } = service;
+  if (keepsPreviousSpec && service.previousSpec !== undefined) {
+    const previousSpec = previousAfterChange(service, next);
     const previousOutcome = previousOutcomeOf(service);
     return previousOutcome === 'ran' ? { previousSpec } : { previousSpec, previousOutcome };
   }

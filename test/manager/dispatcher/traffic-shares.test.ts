@@ -38,11 +38,11 @@ describe('the traffic shares of two versions', () => {
     );
   });
 
-  it('exclude the version without traffic, unless no other task is ready', () => {
+  it('exclude the version without traffic, unless it is the old one and no other task is ready', () => {
     const ready = (...input: Parameters<typeof sharesOf>) => sharesOf(...input).map((share) => share.ready);
     assert.deepEqual(ready({ share: 0 }), [true, true, true, false]);
     assert.deepEqual(ready({ share: 100 }), [false, false, false, true]);
-    assert.deepEqual(ready({ share: 0 }, ['old1', 'old2', 'old3']), [false, false, false, true]);
+    assert.deepEqual(ready({ share: 0 }, ['old1', 'old2', 'old3']), [false, false, false, false]);
     assert.deepEqual(ready({ share: 100 }, ['new1']), [true, true, true, false]);
     assert.deepEqual(ready({ share: 0, state: 'withdrawn' }), [true, true, true, true]);
   });

@@ -175,16 +175,32 @@ describe('the commands of a deployment', () => {
     assert.deepEqual([commandTasks(slow).length, tasksOf(slow).length], [0, 0]);
   });
 
-  it('of a newer version start after the previous command has stopped', () => {
+  it('of a newer version start after the previous command has ended by itself', () => {
     const store = deployed();
     const [first] = commandTasks(store) as [Task];
     report(store, first, 'RUNNING');
     change(store, { image: 'web:2' });
+    assert.deepEqual(
+      commandTasks(store).map(({ id }) => id),
+      [first.id],
+    );
+    assert.match(webOf(store).updateStatus?.message ?? '', /waiting for the command of the previous version/);
+    end(store, 'migrate');
     const [second] = commandTasks(store) as [Task];
-    assert.deepEqual([second.spec.container.image, second.desiredState], ['web:2', 'READY']);
-    report(store, store.view.tasks.get(first.id) as Task, 'SHUTDOWN');
-    assert.equal(commandTasks(store)[0]?.desiredState, 'RUNNING');
+    assert.deepEqual([second.spec.container.image, second.desiredState], ['web:2', 'RUNNING']);
     assert.equal(tasksOf(store).length, 0);
+  });
+
+  it('do not time out while their node is disconnected', () => {
+    const store = deployed();
+    report(store, commandTasks(store)[0] as Task, 'RUNNING');
+    setObject(store, node('n1', { state: 'disconnected' }));
+    store.nowMs += 301_000;
+    rest(store);
+    setObject(store, node('n1', { updatedAtMs: store.nowMs }));
+    rest(store);
+    end(store, 'migrate');
+    assert.equal(webOf(store).deployment?.phase, 'rolling');
   });
 
   it('mount the volumes of their version only until their task has ended', () => {

@@ -26,13 +26,8 @@ export const RELEASE_BUGS: readonly PlantedBug[] = [
     replacements: [
       {
         module: 'lib/services/file-versions',
-        from: 'if (earlier.container.secrets === undefined',
-        to: 'if (isPlanted || earlier.container.secrets === undefined',
-      },
-      {
-        module: 'manager/orchestrator/rollout/file-versions',
-        from: 'followed === previousSpec || isRotation',
-        to: 'isPlanted || followed === previousSpec || isRotation',
+        from: 'const isNewer = reference.fixed',
+        to: 'const isNewer = !isPlanted && reference.fixed',
       },
     ],
   },

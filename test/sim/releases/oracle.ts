@@ -52,6 +52,8 @@ export function createOracle({ schedule, fail, log }: Inputs) {
   const services = new Map<string, Service>();
   /** The version that each slot had last, by service and slot. */
   const slots = new Map<string, Set<number>>();
+  /** The content of the last rotation that reached each service by itself, not together with an image. */
+  const keptContents = new Map<string, number>();
   const seenTasks = new Set<string>();
   const runs = new Set<number>();
   let checkedIndex = 0;
@@ -89,7 +91,7 @@ export function createOracle({ schedule, fail, log }: Inputs) {
     const version = known(number);
     const earlier = before === undefined ? undefined : versionOf(before.spec.task);
     if (before !== undefined && earlier !== undefined && earlier !== number) {
-      const had = contentOf(before.spec.task);
+      const had = keptContents.get(service.id) ?? 1;
       assert.ok(content >= had, `rule 2: ${spec.name} goes from content ${had} of its secret to ${content}`);
       if (content > (version.firstContent ?? content)) counts['images taken back after a rotation'] += 1;
       if (isBeside(before) && updateStatus?.reason?.startsWith('update rolled back') === true) {
@@ -101,6 +103,10 @@ export function createOracle({ schedule, fail, log }: Inputs) {
         counts['updates of sleeping services'] += 1;
     }
     version.firstContent ??= content;
+    if (before !== undefined && earlier === number && content !== contentOf(before.spec.task))
+      keptContents.set(service.id, content);
+    // The rotation itself has failed.
+    if (isStopped(service) && version.state === 'ran') keptContents.delete(service.id);
     // A service that was created anew has no history.
     if (before === undefined && version.state === 'failed') version.state = 'new';
     if (earlier !== number) comeBack(spec.name, number, 'returns to');

@@ -307,3 +307,15 @@ describe('a job that gets a schedule', () => {
     });
   }
 });
+
+describe('a variable with several lines or a space at its end', () => {
+  it('stays as it is when another one is added', () => {
+    const env = ['INI=a=1\nb=2', 'SP=x '];
+    const spec = { ...BLANK, task: { ...BLANK.task, container: { ...BLANK.task.container, env } } };
+    const field = FIELDS.find(({ flag }) => flag === 'env') ?? assert.fail();
+    const typed = [...field.lines(spec, NETWORKS), 'NEW=1'].join('\n');
+    const edited = field.edit(spec, linesOf(typed), NETWORKS);
+    assert.deepEqual(edited.spec.task.container.env, [...env, 'NEW=1']);
+    assert.deepEqual(edited.flags, [['env-add', 'NEW=1']]);
+  });
+});

@@ -2,11 +2,14 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { ServiceSpec } from '../../../../lib/domain/objects.ts';
 import { scaleFromZero } from '../../../../lib/services/autoscale.ts';
+import { filesOfSpec } from '../../../../lib/services/file-versions.ts';
 import { trackImageRule } from '../../../../manager/api/core/image-pinning.ts';
 import { abortServiceRule, promoteServiceRule } from '../../../../manager/api/core/release-rules.ts';
 import { failureOfOrigin } from '../../../../manager/api/core/repository-deploy.ts';
 import { listRevisions, rollBackServiceRule } from '../../../../manager/api/core/revision-rules.ts';
+import { progressOfServices } from '../../../../manager/api/core/service-progress.ts';
 import { deployStackSteps } from '../../../../manager/api/core/stack-rules.ts';
+import type { DeployStackRequest } from '../../../../proto/messages.ts';
 import { CANARY, FROM_ZERO, MIGRATION, openShop, type Shop, shopSpec, shopWith, withImage } from './shop.ts';
 
 const abort = (shop: Shop) => shop.ask((view, context) => abortServiceRule(view, context, 'shop'));
@@ -22,6 +25,15 @@ const wake = (shop: Shop) =>
     return { changes: [{ kind: 'put', object }], result: undefined };
   });
 
+function deployStack(shop: Shop, parts: Partial<DeployStackRequest>) {
+  const blank = { services: [], networks: [], externalNetworks: [], files: [], prune: false };
+  const request = { ...blank, name: 'go', resolveImage: 'never', ...parts } as const;
+  return shop.ask((view, context) => {
+    const steps = deployStackSteps(view, context, request, new Map());
+    for (let step = steps.next(); ; step = steps.next()) if (step.done) return step.value;
+  });
+}
+
 describe('a rollback', () => {
   it('does not return to a version whose command failed', () => {
     const shop = shopWith(MIGRATION);
@@ -32,11 +44,32 @@ describe('a rollback', () => {
     assert.deepEqual(outcomes(shop), ['ran', 'failed', 'ran']);
   });
 
-  it('says that it also takes back a later change of the replicas', () => {
+  it('keeps a number of replicas that was set after the update', () => {
     const shop = shopWith(MIGRATION);
     shop.update('app:unmigrated');
     shop.scale(3);
-    assert.deepEqual(shop.rollBack().warnings, ['service "shop" also returns from 3 to 2 replicas']);
+    shop.rollBack();
+    assert.deepEqual(shop.service().spec.mode, { kind: 'replicated', replicas: 3 });
+  });
+
+  it('keeps an allow list and a port that were added during the update', () => {
+    const { ingress } = FROM_ZERO;
+    const port = { protocol: 'tcp', targetPort: 80, publishedPort: 8050, publishMode: 'ingress' } as const;
+    for (const [settings, image] of [
+      [CANARY, 'app:2'],
+      [MIGRATION, 'app:unmigrated'],
+    ] as const) {
+      const shop = shopWith({ ...settings, ingress });
+      shop.update(image);
+      shop.change((spec) => ({ ...spec, ingress: { ...ingress, allowed: ['192.0.2.0/24'] } }));
+      shop.change((spec) => ({ ...spec, endpoint: { ...spec.endpoint, ports: [port] } }));
+      shop.rollBack();
+      const { spec } = shop.service();
+      assert.deepEqual(
+        [shop.running(), spec.ingress?.allowed, spec.endpoint.ports],
+        [['app:1 pw1'], ['192.0.2.0/24'], [port]],
+      );
+    }
   });
 
   it('does not return to a paused or aborted version', () => {
@@ -46,10 +79,13 @@ describe('a rollback', () => {
     const aborted = shopWith(CANARY);
     aborted.update('app:2');
     abort(aborted);
+    const continued = shopWith({ update: { ...shopSpec({}).update, failureAction: 'continue' } });
+    continued.update('app:crash');
+    continued.rollBack();
     const switched = shopWith({ release: { kind: 'blue-green', steps: [] } });
     switched.update('app:2');
     abort(switched);
-    for (const shop of [paused, aborted, switched]) {
+    for (const shop of [paused, aborted, switched, continued]) {
       assert.throws(shop.rollBack, /previous version, which failed/);
       assert.deepEqual(shop.running(), ['app:1 pw1']);
     }
@@ -78,11 +114,21 @@ describe('a rollback', () => {
     );
   });
 
+  it('to a revision that failed is reported as failed if the managers take it back again', () => {
+    const shop = shopWith({}, 'rollback');
+    shop.update('app:crash');
+    rollBackTo(shop, 2);
+    const [progress] = progressOfServices(shop.view, [
+      { serviceId: shop.service().id, operation: 'rollback' },
+    ]);
+    assert.deepEqual([progress?.outcome, shop.running()], ['failed', ['app:1 pw1']]);
+  });
+
   it('to a revision that never ran repeats its command and its canary', () => {
     const migrated = shopWith(MIGRATION);
     migrated.update('app:unmigrated');
     migrated.rollBack();
-    assert.match(rollBackTo(migrated, 2).warnings.join(), /has never run/);
+    assert.match(rollBackTo(migrated, 2).warnings.join(), /failed or never run/);
     assert.deepEqual(migrated.starts, ['migrate app:unmigrated', 'migrate app:unmigrated']);
     const released = shopWith(CANARY);
     released.update('app:2');
@@ -114,6 +160,18 @@ describe('a rotated secret', () => {
       shop.rollBack();
       assert.deepEqual(shop.running(), ['app:1 pw2']);
     }
+  });
+
+  it('does not interrupt a running command, which a rollback stops with a warning', () => {
+    const shop = shopWith(MIGRATION);
+    shop.update('app:slow');
+    assert.deepEqual(
+      shop.rotate('second').followers.map(({ serviceName }) => serviceName),
+      ['shop'],
+    );
+    assert.deepEqual(shop.starts, ['migrate app:slow']);
+    assert.match(shop.rollBack().warnings.join(), /command before the deploy is stopped/);
+    assert.deepEqual(shop.running(), ['app:1 pw2']);
   });
 
   it('stays in a rollback to an old revision', () => {
@@ -158,6 +216,24 @@ describe('a service without tasks', () => {
     shop.update('app:2');
     assert.deepEqual([shop.running(), shop.service().release?.share], [['app:1 pw1', 'app:2 pw1'], 50]);
     assert.deepEqual(outcomes(shop), ['ran', 'pending']);
+  });
+
+  it('wakes during a canary with the old version first', () => {
+    const shop = shopWith({ ...FROM_ZERO, ...CANARY });
+    shop.update('app:2');
+    shop.scale(0);
+    wake(shop);
+    const [old, young] = shop.view.tasksOfService(shop.service().id);
+    assert.deepEqual(shop.running(), ['app:1 pw1', 'app:2 pw1']);
+    assert.ok(old !== undefined && young !== undefined && young.version > old.version);
+  });
+
+  it('goes back to sleep if the update that woke it is paused', () => {
+    const shop = shopWith({ ...FROM_ZERO, update: { ...shopSpec({}).update, order: 'stop-first' } });
+    shop.scale(0);
+    shop.update('app:crash');
+    wake(shop);
+    assert.deepEqual(shop.running(), ['app:1 pw1']);
   });
 
   it('keeps its canary while no node can run the old version', () => {
@@ -248,23 +324,7 @@ describe('a deploy from a repository', () => {
     fingerprint: string,
     failedVersions: 'retry' | 'skip' | 'refuse',
   ) {
-    const rest = {
-      networks: [],
-      externalNetworks: [],
-      files: [],
-      prune: false,
-      resolveImage: 'never',
-    } as const;
-    const request = {
-      ...rest,
-      name: 'go',
-      services: [{ spec }],
-      repository: { fingerprint, failedVersions },
-    };
-    return shop.ask((view, context) => {
-      const steps = deployStackSteps(view, context, request, new Map());
-      for (let step = steps.next(); ; step = steps.next()) if (step.done) return step.value;
-    });
+    return deployStack(shop, { services: [{ spec }], repository: { fingerprint, failedVersions } });
   }
 
   for (const [what, settings, image] of [
@@ -295,6 +355,74 @@ describe('a deploy from a repository', () => {
     shop.update('app:unmigrated');
     deploy(shop, shopSpec(MIGRATION), 'good', 'refuse');
     assert.equal(shop.service().spec.task.container.image, 'app:1');
+  });
+});
+
+describe('content that a stack deploys', () => {
+  function deploy(
+    shop: Shop,
+    kind: 'secret' | 'config',
+    settings: ServiceSpec,
+    image: string,
+    content: string,
+  ) {
+    const files = [{ kind, spec: { name: 'settings', labels: {} }, data: new TextEncoder().encode(content) }];
+    const items = [{ name: 'settings', target: 'settings', uid: '0', gid: '0', mode: 0o444 }];
+    const container = { ...settings.task.container, image, [`${kind}s`]: { items } };
+    const services = [{ spec: { ...settings, task: { ...settings.task, container } } }];
+    deployStack(shop, { services, files });
+  }
+  const stateOf = (shop: Shop, kind: 'secret' | 'config') => {
+    const { container } = shop.service().spec.task;
+    return [container.image, filesOfSpec(container, kind)[0]?.version ?? 1];
+  };
+
+  for (const kind of ['secret', 'config'] as const) {
+    it(`is taken back with the image that came with this ${kind} and failed`, () => {
+      const [shop, spec] = [openShop(), shopSpec({}, 'rollback')];
+      deploy(shop, kind, spec, 'app:1', 'old');
+      deploy(shop, kind, spec, 'app:crash', 'new');
+      assert.deepEqual(stateOf(shop, kind), ['app:1', 1]);
+      assert.equal(
+        /back at version 1 of the secret/.test(shop.service().updateStatus?.message ?? ''),
+        kind === 'secret',
+      );
+    });
+
+    it(`stays if this ${kind} alone changed during a canary`, () => {
+      const [shop, spec] = [openShop(), shopSpec(CANARY)];
+      for (const [image, content] of [
+        ['app:1', 'old'],
+        ['app:2', 'old'],
+        ['app:2', 'new'],
+      ] as const) {
+        deploy(shop, kind, spec, image, content);
+      }
+      abort(shop);
+      assert.deepEqual(stateOf(shop, kind), ['app:1', 2]);
+    });
+
+    it(`stays in a rollback from a version that ran only for a secret: ${kind}`, () => {
+      const [shop, spec] = [openShop(), shopSpec({})];
+      deploy(shop, kind, spec, 'app:1', 'old');
+      deploy(shop, kind, spec, 'app:2', 'new');
+      shop.rollBack();
+      assert.deepEqual(stateOf(shop, kind), ['app:1', kind === 'secret' ? 2 : 1]);
+    });
+  }
+});
+
+describe('a setting without a key in stack files', () => {
+  it('stays when the stack is deployed again', () => {
+    const shop = openShop();
+    const services = [{ spec: shopSpec({}) }];
+    deployStack(shop, { services });
+    shop.change((spec) => ({ ...spec, onPartition: { action: 'keep' }, minAvailable: '1' }));
+    assert.deepEqual(
+      deployStack(shop, { services }).parts.map(({ outcome }) => outcome),
+      ['unchanged'],
+    );
+    assert.deepEqual(shop.service().spec.onPartition, { action: 'keep' });
   });
 });
 

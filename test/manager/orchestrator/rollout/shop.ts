@@ -49,12 +49,13 @@ export function shopSpec(
   return { ...blank, task, update: { ...blank.update, order: 'start-first', failureAction }, ...settings };
 }
 
-/** The tag says how a version behaves: `app:crash` ends at its start, and the command of `app:unmigrated` fails. */
+/** The tag says how a version behaves: `app:crash` ends at its start, the command of `app:unmigrated` fails, and that of `app:slow` never ends. */
 function nextState({ spec: { container }, status, desiredState }: Task): TaskState | undefined {
   if (isTerminal(status.state) || !hasReached(status.state, 'ASSIGNED')) return undefined;
   if (hasReached(desiredState, 'SHUTDOWN')) return 'SHUTDOWN';
   if (!hasReached(status.state, desiredState)) return desiredState;
   if (status.state !== 'RUNNING') return undefined;
+  if (container.args.length > 0 && container.image.includes('slow')) return undefined;
   if (container.args.length > 0) return container.image.includes('unmigrated') ? 'FAILED' : 'COMPLETE';
   return container.image.includes('crash') ? 'FAILED' : undefined;
 }
