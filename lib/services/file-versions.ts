@@ -144,7 +144,6 @@ function followedFile({ container }: TaskSpec, fileId: string, kind: FileKind): 
 
 /**
  * Returns `earlier` with the versions of secrets that `current` has, because their old content may have been revoked.
- * If the two differ only in contents, `earlier` is unchanged: returning to it takes back a rotation on purpose.
  * `newestOf` returns the newest version of a secret that `current` does not use.
  */
 export function withSecretsOf(
@@ -152,7 +151,7 @@ export function withSecretsOf(
   earlier: TaskSpec,
   newestOf?: (fileId: string) => Content | undefined,
 ): TaskSpec {
-  if (earlier.container.secrets === undefined || isSameTaskButForContents(current, earlier)) return earlier;
+  if (earlier.container.secrets === undefined) return earlier;
   return withNewerContents(earlier, (fileId, kind) =>
     kind === 'secret' ? (followedFile(current, fileId, kind) ?? newestOf?.(fileId)) : undefined,
   );

@@ -182,9 +182,10 @@ describe('git push to a node', { skip }, () => {
     const refused = await push([`root@${ssh.address}:blog`, 'main'], stack);
     assert.match(refused.stderr, /^remote: Error: .*not only on 127\.0\.0\.1/m);
     assert.match((await skep(cluster, 'h1', 'deploy', stack)).stderr, /^Error: .*not only on 127\.0\.0\.1/m);
-    await commit({ 'compose.yaml': text, 'compose.override.yaml': 'services: {}' }, stack);
+    await commit({ 'compose.yaml': text, 'compose.override.yaml': 'services: {}', 'stack.yml': '' }, stack);
     const { exitCode, stderr } = await push([`root@${ssh.address}:blog`, 'main'], stack);
     assert.equal(exitCode, 0, stderr);
+    assert.match(stderr, /compose\.yaml is deployed, and not stack\.yml/);
     assert.match(
       stderr,
       /COPY note.*The warnings again.*compose\.override\.yaml is not used.*UNSET is not set/s,

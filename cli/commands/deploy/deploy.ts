@@ -37,6 +37,15 @@ export function stackFileIn(names: readonly string[]): string | undefined {
   return STACK_FILES.find((file) => names.includes(file));
 }
 
+/** Warns if a folder has several stack files, of which only the first is deployed. */
+export function warnOfOtherStackFiles({ terminal, onWarning }: Context, names: readonly string[]): void {
+  const [used, ...others] = STACK_FILES.filter((file) => names.includes(file));
+  if (others.length === 0) return;
+  const text = `${used} is deployed, and not ${others.join(' or ')}`;
+  terminal.writeError(`Warning: ${text}\n`);
+  onWarning?.(text);
+}
+
 async function namesIn(folder: string): Promise<readonly string[]> {
   try {
     return await readdir(folder);
@@ -199,6 +208,7 @@ async function deployStackFile(context: Context, folder: string, file: string, f
     (await nameInStackFile(context, stackFlags, nameOfFolder(folder))) ??
     requireNameOfFolder(folder);
   await warnOfOverrideFile(context, join(folder, file));
+  warnOfOtherStackFiles(context, await readdir(folder));
   await deployStack(context, name, stackFlags);
   const { services } = await context.control().listServices({});
   for (const service of services) {

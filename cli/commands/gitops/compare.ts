@@ -7,7 +7,7 @@ import type { DeployStackRequest } from '../../../proto/messages.ts';
 import type { Context } from '../../context.ts';
 import { type Flags, textFlag, wordFlag } from '../../flag-values.ts';
 import type { SkepCommand } from '../../usage.ts';
-import { stackFileIn } from '../deploy/deploy.ts';
+import { stackFileIn, warnOfOtherStackFiles } from '../deploy/deploy.ts';
 import { withCommit } from '../git/with-commit.ts';
 import { withImages } from '../stack/build-images.ts';
 import {
@@ -26,7 +26,7 @@ const MAX_WARNINGS = 20;
 const MAX_WARNING_LENGTH = 500;
 
 /** Returns the stack file at `path` in the repository. `path` names either the file or its directory. */
-async function findStackFile(root: string, path: string): Promise<string> {
+async function findStackFile(context: Context, root: string, path: string): Promise<string> {
   const absolutePath = join(root, path);
   const shown = path === '' || path === '.' ? 'the repository' : path;
   try {
@@ -35,7 +35,9 @@ async function findStackFile(root: string, path: string): Promise<string> {
     if (!['ENOENT', 'ENOTDIR'].includes(systemCodeOf(thrown))) throw thrown;
     throw new SkepError('NOT_FOUND', `the repository has no ${path}`, { help: 'set the path with --path' });
   }
-  const file = stackFileIn(await readdir(absolutePath));
+  const names = await readdir(absolutePath);
+  warnOfOtherStackFiles(context, names);
+  const file = stackFileIn(names);
   if (file !== undefined) return join(absolutePath, file);
   throw new SkepError('NOT_FOUND', `${shown} has no stack file (compose.yaml, stack.yml, …)`, {
     help: 'set its path with --path',
@@ -66,7 +68,7 @@ async function compare(caller: Context, name: string, flags: Flags): Promise<voi
   const fileWarnings: string[] = [];
   const context: Context = { ...caller, onWarning: (text) => fileWarnings.push(text) };
   const root = resolve(textFlag(flags, 'root') ?? '.');
-  const file = await findStackFile(root, textFlag(flags, 'path') ?? '');
+  const file = await findStackFile(context, root, textFlag(flags, 'path') ?? '');
   const { services } = await context.control().listServices({});
   const stackFlags = { composeFile: [file], resolveImage: 'changed', refusesHostAddresses: true };
   await warnOfOverrideFile(context, file);

@@ -8,7 +8,7 @@ import { outcomeOf, outcomeOfVersion, revisionsOf } from '../../store/core/servi
 import type { StoreView } from '../../store/store.ts';
 import type { Outcome, RuleContext } from '../rule.ts';
 import { findService, requireServiceVersion } from './references.ts';
-import { rollBackTo } from './service-rules.ts';
+import { rollBackTo } from './rollback-rules.ts';
 
 function requireRevisions(view: StoreView, service: Service): readonly Revision[] {
   requireFormat(view, 'service revisions');

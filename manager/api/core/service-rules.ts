@@ -2,30 +2,21 @@ import type { ContainerSpec } from '../../../lib/domain/container-spec.ts';
 import type { RegistryLogin } from '../../../lib/domain/image.ts';
 import { newObject } from '../../../lib/domain/new-object.ts';
 import {
-  type Change,
   isWanted,
   type Scaling,
   type Service,
   type ServiceSpec,
   type TaskSpec,
-  type UpdateStatus,
 } from '../../../lib/domain/objects.ts';
-import { failedPrecondition, invalidArgument } from '../../../lib/errors.ts';
+import { invalidArgument } from '../../../lib/errors.ts';
 import { makeUpName } from '../../../lib/made-up-name.ts';
 import { isSameData } from '../../../lib/same-data.ts';
 import { scheduleWarnings } from '../../../lib/schedules/schedule.ts';
-import { withReplicasOf, withStateOf } from '../../../lib/services/autoscale.ts';
-import { newDeployment, withDeployment, withoutCommands } from '../../../lib/services/deploy-commands.ts';
-import { versionOf, withCurrentContents, withSecretsOf } from '../../../lib/services/file-versions.ts';
+import { withReplicasOf } from '../../../lib/services/autoscale.ts';
+import { newDeployment, withDeployment } from '../../../lib/services/deploy-commands.ts';
+import { withCurrentContents } from '../../../lib/services/file-versions.ts';
 import { hiddenVolumeWarnings } from '../../../lib/services/hidden-volumes.ts';
-import {
-  canFallBack,
-  pauseReasonOf,
-  previousOutcomeOf,
-  specBefore,
-  withFailedOrigin,
-} from '../../../lib/services/previous-version.ts';
-import { isJob, replicasOf } from '../../../lib/services/service-mode.ts';
+import { replicasOf } from '../../../lib/services/service-mode.ts';
 import { containerNamed, withSidecarContainers } from '../../../lib/services/sidecars.ts';
 import { version1Warnings } from '../../../lib/services/version-1-settings.ts';
 import { formatChoice } from '../../../lib/specification/autoscale-fields.ts';
@@ -33,14 +24,7 @@ import { stackOf } from '../../../lib/text/labels.ts';
 import { validateServiceSpec } from '../../../lib/validation/service-spec.ts';
 import { validateTemplates } from '../../../lib/validation/templates.ts';
 import type { ServiceResponse, UpdateServiceRequest } from '../../../proto/messages.ts';
-import { newestFiles } from '../../store/core/file-users.ts';
-import {
-  isUnproven,
-  outcomeOf,
-  type RevisionOutcome,
-  replaceSpec,
-  revisionChanges,
-} from '../../store/core/service-revisions.ts';
+import { replaceSpec, triedSpecs } from '../../store/core/service-revisions.ts';
 import type { StoreView } from '../../store/store.ts';
 import { affinityWarnings, budgetWarnings, strategyWarnings } from '../placement-checks.ts';
 import type { Outcome, RuleContext } from '../rule.ts';
@@ -48,17 +32,10 @@ import { dependencyWarnings, requireAcyclicDependencies } from './dependency-rul
 import { resolveFiles } from './file-rules.ts';
 import { pinContainer, type RegistryAnswer, referenceToResolve } from './image-pinning.ts';
 import { completeIngress, ingressWarnings, requirePossibleDomains } from './ingress-rules.ts';
-import { volumesOfNewMounts, volumeWarnings, withSeparateVolumes } from './mount-rules.ts';
 import { encryptionWarnings } from './network-rules.ts';
 import { findService, requireServiceVersion } from './references.ts';
 import { withLogin } from './registry-logins.ts';
-import {
-  abortRelease,
-  canAbort,
-  contentWarnings,
-  requirePossibleRelease,
-  trialWarnings,
-} from './release-rules.ts';
+import { rollBack } from './rollback-rules.ts';
 import {
   aliasWarnings,
   constraintWarnings,
@@ -69,41 +46,11 @@ import {
   resolveNetworks,
 } from './service-checks.ts';
 import { completeServiceSpec, withOrderOf } from './service-completion.ts';
+import { storeService } from './store-service.ts';
 import { requireSupportedSettings } from './supported-settings.ts';
 
 /** Generated service names take their randomness from this many base-36 digits of a new ID. */
 const FRACTION_DIGITS = 8;
-
-/** Stores the service, and a revision if the specification changed. */
-function storeService(
-  view: StoreView,
-  context: RuleContext,
-  before: Service | undefined,
-  { service: requested, warnings }: ServiceResponse,
-): Outcome<ServiceResponse> {
-  const { nowMs, author = '' } = context;
-  const volumes = volumesOfNewMounts(view, context, requested.spec, before?.spec);
-  const allVolumes = new Map([...view.volumes, ...volumes.map((volume) => [volume.id, volume] as const)]);
-  const withVolumes = { ...view, volumes: allVolumes };
-  const service = withSeparateVolumes(withVolumes, requested, before);
-  const revisions = revisionChanges(view, before, service, { nowMs, author });
-  requirePossibleRelease(withVolumes, service.spec);
-  return {
-    changes: [
-      { kind: 'put', object: service },
-      ...revisions,
-      ...volumes.map((object): Change => ({ kind: 'put', object })),
-    ],
-    result: {
-      service,
-      warnings: [
-        ...warnings,
-        ...trialWarnings(service),
-        ...volumeWarnings(withVolumes, service, before, volumes),
-      ],
-    },
-  };
-}
 
 /** What the registries answered about the images of a service. */
 interface ImageAnswers {
@@ -144,6 +91,22 @@ function pinningFacts(requested: ServiceSpec, before: Service | undefined, sidec
   return { before: container, isForced: before?.spec.task.forceUpdate !== requested.task.forceUpdate };
 }
 
+/** Reports whether `--force` alone has led to an earlier image of the service, such as a build that failed. */
+function isGivenUpImage(
+  view: StoreView,
+  service: Service,
+  requested: ContainerSpec,
+  { imageId }: ContainerSpec,
+  sidecar: string | undefined,
+): boolean {
+  const stored = containerNamed(service.spec.task, sidecar);
+  const isSameRequest = stored?.image === requested.image && stored.imageId === requested.imageId;
+  if (!isSameRequest || imageId === undefined || imageId === stored.imageId) return false;
+  return triedSpecs(view, service).some(
+    ({ spec }) => containerNamed(spec.task, sidecar)?.imageId === imageId,
+  );
+}
+
 /** Pins the images of the main container and of the sidecars. */
 function pinImages(
   view: StoreView,
@@ -158,7 +121,12 @@ function pinImages(
       ...(answer === undefined ? {} : { answer }),
     });
     for (const warning of pinned.warnings) warnings.add(warning);
-    return pinned.container;
+    if (before === undefined || !isGivenUpImage(view, before, container, pinned.container, sidecar))
+      return pinned.container;
+    warnings.add(
+      `${container.image} names an image that the service has left, so it keeps its own; --image chooses that one`,
+    );
+    return container;
   };
   const task = withSidecarContainers(
     { ...spec.task, container: pin(spec.task.container, mainAnswer) },
@@ -251,114 +219,6 @@ export function createServiceRule(
   return withLogin(storeService(view, context, undefined, { service, warnings }), registryLogin);
 }
 
-/** Swaps the current and the previous specification, and remembers if the current one never ran. */
-function swapSpecs(view: StoreView, service: Service, spec: ServiceSpec): Service {
-  const { unproven: _unproven, previousOutcome: _outcome, ...next } = replaceSpec(service, spec);
-  const swapped = { ...next, previousSpec: service.spec };
-  if (!isUnproven(service)) return swapped;
-  const previousOutcome = outcomeOf(view, service) === 'failed' ? 'failed' : 'untried';
-  return { ...swapped, unproven: 'previousSpec', previousOutcome };
-}
-
-function rollbackStatus({ nowMs }: RuleContext): UpdateStatus {
-  return { state: 'rollback_started', startedAtMs: nowMs, message: 'rollback in progress' };
-}
-
-function rollBack(view: StoreView, context: RuleContext, service: Service): Outcome<ServiceResponse> {
-  const { previousSpec, spec } = service;
-  if (canAbort(service)) return abortRelease(view, context, service);
-  if (previousSpec === undefined) {
-    throw failedPrecondition(`service "${spec.name}" has no previous specification`, {
-      help: 'a previous specification exists after an update, until an automatic rollback restores it; --to chooses a revision',
-    });
-  }
-  const outcome = previousOutcomeOf(service);
-  if (outcome === 'failed' && !isSameData(previousSpec.task, spec.task)) {
-    throw failedPrecondition(
-      `service "${spec.name}" does not roll back to its previous version, which failed`,
-      {
-        help: `to try it again or to choose another one, find its number with skep service history ${spec.name}, and use skep service rollback --to NUMBER ${spec.name}`,
-      },
-    );
-  }
-  return rollBackTo(view, context, service, {
-    spec: previousSpec,
-    outcome,
-    isPrevious: true,
-  });
-}
-
-interface RollbackTarget {
-  readonly spec: ServiceSpec;
-  readonly outcome: RevisionOutcome;
-  /** True for `previousSpec`, false for a revision. */
-  readonly isPrevious: boolean;
-}
-
-/** Returns an earlier specification with today's secrets. Throws if it is no longer valid. */
-function restoredSpec(view: StoreView, service: Service, earlier: ServiceSpec): ServiceSpec {
-  const spec = withStateOf(service.spec, earlier);
-  validateServiceSpec(spec);
-  validateTemplates(spec, undefined);
-  resolveNetworks(view, spec);
-  requireFreePorts(view, spec, service.id);
-  requirePossibleReservation(view, spec);
-  requirePossibleDomains(view, spec, service);
-  requireSupportedSettings(view, spec);
-  // Content that came with a version that has not run is part of that version, and may be what is wrong with it.
-  const { task: working } = isUnproven(service) && canFallBack(service) ? specBefore(service) : service.spec;
-  const task = withSecretsOf(working, spec.task, (fileId) => {
-    const newest = newestFiles(view.secrets).get(fileId);
-    return newest && { id: newest.id, version: versionOf(newest) };
-  });
-  // Referenced objects may have been removed and created again.
-  const container = resolveFiles(view, `service "${spec.name}"`, task.container);
-  return { ...spec, task: { ...task, container } };
-}
-
-function stoppedCommandWarnings({ spec: { name }, deployment }: Service): readonly string[] {
-  if (deployment?.jobVersion === undefined) return [];
-  const command = `the command ${deployment.phase} the deploy`;
-  return [
-    `service "${name}": ${command} is stopped, and may be half done; see skep service logs ${name}.deploy`,
-  ];
-}
-
-/**
- * Returns to an earlier specification. One that never ran gets an ordinary update, with its commands and its canary.
- * Throws if the specification is no longer valid.
- */
-export function rollBackTo(
-  view: StoreView,
-  context: RuleContext,
-  current: Service,
-  { spec: earlier, outcome, isPrevious }: RollbackTarget,
-): Outcome<ServiceResponse> {
-  const spec = restoredSpec(view, current, earlier);
-  const reason = pauseReasonOf(current) ?? 'update rolled back by a user';
-  const service = isUnproven(current) ? withFailedOrigin(current, reason) : current;
-  const warnings = [
-    ...constraintWarnings(view, spec),
-    ...contentWarnings(service.spec, spec),
-
-    ...stoppedCommandWarnings(service),
-  ];
-  // A revision counts as a new version. If it fails, a rollback returns to the last version that ran.
-  const next = isPrevious && outcome === 'ran' ? swapSpecs(view, service, spec) : replaceSpec(service, spec);
-  const hasChecks = spec.deployCommands !== undefined || spec.release !== undefined;
-  if (outcome === 'failed' || (outcome === 'untried' && hasChecks)) {
-    const isNew = next.specVersion !== service.specVersion;
-    const untried = `service "${spec.name}": this version has failed or never run, so it is rolled out like an update, with its own settings`;
-    return storeService(view, context, service, {
-      service: next,
-      warnings: isNew ? [untried, ...warnings] : warnings,
-    });
-  }
-  const restored = withoutCommands(next);
-  const started = isJob(spec.mode) ? restored : { ...restored, updateStatus: rollbackStatus(context) };
-  return storeService(view, context, service, { service: started, warnings });
-}
-
 /** Stores a changed service, or returns to its previous specification. Throws like {@link createServiceRule}. */
 export function updateServiceRule(
   view: StoreView,
@@ -402,6 +262,13 @@ function changeService(
   }
   const next = replaceSpec(isSameImage(service.spec, spec) ? service : withoutImageTracking(service), spec);
   const scaled = chosen.isScaled ? { ...next, scaling: scalingByUser(service, spec, context.nowMs) } : next;
+  // Docker's clients wait without showing why.
+  if (
+    writtenForm !== undefined &&
+    spec.release?.promote === 'manual' &&
+    next.specVersion !== service.specVersion
+  )
+    warnings.push(`the update of service "${name}" will wait for skep service promote ${name}`);
   return storeService(view, context, service, { service: scaled, warnings });
 }
 

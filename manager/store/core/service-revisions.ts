@@ -10,7 +10,7 @@ import {
   previousAfterChange,
   previousOutcomeOf,
 } from '../../../lib/services/previous-version.ts';
-import { hasAllTraffic, isReleasingCurrent } from '../../../lib/services/release.ts';
+import { hasAllTraffic, isReleasing, isReleasingCurrent } from '../../../lib/services/release.ts';
 import { isJob } from '../../../lib/services/service-mode.ts';
 import { SECOND_FORMAT } from '../../../proto/log-format.ts';
 import { packSpec, unpackSpec } from '../../../proto/packed-spec.ts';
@@ -170,13 +170,7 @@ function needsWebAddress(spec: ServiceSpec): boolean {
  */
 export function replaceSpec(service: Service, spec: ServiceSpec): Service {
   if (isSameData(withStateOf(service.spec, spec), service.spec)) return { ...service, spec };
-  const {
-    updateStatus: _ended,
-    unproven: _before,
-    previousOutcome: _outcome,
-    origin: _origin,
-    ...rest
-  } = service;
+  const { updateStatus, unproven: _before, previousOutcome: _outcome, origin: _origin, ...rest } = service;
   const isTaskChanged =
     !isSameTaskSpec(service.spec.task, spec.task, isJob(spec.mode)) ||
     !canServePorts(service.spec.endpoint.ports, spec.endpoint.ports) ||
@@ -193,6 +187,10 @@ export function replaceSpec(service: Service, spec: ServiceSpec): Service {
     ...previousAfter(service, spec, keepsPreviousSpec),
     ...(isTaskChanged || keepsPreviousSpec ? { unproven: 'spec' } : {}),
     ...(origin === undefined ? {} : { origin }),
+    // The update goes on watching its tasks.
+    ...(!isTaskChanged && updateStatus?.state === 'updating' && !isReleasing(service)
+      ? { updateStatus }
+      : {}),
   };
   return withDeployment(next, service, isTaskChanged);
 }

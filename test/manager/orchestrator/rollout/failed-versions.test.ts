@@ -10,6 +10,7 @@ import { listRevisions, rollBackServiceRule } from '../../../../manager/api/core
 import { progressOfServices } from '../../../../manager/api/core/service-progress.ts';
 import { deployStackSteps } from '../../../../manager/api/core/stack-rules.ts';
 import type { DeployStackRequest } from '../../../../proto/messages.ts';
+import { describeNode } from '../../../sim/cluster/objects.ts';
 import { CANARY, FROM_ZERO, MIGRATION, openShop, type Shop, shopSpec, shopWith, withImage } from './shop.ts';
 
 const abort = (shop: Shop) => shop.ask((view, context) => abortServiceRule(view, context, 'shop'));
@@ -42,6 +43,40 @@ describe('a rollback', () => {
     assert.throws(shop.rollBack, /previous version, which failed/);
     assert.deepEqual(shop.starts, ['migrate app:unmigrated']);
     assert.deepEqual(outcomes(shop), ['ran', 'failed', 'ran']);
+  });
+
+  it('still happens if the service was scaled while its update watched the tasks', () => {
+    const shop = shopWith({ update: { ...shopSpec({}, 'rollback').update, monitorMs: 120_000 } });
+    shop.update('app:2');
+    shop.scale(3);
+    shop.crash();
+    assert.deepEqual(shop.running(), ['app:1 pw1']);
+  });
+
+  it('is not undone by a restart, although the name of the image still has the later build', () => {
+    const shop = shopWith({});
+    const tag = (place: number) =>
+      shop.ask(({ nodes }) => ({
+        changes: [...nodes.values()].map((node) => {
+          const { images, ...description } = describeNode(node.id);
+          const named = images.map((image, at) =>
+            at === place ? { ...image, localReferences: ['app:1'] } : image,
+          );
+          return { kind: 'put', object: { ...node, description: { ...description, images: named } } };
+        }),
+        result: undefined,
+      }));
+    const restart = () =>
+      shop.change((spec) => ({ ...spec, task: { ...spec.task, forceUpdate: spec.task.forceUpdate + 1 } }));
+    const imageId = () => shop.service().spec.task.container.imageId?.at(-1);
+    for (const place of [1, 2]) {
+      tag(place);
+      restart();
+      assert.equal(imageId(), String(place));
+    }
+    shop.rollBack();
+    assert.match(restart().warnings.join(), /names an image that the service has left/);
+    assert.equal(imageId(), '1');
   });
 
   it('keeps a number of replicas that was set after the update', () => {
@@ -178,6 +213,15 @@ describe('a rotated secret', () => {
     const shop = shopWith({});
     shop.update('app:2');
     shop.rotate('second');
+    rollBackTo(shop, 1);
+    assert.deepEqual(shop.running(), ['app:1 pw2']);
+  });
+
+  it('stays in a rollback to a revision during an update', () => {
+    const shop = shopWith(CANARY);
+    shop.rotate('second');
+    promote(shop);
+    shop.update('app:2');
     rollBackTo(shop, 1);
     assert.deepEqual(shop.running(), ['app:1 pw2']);
   });

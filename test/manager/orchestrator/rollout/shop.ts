@@ -120,6 +120,15 @@ export function openShop() {
   return {
     view,
     starts,
+    /** Lets the running tasks fail. */
+    crash(): void {
+      const running = view.tasksOfService(service().id).filter(({ status }) => status.state === 'RUNNING');
+      const status = { state: 'FAILED', timestampMs: store.nowMs, message: '' } as const;
+      commit(
+        running.map((task) => ({ kind: 'put', object: { ...task, status, statusAppliedAtMs: store.nowMs } })),
+      );
+      settle();
+    },
     moveClock(byMs: number): void {
       store.nowMs += byMs;
     },

@@ -1,0 +1,38 @@
+import type { Change, Service } from '../../../lib/domain/objects.ts';
+import type { ServiceResponse } from '../../../proto/messages.ts';
+import { revisionChanges } from '../../store/core/service-revisions.ts';
+import type { StoreView } from '../../store/store.ts';
+import type { Outcome, RuleContext } from '../rule.ts';
+import { volumesOfNewMounts, volumeWarnings, withSeparateVolumes } from './mount-rules.ts';
+import { requirePossibleRelease, trialWarnings } from './release-rules.ts';
+
+/** Stores the service, and a revision if the specification changed. */
+export function storeService(
+  view: StoreView,
+  context: RuleContext,
+  before: Service | undefined,
+  { service: requested, warnings }: ServiceResponse,
+): Outcome<ServiceResponse> {
+  const { nowMs, author = '' } = context;
+  const volumes = volumesOfNewMounts(view, context, requested.spec, before?.spec);
+  const allVolumes = new Map([...view.volumes, ...volumes.map((volume) => [volume.id, volume] as const)]);
+  const withVolumes = { ...view, volumes: allVolumes };
+  const service = withSeparateVolumes(withVolumes, requested, before);
+  const revisions = revisionChanges(view, before, service, { nowMs, author });
+  requirePossibleRelease(withVolumes, service.spec);
+  return {
+    changes: [
+      { kind: 'put', object: service },
+      ...revisions,
+      ...volumes.map((object): Change => ({ kind: 'put', object })),
+    ],
+    result: {
+      service,
+      warnings: [
+        ...warnings,
+        ...trialWarnings(service),
+        ...volumeWarnings(withVolumes, service, before, volumes),
+      ],
+    },
+  };
+}
