@@ -6,6 +6,7 @@ const SYNC_STEP = 'manager/operations/repositories/core/sync-step';
 export const RELEASE_BUGS: readonly PlantedBug[] = [
   {
     name: 'heals a stack with a commit that failed',
+    firstSeed: 8,
     releaseRule: 1,
     replacements: [
       {
@@ -33,6 +34,7 @@ export const RELEASE_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'rolls back to a version that failed',
+    firstSeed: 5,
     releaseRule: 1,
     replacements: [
       {
@@ -44,6 +46,7 @@ export const RELEASE_BUGS: readonly PlantedBug[] = [
   },
   {
     name: 'gives a service without tasks a new version without its canary',
+    firstSeed: 20,
     releaseRule: 1,
     replacements: [
       {
