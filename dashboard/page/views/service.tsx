@@ -209,7 +209,10 @@ function ReleaseActions({ service }: { readonly service: Service }): ComponentCh
           act={(connection) => connection.call('abortService', { reference: service.id })}
           onClose={close}
         >
-          <p>The old version gets all the traffic at once, and the new tasks stop. If the update only brings new content of a secret, the old content returns.</p>
+          <p>
+            The old version gets all the traffic at once, and the new tasks stop. If the update only brings
+            new content of a secret, the old content returns.
+          </p>
         </CallDialog>
       )}
     </p>

@@ -67,11 +67,7 @@ export function rollBack(view: StoreView, context: RuleContext, service: Service
       },
     );
   }
-  return rollBackTo(view, context, service, {
-    spec: previousSpec,
-    outcome,
-    isPrevious: true,
-  });
+  return rollBackTo(view, context, service, { spec: previousSpec, outcome, isPrevious: true });
 }
 
 interface RollbackTarget {
@@ -134,7 +130,6 @@ export function rollBackTo(
   const warnings = [
     ...constraintWarnings(view, spec),
     ...contentWarnings(service.spec, spec),
-
     ...stoppedCommandWarnings(service),
   ];
   // A revision counts as a new version. If it fails, a rollback returns to the last version that ran.
