@@ -266,7 +266,9 @@ describe('service update, scale and rollback', () => {
             return { service: before, warnings: [] };
           },
           listTasks: async (request) =>
-            respondWithTasks(request, { ...before, updateStatus }, [sampleTask(before, 1)]),
+            respondWithTasks(request, { ...before, previousSpec: before.spec, updateStatus }, [
+              sampleTask(before, 1),
+            ]),
           watch: async function* () {},
         },
       },

@@ -77,16 +77,26 @@ describe('the name server', { skip: existsSync(DIG) ? false : `needs ${DIG}` }, 
     upstream = await createUpstream();
     // The first resolver is down, so the server must use the second one.
     const resolvers = [await unusedPort(), upstream.port].map((port) => ({ address: '127.0.0.1', port }));
-    server = createDnsServer({
-      clock: systemClock,
-      address: '127.0.0.1',
-      port: 0,
-      networkState: () => current,
-      routesApplied: () => kernelReady,
-      resolvers: () => resolvers,
-      log: () => {},
-    });
-    port = await server.listen();
+    const create = () =>
+      createDnsServer({
+        clock: systemClock,
+        address: '127.0.0.1',
+        port: 0,
+        networkState: () => current,
+        routesApplied: () => kernelReady,
+        resolvers: () => resolvers,
+        log: () => {},
+      });
+    // The kernel chooses a free UDP port, whose number another test may have for TCP.
+    for (let attempt = 1; port === undefined; attempt++) {
+      server = create();
+      try {
+        port = await server.listen();
+      } catch (thrown) {
+        if (attempt === 5) throw thrown;
+        await server.close();
+      }
+    }
   });
 
   after(async () => {

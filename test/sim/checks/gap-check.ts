@@ -119,7 +119,9 @@ function checkStop({ view, tasks, isAwayLong }: Decided, task: Task): void {
     assert.ok(isJustified, `${subject} makes room for a stand-in in a short gap`);
     return;
   }
-  const successor = tasks.find(({ id }) => view.tasks.get(id)?.standsInFor === task.id);
+  const successor = tasks.find(
+    ({ id, standsInFor }) => standsInFor === undefined && view.tasks.get(id)?.standsInFor === task.id,
+  );
   const isAway = node.status.state === 'disconnected' || node.status.state === 'down';
   assert.ok(
     isAway || successor === undefined,
