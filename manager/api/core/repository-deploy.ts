@@ -89,10 +89,13 @@ export function changesWithOrigin(
   return { changes: marked, isSkipped: false };
 }
 
-/** An earlier failure is over, and an update that an earlier commit began also decides about this commit. */
+/** An update that an earlier commit began, and that is running or paused, also decides about this commit. */
 function unchangedOrigin(service: Service, fingerprint: string): readonly Change[] {
   const { origin, ...others } = service;
-  if (origin?.failure !== undefined) return [{ kind: 'put', object: others }];
-  const isContinued = origin !== undefined && origin.fingerprint !== fingerprint && isUnderWay(service);
-  return isContinued ? [{ kind: 'put', object: { ...others, origin: { fingerprint } } }] : [];
+  if (origin === undefined) return [];
+  const isOpen =
+    pauseReasonOf(service) !== undefined || (origin.failure === undefined && isUnderWay(service));
+  if (!isOpen) return origin.failure === undefined ? [] : [{ kind: 'put', object: others }];
+  const isSame = origin.fingerprint === fingerprint && origin.failure === undefined;
+  return isSame ? [] : [{ kind: 'put', object: { ...others, origin: { fingerprint } } }];
 }

@@ -393,6 +393,16 @@ describe('a deploy from a repository', () => {
     });
   }
 
+  it('stays failed for the next commit if the paused update has replaced all tasks', () => {
+    const shop = openShop();
+    const spec = shopSpec({ update: { ...shopSpec({}).update, order: 'stop-first', parallelism: 0 } });
+    deploy(shop, spec, 'good', 'skip');
+    for (const fingerprint of ['bad', 'another service changed']) {
+      deploy(shop, withImage(spec, 'app:crash'), fingerprint, 'skip');
+      assert.match(failureOfOrigin(shop.service(), fingerprint) ?? '', /update paused/);
+    }
+  });
+
   it('reverts a change by hand that failed', () => {
     const shop = openShop();
     deploy(shop, shopSpec(MIGRATION), 'good', 'skip');
