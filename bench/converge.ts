@@ -1,7 +1,7 @@
 // Duration of network changes: thousands of services on one node, a change of one task, and a new task on five nodes.
 
 import { join } from 'node:path';
-import { createExecutor } from '../agent/executor/executor-factory.ts';
+import { createExecutor } from '../agent/containers/executor/executor-factory.ts';
 import { createNetwork } from '../agent/network/network.ts';
 import { projectRoot } from '../cli/project.ts';
 import { systemClock } from '../platform/system-clock.ts';

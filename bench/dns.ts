@@ -1,8 +1,8 @@
 // The name server of a node in a large cluster: changes of the network state, and queries.
-import { answerQuestion } from '../agent/dns/core/answers.ts';
-import { TYPE_A, TYPE_PTR } from '../agent/dns/core/message.ts';
-import { createNetworkStateIndexer } from '../agent/dns/core/name-index.ts';
-import { createQueryHandler } from '../agent/dns/dns-server.ts';
+import { answerQuestion } from '../agent/network/dns/core/answers.ts';
+import { TYPE_A, TYPE_PTR } from '../agent/network/dns/core/message.ts';
+import { createNetworkStateIndexer } from '../agent/network/dns/core/name-index.ts';
+import { createQueryHandler } from '../agent/network/dns/dns-server.ts';
 import { systemClock } from '../platform/system-clock.ts';
 import { largeNetworkState, withReadiness } from './mesh/large-network-state.ts';
 import { median, timed } from './statistics.ts';

@@ -4,7 +4,7 @@ import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import type { IngressState } from '../lib/domain/assignment.ts';
-import { type IngressHost, startIngressHost } from '../test/agent/ingress/ingress-namespace.ts';
+import { type IngressHost, startIngressHost } from '../test/agent/network/ingress/ingress-namespace.ts';
 import { withFolder } from '../test/harness/folder.ts';
 import { isInstalled } from './peer-programs.ts';
 import { median } from './statistics.ts';

@@ -1,6 +1,6 @@
 // The duration of network setup in a container start: the same container with and without network devices.
-import type { ContainerNetwork } from '../agent/executor/executor.ts';
-import type { NodeExecutor } from '../agent/executor/executor-factory.ts';
+import type { ContainerNetwork } from '../agent/containers/executor/executor.ts';
+import type { NodeExecutor } from '../agent/containers/executor/executor-factory.ts';
 import type { Network } from '../agent/network/network.ts';
 import { inOwnNetwork, networksOfOneNode } from './own-network.ts';
 import { requestFor, runContainer, withNetwork } from './start/executor.ts';

@@ -7,7 +7,7 @@ import { mkdir, open, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { promisify } from 'node:util';
-import { startMovingNodes } from '../test/agent/volume/moving-nodes.ts';
+import { startMovingNodes } from '../test/agent/volumes/moving-nodes.ts';
 import { inOwnNetwork } from './own-network.ts';
 import { median, summarize, timed } from './statistics.ts';
 

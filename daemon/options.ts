@@ -1,6 +1,6 @@
 import { hostname } from 'node:os';
 import { Command, InvalidArgumentError, Option } from 'commander';
-import type { GenericDevices } from '../agent/request/node-options.ts';
+import type { GenericDevices } from '../agent/containers/request/node-options.ts';
 import { isNamedDevice } from '../lib/containers/device.ts';
 import { DEFAULT_API_PORT } from '../lib/defaults.ts';
 import type { LogDriver } from '../lib/domain/container-spec.ts';

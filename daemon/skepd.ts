@@ -1,11 +1,16 @@
 import { link, mkdir, rm, writeFile } from 'node:fs/promises';
 import { release } from 'node:os';
 import { join } from 'node:path';
-import { hasRunningProcess, stopSignalOf } from '../agent/container/local-context.ts';
-import { type StoppedContainer, stopAll } from '../agent/supervisor/stop-all.ts';
-import { beginStop, nextDrainStep, type StopProgress, TRANSIT_MS } from '../agent/worker/core/drain-step.ts';
-import { readOpenSockets } from '../agent/worker/open-connections.ts';
-import type { TaskContainer } from '../agent/worker/worker.ts';
+import { hasRunningProcess, stopSignalOf } from '../agent/containers/standalone/local-context.ts';
+import { type StoppedContainer, stopAll } from '../agent/containers/supervisor/stop-all.ts';
+import {
+  beginStop,
+  nextDrainStep,
+  type StopProgress,
+  TRANSIT_MS,
+} from '../agent/swarm/worker/core/drain-step.ts';
+import { readOpenSockets } from '../agent/swarm/worker/open-connections.ts';
+import type { TaskContainer } from '../agent/swarm/worker/worker.ts';
 import type { Task } from '../lib/domain/objects.ts';
 import { describeError, SkepError, systemCodeOf } from '../lib/errors.ts';
 import { explainStartFailure, requireSupportedMachine } from '../lib/host-check/start-refusal.ts';

@@ -29,7 +29,7 @@ if [ "$architecture" = amd64 ]; then
   cp build/skep-keeper "$output/skep-keeper.$$"
   mv "$output/skep-keeper.$$" "$output/skep-keeper"
 else
-  make -s -j "$(nproc)" -C agent/keeper CC="$compiler" BUILD="$output"
+  make -s -j "$(nproc)" -C agent/containers/keeper CC="$compiler" BUILD="$output"
 fi
-make -s -C agent/image/unpack CC="$compiler" OUTPUT="$output" ISAL= CFLAGS="$options" \
+make -s -C agent/images/store/unpack CC="$compiler" OUTPUT="$output" ISAL= CFLAGS="$options" \
   LIBRARIES="-static -Wl,-z,relro -lisal -lzstd -llzma -lbz2 -lcrypto"

@@ -1,7 +1,7 @@
 import { existsSync } from 'node:fs';
 import { mkdir, readdir, readFile, rmdir, writeFile } from 'node:fs/promises';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { type CgroupLayout, readCgroupLayout } from '../agent/executor/core/cgroup-plan.ts';
+import { type CgroupLayout, readCgroupLayout } from '../agent/containers/executor/core/cgroup-plan.ts';
 import { failedPrecondition, SkepError, systemCodeOf } from '../lib/errors.ts';
 import { BUNDLE_CONTROLLERS, type CpusetValues, type LimitWrite } from './core/groups-plan.ts';
 

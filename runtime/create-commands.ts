@@ -2,8 +2,11 @@ import { createReadStream, readFileSync, writeSync } from 'node:fs';
 import { writeFile } from 'node:fs/promises';
 import { release } from 'node:os';
 import { isAbsolute, join, resolve } from 'node:path';
-import { CAPABILITY_NAMES } from '../agent/executor/core/capabilities.ts';
-import { createFilterSource, parseKernelRelease } from '../agent/executor/seccomp/filter-source.ts';
+import { CAPABILITY_NAMES } from '../agent/containers/executor/core/capabilities.ts';
+import {
+  createFilterSource,
+  parseKernelRelease,
+} from '../agent/containers/executor/seccomp/filter-source.ts';
 import { failedPrecondition, invalidArgument, notFound, SkepError, tryOr } from '../lib/errors.ts';
 import { createByteGatherer, decodeUserText } from '../lib/text/user-text.ts';
 import { hasSelinux, readLoadedProfiles } from '../platform/host-facts/security-facts.ts';

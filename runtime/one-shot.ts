@@ -1,6 +1,6 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { Socket } from 'node:net';
-import { keeperError } from '../agent/executor/keeper-errors.ts';
+import { keeperError } from '../agent/containers/executor/keeper-errors.ts';
 import {
   decodeMessage,
   encodeRequest,
@@ -12,11 +12,11 @@ import {
   type Step,
   splitFrames,
   stringField,
-} from '../agent/executor/protocol.ts';
+} from '../agent/containers/executor/protocol.ts';
 import { SkepError } from '../lib/errors.ts';
 import { joinBytes } from '../lib/text/units.ts';
 
-/** Runs the keeper, Skep's native helper, for one program (agent/keeper/one_shot/one_shot.c), with inherited stdio. */
+/** Runs the keeper, Skep's native helper, for one program (agent/containers/keeper/one_shot/one_shot.c), with inherited stdio. */
 
 export interface OneShotRequest {
   /** The name of the operation in error messages, such as `create`. */

@@ -18,7 +18,7 @@ missing_packages() {
 }
 
 build_native() {
-  make -q -C agent/keeper 2>/dev/null && make -q -C agent/image/unpack 2>/dev/null && return
+  make -q -C agent/containers/keeper 2>/dev/null && make -q -C agent/images/store/unpack 2>/dev/null && return
   missing=$(missing_packages)
   if [ -n "$missing" ]; then
     echo "skep: to build it, packages are missing on this machine: apt-get install$missing" >&2
@@ -29,8 +29,8 @@ build_native() {
     echo "skep: to build it, glibc must be 2.36 or newer, as Debian 12 has it; Skep's package needs only 2.28" >&2
     exit 1
   fi
-  make -s -j "$(nproc)" -C agent/keeper
-  make -s -j "$(nproc)" -C agent/image/unpack
+  make -s -j "$(nproc)" -C agent/containers/keeper
+  make -s -j "$(nproc)" -C agent/images/store/unpack
 }
 
 # Packages contain the licenses of the libraries in the native programs. Minimal systems do not have these files.

@@ -1,6 +1,6 @@
 import type { TaskAttachment } from '../../lib/domain/objects.ts';
 import { failedPrecondition } from '../../lib/errors.ts';
-import type { ContainerNetwork } from '../executor/executor.ts';
+import type { ContainerNetwork } from '../containers/executor/executor.ts';
 import { readKernelState } from './kernel-port.ts';
 import {
   afterReading,

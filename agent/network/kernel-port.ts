@@ -1,6 +1,6 @@
 import { SkepError } from '../../lib/errors.ts';
 import { pathExists } from '../../platform/files.ts';
-import type { NetlinkAnswer } from '../executor/executor.ts';
+import type { NetlinkAnswer } from '../containers/executor/executor.ts';
 import {
   type ConnectionFilter,
   deleteConnection,

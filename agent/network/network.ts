@@ -2,7 +2,7 @@ import type { NetworkItem, NetworkState } from '../../lib/domain/assignment.ts';
 import type { TaskAttachment } from '../../lib/domain/objects.ts';
 import { describeError, hasCode, SkepError } from '../../lib/errors.ts';
 import type { Clock, Log } from '../../lib/seams.ts';
-import type { ContainerNetwork } from '../executor/executor.ts';
+import type { ContainerNetwork } from '../containers/executor/executor.ts';
 import { createConnectionCleanup } from './connections/connection-cleanup.ts';
 import {
   changeMembership,

@@ -1,7 +1,7 @@
 // Many agents in one process, with real sessions and reports. They report assigned tasks as running immediately.
 
-import { type AssignedTasks, openSession } from '../../agent/session/session.ts';
-import { createStatusReporter } from '../../agent/session/status-reporter.ts';
+import { type AssignedTasks, openSession } from '../../agent/swarm/session/session.ts';
+import { createStatusReporter } from '../../agent/swarm/session/status-reporter.ts';
 import { channelCredentials } from '../../daemon/identity/channel-credentials.ts';
 import {
   createIdentityHolder,

@@ -2,10 +2,10 @@
 import { execFileSync, spawnSync } from 'node:child_process';
 import { mkdirSync, readFileSync, rmdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { DEFAULT_CAPABILITIES } from '../../agent/executor/core/capabilities.ts';
-import { cgroupFolders, readCgroupLayout } from '../../agent/executor/core/cgroup-plan.ts';
-import type { ContainerNetwork, ContainerRequest } from '../../agent/executor/executor.ts';
-import { createExecutor, type NodeExecutor } from '../../agent/executor/executor-factory.ts';
+import { DEFAULT_CAPABILITIES } from '../../agent/containers/executor/core/capabilities.ts';
+import { cgroupFolders, readCgroupLayout } from '../../agent/containers/executor/core/cgroup-plan.ts';
+import type { ContainerNetwork, ContainerRequest } from '../../agent/containers/executor/executor.ts';
+import { createExecutor, type NodeExecutor } from '../../agent/containers/executor/executor-factory.ts';
 import { createNetwork, type Network } from '../../agent/network/network.ts';
 import { projectRoot } from '../../cli/project.ts';
 import type { NetworkState } from '../../lib/domain/assignment.ts';

@@ -2,7 +2,7 @@ import { execFileSync, spawn } from 'node:child_process';
 import { mkdirSync, readFileSync, rmdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
-import { readCgroupLayout } from '../../agent/executor/core/cgroup-plan.ts';
+import { readCgroupLayout } from '../../agent/containers/executor/core/cgroup-plan.ts';
 import { projectRoot } from '../../cli/project.ts';
 import { networksOfOneNode } from '../own-network.ts';
 import { median, summarize } from '../statistics.ts';

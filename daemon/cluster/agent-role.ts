@@ -1,19 +1,23 @@
 import { cpus, totalmem } from 'node:os';
 import { join } from 'node:path';
-import type { ContainerNetwork } from '../../agent/executor/executor.ts';
-import { taskLogSources } from '../../agent/logs/forward/log-sources.ts';
-import { publishLogs } from '../../agent/logs/log-publisher.ts';
-import { createContentOf, createTaskSecrets, type TaskSecrets } from '../../agent/secret/task-secrets.ts';
-import { openSession, type Session } from '../../agent/session/session.ts';
-import { createStatusReporter } from '../../agent/session/status-reporter.ts';
-import type { ImageSupply } from '../../agent/supply/image-supply.ts';
-import { createImageSupply } from '../../agent/supply/image-supply.ts';
-import { createLoginOf } from '../../agent/supply/task-login.ts';
-import { serveTunnels } from '../../agent/tunnel/serve-tunnels.ts';
-import { createVolumeCopies, type VolumeCopies } from '../../agent/volume/backup/volume-copies.ts';
-import { createVolumeClaims, describeVolumes, type VolumeClaims } from '../../agent/volume/volume-claims.ts';
-import { createVolumeMoves, type VolumeMoves } from '../../agent/volume/volume-moves.ts';
-import { createWorker, type Worker } from '../../agent/worker/worker.ts';
+import type { ContainerNetwork } from '../../agent/containers/executor/executor.ts';
+import { taskLogSources } from '../../agent/containers/logs/forward/log-sources.ts';
+import { publishLogs } from '../../agent/containers/logs/log-publisher.ts';
+import {
+  createContentOf,
+  createTaskSecrets,
+  type TaskSecrets,
+} from '../../agent/containers/secrets/task-secrets.ts';
+import type { ImageSupply } from '../../agent/images/supply/image-supply.ts';
+import { createImageSupply } from '../../agent/images/supply/image-supply.ts';
+import { createLoginOf } from '../../agent/images/supply/task-login.ts';
+import { openSession, type Session } from '../../agent/swarm/session/session.ts';
+import { createStatusReporter } from '../../agent/swarm/session/status-reporter.ts';
+import { serveTunnels } from '../../agent/swarm/tunnel/serve-tunnels.ts';
+import { createWorker, type Worker } from '../../agent/swarm/worker/worker.ts';
+import { createVolumeCopies, type VolumeCopies } from '../../agent/volumes/backup/volume-copies.ts';
+import { createVolumeClaims, describeVolumes, type VolumeClaims } from '../../agent/volumes/volume-claims.ts';
+import { createVolumeMoves, type VolumeMoves } from '../../agent/volumes/volume-moves.ts';
 import { DEFAULT_API_PORT } from '../../lib/defaults.ts';
 import { isTerminal, type NodeDescription, type Task } from '../../lib/domain/objects.ts';
 import { describeError, SkepError } from '../../lib/errors.ts';

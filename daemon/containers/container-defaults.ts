@@ -1,8 +1,12 @@
 import { createReadStream } from 'node:fs';
 import { readFile } from 'node:fs/promises';
-import { type AccountFiles, remapOf, rootIdMap } from '../../agent/executor/core/subordinate-ids.ts';
-import { checkIdMap } from '../../agent/executor/core/user-namespace-plan.ts';
-import type { ContainerDefaults } from '../../agent/request/node-options.ts';
+import {
+  type AccountFiles,
+  remapOf,
+  rootIdMap,
+} from '../../agent/containers/executor/core/subordinate-ids.ts';
+import { checkIdMap } from '../../agent/containers/executor/core/user-namespace-plan.ts';
+import type { ContainerDefaults } from '../../agent/containers/request/node-options.ts';
 import { parseSeccompProfile, UNCONFINED } from '../../lib/containers/seccomp-profile.ts';
 import { ensureError, SkepError } from '../../lib/errors.ts';
 import { createByteGatherer, decodeUserText } from '../../lib/text/user-text.ts';

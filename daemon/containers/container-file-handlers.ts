@@ -1,25 +1,33 @@
-import { commitContainer } from '../../agent/container/commit.ts';
+import { commitContainer } from '../../agent/containers/standalone/commit.ts';
 import {
   copyFromContainer,
   copyToContainer,
   readCopyHeader,
   statContainerPath,
-} from '../../agent/container/container-files.ts';
-import type { ContainerOnNode } from '../../agent/container/container-on-node.ts';
-import { readChanges } from '../../agent/container/core/changes.ts';
-import { changesArguments, mountPointsOf } from '../../agent/container/core/unpack-arguments.ts';
-import { containerOnNode } from '../../agent/container/describe-container.ts';
+} from '../../agent/containers/standalone/container-files.ts';
+import type { ContainerOnNode } from '../../agent/containers/standalone/container-on-node.ts';
+import { readChanges } from '../../agent/containers/standalone/core/changes.ts';
+import { changesArguments, mountPointsOf } from '../../agent/containers/standalone/core/unpack-arguments.ts';
+import { containerOnNode } from '../../agent/containers/standalone/describe-container.ts';
 import {
   callWithRetry,
   prepareFileAccess,
   readWithRetry,
   whileStopped,
-} from '../../agent/container/file-access.ts';
-import { findOnNode } from '../../agent/container/find-container.ts';
-import { type LocalContext, reportAction } from '../../agent/container/local-context.ts';
-import { listProcesses } from '../../agent/container/process-list.ts';
-import { createFileHelper, type FileHelper, prepareWritable } from '../../agent/container/unpack-process.ts';
-import { containerStats, findMeasured, runningContainers } from '../../agent/container/usage-reader.ts';
+} from '../../agent/containers/standalone/file-access.ts';
+import { findOnNode } from '../../agent/containers/standalone/find-container.ts';
+import { type LocalContext, reportAction } from '../../agent/containers/standalone/local-context.ts';
+import { listProcesses } from '../../agent/containers/standalone/process-list.ts';
+import {
+  createFileHelper,
+  type FileHelper,
+  prepareWritable,
+} from '../../agent/containers/standalone/unpack-process.ts';
+import {
+  containerStats,
+  findMeasured,
+  runningContainers,
+} from '../../agent/containers/standalone/usage-reader.ts';
 import type { Labels } from '../../lib/domain/objects.ts';
 import type { FileChange } from '../../proto/messages.ts';
 import type { Handlers } from '../../proto/method.ts';

@@ -7,23 +7,23 @@ import {
   startContainer,
   stopContainer,
   unpauseContainer,
-} from '../../agent/container/container-actions.ts';
-import { containerLogs } from '../../agent/container/container-logs.ts';
-import { attachContainer, execInContainer } from '../../agent/container/container-streams.ts';
-import { untilTrue, waitCondition } from '../../agent/container/container-wait.ts';
-import { createContainer } from '../../agent/container/create-container.ts';
-import { inspectContainer, listContainers } from '../../agent/container/describe-container.ts';
-import { type FoundContainer, findOnNode } from '../../agent/container/find-container.ts';
-import type { LocalContext, LocalRecord } from '../../agent/container/local-context.ts';
+} from '../../agent/containers/standalone/container-actions.ts';
+import { containerLogs } from '../../agent/containers/standalone/container-logs.ts';
+import { attachContainer, execInContainer } from '../../agent/containers/standalone/container-streams.ts';
+import { untilTrue, waitCondition } from '../../agent/containers/standalone/container-wait.ts';
+import { createContainer } from '../../agent/containers/standalone/create-container.ts';
+import { inspectContainer, listContainers } from '../../agent/containers/standalone/describe-container.ts';
+import { type FoundContainer, findOnNode } from '../../agent/containers/standalone/find-container.ts';
+import type { LocalContext, LocalRecord } from '../../agent/containers/standalone/local-context.ts';
 import {
   endedWithin,
   killTask,
   requireTaskRunning,
   serviceTaskError,
   stopTask,
-} from '../../agent/container/task-actions.ts';
-import { updateContainer } from '../../agent/container/update-container.ts';
-import type { TaskContainer } from '../../agent/worker/worker.ts';
+} from '../../agent/containers/standalone/task-actions.ts';
+import { updateContainer } from '../../agent/containers/standalone/update-container.ts';
+import type { TaskContainer } from '../../agent/swarm/worker/worker.ts';
 import type { Empty, StopContainerRequest } from '../../proto/messages.ts';
 import type { Handlers } from '../../proto/rpc.ts';
 import type { containerMethods } from '../../proto/services.ts';

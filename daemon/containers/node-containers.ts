@@ -1,9 +1,12 @@
 import { join } from 'node:path';
-import { localLogs } from '../../agent/container/container-logs.ts';
-import type { UsedPort } from '../../agent/container/core/host-ports.ts';
-import { createLocalContainers, type LocalContainers } from '../../agent/container/local-containers.ts';
-import { logSources } from '../../agent/logs/forward/log-sources.ts';
-import { taskLogPath } from '../../agent/worker/worker-context.ts';
+import { logSources } from '../../agent/containers/logs/forward/log-sources.ts';
+import { localLogs } from '../../agent/containers/standalone/container-logs.ts';
+import type { UsedPort } from '../../agent/containers/standalone/core/host-ports.ts';
+import {
+  createLocalContainers,
+  type LocalContainers,
+} from '../../agent/containers/standalone/local-containers.ts';
+import { taskLogPath } from '../../agent/swarm/worker/worker-context.ts';
 import type { NetworkState } from '../../lib/domain/assignment.ts';
 import { workerFolder } from '../cluster/agent-role.ts';
 import type { Membership } from '../cluster/membership.ts';

@@ -1,8 +1,8 @@
 import { randomBytes } from 'node:crypto';
-import { isLocalContainerId } from '../../agent/container/core/container-record.ts';
-import { isAnonymous, isBeingReceived } from '../../agent/volume/core/volume-record.ts';
-import { neededVolumes, pruneVolumes, removeNamedVolume } from '../../agent/volume/volume-claims.ts';
-import type { Volume } from '../../agent/volume/volume-table.ts';
+import { isLocalContainerId } from '../../agent/containers/standalone/core/container-record.ts';
+import { isAnonymous, isBeingReceived } from '../../agent/volumes/core/volume-record.ts';
+import { neededVolumes, pruneVolumes, removeNamedVolume } from '../../agent/volumes/volume-claims.ts';
+import type { Volume } from '../../agent/volumes/volume-table.ts';
 import { failedPrecondition } from '../../lib/errors.ts';
 import { ANONYMOUS_VOLUME_LABEL, passesLabelTest } from '../../lib/text/labels.ts';
 import { LOCAL_DRIVER } from '../../lib/validation/volume-driver.ts';

@@ -1,4 +1,4 @@
-import type { LocalContainers } from '../../agent/container/local-containers.ts';
+import type { LocalContainers } from '../../agent/containers/standalone/local-containers.ts';
 import { sendAll } from '../../agent/network/kernel-port.ts';
 import { dumpMessage } from '../../agent/network/netlink/core/netlink-codec.ts';
 import { parseLinks } from '../../agent/network/netlink/core/netlink-parser.ts';

@@ -1,6 +1,6 @@
 import { loadavg } from 'node:os';
 import { dirname } from 'node:path';
-import { diskSpaceOf } from '../../agent/image/upkeep.ts';
+import { diskSpaceOf } from '../../agent/images/store/upkeep.ts';
 import { SkepError } from '../../lib/errors.ts';
 import { runUntilExit } from '../../platform/run-program.ts';
 import { singleFlight } from '../../platform/slots.ts';

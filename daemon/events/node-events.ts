@@ -1,14 +1,14 @@
-import { displayState } from '../../agent/container/core/container-record.ts';
-import { isOnBridge } from '../../agent/container/core/joined-networks.ts';
+import { displayState } from '../../agent/containers/standalone/core/container-record.ts';
+import { isOnBridge } from '../../agent/containers/standalone/core/joined-networks.ts';
 import {
   type ContainerAction,
   hasRunningProcess,
   type LocalContext,
   type LocalRecord,
   volumesOf,
-} from '../../agent/container/local-context.ts';
-import { builtInNetworks } from '../../agent/local-network/core/built-in.ts';
+} from '../../agent/containers/standalone/local-context.ts';
 import { LOCAL_POOL } from '../../agent/network/core/names.ts';
+import { builtInNetworks } from '../../agent/network/local/core/built-in.ts';
 import type { Event, Labels, Network } from '../../lib/domain/objects.ts';
 import { type NodeObject, nodeEvents, type Use } from '../../lib/events/node-event.ts';
 import { taskName } from '../../lib/identifiers.ts';

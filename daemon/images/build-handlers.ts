@@ -1,9 +1,9 @@
 import { join } from 'node:path';
-import type { SupplyOptions } from '../../agent/build/build-session.ts';
-import { type Builder, createBuilder } from '../../agent/build/builder.ts';
-import { createMessageQueue } from '../../agent/build/message-queue.ts';
-import type { Image } from '../../agent/image/image-store.ts';
-import { machinePlatform } from '../../agent/pull/machine-platform.ts';
+import type { SupplyOptions } from '../../agent/images/build/build-session.ts';
+import { type Builder, createBuilder } from '../../agent/images/build/builder.ts';
+import { createMessageQueue } from '../../agent/images/build/message-queue.ts';
+import { machinePlatform } from '../../agent/images/pull/machine-platform.ts';
+import type { Image } from '../../agent/images/store/image-store.ts';
 import type { Platform } from '../../lib/domain/image.ts';
 import { hasCode, SkepError } from '../../lib/errors.ts';
 import { parseReference } from '../../lib/images/image-reference.ts';

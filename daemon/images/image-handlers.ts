@@ -1,6 +1,6 @@
-import type { Builder } from '../../agent/build/builder.ts';
-import type { LocalContainers } from '../../agent/container/local-containers.ts';
-import type { PrunedImages } from '../../agent/image/image-store.ts';
+import type { LocalContainers } from '../../agent/containers/standalone/local-containers.ts';
+import type { Builder } from '../../agent/images/build/builder.ts';
+import type { PrunedImages } from '../../agent/images/store/image-store.ts';
 import { invalidArgument } from '../../lib/errors.ts';
 import type { ImageChunk, PruneImagesRequest } from '../../proto/messages.ts';
 import type { Handlers } from '../../proto/rpc.ts';

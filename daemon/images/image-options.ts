@@ -1,5 +1,5 @@
 import { type Command, InvalidArgumentError } from 'commander';
-import type { CollectionPolicy } from '../../agent/image/core/collection-plan.ts';
+import type { CollectionPolicy } from '../../agent/images/store/core/collection-plan.ts';
 import { describeError } from '../../lib/errors.ts';
 import { DEFAULT_TRANSFER_PORT } from '../../lib/network/ports.ts';
 import { parseByteCount } from '../../lib/text/units.ts';

@@ -1,6 +1,6 @@
-import type { LocalContainers } from '../../agent/container/local-containers.ts';
-import type { ImageStore } from '../../agent/image/image-store.ts';
-import { type Collector, startCollector } from '../../agent/image/upkeep.ts';
+import type { LocalContainers } from '../../agent/containers/standalone/local-containers.ts';
+import type { ImageStore } from '../../agent/images/store/image-store.ts';
+import { type Collector, startCollector } from '../../agent/images/store/upkeep.ts';
 import { tryOr } from '../../lib/errors.ts';
 import type { Clock, Log } from '../../lib/seams.ts';
 import type { Membership } from '../cluster/membership.ts';

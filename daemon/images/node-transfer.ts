@@ -1,14 +1,17 @@
-import type { ImageExchange } from '../../agent/image/image-exchange.ts';
-import type { ImageStore } from '../../agent/image/image-store.ts';
-import { createImageFetcher } from '../../agent/transfer/create-image-fetcher.ts';
-import { createImageBrokerLink, type ImageBrokerLink } from '../../agent/transfer/image-broker-link.ts';
-import type { ImageFetcher } from '../../agent/transfer/image-fetcher.ts';
-import { createPeerClient, type PeerClient } from '../../agent/transfer/peer-client.ts';
+import type { ImageExchange } from '../../agent/images/store/image-exchange.ts';
+import type { ImageStore } from '../../agent/images/store/image-store.ts';
+import { createImageFetcher } from '../../agent/images/transfer/create-image-fetcher.ts';
+import {
+  createImageBrokerLink,
+  type ImageBrokerLink,
+} from '../../agent/images/transfer/image-broker-link.ts';
+import type { ImageFetcher } from '../../agent/images/transfer/image-fetcher.ts';
+import { createPeerClient, type PeerClient } from '../../agent/images/transfer/peer-client.ts';
 import {
   startTransferServer,
   type TransferServer,
   type TransferServerOptions,
-} from '../../agent/transfer/transfer-server.ts';
+} from '../../agent/images/transfer/transfer-server.ts';
 import { DEFAULT_API_PORT } from '../../lib/defaults.ts';
 import { describeError } from '../../lib/errors.ts';
 import type { Seams } from '../../lib/seams.ts';

@@ -1,5 +1,5 @@
-import type { ImageStore } from '../../agent/image/image-store.ts';
-import type { PulledImage, TransferOptions } from '../../agent/pull/image-puller.ts';
+import type { PulledImage, TransferOptions } from '../../agent/images/pull/image-puller.ts';
+import type { ImageStore } from '../../agent/images/store/image-store.ts';
 import type { ImageProgress } from '../../lib/domain/image.ts';
 import { SkepError } from '../../lib/errors.ts';
 import { formatReference, parseReference, repositoryOf } from '../../lib/images/image-reference.ts';

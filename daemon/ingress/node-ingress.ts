@@ -1,7 +1,7 @@
 import { totalmem } from 'node:os';
 import { join } from 'node:path';
-import { type AccessLog, followAccessLog } from '../../agent/ingress/access-log.ts';
-import { createIngress, type Ingress } from '../../agent/ingress/ingress.ts';
+import { type AccessLog, followAccessLog } from '../../agent/network/ingress/access-log.ts';
+import { createIngress, type Ingress } from '../../agent/network/ingress/ingress.ts';
 import type { IngressState } from '../../lib/domain/assignment.ts';
 import { isUsableHaproxy } from '../../lib/host-check/check-host.ts';
 import { idInTaskName } from '../../lib/identifiers.ts';

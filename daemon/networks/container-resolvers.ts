@@ -1,5 +1,5 @@
 import { readFile } from 'node:fs/promises';
-import { parseResolvers, type Resolver, resolversAt } from '../../agent/dns/core/resolvers.ts';
+import { parseResolvers, type Resolver, resolversAt } from '../../agent/network/dns/core/resolvers.ts';
 import type { Task } from '../../lib/domain/objects.ts';
 import type { Clock } from '../../lib/seams.ts';
 import { runPeriodically } from '../../lib/time/timing.ts';

@@ -1,11 +1,14 @@
-import { connectContainer, disconnectContainer } from '../../agent/container/connect-container.ts';
-import type { StoredContainer } from '../../agent/container/core/container-record.ts';
-import { isOnBridge } from '../../agent/container/core/joined-networks.ts';
-import { findOnNode } from '../../agent/container/find-container.ts';
-import type { LocalContext, LocalRecord } from '../../agent/container/local-context.ts';
-import { builtInNetworks } from '../../agent/local-network/core/built-in.ts';
-import { overlappedNetworks } from '../../agent/local-network/core/merge-network-state.ts';
+import {
+  connectContainer,
+  disconnectContainer,
+} from '../../agent/containers/standalone/connect-container.ts';
+import type { StoredContainer } from '../../agent/containers/standalone/core/container-record.ts';
+import { isOnBridge } from '../../agent/containers/standalone/core/joined-networks.ts';
+import { findOnNode } from '../../agent/containers/standalone/find-container.ts';
+import type { LocalContext, LocalRecord } from '../../agent/containers/standalone/local-context.ts';
 import { LOCAL_POOL, taskLinkName, taskMac } from '../../agent/network/core/names.ts';
+import { builtInNetworks } from '../../agent/network/local/core/built-in.ts';
+import { overlappedNetworks } from '../../agent/network/local/core/merge-network-state.ts';
 import type { NetworkItem, NetworkState } from '../../lib/domain/assignment.ts';
 import type { Network } from '../../lib/domain/objects.ts';
 import { failedPrecondition, SkepError } from '../../lib/errors.ts';

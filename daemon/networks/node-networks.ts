@@ -3,17 +3,17 @@ import {
   attachedContainers,
   networkedContainers,
   usersOfNetwork,
-} from '../../agent/container/container-networks.ts';
-import { isLocalContainerId } from '../../agent/container/core/container-record.ts';
-import type { JoinableNetwork } from '../../agent/container/core/joined-networks.ts';
-import type { LocalContext, NamedNetworks } from '../../agent/container/local-context.ts';
-import { BUILT_IN_NAMES } from '../../agent/local-network/core/built-in.ts';
-import { macvlanLink, removeVlan } from '../../agent/local-network/core/macvlan.ts';
-import type { HostRoute } from '../../agent/local-network/core/network-rules.ts';
-import { type LocalNetworks, openLocalNetworks } from '../../agent/local-network/local-networks.ts';
+} from '../../agent/containers/standalone/container-networks.ts';
+import { isLocalContainerId } from '../../agent/containers/standalone/core/container-record.ts';
+import type { JoinableNetwork } from '../../agent/containers/standalone/core/joined-networks.ts';
+import type { LocalContext, NamedNetworks } from '../../agent/containers/standalone/local-context.ts';
 import type { KernelLink } from '../../agent/network/core/kernel-state.ts';
 import { MAIN_TABLE, ROUTE_PROTOCOL } from '../../agent/network/core/names.ts';
 import { sendAll } from '../../agent/network/kernel-port.ts';
+import { BUILT_IN_NAMES } from '../../agent/network/local/core/built-in.ts';
+import { macvlanLink, removeVlan } from '../../agent/network/local/core/macvlan.ts';
+import type { HostRoute } from '../../agent/network/local/core/network-rules.ts';
+import { type LocalNetworks, openLocalNetworks } from '../../agent/network/local/local-networks.ts';
 import { dumpMessage } from '../../agent/network/netlink/core/netlink-codec.ts';
 import { parseLinks, parseRoutes } from '../../agent/network/netlink/core/netlink-parser.ts';
 import type { NetworkItem } from '../../lib/domain/assignment.ts';

@@ -6,7 +6,7 @@ import { invalid, listOr, quote } from './rule.ts';
 /** Unlike Docker, Skep limits log files by default, so that they cannot fill the disk. */
 export const DEFAULT_LOG_FILE_BYTES = 100 * 1024 * 1024;
 export const DEFAULT_LOG_FILES = 5;
-/** The limits of the keeper, the process that writes the logs (agent/keeper/server/log_file.h). */
+/** The limits of the keeper, the process that writes the logs (agent/containers/keeper/server/log_file.h). */
 const MIN_LOG_FILE_BYTES = 1_024;
 const MAX_LOG_FILES = 1_000;
 const MAX_OPTION_LENGTH = 1_000;

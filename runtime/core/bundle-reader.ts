@@ -1,5 +1,5 @@
-import { outsideId } from '../../agent/executor/core/user-namespace-plan.ts';
-import type { IdMap, IdRange } from '../../agent/executor/executor.ts';
+import { outsideId } from '../../agent/containers/executor/core/user-namespace-plan.ts';
+import type { IdMap, IdRange } from '../../agent/containers/executor/executor.ts';
 import { invalidArgument, SkepError } from '../../lib/errors.ts';
 import {
   entryOf,

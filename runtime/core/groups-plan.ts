@@ -1,12 +1,16 @@
-import { weightOfBlockWeight, weightOfShares, writeLimit } from '../../agent/executor/core/cgroup-limits.ts';
+import {
+  weightOfBlockWeight,
+  weightOfShares,
+  writeLimit,
+} from '../../agent/containers/executor/core/cgroup-limits.ts';
 import {
   type CgroupLayout,
   cgroupFolders,
   delegateControllers,
   filterDevices,
-} from '../../agent/executor/core/cgroup-plan.ts';
-import { DEFAULT_DEVICE_RULES } from '../../agent/executor/core/device-plan.ts';
-import type { Step } from '../../agent/executor/protocol.ts';
+} from '../../agent/containers/executor/core/cgroup-plan.ts';
+import { DEFAULT_DEVICE_RULES } from '../../agent/containers/executor/core/device-plan.ts';
+import type { Step } from '../../agent/containers/executor/protocol.ts';
 import { invalidArgument } from '../../lib/errors.ts';
 import type { BundleResources, DeviceRule, DeviceValue } from './bundle-reader.ts';
 import { unsupported } from './json-reader.ts';

@@ -8,7 +8,7 @@ import {
   MS_SLAVE,
   MS_UNBINDABLE,
   READ_ONLY,
-} from '../../agent/executor/core/mount-flags.ts';
+} from '../../agent/containers/executor/core/mount-flags.ts';
 import { unsupported } from './json-reader.ts';
 
 const NOSYMFOLLOW = 0x20_0000n;

@@ -1,4 +1,4 @@
-import type { CgroupLayout } from '../../agent/executor/core/cgroup-plan.ts';
+import type { CgroupLayout } from '../../agent/containers/executor/core/cgroup-plan.ts';
 import {
   ATIME_MASK,
   MS_PRIVATE,
@@ -6,7 +6,7 @@ import {
   MS_SLAVE,
   READ_ONLY,
   SEALED,
-} from '../../agent/executor/core/mount-flags.ts';
+} from '../../agent/containers/executor/core/mount-flags.ts';
 import {
   DEFAULT_DEVICES,
   DEVICE_LINKS,
@@ -14,7 +14,7 @@ import {
   maskSteps,
   mount,
   readOnlySteps,
-} from '../../agent/executor/core/mount-plan.ts';
+} from '../../agent/containers/executor/core/mount-plan.ts';
 import {
   ATTRIBUTES_PROPAGATION,
   CONSOLE_PLACE,
@@ -23,8 +23,8 @@ import {
   MOUNT_REFUSE_LINKS,
   TREE_OPEN_ALONE,
   TREE_PROPAGATE_RECURSIVE,
-} from '../../agent/executor/core/step-flags.ts';
-import type { Step } from '../../agent/executor/protocol.ts';
+} from '../../agent/containers/executor/core/step-flags.ts';
+import type { Step } from '../../agent/containers/executor/protocol.ts';
 import { EEXIST } from '../../lib/errno.ts';
 import { invalidArgument } from '../../lib/errors.ts';
 import { lastName, normalizePath } from '../../lib/text/normalize-path.ts';

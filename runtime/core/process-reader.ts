@@ -1,4 +1,4 @@
-import { CAPABILITY_NAMES } from '../../agent/executor/core/capabilities.ts';
+import { CAPABILITY_NAMES } from '../../agent/containers/executor/core/capabilities.ts';
 import { ULIMIT_RESOURCES } from '../../lib/containers/ulimit.ts';
 import { invalidArgument } from '../../lib/errors.ts';
 import {

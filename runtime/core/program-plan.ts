@@ -1,8 +1,12 @@
-import { capabilityMask } from '../../agent/executor/core/capabilities.ts';
-import { planConfinement } from '../../agent/executor/core/container-plan.ts';
-import { DEFAULT_UMASK, planLimit } from '../../agent/executor/core/process-plan.ts';
-import { AWAIT_GATE, EXEC_OUTLIVES_KEEPER, USER_EXACT_GROUPS } from '../../agent/executor/core/step-flags.ts';
-import type { Step } from '../../agent/executor/protocol.ts';
+import { capabilityMask } from '../../agent/containers/executor/core/capabilities.ts';
+import { planConfinement } from '../../agent/containers/executor/core/container-plan.ts';
+import { DEFAULT_UMASK, planLimit } from '../../agent/containers/executor/core/process-plan.ts';
+import {
+  AWAIT_GATE,
+  EXEC_OUTLIVES_KEEPER,
+  USER_EXACT_GROUPS,
+} from '../../agent/containers/executor/core/step-flags.ts';
+import type { Step } from '../../agent/containers/executor/protocol.ts';
 import type { BundleCapabilities, BundleProcess } from './process-reader.ts';
 
 /** The size of the effective, inheritable and ambient capability sets, at 64 bits each. */

@@ -1,17 +1,25 @@
-import type { CgroupLayout } from '../../agent/executor/core/cgroup-plan.ts';
-import { loopbackUp, netlinkStep, planJoin } from '../../agent/executor/core/container-plan.ts';
-import { MS_REC, MS_SLAVE } from '../../agent/executor/core/mount-flags.ts';
-import { hostFolder } from '../../agent/executor/core/mount-plan.ts';
-import { CLONE_FLAGS } from '../../agent/executor/core/namespace-plan.ts';
-import { planHostname, planOomScore, planSysctls } from '../../agent/executor/core/process-plan.ts';
-import { ONLY_NULL_STREAMS, RETURN_TO_MOUNTS } from '../../agent/executor/core/step-flags.ts';
+import type { CgroupLayout } from '../../agent/containers/executor/core/cgroup-plan.ts';
+import { loopbackUp, netlinkStep, planJoin } from '../../agent/containers/executor/core/container-plan.ts';
+import { MS_REC, MS_SLAVE } from '../../agent/containers/executor/core/mount-flags.ts';
+import { hostFolder } from '../../agent/containers/executor/core/mount-plan.ts';
+import { CLONE_FLAGS } from '../../agent/containers/executor/core/namespace-plan.ts';
+import {
+  planHostname,
+  planOomScore,
+  planSysctls,
+} from '../../agent/containers/executor/core/process-plan.ts';
+import { ONLY_NULL_STREAMS, RETURN_TO_MOUNTS } from '../../agent/containers/executor/core/step-flags.ts';
 import {
   mapDevices,
   mapEnteringUsers,
   planUserNamespace,
-} from '../../agent/executor/core/user-namespace-plan.ts';
-import { labelMounts, planExecLabels, type SecurityLabels } from '../../agent/executor/label-plan.ts';
-import type { Step } from '../../agent/executor/protocol.ts';
+} from '../../agent/containers/executor/core/user-namespace-plan.ts';
+import {
+  labelMounts,
+  planExecLabels,
+  type SecurityLabels,
+} from '../../agent/containers/executor/label-plan.ts';
+import type { Step } from '../../agent/containers/executor/protocol.ts';
 import { invalidArgument } from '../../lib/errors.ts';
 import { isIpcSysctl, isNetworkSysctl } from '../../lib/validation/process-options.ts';
 import type { Bundle, NamespaceKind } from './bundle-reader.ts';

@@ -1,4 +1,4 @@
-import { EMPTY_IMAGE_CONFIG } from '../../agent/image/image-config.ts';
+import { EMPTY_IMAGE_CONFIG } from '../../agent/images/store/image-config.ts';
 import { specOfCreate } from '../../cli/commands/service/core/service-flags.ts';
 import type { Flags } from '../../cli/flag-values.ts';
 import type { ManagerStatus, Node, Service, Task, TaskStatus } from '../../lib/domain/objects.ts';

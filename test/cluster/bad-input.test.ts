@@ -6,7 +6,7 @@ import type { CommandResult } from '../../cli/playground/command.ts';
 import { hostPaths } from '../../cli/playground/core/names.ts';
 import { connectLocal } from '../../cli/playground/form.ts';
 import { execInHost, killDaemon, releaseDaemon } from '../../cli/playground/playground.ts';
-import { type TarEntry, tarOf } from '../agent/image/tar-writer.ts';
+import { type TarEntry, tarOf } from '../agent/images/store/tar-writer.ts';
 import {
   ask,
   awaitUp,

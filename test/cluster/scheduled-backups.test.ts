@@ -5,7 +5,7 @@ import { after, before, describe, it } from 'node:test';
 import { CLIENT_HOST, hostAddress, hostPaths } from '../../cli/playground/core/names.ts';
 import { spawnInHost, stopHost } from '../../cli/playground/playground.ts';
 import { KEEP_ALL } from '../../lib/backups/retention.ts';
-import { type ServerHost, s3Storage, sshStorage, type TestStorage } from '../agent/volume/storages.ts';
+import { type ServerHost, s3Storage, sshStorage, type TestStorage } from '../agent/volumes/storages.ts';
 import {
   ask,
   bringUp,

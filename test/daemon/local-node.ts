@@ -8,8 +8,8 @@ import {
   additionalCgroupFolders,
   cgroupFolders,
   readCgroupLayout,
-} from '../../agent/executor/core/cgroup-plan.ts';
-import { createExecutor } from '../../agent/executor/executor-factory.ts';
+} from '../../agent/containers/executor/core/cgroup-plan.ts';
+import { createExecutor } from '../../agent/containers/executor/executor-factory.ts';
 import { projectRoot } from '../../cli/project.ts';
 import type { ContainerSpec } from '../../lib/domain/container-spec.ts';
 import type { LocalContainerSpec } from '../../lib/domain/local-container.ts';
@@ -17,7 +17,7 @@ import { blankTaskSpec } from '../../lib/services/blank-service.ts';
 import type { StreamInput } from '../../proto/messages.ts';
 import { type Connection, connect } from '../../proto/rpc.ts';
 import { containerMethods, controlMethods, localMethods, nodeNetworksMethods } from '../../proto/services.ts';
-import { buildLayer, keeperBinaryPath } from '../agent/executor/test-node.ts';
+import { buildLayer, keeperBinaryPath } from '../agent/containers/executor/test-node.ts';
 import { removeGroups } from '../harness/control-groups.ts';
 import { closeInAnyCase } from '../harness/ended-early.ts';
 

@@ -3,7 +3,7 @@ import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, it } from 'node:test';
 
-import { tarOf } from '../agent/image/tar-writer.ts';
+import { tarOf } from '../agent/images/store/tar-writer.ts';
 import { startLocalNode } from '../daemon/local-node.ts';
 import { duringSuite } from '../harness/during-suite.ts';
 import { eventually } from '../harness/eventually.ts';

@@ -5,5 +5,10 @@ import { projectRoot } from '../../cli/project.ts';
 
 /** Builds skep-unpack with the address and undefined behaviour sanitizers, if its sources have changed. */
 export async function buildSanitized(): Promise<void> {
-  await promisify(execFile)('make', ['-s', '-C', join(projectRoot(), 'agent/image/unpack'), 'sanitized']);
+  await promisify(execFile)('make', [
+    '-s',
+    '-C',
+    join(projectRoot(), 'agent/images/store/unpack'),
+    'sanitized',
+  ]);
 }

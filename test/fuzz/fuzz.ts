@@ -1,7 +1,7 @@
 import { mkdir, readdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { projectRoot } from '../../cli/project.ts';
-import { sha256 } from '../agent/image/tar-writer.ts';
+import { sha256 } from '../agent/images/store/tar-writer.ts';
 import { drawFrom, mutate } from './mutate.ts';
 import type { FuzzTarget } from './target.ts';
 

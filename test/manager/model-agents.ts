@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
-import { versionsWanted } from '../../agent/secret/wanted-files.ts';
-import { beginStop } from '../../agent/worker/core/drain-step.ts';
-import { newRecord, observe, type TaskRecord } from '../../agent/worker/core/task-record.ts';
-import { nextStep, type TaskStep } from '../../agent/worker/core/task-step.ts';
+import { versionsWanted } from '../../agent/containers/secrets/wanted-files.ts';
+import { beginStop } from '../../agent/swarm/worker/core/drain-step.ts';
+import { newRecord, observe, type TaskRecord } from '../../agent/swarm/worker/core/task-record.ts';
+import { nextStep, type TaskStep } from '../../agent/swarm/worker/core/task-step.ts';
 import { hasReached, type Task, type TaskState, type TaskStatus } from '../../lib/domain/objects.ts';
 import { applyReports, type ReportedStatus } from '../../manager/dispatcher/core/task-status.ts';
 import type { ControlPlane } from './control-plane.ts';

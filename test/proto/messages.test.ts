@@ -3,7 +3,7 @@ import { describe, it } from 'node:test';
 import type { AssignmentMessage } from '../../lib/domain/assignment.ts';
 import type { Change } from '../../lib/domain/objects.ts';
 import { assignmentMessageCodec, transactionCodec } from '../../proto/messages.ts';
-import { sampleTask } from '../agent/worker/sample-task.ts';
+import { sampleTask } from '../agent/swarm/worker/sample-task.ts';
 
 describe('messages and log entries', () => {
   it('contain a transaction without a change, including absent fields', () => {

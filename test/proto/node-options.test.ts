@@ -3,7 +3,7 @@ import { describe, it } from 'node:test';
 import type { ContainerSpec } from '../../lib/domain/container-spec.ts';
 import type { StoreObject } from '../../lib/domain/objects.ts';
 import { transactionCodec } from '../../proto/messages.ts';
-import { sampleTask } from '../agent/worker/sample-task.ts';
+import { sampleTask } from '../agent/swarm/worker/sample-task.ts';
 import { node } from '../manager/api/cluster-samples.ts';
 
 function roundTrip(object: StoreObject): unknown {

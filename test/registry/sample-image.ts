@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { gzipSync } from 'node:zlib';
 import { OCI_CONFIG, OCI_INDEX, OCI_LAYER_GZIP, OCI_MANIFEST } from '../../registry/core/manifest.ts';
-import { sha256, tarOf } from '../agent/image/tar-writer.ts';
+import { sha256, tarOf } from '../agent/images/store/tar-writer.ts';
 import { skopeo } from './programs.ts';
 
 export interface SampleLayer {

@@ -4,7 +4,7 @@ import type { AddressInfo } from 'node:net';
 import { describe, it, type TestContext } from 'node:test';
 import { parseReference } from '../../lib/images/image-reference.ts';
 import { receivedBytesOf } from '../../registry/upload.ts';
-import { inPieces, sha256 } from '../agent/image/tar-writer.ts';
+import { inPieces, sha256 } from '../agent/images/store/tar-writer.ts';
 import { clientFor, forever, loginFor } from './quick-client.ts';
 
 interface ResumingRegistry {

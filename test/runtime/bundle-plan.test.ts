@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import type { CgroupLayout } from '../../agent/executor/core/cgroup-plan.ts';
-import type { Step } from '../../agent/executor/protocol.ts';
+import type { CgroupLayout } from '../../agent/containers/executor/core/cgroup-plan.ts';
+import type { Step } from '../../agent/containers/executor/protocol.ts';
 import { SkepError } from '../../lib/errors.ts';
 import { readBundle, readResources } from '../../runtime/core/bundle-reader.ts';
 import { numberOption, readOptions, readSignal, textOption } from '../../runtime/core/command-line.ts';

@@ -16,7 +16,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, it } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { buildLayer } from '../agent/executor/test-node.ts';
+import { buildLayer } from '../agent/containers/executor/test-node.ts';
 import { duringSuite } from '../harness/during-suite.ts';
 import { type Finished, finish, runtimePath, skipReason } from './test-bundle.ts';
 

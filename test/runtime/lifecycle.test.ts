@@ -3,7 +3,7 @@ import { type ChildProcess, spawn, spawnSync } from 'node:child_process';
 import { existsSync, mkdirSync, readFileSync, readlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, afterEach, before, describe, it } from 'node:test';
-import { keeperBinaryPath } from '../agent/executor/test-node.ts';
+import { keeperBinaryPath } from '../agent/containers/executor/test-node.ts';
 import { eventually } from '../harness/eventually.ts';
 import { type BundleFolder, type ConfigChange, finish, makeBundle, skipReason } from './test-bundle.ts';
 

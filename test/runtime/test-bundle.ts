@@ -11,10 +11,10 @@ import {
 } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { cgroupFolders, readCgroupLayout } from '../../agent/executor/core/cgroup-plan.ts';
+import { cgroupFolders, readCgroupLayout } from '../../agent/containers/executor/core/cgroup-plan.ts';
 import { projectRoot } from '../../cli/project.ts';
 import { BUNDLE_CONTROLLERS } from '../../runtime/core/groups-plan.ts';
-import { buildLayer } from '../agent/executor/test-node.ts';
+import { buildLayer } from '../agent/containers/executor/test-node.ts';
 import { removeGroups } from '../harness/control-groups.ts';
 import { closeInAnyCase } from '../harness/ended-early.ts';
 import { makeFolder } from '../harness/folder.ts';
@@ -147,7 +147,7 @@ let lastFolder = 0;
 
 /** Creates a bundle in a temporary folder, with separate state folders and control groups. */
 export function makeBundle(): BundleFolder {
-  execFileSync('make', ['-s', '-C', join(projectRoot(), 'agent/keeper')]);
+  execFileSync('make', ['-s', '-C', join(projectRoot(), 'agent/containers/keeper')]);
   const folder = mkdtempSync(join(tmpdir(), 'skep-bundle-'));
   const rootfs = join(folder, 'rootfs');
   mkdirSync(rootfs);

@@ -1,4 +1,4 @@
-import type { ContainerRequest } from '../../agent/executor/executor.ts';
+import type { ContainerRequest } from '../../agent/containers/executor/executor.ts';
 import type { ControlGroupSettings, HealthCheck } from '../../lib/domain/container-spec.ts';
 
 /** Returns a minimal request for a container with the given fields replaced. */

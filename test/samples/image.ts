@@ -1,5 +1,5 @@
-import { EMPTY_IMAGE_CONFIG } from '../../agent/image/image-config.ts';
-import type { Image } from '../../agent/image/image-store.ts';
+import { EMPTY_IMAGE_CONFIG } from '../../agent/images/store/image-config.ts';
+import type { Image } from '../../agent/images/store/image-store.ts';
 
 export const ID = `sha256:${'1'.repeat(64)}`;
 export const OTHER_ID = `sha256:${'2'.repeat(64)}`;

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import type { TaskRecord } from '../../agent/worker/core/task-record.ts';
+import type { TaskRecord } from '../../agent/swarm/worker/core/task-record.ts';
 import { newId } from '../../lib/identifiers.ts';
 import { SHORT_GAP_MS } from './checks/gap-check.ts';
 import { findUnfinished } from './checks/recovery.ts';

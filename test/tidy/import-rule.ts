@@ -43,7 +43,7 @@ function allowedImports(filePath: string): readonly string[] | undefined {
     case 'registry':
       return ['lib/', 'platform/', 'registry/'];
     case 'runtime':
-      return ['lib/', 'platform/', 'agent/executor/', 'runtime/'];
+      return ['lib/', 'platform/', 'agent/containers/executor/', 'runtime/'];
     case 'cli':
       return [...SHARED, 'stack/', 'docker-api/', 'metrics/', 'cli/'];
     case 'daemon':

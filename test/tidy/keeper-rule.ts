@@ -2,11 +2,11 @@ import type { SourceFile } from './repository.ts';
 import { isUnder, type Problem, problem, type Rule } from './rule.ts';
 
 /** The protocol of the keeper (C) and the agent (TypeScript) consists of numbers that both define. */
-const KEEPER_NUMBERS = 'agent/keeper/protocol/';
+const KEEPER_NUMBERS = 'agent/containers/keeper/protocol/';
 const AGENT_NUMBERS = [
-  'agent/executor/protocol.ts',
-  'agent/executor/core/stream-frames.ts',
-  'agent/executor/core/step-flags.ts',
+  'agent/containers/executor/protocol.ts',
+  'agent/containers/executor/core/stream-frames.ts',
+  'agent/containers/executor/core/step-flags.ts',
 ];
 /** Tables of the agent, with the prefix of the corresponding names in the keeper. */
 const TABLES = [
@@ -93,9 +93,9 @@ export const keeperNumbersRule: Rule = (files) => {
   return [...different, ...missing(agent, keeper, 'the keeper'), ...missing(keeper, agent, 'the agent')];
 };
 
-const SOURCES = 'agent/keeper/';
+const SOURCES = 'agent/containers/keeper/';
 /** Code of child processes, which must not depend on the rest of the keeper. */
-const CHILD = 'agent/keeper/child/';
+const CHILD = 'agent/containers/keeper/child/';
 const OPEN_TO_CHILD = ['child/', 'protocol/', 'scope.h'];
 
 function isDefined(name: string, source: SourceFile | undefined): boolean {

@@ -3,9 +3,9 @@
  * folders named `core/` must also be pure.
  */
 export const PURE_PATHS: readonly string[] = [
-  'agent/dockerfile/',
-  'agent/executor/seccomp/',
-  'agent/request/',
+  'agent/images/dockerfile/',
+  'agent/containers/executor/seccomp/',
+  'agent/containers/request/',
   'cli/format/',
   'cli/specification/',
   'dashboard/page/state/',
@@ -31,8 +31,8 @@ export const PURE_EXCEPTIONS: readonly string[] = ['docker-api/server/', 'docker
 
 /** Modules of Node.js that a pure file uses only for computations: `file module`. */
 export const PURE_NODE_IMPORTS: readonly string[] = [
-  'agent/build/core/file-name.ts node:buffer',
-  'agent/dockerfile/cache-key.ts node:crypto',
+  'agent/images/build/core/file-name.ts node:buffer',
+  'agent/images/dockerfile/cache-key.ts node:crypto',
   'lib/images/digest.ts node:crypto',
   'lib/ingress/password-hash.ts node:crypto',
   'lib/specification/port-binding.ts node:net',

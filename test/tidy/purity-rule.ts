@@ -70,7 +70,10 @@ export const pureListRule: Rule = (files) =>
 
 const DAEMON_PATHS = ['daemon/', 'manager/', 'agent/', 'platform/'];
 /** Code that runs in separate threads, or before the daemon starts. */
-const NOT_BLOCKING = ['agent/container/open-file-cache.ts', 'agent/container/usage-thread.ts'];
+const NOT_BLOCKING = [
+  'agent/containers/standalone/open-file-cache.ts',
+  'agent/containers/standalone/usage-thread.ts',
+];
 const SYNC_CALLS = new Set(
   [...Object.keys(fs), ...Object.keys(childProcess)].filter((name) => name.endsWith('Sync')),
 );

@@ -220,8 +220,8 @@ describe('rules for pages', () => {
 describe('rules for the keeper', () => {
   const numbers = (header: string, table: string): readonly string[] =>
     keeperNumbersRule([
-      sourceFile('agent/keeper/protocol/a.h', header),
-      sourceFile('agent/executor/protocol.ts', table),
+      sourceFile('agent/containers/keeper/protocol/a.h', header),
+      sourceFile('agent/containers/executor/protocol.ts', table),
     ]);
 
   it('find numbers that differ between the keeper and the agent', () => {
@@ -230,26 +230,28 @@ describe('rules for the keeper', () => {
       `export const SIZE = ${size};\nexport const STEP_KINDS = {\n  ${name}: ${value},\n} as const;\n`;
     assert.deepEqual(numbers(header, table('1n << 32n', 'readOnly', 31)), []);
     assert.deepEqual(numbers(header, table('1n << 33n', 'readOnly', 32)), [
-      'agent/executor/protocol.ts:1: SIZE is 8589934592 here, and 4294967296 in agent/keeper/protocol/a.h',
-      'agent/executor/protocol.ts:3: DO_READ_ONLY is 32 here, and 31 in agent/keeper/protocol/a.h',
+      'agent/containers/executor/protocol.ts:1: SIZE is 8589934592 here, and 4294967296 in agent/containers/keeper/protocol/a.h',
+      'agent/containers/executor/protocol.ts:3: DO_READ_ONLY is 32 here, and 31 in agent/containers/keeper/protocol/a.h',
     ]);
     assert.deepEqual(numbers(header, table('0x1_0000_0000n', 'readWrite', 31)), [
-      'agent/executor/protocol.ts:3: the keeper does not know DO_READ_WRITE',
-      'agent/keeper/protocol/a.h:3: the agent does not know DO_READ_ONLY',
+      'agent/containers/executor/protocol.ts:3: the keeper does not know DO_READ_WRITE',
+      'agent/containers/keeper/protocol/a.h:3: the agent does not know DO_READ_ONLY',
     ]);
   });
 
   it('find functions that are declared in the header of another source', () => {
-    const source = sourceFile('agent/keeper/server/a.c', 'int first(void) { return 1; }\n');
+    const source = sourceFile('agent/containers/keeper/server/a.c', 'int first(void) { return 1; }\n');
     const header = 'struct a;\nint first(void);\n/* b.c */\nconst char *second(struct a *a,\n  int b);\n';
-    assert.deepEqual(keeperHeaderRule([source, sourceFile('agent/keeper/server/a.h', header)]), [
-      'agent/keeper/server/a.h:4: second is not in agent/keeper/server/a.c',
+    assert.deepEqual(keeperHeaderRule([source, sourceFile('agent/containers/keeper/server/a.h', header)]), [
+      'agent/containers/keeper/server/a.h:4: second is not in agent/containers/keeper/server/a.c',
     ]);
   });
 
   it('find child processes that include headers of the server', () => {
     const text = '#include "child/b.h"\n#include "protocol/b.h"\n#include "server/b.h"\n';
-    assert.deepEqual(check(keeperHeaderRule, 'agent/keeper/child/a.c', text), ['agent/keeper/child/a.c:3']);
-    assert.deepEqual(check(keeperHeaderRule, 'agent/keeper/container/a.c', text), []);
+    assert.deepEqual(check(keeperHeaderRule, 'agent/containers/keeper/child/a.c', text), [
+      'agent/containers/keeper/child/a.c:3',
+    ]);
+    assert.deepEqual(check(keeperHeaderRule, 'agent/containers/keeper/container/a.c', text), []);
   });
 });

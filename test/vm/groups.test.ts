@@ -3,8 +3,8 @@ import { spawn } from 'node:child_process';
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, it } from 'node:test';
-import { applyCapabilities } from '../../agent/executor/core/capabilities.ts';
-import { startTestNode } from '../agent/executor/test-node.ts';
+import { applyCapabilities } from '../../agent/containers/executor/core/capabilities.ts';
+import { startTestNode } from '../agent/containers/executor/test-node.ts';
 import { duringSuite } from '../harness/during-suite.ts';
 import { skip } from './version-2.ts';
 

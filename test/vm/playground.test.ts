@@ -5,7 +5,7 @@ import { after, before, describe, it } from 'node:test';
 import { requireCommand } from '../../cli/playground/command.ts';
 import { CGROUP_ROOT, hostPaths } from '../../cli/playground/core/names.ts';
 import { down, execInHost, up } from '../../cli/playground/playground.ts';
-import { buildLayer } from '../agent/executor/test-node.ts';
+import { buildLayer } from '../agent/containers/executor/test-node.ts';
 import { makeFolder } from '../harness/folder.ts';
 import { skip } from './version-2.ts';
 

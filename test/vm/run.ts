@@ -17,10 +17,10 @@ import { WHOLE_SYSTEMS } from './systems/skip.ts';
 /** More than twenty times the duration of the tests outside an emulator. */
 const MACHINE_TIMEOUT_MS = 180 * 60_000;
 const DEFAULT_FILTERS = [
-  'agent/executor',
+  'agent/containers/executor',
   'agent/network',
-  'agent/container',
-  'agent/logs',
+  'agent/containers/standalone',
+  'agent/containers/logs',
   'runtime/bundles',
   'vm/',
 ];
@@ -41,8 +41,8 @@ const COMPILED: readonly (readonly [source: string, flags: readonly string[]])[]
   ['test/agent/network/netlink-sender.c', []],
   ['test/agent/network/wire.c', []],
   ['test/agent/network/sctp-client.c', []],
-  ['test/agent/executor/escapes/attacker.c', ['-static']],
-  ['test/agent/executor/seccomp/syscall-probe.c', ['-static', '-D_GNU_SOURCE']],
+  ['test/agent/containers/executor/escapes/attacker.c', ['-static']],
+  ['test/agent/containers/executor/seccomp/syscall-probe.c', ['-static', '-D_GNU_SOURCE']],
 ];
 
 function compilePrograms(folder: string, project: string): Readonly<Record<string, string>> {

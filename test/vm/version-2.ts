@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs';
-import { readCgroupLayout } from '../../agent/executor/core/cgroup-plan.ts';
-import { skipReason } from '../agent/executor/test-node.ts';
+import { readCgroupLayout } from '../../agent/containers/executor/core/cgroup-plan.ts';
+import { skipReason } from '../agent/containers/executor/test-node.ts';
 
 function isVersion2(): boolean {
   try {

@@ -6,7 +6,7 @@ import { describeError } from '../../../lib/errors.ts';
 import { createListeners, type Listeners } from '../../../lib/listeners.ts';
 import type { Clock, Log } from '../../../lib/seams.ts';
 import { nextPauseMs, type RetryPauses } from '../../../lib/time/timing.ts';
-import type { NetlinkAnswer } from '../../executor/executor.ts';
+import type { NetlinkAnswer } from '../../containers/executor/executor.ts';
 import type { NodeFacts } from '../core/node-plan.ts';
 import { type SendNetlink, sendAll } from '../kernel-port.ts';
 import { nftProgram, type RunNft } from '../mesh/nft-command.ts';

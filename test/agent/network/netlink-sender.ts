@@ -1,5 +1,5 @@
 import { spawn } from 'node:child_process';
-import type { NetlinkAnswer } from '../../../agent/executor/executor.ts';
+import type { NetlinkAnswer } from '../../../agent/containers/executor/executor.ts';
 import type { SendNetlink } from '../../../agent/network/kernel-port.ts';
 import type { NetlinkMessage } from '../../../agent/network/netlink/netlink-message.ts';
 

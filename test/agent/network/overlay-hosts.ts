@@ -2,7 +2,7 @@ import { type ChildProcess, execFile, execFileSync, spawn } from 'node:child_pro
 import { chmodSync, existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import type { NetlinkAnswer } from '../../../agent/executor/executor.ts';
+import type { NetlinkAnswer } from '../../../agent/containers/executor/executor.ts';
 import { iptablesPrograms } from '../../../agent/network/firewall/firewall.ts';
 import type { SendNetlink } from '../../../agent/network/kernel-port.ts';
 import { nftProgram } from '../../../agent/network/mesh/nft-command.ts';

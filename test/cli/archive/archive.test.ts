@@ -26,7 +26,7 @@ import {
   type TarMember,
 } from '../../../platform/archive/core/tar-codec.ts';
 import { readTar } from '../../../platform/archive/tar-reader.ts';
-import { inPieces, type TarEntry, tarOf } from '../../agent/image/tar-writer.ts';
+import { inPieces, type TarEntry, tarOf } from '../../agent/images/store/tar-writer.ts';
 import { withFolder } from '../../harness/folder.ts';
 
 async function gather(pieces: AsyncIterable<Uint8Array>): Promise<Buffer> {

@@ -3,7 +3,7 @@ import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, describe, it } from 'node:test';
 import type { LocalContainerSpec } from '../../../lib/domain/local-container.ts';
-import { skipReason } from '../../agent/executor/test-node.ts';
+import { skipReason } from '../../agent/containers/executor/test-node.ts';
 import { runSkep } from '../../cli/daemon-double.ts';
 import { duringSuite } from '../../harness/during-suite.ts';
 import { boxOf, startLocalNode } from '../local-node.ts';

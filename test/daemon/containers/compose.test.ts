@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
-import { skipReason } from '../../agent/executor/test-node.ts';
+import { skipReason } from '../../agent/containers/executor/test-node.ts';
 import { type RunOptions, runSkep } from '../../cli/daemon-double.ts';
 import { type LocalNode, startLocalNode } from '../local-node.ts';
 

@@ -4,8 +4,8 @@ import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
 import { SkepError } from '../../../lib/errors.ts';
-import { skipReason } from '../../agent/executor/test-node.ts';
-import { type TarEntry, tarOf } from '../../agent/image/tar-writer.ts';
+import { skipReason } from '../../agent/containers/executor/test-node.ts';
+import { type TarEntry, tarOf } from '../../agent/images/store/tar-writer.ts';
 import { type LocalNode, startLocalNode, until } from '../local-node.ts';
 import { type ContainerApi, containerApi, contentIn, listing, namesIn } from './container-api.ts';
 

@@ -2,11 +2,11 @@ import assert from 'node:assert/strict';
 import { appendFileSync, copyFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, it } from 'node:test';
-import { connectKeeper } from '../../../agent/executor/keeper-client.ts';
-import { greet, type KeeperGreeting } from '../../../agent/executor/keeper-process.ts';
-import { FIELDS, stringField } from '../../../agent/executor/protocol.ts';
-import { buildOf } from '../../agent/executor/takeover-node.ts';
-import { keeperBinaryPath, skipReason } from '../../agent/executor/test-node.ts';
+import { connectKeeper } from '../../../agent/containers/executor/keeper-client.ts';
+import { greet, type KeeperGreeting } from '../../../agent/containers/executor/keeper-process.ts';
+import { FIELDS, stringField } from '../../../agent/containers/executor/protocol.ts';
+import { buildOf } from '../../agent/containers/executor/takeover-node.ts';
+import { keeperBinaryPath, skipReason } from '../../agent/containers/executor/test-node.ts';
 import { duringSuite } from '../../harness/during-suite.ts';
 import { boxOf, startLocalNode, until } from '../local-node.ts';
 

@@ -4,7 +4,7 @@ import { createReadStream, mkdirSync, readFileSync, symlinkSync, writeFileSync }
 import { join } from 'node:path';
 import { describe, it } from 'node:test';
 import { projectRoot } from '../../../cli/project.ts';
-import { skipReason } from '../../agent/executor/test-node.ts';
+import { skipReason } from '../../agent/containers/executor/test-node.ts';
 import { duringSuite } from '../../harness/during-suite.ts';
 import { boxOf, header, type LocalNode, startLocalNode, until } from '../local-node.ts';
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { after, before, describe, it } from 'node:test';
 import { ChannelCredentials, Server, ServerCredentials } from '@grpc/grpc-js';
-import { MAX_CALLS, serveTunnels } from '../../../agent/tunnel/serve-tunnels.ts';
+import { MAX_CALLS, serveTunnels } from '../../../agent/swarm/tunnel/serve-tunnels.ts';
 import { openTunnel } from '../../../daemon/containers/container-router.ts';
 import type { LeaderCalls, ToLeader } from '../../../daemon/control/to-leader.ts';
 import { SkepError } from '../../../lib/errors.ts';

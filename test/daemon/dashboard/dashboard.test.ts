@@ -6,7 +6,7 @@ import { DEFAULT_CLUSTER_SPEC } from '../../../lib/defaults.ts';
 import type { Mount } from '../../../lib/domain/container-spec.ts';
 import type { ServiceSpec } from '../../../lib/domain/objects.ts';
 import { blankServiceSpec } from '../../../lib/services/blank-service.ts';
-import { skipReason } from '../../agent/executor/test-node.ts';
+import { skipReason } from '../../agent/containers/executor/test-node.ts';
 import { duringSuite } from '../../harness/during-suite.ts';
 import { refusal } from '../../harness/refusal.ts';
 import { type LocalNode, NODE_ADDRESS, startLocalNode, until } from '../local-node.ts';

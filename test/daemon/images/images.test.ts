@@ -4,7 +4,7 @@ import { after, before, describe, it } from 'node:test';
 import { ChannelCredentials } from '@grpc/grpc-js';
 import { type Connection, connect } from '../../../proto/rpc.ts';
 import { imageMethods } from '../../../proto/services.ts';
-import { sha256, tarOf } from '../../agent/image/tar-writer.ts';
+import { sha256, tarOf } from '../../agent/images/store/tar-writer.ts';
 import { boxOf, type LocalNode, startLocalNode } from '../local-node.ts';
 
 const TAR = tarOf([{ name: 'file', data: 'content' }]);

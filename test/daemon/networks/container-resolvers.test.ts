@@ -6,7 +6,7 @@ import { after, before, describe, it } from 'node:test';
 import { createContainerResolvers } from '../../../daemon/networks/container-resolvers.ts';
 import type { Task } from '../../../lib/domain/objects.ts';
 import type { Clock } from '../../../lib/seams.ts';
-import { sampleTask } from '../../agent/worker/sample-task.ts';
+import { sampleTask } from '../../agent/swarm/worker/sample-task.ts';
 
 const OWN = '169.254.1.1';
 const at = (...addresses: readonly string[]) => addresses.map((address) => ({ address, port: 53 }));

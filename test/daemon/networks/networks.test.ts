@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { describe, it } from 'node:test';
 import type { LocalContainerSpec, LocalNetworkSpec } from '../../../lib/domain/local-container.ts';
 import type { NetworkSpec } from '../../../lib/domain/objects.ts';
-import { skipReason } from '../../agent/executor/test-node.ts';
+import { skipReason } from '../../agent/containers/executor/test-node.ts';
 import { duringSuite } from '../../harness/during-suite.ts';
 import { boxOf, header, NODE_ADDRESS, startLocalNode, until } from '../local-node.ts';
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { builtInNetworks } from '../../../agent/local-network/core/built-in.ts';
+import { builtInNetworks } from '../../../agent/network/local/core/built-in.ts';
 import { endpointsJson } from '../../../docker-api/containers/endpoint-json.ts';
 import type { Network } from '../../../lib/domain/objects.ts';
 

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { applyChanges } from '../../../agent/dockerfile/config-change.ts';
-import { EMPTY_IMAGE_CONFIG } from '../../../agent/image/image-config.ts';
+import { applyChanges } from '../../../agent/images/dockerfile/config-change.ts';
+import { EMPTY_IMAGE_CONFIG } from '../../../agent/images/store/image-config.ts';
 import { configInstructions } from '../../../docker-api/endpoints/container-file-routes.ts';
 import { fieldsOf } from '../../../docker-api/json/fields.ts';
 

@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 
-import { tarOf } from '../../agent/image/tar-writer.ts';
+import { tarOf } from '../../agent/images/store/tar-writer.ts';
 import {
   container,
   filters,

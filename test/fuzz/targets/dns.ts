@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
-import { cacheTimeMs } from '../../../agent/dns/core/answer-cache.ts';
-import { isResponseTo, readQuery, readResponse, uint16 } from '../../../agent/dns/core/message.ts';
-import { createNetworkStateIndexer } from '../../../agent/dns/core/name-index.ts';
-import { createQueryHandler } from '../../../agent/dns/dns-server.ts';
+import { cacheTimeMs } from '../../../agent/network/dns/core/answer-cache.ts';
+import { isResponseTo, readQuery, readResponse, uint16 } from '../../../agent/network/dns/core/message.ts';
+import { createNetworkStateIndexer } from '../../../agent/network/dns/core/name-index.ts';
+import { createQueryHandler } from '../../../agent/network/dns/dns-server.ts';
 import type { NetworkState } from '../../../lib/domain/assignment.ts';
 import type { FuzzTarget } from '../target.ts';
 

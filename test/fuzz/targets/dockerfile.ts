@@ -1,10 +1,10 @@
 // biome-ignore-all lint/suspicious/noTemplateCurlyInString: variables of Dockerfiles look like those of templates.
-import { parseDockerfile } from '../../../agent/dockerfile/parse.ts';
-import { planBuild } from '../../../agent/dockerfile/plan-build.ts';
-import { planStage, SCRATCH_CONFIG } from '../../../agent/dockerfile/plan-stage.ts';
-import type { StageOptions } from '../../../agent/dockerfile/syntax.ts';
+import { parseDockerfile } from '../../../agent/images/dockerfile/parse.ts';
+import { planBuild } from '../../../agent/images/dockerfile/plan-build.ts';
+import { planStage, SCRATCH_CONFIG } from '../../../agent/images/dockerfile/plan-stage.ts';
+import type { StageOptions } from '../../../agent/images/dockerfile/syntax.ts';
 import { SkepError } from '../../../lib/errors.ts';
-import { OPTIONS as PLAIN } from '../../agent/dockerfile/stage-plans.ts';
+import { OPTIONS as PLAIN } from '../../agent/images/dockerfile/stage-plans.ts';
 
 const OPTIONS: StageOptions = { ...PLAIN, buildArgs: { VERSION: 'v1', HTTP_PROXY: 'p' } };
 

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { encodeImageDocument, parseImageDocument } from '../../../agent/image/image-config.ts';
+import { encodeImageDocument, parseImageDocument } from '../../../agent/images/store/image-config.ts';
 import type { FuzzTarget } from '../target.ts';
 import { refusalOf } from './refusal.ts';
 

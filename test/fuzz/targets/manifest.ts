@@ -4,7 +4,7 @@ import {
   parseOciManifest,
   referenceOfDescriptor,
   runnableImages,
-} from '../../../agent/image/core/oci-layout.ts';
+} from '../../../agent/images/store/core/oci-layout.ts';
 import type { FuzzTarget } from '../target.ts';
 import { refusalOf } from './refusal.ts';
 

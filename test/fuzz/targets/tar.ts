@@ -4,10 +4,10 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { gzipSync } from 'node:zlib';
 import { projectRoot } from '../../../cli/project.ts';
-import { seal, type TarEntry, tarOf } from '../../agent/image/tar-writer.ts';
+import { seal, type TarEntry, tarOf } from '../../agent/images/store/tar-writer.ts';
 import type { FuzzTarget } from '../target.ts';
 
-/** Built by `make -C agent/image/unpack sanitized`. */
+/** Built by `make -C agent/images/store/unpack sanitized`. */
 export const SANITIZED_UNPACK = join(projectRoot(), 'build/skep-unpack-sanitized');
 
 const BLOCK_BYTES = 512;

@@ -1,9 +1,9 @@
-import { versionsWanted } from '../../../agent/secret/wanted-files.ts';
-import { type AssignedTasks, openSession, type Session } from '../../../agent/session/session.ts';
-import { createStatusReporter, type StatusReporter } from '../../../agent/session/status-reporter.ts';
-import { beginStop } from '../../../agent/worker/core/drain-step.ts';
-import { newRecord, observe, type TaskRecord } from '../../../agent/worker/core/task-record.ts';
-import { nextStep, type TaskStep } from '../../../agent/worker/core/task-step.ts';
+import { versionsWanted } from '../../../agent/containers/secrets/wanted-files.ts';
+import { type AssignedTasks, openSession, type Session } from '../../../agent/swarm/session/session.ts';
+import { createStatusReporter, type StatusReporter } from '../../../agent/swarm/session/status-reporter.ts';
+import { beginStop } from '../../../agent/swarm/worker/core/drain-step.ts';
+import { newRecord, observe, type TaskRecord } from '../../../agent/swarm/worker/core/task-record.ts';
+import { nextStep, type TaskStep } from '../../../agent/swarm/worker/core/task-step.ts';
 import type { Task, TaskState, TaskStatus } from '../../../lib/domain/objects.ts';
 import type { ServiceLoad } from '../../../proto/messages.ts';
 import { createProcess, isAlive, type SimProcess, WORLD } from '../world/schedule.ts';

@@ -1,4 +1,4 @@
-import type { openSession, SessionDependencies } from '../../../agent/session/session.ts';
+import type { openSession, SessionDependencies } from '../../../agent/swarm/session/session.ts';
 import { SkepError } from '../../../lib/errors.ts';
 import type { Caller, CallSettings } from '../world/rpc.ts';
 import type { Inputs } from './inputs.ts';

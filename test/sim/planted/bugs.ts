@@ -133,7 +133,7 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
     firstSeed: 2,
     replacements: [
       {
-        module: 'agent/session/session',
+        module: 'agent/swarm/session/session',
         from: 'withdrawn: withdrawnOf(state)',
         to: 'withdrawn: isPlanted ? new Set() : withdrawnOf(state)',
       },

@@ -1,6 +1,6 @@
 import type { PlantedBug } from './planted-bug.ts';
 
-const CONTENT = 'agent/volume/volume-content';
+const CONTENT = 'agent/volumes/volume-content';
 const NEW_NODE = 'const nodeId = newNodeOf(view, volume);';
 
 /** Bugs that lose the data of volumes. Earlier versions had each of them. */
@@ -11,7 +11,7 @@ export const VOLUME_BUGS: readonly PlantedBug[] = [
     volumeRule: 1,
     replacements: [
       {
-        module: 'agent/worker/check-volumes',
+        module: 'agent/swarm/worker/check-volumes',
         from: 'context.volumes.stoppingUsers(name)',
         to: 'isPlanted ? [] : context.volumes.stoppingUsers(name)',
       },
@@ -35,7 +35,7 @@ export const VOLUME_BUGS: readonly PlantedBug[] = [
     volumeRule: 4,
     replacements: [
       {
-        module: 'agent/volume/backup/core/stored-backups',
+        module: 'agent/volumes/backup/core/stored-backups',
         from: 'const others = ownBackups(snapshots, current)',
         to: 'const others = (isPlanted ? backupsAmong(snapshots) : ownBackups(snapshots, current))',
       },
@@ -59,7 +59,7 @@ export const VOLUME_BUGS: readonly PlantedBug[] = [
     replacements: [
       { module: CONTENT, from: 'if (hasStorage(record))', to: 'if (!isPlanted && hasStorage(record))' },
       {
-        module: 'agent/volume/backup/restore-volume',
+        module: 'agent/volumes/backup/restore-volume',
         from: 'if (hasStorage(volumes.inspect(volume)))',
         to: 'if (!isPlanted && hasStorage(volumes.inspect(volume)))',
       },
@@ -75,7 +75,7 @@ export const VOLUME_BUGS: readonly PlantedBug[] = [
     volumeRule: 3,
     replacements: [
       {
-        module: 'agent/volume/volume-store',
+        module: 'agent/volumes/volume-store',
         from: 'await isKept?.(volume)',
         to: '!isPlanted && await isKept?.(volume)',
       },

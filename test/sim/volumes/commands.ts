@@ -1,4 +1,4 @@
-import { pruneVolumes } from '../../../agent/volume/volume-claims.ts';
+import { pruneVolumes } from '../../../agent/volumes/volume-claims.ts';
 import type { BackupSpec, ServiceSpec } from '../../../lib/domain/objects.ts';
 import { newId } from '../../../lib/identifiers.ts';
 import { pause } from '../../../platform/system-clock.ts';

@@ -1,4 +1,8 @@
-import type { ContainerRequest, ContainerState, Executor } from '../../../agent/executor/executor.ts';
+import type {
+  ContainerRequest,
+  ContainerState,
+  Executor,
+} from '../../../agent/containers/executor/executor.ts';
 import { notFound, SkepError } from '../../../lib/errors.ts';
 import { createListeners } from '../../../lib/listeners.ts';
 import { pause } from '../../../platform/system-clock.ts';

@@ -1,6 +1,6 @@
 import type { Duplex } from 'node:stream';
-import type { VolumeCopy } from '../../../agent/volume/volume-copy.ts';
-import type { CopyPrograms } from '../../../agent/volume/volume-moves.ts';
+import type { VolumeCopy } from '../../../agent/volumes/volume-copy.ts';
+import type { CopyPrograms } from '../../../agent/volumes/volume-moves.ts';
 import { SkepError } from '../../../lib/errors.ts';
 import { pause } from '../../../platform/system-clock.ts';
 import type { Caller } from '../world/rpc.ts';

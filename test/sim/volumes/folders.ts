@@ -4,9 +4,9 @@ import {
   hasStorage,
   parseVolumeRecord,
   type VolumeRecord,
-} from '../../../agent/volume/core/volume-record.ts';
-import type { VolumeFolder } from '../../../agent/volume/volume-folder.ts';
-import type { VolumeStorage } from '../../../agent/volume/volume-storage.ts';
+} from '../../../agent/volumes/core/volume-record.ts';
+import type { VolumeFolder } from '../../../agent/volumes/volume-folder.ts';
+import type { VolumeStorage } from '../../../agent/volumes/volume-storage.ts';
 import { pause } from '../../../platform/system-clock.ts';
 import type { Inputs } from '../cluster/inputs.ts';
 

@@ -1,9 +1,9 @@
-import type { ContainerState } from '../../../agent/executor/executor.ts';
-import type { Session } from '../../../agent/session/session.ts';
-import type { VolumeClaims } from '../../../agent/volume/volume-claims.ts';
-import type { VolumeMoves } from '../../../agent/volume/volume-moves.ts';
-import type { VolumeStore } from '../../../agent/volume/volume-store.ts';
-import type { Worker } from '../../../agent/worker/worker.ts';
+import type { ContainerState } from '../../../agent/containers/executor/executor.ts';
+import type { Session } from '../../../agent/swarm/session/session.ts';
+import type { Worker } from '../../../agent/swarm/worker/worker.ts';
+import type { VolumeClaims } from '../../../agent/volumes/volume-claims.ts';
+import type { VolumeMoves } from '../../../agent/volumes/volume-moves.ts';
+import type { VolumeStore } from '../../../agent/volumes/volume-store.ts';
 import type { Listeners } from '../../../lib/listeners.ts';
 import type { Endpoint } from '../world/rpc.ts';
 import type { SimProcess } from '../world/schedule.ts';

@@ -1,6 +1,6 @@
-import { serveTunnels } from '../../../agent/tunnel/serve-tunnels.ts';
-import type { VolumeCopies } from '../../../agent/volume/backup/volume-copies.ts';
-import { removeNamedVolume } from '../../../agent/volume/volume-claims.ts';
+import { serveTunnels } from '../../../agent/swarm/tunnel/serve-tunnels.ts';
+import type { VolumeCopies } from '../../../agent/volumes/backup/volume-copies.ts';
+import { removeNamedVolume } from '../../../agent/volumes/volume-claims.ts';
 import { SkepError } from '../../../lib/errors.ts';
 import { volumeBrokerHandlers } from '../../../manager/operations/volumes/volume-broker.ts';
 import type { Call, CallSettings, Handlers, RpcClient } from '../../../proto/method.ts';

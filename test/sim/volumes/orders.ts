@@ -1,4 +1,4 @@
-import { removeNamedVolume } from '../../../agent/volume/volume-claims.ts';
+import { removeNamedVolume } from '../../../agent/volumes/volume-claims.ts';
 import { SkepError } from '../../../lib/errors.ts';
 import type { NodeMachine } from './machine.ts';
 import type { Order } from './oracle.ts';

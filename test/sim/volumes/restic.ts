@@ -1,4 +1,4 @@
-import type { BackupPrograms, Repository } from '../../../agent/volume/backup/backup-programs.ts';
+import type { BackupPrograms, Repository } from '../../../agent/volumes/backup/backup-programs.ts';
 import { notFound, SkepError } from '../../../lib/errors.ts';
 import { newId } from '../../../lib/identifiers.ts';
 import { pause } from '../../../platform/system-clock.ts';

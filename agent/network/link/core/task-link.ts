@@ -8,7 +8,7 @@ import {
   parseBlock,
   parseBlock6,
 } from '../../../../lib/network/ip-address.ts';
-import type { ContainerNetwork } from '../../../executor/executor.ts';
+import type { ContainerNetwork } from '../../../containers/executor/executor.ts';
 import { canonicalAddress6, defaultBlock, familyOf, hostBlock } from '../../core/address.ts';
 import {
   type KernelAddress,

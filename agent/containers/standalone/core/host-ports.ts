@@ -1,0 +1,85 @@
+import type { PortBinding } from '../../../../lib/domain/local-container.ts';
+import type { PortProtocol } from '../../../../lib/domain/objects.ts';
+import { SkepError } from '../../../../lib/errors.ts';
+
+/** The range of automatically chosen ports, as in Docker: the upper part of the ephemeral range. */
+const FIRST_FREE_PORT = 49_153;
+const LAST_FREE_PORT = 65_535;
+
+export interface UsedPort {
+  readonly protocol: PortProtocol;
+  /** Empty = every address. */
+  readonly hostAddress: string;
+  readonly hostPort: number;
+  /** For messages: `container web`, `service web`. */
+  readonly holder: string;
+}
+
+type HostPort = Pick<UsedPort, 'protocol' | 'hostAddress' | 'hostPort'>;
+
+/** Reports whether two ports conflict: they have the same protocol and number, and their addresses overlap. */
+function collide(left: HostPort, right: HostPort): boolean {
+  return (
+    left.protocol === right.protocol &&
+    left.hostPort === right.hostPort &&
+    (left.hostAddress === '' || right.hostAddress === '' || left.hostAddress === right.hostAddress)
+  );
+}
+
+/** Normalizes `0.0.0.0` to the empty address, which means every address. */
+export function normalizeBinding(binding: PortBinding): PortBinding {
+  return binding.hostAddress === '0.0.0.0' ? { ...binding, hostAddress: '' } : binding;
+}
+
+/** Returns the requested bindings, and with `publishAll` one for each exposed port of the image. */
+export function wantedBindings(
+  requested: readonly PortBinding[],
+  publishAll: boolean,
+  exposed: readonly string[],
+): readonly PortBinding[] {
+  const bindings = requested.map(normalizeBinding);
+  if (!publishAll) return bindings;
+  for (const text of exposed) {
+    const [number = '', name = 'tcp'] = text.split('/');
+    const containerPort = Number(number);
+    const protocol = name === 'udp' || name === 'sctp' ? name : 'tcp';
+    const isPublished = bindings.some(
+      (binding) => binding.containerPort === containerPort && binding.protocol === protocol,
+    );
+    if (!isPublished && Number.isInteger(containerPort) && containerPort > 0)
+      bindings.push({ protocol, hostAddress: '', hostPort: 0, containerPort });
+  }
+  return bindings;
+}
+
+/** Throws ALREADY_EXISTS if the port is in use; the error names the container or service that uses it. */
+export function requireFree(wanted: HostPort, used: readonly UsedPort[]): void {
+  const taken = used.find((port) => collide(port, wanted));
+  if (taken !== undefined) throw portInUseError(wanted, taken.holder);
+}
+
+export function portInUseError({ hostAddress, hostPort, protocol }: HostPort, holder: string): SkepError {
+  const endpoint = hostAddress === '' ? String(hostPort) : `${hostAddress}:${hostPort}`;
+  return new SkepError('ALREADY_EXISTS', `port ${endpoint}/${protocol} of this node is in use by ${holder}`, {
+    help: 'publish another port, or omit the node port to get a free one',
+  });
+}
+
+/** Returns the first free port, or null if there is none. `start` (0 to 1) is where in the range to begin. */
+export function freePort(
+  wanted: Pick<HostPort, 'protocol' | 'hostAddress'>,
+  used: readonly UsedPort[],
+  start: number,
+): number | null {
+  const count = LAST_FREE_PORT - FIRST_FREE_PORT + 1;
+  const taken = new Set(
+    used
+      .filter((port) => collide({ ...wanted, hostPort: port.hostPort }, port))
+      .map(({ hostPort }) => hostPort),
+  );
+  for (let step = 0; step < count; step++) {
+    const hostPort = FIRST_FREE_PORT + ((Math.floor(start * count) + step) % count);
+    if (!taken.has(hostPort)) return hostPort;
+  }
+  return null;
+}

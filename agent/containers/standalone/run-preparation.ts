@@ -1,0 +1,245 @@
+import { createSocket } from 'node:dgram';
+import { createServer } from 'node:net';
+import type { ContainerSpec } from '../../../lib/domain/container-spec.ts';
+import type { LocalContainerSpec, PortBinding } from '../../../lib/domain/local-container.ts';
+import { failedPrecondition, invalidArgument, SkepError } from '../../../lib/errors.ts';
+import type { Random } from '../../../lib/seams.ts';
+import type { ResolvedImage } from '../../images/store/image-store.ts';
+import type { LocalPort } from '../../network/core/address.ts';
+import { externalServers } from '../../network/dns/core/resolvers.ts';
+import type { ContainerNetwork, ContainerRequest } from '../executor/executor.ts';
+import { containerRequest } from '../request/container-request.ts';
+import { isInNetworkState, joinNetworks, macvlanLinkOf, membershipOf } from './container-networks.ts';
+import { beginRun, type StoredContainer } from './core/container-record.ts';
+import { freePort, portInUseError, requireFree, type UsedPort, wantedBindings } from './core/host-ports.ts';
+import { hasOwnAddress, isOnBridge, isOnMacvlan, mainAddress } from './core/joined-networks.ts';
+import { findOnNode } from './find-container.ts';
+import {
+  holdVolumes,
+  type LocalContext,
+  type LocalRecord,
+  logPathOf,
+  type NetworkLink,
+  subjectOf,
+} from './local-context.ts';
+
+const CONTAINER_PREFIX = 'container:';
+
+/** Returns the ID of the running container in a mode such as `container:web`. */
+function sharedContainerId(context: LocalContext, mode: string): string {
+  const found = findOnNode(context, mode.slice(CONTAINER_PREFIX.length));
+  if (found.container?.exit !== null) {
+    throw failedPrecondition(`cannot share the namespaces of container ${found.name}: it is not running`, {
+      help: `start it first: skep start ${found.name}`,
+    });
+  }
+  return found.id;
+}
+
+function resolveMode(context: LocalContext, mode: string | undefined): string | undefined {
+  return mode?.startsWith(CONTAINER_PREFIX) ? CONTAINER_PREFIX + sharedContainerId(context, mode) : mode;
+}
+
+/** Replaces names of other containers in the specification with IDs. */
+function withContainerIds(context: LocalContext, spec: ContainerSpec): ContainerSpec {
+  const pidMode = resolveMode(context, spec.pidMode);
+  const ipcMode = resolveMode(context, spec.ipcMode);
+  return {
+    ...spec,
+    ...(pidMode === undefined ? {} : { pidMode }),
+    ...(ipcMode === undefined ? {} : { ipcMode }),
+  };
+}
+
+async function networkOf(context: LocalContext, stored: StoredContainer): Promise<NetworkLink> {
+  const { id } = stored;
+  const { network } = stored.spec;
+  if (network === 'host') return { address: '', network: { kind: 'host' } };
+  if (network === 'none') return { address: '', network: { kind: 'none' } };
+  if (network.startsWith(CONTAINER_PREFIX))
+    return { address: '', network: { kind: 'container', id: sharedContainerId(context, network) } };
+  const device = await macvlanLinkOf(context, stored);
+  if (device !== null) return { address: '', network: device };
+  const membership = membershipOf(stored);
+  if (membership.attachments.length > 0 || membership.mac !== undefined)
+    return context.network.memberLink(id, membership);
+  // No named networks remain. Unless the container is on the default bridge, it gets no network at all.
+  return isOnBridge(stored.spec) ? context.network.link(id) : { address: '', network: { kind: 'none' } };
+}
+
+/** Adds the node's DNS servers for a container whose traffic bypasses the node. */
+function withDnsServers(context: LocalContext, stored: StoredContainer, spec: ContainerSpec): ContainerSpec {
+  if (!isOnMacvlan(stored) || spec.dns.length > 0) return spec;
+  return { ...spec, dns: externalServers(context.facts.hostResolvConf, context.facts.resolverAddress) };
+}
+
+/** Returns the node's ports that are in use, ignoring those of the container with the ID `except`. */
+function usedPorts(context: LocalContext, except: string): readonly UsedPort[] {
+  const containerPorts = [...context.records.values()].flatMap(({ stored }) =>
+    stored.id === except
+      ? []
+      : stored.ports.map((port) => ({ ...port, holder: `container ${stored.spec.name}` })),
+  );
+  return [...containerPorts, ...context.swarmPorts()];
+}
+
+export function localPorts(records: Iterable<LocalRecord>): readonly LocalPort[] {
+  return [...records].flatMap(({ stored: { address, ports } }) =>
+    ports.map((port) => ({ ...port, address })),
+  );
+}
+
+/** Returns the stream options of the user who is starting the container. The keeper has defaults for the rest. */
+function streamsOf({ streams, stored: { spec } }: LocalRecord): Partial<ContainerRequest> {
+  if (streams === null) return spec.stdinOnce === true ? { stdinOnce: true } : {};
+  const { holdOutput, stdinOnce, size } = streams;
+  return { holdOutput, stdinOnce, ...(size === undefined ? {} : { terminalSize: size }) };
+}
+
+function runtimeOptionsOf(spec: LocalContainerSpec): Partial<ContainerRequest> {
+  const { cgroupParent, cgroupnsMode, domainname, umask } = spec;
+  return {
+    ...(cgroupParent === undefined ? {} : { cgroupParent }),
+    ...(cgroupnsMode === 'host' ? { seesAllGroups: true } : {}),
+    ...(domainname === undefined ? {} : { domainname }),
+    ...(umask === undefined ? {} : { umask }),
+  };
+}
+
+function requestOf(
+  context: LocalContext,
+  record: LocalRecord,
+  image: ResolvedImage,
+  network: ContainerNetwork,
+  volumeFolders: ReadonlyMap<string, string>,
+): ContainerRequest {
+  const { stored } = record;
+  const { id, spec } = stored;
+  // Earlier releases did not store the node's host name for containers on the `host` network.
+  const withHostname =
+    network.kind === 'host' ? { hostname: context.facts.hostname, ...spec.container } : spec.container;
+  const container = withDnsServers(context, stored, withContainerIds(context, withHostname));
+  const subject = subjectOf({ ...stored, spec: { ...spec, container } });
+  const facts = {
+    ...context.facts,
+    logPath: logPathOf(context, id),
+    volumeFolders,
+  };
+  return {
+    ...containerRequest(subject, image, network, facts),
+    ...streamsOf(record),
+    writableFolder: context.files.folderOf(id),
+    writableIsVolatile: spec.autoRemove,
+    ...runtimeOptionsOf(spec),
+  };
+}
+
+/** Assigns addresses and ports, and saves the record. Rejects when the node cannot provide what is requested. */
+export async function prepareRun(context: LocalContext, record: LocalRecord): Promise<ContainerRequest> {
+  const { id, spec, imageId, startedAtMs } = record.stored;
+  const image = context.images.resolve(imageId);
+  await joinNetworks(context, record);
+  const [{ address: bridgeAddress, network }, volumeFolders] = await Promise.all([
+    networkOf(context, record.stored),
+    holdVolumes(context, record, image.layerFolders),
+    spec.autoRemove && startedAtMs !== null ? context.files.removeWork(id) : undefined,
+  ]);
+  const exposed = image.image.config.exposedPorts;
+  const wanted =
+    hasOwnAddress(spec) && !isOnMacvlan(record.stored)
+      ? wantedBindings(spec.ports, spec.publishAll, exposed)
+      : [];
+  const used = () => usedPorts(context, id);
+  const ports = wanted.length === 0 ? [] : await choosePorts(wanted, used, context.random);
+  // Another start may have taken a port in the meantime. There is no `await` between this check and `beginRun`.
+  for (const port of ports) requireFree(port, used());
+  const onBridge = bridgeAddress === '' ? {} : { bridgeAddress };
+  const address = mainAddress({ ...record.stored, ...onBridge });
+  const keeper = context.keeperInstance();
+  record.stored = beginRun(record.stored, { keeper, address, ports, ...onBridge });
+  if (isInNetworkState(context, record.stored)) context.networks.changed();
+  const request = requestOf(context, record, image, network, volumeFolders);
+  await Promise.all([
+    context.files.save(record.stored),
+    ports.length === 0 ? undefined : context.network.publish(localPorts(context.records.values())),
+  ]);
+  return request;
+}
+
+/** The number of automatically chosen ports to try, because processes of the node may use some of them. */
+const MAX_TRIES = 64;
+
+type ProbeResult = 'free' | 'taken' | 'no-address';
+
+function resultOf(error: NodeJS.ErrnoException): ProbeResult {
+  if (error.code === 'EADDRNOTAVAIL') return 'no-address';
+  return error.code === 'EADDRINUSE' ? 'taken' : 'free';
+}
+
+/** Reports whether a process of the node uses the port, by listening on it. */
+function probe({ protocol, hostAddress, hostPort }: PortBinding): Promise<ProbeResult> {
+  const address = hostAddress === '' ? '0.0.0.0' : hostAddress;
+  return new Promise((resolve) => {
+    if (protocol === 'tcp') {
+      const server = createServer();
+      server.once('error', (error) => resolve(resultOf(error)));
+      server.listen({ host: address, port: hostPort, exclusive: true }, () =>
+        server.close(() => resolve('free')),
+      );
+    } else if (protocol === 'udp') {
+      const socket = createSocket('udp4');
+      socket.once('error', (error) => {
+        socket.close();
+        resolve(resultOf(error));
+      });
+      socket.bind({ address, port: hostPort, exclusive: true }, () => socket.close(() => resolve('free')));
+    } else resolve('free');
+  });
+}
+
+/** Reports whether no process of the node uses the port. Throws INVALID_ARGUMENT for an address of another machine. */
+async function isAvailable(binding: PortBinding): Promise<boolean> {
+  const result = await probe(binding);
+  if (result === 'no-address') {
+    throw invalidArgument(
+      `cannot publish a port on ${binding.hostAddress}: this node does not have the address`,
+      { help: 'use an address of this node, or omit it to publish on all addresses' },
+    );
+  }
+  return result === 'free';
+}
+
+async function choosePort(
+  binding: PortBinding,
+  used: readonly UsedPort[],
+  random: Random,
+): Promise<PortBinding> {
+  if (binding.hostPort !== 0) {
+    requireFree(binding, used);
+    if (await isAvailable(binding)) return binding;
+    throw portInUseError(binding, 'a process on the node');
+  }
+  for (let attempt = 0; attempt < MAX_TRIES; attempt++) {
+    const hostPort = freePort(binding, used, random.fraction());
+    if (hostPort === null) break;
+    const chosen = { ...binding, hostPort };
+    if (await isAvailable(chosen)) return chosen;
+  }
+  throw new SkepError('RESOURCE_EXHAUSTED', `no free ${binding.protocol} port on this node`, {
+    help: 'choose a port yourself, or remove containers that publish ports',
+  });
+}
+
+/** Returns the bindings with free node ports. Throws ALREADY_EXISTS when a requested port is in use. */
+async function choosePorts(
+  wanted: readonly PortBinding[],
+  used: () => readonly UsedPort[],
+  random: Random,
+): Promise<readonly PortBinding[]> {
+  const chosen: PortBinding[] = [];
+  for (const binding of wanted) {
+    const alreadyChosen = chosen.map((port) => ({ ...port, holder: 'the container itself' }));
+    chosen.push(await choosePort(binding, [...used(), ...alreadyChosen], random));
+  }
+  return chosen;
+}

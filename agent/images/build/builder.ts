@@ -1,0 +1,349 @@
+import { createHash, randomUUID } from 'node:crypto';
+import { mkdir, readFile, rm, writeFile } from 'node:fs/promises';
+import { join, posix } from 'node:path';
+import { describeError, invalidArgument, notFound, SkepError } from '../../../lib/errors.ts';
+import { formatPlatform } from '../../../lib/images/platform.ts';
+import { isIgnored, parseIgnoreFile } from '../../../lib/text/path-pattern.ts';
+import { decodeUserText, MAX_USER_TEXT_BYTES, withLineFeeds } from '../../../lib/text/user-text.ts';
+import { createSlots } from '../../../platform/slots.ts';
+import type { BuildHeader } from '../../../proto/messages.ts';
+import { createFileHelper } from '../../containers/standalone/unpack-process.ts';
+import { parseDockerfile } from '../dockerfile/parse.ts';
+import { planBuild } from '../dockerfile/plan-build.ts';
+import type { StageOptions } from '../dockerfile/plan-stage.ts';
+import { machinePlatform } from '../pull/machine-platform.ts';
+import type { Image } from '../store/image-store.ts';
+import { type BuildCache, openBuildCache, type PrunedCache } from './build-cache.ts';
+import { type BuildContext, EMPTY_TAR, receiveContext } from './build-context.ts';
+import type { BuildDependencies, BuilderTools, BuildSession } from './build-session.ts';
+import { builtDocument } from './built-document.ts';
+import { openCacheMounts } from './cache-mounts.ts';
+import { clearContainer } from './clear-container.ts';
+import { isBuildContainerId } from './core/build-id.ts';
+import { encodeNames } from './core/file-name.ts';
+import { followPath, type SourceEntry } from './core/source-tree.ts';
+import type { StageState } from './core/stage-files.ts';
+import { openRemoteFiles } from './remote-files.ts';
+import { buildStages } from './stages.ts';
+import { createStepReporter, type Emit } from './step-reporter.ts';
+
+/** Maximum number of concurrent RUN steps on this node; a compiler can use several processors. */
+const MAX_RUNS_AT_ONCE = 2;
+const MAX_BUILDS = 8;
+
+export interface Builder {
+  /**
+   * Builds an image from a Dockerfile and a context (a tar archive, compressed or not). The context is not read if the
+   * data cached for the header's `contextKey` is enough. Throws INVALID_ARGUMENT with file, line and column;
+   * FAILED_PRECONDITION with the failed instruction; CANCELLED when `signal` aborts.
+   */
+  build(
+    header: BuildHeader,
+    context: AsyncIterable<Uint8Array>,
+    emit: Emit,
+    signal: AbortSignal,
+  ): Promise<Image>;
+  /** Removes cached steps over the limits or last used before `untilMs`; all caches if `all` and `untilMs` is 0. */
+  prune(all: boolean, untilMs: number): Promise<PrunedCache>;
+  readonly usage: () => { readonly bytes: number; readonly entries: number };
+  readonly cachedSteps: BuildCache['records'];
+}
+
+function epochOf({ sourceDateEpoch, buildArgs }: BuildHeader): number | null {
+  if (sourceDateEpoch !== undefined) return sourceDateEpoch;
+  const text = buildArgs.SOURCE_DATE_EPOCH;
+  if (text === undefined || text === '') return null;
+  if (/^\d{1,11}$/.test(text)) return Number(text);
+  throw invalidArgument(
+    `invalid SOURCE_DATE_EPOCH ${JSON.stringify(text)}: expected the number of seconds since 1970`,
+  );
+}
+
+function networkOf(header: BuildHeader): StageOptions['network'] {
+  const { network } = header;
+  if (network === 'none' || network === 'host') return network;
+  if (network === '' || network === 'default') return 'default';
+  throw invalidArgument(`a build cannot use network ${JSON.stringify(network)}`, {
+    help: 'use default, none or host',
+  });
+}
+
+function stageOptionsOf(header: BuildHeader): StageOptions {
+  const hostPlatform = formatPlatform(machinePlatform());
+  return {
+    buildArgs: header.buildArgs,
+    target: header.target,
+    platform: header.platform === undefined ? hostPlatform : formatPlatform(header.platform),
+    hostPlatform,
+    network: networkOf(header),
+    allow: header.allow,
+  };
+}
+
+const EMPTY_LAYER = `sha256:${createHash('sha256').update(EMPTY_TAR).digest('hex')}`;
+
+/** Adds an empty layer to an image without files, such as one from `FROM scratch` and labels. */
+function withEmptyLayer(state: StageState): StageState {
+  const last = state.history.at(-1);
+  if (state.files.layers.length > 0 || last === undefined) return state;
+  const history = [...state.history.slice(0, -1), { ...last, isEmpty: false }];
+  return { ...state, history, files: { ...state.files, layers: [EMPTY_LAYER] } };
+}
+
+async function finishImage(session: BuildSession, built: StageState): Promise<Image> {
+  const { images, header, work, signal } = session;
+  const state = withEmptyLayer(built);
+  const { labels } = state.config;
+  const documentBytes = builtDocument({
+    ...state,
+    config: { ...state.config, labels: { ...labels, ...header.labels } },
+    layers: state.files.layers,
+  });
+  const intake = images.openIntake();
+  try {
+    if (intake.missing(state.files.layers).includes(EMPTY_LAYER)) {
+      const path = join(work, 'empty.tar');
+      await writeFile(path, EMPTY_TAR);
+      await intake.add({ diffId: EMPTY_LAYER, content: { kind: 'file', path } }, () => undefined, signal);
+    }
+    return await intake.finish({
+      documentBytes,
+      references: header.references,
+      digests: [],
+      manifests: [],
+      origin: 'local',
+    });
+  } catch (thrown) {
+    await intake.abandon();
+    throw thrown;
+  }
+}
+
+/** Returns a function that supplies each image once per build. */
+function suppliedImages(
+  dependencies: BuildDependencies,
+  { header, signal }: Pick<BuildSession, 'header' | 'signal'>,
+  hold: (imageId: string) => void,
+): BuildSession['image'] {
+  const supplied = new Map<string, Promise<Image>>();
+  return (reference, platform, onProgress) => {
+    const key = `${platform} ${reference}`;
+    const options = { platform, pull: header.pull, logins: header.logins, onProgress, signal };
+    const image = supplied.get(key) ?? dependencies.supplyImage(reference, options);
+    supplied.set(key, image);
+    return image.then((found) => {
+      hold(found.id);
+      return found;
+    });
+  };
+}
+
+interface BuildCall {
+  readonly header: BuildHeader;
+  readonly context: AsyncIterable<Uint8Array>;
+  readonly emit: Emit;
+  readonly signal: AbortSignal;
+}
+
+async function runBuild(
+  dependencies: BuildDependencies,
+  tools: BuilderTools,
+  call: BuildCall,
+  work: string,
+): Promise<Image> {
+  const { header, signal } = call;
+  const reporter = createStepReporter(call.emit, dependencies.clock);
+  const receive = () =>
+    receiveContext(call.context, header.contextKey, work, {
+      ...tools,
+      signal,
+      helperPath: dependencies.unpackBinaryPath,
+    });
+  const { dockerfilePath = '' } = header;
+  const fromContext =
+    dockerfilePath === '' ? null : await readContextDockerfile(await receive(), dockerfilePath);
+  const text = fromContext?.text ?? header.dockerfile;
+  const name = fromContext?.name ?? (header.dockerfileName || DEFAULT_NAME);
+  const dockerfile = parseDockerfile(text, name, header.buildArgs.BUILDKIT_SYNTAX);
+  const options = stageOptionsOf(header);
+  const plan = planBuild(dockerfile, options);
+  reporter.warn(plan.warnings);
+  const context = fromContext?.context ?? (await receive());
+  const holds = new Map<string, () => void>();
+  const hold = (imageId: string): void => {
+    if (!holds.has(imageId)) holds.set(imageId, dependencies.images.hold(imageId));
+  };
+  const remotes = openRemoteFiles({
+    settings: dependencies.registrySettings,
+    cache: tools.cache,
+    folder: join(work, 'fetched'),
+    secrets: header.secrets,
+    signal,
+  });
+  const session: BuildSession = {
+    ...dependencies,
+    ...tools,
+    header,
+    dockerfileName: name,
+    context,
+    remotes,
+    reporter,
+    work,
+    epoch: epochOf(header),
+    platform: options.platform,
+    signal,
+    hold,
+    image: suppliedImages(dependencies, { header, signal }, hold),
+  };
+  try {
+    const state = await buildStages(session, dockerfile, plan, options);
+    const image = await finishImage(session, state);
+    await context.remember();
+    return image;
+  } finally {
+    reporter.cancelAll();
+    await remotes.close();
+    for (const release of holds.values()) release();
+  }
+}
+
+/** Removes the build containers and files that a killed daemon left behind. */
+async function clearLeftovers({ executor, clock, folder, secretFolder }: BuildDependencies): Promise<void> {
+  for (const { id } of await executor.list()) {
+    if (isBuildContainerId(id)) await clearContainer(executor, clock, id);
+  }
+  for (const path of [join(folder, 'work'), secretFolder]) {
+    await rm(path, { recursive: true, force: true });
+    await mkdir(path, { recursive: true, mode: 0o700 });
+  }
+}
+
+async function openTools(dependencies: BuildDependencies): Promise<BuilderTools> {
+  const { folder, images, clock, log, unpackBinaryPath } = dependencies;
+  const emptyFolder = join(folder, 'empty');
+  await mkdir(emptyFolder, { recursive: true, mode: 0o755 });
+  return {
+    fileHelper: createFileHelper(unpackBinaryPath),
+    cache: await openBuildCache({ folder: join(folder, 'steps'), images, nowMs: clock.nowMs, log }),
+    cacheMounts: await openCacheMounts(join(folder, 'cache')),
+    runSlots: createSlots(MAX_RUNS_AT_ONCE),
+    emptyFolder,
+  };
+}
+
+function usageOf(cache: BuildCache): { readonly bytes: number; readonly entries: number } {
+  const records = cache.records();
+  return { bytes: records.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0), entries: records.length };
+}
+
+/** Opens the builder of a node and removes the leftovers of earlier builds. */
+export async function createBuilder(dependencies: BuildDependencies): Promise<Builder> {
+  const { log, folder } = dependencies;
+  await clearLeftovers(dependencies);
+  const tools = await openTools(dependencies);
+  let builds = 0;
+  const maintainCache = async (): Promise<void> => {
+    await tools.cache.flush();
+    await tools.cache.prune(false, 0);
+    await tools.cache.sweep(() => builds === 0);
+  };
+  return {
+    async build(header, context, emit, signal) {
+      if (builds >= MAX_BUILDS) {
+        throw new SkepError('RESOURCE_EXHAUSTED', `too many builds: ${MAX_BUILDS} are running`, {
+          help: 'try again when one of them is finished',
+        });
+      }
+      builds++;
+      const work = join(folder, 'work', randomUUID());
+      try {
+        await mkdir(work, { mode: 0o700 });
+        return await runBuild(dependencies, tools, { header, context, emit, signal }, work);
+      } catch (thrown) {
+        throw signal.aborted
+          ? new SkepError('CANCELLED', 'the build was cancelled', { cause: thrown })
+          : thrown;
+      } finally {
+        builds--;
+        await rm(work, { recursive: true, force: true });
+        void maintainCache().catch((thrown: unknown) => {
+          log('warn', 'Cannot clean up the build cache.', { error: describeError(thrown) });
+        });
+      }
+    },
+    async prune(all, untilMs) {
+      const pruned = await tools.cache.prune(all, untilMs);
+      if (all && untilMs === 0) await tools.cacheMounts.clear();
+      return pruned;
+    },
+    usage: () => usageOf(tools.cache),
+    cachedSteps: tools.cache.records,
+  };
+}
+
+const IGNORE_FILE = '.dockerignore';
+const DEFAULT_NAME = 'Dockerfile';
+
+interface ContextDockerfile {
+  readonly text: string;
+  readonly name: string;
+  /** The context without the Dockerfile and `.dockerignore`, if `.dockerignore` excludes them. */
+  readonly context: BuildContext;
+}
+
+/** Reads a text file of the context; null if it is missing. Symbolic links cannot lead out of the context. */
+async function readContextFile(
+  context: BuildContext,
+  tree: ReadonlyMap<string, SourceEntry>,
+  path: string,
+): Promise<string | null> {
+  const entry = followPath(tree, path);
+  if (entry?.kind !== 'file') return null;
+  if (entry.sizeBytes > MAX_USER_TEXT_BYTES) {
+    throw invalidArgument(`${path} is larger than ${MAX_USER_TEXT_BYTES} bytes`);
+  }
+  const bytes = await readFile(encodeNames(join(await context.folder(), entry.realPath)));
+  return withLineFeeds(decodeUserText(bytes, path));
+}
+
+function withoutFiles(context: BuildContext, paths: readonly string[]): BuildContext {
+  if (paths.length === 0) return context;
+  let removed: Promise<string> | null = null;
+  const remove = async (): Promise<string> => {
+    // List the files before the removal, so that the cached list is complete.
+    await context.entries();
+    const folder = await context.folder();
+    for (const path of paths) await rm(encodeNames(join(folder, path)), { force: true });
+    return folder;
+  };
+  return {
+    ...context,
+    entries: async () => (await context.entries()).filter(({ path }) => !paths.includes(path)),
+    folder: () => {
+      removed ??= remove();
+      return removed;
+    },
+  };
+}
+
+/**
+ * Reads the Dockerfile from the context. As in Docker, the default name falls back to `dockerfile`. The client sends
+ * the Dockerfile and `.dockerignore` even if they are excluded, so they are removed here. Throws NOT_FOUND.
+ */
+async function readContextDockerfile(
+  context: BuildContext,
+  dockerfilePath: string,
+): Promise<ContextDockerfile> {
+  const tree = new Map((await context.entries()).map((entry) => [entry.path, entry]));
+  const path = posix.join('/', dockerfilePath).slice(1);
+  for (const name of path === DEFAULT_NAME ? [path, path.toLowerCase()] : [path]) {
+    const text = await readContextFile(context, tree, name);
+    if (text === null) continue;
+    const patterns = parseIgnoreFile((await readContextFile(context, tree, IGNORE_FILE)) ?? '');
+    const excluded = [name, IGNORE_FILE].filter((file) => isIgnored(patterns, file));
+    return { text, name, context: withoutFiles(context, excluded) };
+  }
+  throw notFound(`the build context has no file ${path}`, {
+    help: 'add the Dockerfile to the context, or give the path of another one',
+  });
+}

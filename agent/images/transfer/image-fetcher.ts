@@ -1,0 +1,26 @@
+import type { ImageProgress } from '../../../lib/domain/image.ts';
+import type { Image } from '../store/image-store.ts';
+
+export interface ImageSource {
+  readonly nodeId: string;
+  readonly hostname: string;
+  /** The `address:port` of its transfer server. */
+  readonly address: string;
+}
+
+export interface FetchRequest {
+  /** The image ID, or the digest of one of its manifests or indexes. */
+  readonly digest: string;
+  /** The name for the new image; empty for none. */
+  readonly reference: string;
+  readonly sources: readonly ImageSource[];
+}
+
+/** Fetches images from other nodes over the cluster's mutual TLS, verified by digest. */
+export interface ImageFetcher {
+  /** Throws NOT_FOUND when no source has the image any more, and UNAVAILABLE with each reason when none answers. */
+  fetch(
+    request: FetchRequest,
+    options: { readonly onProgress: (progress: ImageProgress) => void; readonly signal: AbortSignal },
+  ): Promise<Image>;
+}

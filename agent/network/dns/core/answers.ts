@@ -1,0 +1,303 @@
+import type { BackendItem, BalancerItem } from '../../../../lib/domain/assignment.ts';
+import { formatAddress, formatAddress6, parseAddress } from '../../../../lib/network/ip-address.ts';
+import { TYPE_A, TYPE_AAAA, TYPE_ANY, TYPE_PTR } from './message.ts';
+import { aliasKey, type IndexedNetwork, type NetworkStateIndex, networkOfAddress } from './name-index.ts';
+
+/** A VIP outlives its tasks, but the address of a task may be gone a second later. */
+export const VIP_TTL_SECONDS = 5;
+export const TASK_TTL_SECONDS = 1;
+
+const TASKS_PREFIX = 'tasks.';
+
+export type AnswerRecord =
+  | {
+      readonly type: 'A' | 'AAAA';
+      readonly ttl: number;
+      readonly address: string;
+    }
+  | { readonly type: 'PTR'; readonly ttl: number; readonly target: string };
+
+/** The answer to a question. An empty list of records means that the name exists, but has no record of that type. */
+export type Answer =
+  | { readonly kind: 'records'; readonly records: readonly AnswerRecord[] }
+  | { readonly kind: 'no-such-name' }
+  | { readonly kind: 'forward' };
+
+export interface DnsQuestion {
+  readonly name: string;
+  readonly type: number;
+  /** The IPv4 address of the client. It can resolve the names of its own networks. */
+  readonly client: string;
+  /** Rotates lists of tasks, to spread the load of clients that always use the first address. */
+  readonly rotation: number;
+}
+
+/** The names that one client can resolve. */
+interface Scope {
+  readonly index: NetworkStateIndex;
+  /** The client's networks in the order of its attachments, except the ingress network, which has no names. */
+  readonly networks: readonly IndexedNetwork[];
+  readonly client: string;
+  readonly rotation: number;
+  /** The name as the client spelled it. */
+  readonly asked: string;
+}
+
+interface NamedAddress {
+  readonly address: string;
+  readonly address6?: string | undefined;
+}
+
+interface NamedAddresses {
+  readonly addresses: readonly NamedAddress[];
+  readonly ttl: number;
+}
+
+/**
+ * Answers a question from the network state. Names are case-insensitive and may end with `.<network>`. A name can be:
+ * - a service or an alias, which resolves to the VIP, or to the ready tasks if there is no VIP;
+ * - `tasks.` followed by a service or an alias;
+ * - the name, ID or short ID of a task or container.
+ * Other names are forwarded, unless they cannot exist outside the cluster or the client has only internal networks.
+ */
+export function answerQuestion(index: NetworkStateIndex, question: DnsQuestion): Answer {
+  const attached = networksOf(index, question.client);
+  const networks = attached.filter(({ item }) => !item.ingress);
+  const { client, rotation } = question;
+  const scope = { index, networks, client, rotation, asked: question.name };
+  const name = question.name.toLowerCase();
+  const answer = answerWithin(scope, name, question.type);
+  return answer.kind === 'forward' && isIsolated(index, question.client, attached)
+    ? { kind: 'no-such-name' }
+    : answer;
+}
+
+function answerWithin(scope: Scope, name: string, type: number): Answer {
+  const address = addressOfReverseName(name);
+  if (address !== null) return answerReverse(scope, address, type);
+  const linked = linkedAddresses(scope, name);
+  if (linked !== null) return { kind: 'records', records: recordsOf(linked, type) };
+  if (scope.networks.length === 0) return { kind: 'forward' };
+  const found = addressesOfName(scope, name) ?? scopedAddresses(scope, name);
+  if (found !== null) return { kind: 'records', records: recordsOf(found, type) };
+  return isClusterName(scope, name) ? { kind: 'no-such-name' } : { kind: 'forward' };
+}
+
+/** Resolves a `--link` alias: a name that one container uses for another container in a shared network. */
+function linkedAddresses({ index, client }: Scope, name: string): NamedAddresses | null {
+  for (const owner of index.owners.get(client) ?? []) {
+    if (owner.kind !== 'backend') continue;
+    const linked = linkTargets(owner, name).flatMap((target) => index.backends.get(target) ?? []);
+    const candidates = linked.flatMap(({ attachments }) => attachments);
+    const addresses = owner.attachments.flatMap((attachment) =>
+      candidates.filter(({ networkId }) => networkId === attachment.networkId),
+    );
+    if (addresses.length > 0) return { addresses, ttl: TASK_TTL_SECONDS };
+  }
+  return null;
+}
+
+/** Returns the containers that a container has linked under this alias. Its links have the form `NAME:ALIAS`. */
+function linkTargets({ links = [] }: BackendItem, alias: string): readonly string[] {
+  const pairs = links.map((link) => link.toLowerCase().split(':'));
+  return pairs.filter((pair) => pair[1] === alias).map(([target = '']) => target);
+}
+
+/** Returns the networks of the task with this address. */
+function networksOf(index: NetworkStateIndex, client: string): readonly IndexedNetwork[] {
+  for (const owner of index.owners.get(client) ?? []) {
+    if (owner.kind !== 'backend') continue;
+    return owner.attachments.flatMap(({ networkId }) => index.networks.get(networkId) ?? []);
+  }
+  return [];
+}
+
+/**
+ * Reports whether the client has only internal networks. Its questions are not forwarded, because it could send data
+ * out with them. A task whose attachments are not in the network state yet is judged by its address.
+ */
+function isIsolated(index: NetworkStateIndex, client: string, attached: readonly IndexedNetwork[]): boolean {
+  if (attached.length > 0) return attached.every(({ item }) => item.internal);
+  return networkOfAddress(index, client)?.item.internal ?? false;
+}
+
+/**
+ * Reports whether a name cannot exist outside the cluster: it is `tasks.<service>` or ends with one of the client's
+ * networks, and its last label contains `_`. Names in a stack contain `_`, and top-level domains never do. A network
+ * name without `_`, such as `dev`, could also be a domain.
+ */
+function isClusterName(scope: Scope, name: string): boolean {
+  const last = name.slice(name.lastIndexOf('.') + 1);
+  if (!last.includes('_') || last.length === name.length) return false;
+  return name === `${TASKS_PREFIX}${last}` || scope.networks.some((network) => network.name === last);
+}
+
+function recordsOf(found: NamedAddresses, type: number): readonly AnswerRecord[] {
+  const { ttl } = found;
+  const records: AnswerRecord[] = [];
+  for (const { address, address6 } of found.addresses) {
+    if (type === TYPE_A || type === TYPE_ANY) records.push({ type: 'A', ttl, address });
+    if (address6 === undefined) continue;
+    if (type === TYPE_AAAA || type === TYPE_ANY) records.push({ type: 'AAAA', ttl, address: address6 });
+  }
+  return records;
+}
+
+/** Resolves `name.network` for each network of the client. Names of networks may contain dots. */
+function scopedAddresses(scope: Scope, name: string): NamedAddresses | null {
+  for (const network of scope.networks) {
+    const suffix = `.${network.name}`;
+    if (!name.endsWith(suffix)) continue;
+    const found = addressesOfName({ ...scope, networks: [network] }, name.slice(0, -suffix.length));
+    if (found !== null) return found;
+  }
+  return null;
+}
+
+function addressesOfName(scope: Scope, name: string): NamedAddresses | null {
+  const service = serviceNamed(scope, name);
+  if (service !== null) return serviceAddresses(scope, service);
+  if (name.startsWith(TASKS_PREFIX)) {
+    const tasks = tasksOfName(scope, name.slice(TASKS_PREFIX.length));
+    if (tasks !== null) return tasks;
+  }
+  const backends = sameSpellingFirst(scope, scope.index.backends.get(name), ({ taskName }) => taskName);
+  for (const backend of backends) {
+    const addresses = inClientNetworks(scope, backend.attachments);
+    if (addresses.length > 0) return { addresses, ttl: TASK_TTL_SECONDS };
+  }
+  return aliasAddresses(scope, name);
+}
+
+/** Returns the ready tasks of a service, or of all services with this alias. */
+function tasksOfName(scope: Scope, name: string): NamedAddresses | null {
+  const service = serviceNamed(scope, name);
+  if (service !== null) return readyTasks(scope, service.id);
+  for (const network of scope.networks) {
+    const services = servicesWithAlias(network, scope.index, name);
+    if (services.length === 0) continue;
+    const networkScope = { ...scope, networks: [network] };
+    return {
+      addresses: services.flatMap((id) => readyTasks(networkScope, id).addresses),
+      ttl: TASK_TTL_SECONDS,
+    };
+  }
+  return null;
+}
+
+function servicesWithAlias(
+  network: IndexedNetwork,
+  index: NetworkStateIndex,
+  alias: string,
+): readonly string[] {
+  return [...(index.aliasServices.get(aliasKey(network.item.id, alias))?.keys() ?? [])];
+}
+
+/** Puts names with the spelling of the question first. Names of containers may differ only in letter case. */
+function sameSpellingFirst<Item>(
+  { asked }: Scope,
+  items: readonly Item[] = [],
+  nameOf: (item: Item) => string,
+): readonly Item[] {
+  const isNamed = (item: Item): boolean => asked.includes(nameOf(item));
+  return items.length < 2 ? items : [...items.filter(isNamed), ...items.filter((item) => !isNamed(item))];
+}
+
+function serviceNamed(scope: Scope, name: string): BalancerItem | null {
+  for (const service of sameSpellingFirst(scope, scope.index.services.get(name), (item) => item.name)) {
+    if (inClientNetworks(scope, service.vips).length > 0) return service;
+    for (const task of scope.index.tasks.get(service.id)?.values() ?? []) {
+      if (inClientNetworks(scope, task.attachments).length > 0) return service;
+    }
+  }
+  return null;
+}
+
+function serviceAddresses(scope: Scope, service: BalancerItem): NamedAddresses {
+  const addresses = service.mode === 'vip' ? inClientNetworks(scope, service.vips) : [];
+  return addresses.length > 0 ? { addresses, ttl: VIP_TTL_SECONDS } : readyTasks(scope, service.id);
+}
+
+function readyTasks(scope: Scope, serviceId: string): NamedAddresses {
+  const tasks = scope.index.tasks.get(serviceId)?.values() ?? [];
+  return { addresses: readyAddresses(scope, tasks), ttl: TASK_TTL_SECONDS };
+}
+
+function readyAddresses(scope: Scope, backends: Iterable<BackendItem>): readonly NamedAddress[] {
+  const addresses: NamedAddress[] = [];
+  for (const backend of backends) {
+    if (backend.ready) addresses.push(...inClientNetworks(scope, backend.attachments));
+  }
+  const start = addresses.length === 0 ? 0 : scope.rotation % addresses.length;
+  return [...addresses.slice(start), ...addresses.slice(0, start)];
+}
+
+/** An alias of a task resolves to its whole service; any other alias resolves to a single container. */
+function aliasAddresses(scope: Scope, name: string): NamedAddresses | null {
+  for (const network of scope.networks) {
+    const networkScope = { ...scope, networks: [network] };
+    const services = servicesWithAlias(network, scope.index, name);
+    const containers = scope.index.singleContainers.get(aliasKey(network.item.id, name)) ?? [];
+    if (services.length === 0 && containers.length === 0) continue;
+    const found = services.map((id): NamedAddresses => {
+      const service = scope.index.servicesById.get(id);
+      return service === undefined ? readyTasks(networkScope, id) : serviceAddresses(networkScope, service);
+    });
+    if (containers.length > 0) {
+      found.push({ addresses: readyAddresses(networkScope, containers), ttl: TASK_TTL_SECONDS });
+    }
+    return {
+      addresses: found.flatMap(({ addresses }) => addresses),
+      ttl: Math.min(VIP_TTL_SECONDS, ...found.map(({ ttl }) => ttl)),
+    };
+  }
+  return null;
+}
+
+/** Returns the attachments or VIPs that are in the client's networks, in the order of these networks. */
+function inClientNetworks<T extends { readonly networkId: string }>(
+  scope: Scope,
+  candidates: readonly T[],
+): readonly T[] {
+  return scope.networks.flatMap(({ item }) => candidates.filter(({ networkId }) => networkId === item.id));
+}
+
+/** Answers a reverse lookup. An address without a name is forwarded only if it is outside all known networks. */
+function answerReverse(scope: Scope, address: string, type: number): Answer {
+  const target = nameOfAddress(scope, address);
+  if (target === null) {
+    return networkOfAddress(scope.index, address) === null ? { kind: 'forward' } : { kind: 'no-such-name' };
+  }
+  if (type !== TYPE_PTR && type !== TYPE_ANY) return { kind: 'records', records: [] };
+  return { kind: 'records', records: [{ type: 'PTR', ttl: TASK_TTL_SECONDS, target }] };
+}
+
+function nameOfAddress(scope: Scope, address: string): string | null {
+  for (const owner of scope.index.owners.get(address) ?? []) {
+    const candidates = owner.kind === 'backend' ? owner.attachments : owner.vips;
+    const match = inClientNetworks(scope, candidates).find((candidate) =>
+      [candidate.address, candidate.address6].includes(address),
+    );
+    const network = match && scope.index.networks.get(match.networkId);
+    if (network === undefined) continue;
+    return `${owner.kind === 'backend' ? owner.taskName : owner.name}.${network.item.name}`;
+  }
+  return null;
+}
+
+const SUFFIX = '.in-addr.arpa';
+const SUFFIX6 = '.ip6.arpa';
+/** The number of labels before `SUFFIX6`. Each contains four bits of the address. */
+const LABELS6 = 32;
+
+/** Returns the address in a name such as `2.1.0.10.in-addr.arpa`, in lower case; null for all other names. */
+function addressOfReverseName(name: string): string | null {
+  if (name.endsWith(SUFFIX)) {
+    const value = parseAddress(name.slice(0, -SUFFIX.length).split('.').reverse().join('.'));
+    return value === undefined ? null : formatAddress(value);
+  }
+  if (!name.endsWith(SUFFIX6)) return null;
+  const labels = name.slice(0, -SUFFIX6.length).split('.').reverse();
+  if (labels.length !== LABELS6 || !labels.every((label) => /^[0-9a-f]$/.test(label))) return null;
+  return formatAddress6(BigInt(`0x${labels.join('')}`));
+}

@@ -1,0 +1,92 @@
+import { type FileHandle, open, stat } from 'node:fs/promises';
+import type { Clock } from '../../../lib/seams.ts';
+import { runPeriodically } from '../../../lib/time/timing.ts';
+import {
+  type AccessCounts,
+  createAccessCounts,
+  type RequestsByTask,
+  type ServiceRequests,
+} from './core/access-counts.ts';
+
+/** How often the log is read. Even a busy node takes much longer to fill a file, so no rotation is missed. */
+const READ_INTERVAL_MS = 5_000;
+/** The number of bytes that are read in one turn of the event loop. */
+const PIECE_BYTES = 256 * 1024;
+
+interface LogReader {
+  readonly path: string;
+  readonly counts: AccessCounts;
+  file: FileHandle | undefined;
+  offset: number;
+  /** The start of a line that is not complete yet. */
+  partial: string;
+}
+
+/** Counts the requests in the access log of this node from now on. */
+export type AccessLog = Awaited<ReturnType<typeof followAccessLog>>;
+
+/** Starts at the end of the file, because earlier requests were counted by an earlier daemon. */
+export async function followAccessLog(path: string, clock: Clock) {
+  const reader: LogReader = { path, counts: createAccessCounts(), file: undefined, offset: 0, partial: '' };
+  reader.file = await open(path, 'r').catch(() => undefined);
+  reader.offset = (await reader.file?.stat())?.size ?? 0;
+  let pendingRead: Promise<void> = Promise.resolve();
+  const catchUp = () => {
+    pendingRead = pendingRead.then(() => readNewRecords(reader)).catch(() => undefined);
+    return pendingRead;
+  };
+  const stop = runPeriodically(clock, READ_INTERVAL_MS, catchUp);
+  return {
+    /** Reads the new lines of the log, and resolves with all requests counted so far. */
+    async requests(): Promise<readonly ServiceRequests[]> {
+      await catchUp();
+      return reader.counts.read();
+    },
+    /** Returns per-task requests by service name. Counts only `services`; the counters of all others are dropped. */
+    async requestsByTask(
+      services: readonly string[],
+      isLive: (taskId: string) => boolean,
+    ): Promise<ReadonlyMap<string, RequestsByTask>> {
+      // Catch up first, so that newly listed services do not count earlier requests.
+      await catchUp();
+      reader.counts.countTasks(services, clock.nowMs());
+      return reader.counts.readTasks(isLive);
+    },
+    async close() {
+      stop();
+      await pendingRead;
+      await reader.file?.close();
+    },
+  };
+}
+
+/** Reads the rest of the open file, and continues with the new one after a rotation. */
+async function readNewRecords(reader: LogReader): Promise<void> {
+  await readToEnd(reader);
+  const [current, opened] = await Promise.all([
+    stat(reader.path).catch(() => undefined),
+    reader.file?.stat(),
+  ]);
+  if (current === undefined || current.ino === opened?.ino) return;
+  await readToEnd(reader);
+  const previous = reader.file;
+  reader.file = await open(reader.path, 'r');
+  reader.offset = 0;
+  reader.partial = '';
+  await previous?.close();
+  await readToEnd(reader);
+}
+
+async function readToEnd(reader: LogReader): Promise<void> {
+  const piece = Buffer.allocUnsafe(PIECE_BYTES);
+  while (reader.file !== undefined) {
+    const { bytesRead } = await reader.file.read(piece, 0, PIECE_BYTES, reader.offset);
+    if (bytesRead === 0) return;
+    reader.offset += bytesRead;
+    // Latin-1 is enough, because the counted fields are ASCII.
+    const text = reader.partial + piece.toString('latin1', 0, bytesRead);
+    const end = text.lastIndexOf('\n') + 1;
+    reader.partial = text.slice(end);
+    reader.counts.add(text.slice(0, end));
+  }
+}

@@ -1,0 +1,161 @@
+import { idInTaskName } from '../../../../lib/identifiers.ts';
+import { RESPONSE_BOUNDS_MS, type RequestCounts } from '../../../../lib/services/load-windows.ts';
+import { MS_PER_SECOND } from '../../../../lib/text/units.ts';
+import { createHistogram, type Distribution, type Histogram } from '../../../../lib/time/histogram.ts';
+
+/** Why a request was not answered completely. */
+export type RequestError = 'no_task' | 'connection' | 'timeout' | 'answer' | 'client' | 'refused';
+
+export interface ServiceRequests {
+  /** Empty for requests that belong to no service. */
+  readonly service: string;
+  /** By class: `2xx`. */
+  readonly statuses: ReadonlyMap<string, number>;
+  readonly errors: ReadonlyMap<RequestError, number>;
+  /** The time until a task began to answer. */
+  readonly responseSeconds: Distribution;
+}
+
+/** The requests for a service, by task ID. Requests that found no task have the empty ID. */
+export interface RequestsByTask {
+  readonly sinceMs: number;
+  readonly tasks: ReadonlyMap<string, RequestCounts>;
+}
+
+const BOUNDS_SECONDS = RESPONSE_BOUNDS_MS.map((boundMs) => boundMs / MS_PER_SECOND);
+/** The name of the task in the log when HAProxy selected none. */
+const NO_TASK = '<NOSRV>';
+const NO_SERVICE = '-';
+const RECORD =
+  /"service":"([^"]*)","task":"([^"]*)","status":(\d+),"end":"(..)","connectMs":(-?\d+),"responseMs":(-?\d+)/g;
+
+/** Returns why a response was incomplete, from HAProxy's termination state (section 8.5 of its manual). */
+export function errorOf(end: string, task: string): RequestError | undefined {
+  const [cause = '-', phase = '-'] = end;
+  if (cause === 'C' || cause === 'c') return 'client';
+  if (phase === 'Q' || (phase === 'C' && task === NO_TASK)) return 'no_task';
+  if (cause === 's') return 'timeout';
+  if (cause === 'P') return phase === 'H' ? 'answer' : 'refused';
+  if (cause === 'L' || cause === '-') return undefined;
+  return phase === 'C' ? 'connection' : 'answer';
+}
+
+/** Errors that are not the fault of a client. */
+const SERVER_ERRORS = new Set<RequestError | undefined>(['no_task', 'connection', 'timeout', 'answer']);
+
+interface TaskCounters {
+  requests: number;
+  errors: number;
+  readonly responseMs: Histogram;
+  isChanged: boolean;
+}
+
+interface CountersByTask {
+  readonly sinceMs: number;
+  readonly tasks: Map<string, TaskCounters>;
+}
+
+interface TaskRecord {
+  readonly task: string;
+  readonly status: number;
+  readonly error: RequestError | undefined;
+  /** Undefined without an answer. */
+  readonly waitedMs: number | undefined;
+}
+
+function countTask({ tasks }: CountersByTask, { task, status, error, waitedMs }: TaskRecord): void {
+  // Skip requests that HAProxy answered itself, for example with a redirect.
+  if (task === NO_TASK && error !== 'no_task') return;
+  const id = task === NO_TASK ? '' : idInTaskName(task);
+  const counters = tasks.get(id) ?? {
+    requests: 0,
+    errors: 0,
+    isChanged: true,
+    responseMs: createHistogram(RESPONSE_BOUNDS_MS),
+  };
+  tasks.set(id, counters);
+  counters.requests += 1;
+  if (status >= 500 || SERVER_ERRORS.has(error)) counters.errors += 1;
+  if (waitedMs !== undefined) counters.responseMs.observe(waitedMs);
+  counters.isChanged = true;
+}
+
+function readTaskCounters({ tasks }: CountersByTask, isLive: (taskId: string) => boolean) {
+  const counts = new Map<string, RequestCounts>();
+  for (const [id, task] of tasks) {
+    if (!task.isChanged && id !== '' && !isLive(id)) {
+      tasks.delete(id);
+      continue;
+    }
+    task.isChanged = false;
+    const { requests, errors, responseMs } = task;
+    counts.set(id, { requests, errors, responseTimes: responseMs.read().counts });
+  }
+  return counts;
+}
+
+interface ServiceCounters {
+  readonly statuses: Map<string, number>;
+  readonly errors: Map<RequestError, number>;
+  readonly responseSeconds: ReturnType<typeof createHistogram>;
+}
+
+function increase<Key>(counts: Map<Key, number>, key: Key): void {
+  counts.set(key, (counts.get(key) ?? 0) + 1);
+}
+
+export type AccessCounts = ReturnType<typeof createAccessCounts>;
+
+export function createAccessCounts() {
+  const services = new Map<string, ServiceCounters>();
+  const byTask = new Map<string, CountersByTask>();
+  const countersOf = (service: string): ServiceCounters => {
+    const existing = services.get(service);
+    if (existing !== undefined) return existing;
+    const fresh = {
+      statuses: new Map(),
+      errors: new Map(),
+      responseSeconds: createHistogram(BOUNDS_SECONDS),
+    };
+    services.set(service, fresh);
+    return fresh;
+  };
+  return {
+    add(lines: string) {
+      for (const [, service = '', task = '', status = '', end = '', connectMs, responseMs] of lines.matchAll(
+        RECORD,
+      )) {
+        const { statuses, errors, responseSeconds } = countersOf(service === NO_SERVICE ? '' : service);
+        increase(statuses, `${status.charAt(0)}xx`);
+        const error = errorOf(end, task);
+        if (error !== undefined) increase(errors, error);
+        const waitedMs = Number(responseMs) < 0 ? undefined : Number(connectMs) + Number(responseMs);
+        if (waitedMs !== undefined) responseSeconds.observe(waitedMs / MS_PER_SECOND);
+        const tasks = byTask.get(service);
+        if (tasks !== undefined) countTask(tasks, { task, status: Number(status), error, waitedMs });
+      }
+    },
+    /** From now on, counts the requests by task only for these services. */
+    countTasks(names: readonly string[], nowMs: number) {
+      for (const name of byTask.keys()) if (!names.includes(name)) byTask.delete(name);
+      for (const name of names) {
+        if (!byTask.has(name)) byTask.set(name, { sinceMs: nowMs, tasks: new Map() });
+      }
+    },
+    /** Returns the requests by service name. Removes the counters of ended tasks without new requests. */
+    readTasks: (isLive: (taskId: string) => boolean): ReadonlyMap<string, RequestsByTask> =>
+      new Map(
+        [...byTask].map(([name, counters]) => [
+          name,
+          { sinceMs: counters.sinceMs, tasks: readTaskCounters(counters, isLive) },
+        ]),
+      ),
+    read: (): readonly ServiceRequests[] =>
+      [...services].map(([service, { statuses, errors, responseSeconds }]) => ({
+        service,
+        statuses,
+        errors,
+        responseSeconds: responseSeconds.read(),
+      })),
+  };
+}

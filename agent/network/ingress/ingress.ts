@@ -1,0 +1,373 @@
+import type { Server } from 'node:net';
+import { join } from 'node:path';
+import type { IngressState } from '../../../lib/domain/assignment.ts';
+import { describeError, SkepError } from '../../../lib/errors.ts';
+import { digestOf } from '../../../lib/images/digest.ts';
+import type { Clock, Log } from '../../../lib/seams.ts';
+import { nextPauseMs, type RetryPauses, runPeriodically } from '../../../lib/time/timing.ts';
+import { pause } from '../../../platform/system-clock.ts';
+import { EMPTY_FOLDER, sharedSections, WAITING_SOCKET, type WebServerFacts } from './core/configuration.ts';
+import { type IngressPlan, planIngress } from './core/ingress-plan.ts';
+import type { WorkerProcesses } from './core/worker-state.ts';
+import {
+  checkConfiguration,
+  findHaproxy,
+  type HaproxyPaths,
+  masterSocketPath,
+  signalProcess,
+  startHaproxy,
+  startLogWriter,
+  stopHaproxy,
+} from './haproxy-process.ts';
+import { type MarkedFrame, writeIngressFiles } from './ingress-files.ts';
+import { listenToHaproxy } from './runtime-socket.ts';
+import { connectWorkers, type Workers } from './workers.ts';
+
+/** Changes within this time cause only one reload. */
+const RELOAD_DEBOUNCE_MS = 10;
+/** How often to check that HAProxy is still running and still needed. */
+const CHECK_MS = 1_000;
+/** How often the workers' state is reread and compared with the plan, and disabled servers are deleted. */
+const COMPARE_MS = 300_000;
+/** After the last route is removed, HAProxy keeps running for at most this long to finish open requests. */
+const LINGER_MS = 30_000;
+const RETRIES: RetryPauses = { firstMs: 200, longestMs: 30_000 };
+const RELOAD_TIMEOUT_MS = 60_000;
+const POLL_MS = 5;
+
+export interface IngressOptions {
+  readonly place: HaproxyPaths;
+  readonly facts: WebServerFacts;
+  /** Returns the installed version of HAProxy. */
+  readonly version: () => string;
+  /** Returns a new key and self-signed certificate. */
+  readonly createNodeCertificate: () => Promise<string>;
+  /** Called repeatedly with the ID of a service while web requests wait for its first task. */
+  readonly onNeeded: (serviceId: string) => void;
+  readonly clock: Clock;
+  readonly log: Log;
+}
+
+/** Serves the web requests for services through HAProxy, which outlives the daemon. */
+export interface Ingress {
+  /** Sets the managers' latest state. Only the latest one is applied. */
+  apply(state: IngressState): void;
+  /** Resolves when HAProxy has applied the latest state, or is not running. */
+  applied(): Promise<void>;
+  /** Must be called after another version of HAProxy was installed. */
+  restart(): void;
+  openRequests: Workers['openRequests'];
+  /** Returns the number of open requests by the name of their task, for some services. */
+  openRequestsByTask: Workers['openRequestsByTask'];
+  /** Ends HAProxy, and removes everything that it needed. */
+  end(): Promise<void>;
+  /** Stops the updates. HAProxy keeps running. */
+  close(): Promise<void>;
+}
+
+interface Waiter {
+  readonly generation: number;
+  readonly resolve: () => void;
+}
+
+interface State {
+  readonly options: IngressOptions;
+  readonly workers: Workers;
+  latest: IngressState | undefined;
+  /** Increases with each new state or requested update; `done` is the latest generation that HAProxy has applied. */
+  generation: number;
+  done: number;
+  running: Promise<void> | undefined;
+  waiters: readonly Waiter[];
+  /** The sections of the current worker; undefined = unknown. */
+  sections: IngressPlan['sections'] | undefined;
+  /** Receives the messages of HAProxy's scripts. */
+  listener: Server | undefined;
+  /** The master process; undefined while HAProxy should not run. */
+  master: number | undefined;
+  unneededSinceMs: number | undefined;
+  comparedAtMs: number;
+  retryMs: number;
+  cancelRetry: () => void;
+  isClosed: boolean;
+}
+
+function isNeeded({ sections, maps }: IngressPlan): boolean {
+  return sections.size > 0 || maps.challenges.size > 0;
+}
+
+/** Returns the sections that all services share, and a digest of the whole configuration and the HAProxy version. */
+function markedFrame({ facts, version }: IngressOptions, plan: IngressPlan): MarkedFrame {
+  const frame = sharedSections(facts, plan.hasSplits);
+  return {
+    frame,
+    mark: digestOf(new TextEncoder().encode([version(), frame, ...plan.sections.values()].join('\n'))),
+  };
+}
+
+function hasAllSections(loaded: IngressPlan['sections'] | undefined, { sections }: IngressPlan): boolean {
+  return loaded !== undefined && [...sections].every(([head, text]) => loaded.get(head) === text);
+}
+
+/** Creates the ingress, which does nothing until the first call of `apply`. */
+export function createIngress(options: IngressOptions): Ingress {
+  const { clock, place } = options;
+  const state: State = {
+    options,
+    workers: connectWorkers(masterSocketPath(place)),
+    latest: undefined,
+    generation: 0,
+    done: 0,
+    running: undefined,
+    waiters: [],
+    sections: undefined,
+    listener: undefined,
+    master: undefined,
+    unneededSinceMs: undefined,
+    comparedAtMs: clock.nowMs(),
+    retryMs: 0,
+    cancelRetry: () => undefined,
+    isClosed: false,
+  };
+  const stopChecking = runPeriodically(clock, CHECK_MS, async () => check(state));
+  const close = async () => {
+    state.isClosed = true;
+    state.cancelRetry();
+    stopChecking();
+    await state.running;
+    state.listener?.close();
+    state.done = state.generation;
+    releaseWaiters(state);
+  };
+  return {
+    apply(latest) {
+      if (state.latest !== undefined && isSameState(state.latest, latest)) return;
+      state.latest = latest;
+      requestUpdate(state);
+    },
+    applied: () =>
+      state.done === state.generation
+        ? Promise.resolve()
+        : new Promise((resolve) => {
+            state.waiters = [...state.waiters, { generation: state.generation, resolve }];
+          }),
+    restart() {
+      state.sections = undefined;
+      requestUpdate(state);
+    },
+    openRequests: () =>
+      state.master === undefined ? Promise.resolve(new Map()) : state.workers.openRequests(),
+    openRequestsByTask: (services) =>
+      state.master === undefined ? Promise.resolve(new Map()) : state.workers.openRequestsByTask(services),
+    async end() {
+      await close();
+      await stopHaproxy(place);
+    },
+    close,
+  };
+}
+
+/** Compares items by identity, because an unchanged item is the same object in both states. */
+function isSameState(before: IngressState, after: IngressState): boolean {
+  const lists = ['balancers', 'backends', 'certificates', 'challenges'] as const;
+  return (
+    before.networkId === after.networkId &&
+    lists.every(
+      (name) =>
+        before[name].length === after[name].length &&
+        before[name].every((item, index) => item === after[name][index]),
+    )
+  );
+}
+
+function requestUpdate(state: State): void {
+  state.generation++;
+  wake(state);
+}
+
+function wake(state: State): void {
+  if (state.isClosed || state.running !== undefined || state.latest === undefined) return;
+  if (state.done === state.generation) return;
+  state.cancelRetry();
+  state.running = applyLatest(state).finally(() => {
+    state.running = undefined;
+    if (state.retryMs === 0) wake(state);
+  });
+}
+
+async function applyLatest(state: State): Promise<void> {
+  const { clock, log } = state.options;
+  // States that arrive in the same turn are applied together.
+  await Promise.resolve();
+  while (!state.isClosed && state.latest !== undefined && state.done !== state.generation) {
+    const { generation, latest } = state;
+    try {
+      await applyPlan(state, planIngress(latest));
+      state.done = generation;
+      state.retryMs = 0;
+      releaseWaiters(state);
+    } catch (thrown) {
+      state.workers.forget();
+      state.retryMs = nextPauseMs(RETRIES, state.retryMs);
+      log('error', 'HAProxy does not serve the latest web routes; retrying.', {
+        error: describeError(thrown),
+        retryMs: state.retryMs,
+      });
+      // Release the waiters if HAProxy is not running: no request can then reach a task that is stopping.
+      if ((await processesOf(state)) === undefined) {
+        state.done = generation;
+        releaseWaiters(state);
+      }
+      state.cancelRetry = clock.schedule(state.retryMs, () => requestUpdate(state));
+      return;
+    }
+  }
+}
+
+function releaseWaiters(state: State): void {
+  for (const waiter of state.waiters) if (waiter.generation <= state.done) waiter.resolve();
+  state.waiters = state.waiters.filter((waiter) => waiter.generation > state.done);
+}
+
+/** Applies a plan. Running workers are updated before any reload, so that ended tasks get no requests during it. */
+async function applyPlan(state: State, plan: IngressPlan): Promise<void> {
+  const { workers, options } = state;
+  const found = await processesOf(state);
+  if (!isNeeded(plan)) {
+    if (found === undefined) return stopHaproxy(options.place);
+    state.unneededSinceMs ??= options.clock.nowMs();
+  } else {
+    state.unneededSinceMs = undefined;
+    if (found === undefined) return start(state, plan);
+  }
+  if (state.master !== found.master) await Promise.all([startLogWriter(options.place), listen(state)]);
+  state.master = found.master;
+  if (state.sections === undefined && found.current !== undefined) {
+    const isSame = (await workers.mark(found.current)) === markedFrame(options, plan).mark;
+    if (isSame) state.sections = plan.sections;
+  }
+  await updateAll(state, plan, found);
+  if (hasAllSections(state.sections, plan)) return;
+  await pause(options.clock, RELOAD_DEBOUNCE_MS);
+  const newest = state.latest === undefined ? plan : planIngress(state.latest);
+  const current = await reload(state, newest, found);
+  await updateAll(state, newest, current);
+}
+
+/** Returns HAProxy's processes; undefined if it is not running. Retries while the master is busy with a reload. */
+async function processesOf(state: State): Promise<WorkerProcesses | undefined> {
+  for (;;) {
+    const found = await state.workers.processes();
+    if (found !== undefined) return found;
+    const isKnown = state.master !== undefined && signalProcess(state.master, 0);
+    if (!isKnown && (await findHaproxy(state.options.place)).length === 0) return undefined;
+    await pause(state.options.clock, POLL_MS);
+  }
+}
+
+async function updateAll(state: State, plan: IngressPlan, { current, old }: WorkerProcesses): Promise<void> {
+  const hasSections = hasAllSections(state.sections, plan);
+  if (current !== undefined) await state.workers.update(current, plan, { isCurrent: true, hasSections });
+  // Old workers still get requests from connections that were idle at the reload.
+  for (const pid of old) {
+    await state.workers.update(pid, plan, { isCurrent: false, hasSections: false }).catch(() => undefined);
+  }
+}
+
+async function writeFiles({ options }: State, plan: IngressPlan): Promise<void> {
+  const { place, createNodeCertificate } = options;
+  await writeIngressFiles(place.folder, plan, markedFrame(options, plan), createNodeCertificate);
+}
+
+async function start(state: State, plan: IngressPlan): Promise<void> {
+  const { options, workers } = state;
+  // Workers may have survived their master.
+  await stopHaproxy(options.place);
+  await writeFiles(state, plan);
+  await listen(state);
+  await startHaproxy(options.place);
+  state.master = (await workers.processes())?.master;
+  state.sections = plan.sections;
+  options.log('info', 'HAProxy serves web requests.', { pid: state.master });
+}
+
+/** Opens the socket on which HAProxy's Lua scripts report the services that requests are waiting for. */
+async function listen(state: State): Promise<void> {
+  const { place, onNeeded } = state.options;
+  state.listener?.close();
+  state.listener = await listenToHaproxy(join(place.folder, EMPTY_FOLDER, WAITING_SOCKET), onNeeded);
+}
+
+/** Starts a worker with a new configuration, which takes over the sockets of the current one. */
+async function reload(state: State, plan: IngressPlan, before: WorkerProcesses): Promise<WorkerProcesses> {
+  const { options, workers } = state;
+  await writeFiles(state, plan);
+  await workers.reload();
+  const deadlineMs = options.clock.nowMs() + RELOAD_TIMEOUT_MS;
+  while (options.clock.nowMs() < deadlineMs) {
+    const processes = await processesOf(state);
+    if (processes === undefined) throw new SkepError('UNAVAILABLE', 'HAProxy ended during a reload');
+    if (processes.reloads !== before.reloads && processes.hasFailed) break;
+    if (processes.reloads !== before.reloads && processes.current !== undefined) {
+      state.sections = plan.sections;
+      return processes;
+    }
+    await pause(options.clock, POLL_MS);
+  }
+  const reason = await checkConfiguration(options.place);
+  throw new SkepError('INTERNAL', `HAProxy failed to reload and keeps its previous configuration: ${reason}`);
+}
+
+/** Restarts HAProxy if it has exited, stops it if it is no longer needed, and periodically starts a full comparison. */
+async function check(state: State): Promise<void> {
+  const { master, options, workers, running, unneededSinceMs } = state;
+  if (master === undefined || running !== undefined || state.isClosed) return;
+  const nowMs = options.clock.nowMs();
+  if (!signalProcess(master, 0)) {
+    options.log('error', 'HAProxy has ended; restarting it.', {});
+    state.master = undefined;
+    state.sections = undefined;
+    return requestUpdate(state);
+  }
+  if (unneededSinceMs !== undefined && (await isIdle(workers, nowMs - unneededSinceMs)))
+    return endUnneeded(state);
+  if (nowMs - state.comparedAtMs < COMPARE_MS) return;
+  state.comparedAtMs = nowMs;
+  state.running = compare(state)
+    .catch(() => undefined)
+    .finally(() => {
+      state.running = undefined;
+      requestUpdate(state);
+    });
+}
+
+async function isIdle(workers: Workers, unneededForMs: number): Promise<boolean> {
+  if (unneededForMs >= LINGER_MS) return true;
+  const open = await workers.openRequests().catch(() => new Map<string, number>());
+  return [...open.values()].every((count) => count === 0);
+}
+
+function endUnneeded(state: State): void {
+  if (state.running !== undefined || state.unneededSinceMs === undefined) return;
+  state.master = undefined;
+  state.sections = undefined;
+  state.unneededSinceMs = undefined;
+  state.running = stopHaproxy(state.options.place)
+    .catch((thrown: unknown) => {
+      state.options.log('warn', 'Cannot stop HAProxy.', { error: describeError(thrown) });
+    })
+    .finally(() => {
+      state.running = undefined;
+      wake(state);
+    });
+}
+
+async function compare({ workers, options }: State): Promise<void> {
+  const found = await workers.processes();
+  if (found === undefined) return;
+  workers.forget();
+  for (const pid of [found.current ?? 0, ...found.old]) {
+    if (pid > 0) await workers.clean(pid).catch(() => undefined);
+  }
+  await startLogWriter(options.place);
+}

@@ -1,0 +1,163 @@
+import { SkepError } from '../../../lib/errors.ts';
+import { CERTIFICATE_LIST_FILE, mapFileName } from './core/configuration.ts';
+import {
+  emptyMaps,
+  type IngressPlan,
+  MAP_FILES,
+  type MapContent,
+  type MapFile,
+} from './core/ingress-plan.ts';
+import {
+  changedBackends,
+  removalCommands,
+  requestTexts,
+  type WorkerRole,
+  workerCommands,
+} from './core/worker-commands.ts';
+import {
+  parseCertificateList,
+  parseMap,
+  parseProcesses,
+  parseServers,
+  type WorkerProcesses,
+  type WorkerState,
+} from './core/worker-state.ts';
+import { askHaproxy } from './runtime-socket.ts';
+
+/** The worker processes of HAProxy, reached through the socket of their master. */
+export interface Workers {
+  /** Returns undefined when HAProxy does not run. */
+  processes(): Promise<WorkerProcesses | undefined>;
+  /** Returns the digest of the configuration that a worker has loaded. */
+  mark(pid: number): Promise<string>;
+  /** Updates a worker to match the plan. Rejects with INTERNAL if it refuses a command. */
+  update(pid: number, plan: IngressPlan, role: WorkerRole): Promise<void>;
+  /** Deletes the disabled servers. */
+  clean(pid: number): Promise<void>;
+  /** Forgets the state of the workers, so that the next update reads it again. */
+  forget(): void;
+  openRequests(): Promise<ReadonlyMap<string, number>>;
+  openRequestsByTask(services: ReadonlySet<string>): Promise<ReadonlyMap<string, number>>;
+  reload(): Promise<void>;
+}
+
+/** If more backends than this have changed, the state of all servers is read at once. */
+const MAX_CHANGED_BACKENDS = 20;
+
+export function connectWorkers(socketPath: string): Workers {
+  const cachedStates = new Map<number, WorkerState>();
+  const ask = async (pid: number, ...commands: readonly string[]): Promise<string> => {
+    let answers = '';
+    for (const text of requestTexts(pid, commands)) answers += await askHaproxy(socketPath, text);
+    return answers;
+  };
+
+  async function processes(): Promise<WorkerProcesses | undefined> {
+    const answer = await askHaproxy(socketPath, 'show proc;quit\n').catch(() => undefined);
+    if (answer === undefined) return undefined;
+    const found = parseProcesses(answer);
+    for (const pid of cachedStates.keys())
+      if (pid !== found.current && !found.old.includes(pid)) cachedStates.delete(pid);
+    return found;
+  }
+
+  async function read(pid: number): Promise<WorkerState> {
+    const maps: Record<MapFile, MapContent> = emptyMaps();
+    for (const file of MAP_FILES) maps[file] = parseMap(await ask(pid, `show map ${mapFileName(file)}`));
+    return {
+      servers: parseServers(await ask(pid, 'show backend'), await ask(pid, 'show servers state')),
+      maps,
+      certificates: parseCertificateList(await ask(pid, `show ssl crt-list ${CERTIFICATE_LIST_FILE}`)),
+    };
+  }
+
+  /** Returns a worker's state after the commands. If only a few backends have changed, reads only those. */
+  async function readAfter(
+    pid: number,
+    state: WorkerState,
+    commands: readonly string[],
+  ): Promise<WorkerState> {
+    const changed = changedBackends(commands);
+    if (changed === undefined || changed.size > MAX_CHANGED_BACKENDS) return read(pid);
+    const answers = await ask(pid, ...[...changed].map((backend) => `show servers state ${backend}`));
+    const servers = new Map([...state.servers, ...parseServers([...changed].join('\n'), answers)]);
+    return { ...state, servers };
+  }
+
+  async function update(pid: number, plan: IngressPlan, role: WorkerRole): Promise<void> {
+    const state = cachedStates.get(pid) ?? (await read(pid));
+    cachedStates.delete(pid);
+    const commands = workerCommands(plan, state, role);
+    const answers = await ask(pid, ...commands);
+    const after = commands.length === 0 ? state : await readAfter(pid, state, commands);
+    // HAProxy has refused a command if it is still needed afterwards.
+    const [refused] = workerCommands(plan, after, role);
+    if (refused !== undefined) {
+      throw new SkepError('INTERNAL', `HAProxy refused "${refused.split('\n')[0]}": ${answers.trim()}`);
+    }
+    cachedStates.set(pid, after);
+  }
+
+  /**
+   * Returns the open requests (the column `scur`) on all workers, grouped by `keyOf`. `statArgsOf` returns the
+   * `show stat` arguments: a backend or -1 for all, a type (2 = backends, 4 = servers), and -1 for all servers.
+   */
+  async function sumOpen(
+    statArgsOf: (pid: number) => Promise<readonly string[]>,
+    keyOf: (row: StatisticsRow) => string,
+  ): Promise<ReadonlyMap<string, number>> {
+    const open = new Map<string, number>();
+    const found = await processes();
+    const pids = found === undefined ? [] : [found.current ?? 0, ...found.old].filter((pid) => pid > 0);
+    for (const pid of pids) {
+      const answers = await ask(pid, ...(await statArgsOf(pid)).map((args) => `show stat ${args}`));
+      for (const row of parseStatistics(answers)) {
+        const key = keyOf(row);
+        if (key !== '') open.set(key, (open.get(key) ?? 0) + Number(row.scur));
+      }
+    }
+    return open;
+  }
+
+  return {
+    processes,
+    mark: async (pid) => /^Description: (.*)$/im.exec(await ask(pid, 'show info'))?.[1]?.trim() ?? '',
+    update,
+    async clean(pid) {
+      const state = cachedStates.get(pid) ?? (await read(pid));
+      const commands = removalCommands(state);
+      if (commands.length > 0) cachedStates.delete(pid);
+      await ask(pid, ...commands);
+    },
+    forget: () => cachedStates.clear(),
+    openRequests: () =>
+      sumOpen(
+        async () => ['-1 2 -1'],
+        ({ pxname = '' }) => pxname.split(':')[0] ?? '',
+      ),
+    openRequestsByTask: (services) => {
+      const isWanted = (backend: string): boolean => services.has(backend.split(':')[0] ?? '');
+      return sumOpen(
+        async (pid) => {
+          const servers = cachedStates.get(pid)?.servers ?? parseServers(await ask(pid, 'show backend'), '');
+          return [...servers.keys()].filter(isWanted).map((backend) => `${backend} 4 -1`);
+        },
+        ({ svname = '' }) => svname,
+      );
+    },
+    reload: async () => void (await askHaproxy(socketPath, 'reload\n')),
+  };
+}
+
+type StatisticsRow = Readonly<Record<string, string | undefined>>;
+
+/** Reads answers to `show stat`, whose first line names the columns. */
+function parseStatistics(text: string): readonly StatisticsRow[] {
+  let columns: readonly string[] = [];
+  return text.split('\n').flatMap((line) => {
+    if (line.startsWith('# ')) columns = line.slice(2).split(',');
+    if (line === '' || line.startsWith('#')) return [];
+    const values = line.split(',');
+    return [Object.fromEntries(columns.map((column, index) => [column, values[index]]))];
+  });
+}

@@ -1,0 +1,104 @@
+import type {
+  AssignmentItem,
+  AssignmentKey,
+  AssignmentMessage,
+  IngressState,
+  NetworkState,
+  TaskItem,
+} from '../../../../lib/domain/assignment.ts';
+import type { Task } from '../../../../lib/domain/objects.ts';
+
+/** The node's assignments, as the managers last sent them. */
+export interface AssignmentState {
+  readonly sequence: string;
+  /** By ID. Separate from the network state, which is larger and changes independently. */
+  readonly tasks: ReadonlyMap<string, TaskItem>;
+  /** All other items, by `kind/id`. */
+  readonly network: ReadonlyMap<string, AssignmentItem>;
+}
+
+const EMPTY: AssignmentState = { sequence: '', tasks: new Map(), network: new Map() };
+
+function keyOf({ kind, id }: AssignmentKey): string {
+  return `${kind}/${id}`;
+}
+
+/** Applies a message. Returns null if one was missed; the caller then reopens the stream to get a complete set. */
+export function applyAssignments(
+  previous: AssignmentState | null,
+  message: AssignmentMessage,
+): AssignmentState | null {
+  const isComplete = message.kind === 'complete';
+  const state = isComplete ? EMPTY : previous;
+  if (state === null || (!isComplete && state.sequence !== message.appliesTo)) return null;
+  const tasks = new Map(state.tasks);
+  const network = touchesNetwork(message) ? new Map(state.network) : undefined;
+  for (const key of message.removals) {
+    if (key.kind === 'task') tasks.delete(key.id);
+    else network?.delete(keyOf(key));
+  }
+  for (const item of message.updates) {
+    if (item.kind === 'task') tasks.set(item.id, item);
+    else network?.set(keyOf(item), item);
+  }
+  return { sequence: message.resultsIn, tasks, network: network ?? state.network };
+}
+
+export function tasksOf(state: AssignmentState): ReadonlyMap<string, Task> {
+  const tasks = new Map<string, Task>();
+  for (const { id, task } of state.tasks.values()) tasks.set(id, task);
+  return tasks;
+}
+
+/** Returns the IDs of tasks that no node sends new connections to. */
+export function withdrawnOf(state: AssignmentState): ReadonlySet<string> {
+  const withdrawn = new Set<string>();
+  for (const item of state.tasks.values()) if (item.withdrawn === true) withdrawn.add(item.id);
+  return withdrawn;
+}
+
+/** Returns the ports that web requests arrive at, by the ID of the task. */
+export function webPortsOf(
+  state: AssignmentState,
+  { balancers }: Pick<IngressState, 'balancers'>,
+): ReadonlyMap<string, readonly number[]> {
+  const routings = new Map(balancers.map(({ id, routing }) => [id, routing]));
+  const ports = new Map<string, readonly number[]>();
+  for (const { id, task } of state.tasks.values()) {
+    const routing = routings.get(task.serviceId);
+    if (routing !== undefined) ports.set(id, [...new Set(routing.routes.map(({ port }) => port))]);
+  }
+  return ports;
+}
+
+export function touchesNetwork(message: AssignmentMessage): boolean {
+  return (
+    message.kind === 'complete' ||
+    message.updates.some((item) => item.kind !== 'task') ||
+    message.removals.some((key) => key.kind !== 'task')
+  );
+}
+
+export function ingressStateOf(state: AssignmentState): IngressState {
+  const items = [...state.network.values()];
+  const { networks, balancers, backends } = networkStateOf(state);
+  const routed = balancers.filter(({ routing }) => routing !== undefined);
+  const services = new Set(routed.map(({ id }) => id));
+  return {
+    networkId: networks.find(({ ingress }) => ingress)?.id ?? '',
+    balancers: routed,
+    backends: backends.filter(({ serviceId }) => services.has(serviceId)),
+    certificates: items.filter((item) => item.kind === 'certificate'),
+    challenges: items.filter((item) => item.kind === 'challenge'),
+  };
+}
+
+export function networkStateOf(state: AssignmentState): NetworkState {
+  const items = [...state.network.values()];
+  return {
+    peers: items.filter((item) => item.kind === 'peer'),
+    networks: items.filter((item) => item.kind === 'network'),
+    balancers: items.filter((item) => item.kind === 'balancer'),
+    backends: items.filter((item) => item.kind === 'backend'),
+  };
+}

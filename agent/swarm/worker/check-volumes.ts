@@ -1,0 +1,45 @@
+import type { Clock } from '../../../lib/seams.ts';
+import type { VolumeWait } from '../../volumes/core/wanted-volume.ts';
+import type { VolumeClaims } from '../../volumes/volume-claims.ts';
+import type { VolumeStore } from '../../volumes/volume-store.ts';
+import { type TaskRecord, volumesOf } from './core/task-record.ts';
+
+/** How soon a waiting task looks again at the containers of its node. */
+const CHECK_AGAIN_MS = 50;
+
+export interface VolumeCheckContext {
+  readonly volumes: Pick<VolumeStore, 'stoppingUsers'>;
+  readonly claims: Pick<VolumeClaims, 'claim'>;
+  readonly facts: { readonly hostname: string };
+  readonly clock: Clock;
+  /** False until this daemon has got its assignments. The stored tasks do not show which were told to stop. */
+  readonly hasAssignments: boolean;
+}
+
+/** Returns the wait for a container that was told to stop and still has one of the volumes; null if there is none. */
+function overlapWait(context: VolumeCheckContext, names: readonly string[]): VolumeWait | null {
+  const untilMs = context.clock.nowMs() + CHECK_AGAIN_MS;
+  if (!context.hasAssignments) return { reason: 'waiting for the managers to confirm its volumes', untilMs };
+  for (const name of names) {
+    const [user] = context.volumes.stoppingUsers(name);
+    if (user !== undefined)
+      return { reason: `waiting for ${user.name} to stop: it uses volume ${name}`, untilMs };
+  }
+  return null;
+}
+
+/**
+ * Decides whether a task may start with its named volumes: no container that was told to stop still has one of them,
+ * and the managers accept their folders. Every start of a task with volumes passes here.
+ */
+export async function checkVolumes(context: VolumeCheckContext, record: TaskRecord): Promise<void> {
+  const wanted = volumesOf(record.task, context.facts.hostname, { volumes: [] });
+  const names = wanted.flatMap(({ name, anonymous }) => (anonymous ? [] : [name]));
+  let wait = overlapWait(context, names);
+  if (wait === null && !record.isClaimed) {
+    wait = await context.claims.claim((record.sidecar?.main ?? record).task.id, names);
+    record.isClaimed = wait === null;
+  }
+  // A container may have been told to stop during the call.
+  record.volumeWait = wait ?? overlapWait(context, names);
+}

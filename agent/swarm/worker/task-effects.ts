@@ -1,0 +1,330 @@
+import { mkdir, rm } from 'node:fs/promises';
+import type { ImageProgress } from '../../../lib/domain/image.ts';
+import { isTerminal, type Task, type TaskStatus } from '../../../lib/domain/objects.ts';
+import { describeError, hasCode, ignoreNotFound, SkepError, unreachable } from '../../../lib/errors.ts';
+import { expandTemplate } from '../../../lib/services/task-template.ts';
+import { checkBinds } from '../../containers/executor/bind-sources.ts';
+import type { ContainerBind } from '../../containers/executor/executor.ts';
+import { startOrFind } from '../../containers/executor/executor-calls.ts';
+import { containerRequest } from '../../containers/request/container-request.ts';
+import { changedFiles, signalsOf, versionsWanted } from '../../containers/secrets/wanted-files.ts';
+import { parseSignal } from '../../containers/supervisor/core/stop-step.ts';
+import type { ResolvedImage } from '../../images/store/image-store.ts';
+import { afterProgress, NO_PROGRESS, progressText } from '../../images/supply/core/progress-text.ts';
+import { isBeingReceived } from '../../volumes/core/volume-record.ts';
+import { checkVolumes } from './check-volumes.ts';
+import { beginStop, MAX_WITHDRAWAL_WAIT_MS } from './core/drain-step.ts';
+import {
+  firstVolumeWait,
+  imageOf,
+  isWanted,
+  type SidecarStep,
+  type TaskRecord,
+  volumesOf,
+  volumeUser,
+} from './core/task-record.ts';
+import { readListeningPorts, readOpenSockets } from './open-connections.ts';
+import { networkOf, startAgain } from './sidecars.ts';
+import {
+  healthCheckOf,
+  stopSignalOf,
+  taskLogFolder,
+  taskLogPath,
+  type WorkerContext,
+} from './worker-context.ts';
+
+function save(context: WorkerContext, record: TaskRecord): Promise<void> {
+  const startedBy = record.startTried ? context.keeperInstance : '';
+  const { task, status, imageId, fileVersions } = record;
+  return context.files.save({ task, status, startedBy, imageId, fileVersions });
+}
+
+/** Reports the status to the managers. Sidecars are skipped, because the managers do not track them. */
+function report(context: WorkerContext, { task, status, sidecar }: TaskRecord): void {
+  if (sidecar === undefined) context.report(task.id, status);
+}
+
+/** Returns the task with the ID that the managers know: for a sidecar, the ID of its main task. */
+function assignedTask({ task, sidecar }: TaskRecord): Task {
+  return sidecar === undefined ? task : { ...task, id: sidecar.main.task.id };
+}
+
+async function setStatus(context: WorkerContext, record: TaskRecord, status: TaskStatus): Promise<void> {
+  record.status = status;
+  context.log('debug', 'A task changed its state.', {
+    taskId: record.task.id,
+    state: status.state,
+    error: status.error,
+  });
+  try {
+    await save(context, record);
+  } finally {
+    // Report the state even if the disk is full, because no later step would.
+    report(context, record);
+    // If the container still exists, its image and volumes are released after its removal.
+    if (isTerminal(status.state) && record.container === undefined) {
+      record.releaseImage();
+      await context.volumes.releaseAndPrune(record.task.id);
+    }
+  }
+}
+
+/** Prepares the volumes of a task, at most once per run of the agent. */
+async function holdVolumes(
+  context: WorkerContext,
+  record: TaskRecord,
+  image: ResolvedImage,
+): Promise<ReadonlyMap<string, string>> {
+  const { task } = record;
+  // Volumes may still be copied from another node: the managers start the task only when they are complete.
+  const wanted = volumesOf(task, context.facts.hostname, image.image.config).map((volume) => ({
+    ...volume,
+    mayArrive: true,
+  }));
+  const secretOf = (name: string) => context.secrets.read(assignedTask(record), name);
+  const user = { ...volumeUser(record), secretOf };
+  record.volumeFolders ??= await context.volumes.hold(user, wanted, image.layerFolders);
+  return record.volumeFolders;
+}
+
+/**
+ * A task that follows its volume to this node checks its bind mounts early. The move then fails while the old task
+ * still runs. Other tasks check them at their start, because their predecessor may create the sources.
+ */
+async function requireBindsOfMove({ volumes, facts }: WorkerContext, record: TaskRecord): Promise<void> {
+  const { task } = record;
+  const binds = task.spec.container.mounts.filter((mount) => mount.kind === 'bind');
+  if (binds.length === 0) return;
+  const held = volumesOf(task, facts.hostname, { volumes: [] });
+  if (!held.some(({ name }) => isBeingReceived(volumes.inspect(name)))) return;
+  const sources = binds.map(({ source }) => expandTemplate(source, { task, nodeHostname: facts.hostname }));
+  await checkBinds({ binds: sources.map((source) => ({ source })) });
+}
+
+async function prepare(context: WorkerContext, record: TaskRecord): Promise<void> {
+  try {
+    await obtainImage(context, record);
+    if (!isWanted(record)) return;
+    await holdVolumes(context, record, context.images.resolve(imageOf(record)));
+    await requireBindsOfMove(context, record);
+  } catch (thrown) {
+    // If the task is no longer wanted, the next step reports that. If the agent is stopping, the task stays as it is.
+    if (!isWanted(record) || context.supervisor.isClosed()) return;
+    const error = describeError(thrown);
+    const timestampMs = context.clock.nowMs();
+    return setStatus(context, record, { state: 'REJECTED', timestampMs, message: 'preparing', error });
+  }
+  record.stopSignal = stopSignalOf(context, record);
+  const timestampMs = context.clock.nowMs();
+  return setStatus(context, record, { state: 'READY', timestampMs, message: 'prepared' });
+}
+
+async function startContainer(
+  context: WorkerContext,
+  record: TaskRecord,
+  secretFiles: readonly ContainerBind[],
+): Promise<void> {
+  const { task } = record;
+  const image = context.images.resolve(imageOf(record));
+  const volumeFolders = await holdVolumes(context, record, image);
+  const logPath = taskLogPath(context.folder, task.id);
+  const facts = { ...context.facts, logPath, volumeFolders, secretFiles };
+  // This can fail while the network is not ready yet, so it comes before `startTried`.
+  const request = containerRequest(task, image, networkOf(context, record), facts);
+  record.startTried = true;
+  if (record.sidecar !== undefined) record.sidecar.startedAtMs = context.clock.nowMs();
+  const logFolder = taskLogFolder(context.folder, task.id);
+  await Promise.all([save(context, record), mkdir(logFolder, { recursive: true, mode: 0o700 })]);
+  record.container = await startOrFind(context.executor, request);
+}
+
+function failStart(context: WorkerContext, record: TaskRecord, thrown: unknown): Promise<void> {
+  // If the network or the keeper is unavailable, retry the step instead of failing the task.
+  if (hasCode(thrown, 'UNAVAILABLE')) throw thrown;
+  const error = `starting container failed: ${describeError(thrown)}`;
+  const timestampMs = context.clock.nowMs();
+  return setStatus(context, record, { state: 'FAILED', timestampMs, message: 'starting', error });
+}
+
+function checkOrFail(context: WorkerContext, record: TaskRecord): Promise<void> {
+  return checkVolumes(context, record).catch((thrown: unknown) => failStart(context, record, thrown));
+}
+
+async function start(context: WorkerContext, record: TaskRecord): Promise<void> {
+  try {
+    const { task } = record;
+    // A check is good for one attempt.
+    record.volumeWait = firstVolumeWait(task);
+    record.fileVersions = versionsWanted(task);
+    await context.secrets.lend(assignedTask(record), (files) => startContainer(context, record, files));
+    watchHealth(context, record, false);
+  } catch (thrown) {
+    await failStart(context, record, thrown);
+  }
+}
+
+/** After a crash the whole function runs again, so that the program gets its signal at least once. */
+async function replaceFiles(context: WorkerContext, record: TaskRecord): Promise<void> {
+  const { task } = record;
+  const { executor, secrets, log } = context;
+  const changed = changedFiles(task, record.fileVersions);
+  await secrets.lend(assignedTask(record), (files) => executor.replaceFiles(task.id, files), changed);
+  for (const signal of signalsOf(changed)) {
+    await executor.signal(task.id, parseSignal(signal)).catch(ignoreNotFound);
+  }
+  record.fileVersions = versionsWanted(task);
+  await save(context, record);
+  const names = changed.map(({ reference }) => reference.name).join(', ');
+  log('info', 'A task got new versions of secrets or configs.', { taskId: task.id, names });
+}
+
+async function forget(context: WorkerContext, record: TaskRecord): Promise<void> {
+  const { id } = record.task;
+  record.releaseImage();
+  await context.volumes.releaseAndPrune(id);
+  await rm(taskLogFolder(context.folder, id), { recursive: true, force: true });
+  await context.files.remove(id);
+  context.records.delete(id);
+}
+
+/** Starts the health checks of a task. `wasHealthy` is true if an earlier agent found it healthy. */
+export function watchHealth(context: WorkerContext, record: TaskRecord, wasHealthy: boolean): void {
+  const check = healthCheckOf(context.images, record);
+  record.staysUnhealthy = check?.onUnhealthy === 'drop';
+  context.supervisor.watchHealth(record, check, wasHealthy);
+}
+
+function recordWithdrawal({ clock, log }: WorkerContext, record: TaskRecord, isConfirmed: boolean): void {
+  if (record.stop !== null) record.stop = { ...record.stop, withdrawnAtMs: clock.nowMs() };
+  if (isConfirmed) return;
+  log('warn', 'A task is stopped although other nodes may still send it new connections.', {
+    taskId: record.task.id,
+    reason: `the managers did not confirm within ${MAX_WITHDRAWAL_WAIT_MS} ms that all nodes stopped sending`,
+  });
+}
+
+async function checkConnections({ clock }: WorkerContext, record: TaskRecord): Promise<void> {
+  const pid = record.container?.pid;
+  const sockets = pid === undefined ? { isConnected: false, isWaiting: false } : await readOpenSockets(pid);
+  if (record.stop !== null) record.stop = { ...record.stop, lastCheck: { atMs: clock.nowMs(), ...sockets } };
+}
+
+async function checkPorts({ clock }: WorkerContext, record: TaskRecord): Promise<void> {
+  const open = await readListeningPorts(record.container?.pid ?? 0);
+  const closedPorts = record.webPorts.filter((port) => !open.has(port));
+  record.portsCheck = { atMs: clock.nowMs(), closedPorts };
+}
+
+export type PerformedStep = Exclude<SidecarStep, { kind: 'wait' }>;
+
+/** Rejects when the step must be retried. */
+export async function perform(
+  context: WorkerContext,
+  record: TaskRecord,
+  step: PerformedStep,
+): Promise<void> {
+  const { id } = record.task;
+  switch (step.kind) {
+    case 'report':
+      return setStatus(context, record, step.status);
+    case 'prepare':
+      return prepare(context, record);
+    case 'checkVolumes':
+      return checkOrFail(context, record);
+    case 'start':
+      return start(context, record);
+    case 'checkPorts':
+      return checkPorts(context, record);
+    case 'replaceFiles':
+      return replaceFiles(context, record);
+    case 'beginStop':
+      record.stop = beginStop(step.isReachable, context.clock.nowMs());
+      return;
+    case 'recordWithdrawal':
+      return recordWithdrawal(context, record, step.isConfirmed);
+    case 'checkConnections':
+      return checkConnections(context, record);
+    case 'signal':
+      if (record.stop !== null) record.stop = { ...record.stop, signalledAtMs: context.clock.nowMs() };
+      return context.executor.signal(id, step.signal).catch(ignoreNotFound);
+    case 'kill':
+      if (record.stop !== null) record.stop = { ...record.stop, killedAtMs: context.clock.nowMs() };
+      return context.executor.kill(id).catch(ignoreNotFound);
+    case 'removeContainer':
+      await context.executor.remove(id);
+      record.container = undefined;
+      record.releaseImage();
+      return context.volumes.releaseAndPrune(id);
+    case 'forget':
+      return forget(context, record);
+    case 'startAgain':
+      return setStatus(context, record, startAgain(context, record));
+    default:
+      return unreachable(step);
+  }
+}
+
+/** The time limit for getting an image. After it the restart policy applies. */
+const IMAGE_TIMEOUT_MS = 60 * 60_000;
+const PROGRESS_PERIOD_MS = 1_000;
+
+/** Reports the progress of the image to the managers, at most once per period. */
+function progressReporter(context: WorkerContext, record: TaskRecord) {
+  const { clock } = context;
+  let progress = NO_PROGRESS;
+  let reportedAtMs = Number.NEGATIVE_INFINITY;
+  let cancel: (() => void) | null = null;
+
+  const reportProgress = (): void => {
+    cancel = null;
+    const message = progressText(progress);
+    if (message === '' || message === record.status.message || record.status.state !== 'PREPARING') return;
+    reportedAtMs = clock.nowMs();
+    // Not written to disk, because a restarted agent begins again.
+    record.status = { ...record.status, message };
+    report(context, record);
+  };
+  return {
+    onProgress: (event: ImageProgress): void => {
+      progress = afterProgress(progress, event);
+      cancel ??= clock.schedule(
+        Math.max(0, reportedAtMs + PROGRESS_PERIOD_MS - clock.nowMs()),
+        reportProgress,
+      );
+    },
+    end: () => cancel?.(),
+  };
+}
+
+/** Reserves the image. Rejects after a failure or timeout, or when the task is no longer wanted. */
+async function obtainImage(context: WorkerContext, record: TaskRecord): Promise<void> {
+  const { image, imageId, imagePolicy } = record.task.spec.container;
+  const abort = new AbortController();
+  const stopTimer = context.clock.schedule(IMAGE_TIMEOUT_MS, () => {
+    const minutes = IMAGE_TIMEOUT_MS / 60_000;
+    abort.abort(
+      new SkepError('DEADLINE_EXCEEDED', `image ${image} was not available within ${minutes} minutes`),
+    );
+  });
+  record.cancelImage = () => abort.abort(new SkepError('CANCELLED', 'the task is being stopped'));
+  const reporter = progressReporter(context, record);
+  try {
+    const request = {
+      reference: image,
+      policy: imagePolicy ?? 'pinned',
+      taskId: assignedTask(record).id,
+      ...(imageId === undefined ? {} : { imageId }),
+    } as const;
+    const obtained = await context.supply.obtain(request, {
+      onProgress: reporter.onProgress,
+      signal: abort.signal,
+    });
+    record.releaseImage();
+    record.releaseImage = context.holdImage(obtained.image.id);
+    record.imageId = obtained.image.id;
+  } finally {
+    record.cancelImage = null;
+    reporter.end();
+    stopTimer();
+  }
+}

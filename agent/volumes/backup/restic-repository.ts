@@ -1,0 +1,157 @@
+import { dirname } from 'node:path';
+import { SkepError } from '../../../lib/errors.ts';
+import { formatByteSize } from '../../../lib/text/units.ts';
+import { runProgram } from '../../../platform/run-program.ts';
+import { diskSpaceOf } from '../../images/store/upkeep.ts';
+import type { BackupSize, Repository, Saved, Saving } from './backup-programs.ts';
+import { problemOf, restoresHoles } from './core/restic-command.ts';
+import { readSnapshots, type Snapshot } from './core/stored-backups.ts';
+import {
+  failureOf,
+  type Message,
+  OPEN_TIMEOUT_MS,
+  type ResticAccess,
+  runRestic,
+  runResticUnchecked,
+} from './restic.ts';
+
+const EXIT_SOME_FILES_UNREAD = 3;
+const FORGET_TIMEOUT_MS = 10 * 60_000;
+/** Space that a restore leaves to the other volumes of the node. */
+const SPARE_BYTES = 64 * 1024 * 1024;
+const SPACE_CHECK_PERIOD_MS = 100;
+
+async function save(
+  access: ResticAccess,
+  volume: string,
+  saving: Saving,
+  signal: AbortSignal,
+): Promise<Saved> {
+  const { folder, tags, readsAll, mayMissFiles, onProgress } = saving;
+  let saved: Omit<Saved, 'missesFiles'> | undefined;
+  const onMessage = (message: Message): void => {
+    const count = (name: string): number => Number(message[name] ?? 0);
+    if (message.message_type === 'status') onProgress(count('bytes_done'), count('total_bytes'));
+    else if (message.message_type === 'summary') {
+      const size = { totalBytes: count('total_bytes_processed'), fileCount: count('total_files_processed') };
+      saved = { id: String(message.snapshot_id), ...size };
+    }
+  };
+  // The one file system is that of `data`, also if other storage is mounted there.
+  const args = [
+    ...['backup', 'data', '--json', '--one-file-system', '--host', volume],
+    ...tags.flatMap((tag) => ['--tag', tag]),
+    ...(readsAll ? ['--force'] : []),
+  ];
+  const end = await runResticUnchecked(access, args, { signal, onMessage, cwd: dirname(folder) });
+  const missesFiles = end.code === EXIT_SOME_FILES_UNREAD;
+  const isUsable = !end.isTimedOut && (end.code === 0 || (missesFiles && mayMissFiles));
+  if (isUsable && saved !== undefined) return { ...saved, missesFiles };
+  // Restic has stored the snapshot, which must not look like a good backup.
+  if (saved !== undefined) await forget(access, [saved.id]);
+  throw failureOf(end, access);
+}
+
+/** Cannot be canceled, because it also discards the snapshot of a backup that was. */
+function forget(access: ResticAccess, ids: readonly string[]): Promise<void> {
+  const { signal } = new AbortController();
+  return runRestic(access, ['forget', ...ids], { signal, timeoutMs: FORGET_TIMEOUT_MS });
+}
+
+/** Lists the backup, because `restic stats` counts folders as files. */
+async function sizeOf(access: ResticAccess, id: string, signal: AbortSignal): Promise<BackupSize> {
+  const size = { fileCount: 0, totalBytes: 0 };
+  const onMessage = (message: Message): void => {
+    if (message.type !== 'file') return;
+    size.fileCount++;
+    size.totalBytes += Number(message.size ?? 0);
+  };
+  await runRestic(access, ['ls', id, '--json', '--no-lock'], { signal, onMessage });
+  return size;
+}
+
+function noSpace(reason: string, help: string): SkepError {
+  return new SkepError('RESOURCE_EXHAUSTED', `there is no space left on the node for the backup: ${reason}`, {
+    help,
+  });
+}
+
+const FREE_SPACE = 'free space on the node, or choose another one with --node';
+
+/** Throws unless the files fit with their holes filled. */
+async function requireSpace(
+  access: ResticAccess,
+  id: string,
+  folder: string,
+  signal: AbortSignal,
+): Promise<void> {
+  let neededBytes = SPARE_BYTES;
+  const onMessage = (message: Message): void => {
+    neededBytes = SPARE_BYTES + Number(message.total_size ?? 0);
+  };
+  await runRestic(access, ['stats', id, '--json', '--no-lock'], { signal, onMessage });
+  const { freeBytes } = await diskSpaceOf(folder);
+  if (freeBytes >= neededBytes) return;
+  throw noSpace(
+    `it needs ${formatByteSize(neededBytes)} including a reserve, and ${formatByteSize(freeBytes)} are free`,
+    `${FREE_SPACE}; sparse files need less with restic 0.15 or newer`,
+  );
+}
+
+async function restore(
+  access: ResticAccess,
+  { id, temporary, verify }: { readonly id: string; readonly temporary: string; readonly verify: boolean },
+  signal: AbortSignal,
+): Promise<void> {
+  const isSparse = restoresHoles(await runProgram('restic', ['version'], { timeoutMs: OPEN_TIMEOUT_MS }));
+  // A backup does not say how large its holes are, so with holes the space can only be watched.
+  if (!isSparse) await requireSpace(access, id, temporary, signal);
+  const full = new AbortController();
+  const checkSpace = async (): Promise<void> => {
+    if ((await diskSpaceOf(temporary)).freeBytes >= SPARE_BYTES) return;
+    full.abort(noSpace(`less than ${formatByteSize(SPARE_BYTES)} would remain`, FREE_SPACE));
+  };
+  await checkSpace();
+  const timer = setInterval(() => void checkSpace().catch(() => undefined), SPACE_CHECK_PERIOD_MS);
+  const args = [
+    ...['restore', id, '--target', temporary, '--no-lock'],
+    ...(isSparse ? ['--sparse'] : []),
+    ...(verify ? ['--verify'] : []),
+  ];
+  try {
+    const end = await runResticUnchecked(access, args, { signal: AbortSignal.any([signal, full.signal]) });
+    if (end.code === 0 && !end.isTimedOut) return;
+    throw problemOf(end.stderr) === 'full' ? noSpace('its disk is full', FREE_SPACE) : failureOf(end, access);
+  } finally {
+    clearInterval(timer);
+  }
+}
+
+export function resticRepository(access: ResticAccess, volume: string, signal: AbortSignal): Repository {
+  const opening = { signal, timeoutMs: OPEN_TIMEOUT_MS };
+  return {
+    async exists() {
+      const end = await runResticUnchecked(access, ['cat', 'config', '--no-lock'], {
+        ...opening,
+        endsAt: 'missing',
+      });
+      if (end.code === 0) return true;
+      if (!end.isTimedOut && problemOf(end.stderr) === 'missing') return false;
+      throw failureOf(end, access);
+    },
+    create: () => runRestic(access, ['init'], opening),
+    async snapshots() {
+      let found: readonly Snapshot[] = [];
+      const onMessage = (message: unknown): void => {
+        found = readSnapshots(message);
+      };
+      await runRestic(access, ['snapshots', '--json', '--no-lock'], { signal, onMessage });
+      return found;
+    },
+    sizeOf: (id) => sizeOf(access, id, signal),
+    save: (saving) => save(access, volume, saving, signal),
+    restore: (id, temporary, verify) => restore(access, { id, temporary, verify }, signal),
+    forget: (ids) => forget(access, ids),
+    prune: () => runRestic(access, ['prune'], { signal }),
+  };
+}

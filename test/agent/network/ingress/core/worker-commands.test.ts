@@ -1,0 +1,137 @@
+import assert from 'node:assert/strict';
+import { describe, it } from 'node:test';
+import fc from 'fast-check';
+import {
+  emptyMaps,
+  type IngressPlan,
+  type PlannedServer,
+  planIngress,
+} from '../../../../../agent/network/ingress/core/ingress-plan.ts';
+import { workerCommands } from '../../../../../agent/network/ingress/core/worker-commands.ts';
+import {
+  type ActualServer,
+  parseMap,
+  parseProcesses,
+  parseServers,
+  type WorkerState,
+} from '../../../../../agent/network/ingress/core/worker-state.ts';
+
+const NOTHING = planIngress({ networkId: '', balancers: [], backends: [], certificates: [], challenges: [] });
+const CURRENT = { isCurrent: true, hasSections: true };
+
+/** Changes the state of a worker like HAProxy. */
+function execute(state: WorkerState, commands: readonly string[]): WorkerState {
+  const servers = new Map([...state.servers].map(([backend, actual]) => [backend, new Map(actual)]));
+  const routes = new Map(state.maps.routes);
+  for (const command of commands) {
+    const [verb = '', kind, name = '', first = '', second = ''] = command.split(' ');
+    const [backend = '', server = ''] = name.split('/');
+    if (kind === 'map') {
+      assert.equal(verb === 'add', !routes.has(first), command);
+      if (verb === 'del') routes.delete(first);
+      else routes.set(first, second);
+      continue;
+    }
+    const known = servers.get(backend)?.get(server);
+    if (verb === 'add') {
+      assert.equal(known, undefined, command);
+      const [address = '', port] = first.split(':');
+      const weight = Number(/weight (\d+)/.exec(command)?.[1]);
+      servers.get(backend)?.set(server, { address, port: Number(port), weight, isOpen: false });
+    } else {
+      assert.ok(known !== undefined, command);
+      const change = first === 'weight' ? { weight: Number(second) } : { isOpen: second === 'ready' };
+      servers.get(backend)?.set(server, { ...known, ...change });
+    }
+  }
+  return { ...state, servers, maps: { ...state.maps, routes } };
+}
+
+const names = fc.constantFrom('a', 'b', 'c');
+const weights = fc.constantFrom(25, 100);
+const planned = fc.dictionary(
+  names,
+  weights.map((weight): PlannedServer => ({ address: '10.0.0.1', port: 80, weight })),
+);
+const actual = fc.dictionary(
+  names,
+  fc.tuple(weights, fc.boolean()).map(([weight, isOpen]): ActualServer => {
+    return { address: '10.0.0.1', port: 80, weight, isOpen };
+  }),
+);
+const routes = fc.dictionary(fc.constantFrom('x/', 'y/', 'z/'), fc.constantFrom('one', 'two'));
+
+describe('the commands for an HAProxy worker', () => {
+  it('change any state to any plan, and never leave a service without tasks meanwhile', () => {
+    fc.assert(
+      fc.property(planned, actual, routes, routes, (wanted, present, wantedRoutes, presentRoutes) => {
+        const plan: IngressPlan = {
+          ...NOTHING,
+          servers: new Map([['web', new Map(Object.entries(wanted))]]),
+          maps: { ...NOTHING.maps, routes: new Map(Object.entries(wantedRoutes)) },
+        };
+        const before: WorkerState = {
+          servers: new Map([['web', new Map(Object.entries(present))]]),
+          maps: { ...emptyMaps(), routes: new Map(Object.entries(presentRoutes)) },
+          certificates: new Set(),
+        };
+        const commands = workerCommands(plan, before, CURRENT);
+        const openOf = ({ servers }: WorkerState) =>
+          [...(servers.get('web') ?? [])].filter(([, { isOpen }]) => isOpen).map(([name]) => name);
+        const isServed = openOf(before).length > 0 && Object.keys(wanted).length > 0;
+        for (let count = 0; isServed && count < commands.length; count++) {
+          assert.ok(openOf(execute(before, commands.slice(0, count))).length > 0);
+        }
+        const after = execute(before, commands);
+        assert.deepEqual(openOf(after).sort(), Object.keys(wanted).sort());
+        assert.deepEqual(workerCommands(plan, after, CURRENT), []);
+      }),
+    );
+  });
+
+  it('change only the tasks of a worker from before a reload', () => {
+    const plan = { ...NOTHING, maps: { ...NOTHING.maps, routes: new Map([['x/', 'web']]) } };
+    const server = { address: '10.0.0.1', port: 80, weight: 100, isOpen: true };
+    const old = {
+      servers: new Map([['web', new Map([['a', server]])]]),
+      maps: emptyMaps(),
+      certificates: new Set<string>(),
+    };
+    const role = { isCurrent: false, hasSections: false };
+    assert.deepEqual(workerCommands(plan, old, role), ['set server web/a state maint']);
+  });
+});
+
+describe('the responses of HAProxy', () => {
+  it('contain its processes', () => {
+    const answer = `#<PID>          <type>          <reloads>       <uptime>        <version>
+1162            master          5 [failed: 1]   0d00h02m07s     2.6.12
+# workers
+1271            worker          1               0d00h00m00s     2.6.12
+# old workers
+1233            worker          3               0d00h00m43s     2.6.12
+# programs
+
+`;
+    const expected = { master: 1162, current: 1271, old: [1233], reloads: 5, hasFailed: true };
+    assert.deepEqual(parseProcesses(answer), expected);
+  });
+
+  it('contain servers by column, and backends without servers', () => {
+    const answer = `1
+# be_id be_name srv_id srv_name srv_addr srv_op_state srv_admin_state srv_uweight srv_port
+3 shop:8080 1 shop.1.a 10.0.0.2 2 0 100 8080
+3 shop:8080 2 shop.2.b 10.0.0.3 0 1 25 8080
+
+`;
+    const servers = parseServers('# name\nshop:8080\nempty:80\n\n', answer);
+    assert.deepEqual([...servers.keys()], ['shop:8080', 'empty:80']);
+    assert.deepEqual(servers.get('shop:8080')?.get('shop.2.b'), {
+      ...{ address: '10.0.0.3', port: 8080, weight: 25, isOpen: false },
+    });
+    assert.deepEqual(
+      [...parseMap('0x55ed10eb2b90 shop.example/ shop:8080\n\n')],
+      [['shop.example/', 'shop:8080']],
+    );
+  });
+});

@@ -1,0 +1,221 @@
+// Runs in a network namespace: the ingress of a node, and its tasks, which are web servers on loopback addresses.
+// Usage: ingress-host FOLDER [proxy-protocol]. Each input line is a JSON request and gets one line as response. The
+// program exits at the end of its input.
+import { createServer, request as requestHttp } from 'node:http';
+import { request as requestHttps } from 'node:https';
+import { connect } from 'node:net';
+import { join } from 'node:path';
+import { createInterface } from 'node:readline';
+import * as grpc from '@grpc/grpc-js';
+import { createIngress } from '../../../../agent/network/ingress/ingress.ts';
+import { projectRoot } from '../../../../cli/project.ts';
+import { createRootAuthority } from '../../../../manager/ca/root-authority.ts';
+import { systemClock, systemRandom } from '../../../../platform/system-clock.ts';
+import type { HostAnswer, HostRequest, WebAnswer, WebRequest } from './ingress-namespace.ts';
+
+const [folder = '', protocol] = process.argv.slice(2);
+const usesProxyProtocol = protocol === 'proxy-protocol';
+const messages: string[] = [];
+const needed: string[] = [];
+let onMessage = (): void => undefined;
+
+let version = '2.6.12-1';
+
+const ingress = createIngress({
+  version: () => version,
+  place: {
+    folder: join(folder, 'web'),
+    accessLogPath: join(folder, 'access.log'),
+    keeperBinaryPath: join(projectRoot(), 'build', 'skep-keeper'),
+  },
+  facts: {
+    ...{ hasIpv6: false, hasOwnUser: true, memoryBytes: 2 ** 30, maxOpenFiles: 10_000 },
+    trustedProxies: [usesProxyProtocol ? '127.0.0.1/32' : '127.0.0.9/32'],
+    usesProxyProtocol,
+  },
+  createNodeCertificate: async () => {
+    const { keyPem, certificatePem } = await createRootAuthority({
+      ...{ nowMs: Date.now(), random: systemRandom, commonName: 'node' },
+    });
+    return `${keyPem.trim()}\n${certificatePem}`;
+  },
+  onNeeded: (serviceId) => {
+    needed.push(serviceId);
+    onMessage();
+  },
+  clock: systemClock,
+  log: (level, message, fields) => {
+    if (level === 'error') messages.push(`${message} ${JSON.stringify(fields)}`);
+  },
+});
+
+/** Called when a task received a request that it does not answer. */
+let onHeldRequest = (): void => undefined;
+
+/** Returns the open requests of the service by task while a request for `host` is open. */
+async function openRequests(service: string, host: string): Promise<ReadonlyMap<string, number>> {
+  const arrived = new Promise<void>((resolve) => {
+    onHeldRequest = resolve;
+  });
+  const call = requestHttp({ host: '127.0.0.1', path: '/held', agent: false, headers: { host } });
+  call.on('error', () => undefined).end();
+  await arrived;
+  const open = await ingress.openRequestsByTask(new Set([service]));
+  call.destroy();
+  return open;
+}
+
+/** Responds with the request. */
+function serve(address: string, port: number): Promise<void> {
+  const server = createServer(({ url, headers }, response) => {
+    if (url === '/held') onHeldRequest();
+    else response.end(JSON.stringify({ address, url, headers }));
+  });
+  return new Promise((resolve) => server.listen(port, address, resolve));
+}
+
+const identity = (bytes: Buffer): Buffer => bytes;
+const ECHO = {
+  echo: {
+    ...{ path: '/test.Echo/Echo', requestStream: true, responseStream: true },
+    ...{
+      requestSerialize: identity,
+      requestDeserialize: identity,
+      responseSerialize: identity,
+      responseDeserialize: identity,
+    },
+  },
+};
+
+/** Starts a gRPC server that returns each message of a stream, and fails with ABORTED at `abort`. */
+async function serveGrpc(address: string, port: number): Promise<void> {
+  const server = new grpc.Server();
+  server.addService(ECHO, {
+    echo(call: grpc.ServerDuplexStream<Buffer, Buffer>) {
+      call.on('data', (bytes: Buffer) => {
+        if (String(bytes) === 'abort') call.emit('error', { code: grpc.status.ABORTED, details: 'as asked' });
+        else call.write(bytes);
+      });
+      call.on('end', () => call.end());
+    },
+  });
+  const credentials = grpc.ServerCredentials.createInsecure();
+  await new Promise<void>((resolve, reject) => {
+    server.bindAsync(`${address}:${port}`, credentials, (error) =>
+      error === null ? resolve() : reject(error),
+    );
+  });
+}
+
+/** Sends each message after the answer to the one before, and returns the answers and the status. */
+function callGrpc(host: string, certificatePem: string, messages: readonly string[]): Promise<string[]> {
+  const credentials = grpc.credentials.createSsl(Buffer.from(certificatePem));
+  const client = new grpc.Client('127.0.0.1:443', credentials, {
+    'grpc.ssl_target_name_override': host,
+    'grpc.default_authority': host,
+  });
+  const answers: string[] = [];
+  return new Promise((resolve) => {
+    const call = client.makeBidiStreamRequest(ECHO.echo.path, identity, identity);
+    const next = () => {
+      const message = messages[answers.length];
+      if (message === undefined) call.end();
+      else call.write(Buffer.from(message));
+    };
+    call.on('data', (bytes: Buffer) => {
+      answers.push(String(bytes));
+      next();
+    });
+    call.on('error', () => undefined);
+    call.on('status', ({ code, details }) => {
+      client.close();
+      resolve([...answers, `${grpc.status[code]} ${details}`]);
+    });
+    next();
+  });
+}
+
+function ask({ scheme, host, path = '/', headers = {}, from = '127.0.0.1' }: WebRequest): Promise<WebAnswer> {
+  return new Promise((resolve, reject) => {
+    const options = {
+      ...{ host: '127.0.0.1', port: scheme === 'http' ? 80 : 443, path, agent: false, localAddress: from },
+      ...{ headers: { host, ...headers }, servername: host, rejectUnauthorized: false },
+    };
+    const call = (scheme === 'http' ? requestHttp : requestHttps)(options, (response) => {
+      let body = '';
+      const names = 'getPeerCertificate' in response.socket ? certificateNames(response.socket) : '';
+      response.setEncoding('utf8').on('data', (text: string) => {
+        body += text;
+      });
+      response.on('end', () =>
+        resolve({ status: response.statusCode ?? 0, headers: response.headers, body, certificate: names }),
+      );
+    });
+    call.on('error', reject);
+    call.end();
+  });
+}
+
+function send(text: string): Promise<string> {
+  return new Promise((resolve) => {
+    let received = '';
+    const socket = connect(80, '127.0.0.1', () => socket.write(text));
+    socket.setEncoding('utf8').on('data', (piece: string) => {
+      received += piece;
+    });
+    socket.on('error', () => undefined);
+    socket.on('close', () => resolve(received));
+  });
+}
+
+function certificateNames(socket: object): string {
+  const { getPeerCertificate } = socket as { getPeerCertificate(): { readonly subject?: { CN?: string } } };
+  return getPeerCertificate.call(socket).subject?.CN ?? '';
+}
+
+async function execute(request: HostRequest): Promise<HostAnswer> {
+  switch (request.kind) {
+    case 'serve':
+      await (request.isGrpc ? serveGrpc : serve)(request.address, request.port);
+      return {};
+    case 'grpc':
+      return { messages: await callGrpc(request.host, request.certificatePem, request.messages) };
+    case 'apply':
+      ingress.apply(request.state);
+      await ingress.applied();
+      return { messages: messages.splice(0) };
+    case 'upgrade':
+      version = request.version;
+      ingress.restart();
+      await ingress.applied();
+      return {};
+    case 'send':
+      return { received: await send(request.text) };
+    case 'wake': {
+      const isNeeded = new Promise<void>((resolve) => {
+        onMessage = resolve;
+      });
+      const answer = ask(request.request);
+      await Promise.race([isNeeded, answer]);
+      const open = needed.splice(0).map((serviceId) => [serviceId, 0] as const);
+      ingress.apply(request.state);
+      return { open, answer: await answer };
+    }
+    case 'open':
+      return { open: [...(await openRequests(request.service, request.host))] };
+    case 'ask':
+      return { answer: await ask(request.request) };
+  }
+}
+
+const lines = createInterface({ input: process.stdin });
+lines.on('line', async (line) => {
+  const answer = await execute(JSON.parse(line) as HostRequest).catch((thrown: unknown) => ({
+    error: String(thrown),
+  }));
+  process.stdout.write(`${JSON.stringify(answer)}\n`);
+});
+lines.on('close', async () => {
+  await ingress.end();
+  process.exit(0);
+});

@@ -1,0 +1,149 @@
+import assert from 'node:assert/strict';
+import { describe, it } from 'node:test';
+import {
+  openSession,
+  type Session,
+  type SessionDependencies,
+} from '../../../../agent/swarm/session/session.ts';
+import { createStatusReporter } from '../../../../agent/swarm/session/status-reporter.ts';
+import { SkepError } from '../../../../lib/errors.ts';
+import { untilAborted } from '../../../../platform/system-clock.ts';
+import { fastClock } from './fast-clock.ts';
+
+/** Timers run a little late. */
+const LATE_MS = 1;
+
+describe('the session with a manager', () => {
+  it('is retried with increasing delays and timeouts if managers respond too slowly', async () => {
+    const clock = fastClock();
+    const askedAtMs: number[] = [];
+    const timeoutsMs: number[] = [];
+    const connectTo = () => ({
+      call: {
+        leader: (_: unknown, { timeoutMs }: { readonly timeoutMs: number }) => {
+          askedAtMs.push(clock.nowMs());
+          timeoutsMs.push(timeoutMs);
+          return new Promise((_resolve, reject) =>
+            clock.schedule(timeoutMs + LATE_MS, () => reject(new SkepError('DEADLINE_EXCEEDED', 'late'))),
+          );
+        },
+      },
+      close: () => undefined,
+    });
+    const dependencies = {
+      managers: () => [{ nodeId: 'a', address: 'a' }],
+      connectTo,
+      clock,
+      log: () => undefined,
+    };
+    const session = openSession(dependencies as unknown as SessionDependencies);
+    while (askedAtMs.length < 8) await new Promise((resolve) => setImmediate(resolve));
+    await session.close();
+    const pausesMs = askedAtMs
+      .slice(1)
+      .map((atMs, index) => atMs - (askedAtMs[index] ?? 0) - (timeoutsMs[index] ?? 0) - LATE_MS);
+    assert.deepEqual(timeoutsMs.slice(0, 4), [2_000, 4_000, 8_000, 8_000]);
+    assert.deepEqual(pausesMs, [100, 200, 400, 800, 1_600, 2_000, 2_000]);
+  });
+
+  it('reports that the node was removed from the swarm', async () => {
+    const removed = new SkepError('PERMISSION_DENIED', 'node a was removed from the cluster');
+    const dependencies = {
+      managers: () => [{ nodeId: 'a', address: 'a' }],
+      connectTo: () => ({ call: { leader: () => Promise.reject(removed) }, close: () => undefined }),
+      clock: fastClock(),
+      log: () => undefined,
+    };
+    let session: Session | undefined;
+    const reason = await new Promise((onRejected) => {
+      session = openSession({ ...dependencies, onRejected } as unknown as SessionDependencies);
+    });
+    await session?.close();
+    assert.equal(reason, removed);
+  });
+
+  for (const [code, refusals, expectedSessions] of [
+    ['RESOURCE_EXHAUSTED', 3, 1],
+    ['RESOURCE_EXHAUSTED', 11, 2],
+    ['NOT_FOUND', 1, 2],
+  ] as const) {
+    it(`is opened ${expectedSessions} times if statuses are refused ${refusals} times with ${code}`, async () => {
+      const never = () => new Promise<never>(() => undefined);
+      const reporter = createStatusReporter();
+      reporter.add('task', { state: 'RUNNING', timestampMs: 0, message: 'started' });
+      let [sessions, calls] = [0, 0];
+      let session: Session | undefined;
+      await new Promise<void>((resolve) => {
+        const call = {
+          leader: async () => ({ isSelf: true, address: '' }),
+          async *session() {
+            yield { sessionId: `s${++sessions}`, heartbeatPeriodMs: 1_000 };
+            await never();
+          },
+          assignments: () => ({ [Symbol.asyncIterator]: () => ({ next: never }) }),
+          heartbeat: async () => ({ periodMs: 1_000 }),
+          async updateTaskStatus() {
+            if (++calls <= refusals) throw new SkepError(code, 'refused');
+            resolve();
+          },
+        };
+        session = openSession({
+          managers: () => [{ nodeId: 'a', address: 'a' }],
+          connectTo: () => ({ call, close: () => undefined }),
+          clock: fastClock(),
+          log: () => undefined,
+          describeNode: () => undefined,
+          onSession: () => undefined,
+          reporter,
+          ingress: { onNeeded: () => () => undefined },
+          whileOpen: (_address: string, _sessionId: string, signal: AbortSignal) => untilAborted(signal),
+        } as unknown as SessionDependencies);
+      });
+      await session?.close();
+      assert.equal(sessions, expectedSessions);
+    });
+  }
+
+  it('allows many abort listeners without a warning about leaks', async () => {
+    const warnings: string[] = [];
+    const onWarning = ({ message }: Error) => void warnings.push(message);
+    process.on('warning', onWarning);
+    const never = () => new Promise<never>(() => undefined);
+    const connectTo = () => ({
+      call: {
+        leader: () => Promise.resolve({ isSelf: true, address: '' }),
+        async *session(_: unknown, { signal }: { readonly signal: AbortSignal }) {
+          yield { sessionId: 's', heartbeatPeriodMs: 1_000 };
+          await untilAborted(signal);
+        },
+        assignments: () => ({ [Symbol.asyncIterator]: () => ({ next: never }) }),
+        heartbeat: (_: unknown, { signal }: { readonly signal: AbortSignal }) => untilAborted(signal),
+      },
+      close: () => undefined,
+    });
+    const dependencies = {
+      managers: () => [{ nodeId: 'a', address: 'a' }],
+      connectTo,
+      clock: fastClock(),
+      log: () => undefined,
+      describeNode: () => undefined,
+      onSession: () => undefined,
+      reporter: { waiting: () => [], run: never },
+      ingress: { onNeeded: () => () => undefined },
+    };
+    let session: Session | undefined;
+    await new Promise<void>((resolve) => {
+      const whileOpen = async (_address: string, _sessionId: string, signal: AbortSignal) => {
+        for (let part = 0; part < 20; part++) signal.addEventListener('abort', () => undefined);
+        resolve();
+        await never();
+      };
+      session = openSession({ ...dependencies, whileOpen } as unknown as SessionDependencies);
+    });
+    // Node.js emits warnings asynchronously.
+    await new Promise((resolve) => setImmediate(resolve));
+    process.off('warning', onWarning);
+    await session?.close();
+    assert.deepEqual(warnings, []);
+  });
+});

@@ -1,0 +1,211 @@
+import assert from 'node:assert/strict';
+import { execFileSync, spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { mkdirSync, readdirSync, readFileSync, rmSync, statSync, truncateSync, writeFileSync } from 'node:fs';
+import { dirname, join } from 'node:path';
+import { describe, it, type TestContext } from 'node:test';
+import { restoresHoles } from '../../../agent/volumes/backup/core/restic-command.ts';
+import { createVolumeCopies } from '../../../agent/volumes/backup/volume-copies.ts';
+import { KEEP_ALL } from '../../../lib/backups/retention.ts';
+import { systemClock } from '../../../platform/system-clock.ts';
+import type { CopyOrder, NodeProgress, RestoreOrder, Storage } from '../../../proto/backup-messages.ts';
+import type { Call } from '../../../proto/method.ts';
+import { eventually } from '../../harness/eventually.ts';
+import { refusal } from '../../harness/refusal.ts';
+import { reasonToSkip } from '../images/store/workspace.ts';
+import { NOW_MS, openVolumes, user, wanted } from './volume-place.ts';
+
+const CALL: Call = {
+  ...{ peerCertificate: null, peerAddress: '', header: () => undefined },
+  signal: new AbortController().signal,
+};
+
+async function last<Step>(steps: AsyncIterable<Step>): Promise<Step> {
+  let found: Step | undefined;
+  for await (const step of steps) found = step;
+  assert.ok(found !== undefined);
+  return found;
+}
+
+/** Creates a node with a volume `data` that has one file. Every container of the node has exited. */
+async function openNode(test: TestContext) {
+  const { place, store } = await openVolumes(test);
+  await store.create({ name: 'data', driver: 'local', labels: {} });
+  writeFileSync(place.data('data', 'rows'), 'one');
+  const copies = await createVolumeCopies({
+    ...{ volumes: store, nodeName: 'h1', clock: systemClock, log: () => undefined },
+    containers: () => ({ inspect: async () => ({ taskId: '', state: 'exited' }) }) as never,
+    cacheFolder: join(place.folder, 'cache'),
+    keyFolder: join(place.folder, 'keys'),
+    pausedFolder: join(place.folder, 'paused'),
+  });
+  const storage: Storage = {
+    volume: 'data',
+    to: join(place.folder, 'kept'),
+    key: 'a-long-key',
+    environment: {},
+  };
+  mkdirSync(storage.to);
+  const env = { ...process.env, RESTIC_REPOSITORY: join(storage.to, 'data'), RESTIC_PASSWORD: storage.key };
+  let runs = 0;
+  const orderWith = (changes: Partial<CopyOrder>): CopyOrder => ({
+    ...{ id: `run${++runs}`, volume: 'data', during: 'run', before: '', storage, into: '' },
+    ...changes,
+  });
+  const plainRestore = { volume: 'data', into: '', verify: false, storage, backupId: '', snapshot: '' };
+  return {
+    ...{ place, store, copies, storage, env, orderWith },
+    backUp: (changes: Partial<CopyOrder> = {}) => last(copies.makeBackup(orderWith(changes), CALL)),
+    restore: (changes: Partial<RestoreOrder> = {}): Promise<NodeProgress> =>
+      last(copies.restoreVolume({ ...plainRestore, ...changes }, CALL)),
+    list: async () => (await last(copies.findBackups(storage, CALL))).backups,
+    keepOne: () =>
+      last(copies.removeBackups({ storage, ids: [], keep: { ...KEEP_ALL, last: 1 }, timeZone: 'UTC' }, CALL)),
+  };
+}
+
+describe('a backup', { skip: reasonToSkip(), concurrency: 2 }, () => {
+  it('and a snapshot have the files of other storage that no container has mounted', async (test) => {
+    const { place, store, copies, storage, orderWith, backUp, restore } = await openNode(test);
+    const disk = join(place.folder, 'disk');
+    mkdirSync(disk);
+    execFileSync('mount', ['-t', 'tmpfs', '-o', 'size=2m', 'skep-test', disk]);
+    test.after(() => execFileSync('umount', ['--lazy', disk]));
+    place.write(join(disk, 'deep', 'rows'), 'far');
+    await store.create({
+      name: 'far',
+      driver: 'local',
+      labels: {},
+      options: { type: 'none', o: 'bind', device: disk },
+    });
+    const far = { volume: 'far', storage: { ...storage, volume: 'far' } };
+    assert.equal((await backUp({ ...far, during: 'stop' })).fileCount, 1);
+    await restore({ ...far, into: 'again' });
+    await last(copies.copyVolume(orderWith({ volume: 'far', into: 'copy' }), CALL));
+    for (const name of ['again', 'copy'])
+      assert.equal(readFileSync(place.data(name, 'deep', 'rows'), 'utf8'), 'far');
+    assert.deepEqual(readdirSync(place.data('far')), [], 'the storage is unmounted again');
+    const unreachable = { ...far, storage: { ...far.storage, to: '/nonexistent' } };
+    await assert.rejects(restore(unreachable), refusal('FAILED_PRECONDITION', /on other storage/));
+  });
+
+  it('and a snapshot are not made of another folder with the name', async (test) => {
+    const { copies, orderWith, backUp } = await openNode(test);
+    await assert.rejects(backUp({ identity: 'other' }), /is lost/);
+    await assert.rejects(
+      last(copies.copyVolume(orderWith({ identity: 'other', into: 'copy' }), CALL)),
+      /is lost/,
+    );
+  });
+
+  it('fails if it is suddenly empty, unless the user accepts that', async (test) => {
+    const { place, backUp, restore, list } = await openNode(test);
+    const good = await backUp();
+    rmSync(place.data('data', 'rows'));
+    mkdirSync(place.data('data', 'only-a-folder'));
+    await assert.rejects(
+      backUp(),
+      refusal('FAILED_PRECONDITION', /has no files, but its last backup \w+ has 1 file/),
+    );
+    await backUp({ allowsEmpty: true });
+    await backUp();
+    assert.deepEqual(
+      (await list()).map(({ isEmpty }) => isEmpty),
+      [true, true, false],
+    );
+    const { backupId, warning } = await restore();
+    assert.ok(backupId.startsWith(good.backupId));
+    assert.match(warning ?? '', /2 backups without files were skipped/);
+  });
+
+  it('fails if its storage has vanished, and does not create another', async (test) => {
+    const { storage, backUp } = await openNode(test);
+    await assert.rejects(
+      backUp({ expected: { id: 'abc' } }),
+      refusal('FAILED_PRECONDITION', /have vanished/),
+    );
+    await assert.rejects(
+      backUp({ expected: { id: 'abc', otherNode: 'h2' } }),
+      /on h2, but not in that folder/,
+    );
+    assert.deepEqual(readdirSync(storage.to), []);
+  });
+
+  it('warns that the previous one is gone, unless its own run has removed that', async (test) => {
+    const { backUp, keepOne } = await openNode(test);
+    const expected = { id: (await backUp()).backupId };
+    await backUp({ id: 'repeated', expected });
+    await keepOne();
+    assert.equal((await backUp({ id: 'repeated', expected })).warning, undefined);
+    assert.match((await backUp({ expected })).warning ?? '', /no longer has the previous backup/);
+  });
+
+  it('of release 7c07d153 is listed, restored and pruned, and those of earlier volumes are kept', async (test) => {
+    const { place, copies, storage, env, backUp, restore, list, keepOne } = await openNode(test);
+    const options = { env: { ...env, TZ: 'UTC' }, cwd: dirname(place.data('data')) };
+    execFileSync('restic', ['init', '--no-cache'], options);
+    // The folder of the volume was created at NOW_MS.
+    for (const offsetMs of [-60_000, 60_000, 120_000]) {
+      writeFileSync(place.data('data', 'rows'), String(offsetMs));
+      const time = new Date(NOW_MS + offsetMs).toISOString().slice(0, 19).replace('T', ' ');
+      const released = `backup data --json --one-file-system --host data --tag skep --tag run=r${offsetMs} --tag node=h1`;
+      execFileSync('restic', [...released.split(' '), '--no-cache', '--time', time], options);
+    }
+    const before = await list();
+    assert.deepEqual(
+      before.map(({ origin }) => origin),
+      ['current', 'current', 'earlier'],
+    );
+    await restore({ into: 'again' });
+    assert.equal(readFileSync(place.data('again', 'rows'), 'utf8'), '120000');
+    const { backupId } = await backUp({ storage: { ...storage, lineage: 'lost' } });
+    await keepOne();
+    const kept = (await list()).map(({ id }) => id.slice(0, 8));
+    assert.deepEqual(
+      kept.sort(),
+      [before[0]?.id, before[2]?.id, backupId].map((id) => id?.slice(0, 8)).sort(),
+    );
+    assert.deepEqual((await last(copies.findBackups({ ...storage, volume: '' }, CALL))).volumes, ['data']);
+  });
+
+  it('succeeds after a program was killed that had locked the storage', async (test) => {
+    const { storage, env, backUp } = await openNode(test);
+    await backUp();
+    // `key passwd` takes the same lock as `prune`, and keeps it while it waits for input.
+    const locker = spawn('restic', ['key', 'passwd', '--no-cache'], {
+      env,
+      stdio: ['pipe', 'ignore', 'ignore'],
+    });
+    test.after(() => locker.kill('SIGKILL'));
+    await eventually('the lock', () =>
+      readdirSync(join(storage.to, 'data', 'locks')).some((name) => /^\w{64}$/.test(name)),
+    );
+    locker.kill('SIGKILL');
+    await once(locker, 'exit');
+    assert.equal((await backUp()).fileCount, 1);
+  });
+
+  it('is restored with its holes, or refused at once if it does not fit without them', async (test) => {
+    const { place, backUp, restore } = await openNode(test);
+    truncateSync(place.data('data', 'rows'), 40_000_000);
+    await backUp();
+    const temporary = join(place.volumes, '.temporary');
+    execFileSync('mount', ['-t', 'tmpfs', '-o', 'size=80m', 'skep-test', temporary]);
+    const verifying = restore({ verify: true }).finally(() => execFileSync('umount', [temporary]));
+    if (!restoresHoles(execFileSync('restic', ['version'], { encoding: 'utf8' }))) {
+      return assert.rejects(verifying, refusal('RESOURCE_EXHAUSTED', /it needs 107/));
+    }
+    await verifying;
+    await restore({ into: 'again' });
+    assert.ok(statSync(place.data('again', 'rows')).blocks * 512 < 10_000_000);
+  });
+
+  it('is not restored over a volume that a stopped container has, or that is being backed up', async (test) => {
+    const { store, backUp, restore } = await openNode(test);
+    const running = backUp();
+    await assert.rejects(restore(), refusal('FAILED_PRECONDITION', /is being backed up/));
+    await running;
+    await store.hold(user('old'), [wanted('data')], []);
+    await assert.rejects(restore(), refusal('FAILED_PRECONDITION', /the stopped container web\.1\.old/));
+  });
+});

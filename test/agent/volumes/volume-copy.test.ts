@@ -1,0 +1,59 @@
+import assert from 'node:assert/strict';
+import { once } from 'node:events';
+import { writeFileSync } from 'node:fs';
+import { type AddressInfo, createServer } from 'node:net';
+import { join } from 'node:path';
+import { describe, it, type TestContext } from 'node:test';
+import { copyChanges, copyEverything, requireCopyPrograms } from '../../../agent/volumes/volume-copy.ts';
+import { makeFolder } from '../../harness/folder.ts';
+
+/** Lets the process find only these programs until the test ends. */
+function installOnly(test: TestContext, ...programs: readonly string[]): void {
+  const folder = makeFolder(test);
+  for (const program of programs) writeFileSync(join(folder, program), '', { mode: 0o755 });
+  const { PATH } = process.env;
+  process.env.PATH = folder;
+  test.after(() => {
+    process.env.PATH = PATH;
+  });
+}
+
+describe('a node without the programs that copy volumes', () => {
+  for (const [installed, missing] of [
+    [['tar'], 'rsync'],
+    [[], 'rsync and tar'],
+  ] as const) {
+    it(`is told to install ${missing}`, async (test) => {
+      installOnly(test, ...installed);
+      const message = new RegExp(`: install ${missing} on h2$`);
+      await assert.rejects(requireCopyPrograms('h2'), { code: 'FAILED_PRECONDITION', message });
+    });
+  }
+
+  it('is accepted once it has both', async (test) => {
+    installOnly(test, 'rsync', 'tar');
+    await requireCopyPrograms('h2');
+  });
+
+  for (const [program, copy] of [
+    ['rsync', copyChanges],
+    ['tar', copyEverything],
+  ] as const) {
+    it(`fails a copy without ${program}, and leaves no rejection unhandled`, async (test) => {
+      const server = createServer((socket) => socket.destroy()).listen(0, '127.0.0.1');
+      test.after(() => server.close());
+      await once(server, 'listening');
+      installOnly(test);
+      const address = `127.0.0.1:${(server.address() as AddressInfo).port}`;
+      const tls = { rootCertificatePem: '', certificatePem: '', keyPem: '' };
+      const copying = copy({
+        source: { nodeId: 'h1', address, clusterId: 'cluster', tls },
+        path: '/v1/volumes/data?move=1',
+        folder: makeFolder(test),
+        signal: new AbortController().signal,
+        onBytes: () => undefined,
+      });
+      await assert.rejects(copying, { code: 'FAILED_PRECONDITION', message: `cannot start ${program}` });
+    });
+  }
+});
