@@ -2,7 +2,7 @@
 import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { projectRoot } from '../cli/project.ts';
+import { projectRoot } from '../platform/project.ts';
 import { inOwnNetwork } from './own-network.ts';
 import { startSkepDaemon } from './skep-daemon.ts';
 import { median, summarize } from './statistics.ts';

@@ -2,8 +2,8 @@
 import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { projectRoot } from '../cli/project.ts';
 import type { Service } from '../lib/domain/objects.ts';
+import { projectRoot } from '../platform/project.ts';
 import {
   type ClusterInMemory,
   countPlaced,

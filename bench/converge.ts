@@ -3,7 +3,7 @@
 import { join } from 'node:path';
 import { createExecutor } from '../agent/containers/executor/executor-factory.ts';
 import { createNetwork } from '../agent/network/network.ts';
-import { projectRoot } from '../cli/project.ts';
+import { projectRoot } from '../platform/project.ts';
 import { systemClock } from '../platform/system-clock.ts';
 import { benchFirstAnswer } from './converge/first-answer.ts';
 import { largeNetworkState, withReadiness } from './mesh/large-network-state.ts';

@@ -3,8 +3,8 @@ import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
 import { planMesh } from '../agent/network/mesh/core/mesh-plan.ts';
 import { MESH_TABLE, meshChains, renderTable } from '../agent/network/mesh/core/mesh-ruleset.ts';
-import { projectRoot } from '../cli/project.ts';
 import type { NetworkState } from '../lib/domain/assignment.ts';
+import { projectRoot } from '../platform/project.ts';
 import { inOwnNetwork, networksOfOneNode } from './own-network.ts';
 import { median } from './statistics.ts';
 

@@ -1,7 +1,7 @@
 // Deploying a folder with a web site: `skep deploy` compared with `docker build` and `docker stack deploy`.
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { execInHost } from '../cli/playground/playground.ts';
+import { execInHost } from '../playground/playground.ts';
 import { type DockerHosts, startDockerHosts } from './docker-hosts.ts';
 import { isInstalled } from './peer-programs.ts';
 import { BENCH_PLAYGROUND, skepIn, withBenchCluster } from './playground-hosts.ts';

@@ -1,6 +1,6 @@
-import { requireCommand } from '../cli/playground/command.ts';
-import { hostPaths } from '../cli/playground/core/names.ts';
-import { down, up } from '../cli/playground/playground.ts';
+import { requireCommand } from '../playground/command.ts';
+import { hostPaths } from '../playground/core/names.ts';
+import { down, up } from '../playground/playground.ts';
 import { callsOver, type DockerCall } from './docker-calls.ts';
 import { untilAnswers } from './peer-programs.ts';
 

@@ -1,8 +1,8 @@
 // The time without a leader after the leader is killed, frozen or stopped, compared with etcd.
 
 import { setTimeout as pause } from 'node:timers/promises';
-import { connectControl } from '../cli/playground/form.ts';
-import { cutHost, healHost } from '../cli/playground/playground.ts';
+import { connectControl } from '../playground/form.ts';
+import { cutHost, healHost } from '../playground/playground.ts';
 import { eventually } from '../test/harness/eventually.ts';
 import { BENCH_PLAYGROUND, withBenchCluster } from './playground-hosts.ts';
 import { type BenchCluster, type BenchMember, withCluster } from './raft/cluster.ts';

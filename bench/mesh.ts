@@ -2,8 +2,8 @@
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { OVERLAY_LINK } from '../agent/network/core/names.ts';
-import { CLIENT_HOST } from '../cli/playground/core/names.ts';
-import { execInHost, spawnInHost, status } from '../cli/playground/playground.ts';
+import { CLIENT_HOST } from '../playground/core/names.ts';
+import { execInHost, spawnInHost, status } from '../playground/playground.ts';
 import { requestRate } from './mesh/load.ts';
 import { makeWebImage, WEB_IMAGE, webFlags } from './mesh/web-server.ts';
 import { endChild, isInstalled } from './peer-programs.ts';

@@ -1,5 +1,5 @@
 import { join } from 'node:path';
-import { spawnInHost, status } from '../cli/playground/playground.ts';
+import { spawnInHost, status } from '../playground/playground.ts';
 import { throughput } from './mesh/load.ts';
 import { makeWebImage, WEB_IMAGE } from './mesh/web-server.ts';
 import { startDockerPath } from './overlay/docker-path.ts';

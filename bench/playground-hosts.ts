@@ -1,5 +1,5 @@
-import { connectControl } from '../cli/playground/form.ts';
-import { down, execInHost, up } from '../cli/playground/playground.ts';
+import { connectControl } from '../playground/form.ts';
+import { down, execInHost, up } from '../playground/playground.ts';
 import { withFolder } from '../test/harness/folder.ts';
 
 /** The name of the playground for benchmarks. */

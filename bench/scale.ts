@@ -1,6 +1,6 @@
 import { join } from 'node:path';
-import { requireCommand } from '../cli/playground/command.ts';
-import { projectRoot } from '../cli/project.ts';
+import { projectRoot } from '../platform/project.ts';
+import { requireCommand } from '../playground/command.ts';
 import { DOCKER_BASELINE } from './docker-baseline.ts';
 import { skepIn as skep, untilRunning, withBenchCluster } from './playground-hosts.ts';
 import { timed } from './statistics.ts';

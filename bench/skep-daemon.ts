@@ -6,7 +6,7 @@ import { promisify } from 'node:util';
 import { credentials } from '@grpc/grpc-js';
 import { cgroupFolders, readCgroupLayout } from '../agent/containers/executor/core/cgroup-plan.ts';
 import { createExecutor } from '../agent/containers/executor/executor-factory.ts';
-import { projectRoot } from '../cli/project.ts';
+import { projectRoot } from '../platform/project.ts';
 import { connect } from '../proto/rpc.ts';
 import { localMethods } from '../proto/services.ts';
 import {

@@ -1,9 +1,9 @@
 // Skep compared with Docker in swarm mode, on test hosts of one machine, with the same commands.
 import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { requireCommand } from '../cli/playground/command.ts';
-import { down } from '../cli/playground/playground.ts';
-import { projectRoot } from '../cli/project.ts';
+import { projectRoot } from '../platform/project.ts';
+import { requireCommand } from '../playground/command.ts';
+import { down } from '../playground/playground.ts';
 import { withFolder } from '../test/harness/folder.ts';
 import { DOCKER_HELP, isInstalled } from './peer-programs.ts';
 import { BENCH_PLAYGROUND } from './playground-hosts.ts';

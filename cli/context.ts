@@ -15,8 +15,6 @@ import type { holdingsMethods } from '../proto/services.ts';
 import type { RemoteDaemon } from './remote/remote-socket.ts';
 
 export const DEFAULT_HOST = 'unix:///run/skep/skep.sock';
-/** The timeout of calls such as init and join, in which the daemon waits for its disk and for the managers. */
-export const SWARM_CALL_TIMEOUT_MS = 120_000;
 /** For calls that wait for a container, or transfer any amount of data. */
 export const NO_TIMEOUT = { timeoutMs: Number.POSITIVE_INFINITY };
 

@@ -1,5 +1,6 @@
 import { type Command, CommanderError } from 'commander';
 import { describeError, systemCodeOf } from '../lib/errors.ts';
+import { clientVersion } from '../platform/project.ts';
 import { UnreachableDaemon } from '../proto/local/local-call.ts';
 import { addCalledCommands, type CommandPart } from './command-parts.ts';
 import { BUILDER_PARTS } from './commands/builder/builder.ts';
@@ -10,7 +11,6 @@ import { addService } from './commands/service/service.ts';
 import { addStack } from './commands/stack/stack.ts';
 import { type Context, createContext, DEFAULT_HOST, type Terminal } from './context.ts';
 import { chooseDaemon } from './daemon-choice.ts';
-import { clientVersion } from './project.ts';
 import { processTerminal } from './terminal.ts';
 import {
   commandPath,
@@ -172,7 +172,7 @@ export const COMMAND_GROUPS: readonly CommandPart[] = [
     names: ['system', 'info', 'events', 'version'],
     load: async () => (await import('./commands/system/system.ts')).addSystem,
   },
-  { names: ['playground'], load: async () => (await import('./playground/commands.ts')).addPlayground },
+  { names: ['playground'], load: async () => (await import('./commands/playground.ts')).addPlayground },
 ];
 
 /** The sections of `skep --help`; other commands come last. */

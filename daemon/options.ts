@@ -1,6 +1,11 @@
 import { hostname } from 'node:os';
 import { Command, InvalidArgumentError, Option } from 'commander';
 import type { GenericDevices } from '../agent/containers/request/node-options.ts';
+import {
+  addDashboardOptions,
+  type DashboardSettings,
+  dashboardSettingsOf,
+} from '../dashboard/server/dashboard-options.ts';
 import { isNamedDevice } from '../lib/containers/device.ts';
 import { DEFAULT_API_PORT } from '../lib/defaults.ts';
 import type { LogDriver } from '../lib/domain/container-spec.ts';
@@ -15,11 +20,6 @@ import {
 } from '../lib/services/generic-resource.ts';
 import { LOG_DRIVER_NAMES, parseLogDriver } from '../lib/validation/log-driver.ts';
 import { addEtcdOptions, type EtcdFiles, etcdFilesOf } from './cluster/etcd-access.ts';
-import {
-  addDashboardOptions,
-  type DashboardSettings,
-  dashboardSettingsOf,
-} from './dashboard/dashboard-options.ts';
 import { addImageOptions, append, type ImageOptions, imageOptionsOf } from './images/image-options.ts';
 import { addMetricsOptions, type MetricsOptions, metricsOptionsOf } from './metrics/metrics-options.ts';
 

@@ -1,6 +1,8 @@
 import type { Codec } from './codec.ts';
 
 export const DEFAULT_CALL_TIMEOUT_MS = 15_000;
+/** The timeout of calls such as init and join, in which the daemon waits for its disk and for the managers. */
+export const SWARM_CALL_TIMEOUT_MS = 120_000;
 export const MAX_MESSAGE_BYTES = 16 * 1024 * 1024;
 
 interface MethodBase<Request, Response> {

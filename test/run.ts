@@ -7,7 +7,7 @@ import { availableParallelism, constants, setPriority, tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs, promisify } from 'node:util';
 
-import { projectRoot } from '../cli/project.ts';
+import { projectRoot } from '../platform/project.ts';
 import { planJobs } from './runner/plan-jobs.ts';
 import { ResultWriter } from './runner/results.ts';
 import { runJobs } from './runner/run-jobs.ts';

@@ -1,10 +1,10 @@
 // The time from the first successful health check of a task to the first response through its port on each of five nodes.
 import { readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { requireCommand } from '../../cli/playground/command.ts';
-import { CLIENT_HOST } from '../../cli/playground/core/names.ts';
-import { execInHost, status } from '../../cli/playground/playground.ts';
-import { projectRoot } from '../../cli/project.ts';
+import { projectRoot } from '../../platform/project.ts';
+import { requireCommand } from '../../playground/command.ts';
+import { CLIENT_HOST } from '../../playground/core/names.ts';
+import { execInHost, status } from '../../playground/playground.ts';
 import { BENCH_PLAYGROUND, skepIn, withBenchCluster } from '../playground-hosts.ts';
 import { median, summarize } from '../statistics.ts';
 

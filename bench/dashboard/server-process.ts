@@ -1,10 +1,10 @@
 // The part of a manager that serves the dashboard: its store, the connections of pages, and the web server.
 import type { AddressInfo } from 'node:net';
-import { addLink, noSessions } from '../../daemon/dashboard/core/sessions.ts';
-import { createGate, newToken } from '../../daemon/dashboard/gate.ts';
-import type { PageServices } from '../../daemon/dashboard/page-calls.ts';
-import { createPageConnections } from '../../daemon/dashboard/page-connections.ts';
-import { createPageServer } from '../../daemon/dashboard/page-server.ts';
+import { addLink, noSessions } from '../../dashboard/server/core/sessions.ts';
+import { createGate, newToken } from '../../dashboard/server/gate.ts';
+import type { PageServices } from '../../dashboard/server/page-calls.ts';
+import { createPageConnections } from '../../dashboard/server/page-connections.ts';
+import { createPageServer } from '../../dashboard/server/page-server.ts';
 import type { Task } from '../../lib/domain/objects.ts';
 import { systemClock, systemRandom } from '../../platform/system-clock.ts';
 import {

@@ -1,4 +1,4 @@
-import { execInHost } from '../../cli/playground/playground.ts';
+import { execInHost } from '../../playground/playground.ts';
 import { BENCH_PLAYGROUND } from '../playground-hosts.ts';
 
 const CONNECTIONS = '16';

@@ -1,7 +1,7 @@
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { requireCommand } from '../../cli/playground/command.ts';
-import { projectRoot } from '../../cli/project.ts';
+import { projectRoot } from '../../platform/project.ts';
+import { requireCommand } from '../../playground/command.ts';
 import { skepIn } from '../playground-hosts.ts';
 
 /** The image of nginx and iperf3. */

@@ -1,4 +1,4 @@
-import { down, execInHost, spawnInHost, up } from '../../cli/playground/playground.ts';
+import { down, execInHost, spawnInHost, up } from '../../playground/playground.ts';
 import { receivedRate, SECONDS } from '../mesh/load.ts';
 import { endChild } from '../peer-programs.ts';
 import type { DockerSwarm } from './docker-swarm.ts';

@@ -1,6 +1,6 @@
 // The memory of the daemon of an idle manager on a test host.
 import { readdir, readFile } from 'node:fs/promises';
-import { down, up } from '../../cli/playground/playground.ts';
+import { down, up } from '../../playground/playground.ts';
 
 const PLAYGROUND = 'bench-memory';
 const MANAGERS = 3;

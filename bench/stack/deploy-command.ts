@@ -1,7 +1,7 @@
 // The duration of `skep stack deploy --detach` with three managers and running tasks.
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { connectControl } from '../../cli/playground/form.ts';
+import { connectControl } from '../../playground/form.ts';
 import { eventually } from '../../test/harness/eventually.ts';
 import { BENCH_PLAYGROUND, skepIn, withBenchCluster } from '../playground-hosts.ts';
 import { summarize, timed } from '../statistics.ts';

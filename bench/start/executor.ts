@@ -7,8 +7,8 @@ import { cgroupFolders, readCgroupLayout } from '../../agent/containers/executor
 import type { ContainerNetwork, ContainerRequest } from '../../agent/containers/executor/executor.ts';
 import { createExecutor, type NodeExecutor } from '../../agent/containers/executor/executor-factory.ts';
 import { createNetwork, type Network } from '../../agent/network/network.ts';
-import { projectRoot } from '../../cli/project.ts';
 import type { NetworkState } from '../../lib/domain/assignment.ts';
+import { projectRoot } from '../../platform/project.ts';
 import { systemClock } from '../../platform/system-clock.ts';
 import { containerRequest } from '../../test/samples/container.ts';
 import { networksOfOneNode } from '../own-network.ts';

@@ -3,7 +3,7 @@ import { mkdirSync, readFileSync, rmdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { readCgroupLayout } from '../../agent/containers/executor/core/cgroup-plan.ts';
-import { projectRoot } from '../../cli/project.ts';
+import { projectRoot } from '../../platform/project.ts';
 import { networksOfOneNode } from '../own-network.ts';
 import { median, summarize } from '../statistics.ts';
 import { requestFor, runContainer, withNetwork } from './executor.ts';

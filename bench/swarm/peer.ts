@@ -1,8 +1,8 @@
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { groupProcesses, readHierarchies } from '../../cli/playground/cgroup.ts';
-import { CGROUP_ROOT, hostPaths } from '../../cli/playground/core/names.ts';
+import { groupProcesses, readHierarchies } from '../../playground/cgroup.ts';
+import { CGROUP_ROOT, hostPaths } from '../../playground/core/names.ts';
 
 /** More frequent requests would affect the result on two cores. */
 const POLL_MS = 20;

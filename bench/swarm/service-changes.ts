@@ -1,4 +1,4 @@
-import { cutHost, healHost } from '../../cli/playground/playground.ts';
+import { cutHost, healHost } from '../../playground/playground.ts';
 import { median } from '../statistics.ts';
 import { measure, noDurations, printDurations } from './durations.ts';
 import { type Peer, untilCount, untilEmpty } from './peer.ts';

@@ -1,9 +1,9 @@
 import { join } from 'node:path';
-import { requireCommand } from '../../cli/playground/command.ts';
-import { hostPaths } from '../../cli/playground/core/names.ts';
-import { connectControl } from '../../cli/playground/form.ts';
-import { down, up } from '../../cli/playground/playground.ts';
-import { projectRoot } from '../../cli/project.ts';
+import { projectRoot } from '../../platform/project.ts';
+import { requireCommand } from '../../playground/command.ts';
+import { hostPaths } from '../../playground/core/names.ts';
+import { connectControl } from '../../playground/form.ts';
+import { down, up } from '../../playground/playground.ts';
 import { BENCH_PLAYGROUND as PLAYGROUND } from '../playground-hosts.ts';
 import type { Peer } from './peer.ts';
 

@@ -3,7 +3,7 @@ import { rm } from 'node:fs/promises';
 import path from 'node:path';
 import { type BuildOptions, build, type Plugin } from 'esbuild';
 
-import { projectRoot } from '../project.ts';
+import { projectRoot } from '../../platform/project.ts';
 
 const root = projectRoot();
 const outdir = path.join(root, 'dist/cli/program');

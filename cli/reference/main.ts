@@ -6,8 +6,8 @@ import { MISSING_ROUTES } from '../../docker-api/missing-routes.ts';
 import { ROUTES } from '../../docker-api/routes.ts';
 import { DEFINITIONS } from '../../metrics/definitions.ts';
 import { metricsPage } from '../../metrics/metrics-page.ts';
+import { projectRoot } from '../../platform/project.ts';
 import { wholeProgram } from '../program.ts';
-import { projectRoot } from '../project.ts';
 import { processTerminal } from '../terminal.ts';
 import { commandsPage } from './commands-page.ts';
 

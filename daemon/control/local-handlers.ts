@@ -2,6 +2,7 @@ import type { LocalContainers } from '../../agent/containers/standalone/local-co
 import { sendAll } from '../../agent/network/kernel-port.ts';
 import { dumpMessage } from '../../agent/network/netlink/core/netlink-codec.ts';
 import { parseLinks } from '../../agent/network/netlink/core/netlink-parser.ts';
+import type { Dashboard } from '../../dashboard/server/dashboard.ts';
 import { DEFAULT_API_PORT, RAFT_PORT_OFFSET } from '../../lib/defaults.ts';
 import type { PeerItem } from '../../lib/domain/assignment.ts';
 import { SkepError } from '../../lib/errors.ts';
@@ -21,7 +22,6 @@ import { splitHostPort } from '../cluster/addresses.ts';
 import type { Membership } from '../cluster/membership.ts';
 import type { ActiveMember } from '../cluster/membership-context.ts';
 import { requireUsageKnown, volumeHandlers } from '../containers/volume-handlers.ts';
-import type { Dashboard } from '../dashboard/dashboard.ts';
 import { type Engine, VERSION } from '../engine.ts';
 import type { NodeEvents } from '../events/node-events.ts';
 import { imageUsersOf } from '../images/image-use.ts';

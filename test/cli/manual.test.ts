@@ -4,9 +4,9 @@ import { join } from 'node:path';
 import { before, describe, it } from 'node:test';
 
 import { wholeProgram } from '../../cli/program.ts';
-import { projectRoot } from '../../cli/project.ts';
 import { processTerminal } from '../../cli/terminal.ts';
 import { USAGE_EXIT_CODE } from '../../cli/usage.ts';
+import { projectRoot } from '../../platform/project.ts';
 import { runSkep } from './daemon-double.ts';
 import { type CommandSurface, commandSurfaces } from './released/command-surface.ts';
 

@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { it } from 'node:test';
 import { promisify } from 'node:util';
-import { projectRoot } from '../../cli/project.ts';
+import { projectRoot } from '../../platform/project.ts';
 
 it('programs started by a command get the NODE_EXTRA_CA_CERTS of the user', async () => {
   const folder = await mkdtemp(join(tmpdir(), 'skep-start-'));

@@ -5,8 +5,8 @@ import { closeSync, mkdtempSync, openSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, it } from 'node:test';
-import { projectRoot } from '../../cli/project.ts';
 import { startTextOutput } from '../../cli/terminal.ts';
+import { projectRoot } from '../../platform/project.ts';
 
 const SKEP = join(projectRoot(), 'bin/skep');
 

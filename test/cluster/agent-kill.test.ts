@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, it } from 'node:test';
-import { killDaemon, releaseDaemon } from '../../cli/playground/playground.ts';
 import { isTerminal, type Task } from '../../lib/domain/objects.ts';
+import { killDaemon, releaseDaemon } from '../../playground/playground.ts';
 import { duringSuite } from '../harness/during-suite.ts';
 import { randomNumbers, startingSeed } from './random-numbers.ts';
 import {

@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { after, before, describe, it } from 'node:test';
-import { CLIENT_HOST } from '../../cli/playground/core/names.ts';
-import { execInHost } from '../../cli/playground/playground.ts';
+import { CLIENT_HOST } from '../../playground/core/names.ts';
+import { execInHost } from '../../playground/playground.ts';
 import {
   awaitUp,
   bringUp,

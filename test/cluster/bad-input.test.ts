@@ -2,10 +2,10 @@ import assert from 'node:assert/strict';
 import { mkdir, readdir, readFile, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
-import type { CommandResult } from '../../cli/playground/command.ts';
-import { hostPaths } from '../../cli/playground/core/names.ts';
-import { connectLocal } from '../../cli/playground/form.ts';
-import { execInHost, killDaemon, releaseDaemon } from '../../cli/playground/playground.ts';
+import type { CommandResult } from '../../playground/command.ts';
+import { hostPaths } from '../../playground/core/names.ts';
+import { connectLocal } from '../../playground/form.ts';
+import { execInHost, killDaemon, releaseDaemon } from '../../playground/playground.ts';
 import { type TarEntry, tarOf } from '../agent/images/store/tar-writer.ts';
 import {
   ask,

@@ -4,8 +4,8 @@ import { writeFile } from 'node:fs/promises';
 import { Agent, get } from 'node:http';
 import { join } from 'node:path';
 import { after, afterEach, before, describe, it } from 'node:test';
-import { killDaemon } from '../../cli/playground/playground.ts';
 import type { Service } from '../../lib/domain/objects.ts';
+import { killDaemon } from '../../playground/playground.ts';
 import {
   awaitUp,
   bringUp,

@@ -6,8 +6,8 @@ import { request } from 'node:https';
 import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
 import { rootCertificates, type TLSSocket } from 'node:tls';
-import { CLIENT_HOST } from '../../cli/playground/core/names.ts';
-import { execInHost, killHost, spawnInHost } from '../../cli/playground/playground.ts';
+import { CLIENT_HOST } from '../../playground/core/names.ts';
+import { execInHost, killHost, spawnInHost } from '../../playground/playground.ts';
 import type { CertificateSummary } from '../../proto/messages.ts';
 import { skipWithoutPebble, writePebbleFiles } from '../harness/pebble.ts';
 import {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
-import { execInHost } from '../../cli/playground/playground.ts';
 import { nodeName } from '../../lib/cluster/nodes.ts';
+import { execInHost } from '../../playground/playground.ts';
 import { ask, awaitUp, type TestCluster } from './test-cluster.ts';
 
 /**

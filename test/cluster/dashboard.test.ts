@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { after, before, describe, it } from 'node:test';
 import type { Locator } from 'playwright-core';
-import { findInit } from '../../cli/playground/boot.ts';
-import { readHierarchies } from '../../cli/playground/cgroup.ts';
-import { CLIENT_HOST, hostPaths } from '../../cli/playground/core/names.ts';
-import { execInHost, startHost, stopHost } from '../../cli/playground/playground.ts';
+import { findInit } from '../../playground/boot.ts';
+import { readHierarchies } from '../../playground/cgroup.ts';
+import { CLIENT_HOST, hostPaths } from '../../playground/core/names.ts';
+import { execInHost, startHost, stopHost } from '../../playground/playground.ts';
 import { type Browser, openBrowser } from '../dashboard/browser.ts';
 import {
   awaitUp,

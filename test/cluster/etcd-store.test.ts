@@ -2,9 +2,9 @@ import assert from 'node:assert/strict';
 import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
-import { hostPaths } from '../../cli/playground/core/names.ts';
-import { execInHost, spawnInHost } from '../../cli/playground/playground.ts';
-import { projectRoot } from '../../cli/project.ts';
+import { projectRoot } from '../../platform/project.ts';
+import { hostPaths } from '../../playground/core/names.ts';
+import { execInHost, spawnInHost } from '../../playground/playground.ts';
 import { SKIP_REASON } from '../manager/etcd/etcd-server.ts';
 import { bringUpBare, eventually, requireSkep, skip, type TestCluster } from './test-cluster.ts';
 

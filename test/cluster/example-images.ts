@@ -1,9 +1,8 @@
 import assert from 'node:assert/strict';
 import { copyFile, cp, readFile } from 'node:fs/promises';
 import { join } from 'node:path';
-
-import { requireCommand } from '../../cli/playground/command.ts';
-import { projectRoot } from '../../cli/project.ts';
+import { projectRoot } from '../../platform/project.ts';
+import { requireCommand } from '../../playground/command.ts';
 import { requireSkep, type TestCluster } from './test-cluster.ts';
 
 const FETCH_TIMEOUT_MS = 240_000;

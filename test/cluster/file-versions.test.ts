@@ -3,7 +3,7 @@ import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
 
-import { execInHost, killDaemon, releaseDaemon } from '../../cli/playground/playground.ts';
+import { execInHost, killDaemon, releaseDaemon } from '../../playground/playground.ts';
 import {
   bringUp,
   eventually,

@@ -6,8 +6,8 @@ import { availableParallelism } from 'node:os';
 import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
 import { fileURLToPath } from 'node:url';
-import { CLIENT_HOST } from '../../cli/playground/core/names.ts';
-import { cutHost, execInHost, healHost } from '../../cli/playground/playground.ts';
+import { CLIENT_HOST } from '../../playground/core/names.ts';
+import { cutHost, execInHost, healHost } from '../../playground/playground.ts';
 import type { GapRequest } from './gap-client.ts';
 import { assertNothingRestarts, awaitCalm, createServices } from './gaps.ts';
 import {

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { after, before, describe, it } from 'node:test';
-import { cutHost, healHost } from '../../cli/playground/playground.ts';
+import { cutHost, healHost } from '../../playground/playground.ts';
 import { assertNothingRestarts, createServices } from './gaps.ts';
 import {
   bringUp,

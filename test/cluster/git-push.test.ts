@@ -2,9 +2,9 @@ import assert from 'node:assert/strict';
 import { cp, mkdir, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
-import { type CommandResult, requireCommand } from '../../cli/playground/command.ts';
-import { CLIENT_HOST } from '../../cli/playground/core/names.ts';
-import { execInHost, killDaemon } from '../../cli/playground/playground.ts';
+import { type CommandResult, requireCommand } from '../../playground/command.ts';
+import { CLIENT_HOST } from '../../playground/core/names.ts';
+import { execInHost, killDaemon } from '../../playground/playground.ts';
 import { type SshHost, serveSsh } from './ssh-host.ts';
 import { bringUp, eventually, requireSkep, serviceOf, skep, skip, type TestCluster } from './test-cluster.ts';
 

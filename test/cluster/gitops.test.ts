@@ -2,10 +2,10 @@ import assert from 'node:assert/strict';
 import { mkdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
-import { requireCommand } from '../../cli/playground/command.ts';
-import { CLIENT_HOST, hostPaths } from '../../cli/playground/core/names.ts';
-import { execInHost, killHost, startHost } from '../../cli/playground/playground.ts';
 import { pathExists } from '../../platform/files.ts';
+import { requireCommand } from '../../playground/command.ts';
+import { CLIENT_HOST, hostPaths } from '../../playground/core/names.ts';
+import { execInHost, killHost, startHost } from '../../playground/playground.ts';
 import { serveSsh } from './ssh-host.ts';
 import {
   ask,

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
-import { execInHost } from '../../cli/playground/playground.ts';
+import { execInHost } from '../../playground/playground.ts';
 import { bringUp, requireSkep, skep, skip, type TestCluster } from './test-cluster.ts';
 
 /** A folder on the disk of the test host. */

@@ -3,10 +3,9 @@ import { randomBytes } from 'node:crypto';
 import { mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
-
-import { requireCommand } from '../../cli/playground/command.ts';
-import { execInHost, killDaemon } from '../../cli/playground/playground.ts';
-import { projectRoot } from '../../cli/project.ts';
+import { projectRoot } from '../../platform/project.ts';
+import { requireCommand } from '../../playground/command.ts';
+import { execInHost, killDaemon } from '../../playground/playground.ts';
 import {
   ask,
   awaitUp,

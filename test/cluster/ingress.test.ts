@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { after, before, describe, it } from 'node:test';
-import { CLIENT_HOST } from '../../cli/playground/core/names.ts';
-import { execInHost, killDaemon, startHost } from '../../cli/playground/playground.ts';
 import type { Ingress } from '../../lib/domain/objects.ts';
+import { CLIENT_HOST } from '../../playground/core/names.ts';
+import { execInHost, killDaemon, startHost } from '../../playground/playground.ts';
 import {
   ask,
   awaitUp,

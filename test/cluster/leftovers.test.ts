@@ -3,11 +3,11 @@ import { spawn } from 'node:child_process';
 import { mkdir, readdir, readFile, rm, rmdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { after, describe, it } from 'node:test';
-import { groupProcesses, readHierarchies } from '../../cli/playground/cgroup.ts';
-import { requireCommand, runCommand } from '../../cli/playground/command.ts';
-import { CGROUP_ROOT, DATA_ROOT, linkNames, RUN_ROOT } from '../../cli/playground/core/names.ts';
-import { down, playgroundNames, status } from '../../cli/playground/playground.ts';
-import { projectRoot } from '../../cli/project.ts';
+import { projectRoot } from '../../platform/project.ts';
+import { groupProcesses, readHierarchies } from '../../playground/cgroup.ts';
+import { requireCommand, runCommand } from '../../playground/command.ts';
+import { CGROUP_ROOT, DATA_ROOT, linkNames, RUN_ROOT } from '../../playground/core/names.ts';
+import { down, playgroundNames, status } from '../../playground/playground.ts';
 import { findLeftovers, machineTraces, type PlaygroundMarks } from './leftovers.ts';
 import { randomNumbers, startingSeed } from './random-numbers.ts';
 import {

@@ -1,9 +1,9 @@
 import { readdirSync, readFileSync, readlinkSync } from 'node:fs';
 import { readdir, stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import { readHierarchies } from '../../cli/playground/cgroup.ts';
-import { requireCommand } from '../../cli/playground/command.ts';
-import { CGROUP_ROOT, DATA_ROOT, linkNames, RUN_ROOT } from '../../cli/playground/core/names.ts';
+import { readHierarchies } from '../../playground/cgroup.ts';
+import { requireCommand } from '../../playground/command.ts';
+import { CGROUP_ROOT, DATA_ROOT, linkNames, RUN_ROOT } from '../../playground/core/names.ts';
 
 /** The properties that identify a playground. */
 export interface PlaygroundMarks {

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { writeFile } from 'node:fs/promises';
 import { after, before, describe, it } from 'node:test';
-import { hostAddress } from '../../cli/playground/core/names.ts';
-import { execInHost, killDaemon } from '../../cli/playground/playground.ts';
+import { hostAddress } from '../../playground/core/names.ts';
+import { execInHost, killDaemon } from '../../playground/playground.ts';
 import { COUNTING, countOn, placeOf } from './counting-service.ts';
 import { awaitUp, bringUp, eventually, requireSkep, skep, skip, type TestCluster } from './test-cluster.ts';
 

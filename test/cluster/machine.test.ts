@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { readdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
-import { hostAddress, hostPaths } from '../../cli/playground/core/names.ts';
-import { execInHost, releaseDaemon } from '../../cli/playground/playground.ts';
+import { hostAddress, hostPaths } from '../../playground/core/names.ts';
+import { execInHost, releaseDaemon } from '../../playground/playground.ts';
 import {
   awaitUp,
   bringUp,

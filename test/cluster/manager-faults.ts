@@ -1,6 +1,6 @@
 import { open, rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { hostPaths } from '../../cli/playground/core/names.ts';
+import { hostPaths } from '../../playground/core/names.ts';
 import {
   cutHost,
   healHost,
@@ -8,7 +8,7 @@ import {
   pauseHost,
   releaseDaemon,
   resumeHost,
-} from '../../cli/playground/playground.ts';
+} from '../../playground/playground.ts';
 import type { TestCluster } from './test-cluster.ts';
 
 /** The temporary faults of a host. */

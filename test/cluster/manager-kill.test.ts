@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { after, before, describe, it } from 'node:test';
-import { killDaemon, releaseDaemon } from '../../cli/playground/playground.ts';
 import { isTerminal, type ServiceSpec, type Task } from '../../lib/domain/objects.ts';
+import { killDaemon, releaseDaemon } from '../../playground/playground.ts';
 import { randomNumbers, startingSeed } from './random-numbers.ts';
 import {
   ask,

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { after, before, describe, it } from 'node:test';
-import { gatewayAddress, hostAddress } from '../../cli/playground/core/names.ts';
-import { execInHost, killDaemon, releaseDaemon } from '../../cli/playground/playground.ts';
 import type { Node } from '../../lib/domain/objects.ts';
+import { gatewayAddress, hostAddress } from '../../playground/core/names.ts';
+import { execInHost, killDaemon, releaseDaemon } from '../../playground/playground.ts';
 import {
   ask,
   awaitUp,

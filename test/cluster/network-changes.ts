@@ -1,6 +1,6 @@
-import { awaitReady } from '../../cli/playground/form.ts';
-import { startHost, stopHost } from '../../cli/playground/playground.ts';
 import { DEFAULT_CLUSTER_SPEC, HEARTBEATS_BEFORE_SILENT } from '../../lib/defaults.ts';
+import { awaitReady } from '../../playground/form.ts';
+import { startHost, stopHost } from '../../playground/playground.ts';
 import { breakHost, FAULTS, type Fault, mendHost } from './manager-faults.ts';
 import { LOSS_MS, RETURN_MS, type TrialEvent } from './network-verdict.ts';
 import { ask, eventually, formatTask, isUp, requireSkep, type TestCluster } from './test-cluster.ts';

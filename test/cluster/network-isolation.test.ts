@@ -3,10 +3,10 @@ import { type ChildProcess, spawn } from 'node:child_process';
 import { after, before, describe, it } from 'node:test';
 import { overlayMac } from '../../agent/network/core/address.ts';
 import { OVERLAY_ID } from '../../agent/network/core/names.ts';
-import { runCommand } from '../../cli/playground/command.ts';
-import { CLIENT_HOST } from '../../cli/playground/core/names.ts';
-import { execInHost, spawnInHost } from '../../cli/playground/playground.ts';
 import { DEFAULT_DATA_PATH_PORT } from '../../lib/defaults.ts';
+import { runCommand } from '../../playground/command.ts';
+import { CLIENT_HOST } from '../../playground/core/names.ts';
+import { execInHost, spawnInHost } from '../../playground/playground.ts';
 import {
   awaitUp,
   bringUp,

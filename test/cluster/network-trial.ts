@@ -1,9 +1,9 @@
 import type { ChildProcess } from 'node:child_process';
 import { mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
-import { CLIENT_HOST } from '../../cli/playground/core/names.ts';
-import { spawnInHost } from '../../cli/playground/playground.ts';
 import { DEFAULT_CLUSTER_SPEC } from '../../lib/defaults.ts';
+import { CLIENT_HOST } from '../../playground/core/names.ts';
+import { spawnInHost } from '../../playground/playground.ts';
 import { findLeftovers } from './leftovers.ts';
 import { disagreements, repairs } from './network-agreement.ts';
 import {

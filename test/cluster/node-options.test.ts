@@ -4,8 +4,8 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
-import { hostPaths } from '../../cli/playground/core/names.ts';
-import { projectRoot } from '../../cli/project.ts';
+import { projectRoot } from '../../platform/project.ts';
+import { hostPaths } from '../../playground/core/names.ts';
 import {
   bringUpBare,
   eventually,

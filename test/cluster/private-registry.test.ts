@@ -3,8 +3,8 @@ import type { ChildProcess } from 'node:child_process';
 import { mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
-import { CLIENT_HOST } from '../../cli/playground/core/names.ts';
-import { execInHost, spawnInHost, stopHost } from '../../cli/playground/playground.ts';
+import { CLIENT_HOST } from '../../playground/core/names.ts';
+import { execInHost, spawnInHost, stopHost } from '../../playground/playground.ts';
 import { HTPASSWD, PASSWORD, reasonToSkip, USERNAME } from '../registry/programs.ts';
 import {
   awaitUp,

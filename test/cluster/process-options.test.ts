@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { execInHost } from '../../cli/playground/playground.ts';
+import { execInHost } from '../../playground/playground.ts';
 import { duringSuite } from '../harness/during-suite.ts';
 import { bringUp, eventually, requireSkep, skep, skip } from './test-cluster.ts';
 

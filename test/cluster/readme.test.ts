@@ -4,7 +4,7 @@ import { readFileSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, describe, it } from 'node:test';
 
-import { projectRoot } from '../../cli/project.ts';
+import { projectRoot } from '../../platform/project.ts';
 
 const PLAYGROUND = 't-readme';
 const TIMEOUT_MS = 60_000;

@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { copyFile, readFile, stat, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
-import { hostPaths } from '../../cli/playground/core/names.ts';
-import { killDaemon, releaseDaemon, spawnInHost, stopHost } from '../../cli/playground/playground.ts';
+import { hostPaths } from '../../playground/core/names.ts';
+import { killDaemon, releaseDaemon, spawnInHost, stopHost } from '../../playground/playground.ts';
 import {
   awaitUp,
   bringUp,

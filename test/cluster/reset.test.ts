@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { mkdir, readdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
-import { hostPaths } from '../../cli/playground/core/names.ts';
-import { execInHost, killDaemon } from '../../cli/playground/playground.ts';
+import { hostPaths } from '../../playground/core/names.ts';
+import { execInHost, killDaemon } from '../../playground/playground.ts';
 import {
   awaitUp,
   bringUp,

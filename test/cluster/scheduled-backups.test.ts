@@ -2,9 +2,9 @@ import assert from 'node:assert/strict';
 import { mkdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
-import { CLIENT_HOST, hostAddress, hostPaths } from '../../cli/playground/core/names.ts';
-import { spawnInHost, stopHost } from '../../cli/playground/playground.ts';
 import { KEEP_ALL } from '../../lib/backups/retention.ts';
+import { CLIENT_HOST, hostAddress, hostPaths } from '../../playground/core/names.ts';
+import { spawnInHost, stopHost } from '../../playground/playground.ts';
 import { type ServerHost, s3Storage, sshStorage, type TestStorage } from '../agent/volumes/storages.ts';
 import {
   ask,

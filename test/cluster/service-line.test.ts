@@ -2,10 +2,10 @@ import assert from 'node:assert/strict';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
-import { type Stage, sendRequests, startLoad } from '../../cli/demo/steps.ts';
-import { execInHost, startHost, stopHost } from '../../cli/playground/playground.ts';
-import { projectRoot } from '../../cli/project.ts';
+import { type Stage, sendRequests, startLoad } from '../../demo/steps.ts';
 import type { Task } from '../../lib/domain/objects.ts';
+import { projectRoot } from '../../platform/project.ts';
+import { execInHost, startHost, stopHost } from '../../playground/playground.ts';
 import {
   awaitUp,
   bringUp,

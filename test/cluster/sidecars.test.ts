@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
-import { execInHost, killDaemon, startHost } from '../../cli/playground/playground.ts';
+import { execInHost, killDaemon, startHost } from '../../playground/playground.ts';
 import {
   bringUp,
   containersOn,

@@ -1,8 +1,8 @@
 import { chmod, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { hostPath } from '../../cli/playground/boot.ts';
-import { requireCommand } from '../../cli/playground/command.ts';
-import { execInHost } from '../../cli/playground/playground.ts';
+import { hostPath } from '../../playground/boot.ts';
+import { requireCommand } from '../../playground/command.ts';
+import { execInHost } from '../../playground/playground.ts';
 import type { TestCluster } from './test-cluster.ts';
 
 /** A test host with an SSH server. */

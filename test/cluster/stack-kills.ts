@@ -2,7 +2,7 @@
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 
-import { killDaemon, releaseDaemon } from '../../cli/playground/playground.ts';
+import { killDaemon, releaseDaemon } from '../../playground/playground.ts';
 import { disagreements } from './network-agreement.ts';
 import {
   ask,

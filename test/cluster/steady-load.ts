@@ -4,8 +4,8 @@ import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
-import { CLIENT_HOST } from '../../cli/playground/core/names.ts';
-import { spawnInHost } from '../../cli/playground/playground.ts';
+import { CLIENT_HOST } from '../../playground/core/names.ts';
+import { spawnInHost } from '../../playground/playground.ts';
 import type { SteadyReport } from './steady-client.ts';
 import type { TestCluster } from './test-cluster.ts';
 

@@ -3,19 +3,13 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { specOfCreate } from '../../cli/commands/service/core/service-flags.ts';
 import type { Flags } from '../../cli/flag-values.ts';
-import { readHierarchies } from '../../cli/playground/cgroup.ts';
-import { type CommandResult, requireCommand } from '../../cli/playground/command.ts';
-import { CLIENT_HOST, DATA_ROOT, hostPaths } from '../../cli/playground/core/names.ts';
-import { connectControl } from '../../cli/playground/form.ts';
-import {
-  down,
-  execInHost,
-  type PlaygroundState,
-  type UpOptions,
-  up,
-} from '../../cli/playground/playground.ts';
-import { projectRoot } from '../../cli/project.ts';
 import type { Node, Service, ServiceSpec, Task } from '../../lib/domain/objects.ts';
+import { projectRoot } from '../../platform/project.ts';
+import { readHierarchies } from '../../playground/cgroup.ts';
+import { type CommandResult, requireCommand } from '../../playground/command.ts';
+import { CLIENT_HOST, DATA_ROOT, hostPaths } from '../../playground/core/names.ts';
+import { connectControl } from '../../playground/form.ts';
+import { down, execInHost, type PlaygroundState, type UpOptions, up } from '../../playground/playground.ts';
 import { closeInAnyCase } from '../harness/ended-early.ts';
 import { PATIENCE } from '../harness/patience.ts';
 

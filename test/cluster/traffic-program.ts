@@ -1,8 +1,7 @@
 import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
-
-import { requireCommand } from '../../cli/playground/command.ts';
-import { projectRoot } from '../../cli/project.ts';
+import { projectRoot } from '../../platform/project.ts';
+import { requireCommand } from '../../playground/command.ts';
 import type { TestCluster } from './test-cluster.ts';
 
 /** The path of the program in tasks. */

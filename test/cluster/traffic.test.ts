@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
-import { hostPaths } from '../../cli/playground/core/names.ts';
-import { stopHost } from '../../cli/playground/playground.ts';
+import { hostPaths } from '../../playground/core/names.ts';
+import { stopHost } from '../../playground/playground.ts';
 import type { SteadyReport } from './steady-client.ts';
 import { type Load, startLoad, steadyServer } from './steady-load.ts';
 import {

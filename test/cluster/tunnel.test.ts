@@ -1,10 +1,10 @@
 import assert from 'node:assert/strict';
 import { after, before, describe, it } from 'node:test';
 import { credentials } from '@grpc/grpc-js';
-import { hostPaths } from '../../cli/playground/core/names.ts';
-import { killDaemon } from '../../cli/playground/playground.ts';
 import type { Task } from '../../lib/domain/objects.ts';
 import { SkepError } from '../../lib/errors.ts';
+import { hostPaths } from '../../playground/core/names.ts';
+import { killDaemon } from '../../playground/playground.ts';
 import type { StreamInput, StreamOutput } from '../../proto/messages.ts';
 import { type Connection, connect } from '../../proto/rpc.ts';
 import { containerMethods } from '../../proto/services.ts';

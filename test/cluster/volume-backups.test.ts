@@ -2,8 +2,8 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
-import { execInHost, killDaemon, releaseDaemon } from '../../cli/playground/playground.ts';
-import { projectRoot } from '../../cli/project.ts';
+import { projectRoot } from '../../platform/project.ts';
+import { execInHost, killDaemon, releaseDaemon } from '../../playground/playground.ts';
 import {
   awaitUp,
   bringUp,

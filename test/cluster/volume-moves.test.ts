@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { after, before, describe, it } from 'node:test';
-import { execInHost, killDaemon, releaseDaemon } from '../../cli/playground/playground.ts';
+import { execInHost, killDaemon, releaseDaemon } from '../../playground/playground.ts';
 import { COUNTING, countOn, placeOf } from './counting-service.ts';
 import {
   awaitUp,

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { readdir } from 'node:fs/promises';
 import { after, before, describe, it } from 'node:test';
-import { hostPaths } from '../../cli/playground/core/names.ts';
-import { execInHost, killDaemon, releaseDaemon } from '../../cli/playground/playground.ts';
+import { hostPaths } from '../../playground/core/names.ts';
+import { execInHost, killDaemon, releaseDaemon } from '../../playground/playground.ts';
 import {
   awaitUp,
   bringUp,

@@ -10,10 +10,10 @@ import {
   readCgroupLayout,
 } from '../../agent/containers/executor/core/cgroup-plan.ts';
 import { createExecutor } from '../../agent/containers/executor/executor-factory.ts';
-import { projectRoot } from '../../cli/project.ts';
 import type { ContainerSpec } from '../../lib/domain/container-spec.ts';
 import type { LocalContainerSpec } from '../../lib/domain/local-container.ts';
 import { blankTaskSpec } from '../../lib/services/blank-service.ts';
+import { projectRoot } from '../../platform/project.ts';
 import type { StreamInput } from '../../proto/messages.ts';
 import { type Connection, connect } from '../../proto/rpc.ts';
 import { containerMethods, controlMethods, localMethods, nodeNetworksMethods } from '../../proto/services.ts';

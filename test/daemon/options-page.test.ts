@@ -4,7 +4,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, it } from 'node:test';
 
-import { projectRoot } from '../../cli/project.ts';
+import { projectRoot } from '../../platform/project.ts';
 
 /** Returns the unique flags in alphabetical order. */
 function flagsOf(text: string, pattern: RegExp): readonly string[] {

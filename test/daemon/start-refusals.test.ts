@@ -4,8 +4,8 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, describe, it } from 'node:test';
-import { projectRoot } from '../../cli/project.ts';
 import { requireSupportedMachine } from '../../lib/host-check/start-refusal.ts';
+import { projectRoot } from '../../platform/project.ts';
 
 const PATIENCE_MS = 300_000;
 const BIN = join(projectRoot(), 'bin');

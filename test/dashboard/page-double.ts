@@ -3,8 +3,6 @@ import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { extname, join } from 'node:path';
 import { type WebSocket, WebSocketServer } from 'ws';
-import { projectRoot } from '../../cli/project.ts';
-import { PAGE_POLICY } from '../../daemon/dashboard/page-server.ts';
 import {
   type ClientMessage,
   LIVE_PATH,
@@ -12,6 +10,8 @@ import {
   type ServerMessage,
   type Tables,
 } from '../../dashboard/protocol.ts';
+import { PAGE_POLICY } from '../../dashboard/server/page-server.ts';
+import { projectRoot } from '../../platform/project.ts';
 
 const TYPES: Readonly<Record<string, string>> = {
   '.html': 'text/html; charset=utf-8',

@@ -2,11 +2,10 @@ import assert from 'node:assert/strict';
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { it } from 'node:test';
-
-import { projectRoot } from '../../cli/project.ts';
 import { endpointsPage } from '../../docker-api/endpoints-page.ts';
 import { MISSING_ROUTES } from '../../docker-api/missing-routes.ts';
 import { ROUTES } from '../../docker-api/routes.ts';
+import { projectRoot } from '../../platform/project.ts';
 
 it('docs/docker-api.md lists all endpoints (otherwise run npm run docs)', async () => {
   const page = await readFile(join(projectRoot(), 'docs', 'docker-api.md'), 'utf8');

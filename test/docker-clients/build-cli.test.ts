@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
-import { gatewayAddress } from '../../cli/playground/core/names.ts';
+import { gatewayAddress } from '../../playground/core/names.ts';
 import { bringUp, type TestCluster } from '../cluster/test-cluster.ts';
 import {
   reasonToSkip as noRegistry,

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { statSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
-import { CLIENT_HOST } from '../../cli/playground/core/names.ts';
+import { CLIENT_HOST } from '../../playground/core/names.ts';
 import { bringUp, type TestCluster } from '../cluster/test-cluster.ts';
 import { eventually } from '../harness/eventually.ts';
 import { runLine, whyNoDocker } from './docker-cli.ts';

@@ -1,8 +1,7 @@
 import { spawnSync } from 'node:child_process';
 import { join } from 'node:path';
-
-import { execInHost } from '../../cli/playground/playground.ts';
-import { projectRoot } from '../../cli/project.ts';
+import { projectRoot } from '../../platform/project.ts';
+import { execInHost } from '../../playground/playground.ts';
 import { skip as needsRoot, type TestCluster } from '../cluster/test-cluster.ts';
 
 /** The folder in which `scripts/setup.sh test` installs Debian's client. */

@@ -3,7 +3,7 @@ import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
 
-import { projectRoot } from '../../cli/project.ts';
+import { projectRoot } from '../../platform/project.ts';
 import { awaitUp, bringUp, type TestCluster } from '../cluster/test-cluster.ts';
 import { runLine, whyNoDocker } from './docker-cli.ts';
 

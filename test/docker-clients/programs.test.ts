@@ -5,8 +5,8 @@ import { PassThrough } from 'node:stream';
 import { text } from 'node:stream/consumers';
 import { after, before, describe, it } from 'node:test';
 import Docker from 'dockerode';
-import { hostPaths } from '../../cli/playground/core/names.ts';
-import { execInHost } from '../../cli/playground/playground.ts';
+import { hostPaths } from '../../playground/core/names.ts';
+import { execInHost } from '../../playground/playground.ts';
 import {
   awaitUp,
   bringUp,

@@ -1,7 +1,7 @@
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 
-import { projectRoot } from '../../cli/project.ts';
+import { projectRoot } from '../../platform/project.ts';
 import { skip as needsRoot } from '../cluster/test-cluster.ts';
 
 /** The path of a third-party program, which scripts/docker-clients.sh installs. */

@@ -4,7 +4,7 @@ import { cp, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
 
-import { projectRoot } from '../../cli/project.ts';
+import { projectRoot } from '../../platform/project.ts';
 import { bringUp, skip as needsRoot, requireSkep, type TestCluster } from '../cluster/test-cluster.ts';
 import { runLine } from './docker-cli.ts';
 

@@ -10,7 +10,7 @@ import {
   startApart,
   untilAnswers,
 } from '../../bench/peer-programs.ts';
-import { projectRoot } from '../../cli/project.ts';
+import { projectRoot } from '../../platform/project.ts';
 import { ask } from '../docker-api/docker-client.ts';
 import { closeInAnyCase } from '../harness/ended-early.ts';
 

@@ -1,7 +1,7 @@
 import { execFile } from 'node:child_process';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
-import { projectRoot } from '../../cli/project.ts';
+import { projectRoot } from '../../platform/project.ts';
 
 /** Builds skep-unpack with the address and undefined behaviour sanitizers, if its sources have changed. */
 export async function buildSanitized(): Promise<void> {

@@ -1,6 +1,6 @@
 import { mkdir, readdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { projectRoot } from '../../cli/project.ts';
+import { projectRoot } from '../../platform/project.ts';
 import { sha256 } from '../agent/images/store/tar-writer.ts';
 import { drawFrom, mutate } from './mutate.ts';
 import type { FuzzTarget } from './target.ts';

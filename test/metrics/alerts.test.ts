@@ -4,9 +4,8 @@ import { existsSync } from 'node:fs';
 import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, it } from 'node:test';
-
-import { projectRoot } from '../../cli/project.ts';
 import { DEFINITIONS } from '../../metrics/definitions.ts';
+import { projectRoot } from '../../platform/project.ts';
 import { clientProgram } from '../docker-clients/programs.ts';
 import { makeFolder } from '../harness/folder.ts';
 import { metricsText } from './metrics-text.ts';

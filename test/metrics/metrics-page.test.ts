@@ -2,10 +2,9 @@ import assert from 'node:assert/strict';
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, it } from 'node:test';
-
-import { projectRoot } from '../../cli/project.ts';
 import { DEFINITIONS } from '../../metrics/definitions.ts';
 import { metricsPage } from '../../metrics/metrics-page.ts';
+import { projectRoot } from '../../platform/project.ts';
 
 describe('metrics', () => {
   it('are listed in docs/metrics.md, which `npm run docs` updates', async () => {

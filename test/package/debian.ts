@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
 import { gzipSync } from 'node:zlib';
 
-import { clientVersion, projectRoot } from '../../cli/project.ts';
+import { clientVersion, projectRoot } from '../../platform/project.ts';
 import { createInstallation, type Installation, runService } from './installation.ts';
 import { describePublished } from './published.ts';
 

@@ -3,9 +3,8 @@ import { existsSync } from 'node:fs';
 import { copyFile, mkdir, mkdtemp, rename, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { delimiter, join } from 'node:path';
-
-import { type CommandResult, requireCommand, runCommand } from '../../cli/playground/command.ts';
-import { projectRoot } from '../../cli/project.ts';
+import { projectRoot } from '../../platform/project.ts';
+import { type CommandResult, requireCommand, runCommand } from '../../playground/command.ts';
 import { closeInAnyCase } from '../harness/ended-early.ts';
 
 export const skip = process.getuid?.() === 0 ? false : 'needs root';

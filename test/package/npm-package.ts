@@ -4,7 +4,7 @@ import { mkdir } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
 
-import { projectRoot } from '../../cli/project.ts';
+import { projectRoot } from '../../platform/project.ts';
 import { createInstallation, fetchNodes, type Installation, runService } from './installation.ts';
 
 const COMMANDS = ['skep', 'skepd', 'skep-runtime'];
@@ -106,7 +106,7 @@ export function describeInstalled(npmPackage: () => string): void {
     });
 
     it('contains the demo', async () => {
-      const demo = join(root, 'dist', 'cli', 'demo', 'main.js');
+      const demo = join(root, 'dist', 'demo', 'main.js');
       const { stderr } = await installation.runAlone(['node', demo, '--help']);
       assert.match(stderr, /usage: .* demo/);
     });

@@ -3,9 +3,8 @@ import { chmodSync, copyFileSync, mkdirSync, mkdtempSync, rmSync, symlinkSync, w
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
-
-import { runCommand } from '../../cli/playground/command.ts';
-import { projectRoot } from '../../cli/project.ts';
+import { projectRoot } from '../../platform/project.ts';
+import { runCommand } from '../../playground/command.ts';
 
 describe('the build on a machine without its requirements', () => {
   let folder: string;

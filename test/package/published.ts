@@ -5,9 +5,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
 import { gzipSync } from 'node:zlib';
-
-import { type CommandResult, requireCommand, runCommand } from '../../cli/playground/command.ts';
-import { clientVersion, projectRoot } from '../../cli/project.ts';
+import { clientVersion, projectRoot } from '../../platform/project.ts';
+import { type CommandResult, requireCommand, runCommand } from '../../playground/command.ts';
 import { closeInAnyCase } from '../harness/ended-early.ts';
 import { layOutServerFiles, NEXT_VERSION } from './server/files.ts';
 import { bootInNamespaces } from './server/in-namespaces.ts';

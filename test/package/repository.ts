@@ -1,7 +1,7 @@
 import { mkdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 
-import { clientVersion, projectRoot } from '../../cli/project.ts';
+import { clientVersion, projectRoot } from '../../platform/project.ts';
 import type { Installation } from './installation.ts';
 
 /** Packages that the build does not need. npm would unpack 150 MB, only to remove them again. */

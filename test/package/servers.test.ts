@@ -3,7 +3,7 @@ import { mkdir, readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
 
-import { projectRoot } from '../../cli/project.ts';
+import { projectRoot } from '../../platform/project.ts';
 import { closeInAnyCase } from '../harness/ended-early.ts';
 import { createInstallation, type Installation, skip } from './installation.ts';
 import { packRepository } from './repository.ts';

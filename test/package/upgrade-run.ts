@@ -5,7 +5,7 @@ import { copyFile, mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
 
-import { clientVersion, projectRoot } from '../../cli/project.ts';
+import { clientVersion, projectRoot } from '../../platform/project.ts';
 import { LOG_FORMAT } from '../../proto/log-format.ts';
 import { buildRelease, SECOND_RELEASE, THIRD_RELEASE } from '../cluster/upgrade/release.ts';
 import { closeInAnyCase } from '../harness/ended-early.ts';

@@ -12,7 +12,7 @@ import {
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { cgroupFolders, readCgroupLayout } from '../../agent/containers/executor/core/cgroup-plan.ts';
-import { projectRoot } from '../../cli/project.ts';
+import { projectRoot } from '../../platform/project.ts';
 import { BUNDLE_CONTROLLERS } from '../../runtime/core/groups-plan.ts';
 import { buildLayer } from '../agent/containers/executor/test-node.ts';
 import { removeGroups } from '../harness/control-groups.ts';

@@ -35,7 +35,8 @@ function allowedImports(filePath: string): readonly string[] | undefined {
     case 'stack':
       return ['lib/', 'stack/'];
     case 'dashboard':
-      return ['lib/', 'proto/', 'dashboard/'];
+      if (second === 'server') return [...SHARED, 'agent/', 'manager/', 'daemon/', 'dashboard/'];
+      return ['lib/', 'proto/', 'dashboard/protocol.ts', 'dashboard/page/'];
     case 'docker-api':
       return [...SHARED, 'docker-api/'];
     case 'agent':
@@ -45,7 +46,11 @@ function allowedImports(filePath: string): readonly string[] | undefined {
     case 'runtime':
       return ['lib/', 'platform/', 'agent/containers/executor/', 'runtime/'];
     case 'cli':
-      return [...SHARED, 'stack/', 'docker-api/', 'metrics/', 'cli/'];
+      return [...SHARED, 'stack/', 'docker-api/', 'metrics/', 'playground/', 'cli/'];
+    case 'playground':
+      return [...SHARED, 'playground/'];
+    case 'demo':
+      return [...SHARED, 'playground/', 'cli/usage.ts', 'demo/'];
     case 'daemon':
       return [
         ...SHARED,
@@ -57,6 +62,7 @@ function allowedImports(filePath: string): readonly string[] | undefined {
         'manager/',
         'daemon/',
         'dashboard/protocol.ts',
+        'dashboard/server/',
       ];
     case 'manager': {
       const part = rest.length === 0 ? '' : second;

@@ -68,11 +68,12 @@ export const pureListRule: Rule = (files) =>
     .filter((entry) => !files.some((file) => isUnder(file.path, [entry])))
     .map((entry) => `test/tidy/pure-paths.ts:1: ${entry} does not exist`);
 
-const DAEMON_PATHS = ['daemon/', 'manager/', 'agent/', 'platform/'];
-/** Code that runs in separate threads, or before the daemon starts. */
+const DAEMON_PATHS = ['daemon/', 'manager/', 'agent/', 'platform/', 'dashboard/server/'];
+/** Code that runs in separate threads, before the daemon starts, or only in other programs. */
 const NOT_BLOCKING = [
   'agent/containers/standalone/open-file-cache.ts',
   'agent/containers/standalone/usage-thread.ts',
+  'platform/project.ts',
 ];
 const SYNC_CALLS = new Set(
   [...Object.keys(fs), ...Object.keys(childProcess)].filter((name) => name.endsWith('Sync')),

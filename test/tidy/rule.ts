@@ -15,7 +15,8 @@ export const PRODUCT_FOLDERS = [
   'runtime/',
   'daemon/',
   'cli/',
-  'dashboard/',
+  'playground/',
+  'demo/',
 ];
 
 /** Has the format `path:line: description`. */

@@ -1,6 +1,6 @@
 import { join } from 'node:path';
-import { requireCommand } from '../../cli/playground/command.ts';
-import { projectRoot } from '../../cli/project.ts';
+import { projectRoot } from '../../platform/project.ts';
+import { requireCommand } from '../../playground/command.ts';
 import type { LocalNode } from '../daemon/local-node.ts';
 
 /** Runs `skep` with the daemon of this node and returns its output. Throws if the command fails. */

@@ -4,8 +4,8 @@ import { existsSync } from 'node:fs';
 import { release } from 'node:os';
 import { join } from 'node:path';
 import { describe, it } from 'node:test';
-import { projectRoot } from '../../cli/project.ts';
 import { versionFinding } from '../../lib/host-check/kernel-check.ts';
+import { projectRoot } from '../../platform/project.ts';
 
 const isOld = versionFinding(release()).state === 'fails';
 const skip = isOld ? false : 'needs a kernel that is too old: npm run test:vm -- vm/old-kernel';

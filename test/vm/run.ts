@@ -6,7 +6,7 @@ import { spawnSync } from 'node:child_process';
 import { existsSync, mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
-import { projectRoot } from '../../cli/project.ts';
+import { projectRoot } from '../../platform/project.ts';
 import { command, findProgram } from './command.ts';
 import { buildImage } from './image.ts';
 import { obtainKernel } from './kernel.ts';
@@ -18,7 +18,10 @@ import { WHOLE_SYSTEMS } from './systems/skip.ts';
 const MACHINE_TIMEOUT_MS = 180 * 60_000;
 const DEFAULT_FILTERS = [
   'agent/containers/executor',
-  'agent/network',
+  // Not its folders dns, ingress and local, which do not depend on the kernel or need more programs.
+  ...'connections encryption firewall link mesh narrow netlink overlay path-mtu reconcile same-client sctp service usable'
+    .split(' ')
+    .map((name) => `agent/network/${name}`),
   'agent/containers/standalone',
   'agent/containers/logs',
   'runtime/bundles',

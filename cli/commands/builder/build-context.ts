@@ -9,10 +9,10 @@ import { SkepError } from '../../../lib/errors.ts';
 import { isIgnored, mayContainIncluded, parseIgnoreFile } from '../../../lib/text/path-pattern.ts';
 import { withLineFeeds } from '../../../lib/text/user-text.ts';
 import { toByteString } from '../../../platform/archive/core/tar-codec.ts';
+import { projectRoot } from '../../../platform/project.ts';
 import { type ContextFilter, contextKey, packContext } from '../../archive/pack-context.ts';
 import { unpackTree } from '../../archive/unpack-tree.ts';
 import type { Terminal } from '../../context.ts';
-import { projectRoot } from '../../project.ts';
 import { UsageError } from '../../usage.ts';
 import { readFileIfThere, readUserText } from '../../user-file.ts';
 

@@ -1,6 +1,7 @@
 import { quorumOf } from '../../../lib/cluster/nodes.ts';
 import { SkepError } from '../../../lib/errors.ts';
-import { type Context, createContext, SWARM_CALL_TIMEOUT_MS } from '../../context.ts';
+import { SWARM_CALL_TIMEOUT_MS } from '../../../proto/method.ts';
+import { type Context, createContext } from '../../context.ts';
 import { booleanFlag, type Flags, textFlag } from '../../flag-values.ts';
 import { addressOfCluster, clusterTitle, type SavedCluster } from '../../remote/saved-clusters.ts';
 import { parseSshTarget } from '../../remote/ssh.ts';

@@ -3,9 +3,9 @@ import { mkdir } from 'node:fs/promises';
 import { homedir } from 'node:os';
 import { join } from 'node:path';
 import { SkepError } from '../../../lib/errors.ts';
+import { clientVersion, projectRoot } from '../../../platform/project.ts';
 import { runUntilExit } from '../../../platform/run-program.ts';
 import type { Terminal } from '../../context.ts';
-import { clientVersion, projectRoot } from '../../project.ts';
 
 const INSTALLED_ROOT = '/usr/lib/skep';
 const PACK_TIMEOUT_MS = 5 * 60_000;

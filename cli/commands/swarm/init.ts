@@ -2,7 +2,8 @@ import { DEFAULT_CLUSTER_SPEC } from '../../../lib/defaults.ts';
 import type { AcmeSpec, ClusterSpec } from '../../../lib/domain/objects.ts';
 import { AUTHORITIES } from '../../../lib/ingress/site-certificates.ts';
 import type { AcmeBinding, SwarmInitResponse } from '../../../proto/messages.ts';
-import { type Context, SWARM_CALL_TIMEOUT_MS } from '../../context.ts';
+import { SWARM_CALL_TIMEOUT_MS } from '../../../proto/method.ts';
+import type { Context } from '../../context.ts';
 import {
   countFlag,
   durationFlag,

@@ -1,5 +1,6 @@
 import { SkepError } from '../../../lib/errors.ts';
-import { type Context, SWARM_CALL_TIMEOUT_MS } from '../../context.ts';
+import { SWARM_CALL_TIMEOUT_MS } from '../../../proto/method.ts';
+import type { Context } from '../../context.ts';
 import { booleanFlag, type Flags } from '../../flag-values.ts';
 import type { SkepCommand } from '../../usage.ts';
 import { readUserText } from '../../user-file.ts';

@@ -16,6 +16,7 @@ import { planUpgrade, type UpgradePlan } from '../../../lib/upgrade/upgrade-plan
 import { readFirewall, readOtherPrograms } from '../../../platform/host-facts/read-host-facts.ts';
 import { localMachine } from '../../../platform/machine.ts';
 import { localOperatingSystem } from '../../../platform/operating-system.ts';
+import { clientVersion } from '../../../platform/project.ts';
 import { LOG_FORMAT } from '../../../proto/log-format.ts';
 import type { NodeInfo } from '../../../proto/messages.ts';
 import { type Context, isRemote } from '../../context.ts';
@@ -24,7 +25,6 @@ import { formatDiskUsage } from '../../format/disk-usage.ts';
 import { inspected } from '../../format/inspection/docker-objects.ts';
 import { type Column, type Filler, formatList, readObjectFormat } from '../../format/list.ts';
 import { quorumLines, quorumProblem } from '../../format/quorum.ts';
-import { clientVersion } from '../../project.ts';
 import { untilInterrupted } from '../../terminal.ts';
 import { FAILURE_EXIT_CODE, type SkepCommand, UsageError } from '../../usage.ts';
 import { confirmRemoval } from '../confirm.ts';

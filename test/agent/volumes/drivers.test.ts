@@ -6,7 +6,7 @@ import { readDriverAnswer } from '../../../agent/volumes/core/driver-call.ts';
 import { isMountPoint } from '../../../agent/volumes/volume-mount.ts';
 import { createVolumeDrivers } from '../../../agent/volumes/volume-storage.ts';
 import type { VolumeStore } from '../../../agent/volumes/volume-store.ts';
-import { projectRoot } from '../../../cli/project.ts';
+import { projectRoot } from '../../../platform/project.ts';
 import { eventually } from '../../harness/eventually.ts';
 import { refusal } from '../../harness/refusal.ts';
 import { reasonToSkip } from '../images/store/workspace.ts';

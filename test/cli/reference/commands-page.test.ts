@@ -3,10 +3,10 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, it } from 'node:test';
 import { wholeProgram } from '../../../cli/program.ts';
-import { projectRoot } from '../../../cli/project.ts';
 import { commandsPage } from '../../../cli/reference/commands-page.ts';
 import { processTerminal } from '../../../cli/terminal.ts';
 import { SkepCommand } from '../../../cli/usage.ts';
+import { projectRoot } from '../../../platform/project.ts';
 
 describe('the page with all commands', () => {
   it('matches the command line (otherwise run npm run docs)', async () => {

@@ -7,12 +7,12 @@ import { specOfContainer } from '../../../cli/commands/container/core/container-
 import { applyUpdateFlags, specOfCreate } from '../../../cli/commands/service/core/service-flags.ts';
 import type { Flags } from '../../../cli/flag-values.ts';
 import { wholeProgram } from '../../../cli/program.ts';
-import { projectRoot } from '../../../cli/project.ts';
 import { processTerminal } from '../../../cli/terminal.ts';
 import type { SkepCommand } from '../../../cli/usage.ts';
 import { describeError } from '../../../lib/errors.ts';
 import { validateLocalContainer } from '../../../lib/validation/local-container.ts';
 import { validateServiceSpec } from '../../../lib/validation/service-spec.ts';
+import { projectRoot } from '../../../platform/project.ts';
 import { CREATE, type FlagLines, RUN, SERVICE_CREATE, SERVICE_UPDATE } from './docker-flags.ts';
 
 const INPUTS = {

@@ -4,8 +4,8 @@ import { join } from 'node:path';
 import { describe, it } from 'node:test';
 
 import { wholeProgram } from '../../../cli/program.ts';
-import { projectRoot } from '../../../cli/project.ts';
 import { processTerminal } from '../../../cli/terminal.ts';
+import { projectRoot } from '../../../platform/project.ts';
 import { type CommandSurface, commandSurfaces } from './command-surface.ts';
 
 /** Commands by release. Add entries for each release, but never remove any. */

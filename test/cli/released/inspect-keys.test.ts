@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, it } from 'node:test';
 
-import { projectRoot } from '../../../cli/project.ts';
+import { projectRoot } from '../../../platform/project.ts';
 import { withDaemon } from '../daemon-double.ts';
 import { fullAnswers, INSPECTING, keyPaths } from './inspected-objects.ts';
 

@@ -1,8 +1,8 @@
 import { rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
-import { CLIENT_HOST } from '../../../cli/playground/core/names.ts';
-import { execInHost, spawnInHost } from '../../../cli/playground/playground.ts';
+import { CLIENT_HOST } from '../../../playground/core/names.ts';
+import { execInHost, spawnInHost } from '../../../playground/playground.ts';
 import { prepareExamples } from '../example-images.ts';
 import { eventually, requireSkep, type TestCluster } from '../test-cluster.ts';
 import { DATA_FOLDER } from './processes.ts';

@@ -1,7 +1,7 @@
 import { mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
-import { execInHost } from '../../../cli/playground/playground.ts';
 import type { Volume } from '../../../lib/domain/objects.ts';
+import { execInHost } from '../../../playground/playground.ts';
 import type { BackupState } from '../../../proto/backup-messages.ts';
 import { ask, eventually, requireSkep, skep, type TestCluster } from '../test-cluster.ts';
 import type { Database, Roles } from './database.ts';

@@ -1,8 +1,8 @@
 import { readdirSync, readFileSync, statSync } from 'node:fs';
 import { join } from 'node:path';
-import { readHierarchies } from '../../../cli/playground/cgroup.ts';
-import { hostPaths } from '../../../cli/playground/core/names.ts';
 import { tryOr } from '../../../lib/errors.ts';
+import { readHierarchies } from '../../../playground/cgroup.ts';
+import { hostPaths } from '../../../playground/core/names.ts';
 import type { TestCluster } from '../test-cluster.ts';
 
 export const DATA_FOLDER = '/var/lib/postgresql/data';

@@ -1,5 +1,5 @@
-import { cutHost, healHost, killHost, startHost } from '../../../cli/playground/playground.ts';
 import { describeError } from '../../../lib/errors.ts';
+import { cutHost, healHost, killHost, startHost } from '../../../playground/playground.ts';
 import { ask, eventually, pause, skep, type TestCluster } from '../test-cluster.ts';
 import { createDatabase, type Roles } from './database.ts';
 import { CALL_LIMIT, type Findings, type Operation, type Scene } from './operations.ts';

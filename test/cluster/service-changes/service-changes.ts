@@ -2,11 +2,11 @@ import assert from 'node:assert/strict';
 import { readFile, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import fc from 'fast-check';
-import { readHierarchies } from '../../../cli/playground/cgroup.ts';
-import { CLIENT_HOST, hostPaths } from '../../../cli/playground/core/names.ts';
-import { execInHost } from '../../../cli/playground/playground.ts';
 import type { Task } from '../../../lib/domain/objects.ts';
 import { isSameData } from '../../../lib/same-data.ts';
+import { readHierarchies } from '../../../playground/cgroup.ts';
+import { CLIENT_HOST, hostPaths } from '../../../playground/core/names.ts';
+import { execInHost } from '../../../playground/playground.ts';
 import {
   containersOf,
   eventually,

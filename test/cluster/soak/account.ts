@@ -1,9 +1,9 @@
 import { readdir, readFile, readlink, statfs } from 'node:fs/promises';
 import { join } from 'node:path';
-import { inspectHost } from '../../../cli/playground/boot.ts';
-import { groupProcesses, type Hierarchy, readHierarchies } from '../../../cli/playground/cgroup.ts';
-import { hostPaths } from '../../../cli/playground/core/names.ts';
-import { execInHost } from '../../../cli/playground/playground.ts';
+import { inspectHost } from '../../../playground/boot.ts';
+import { groupProcesses, type Hierarchy, readHierarchies } from '../../../playground/cgroup.ts';
+import { hostPaths } from '../../../playground/core/names.ts';
+import { execInHost } from '../../../playground/playground.ts';
 import type { TestCluster } from '../test-cluster.ts';
 import type { Accounts, HostAccount } from './growth.ts';
 

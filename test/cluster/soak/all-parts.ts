@@ -1,10 +1,10 @@
 import { once } from 'node:events';
 import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { CLIENT_HOST } from '../../../cli/playground/core/names.ts';
-import { execInHost, spawnInHost } from '../../../cli/playground/playground.ts';
 import { openRuns } from '../../../lib/schedules/runs.ts';
 import { SCALE_DOWN_WINDOW_MS } from '../../../manager/orchestrator/autoscale.ts';
+import { CLIENT_HOST } from '../../../playground/core/names.ts';
+import { execInHost, spawnInHost } from '../../../playground/playground.ts';
 import { placeOf } from '../counting-service.ts';
 import type { TrialEvent } from '../network-verdict.ts';
 import { awaitUp, eventually, pause, requireSkep, serviceOf, type TestCluster } from '../test-cluster.ts';

@@ -1,7 +1,7 @@
 import { readdir, readFile } from 'node:fs/promises';
-import { inspectHost } from '../../../cli/playground/boot.ts';
-import { readHierarchies } from '../../../cli/playground/cgroup.ts';
-import { hostPaths } from '../../../cli/playground/core/names.ts';
+import { inspectHost } from '../../../playground/boot.ts';
+import { readHierarchies } from '../../../playground/cgroup.ts';
+import { hostPaths } from '../../../playground/core/names.ts';
 import type { TrialEvent } from '../network-verdict.ts';
 import type { TestCluster } from '../test-cluster.ts';
 import { starvations, type Wait } from './starvation.ts';

@@ -1,5 +1,5 @@
 import { readFile } from 'node:fs/promises';
-import { execInHost } from '../../../cli/playground/playground.ts';
+import { execInHost } from '../../../playground/playground.ts';
 import { eventually, requireSkep, skep, type TestCluster } from '../test-cluster.ts';
 
 /**

@@ -1,9 +1,9 @@
 import { mkdir, rename, rm, symlink } from 'node:fs/promises';
 import { homedir } from 'node:os';
 import { dirname, join } from 'node:path';
-import { requireCommand, runCommand } from '../../../cli/playground/command.ts';
-import { projectRoot } from '../../../cli/project.ts';
 import { pathExists } from '../../../platform/files.ts';
+import { projectRoot } from '../../../platform/project.ts';
+import { requireCommand, runCommand } from '../../../playground/command.ts';
 
 /** The first release, which users may upgrade from. */
 export const FIRST_RELEASE = 'f74e792';

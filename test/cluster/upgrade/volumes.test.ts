@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { execInHost } from '../../../cli/playground/playground.ts';
+import { execInHost } from '../../../playground/playground.ts';
 import { COUNTING, countOn, placeOf } from '../counting-service.ts';
 import { ask, eventually, skip } from '../test-cluster.ts';
 import { bringUpRelease } from './mixed-cluster.ts';

@@ -3,7 +3,7 @@ import { execFileSync, spawnSync } from 'node:child_process';
 import { createReadStream, mkdirSync, readFileSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, it } from 'node:test';
-import { projectRoot } from '../../../cli/project.ts';
+import { projectRoot } from '../../../platform/project.ts';
 import { skipReason } from '../../agent/containers/executor/test-node.ts';
 import { duringSuite } from '../../harness/during-suite.ts';
 import { boxOf, header, type LocalNode, startLocalNode, until } from '../local-node.ts';

@@ -3,7 +3,6 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, it } from 'node:test';
 import fc from 'fast-check';
-import { projectRoot } from '../../../cli/project.ts';
 import {
   checkRelabel,
   contextsOf,
@@ -15,6 +14,7 @@ import {
   SKEP_CONTEXTS,
   sharedLabel,
 } from '../../../lib/containers/security-modules.ts';
+import { projectRoot } from '../../../platform/project.ts';
 import { refusal } from '../../harness/refusal.ts';
 
 const CONTEXTS = contextsOf(

@@ -2,7 +2,6 @@ import assert from 'node:assert/strict';
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { describe, it } from 'node:test';
-import { projectRoot } from '../../../cli/project.ts';
 import { fieldsOf } from '../../../docker-api/json/fields.ts';
 import { serviceSpecJson } from '../../../docker-api/service-spec.ts';
 import { parseServiceUpdate } from '../../../docker-api/swarm/service-request.ts';
@@ -16,6 +15,7 @@ import {
   LATER_NODE_SETTINGS,
   LATER_SERVICE_SETTINGS,
 } from '../../../manager/api/core/later-settings.ts';
+import { projectRoot } from '../../../platform/project.ts';
 import { readContract } from '../../../proto/generator/contract.ts';
 import { LOG_FORMAT, SECOND_FORMAT, THIRD_FORMAT } from '../../../proto/log-format.ts';
 import { refusal } from '../../harness/refusal.ts';

@@ -1,7 +1,7 @@
 import { cp, mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
-import { requireCommand } from '../../../cli/playground/command.ts';
-import { clientVersion, projectRoot } from '../../../cli/project.ts';
+import { clientVersion, projectRoot } from '../../../platform/project.ts';
+import { requireCommand } from '../../../playground/command.ts';
 
 /** Newer than the current version. */
 export const NEXT_VERSION = `${clientVersion()}+next`;

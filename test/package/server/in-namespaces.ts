@@ -1,8 +1,8 @@
 import { spawn } from 'node:child_process';
 import { mkdir, readFile, rm } from 'node:fs/promises';
 import { basename, join } from 'node:path';
-import { requireCommand, runCommand } from '../../../cli/playground/command.ts';
-import { projectRoot } from '../../../cli/project.ts';
+import { projectRoot } from '../../../platform/project.ts';
+import { requireCommand, runCommand } from '../../../playground/command.ts';
 import { eventually } from '../../harness/eventually.ts';
 import type { Machine, ScriptResult } from './machine.ts';
 

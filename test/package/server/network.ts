@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { mkdir, readFile, rm } from 'node:fs/promises';
 import { userInfo } from 'node:os';
 import { join } from 'node:path';
-import { type CommandResult, requireCommand, runCommand } from '../../../cli/playground/command.ts';
+import { type CommandResult, requireCommand, runCommand } from '../../../playground/command.ts';
 import { bootInNamespaces } from './in-namespaces.ts';
 import { type Machine, runOn } from './machine.ts';
 

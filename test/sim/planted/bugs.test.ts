@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { it } from 'node:test';
-import { projectRoot } from '../../../cli/project.ts';
+import { projectRoot } from '../../../platform/project.ts';
 import { PLANTED_BUGS } from './bugs.ts';
 
 it('each planted bug replaces existing code', () => {

@@ -4,7 +4,7 @@ import { mkdir, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
-import { requireCommand } from '../../../cli/playground/command.ts';
+import { requireCommand } from '../../../playground/command.ts';
 import { type Machine, runOn, type ScriptResult } from '../../package/server/machine.ts';
 import { CommandPort } from './commands.ts';
 import type { System } from './system.ts';

@@ -8,7 +8,7 @@ import { renderEncryptionTable } from '../../../agent/network/encryption/core/en
 import { MESH_FAMILIES } from '../../../agent/network/mesh/core/mesh-family.ts';
 import { planMesh } from '../../../agent/network/mesh/core/mesh-plan.ts';
 import { renderTable } from '../../../agent/network/mesh/core/mesh-ruleset.ts';
-import { projectRoot } from '../../../cli/project.ts';
+import { projectRoot } from '../../../platform/project.ts';
 import { aptOptionsOf, obtainPackage } from '../packages.ts';
 import { skip } from './skip.ts';
 

@@ -3,7 +3,7 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
-import { requireCommand } from '../../../cli/playground/command.ts';
+import { requireCommand } from '../../../playground/command.ts';
 import { closeInAnyCase } from '../../harness/ended-early.ts';
 import { layOutServerFiles } from '../../package/server/files.ts';
 import { bootInNamespaces } from '../../package/server/in-namespaces.ts';

@@ -1,7 +1,7 @@
 import { mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
-import { requireCommand } from '../../../cli/playground/command.ts';
-import { clientVersion, projectRoot } from '../../../cli/project.ts';
+import { clientVersion, projectRoot } from '../../../platform/project.ts';
+import { requireCommand } from '../../../playground/command.ts';
 
 /** Makes a Debian package of the current build in `folder`. Returns its path. */
 export async function makePackage(folder: string): Promise<string> {

@@ -2,7 +2,7 @@ import { createHash } from 'node:crypto';
 import { copyFileSync, existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync } from 'node:fs';
 import { homedir } from 'node:os';
 import { join } from 'node:path';
-import { projectRoot } from '../../../cli/project.ts';
+import { projectRoot } from '../../../platform/project.ts';
 import { command, findProgram } from '../command.ts';
 import { makeInitramfs } from '../initramfs.ts';
 import { findKernel } from '../kernel.ts';

@@ -4,7 +4,7 @@ import { cpSync, readdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, it } from 'node:test';
 import { promisify } from 'node:util';
-import { projectRoot } from '../../../../cli/project.ts';
+import { projectRoot } from '../../../../platform/project.ts';
 import { makeFolder } from '../../../harness/folder.ts';
 import { buildOf } from './takeover-node.ts';
 import { compilerSkipReason } from './test-node.ts';

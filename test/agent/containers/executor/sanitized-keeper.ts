@@ -1,6 +1,6 @@
 import { execFileSync } from 'node:child_process';
 import { join } from 'node:path';
-import { projectRoot } from '../../../../cli/project.ts';
+import { projectRoot } from '../../../../platform/project.ts';
 
 export const sanitizedBinaryPath = join(projectRoot(), 'build/skep-keeper-sanitized');
 

@@ -21,7 +21,7 @@ import {
 } from '../../../../agent/containers/executor/core/cgroup-plan.ts';
 import type { ContainerRequest, ContainerState } from '../../../../agent/containers/executor/executor.ts';
 import { createExecutor, type NodeExecutor } from '../../../../agent/containers/executor/executor-factory.ts';
-import { projectRoot } from '../../../../cli/project.ts';
+import { projectRoot } from '../../../../platform/project.ts';
 import { removeGroups } from '../../../harness/control-groups.ts';
 import { closeInAnyCase } from '../../../harness/ended-early.ts';
 import { eventually } from '../../../harness/eventually.ts';

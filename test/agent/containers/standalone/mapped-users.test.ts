@@ -3,7 +3,7 @@ import { type ChildProcess, execFileSync, spawn, spawnSync } from 'node:child_pr
 import { chownSync, mkdirSync, readFileSync, readlinkSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
-import { projectRoot } from '../../../../cli/project.ts';
+import { projectRoot } from '../../../../platform/project.ts';
 import { makeFolder } from '../../../harness/folder.ts';
 import { tarOf } from '../../images/store/tar-writer.ts';
 import { skipReason } from '../executor/test-node.ts';

@@ -6,7 +6,7 @@ import { join, resolve } from 'node:path';
 import { describe, it } from 'node:test';
 import { setTimeout as pause } from 'node:timers/promises';
 import { readOpenSockets } from '../../../../agent/swarm/worker/open-connections.ts';
-import { projectRoot } from '../../../../cli/project.ts';
+import { projectRoot } from '../../../../platform/project.ts';
 import { eventually } from '../../../harness/eventually.ts';
 import { makeFolder } from '../../../harness/folder.ts';
 import { openStore, reasonToSkip } from './workspace.ts';

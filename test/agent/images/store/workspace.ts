@@ -5,7 +5,7 @@ import type { TestContext } from 'node:test';
 import { createImageStore } from '../../../../agent/images/store/create-image-store.ts';
 import type { ImageExchange } from '../../../../agent/images/store/image-exchange.ts';
 import type { ImageStore } from '../../../../agent/images/store/image-store.ts';
-import { projectRoot } from '../../../../cli/project.ts';
+import { projectRoot } from '../../../../platform/project.ts';
 import { makeFolder } from '../../../harness/folder.ts';
 
 const PROJECT_ROOT = projectRoot();

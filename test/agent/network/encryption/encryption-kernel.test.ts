@@ -10,9 +10,9 @@ import {
 } from '../../../../agent/network/encryption/core/encryption-names.ts';
 import { createEncryption, type Encryption } from '../../../../agent/network/encryption/encryption.ts';
 import { nftProgram } from '../../../../agent/network/mesh/nft-command.ts';
-import { projectRoot } from '../../../../cli/project.ts';
 import type { NetworkState } from '../../../../lib/domain/assignment.ts';
 import type { Clock } from '../../../../lib/seams.ts';
+import { projectRoot } from '../../../../platform/project.ts';
 import { eventually } from '../../../harness/eventually.ts';
 import { makeFolder } from '../../../harness/folder.ts';
 import {

@@ -8,8 +8,8 @@ import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import * as grpc from '@grpc/grpc-js';
 import { createIngress } from '../../../../agent/network/ingress/ingress.ts';
-import { projectRoot } from '../../../../cli/project.ts';
 import { createRootAuthority } from '../../../../manager/ca/root-authority.ts';
+import { projectRoot } from '../../../../platform/project.ts';
 import { systemClock, systemRandom } from '../../../../platform/system-clock.ts';
 import type { HostAnswer, HostRequest, WebAnswer, WebRequest } from './ingress-namespace.ts';
 

@@ -3,7 +3,7 @@ import { spawnSync } from 'node:child_process';
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { describe, it } from 'node:test';
-import { projectRoot } from '../../../../cli/project.ts';
+import { projectRoot } from '../../../../platform/project.ts';
 import { makeFolder } from '../../../harness/folder.ts';
 
 /** Returns the output of `skep compose config` in a folder `shop` with these files. */

@@ -4,9 +4,8 @@ import { once } from 'node:events';
 import { join } from 'node:path';
 import { describe, it } from 'node:test';
 import { setTimeout } from 'node:timers/promises';
-
-import { projectRoot } from '../../../../cli/project.ts';
 import { SkepError } from '../../../../lib/errors.ts';
+import { projectRoot } from '../../../../platform/project.ts';
 import type { StreamInput } from '../../../../proto/messages.ts';
 import { withDaemon } from '../../daemon-double.ts';
 import { type PtyOutcome, type PtyStep, runOnTerminal } from './pty-session.ts';

@@ -3,12 +3,6 @@ import { describe, it } from 'node:test';
 import { UPDATE_FLAGS } from '../../../../cli/commands/service/core/service-flags.ts';
 import type { Flags } from '../../../../cli/flag-values.ts';
 import { applyFlags } from '../../../../cli/specification/flag.ts';
-import {
-  hasHiddenPasswords,
-  withoutPasswords,
-  withPasswords,
-} from '../../../../daemon/dashboard/core/hidden-secrets.ts';
-import { messageText, readMessage } from '../../../../daemon/dashboard/core/message-json.ts';
 import { SECTIONS } from '../../../../dashboard/page/state/service-fields.ts';
 import {
   createCommand,
@@ -19,6 +13,12 @@ import {
   type Typed,
   updateCommand,
 } from '../../../../dashboard/page/state/wanted.ts';
+import {
+  hasHiddenPasswords,
+  withoutPasswords,
+  withPasswords,
+} from '../../../../dashboard/server/core/hidden-secrets.ts';
+import { messageText, readMessage } from '../../../../dashboard/server/core/message-json.ts';
 import type { ContainerSpec } from '../../../../lib/domain/container-spec.ts';
 import type { ServiceSpec } from '../../../../lib/domain/objects.ts';
 import { blankServiceSpec } from '../../../../lib/services/blank-service.ts';

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import type { ContainerRequest } from '../../../../../agent/containers/executor/executor.ts';
 import { connectKeeper } from '../../../../../agent/containers/executor/keeper-client.ts';
 import { greet } from '../../../../../agent/containers/executor/keeper-process.ts';
-import { projectRoot } from '../../../../../cli/project.ts';
+import { projectRoot } from '../../../../../platform/project.ts';
 import { skipReason, type TestNode } from '../test-node.ts';
 
 /** Returns why attacks cannot be tested on this machine, or false. */

@@ -15,7 +15,7 @@ import {
   numberField,
   stringField,
 } from '../../../../../agent/containers/executor/protocol.ts';
-import { projectRoot } from '../../../../../cli/project.ts';
+import { projectRoot } from '../../../../../platform/project.ts';
 import { duringSuite } from '../../../../harness/during-suite.ts';
 import { skipReason, startTestNode } from '../test-node.ts';
 

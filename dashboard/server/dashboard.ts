@@ -1,0 +1,149 @@
+import { once } from 'node:events';
+import type { Server } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import { join } from 'node:path';
+import type { Membership } from '../../daemon/cluster/membership.ts';
+import { PROJECT_ROOT } from '../../daemon/engine.ts';
+import type { DaemonOptions } from '../../daemon/options.ts';
+import { SkepError, systemCodeOf } from '../../lib/errors.ts';
+import type { Seams } from '../../lib/seams.ts';
+import { runPeriodically } from '../../lib/time/timing.ts';
+import type { Role } from '../protocol.ts';
+import { LINK_PATH } from './core/request-rules.ts';
+import { addLink, hasValidToken, LINK_MS, noSessions } from './core/sessions.ts';
+import { createGate, newToken } from './gate.ts';
+import type { PageServices } from './page-calls.ts';
+import { createPageConnections, type LocalManager } from './page-connections.ts';
+import { createPageServer, type PageFile, readPageFiles } from './page-server.ts';
+import { openTlsServer } from './tls-server.ts';
+
+const LOOPBACK = '127.0.0.1';
+/** If this port is in use, another one is chosen. */
+const DEFAULT_PORT = 8947;
+const CHECK_PERIOD_MS = 1_000;
+
+export interface DashboardDependencies extends Seams {
+  readonly options: Pick<DaemonOptions, 'dashboard' | 'hostname'>;
+  readonly membership: Pick<Membership, 'active' | 'requireManager'>;
+  readonly services: PageServices;
+}
+
+export interface DashboardLink {
+  readonly url: string;
+  readonly expiresAtMs: number;
+}
+
+export interface Dashboard {
+  /** Starts the TLS server if `--dashboard` is set. Throws FAILED_PRECONDITION when the address is in use. */
+  open(): Promise<void>;
+  /** Returns a single-use login link for a browser on this machine. Throws on a node that is not a manager. */
+  link(role: Role): Promise<DashboardLink>;
+  close(): Promise<void>;
+}
+
+async function listen(server: Server, port: number): Promise<number> {
+  await once(server.listen(port, LOOPBACK), 'listening');
+  return (server.address() as AddressInfo).port;
+}
+
+async function listenOnAnyPort(server: Server): Promise<number> {
+  try {
+    return await listen(server, DEFAULT_PORT);
+  } catch (thrown) {
+    if (systemCodeOf(thrown) !== 'EADDRINUSE') {
+      throw new SkepError('FAILED_PRECONDITION', `cannot serve the dashboard on ${LOOPBACK}`, {
+        cause: thrown,
+      });
+    }
+    return listen(server, 0);
+  }
+}
+
+interface LoopbackServer {
+  readonly port: number;
+  close(): void;
+}
+
+/** Creates the dashboard. Its loopback port is open only while a login link or a session is valid. */
+export function createDashboard(dependencies: DashboardDependencies): Dashboard {
+  const { options, membership, services, clock, random, log } = dependencies;
+  const { dashboard: settings, hostname } = options;
+  const sessions = noSessions();
+  const currentManager = (): LocalManager | undefined => {
+    const active = membership.active();
+    if (active === null || active.manager === null) return undefined;
+    return { nodeId: active.state.nodeId, store: active.manager.replica.store };
+  };
+  const pageConnections = createPageConnections({ currentManager, services, clock });
+  const gate = createGate({
+    sessions,
+    // Browsers share cookies between all ports of a host, so each manager needs its own cookie name.
+    cookie: { name: () => `skep-${membership.active()?.state.nodeId.slice(0, 8)}`, isSecure: false },
+    hasManager: () => currentManager() !== undefined,
+    isKnown: () => true,
+    pageConnections,
+    clock,
+    random,
+  });
+  let files: Promise<ReadonlyMap<string, PageFile>> | undefined;
+  const readFiles = () => {
+    files ??= readPageFiles(join(PROJECT_ROOT, 'dist', 'dashboard'));
+    return files;
+  };
+  let tlsServer: { close(): void } | undefined;
+  let listening: Promise<LoopbackServer> | undefined;
+
+  const startLoopbackServer = async (): Promise<LoopbackServer> => {
+    const pageAddress = { scheme: 'http', isKnownName: () => false } as const;
+    const server = createPageServer({ pageAddress, gate, files: await readFiles(), log });
+    const port = await listenOnAnyPort(server);
+    const stopChecking = runPeriodically(clock, CHECK_PERIOD_MS, async () => {
+      pageConnections.check();
+      if (!hasValidToken(sessions, clock.nowMs())) await stopLoopbackServer();
+    });
+    return {
+      port,
+      close() {
+        stopChecking();
+        server.close();
+        server.closeAllConnections();
+      },
+    };
+  };
+  const stopLoopbackServer = async (): Promise<void> => {
+    const ending = listening;
+    listening = undefined;
+    await ending?.then(({ close }) => close()).catch(() => undefined);
+  };
+
+  return {
+    async open() {
+      if (settings.address !== '')
+        tlsServer = await openTlsServer({
+          ...dependencies,
+          settings,
+          hostname,
+          pageConnections,
+          control: services.control,
+          files: await readFiles(),
+        });
+    },
+    async link(role) {
+      membership.requireManager();
+      const token = newToken(random);
+      const nowMs = clock.nowMs();
+      addLink(sessions, token, role, nowMs);
+      listening ??= startLoopbackServer().catch((thrown: unknown) => {
+        listening = undefined;
+        throw thrown;
+      });
+      const { port } = await listening;
+      return { url: `http://${LOOPBACK}:${port}${LINK_PATH}${token}`, expiresAtMs: nowMs + LINK_MS };
+    },
+    async close() {
+      pageConnections.close();
+      tlsServer?.close();
+      await stopLoopbackServer();
+    },
+  };
+}

@@ -1,0 +1,251 @@
+import type { ServiceSpec } from '../../lib/domain/objects.ts';
+import { invalidArgument, SkepError, toSkepError, tryOr } from '../../lib/errors.ts';
+import type { Clock } from '../../lib/seams.ts';
+import { createWakeup } from '../../lib/time/timing.ts';
+import { rejectWhenAborted } from '../../platform/system-clock.ts';
+import type { Call, Handlers, Method } from '../../proto/method.ts';
+import { endSource } from '../../proto/send-requests.ts';
+import { containerMethods, controlMethods, holdingsMethods } from '../../proto/services.ts';
+import { CALLS, type CallName, type ClientMessage, type Role } from '../protocol.ts';
+import { hasHiddenPasswords, withoutPasswords, withPasswords } from './core/hidden-secrets.ts';
+import { messageText, readMessage } from './core/message-json.ts';
+
+/** The limit for concurrent calls and streams of a page. */
+const MAX_CALLS = 64;
+/** The timeout of unary calls, which may have to wait for a registry. */
+const ANSWER_TIMEOUT_MS = 60_000;
+const MAX_UNREAD_MESSAGES = 1_000;
+
+/** The handlers that dashboard pages can call. The same handlers serve the node's socket. */
+export interface PageServices {
+  readonly control: Handlers<typeof controlMethods>;
+  readonly containers: Handlers<typeof containerMethods>;
+  /** Returns the containers, volumes and disk usage of a node. */
+  readonly holdings: Handlers<typeof holdingsMethods>;
+}
+
+export interface PageCallsOptions {
+  readonly services: PageServices;
+  readonly role: Role;
+  readonly peerAddress: string;
+  /** Resolves when the connection has accepted the message. */
+  readonly send: (text: string) => Promise<void>;
+  readonly clock: Clock;
+}
+
+type AnyHandler = (request: unknown, call: Call) => unknown;
+
+const CONTAINER_CALLS: readonly CallName[] = ['inspect', 'stats', 'exec'];
+const NODE_CALLS: readonly string[] = Object.keys(holdingsMethods);
+
+/** Throws PERMISSION_DENIED or UNIMPLEMENTED when the role may not call the method. */
+export function requireCall(name: string, role: Role): CallName {
+  if (!Object.hasOwn(CALLS, name)) {
+    throw new SkepError('UNIMPLEMENTED', `the dashboard cannot call "${name}"`, {
+      help: 'use the command line',
+    });
+  }
+  const callName = name as CallName;
+  if (CALLS[callName] === 'operator' && role !== 'operator') {
+    throw new SkepError('PERMISSION_DENIED', `viewers cannot call "${name}"`, {
+      help: 'log in as an operator',
+    });
+  }
+  return callName;
+}
+
+function serviceOf({ control, containers, holdings }: PageServices, name: CallName) {
+  if (CONTAINER_CALLS.includes(name)) return [containerMethods, containers] as const;
+  if (NODE_CALLS.includes(name)) return [holdingsMethods, holdings] as const;
+  return [controlMethods, control] as const;
+}
+
+function findCall(services: PageServices, name: CallName): readonly [Method, AnyHandler] {
+  const [methods, handlers] = serviceOf(services, name);
+  const method = (methods as Readonly<Record<string, Method>>)[name];
+  const handler = (handlers as Readonly<Record<string, unknown>>)[name] as AnyHandler | undefined;
+  if (method !== undefined && handler !== undefined) return [method, handler];
+  throw new SkepError('INTERNAL', `no service has the call "${name}"`);
+}
+
+/** The queue of messages that the page has sent for a streaming call. */
+type Input = ReturnType<typeof createInput>;
+
+function createInput(first: unknown, signal: AbortSignal) {
+  const waiting = [first];
+  const wakeup = createWakeup(signal);
+  async function* read(): AsyncGenerator<unknown> {
+    while (!signal.aborted) {
+      if (waiting.length > 0) yield waiting.shift();
+      else await wakeup.next();
+    }
+  }
+  return {
+    /** Throws RESOURCE_EXHAUSTED when too much is unread. */
+    add(message: unknown) {
+      if (waiting.length >= MAX_UNREAD_MESSAGES)
+        throw new SkepError('RESOURCE_EXHAUSTED', 'the program does not read its input');
+      waiting.push(message);
+      wakeup.wake();
+    },
+    messages: read(),
+  };
+}
+
+interface RunningCall {
+  readonly end: (reason?: SkepError) => void;
+  readonly addInput: (value: unknown) => void;
+}
+
+async function answerStream(
+  answers: AsyncIterable<unknown>,
+  signal: AbortSignal,
+  onItem: (item: unknown) => Promise<void>,
+): Promise<void> {
+  const iterator = answers[Symbol.asyncIterator]();
+  const aborted = rejectWhenAborted(signal);
+  aborted.catch(() => undefined);
+  try {
+    for (;;) {
+      const next = await Promise.race([iterator.next(), aborted]);
+      if (next.done === true) return;
+      await onItem(next.value);
+    }
+  } finally {
+    endSource(iterator);
+  }
+}
+
+export interface PageCalls {
+  /** Throws INVALID_ARGUMENT for an invalid message. Other errors are sent to the page. */
+  receive(text: string): void;
+  close(): void;
+}
+
+function readClientMessage(text: string): ClientMessage {
+  const message: Partial<ClientMessage> | null = tryOr(() => JSON.parse(text), null);
+  const isKnown = message?.kind === 'call' || message?.kind === 'say' || message?.kind === 'cancel';
+  if (isKnown && Number.isSafeInteger(message?.call)) return message as ClientMessage;
+  throw invalidArgument('invalid message: expected JSON with "kind" and the number "call"');
+}
+
+export function createPageCalls(options: PageCallsOptions): PageCalls {
+  const { services, role, peerAddress, send, clock } = options;
+  const running = new Map<number, RunningCall>();
+
+  const sendError = (call: number, thrown: unknown): void => {
+    const { code, message, help } = toSkepError(thrown);
+    void send(messageText({ kind: 'refused', call, code, message, help }));
+  };
+
+  const run = async (
+    [method, handler]: readonly [Method, AnyHandler],
+    { call, name, request }: { readonly call: number; readonly name: CallName; readonly request: unknown },
+    signal: AbortSignal,
+    input: Input,
+  ): Promise<void> => {
+    const context: Call = { peerCertificate: null, peerAddress, signal, header: () => undefined };
+    if (method.kind === 'unary') {
+      const complete = await restorePasswords(services.control, name, request, context);
+      // Stop waiting as soon as the signal aborts, because the handler may take a while to notice.
+      const value = await Promise.race([handler(complete, context), rejectWhenAborted(signal)]);
+      await send(messageText({ kind: 'answer', call, value: withoutPasswords(value) }));
+      return;
+    }
+    const isBidi = method.kind === 'bidi';
+    const answers = handler(isBidi ? input.messages : request, context) as AsyncIterable<unknown>;
+    await answerStream(answers, signal, (value) => send(messageText({ kind: 'item', call, value })));
+    await send(messageText({ kind: 'end', call }));
+  };
+
+  const startCall = (call: number, name: string, payload: unknown): void => {
+    if (running.size >= MAX_CALLS)
+      throw new SkepError('RESOURCE_EXHAUSTED', `too many calls: ${MAX_CALLS} are already in progress`);
+    const callName = requireCall(name, role);
+    const found = findCall(services, callName);
+    const [method] = found;
+    const request = readMessage(method.request, payload);
+    const abort = new AbortController();
+    const input = createInput(request, abort.signal);
+    const end = (reason = new SkepError('CANCELLED', 'the page ended the call')) => abort.abort(reason);
+    const cancelTimeout =
+      method.kind === 'unary'
+        ? clock.schedule(ANSWER_TIMEOUT_MS, () =>
+            end(new SkepError('DEADLINE_EXCEEDED', `"${name}" was not answered in time`)),
+          )
+        : () => undefined;
+    const addInput = (value: unknown): void => {
+      if (method.kind !== 'bidi') throw invalidArgument(`"${name}" accepts only one message`);
+      input.add(readMessage(method.request, value));
+    };
+    running.set(call, { end, addInput });
+    void run(found, { call, name: callName, request }, abort.signal, input)
+      .catch((thrown: unknown) => sendError(call, thrown))
+      .finally(() => {
+        cancelTimeout();
+        running.delete(call);
+        end();
+      });
+  };
+
+  return {
+    receive(text) {
+      const message = readClientMessage(text);
+      const { call } = message;
+      if (message.kind === 'call' && running.has(call))
+        throw invalidArgument(`call ${call} is still in progress`);
+      try {
+        if (message.kind === 'call') startCall(call, String(message.method), message.request);
+        else if (message.kind === 'cancel') running.get(call)?.end();
+        // Input after the end of a program is discarded.
+        else running.get(call)?.addInput(message.value);
+      } catch (thrown) {
+        if (message.kind === 'say') running.get(call)?.end(toSkepError(thrown));
+        else sendError(call, thrown);
+      }
+    },
+    close() {
+      for (const { end } of running.values()) end(new SkepError('CANCELLED', 'the page was closed'));
+    },
+  };
+}
+
+interface ServiceRequest {
+  readonly spec?: ServiceSpec;
+  /** Absent for a new service. */
+  readonly reference?: string;
+}
+
+type Control = Pick<Handlers<typeof controlMethods>, 'getService'>;
+
+async function restore<Request extends ServiceRequest>(
+  control: Control,
+  request: Request,
+  call: Call,
+): Promise<Request> {
+  const { spec, reference } = request;
+  if (spec === undefined || !hasHiddenPasswords(spec)) return request;
+  const current = reference === undefined ? undefined : await control.getService({ reference }, call);
+  return { ...request, spec: withPasswords(spec, current?.spec) };
+}
+
+/** Restores the volume passwords in a request from the stored service, because the page only sees them masked. */
+async function restorePasswords(
+  control: Control,
+  name: CallName,
+  request: unknown,
+  call: Call,
+): Promise<unknown> {
+  if (name === 'createService' || name === 'updateService') {
+    return restore(control, request as ServiceRequest, call);
+  }
+  if (name !== 'planChange') return request;
+  const { createService, updateService, ...rest } = request as Readonly<
+    Partial<Record<'createService' | 'updateService', ServiceRequest>>
+  >;
+  return {
+    ...rest,
+    ...(createService && { createService: await restore(control, createService, call) }),
+    ...(updateService && { updateService: await restore(control, updateService, call) }),
+  };
+}

@@ -1,0 +1,332 @@
+import type { WebSocket } from 'ws';
+import { VERSION } from '../../daemon/engine.ts';
+import { toSkepError } from '../../lib/errors.ts';
+import type { Clock } from '../../lib/seams.ts';
+import type { Store } from '../../manager/store/store.ts';
+import { SESSION_ENDED, type ServerMessage } from '../protocol.ts';
+import {
+  countDirtyRows,
+  emptyTables,
+  formatAll,
+  type LiveTables,
+  markAllRows,
+  markChangedRows,
+  markWaitingTasks,
+  takeChanges,
+} from './core/live-tables.ts';
+import type { Visitor } from './core/sessions.ts';
+import { createPageCalls, type PageServices } from './page-calls.ts';
+
+const MAX_PAGES = 200;
+/** WebSocket close codes after which the page may reconnect: the manager is stopping, or too many pages are open. */
+const RESTARTING = 1012;
+const TOO_MANY_PAGES = 1013;
+
+interface PageConnection {
+  readonly page: OpenPage;
+  /** Returns undefined when the session has ended. */
+  readonly currentVisitor: () => Visitor | undefined;
+  readonly store: Store;
+}
+
+/** The manager whose state the pages show. */
+export interface LocalManager {
+  readonly nodeId: string;
+  readonly store: Store;
+}
+
+export type PageConnections = ReturnType<typeof createPageConnections>;
+
+export function createPageConnections(options: {
+  /** Returns undefined when this node is not a manager. */
+  readonly currentManager: () => LocalManager | undefined;
+  readonly services: PageServices;
+  readonly clock: Clock;
+}) {
+  const { currentManager, services, clock } = options;
+  const pageConnections = new Set<PageConnection>();
+  const hubs = new WeakMap<Store, PageHub>();
+  const hubOf = (store: Store): PageHub => {
+    const hub = hubs.get(store) ?? createPageHub(store, clock);
+    hubs.set(store, hub);
+    return hub;
+  };
+  return {
+    /** Accepts the WebSocket of a page. `currentVisitor` returns the page's user, or undefined once the session ends. */
+    receive(socket: WebSocket, peerAddress: string, currentVisitor: () => Visitor | undefined) {
+      const visitor = currentVisitor();
+      const manager = currentManager();
+      if (visitor === undefined) return socket.close(SESSION_ENDED, 'the session is over');
+      if (manager === undefined) return socket.close(RESTARTING, 'there is no manager');
+      if (pageConnections.size >= MAX_PAGES)
+        return socket.close(TOO_MANY_PAGES, `${MAX_PAGES} pages are open`);
+      const { nodeId, store } = manager;
+      const page = openPage(socket, {
+        hello: {
+          kind: 'hello',
+          role: visitor.role,
+          user: visitor.user,
+          cluster: store.view().cluster?.spec.name ?? '',
+          nodeId,
+          version: VERSION,
+          nowMs: clock.nowMs(),
+        },
+        hub: hubOf(store),
+        services,
+        peerAddress,
+        clock,
+        onClosed: () => pageConnections.delete(connection),
+      });
+      const connection: PageConnection = { page, currentVisitor, store };
+      pageConnections.add(connection);
+    },
+    /** Closes the connections whose session has ended, whose manager has stopped, or whose browser no longer responds. */
+    check() {
+      for (const { page, currentVisitor, store } of pageConnections) {
+        if (currentVisitor() === undefined) page.close(SESSION_ENDED, 'the session is over');
+        else if (store !== currentManager()?.store) page.close(RESTARTING, 'this manager has stopped');
+        else page.check(clock.nowMs());
+      }
+    },
+    close() {
+      for (const { page } of pageConnections) page.close(RESTARTING, 'this manager stops');
+    },
+  };
+}
+
+/** A page is pinged after this long without a message, and closed after twice as long. */
+const SILENCE_MS = 30_000;
+const INVALID_MESSAGE = 1008;
+
+interface OpenPageOptions {
+  readonly hello: Extract<ServerMessage, { readonly kind: 'hello' }>;
+  readonly hub: PageHub;
+  readonly services: PageServices;
+  readonly peerAddress: string;
+  readonly clock: Clock;
+  readonly onClosed: () => void;
+}
+
+type OpenPage = ReturnType<typeof openPage>;
+
+/** Serves the page behind a socket until either side closes it. */
+function openPage(socket: WebSocket, options: OpenPageOptions) {
+  const { hello, hub, services, peerAddress, clock, onClosed } = options;
+  let lastMessageAtMs = clock.nowMs();
+  let lastPingAtMs = lastMessageAtMs;
+  const sendText = (text: Buffer | string, onSent: () => void): void =>
+    socket.send(text, { binary: false }, onSent);
+  const send = (text: string): Promise<void> => new Promise((resolve) => sendText(text, resolve));
+  const calls = createPageCalls({ services, role: hello.role, peerAddress, send, clock });
+  socket.on('error', () => undefined);
+  socket.on('pong', () => {
+    lastMessageAtMs = clock.nowMs();
+  });
+  socket.on('message', (data: Buffer) => {
+    lastMessageAtMs = clock.nowMs();
+    try {
+      calls.receive(data.toString());
+    } catch (thrown) {
+      socket.close(INVALID_MESSAGE, toSkepError(thrown).message);
+    }
+  });
+  void send(JSON.stringify(hello));
+  const leave = hub.add(sendText);
+  socket.once('close', () => {
+    leave();
+    calls.close();
+    onClosed();
+  });
+  return {
+    /** Closes the page when its browser is gone. */
+    check(nowMs: number) {
+      if (nowMs - lastMessageAtMs > 2 * SILENCE_MS) socket.terminate();
+      else if (nowMs - Math.max(lastMessageAtMs, lastPingAtMs) > SILENCE_MS) {
+        lastPingAtMs = nowMs;
+        socket.ping();
+      }
+    },
+    close(code: number, reason: string) {
+      socket.close(code, reason);
+    },
+  };
+}
+
+/** The shortest interval between updates. */
+const UPDATE_INTERVAL_MS = 250;
+/** How many rows are checked or sent in one turn of the event loop, so that a turn takes only a few milliseconds. */
+const ROWS_PER_TURN = 250;
+const TEXTS_PER_TURN = 1_000;
+
+/** Sends a text message. Calls back when the connection has accepted it. */
+export type SendText = (text: Buffer, onSent: () => void) => void;
+
+interface PageHub {
+  /** Adds a page, which gets the whole state and then the changes. Returns a function that removes the page. */
+  add(send: SendText): () => void;
+}
+
+/** The state of a hub while at least one page is open. */
+interface LiveState {
+  readonly tables: LiveTables;
+  /** True when every row was checked once. */
+  isComplete: boolean;
+  /** The number of dirty rows left in this pass. Rows that change in the meantime belong to the next pass. */
+  remainingRows: number;
+  /** The cached message with the whole state, shared by all pages that need it. Cleared when a row changes. */
+  snapshot: Buffer | undefined;
+  /** The snapshot that is being built. No rows are checked until it is complete. */
+  parts: { readonly texts: Generator<string, void>; readonly done: Buffer[] } | undefined;
+  readonly unwatch: () => void;
+}
+
+/** Creates the hub that sends the cluster state to pages. It watches the store only while pages are open. */
+export function createPageHub(store: Pick<Store, 'view' | 'watch'>, clock: Clock): PageHub {
+  const readers = new Map<SendText, Reader>();
+  let live: LiveState | undefined;
+  let cancelTurn: (() => void) | undefined;
+
+  const scheduleTurn = (delayMs: number): void => {
+    if (delayMs === 0) cancelTurn?.();
+    else if (cancelTurn !== undefined) return;
+    cancelTurn = clock.schedule(delayMs, () => {
+      cancelTurn = undefined;
+      if (live !== undefined && takeTurn(live)) scheduleTurn(0);
+    });
+  };
+
+  const sendCounted = (send: SendText, text: Buffer): void =>
+    send(text, () => {
+      const reader = readers.get(send);
+      if (reader === undefined) return;
+      const after = afterReading(reader, text.length);
+      readers.set(send, after);
+      if (needsSnapshot(after)) scheduleTurn(0);
+    });
+
+  const sendChanges = (message: string): void => {
+    const text = Buffer.from(message);
+    for (const [send, reader] of readers) {
+      const offered = afterUpdate(reader, text.length);
+      readers.set(send, offered);
+      if (!offered.isBehind) sendCounted(send, text);
+    }
+  };
+
+  /** Adds a part to the message with the whole state. */
+  const extendSnapshot = (state: LiveState): void => {
+    state.parts ??= { texts: formatAll(state.tables, TEXTS_PER_TURN), done: [] };
+    const { texts, done } = state.parts;
+    const next = texts.next();
+    if (next.done !== true) {
+      done.push(Buffer.from(next.value));
+      return;
+    }
+    state.snapshot = Buffer.concat(done);
+    state.parts = undefined;
+  };
+
+  /** Does one step: builds part of the snapshot, sends it to a page, or checks rows. Returns true if work remains. */
+  const takeTurn = (state: LiveState): boolean => {
+    // Send the snapshot to one page per turn, because copying it to many sockets would block the event loop.
+    const waiting = [...readers].find(([, reader]) => needsSnapshot(reader))?.[0];
+    if (
+      state.parts !== undefined ||
+      (state.isComplete && waiting !== undefined && state.snapshot === undefined)
+    ) {
+      extendSnapshot(state);
+      return true;
+    }
+    if (state.snapshot !== undefined && waiting !== undefined) {
+      readers.set(waiting, afterSnapshot(state.snapshot.length));
+      sendCounted(waiting, state.snapshot);
+      return true;
+    }
+    return checkRows(state);
+  };
+
+  /** Checks the next dirty rows. Returns true if rows remain, or if the first pass just ended and snapshots are due. */
+  const checkRows = (state: LiveState): boolean => {
+    if (state.remainingRows === 0) state.remainingRows = countDirtyRows(state.tables);
+    const limit = Math.min(state.remainingRows, ROWS_PER_TURN);
+    const message = takeChanges(state.tables, store.view(), limit);
+    state.remainingRows -= limit;
+    if (message !== undefined) {
+      state.snapshot = undefined;
+      if (state.isComplete) sendChanges(message);
+    }
+    if (state.remainingRows > 0) return true;
+    if (countDirtyRows(state.tables) > 0) scheduleTurn(UPDATE_INTERVAL_MS);
+    const isFirst = !state.isComplete;
+    state.isComplete = true;
+    return isFirst;
+  };
+
+  const begin = (): LiveState => {
+    const tables = emptyTables();
+    markAllRows(tables, store.view());
+    const unwatch = store.watch((changes) => {
+      // An empty list of changes means that the whole content of the store was replaced.
+      if (changes.length === 0) markAllRows(tables, store.view());
+      else markChangedRows(tables, store.view(), changes);
+      if (countDirtyRows(tables) === 0) return;
+      markWaitingTasks(tables);
+      scheduleTurn(UPDATE_INTERVAL_MS);
+    });
+    return { tables, isComplete: false, remainingRows: 0, snapshot: undefined, parts: undefined, unwatch };
+  };
+
+  return {
+    add(send) {
+      readers.set(send, NEW_READER);
+      live ??= begin();
+      scheduleTurn(0);
+      return () => {
+        if (!readers.delete(send) || readers.size > 0) return;
+        live?.unwatch();
+        cancelTurn?.();
+        live = undefined;
+        cancelTurn = undefined;
+      };
+    },
+  };
+}
+
+/** A page with more unread data than this gets no updates until it has caught up, and then gets a new snapshot. */
+export const MAX_UNREAD_BYTES = 1024 ** 2;
+
+/** Tracks how much of the updates a page has read. */
+interface Reader {
+  /** Bytes that were sent, but not yet accepted by the connection. */
+  readonly unreadBytes: number;
+  /** With more unread bytes, the page is behind. Raised by the size of a snapshot while that is being sent. */
+  readonly maxUnreadBytes: number;
+  /** True when the page missed an update and needs the whole state. */
+  readonly isBehind: boolean;
+}
+
+export const NEW_READER: Reader = { unreadBytes: 0, maxUnreadBytes: MAX_UNREAD_BYTES, isBehind: true };
+
+/** Returns the reader after an update of `bytes`. The caller sends the update unless the result is behind. */
+export function afterUpdate(reader: Reader, bytes: number): Reader {
+  if (reader.isBehind) return reader;
+  const unreadBytes = reader.unreadBytes + bytes;
+  return unreadBytes > reader.maxUnreadBytes ? { ...reader, isBehind: true } : { ...reader, unreadBytes };
+}
+
+export function needsSnapshot({ isBehind, unreadBytes }: Reader): boolean {
+  return isBehind && unreadBytes === 0;
+}
+
+export function afterSnapshot(bytes: number): Reader {
+  return { unreadBytes: bytes, maxUnreadBytes: bytes + MAX_UNREAD_BYTES, isBehind: false };
+}
+
+export function afterReading(reader: Reader, bytes: number): Reader {
+  const unreadBytes = reader.unreadBytes - bytes;
+  return {
+    ...reader,
+    unreadBytes,
+    maxUnreadBytes: unreadBytes === 0 ? MAX_UNREAD_BYTES : reader.maxUnreadBytes,
+  };
+}

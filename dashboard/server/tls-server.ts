@@ -1,0 +1,222 @@
+import { X509Certificate } from 'node:crypto';
+import { readFile } from 'node:fs/promises';
+import type { Server } from 'node:https';
+import { splitHostPort } from '../../daemon/cluster/addresses.ts';
+import type { Membership } from '../../daemon/cluster/membership.ts';
+import { listenOnAddress } from '../../daemon/control/local-socket.ts';
+import { createCertifier } from '../../daemon/identity/node-identity.ts';
+import type { DashboardAccess } from '../../lib/domain/objects.ts';
+import { describeError, SkepError } from '../../lib/errors.ts';
+import type { Clock, Seams } from '../../lib/seams.ts';
+import { runPeriodically } from '../../lib/time/timing.ts';
+import { type FailureTable, isBlocked, recordFailure } from '../../manager/ca/core/failure-limit.ts';
+import { matchesPasswordHash } from '../../manager/ca/dashboard-users.ts';
+import { createSerialQueue } from '../../platform/slots.ts';
+import { noSessions, type Visitor } from './core/sessions.ts';
+import type { DashboardSettings } from './dashboard-options.ts';
+import { createGate } from './gate.ts';
+import type { PageServices } from './page-calls.ts';
+import type { PageConnections } from './page-connections.ts';
+import { createSecurePageServer, type PageFile } from './page-server.ts';
+
+const DEFAULT_PORT = 8443;
+const CHECK_PERIOD_MS = 1_000;
+const HOOK_TIMEOUT_MS = 20_000;
+const ALL_ADDRESSES = '0.0.0.0';
+
+export interface TlsServerOptions extends Seams {
+  readonly settings: DashboardSettings;
+  readonly hostname: string;
+  readonly membership: Pick<Membership, 'active'>;
+  readonly pageConnections: PageConnections;
+  readonly control: PageServices['control'];
+  readonly files: ReadonlyMap<string, PageFile>;
+}
+
+/** Serves the user's certificate. `check` reloads changed files; `knows` reports whether it covers a host name. */
+function createFileCertifier(server: Server, { certificateFile, keyFile }: DashboardSettings) {
+  let loaded = '';
+  let certificate: X509Certificate | undefined;
+  return {
+    knows: (name: string): boolean => certificate?.checkHost(name) !== undefined,
+    async check(): Promise<void> {
+      const [cert, key] = await Promise.all([readFile(certificateFile, 'utf8'), readFile(keyFile, 'utf8')]);
+      if (loaded === cert + key) return;
+      const next = new X509Certificate(cert);
+      server.setSecureContext({ cert, key });
+      [loaded, certificate] = [cert + key, next];
+    },
+  };
+}
+
+/** Returns `check`, which keeps the server's certificate up to date, and `knows`, which accepts its host names. */
+function certificateOf(server: Server, options: TlsServerOptions) {
+  const { settings, hostname, membership } = options;
+  const hostNames = [hostname.toLowerCase(), ...settings.names.map((name) => name.toLowerCase())];
+  if (settings.certificateFile !== '') {
+    const { knows, check } = createFileCertifier(server, settings);
+    return { check, knows: (name: string) => hostNames.includes(name) || knows(name) };
+  }
+  const certify = createCertifier(server, options);
+  const check = async (): Promise<void> => {
+    const active = membership.active();
+    const { host } = splitHostPort(settings.address, DEFAULT_PORT);
+    const advertisedHost = splitHostPort(active?.state.advertiseAddress ?? ALL_ADDRESSES, DEFAULT_PORT).host;
+    const cluster = active?.manager?.replica.store.view().cluster;
+    await certify(cluster?.dashboardAccess?.authority, [
+      host === ALL_ADDRESSES ? advertisedHost : host,
+      ...hostNames,
+    ]);
+  };
+  return { check, knows: (name: string) => hostNames.includes(name) };
+}
+
+/**
+ * Serves the dashboard over TLS while this node is a manager. Throws FAILED_PRECONDITION when the address is in use, or
+ * a file is unreadable.
+ */
+export async function openTlsServer(options: TlsServerOptions): Promise<{ close(): void }> {
+  const { settings, membership, pageConnections, files, clock, random, log } = options;
+  const access = () => membership.active()?.manager?.replica.store.view().cluster?.dashboardAccess;
+  const gate = createGate({
+    sessions: noSessions(),
+    cookie: { name: () => '__Host-skep', isSecure: true },
+    hasManager: () => (membership.active()?.manager ?? null) !== null,
+    isKnown: (visitor) => isStillUser(access(), visitor),
+    identify: createIdentification(access, clock),
+    pageConnections,
+    clock,
+    random,
+  });
+  const pageAddress = { scheme: 'https', isKnownName: (name: string) => certificate.knows(name) } as const;
+  const onHook = async (reference: string, peerAddress: string): Promise<void> => {
+    const signal = AbortSignal.timeout(HOOK_TIMEOUT_MS);
+    const call = { peerCertificate: null, peerAddress, signal, header: () => undefined };
+    await options.control.checkRepository({ reference }, call);
+  };
+  const server = createSecurePageServer({ pageAddress, gate, files, log, onHook });
+  const certificate = certificateOf(server, options);
+  await certificate.check().catch((cause: unknown) => {
+    throw new SkepError('FAILED_PRECONDITION', 'cannot load the certificate of the dashboard', {
+      help: 'check the files of --dashboard-cert and --dashboard-key',
+      cause,
+    });
+  });
+  await listenOnAddress(server, splitHostPort(settings.address, DEFAULT_PORT), {
+    subject: 'the dashboard',
+    help: 'choose another address with --dashboard',
+  });
+  let lastError = '';
+  const stopChecking = runPeriodically(clock, CHECK_PERIOD_MS, async () => {
+    pageConnections.check();
+    await certificate.check().then(
+      () => {
+        lastError = '';
+      },
+      (thrown: unknown) => {
+        const error = describeError(thrown);
+        if (error !== lastError)
+          log('warn', 'Cannot load the new certificate of the dashboard; keeping the old one.', { error });
+        lastError = error;
+      },
+    );
+  });
+  return {
+    close() {
+      stopChecking();
+      server.close();
+      server.closeAllConnections();
+    },
+  };
+}
+
+/** A dummy hash for unknown users. Checking it takes as long as a real hash, so timing does not reveal user names. */
+const UNKNOWN_USER_HASH = `scrypt$32768$8$3$${'A'.repeat(22)}$${'A'.repeat(43)}`;
+
+/** Reports whether the user still exists with the same role and password. */
+function isStillUser(access: DashboardAccess | undefined, visitor: Visitor): boolean {
+  // A visitor who logged in with a link has no user account to check.
+  if (visitor.user === '') return true;
+  const user = access?.users.find(({ name }) => name === visitor.user);
+  return user?.passwordHash === visitor.passwordHash && user.role === visitor.role;
+}
+
+/** Identifies users by name and password, one at a time. Throws UNAUTHENTICATED or RESOURCE_EXHAUSTED. */
+function createIdentification(
+  access: () => DashboardAccess | undefined,
+  clock: Clock,
+): (name: string, password: string, address: string) => Promise<Visitor> {
+  const attempts = createLoginAttempts();
+  const runSerially = createSerialQueue();
+  return async (name, password, address) => {
+    const attempt = { name, address };
+    const refusal = beginAttempt(attempts, attempt, clock.nowMs());
+    if (refusal !== undefined) throw new SkepError('RESOURCE_EXHAUSTED', refusal);
+    const user = access()?.users.find((candidate) => candidate.name === name);
+    const hash = user?.passwordHash ?? UNKNOWN_USER_HASH;
+    const matches = await runSerially(() => matchesPasswordHash(password, hash)).catch(() => false);
+    const isCorrect = matches && user !== undefined;
+    endAttempt(attempts, attempt, isCorrect, clock.nowMs());
+    if (!isCorrect) throw new SkepError('UNAUTHENTICATED', 'Wrong name or password.');
+    return { user: name, role: user.role, passwordHash: user.passwordHash };
+  };
+}
+
+/** The maximum number of passwords that wait to be checked. Each check takes a quarter of a second. */
+const MAX_WAITING = 20;
+/** The limit for each client address, so that one client cannot block the others. */
+const MAX_WAITING_FROM_ADDRESS = 4;
+
+/**
+ * Login attempts. Failures are counted per pair of name and address, so that an attacker cannot lock out a user. Only
+ * functions in this file modify the tables.
+ */
+interface LoginAttempts {
+  readonly failures: FailureTable;
+  readonly waiting: Map<string, number>;
+}
+
+interface Attempt {
+  readonly name: string;
+  readonly address: string;
+}
+
+function callerOf({ name, address }: Attempt): string {
+  return `${address} ${name}`;
+}
+
+export function createLoginAttempts(): LoginAttempts {
+  return { failures: new Map(), waiting: new Map() };
+}
+
+/**
+ * Starts a login attempt. Returns the reason if the attempt is refused. Otherwise returns undefined, and the caller
+ * must check the password and call {@link endAttempt}.
+ */
+export function beginAttempt(
+  { failures, waiting }: LoginAttempts,
+  attempt: Attempt,
+  nowMs: number,
+): string | undefined {
+  if (isBlocked(failures, callerOf(attempt), nowMs))
+    return 'There were too many wrong passwords: wait a minute.';
+  const fromAddress = waiting.get(attempt.address) ?? 0;
+  const all = [...waiting.values()].reduce((sum, count) => sum + count, 0);
+  if (fromAddress >= MAX_WAITING_FROM_ADDRESS || all >= MAX_WAITING)
+    return 'Too many logins are in progress: try again in a moment.';
+  waiting.set(attempt.address, fromAddress + 1);
+  return undefined;
+}
+
+export function endAttempt(
+  { failures, waiting }: LoginAttempts,
+  attempt: Attempt,
+  isCorrect: boolean,
+  nowMs: number,
+): void {
+  const fromAddress = (waiting.get(attempt.address) ?? 1) - 1;
+  if (fromAddress === 0) waiting.delete(attempt.address);
+  else waiting.set(attempt.address, fromAddress);
+  if (isCorrect) failures.delete(callerOf(attempt));
+  else recordFailure(failures, callerOf(attempt), nowMs);
+}

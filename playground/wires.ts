@@ -1,0 +1,203 @@
+import { SkepError } from '../lib/errors.ts';
+import { requireCommand, runCommand } from './command.ts';
+import { CLIENT_HOST, gatewayAddress, hostAddress, linkNames, SUBNET_PREFIX_LENGTH } from './core/names.ts';
+
+interface LinkState {
+  readonly ifname: string;
+  readonly flags?: readonly string[];
+}
+
+/** Returns the interfaces of a namespace, or of the machine; empty when the namespace does not exist. */
+async function listLinks(namespace: string | undefined): Promise<readonly LinkState[]> {
+  const where = namespace === undefined ? [] : ['-n', namespace];
+  const { exitCode, stdout } = await runCommand(['ip', ...where, '-j', 'link', 'show']);
+  return exitCode === 0 ? (JSON.parse(stdout || '[]') as LinkState[]) : [];
+}
+
+/**
+ * Creates the missing parts of the switch: a network namespace with a bridge that connects the test hosts. Disables
+ * netfilter for bridged frames in the namespace, if the kernel has br_netfilter. All steps are in one script, because
+ * starting each from Node would take longer than the step itself.
+ */
+const SWITCH_SCRIPT = `
+set -e
+switch=$1 uplink=$2 port=$3 address=$4
+ip netns list | grep -q "^$switch\\b" || ip netns add "$switch"
+if ! ip -n "$switch" link show dev "$switch" > /dev/null 2>&1; then
+  ip -n "$switch" link add "$switch" type bridge
+  nsenter --net="/run/netns/$switch" sh -c \\
+    'for each in /proc/sys/net/bridge/bridge-nf-call-*; do [ ! -e "$each" ] || echo 0 > "$each"; done'
+fi
+ip -n "$switch" link set "$switch" up
+ip link show dev "$uplink" > /dev/null 2>&1 ||
+  ip link add name "$uplink" type veth peer name "$port" netns "$switch"
+ip -n "$switch" link set "$port" master "$switch" up
+ip addr replace "$address" dev "$uplink"
+ip link set "$uplink" up
+`;
+
+/**
+ * Connects a test host to the switch: eth0, its address, a default route. First removes the host's blocking rules and
+ * its old link, which the kernel may not have cleaned up yet after a power-off.
+ */
+const HOST_SCRIPT = `
+set -e
+switch=$1 port=$2 pid=$3 address=$4 gateway=$5 heal=$6
+ip -n "$switch" link del "$port" 2> /dev/null || :
+echo "$heal" | nsenter --net="/run/netns/$switch" nft -f - 2> /dev/null || :
+ip -n "$switch" link add "$port" type veth peer name eth0 netns "$pid"
+ip -n "$switch" link set "$port" master "$switch" up
+nsenter --net="/proc/$pid/ns/net" ip -batch - << END
+link set lo up
+addr add $address dev eth0
+link set eth0 up
+route add default via $gateway
+END
+`;
+
+/** Runs a script. If it fails, throws an error with its standard error output. */
+async function runScript(what: string, script: string, ...words: readonly string[]): Promise<void> {
+  const { exitCode, stderr } = await runCommand(['sh', '-c', script, 'sh', ...words]);
+  if (exitCode !== 0) throw new SkepError('INTERNAL', `cannot connect ${what}: ${stderr.trim()}`);
+}
+
+/**
+ * Creates the missing parts of the test hosts' network: a bridge in its own network namespace, and a link to the
+ * machine. The namespace is needed because the machine's firewall may drop forwarded packets, as Docker's rules do.
+ */
+export async function ensureSwitch(name: string, subnet: number): Promise<void> {
+  const { switchName, uplink, uplinkPort } = linkNames(name);
+  const address = `${gatewayAddress(subnet)}/${SUBNET_PREFIX_LENGTH}`;
+  await runScript('the test hosts', SWITCH_SCRIPT, switchName, uplink, uplinkPort, address);
+}
+
+/** Removes the bridge, the namespace and the machine's link, if they exist. */
+export async function removeSwitch(name: string): Promise<void> {
+  const { switchName, uplink } = linkNames(name);
+  await runCommand(['sh', '-c', 'ip link del "$0"; ip netns del "$1"', uplink, switchName]);
+}
+
+/** Connects a test host to the bridge; `pid` is its init. */
+export async function connectHost(name: string, host: string, subnet: number, pid: number): Promise<void> {
+  const { switchName, portOf } = linkNames(name);
+  const address = `${hostAddress(subnet, host)}/${SUBNET_PREFIX_LENGTH}`;
+  const words = [
+    switchName,
+    portOf(host),
+    String(pid),
+    address,
+    gatewayAddress(subnet),
+    healRules(name, host),
+  ];
+  await runScript(host, HOST_SCRIPT, ...words);
+}
+
+/** Disconnects a test host at the bridge (`up` false) or reconnects it. */
+export async function setCable(name: string, host: string, up: boolean): Promise<void> {
+  const { switchName, portOf } = linkNames(name);
+  await requireCommand(['ip', '-n', switchName, 'link', 'set', portOf(host), up ? 'up' : 'down']);
+}
+
+export type CutDirection = 'both' | 'inbound' | 'outbound';
+
+const ONE_WAY = ['inbound', 'outbound'] as const;
+/** A table in the switch's namespace, invisible to hosts and the machine's firewall. */
+const CUT_TABLE = 'bridge skep_cuts';
+
+/** Frames from a host enter the bridge through its port; frames to it leave through the port. */
+const CUT_RULES = `
+add table ${CUT_TABLE}
+add set ${CUT_TABLE} outbound { type ifname; }
+add set ${CUT_TABLE} inbound { type ifname; }
+add chain ${CUT_TABLE} forward { type filter hook forward priority 0; }
+flush chain ${CUT_TABLE} forward
+add rule ${CUT_TABLE} forward iifname @outbound drop
+add rule ${CUT_TABLE} forward oifname @inbound drop
+`;
+
+function inSwitch(name: string, argv: readonly string[]): readonly string[] {
+  return ['nsenter', `--net=/run/netns/${linkNames(name).switchName}`, ...argv];
+}
+
+/** Blocks one direction of a test host's link at the bridge. */
+export async function cutOneWay(
+  name: string,
+  host: string,
+  direction: 'inbound' | 'outbound',
+): Promise<void> {
+  const element = `add element ${CUT_TABLE} ${direction} { "${linkNames(name).portOf(host)}" }\n`;
+  await requireCommand(inSwitch(name, ['nft', '-f', '-']), { input: CUT_RULES + element });
+}
+
+/** Returns nft commands that unblock a test host. They fail harmlessly if no cut has created the table yet. */
+function healRules(name: string, host: string): string {
+  const port = `{ "${linkNames(name).portOf(host)}" }`;
+  // Adds the elements first, because only existing ones can be deleted.
+  const lines = ONE_WAY.flatMap((direction) => [
+    `add element ${CUT_TABLE} ${direction} ${port}`,
+    `delete element ${CUT_TABLE} ${direction} ${port}`,
+  ]);
+  return `${lines.join('\n')}\n`;
+}
+
+export async function healOneWay(name: string, host: string): Promise<void> {
+  await runCommand(inSwitch(name, ['nft', '-f', '-']), { input: healRules(name, host) });
+}
+
+interface NftListing {
+  readonly nftables: readonly {
+    readonly set?: { readonly name: string; readonly elem?: readonly unknown[] };
+  }[];
+}
+
+/** Parses the blocked bridge ports by direction from `nft -j list table`. */
+export function parseCuts(listing: string): Readonly<Record<'inbound' | 'outbound', readonly unknown[]>> {
+  const { nftables } = JSON.parse(listing === '' ? '{"nftables":[]}' : listing) as NftListing;
+  const elements = (name: string) => nftables.find(({ set }) => set?.name === name)?.set?.elem ?? [];
+  return { inbound: elements('inbound'), outbound: elements('outbound') };
+}
+
+async function oneWayCuts(name: string): Promise<ReturnType<typeof parseCuts>> {
+  const argv = ['nft', '-j', 'list', 'table', ...CUT_TABLE.split(' ')];
+  const { exitCode, stdout } = await runCommand(inSwitch(name, argv));
+  return parseCuts(exitCode === 0 ? stdout : '');
+}
+
+/** Returns the disconnected test hosts, and those with a blocked direction. */
+export async function cutHosts(
+  name: string,
+  hosts: readonly string[],
+): Promise<ReadonlyMap<string, 'cut' | 'cut inbound' | 'cut outbound'>> {
+  const { switchName, portOf } = linkNames(name);
+  const [links, { inbound, outbound }] = await Promise.all([listLinks(switchName), oneWayCuts(name)]);
+  const cutOf = (host: string) => {
+    const port = portOf(host);
+    if (links.some((link) => link.ifname === port && link.flags?.includes('UP') !== true)) return 'cut';
+    const noInbound = inbound.includes(port);
+    const noOutbound = outbound.includes(port);
+    if (noInbound && noOutbound) return 'cut';
+    if (noInbound) return 'cut inbound';
+    return noOutbound ? 'cut outbound' : undefined;
+  };
+  return new Map(
+    hosts.flatMap((host) => {
+      const cut = cutOf(host);
+      return cut === undefined ? [] : [[host, cut] as const];
+    }),
+  );
+}
+
+/** Returns the third bytes of the 172.30.x.0 subnets in use on the machine. */
+export async function usedSubnets(): Promise<readonly number[]> {
+  const text = await requireCommand(['ip', '-4', '-o', 'addr', 'show']);
+  return [...text.matchAll(/inet 172\.30\.(\d+)\./g)].map((match) => Number(match[1]));
+}
+
+export function hostsFile(subnet: number, hosts: readonly string[]): string {
+  const lines = hosts.map((host) => `${hostAddress(subnet, host)} ${host}`);
+  return ['127.0.0.1 localhost', '::1 localhost', ...lines, ''].join('\n');
+}
+
+export function daemonHosts(hosts: readonly string[]): readonly string[] {
+  return hosts.filter((host) => host !== CLIENT_HOST);
+}
