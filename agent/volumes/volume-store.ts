@@ -3,7 +3,7 @@ import { describeError, SkepError } from '../../lib/errors.ts';
 import { newId } from '../../lib/identifiers.ts';
 import { createListeners } from '../../lib/listeners.ts';
 import type { Log } from '../../lib/seams.ts';
-import { requireLabels, requireVolumeName } from '../../lib/validation/name.ts';
+import { requireLabels, requireVolumeName } from '../../lib/text/names.ts';
 import { LOCAL_DRIVER, validateVolumeDriver } from '../../lib/validation/volume-driver.ts';
 import { systemRandom } from '../../platform/system-clock.ts';
 import { copyUp } from './copy-up.ts';

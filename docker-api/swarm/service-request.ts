@@ -24,8 +24,8 @@ import { blankServiceSpec } from '../../lib/services/blank-service.ts';
 import { NO_HEALTH_CHECK } from '../../lib/services/health-check.ts';
 import { isJob } from '../../lib/services/service-mode.ts';
 import { normalizeCapability } from '../../lib/specification/container-fields.ts';
+import { listOr } from '../../lib/text/requirements.ts';
 import { LOG_DRIVER_NAMES, logDriverNamed, logOptionNames } from '../../lib/validation/log-driver.ts';
-import { listOr } from '../../lib/validation/rule.ts';
 import { type Fields, fieldsOf } from '../json/fields.ts';
 import { serviceSpecJson } from '../service-spec.ts';
 import {

@@ -1,6 +1,6 @@
 import type { IngressUser } from '../domain/objects.ts';
 import { parseAddress, parseAddress6, parseBlock, parseBlock6 } from '../network/ip-address.ts';
-import { invalid, quote } from '../validation/rule.ts';
+import { invalid, quote } from '../text/requirements.ts';
 
 /** Text that begins like a hash: `$2y$05$…`, or `{SHA}…` of htpasswd. */
 const HASH_LIKE = /^(?:\$[a-z0-9]+\$|\{SHA\}.{28}$)/i;

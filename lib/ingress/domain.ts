@@ -1,8 +1,8 @@
 import type { IngressRoute } from '../domain/objects.ts';
 import type { SkepError } from '../errors.ts';
 import { parseAddress6 } from '../network/ip-address.ts';
-import { isHostname } from '../validation/name.ts';
-import { invalid, quote } from '../validation/rule.ts';
+import { isHostname } from '../text/names.ts';
+import { invalid, quote } from '../text/requirements.ts';
 
 /** The port of the tasks when a domain specifies no port. */
 const DEFAULT_PORT = 80;

@@ -3,8 +3,8 @@ import type { Node, Placement, ServiceSpec, TaskSpec } from '../domain/objects.t
 import { invalidArgument } from '../errors.ts';
 import { normalArchitecture } from '../images/platform.ts';
 import { type AddressBlock, blockContains, parseAddress, parseBlock } from '../network/ip-address.ts';
+import { quote } from '../text/requirements.ts';
 import { isSameName } from '../text/same-name.ts';
-import { quote } from '../validation/rule.ts';
 import {
   type ConstraintKey,
   type NodeProperty,

@@ -8,7 +8,7 @@ import { parseTemplate } from '../go-template/parse.ts';
 import { renderTemplate } from '../go-template/render.ts';
 import { TemplateObject } from '../go-template/values.ts';
 import { taskName } from '../identifiers.ts';
-import { quote } from '../validation/rule.ts';
+import { quote } from '../text/requirements.ts';
 
 /** The data for a `{{…}}` in an environment variable, a host name or a mount. */
 export interface TemplateContext {

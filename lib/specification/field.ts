@@ -1,7 +1,7 @@
 import type { Labels } from '../domain/objects.ts';
 import { type SkepError, UsageError } from '../errors.ts';
+import { listOr } from '../text/requirements.ts';
 import { parseBoolean, parseByteCount, parseDurationMs, parseNanoCpus } from '../text/units.ts';
-import { listOr } from '../validation/rule.ts';
 import type { Inputs } from './inputs.ts';
 
 /** A value of a specification: how to parse it and how to set it. */

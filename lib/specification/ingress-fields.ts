@@ -3,8 +3,8 @@ import { looksHashed, parseClients, parseUser, splitUser } from '../ingress/acce
 import { addressOf, parseDomain, parseHost } from '../ingress/domain.ts';
 import { isBlankIngress } from '../ingress/ingress.ts';
 import { DEFAULT_COOKIE } from '../ingress/traefik-labels.ts';
+import { invalid, quote } from '../text/requirements.ts';
 import { parseBoolean } from '../text/units.ts';
-import { invalid, quote } from '../validation/rule.ts';
 import {
   inside,
   type Lens,

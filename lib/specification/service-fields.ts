@@ -26,8 +26,8 @@ import { ownEntry } from '../same-data.ts';
 import { DEFAULT_RUN_HISTORY } from '../schedules/schedule.ts';
 import { parseMinAvailable } from '../services/disruption-budget.ts';
 import { parseGenericResource } from '../services/generic-resource.ts';
+import { listOr } from '../text/requirements.ts';
 import { findOneNamed, isSameName } from '../text/same-name.ts';
-import { listOr } from '../validation/rule.ts';
 import { autoscaleFields } from './autoscale-fields.ts';
 import {
   type Field,

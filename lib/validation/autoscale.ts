@@ -2,7 +2,7 @@ import type { ServiceSpec } from '../domain/objects.ts';
 import { ingressOf } from '../ingress/ingress.ts';
 import { SCALING_TARGETS } from '../services/autoscale.ts';
 import { mainReservations } from '../services/sidecars.ts';
-import { invalid, requireInteger } from './rule.ts';
+import { invalid, requireInteger } from '../text/requirements.ts';
 
 export function validateAutoscale(subject: string, spec: ServiceSpec, replicaLimit: number): void {
   const { autoscale, mode, task } = spec;

@@ -1,8 +1,8 @@
 import type { AcmeSpec, ClusterSpec } from '../domain/objects.ts';
 import { blocksOverlap } from '../network/ip-address.ts';
-import { requireName } from './name.ts';
+import { requireName } from '../text/names.ts';
+import { invalid, quote, requireDuration, requireInteger } from '../text/requirements.ts';
 import { LONGEST_SUBNET_PREFIX, requireSubnet, requireSubnet6 } from './network-spec.ts';
-import { invalid, quote, requireDuration, requireInteger } from './rule.ts';
 
 /** Certificates with a shorter lifetime would be renewed all the time. Docker has the same limit. */
 export const MIN_CERTIFICATE_EXPIRY_MS = 3_600_000;

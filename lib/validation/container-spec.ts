@@ -10,11 +10,7 @@ import type {
 import { SkepError } from '../errors.ts';
 import { isDigest, parseReference } from '../images/image-reference.ts';
 import { parseAddress } from '../network/ip-address.ts';
-import { validateLogDriver } from './log-driver.ts';
-import { validateMounts } from './mount.ts';
-import { DNS_NAME_HELP, isHostname, requireLabels } from './name.ts';
-import { validateNamespaces } from './namespaces.ts';
-import { validateProcessOptions } from './process-options.ts';
+import { DNS_NAME_HELP, isHostname, requireLabels } from '../text/names.ts';
 import {
   invalid,
   quote,
@@ -23,7 +19,11 @@ import {
   requireOneOf,
   requireShortList,
   requireText,
-} from './rule.ts';
+} from '../text/requirements.ts';
+import { validateLogDriver } from './log-driver.ts';
+import { validateMounts } from './mount.ts';
+import { validateNamespaces } from './namespaces.ts';
+import { validateProcessOptions } from './process-options.ts';
 import { requireCapability, requireSignal, validateFileReferences } from './stored-file.ts';
 
 /** `name|uid[:group|gid]`, with the characters that useradd(8) allows. */

@@ -1,6 +1,6 @@
 import type { ControlGroupSettings, DeviceRate } from '../domain/container-spec.ts';
 import type { Resources } from '../domain/objects.ts';
-import { invalid, quote, requireInteger, requireText } from './rule.ts';
+import { invalid, quote, requireInteger, requireText } from '../text/requirements.ts';
 
 /** The maximum number of devices in one list of rates. */
 export const MAX_DEVICE_RATES = 32;

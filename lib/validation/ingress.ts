@@ -3,7 +3,7 @@ import { parseClients, requirePasswordHash } from '../ingress/access.ts';
 import { claimOf, parseHost, parsePath } from '../ingress/domain.ts';
 import { ingressOf } from '../ingress/ingress.ts';
 import { isJob } from '../services/service-mode.ts';
-import { invalid, quote, requireDuration, requireInteger, requireShortList } from './rule.ts';
+import { invalid, quote, requireDuration, requireInteger, requireShortList } from '../text/requirements.ts';
 
 /** The maximum number of routes per service, because every node stores all routes and certificates. */
 const MAX_ROUTES = 200;

@@ -1,7 +1,5 @@
 import type { LocalContainerSpec, LocalNetworkSpec, PortBinding } from '../domain/local-container.ts';
 import { parseAddress, parseAddress6 } from '../network/ip-address.ts';
-import { validateContainerSpec } from './container-spec.ts';
-import { validateControlGroup } from './control-group.ts';
 import {
   invalid,
   quote,
@@ -10,7 +8,9 @@ import {
   requirePresent,
   requireShortList,
   requireText,
-} from './rule.ts';
+} from '../text/requirements.ts';
+import { validateContainerSpec } from './container-spec.ts';
+import { validateControlGroup } from './control-group.ts';
 import { validateResources } from './service-spec.ts';
 
 /** Docker's rule for container names (moby, daemon/names). */

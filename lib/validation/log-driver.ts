@@ -1,7 +1,7 @@
 import type { LogDriver } from '../domain/container-spec.ts';
 import { ownEntry } from '../same-data.ts';
+import { invalid, listOr, quote } from '../text/requirements.ts';
 import { parseByteCount } from '../text/units.ts';
-import { invalid, listOr, quote } from './rule.ts';
 
 /** Unlike Docker, Skep limits log files by default, so that they cannot fill the disk. */
 export const DEFAULT_LOG_FILE_BYTES = 100 * 1024 * 1024;

@@ -1,7 +1,14 @@
 import type { BindRecursion, Mount, MountPropagation } from '../domain/container-spec.ts';
+import { requireVolumeName } from '../text/names.ts';
 import { normalizePath } from '../text/normalize-path.ts';
-import { requireVolumeName } from './name.ts';
-import { invalid, quote, requireInteger, requireOneOf, requireShortList, requireText } from './rule.ts';
+import {
+  invalid,
+  quote,
+  requireInteger,
+  requireOneOf,
+  requireShortList,
+  requireText,
+} from '../text/requirements.ts';
 import { validateVolumeDriver } from './volume-driver.ts';
 
 /** How mounts below a bind mount propagate between node and container. */

@@ -1,6 +1,6 @@
 import type { ContainerSpec } from '../domain/container-spec.ts';
+import { invalid, listOr, quote } from '../text/requirements.ts';
 import { isNetworkSysctl } from './process-options.ts';
-import { invalid, listOr, quote } from './rule.ts';
 
 /** The prefix before a reference to another container. */
 export const CONTAINER_MODE = 'container:';

@@ -14,8 +14,8 @@ import {
   parseBlock6,
   usableOfNetwork,
 } from '../network/ip-address.ts';
-import { requireLabels, requireName } from './name.ts';
-import { invalid, quote, requireOneOf } from './rule.ts';
+import { requireLabels, requireName } from '../text/names.ts';
+import { invalid, quote, requireOneOf } from '../text/requirements.ts';
 
 /** A smaller subnet cannot hold the network, gateway and broadcast addresses, a VIP and a task. */
 export const LONGEST_SUBNET_PREFIX = 29;

@@ -1,6 +1,6 @@
 import { ULIMIT_RESOURCES, UNLIMITED } from '../containers/ulimit.ts';
 import type { ContainerSpec, Ulimit } from '../domain/container-spec.ts';
-import { invalid, listOr, quote, requireInteger, requireText } from './rule.ts';
+import { invalid, listOr, quote, requireInteger, requireText } from '../text/requirements.ts';
 
 export const MAX_ADDITIONAL_GROUPS = 64;
 export const MAX_SYSCTLS = 128;

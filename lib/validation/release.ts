@@ -1,6 +1,6 @@
 import type { ServiceSpec } from '../domain/objects.ts';
 import { jobOf } from '../schedules/schedule.ts';
-import { invalid, requireDuration, requireInteger, requireOneOf } from './rule.ts';
+import { invalid, requireDuration, requireInteger, requireOneOf } from '../text/requirements.ts';
 
 const MAX_STEPS = 20;
 

@@ -2,7 +2,7 @@ import type { ServiceSpec } from '../domain/objects.ts';
 import { requireSchedule } from '../schedules/cron.ts';
 import { jobOf } from '../schedules/schedule.ts';
 import { isJob } from '../services/service-mode.ts';
-import { invalid, requireDuration, requireInteger, requireOneOf, requireText } from './rule.ts';
+import { invalid, requireDuration, requireInteger, requireOneOf, requireText } from '../text/requirements.ts';
 
 /** The history is limited, because it is part of the service, which is stored again after each run. */
 const MAX_HISTORY = 100;

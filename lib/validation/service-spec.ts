@@ -16,12 +16,7 @@ import { parseMinAvailable } from '../services/disruption-budget.ts';
 import { isGenericWord, MAX_GENERIC_RESOURCES } from '../services/generic-resource.ts';
 import { isJob, isPerNode } from '../services/service-mode.ts';
 import { mainReservations } from '../services/sidecars.ts';
-import { validateAutoscale } from './autoscale.ts';
-import { validateContainerSpec } from './container-spec.ts';
-import { validateControlGroup } from './control-group.ts';
-import { validateIngress } from './ingress.ts';
-import { DNS_NAME_HELP, isHostname, requireLabels, requireName } from './name.ts';
-import { validateRelease } from './release.ts';
+import { DNS_NAME_HELP, isHostname, requireLabels, requireName } from '../text/names.ts';
 import {
   invalid,
   quote,
@@ -30,7 +25,12 @@ import {
   requireOneOf,
   requirePresent,
   requireShortList,
-} from './rule.ts';
+} from '../text/requirements.ts';
+import { validateAutoscale } from './autoscale.ts';
+import { validateContainerSpec } from './container-spec.ts';
+import { validateControlGroup } from './control-group.ts';
+import { validateIngress } from './ingress.ts';
+import { validateRelease } from './release.ts';
 import { validateDeployCommands, validateSchedule } from './schedule.ts';
 
 export const MIN_NANO_CPUS = 1_000_000;

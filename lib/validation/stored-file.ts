@@ -2,9 +2,9 @@ import type { ContainerSpec } from '../domain/container-spec.ts';
 import type { FileKind, FileReference, FileSpec } from '../domain/objects.ts';
 import { MAX_CONFIG_BYTES, MAX_SECRET_BYTES, pathInContainer } from '../services/file-versions.ts';
 import { templateFault } from '../services/task-template.ts';
+import { requireLabels } from '../text/names.ts';
 import { normalizePath } from '../text/normalize-path.ts';
-import { requireLabels } from './name.ts';
-import { invalid, quote, requireInteger, requireOneOf, requireText } from './rule.ts';
+import { invalid, quote, requireInteger, requireOneOf, requireText } from '../text/requirements.ts';
 
 /** Docker's limit (swarmkit, manager/controlapi/common.go). */
 const MAX_NAME_LENGTH = 64;

@@ -1,6 +1,6 @@
 import type { ServiceSpec } from '../domain/objects.ts';
 import { templatedTexts, templateFault } from '../services/task-template.ts';
-import { invalid, quote } from './rule.ts';
+import { invalid, quote } from '../text/requirements.ts';
 
 /**
  * Validates the templates of a service. `stored` is the specification being replaced, if any, which may contain invalid

@@ -1,5 +1,5 @@
 import type { VolumeDriver } from '../domain/container-spec.ts';
-import { invalid, quote, requireText } from './rule.ts';
+import { invalid, quote, requireText } from '../text/requirements.ts';
 
 /** The built-in driver for folders and network storage. Every other driver is an executable on the node. */
 export const LOCAL_DRIVER = 'local';

@@ -2,7 +2,7 @@ import { type ScryptOptions, scrypt, timingSafeEqual } from 'node:crypto';
 import type { Cluster, DashboardUser } from '../../lib/domain/objects.ts';
 import { SkepError } from '../../lib/errors.ts';
 import type { Random } from '../../lib/seams.ts';
-import { invalid, quote } from '../../lib/validation/rule.ts';
+import { invalid, quote } from '../../lib/text/requirements.ts';
 import type {
   AddDashboardUserRequest,
   DashboardUserSummary,

@@ -3,8 +3,8 @@ import type { Cluster, DockerAccess, DockerContext, RootAuthority } from '../../
 import { SkepError } from '../../lib/errors.ts';
 import { hostOfPeer, parseAddress } from '../../lib/network/ip-address.ts';
 import type { Random } from '../../lib/seams.ts';
-import { isHostname } from '../../lib/validation/name.ts';
-import { invalid, MAX_DURATION_MS, quote } from '../../lib/validation/rule.ts';
+import { isHostname } from '../../lib/text/names.ts';
+import { invalid, MAX_DURATION_MS, quote } from '../../lib/text/requirements.ts';
 import type {
   Empty,
   ExportContextRequest,

@@ -1,6 +1,6 @@
 import { stringify } from 'yaml';
 import { ownEntry } from '../../lib/same-data.ts';
-import { quote } from '../../lib/validation/rule.ts';
+import { quote } from '../../lib/text/requirements.ts';
 import { MAX_SERVICES } from '../bounds.ts';
 import type { Findings } from '../text/findings.ts';
 import type { Position } from '../text/position.ts';

@@ -1,5 +1,5 @@
+import { quote } from '../../lib/text/requirements.ts';
 import { nearestWord } from '../../lib/text/user-text.ts';
-import { quote } from '../../lib/validation/rule.ts';
 import type { Findings } from '../text/findings.ts';
 import type { Entry } from '../text/tree.ts';
 

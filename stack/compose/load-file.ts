@@ -1,4 +1,4 @@
-import { quote } from '../../lib/validation/rule.ts';
+import { quote } from '../../lib/text/requirements.ts';
 import { MAX_CHAIN, MAX_EXTENDED_VALUES, MAX_SERVICES } from '../bounds.ts';
 import type { Findings } from '../text/findings.ts';
 import type { Position } from '../text/position.ts';

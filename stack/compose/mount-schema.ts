@@ -1,7 +1,7 @@
 import type { Mount } from '../../lib/domain/container-spec.ts';
 import { SkepError } from '../../lib/errors.ts';
 import { parseVolume, RELABELS } from '../../lib/specification/mount.ts';
-import { quote } from '../../lib/validation/rule.ts';
+import { quote } from '../../lib/text/requirements.ts';
 import type { Position } from '../text/position.ts';
 import { type Mapping, mapping, scalar, textOf, type Value, valueAt } from '../text/tree.ts';
 import { boolean, byteCount, fileMode, keyValues, text, word } from './scalars.ts';

@@ -1,7 +1,7 @@
 import type { PortConfig } from '../../lib/domain/objects.ts';
 import { SkepError } from '../../lib/errors.ts';
 import { parsePublish } from '../../lib/specification/service-port.ts';
-import { quote } from '../../lib/validation/rule.ts';
+import { quote } from '../../lib/text/requirements.ts';
 import type { Position } from '../text/position.ts';
 import { mapping, scalar, textOf, type Value, valueAt } from '../text/tree.ts';
 import { integer, number, text, textOrNumber, word } from './scalars.ts';

@@ -1,5 +1,5 @@
+import { quote } from '../../lib/text/requirements.ts';
 import { formatDuration, parseByteCount, parseDurationMs } from '../../lib/text/units.ts';
-import { quote } from '../../lib/validation/rule.ts';
 import { type Entry, type Mapping, type Scalar, scalar, type Value } from '../text/tree.ts';
 import { listOf, mergeMappings, type ReadContext, reportWrongType, type Schema, schema } from './schema.ts';
 

@@ -1,5 +1,5 @@
+import { listOr, quote } from '../../lib/text/requirements.ts';
 import { nearestWord } from '../../lib/text/user-text.ts';
-import { listOr, quote } from '../../lib/validation/rule.ts';
 import { MAX_ITEMS } from '../bounds.ts';
 import { type Findings, MAX_FINDINGS } from '../text/findings.ts';
 import { type Entry, itemsOf, kindOf, type Mapping, toData, type Value } from '../text/tree.ts';

@@ -1,6 +1,6 @@
 import { formatReference, parseReference } from '../../lib/images/image-reference.ts';
 import { MAX_SECRET_BYTES } from '../../lib/services/file-versions.ts';
-import { quote } from '../../lib/validation/rule.ts';
+import { quote } from '../../lib/text/requirements.ts';
 import { resolveFrom } from '../compose/paths.ts';
 import {
   entriesOf,

@@ -16,8 +16,8 @@ import type { Field } from '../../lib/specification/field.ts';
 import { healthFields } from '../../lib/specification/health-fields.ts';
 import { runFields } from '../../lib/specification/run-fields.ts';
 import { serviceFields } from '../../lib/specification/service-fields.ts';
+import { listOr, quote } from '../../lib/text/requirements.ts';
 import { LOG_DRIVER_NAMES, logDriverNamed, logOptionNames } from '../../lib/validation/log-driver.ts';
-import { listOr, quote } from '../../lib/validation/rule.ts';
 import {
   entriesOf,
   isTrue,

@@ -1,4 +1,4 @@
-import { quote } from '../../lib/validation/rule.ts';
+import { quote } from '../../lib/text/requirements.ts';
 import type { Findings } from '../text/findings.ts';
 import { entriesOf, isTrue, textOf, type Value, valueAt } from '../text/tree.ts';
 import type { Dependency, DesiredService } from './objects.ts';

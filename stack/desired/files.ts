@@ -1,7 +1,7 @@
 import { MAX_CONFIG_BYTES, MAX_SECRET_BYTES } from '../../lib/services/file-versions.ts';
 import { parseOnChange } from '../../lib/specification/file-reference.ts';
 import { STACK_LABEL } from '../../lib/text/labels.ts';
-import { quote } from '../../lib/validation/rule.ts';
+import { quote } from '../../lib/text/requirements.ts';
 import { type Entry, itemsOf, textMapOf, textOf, type Value, valueAt } from '../text/tree.ts';
 import type { DesiredFile, FileReference } from './objects.ts';
 import { clusterName, isExternal, nameOf, type Scope } from './scope.ts';

@@ -1,7 +1,7 @@
 import { HOST_NETWORK_NAME } from '../../lib/defaults.ts';
 import type { NetworkAttachmentSpec } from '../../lib/domain/objects.ts';
 import { serviceFields } from '../../lib/specification/service-fields.ts';
-import { quote } from '../../lib/validation/rule.ts';
+import { quote } from '../../lib/text/requirements.ts';
 import { emptyMapping } from '../compose/schema.ts';
 import type { Position } from '../text/position.ts';
 import { entriesOf, textListOf, textOf, type Value, valueAt } from '../text/tree.ts';

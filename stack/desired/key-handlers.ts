@@ -4,7 +4,7 @@ import { SkepError } from '../../lib/errors.ts';
 import type { AppendableField, Field, Refuse } from '../../lib/specification/field.ts';
 import type { Inputs } from '../../lib/specification/inputs.ts';
 import { CONTAINER_OF_SERVICE } from '../../lib/specification/service-fields.ts';
-import { invalid, MAX_LIST_LENGTH, quote } from '../../lib/validation/rule.ts';
+import { invalid, MAX_LIST_LENGTH, quote } from '../../lib/text/requirements.ts';
 import type { Findings } from '../text/findings.ts';
 import type { Position } from '../text/position.ts';
 import { entriesOf, itemsOf, textOf, type Value } from '../text/tree.ts';

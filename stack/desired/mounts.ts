@@ -6,7 +6,7 @@ import type {
 } from '../../lib/domain/container-spec.ts';
 import { containerFields } from '../../lib/specification/container-fields.ts';
 import { parseTmpfs, RELABELS } from '../../lib/specification/mount.ts';
-import { quote } from '../../lib/validation/rule.ts';
+import { quote } from '../../lib/text/requirements.ts';
 import { canBeDriver, LOCAL_DRIVER, volumeDriver } from '../../lib/validation/volume-driver.ts';
 import { isTrue, itemsOf, textMapOf, textOf, type Value, valueAt } from '../text/tree.ts';
 import { attempt, type KeyContext, type KeyHandler, listInContainer, warnAt } from './key-handlers.ts';

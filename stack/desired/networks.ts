@@ -1,7 +1,7 @@
 import type { NetworkSpec } from '../../lib/domain/objects.ts';
 import { STACK_LABEL } from '../../lib/text/labels.ts';
+import { quote } from '../../lib/text/requirements.ts';
 import { validateAddressing, validateNetworkSpec } from '../../lib/validation/network-spec.ts';
-import { quote } from '../../lib/validation/rule.ts';
 import type { Position } from '../text/position.ts';
 import { entriesOf, isTrue, itemsOf, textMapOf, textOf, type Value, valueAt } from '../text/tree.ts';
 import { DEFAULT_NETWORK } from './joined-networks.ts';

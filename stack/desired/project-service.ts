@@ -7,8 +7,8 @@ import { MAX_CONFIG_BYTES, MAX_SECRET_BYTES } from '../../lib/services/file-vers
 import { controlGroupFields } from '../../lib/specification/container-fields.ts';
 import type { Field } from '../../lib/specification/field.ts';
 import { runFields } from '../../lib/specification/run-fields.ts';
+import { quote } from '../../lib/text/requirements.ts';
 import { validateLocalContainer } from '../../lib/validation/local-container.ts';
-import { quote } from '../../lib/validation/rule.ts';
 import { canBeDriver, LOCAL_DRIVER } from '../../lib/validation/volume-driver.ts';
 import { EVERY_ADDRESS } from '../compose/port-schema.ts';
 import {

@@ -1,5 +1,5 @@
+import { quote } from '../../lib/text/requirements.ts';
 import { nearestWord } from '../../lib/text/user-text.ts';
-import { quote } from '../../lib/validation/rule.ts';
 import type { Project } from '../compose/open-file.ts';
 import { type Findings, MAX_FINDINGS } from '../text/findings.ts';
 import type { Position } from '../text/position.ts';

@@ -7,7 +7,7 @@ import type { Inputs } from '../../lib/specification/inputs.ts';
 import { serviceFields } from '../../lib/specification/service-fields.ts';
 import { shellOperatorWarning } from '../../lib/specification/shell-operators.ts';
 import { IMAGE_LABEL, STACK_LABEL } from '../../lib/text/labels.ts';
-import { listOr, quote } from '../../lib/validation/rule.ts';
+import { listOr, quote } from '../../lib/text/requirements.ts';
 import { resolveFrom } from '../compose/paths.ts';
 import { EVERY_ADDRESS } from '../compose/port-schema.ts';
 import {

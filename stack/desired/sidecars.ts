@@ -1,6 +1,6 @@
 import type { Resources, Sidecar } from '../../lib/domain/objects.ts';
+import { quote } from '../../lib/text/requirements.ts';
 import { nearestWord } from '../../lib/text/user-text.ts';
-import { quote } from '../../lib/validation/rule.ts';
 import { type Entry, entriesOf, type Mapping, textOf, type Value, valueAt } from '../text/tree.ts';
 import type { DesiredService, FileReference } from './objects.ts';
 import type { Scope } from './scope.ts';

@@ -3,7 +3,7 @@ import { chmod, writeFile } from 'node:fs/promises';
 import { homedir, userInfo } from 'node:os';
 import { join } from 'node:path';
 import { SkepError } from '../../../lib/errors.ts';
-import { requireName } from '../../../lib/validation/name.ts';
+import { requireName } from '../../../lib/text/names.ts';
 import { runGit, tryGit } from '../../../platform/git.ts';
 import type { Context } from '../../context.ts';
 import { type Flags, listFlag, textFlag } from '../../flag-values.ts';

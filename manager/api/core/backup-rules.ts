@@ -17,7 +17,7 @@ import { nextTimeMs, requireSchedule, scheduleOfBackup } from '../../../lib/sche
 import { maxReplicasOf } from '../../../lib/services/autoscale.ts';
 import { isCommandJob } from '../../../lib/services/deploy-commands.ts';
 import { volumeMounts } from '../../../lib/services/volume-mounts.ts';
-import { requireVolumeName } from '../../../lib/validation/name.ts';
+import { requireVolumeName } from '../../../lib/text/names.ts';
 import type { BackUpVolumeRequest, CopyOrder, Storage } from '../../../proto/backup-messages.ts';
 import { FOURTH_FORMAT, THIRD_FORMAT } from '../../../proto/log-format.ts';
 import { formatOfNode, requireFormat } from '../../store/core/manager-formats.ts';

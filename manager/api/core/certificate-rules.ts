@@ -3,8 +3,8 @@ import type { ServiceSpec, SiteCertificate } from '../../../lib/domain/objects.t
 import { failedPrecondition, invalidArgument } from '../../../lib/errors.ts';
 import { adviceFor, hostsOf, isNameFor } from '../../../lib/ingress/site-certificates.ts';
 import { shortList } from '../../../lib/lists.ts';
+import { isHostname } from '../../../lib/text/names.ts';
 import { isSameName } from '../../../lib/text/same-name.ts';
-import { isHostname } from '../../../lib/validation/name.ts';
 import { THIRD_FORMAT } from '../../../proto/log-format.ts';
 import type { CertificateSummary } from '../../../proto/messages.ts';
 import { hasWebServer, requireFormat } from '../../store/core/manager-formats.ts';

@@ -14,8 +14,8 @@ import {
   parseBlock6,
   usableOfNetwork,
 } from '../../../lib/network/ip-address.ts';
-import { isHostname } from '../../../lib/validation/name.ts';
-import { invalid, quote, requireShortList } from '../../../lib/validation/rule.ts';
+import { isHostname } from '../../../lib/text/names.ts';
+import { invalid, quote, requireShortList } from '../../../lib/text/requirements.ts';
 import type { AttachRequest } from '../../../proto/messages.ts';
 import type { StoreView } from '../../store/store.ts';
 import type { Outcome, RuleContext } from '../rule.ts';

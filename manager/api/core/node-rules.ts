@@ -1,8 +1,8 @@
 import { isSilent, nodeName, refuseManagerLoss } from '../../../lib/cluster/nodes.ts';
 import type { Change, Node, NodeRole, NodeSpec } from '../../../lib/domain/objects.ts';
 import { failedPrecondition, invalidArgument, type SkepError } from '../../../lib/errors.ts';
-import { requireLabels } from '../../../lib/validation/name.ts';
-import { invalid, requireDuration, requireOneOf } from '../../../lib/validation/rule.ts';
+import { requireLabels } from '../../../lib/text/names.ts';
+import { invalid, requireDuration, requireOneOf } from '../../../lib/text/requirements.ts';
 import type { UpdateNodeRequest } from '../../../proto/messages.ts';
 import type { StoreView } from '../../store/store.ts';
 import type { Outcome } from '../rule.ts';

@@ -1,9 +1,9 @@
 import { newObject } from '../../../lib/domain/new-object.ts';
 import type { Repository, RepositorySpec, RepositoryStatus } from '../../../lib/domain/objects.ts';
 import { failedPrecondition, invalidArgument, SkepError } from '../../../lib/errors.ts';
+import { requireName } from '../../../lib/text/names.ts';
+import { MAX_DURATION_MS, requireText } from '../../../lib/text/requirements.ts';
 import { isSameName } from '../../../lib/text/same-name.ts';
-import { requireName } from '../../../lib/validation/name.ts';
-import { MAX_DURATION_MS, requireText } from '../../../lib/validation/rule.ts';
 import { THIRD_FORMAT } from '../../../proto/log-format.ts';
 import { requireFormat } from '../../store/core/manager-formats.ts';
 import type { StoreView } from '../../store/store.ts';

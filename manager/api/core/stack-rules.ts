@@ -12,8 +12,8 @@ import type {
 import { failedPrecondition, invalidArgument, notFound, SkepError } from '../../../lib/errors.ts';
 import { isSameData } from '../../../lib/same-data.ts';
 import { STACK_LABEL, stackOf } from '../../../lib/text/labels.ts';
+import { requireName } from '../../../lib/text/names.ts';
 import { findOneNamed, isSameName } from '../../../lib/text/same-name.ts';
-import { requireName } from '../../../lib/validation/name.ts';
 import type { DeployStackRequest, StackPart, StackResponse } from '../../../proto/messages.ts';
 import { createDraft, type Draft } from '../../store/core/draft.ts';
 import { requireFormat } from '../../store/core/manager-formats.ts';

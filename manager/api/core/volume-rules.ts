@@ -14,7 +14,7 @@ import { groupBy } from '../../../lib/lists.ts';
 import { nodeMatches, parseConstraints } from '../../../lib/placement/placement.ts';
 import { isPerNode } from '../../../lib/services/service-mode.ts';
 import { hasVolumeTemplates, mayMount, volumeMounts } from '../../../lib/services/volume-mounts.ts';
-import { requireLabels, requireVolumeName } from '../../../lib/validation/name.ts';
+import { requireLabels, requireVolumeName } from '../../../lib/text/names.ts';
 import { THIRD_FORMAT } from '../../../proto/log-format.ts';
 import type {
   ClusterVolume,

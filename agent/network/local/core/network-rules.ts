@@ -17,10 +17,10 @@ import {
   parseBlock,
   parseBlock6,
 } from '../../../../lib/network/ip-address.ts';
+import { requireLabels } from '../../../../lib/text/names.ts';
+import { invalid, quote, requireShortList } from '../../../../lib/text/requirements.ts';
 import { isSameName, spellingHint } from '../../../../lib/text/same-name.ts';
-import { requireLabels } from '../../../../lib/validation/name.ts';
 import { requireSubnet, requireSubnet6 } from '../../../../lib/validation/network-spec.ts';
-import { invalid, quote, requireShortList } from '../../../../lib/validation/rule.ts';
 import { subnetsOf } from '../../core/usable-networks.ts';
 import { BUILT_IN_NAMES } from './built-in.ts';
 

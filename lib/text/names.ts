@@ -1,5 +1,5 @@
 import type { Labels } from '../domain/objects.ts';
-import { invalid, quote, requireShortList, requireText } from './rule.ts';
+import { invalid, quote, requireShortList, requireText } from './requirements.ts';
 
 /** RFC 1035 2.3.4: a DNS label has at most 63 octets. */
 export const MAX_NAME_LENGTH = 63;
