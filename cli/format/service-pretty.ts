@@ -29,9 +29,9 @@ import {
   successRateOf,
 } from '../../lib/services/release.ts';
 import { formatAutoscale, formatScaling } from '../../lib/specification/autoscale-fields.ts';
-import { formatCommand } from '../../lib/specification/field.ts';
 import { formatRate } from '../../lib/specification/ingress-fields.ts';
 import { formatSteps } from '../../lib/specification/release-fields.ts';
+import { formatCommand } from '../../lib/text/shell-script.ts';
 import { formatDuration, formatMemory } from '../../lib/text/units.ts';
 import { filesText } from './files-text.ts';
 

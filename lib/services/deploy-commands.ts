@@ -1,6 +1,6 @@
 import type { DeployCommands, Deployment, DeployResult, Service, ServiceSpec } from '../domain/objects.ts';
 import { isSameData } from '../same-data.ts';
-import { formatCommand } from '../specification/field.ts';
+import { formatCommand } from '../text/shell-script.ts';
 import { NO_HEALTH_CHECK } from './health-check.ts';
 
 export const DEFAULT_COMMAND_TIMEOUT_MS = 5 * 60_000;

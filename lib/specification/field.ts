@@ -248,13 +248,6 @@ export const readCommand: ReadPlain<readonly string[]> = (text, refuse) => {
   return words;
 };
 
-const PLAIN_WORD = /^[\w@%+=:,./-]+$/;
-
-/** Quotes words for a POSIX shell and {@link readCommand}. */
-export function formatCommand(words: readonly string[]): string {
-  return words.map((word) => (PLAIN_WORD.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`)).join(' ');
-}
-
 /** Parses `key=value`; a key alone gets an empty value. */
 export const readLabel: ReadPlain<readonly [key: string, value: string]> = (text, refuse) => {
   const equals = text.indexOf('=');

@@ -5,3 +5,10 @@
 export function withoutInput(script: string): string {
   return `{\n${script}\n} </dev/null\n`;
 }
+
+const PLAIN_WORD = /^[\w@%+=:,./-]+$/;
+
+/** Quotes words for a POSIX shell. */
+export function formatCommand(words: readonly string[]): string {
+  return words.map((word) => (PLAIN_WORD.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`)).join(' ');
+}

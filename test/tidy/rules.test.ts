@@ -4,6 +4,7 @@ import { errorPageProblems, machinePathRule, titleRule } from './document-rule.t
 import { cycleRule, importRule } from './import-rule.ts';
 import { keeperHeaderRule, keeperNumbersRule } from './keeper-rule.ts';
 import { brokenLinks, strayPages } from './link-rule.ts';
+import { libOrderRule } from './order-rule.ts';
 import { purityRule, synchronousCallRule } from './purity-rule.ts';
 import { sourceFile } from './repository.ts';
 import type { Rule } from './rule.ts';
@@ -22,6 +23,15 @@ function countProblems(path: string, specifier: string): number {
 // These words are assembled here, because the rules also apply to this file.
 const MARK = ['TO', 'DO'].join('');
 const IGNORE = ['@ts', 'ignore'].join('-');
+
+describe('the order of lib/', () => {
+  it('allows only imports from earlier folders', () => {
+    const count = (from: string, to: string) =>
+      check(libOrderRule, `lib/${from}/a.ts`, `import { b } from '../${to}/b.ts';`).length;
+    assert.deepEqual([count('validation', 'services'), count('ingress', 'text')], [0, 0]);
+    assert.deepEqual([count('services', 'validation'), count('text', 'ingress')], [1, 1]);
+  });
+});
 
 describe('import rules', () => {
   it('allow the imports of the architecture', () => {

@@ -5,6 +5,7 @@ import { errorPageProblems, machinePathRule, titleRule } from './document-rule.t
 import { cycleRule, importRule } from './import-rule.ts';
 import { keeperHeaderRule, keeperNumbersRule } from './keeper-rule.ts';
 import { brokenLinks, strayPages } from './link-rule.ts';
+import { libOrderRule } from './order-rule.ts';
 import { pureListRule, purityRule, synchronousCallRule } from './purity-rule.ts';
 import { listFiles, readSources, repositoryRoot } from './repository.ts';
 import type { Rule } from './rule.ts';
@@ -28,6 +29,7 @@ function requireNone(problems: readonly string[]): void {
 const RULES: readonly (readonly [string, Rule])[] = [
   ['imports follow the architecture', importRule],
   ['there are no import cycles', cycleRule],
+  ['the folders about services in lib/ import only earlier ones', libOrderRule],
   ['pure files do not use clocks, files and so on', purityRule],
   ['all entries in the list of pure files exist', pureListRule],
   ['a daemon does not wait for files or processes synchronously', synchronousCallRule],

@@ -1,7 +1,7 @@
 import type { DeployCommand } from '../../../lib/domain/objects.ts';
 import { DEFAULT_RUN_HISTORY } from '../../../lib/schedules/schedule.ts';
-import { formatCommand } from '../../../lib/specification/field.ts';
 import { serviceFields } from '../../../lib/specification/service-fields.ts';
+import { formatCommand } from '../../../lib/text/shell-script.ts';
 import { countText, durationText, type ServiceField, value } from './service-field.ts';
 
 const { schedule, beforeDeploy, afterDeploy } = serviceFields;

@@ -8,7 +8,7 @@ import {
   logOptions,
 } from '../../../lib/specification/container-fields.ts';
 import { environment } from '../../../lib/specification/environment.ts';
-import { type Field, formatCommand, type ListField } from '../../../lib/specification/field.ts';
+import type { Field, ListField } from '../../../lib/specification/field.ts';
 import { formatFileReference } from '../../../lib/specification/file-reference.ts';
 import { healthFields } from '../../../lib/specification/health-fields.ts';
 import { formatMount } from '../../../lib/specification/mount.ts';
@@ -18,6 +18,7 @@ import {
   serviceFields,
 } from '../../../lib/specification/service-fields.ts';
 import { formatPublish } from '../../../lib/specification/service-port.ts';
+import { formatCommand } from '../../../lib/text/shell-script.ts';
 import { formatByteCount, NANO_PER_CPU } from '../../../lib/text/units.ts';
 import { DOMAINS } from './domain-fields.ts';
 import { BLUE_GREEN, CANARY } from './release-fields.ts';
