@@ -12,7 +12,13 @@ import { activeJobVersions } from '../../../lib/schedules/runs.ts';
 import { jobOf } from '../../../lib/schedules/schedule.ts';
 import { isCommandJob } from '../../../lib/services/deploy-commands.ts';
 import { brokenConstraint } from '../../../manager/orchestrator/leaving.ts';
-import { isRunning } from '../../../manager/orchestrator/slots.ts';
+import {
+  groupSlots,
+  hasCompleted,
+  isRunning,
+  slotKeyOf,
+  slotPhase,
+} from '../../../manager/orchestrator/slots.ts';
 import { commonFormat } from '../../../manager/store/core/manager-formats.ts';
 import { createOutdatedCheck } from '../../../manager/store/core/outdated.ts';
 import { createPlacementCheck } from '../../../manager/store/core/placement-check.ts';
@@ -145,8 +151,7 @@ function hasOtherReason(view: StoreView, service: Service, task: Task, node: Nod
   if (node.spec.availability === 'drain' || brokenConstraint(service, task, node, placement) !== undefined)
     return true;
   if (createOutdatedCheck(view, service, placement)(task) || isCommandJob(service)) return true;
-  if (jobOf(service.spec) !== undefined && !activeJobVersions(service).includes(task.specVersion))
-    return true;
+  if (isSurplusOfJob(view, service, task)) return true;
   if (service.rebalancing?.taskIds.includes(task.id) === true) return true;
   const isTaken = oneNodeVolumes(view, task.spec).some(
     ({ nodeId, move, hold }) => nodeId !== node.id || move !== undefined || hold !== undefined,
@@ -155,6 +160,21 @@ function hasOtherReason(view: StoreView, service: Service, task: Task, node: Nod
   const isTwin = (other: Task): boolean =>
     other.id !== task.id && other.standsInFor === undefined && other.slot === task.slot && isRunning(other);
   return isTaken || (task.slot > 0 && view.tasksOfService(service.id).some(isTwin));
+}
+
+/** Reports whether a job no longer needs the task: its run is over, its slot is done, or the job was made smaller. */
+function isSurplusOfJob(view: StoreView, service: Service, task: Task): boolean {
+  const job = jobOf(service.spec);
+  if (job === undefined) return false;
+  if (!activeJobVersions(service).includes(task.specVersion)) return true;
+  const run = view.tasksOfService(service.id).filter(({ specVersion }) => specVersion === task.specVersion);
+  const slots = groupSlots(run);
+  const own = slots.get(slotKeyOf(task));
+  if (own !== undefined && hasCompleted(own)) return true;
+  const counted = [...slots.values()].filter(
+    (slot) => slot.wanted.length > 0 || hasCompleted(slot) || slotPhase(slot) === 'spent',
+  );
+  return job.kind === 'replicated-job' && counted.length > job.replicas;
 }
 
 /** Checks that a stand-in goes away once the task that it stands in for serves again. */
