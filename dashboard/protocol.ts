@@ -149,7 +149,7 @@ export type ServerMessage =
   | {
       readonly kind: 'refused';
       readonly call: number;
-      /** One of the error codes in docs/errors.md. */
+      /** One of the error codes in docs/reference/errors.md. */
       readonly code: string;
       readonly message: string;
       readonly help: string;

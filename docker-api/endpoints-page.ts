@@ -15,7 +15,7 @@ const INTRODUCTION = `Every node supports Docker's API: the \`docker\` command l
 - **Playground:** \`skep playground exec h1 -- docker ps\` works without a setting.
 - **Versions:** Skep supports API versions ${OLDEST} to ${NEWEST}.
 - **Tasks** are in \`docker ps\` with the same labels as in a Docker swarm. Only their service can start, rename or remove their containers.
-- **Builds:** \`docker build\` works as with the classic builder, and has the same result as \`skep build\` ([builds](builds.md)). BuildKit is not supported: if the client has \`buildx\`, set \`DOCKER_BUILDKIT=0\`.
+- **Builds:** \`docker build\` works as with the classic builder, and has the same result as \`skep build\` ([builds](../run/builds.md)). BuildKit is not supported: if the client has \`buildx\`, set \`DOCKER_BUILDKIT=0\`.
 
 Services that watch the swarm, such as Traefik, Portainer, or Prometheus with \`dockerswarm_sd_configs\`, need to run on a manager with the socket at its usual path:
 
@@ -25,11 +25,11 @@ cAdvisor also reads files of Docker's image store, so it shows control groups wi
 
 All images and containers share their unpacked layers, so \`GraphDriver.Data\` of an image is empty. For a running container it has \`MergedDir\`, the path of its files on the node.
 
-The same rules apply as for Skep's own commands: see [containers](containers.md), [images](images.md) and [networks](networks.md). An unsupported field causes an error with its name and an alternative; it is never ignored.
+The same rules apply as for Skep's own commands: see [containers](../run/containers.md), [images](../run/images.md) and [networks](../run/networks.md). An unsupported field causes an error with its name and an alternative; it is never ignored.
 
 ## A permanent socket
 
-With [skepd-docker.socket](skepd-docker.socket) in \`/etc/systemd/system/\`, systemd keeps the socket. The file stays the same when \`skepd\` restarts, and requests wait during that time:
+With [skepd-docker.socket](../skepd-docker.socket) in \`/etc/systemd/system/\`, systemd keeps the socket. The file stays the same when \`skepd\` restarts, and requests wait during that time:
 
     systemctl stop skepd
     systemctl enable --now skepd-docker.socket
@@ -49,7 +49,7 @@ Managers accept remote clients over TLS if \`skepd\` runs with \`--docker-tcp 0.
 - It contains the address of the manager that created it, or the one from \`--address HOST[:PORT]\`, for example a DNS name or a load balancer. All managers accept the client.
 - It is valid for a year, or for the time from \`--cert-expiry\`. \`skep context ls\` lists the clients with access. \`skep context rm\` revokes it immediately on all managers, and closes open connections.
 - For programs without support for contexts, extract the certificates: \`tar -xf hive.dockercontext --strip-components 2 tls/docker\`, and set \`DOCKER_HOST=tcp://HOST:2376 DOCKER_TLS_VERIFY=1 DOCKER_CERT_PATH=.\`.
-- Connections without TLS are refused. Clients cannot use certificates of nodes, and nodes cannot use those of clients ([0022](decisions/0022-docker-clients-elsewhere.md)).`;
+- Connections without TLS are refused. Clients cannot use certificates of nodes, and nodes cannot use those of clients ([0022](../decisions/0022-docker-clients-elsewhere.md)).`;
 
 function line(route: Pick<Route, 'method' | 'path'>, state: string): string {
   return `| \`${route.method} ${route.path}\` | ${state.replaceAll(/[|*<]/g, '\\$&')} |`;

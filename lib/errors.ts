@@ -1,4 +1,4 @@
-/** Scripts match on the codes, so they are never renamed. `docs/errors.md` explains each. */
+/** Scripts match on the codes, so they are never renamed. `docs/reference/errors.md` explains each. */
 export const ERROR_CODES = [
   'INVALID_ARGUMENT',
   'NOT_FOUND',

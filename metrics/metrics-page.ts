@@ -7,7 +7,7 @@ const INTRODUCTION = `Every node provides metrics for [Prometheus](https://prome
 
 Only programs on the node can use this port. \`skepd --metrics 127.0.0.1:PORT\` selects another one, and \`--metrics off\` disables it. The node only collects data when it receives a request.
 
-[cluster-examples/monitoring](../cluster-examples/monitoring/README.md) is a stack with Prometheus, which finds all nodes, with alerts and dashboards. Without it, \`skep top\` on a manager shows the resource usage of tasks in the terminal, and \`skep top services\` and \`skep top nodes\` show the sums. \`skep top NAME\` shows a container or service with its processes.
+[cluster-examples/monitoring](../../cluster-examples/monitoring/README.md) is a stack with Prometheus, which finds all nodes, with alerts and dashboards. Without it, \`skep top\` on a manager shows the resource usage of tasks in the terminal, and \`skep top services\` and \`skep top nodes\` show the sums. \`skep top NAME\` shows a container or service with its processes.
 
 ## Access from other machines
 
@@ -48,7 +48,7 @@ The monitoring stack has these alerts (\`alerts.yml\`):
 | \`SkepServiceBelowWanted\` | A service has had too few tasks for longer than an update takes |
 | \`SkepServiceCrashLoops\` | Tasks of a service repeatedly end soon after their start |
 | \`SkepUpdateIsPaused\` | An update failed, and waits for a decision |
-| \`SkepSiteCertificateEnds\` | The certificate of a [web site](certificates.md) expires soon |
+| \`SkepSiteCertificateEnds\` | The certificate of a [web site](../run/certificates.md) expires soon |
 | \`SkepCertificateIsNotIssued\` | Several orders of a certificate failed |`;
 
 const SECTIONS: readonly (readonly [Reporter, string])[] = [

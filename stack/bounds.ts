@@ -1,4 +1,4 @@
-// Limits for stack files, as listed in docs/limits.md. If a stack exceeds a limit, the error names that limit.
+// Limits for stack files, as listed in docs/reference/limits.md. If a stack exceeds a limit, the error names that limit.
 
 /** The size of one stack file. Typical files are a hundred times smaller. */
 export const MAX_FILE_BYTES = 256 * 1024;

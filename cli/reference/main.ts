@@ -1,4 +1,4 @@
-// Writes the generated pages docs/commands.md, docs/docker-api.md and docs/metrics.md: `npm run docs`.
+// Writes the generated pages of the manual: `npm run docs`.
 import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { endpointsPage } from '../../docker-api/endpoints-page.ts';
@@ -12,6 +12,6 @@ import { processTerminal } from '../terminal.ts';
 import { commandsPage } from './commands-page.ts';
 
 const folder = join(projectRoot(), 'docs');
-await writeFile(join(folder, 'commands.md'), commandsPage(await wholeProgram(processTerminal())));
-await writeFile(join(folder, 'docker-api.md'), endpointsPage(ROUTES, MISSING_ROUTES));
-await writeFile(join(folder, 'metrics.md'), metricsPage(DEFINITIONS));
+await writeFile(join(folder, 'reference/commands.md'), commandsPage(await wholeProgram(processTerminal())));
+await writeFile(join(folder, 'reference/docker-api.md'), endpointsPage(ROUTES, MISSING_ROUTES));
+await writeFile(join(folder, 'operate/metrics.md'), metricsPage(DEFINITIONS));

@@ -49,7 +49,7 @@ async function openDaemonOf(connection: SshConnection, signal?: AbortSignal): Pr
     async localUrl(url) {
       if (relayed !== undefined) {
         throw new SkepError('FAILED_PRECONDITION', `sshd on ${server} does not forward ports`, {
-          help: 'set AllowTcpForwarding local in its /etc/ssh/sshd_config, or serve the dashboard for a team (docs/dashboard.md)',
+          help: 'set AllowTcpForwarding local in its /etc/ssh/sshd_config, or serve the dashboard for a team (docs/operate/dashboard.md)',
         });
       }
       const local = new URL(url);

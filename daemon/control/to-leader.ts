@@ -217,7 +217,7 @@ function noLeaderError({ store, leadership }: Replica, lastError: SkepError | un
     'NOT_LEADER',
     `the swarm has no leader; nothing was changed: ${quorumOf(managers)} of its ${managers} managers must be running and connected`,
     {
-      help: 'skep info shows the state of this manager; if managers are lost permanently, see docs/managers.md',
+      help: 'skep info shows the state of this manager; if managers are lost permanently, see docs/operate/managers.md',
     },
   );
 }

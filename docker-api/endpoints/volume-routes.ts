@@ -38,7 +38,7 @@ async function create(request: DockerRequest, { local }: NodeCalls): Promise<Ans
   const driver = body.text('Driver') || LOCAL_DRIVER;
   if (!canBeDriver(driver))
     throw notFound(`error looking up volume plugin ${driver}: plugin "${driver}" not found`, {
-      help: 'Docker plugins are not supported; docs/volume-drivers.md lists other drivers',
+      help: 'Docker plugins are not supported; docs/run/volume-drivers.md lists other drivers',
     });
   const volume = {
     name: body.text('Name'),

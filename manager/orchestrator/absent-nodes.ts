@@ -12,7 +12,7 @@ import type { StoreView } from '../store/store.ts';
 import { type ServicePass, wakeAt } from './pass.ts';
 
 /*
- * The rules for tasks whose node is disconnected or down (docs/services.md, "Disconnected nodes"). The dispatcher
+ * The rules for tasks whose node is disconnected or down (docs/run/services.md, "Disconnected nodes"). The dispatcher
  * decides when one state becomes the other.
  */
 

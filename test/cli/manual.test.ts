@@ -49,7 +49,9 @@ describe('the manual', () => {
   });
   const folder = join(projectRoot(), 'docs');
   // The page about commands is generated from the command line.
-  const names = readdirSync(folder).filter((name) => name.endsWith('.md') && name !== 'commands.md');
+  const names = readdirSync(folder, { recursive: true, encoding: 'utf8' }).filter(
+    (name) => name.endsWith('.md') && name !== 'reference/commands.md' && !name.startsWith('decisions/'),
+  );
 
   for (const name of names) {
     it(`contains only existing commands and flags: ${name}`, async () => {

@@ -25,7 +25,7 @@ const WRITER =
 
 /** Returns the commands of a chapter of the manual. */
 function commandsOf(heading: string): readonly string[] {
-  const page = readFileSync(join(projectRoot(), 'docs/backups.md'), 'utf8');
+  const page = readFileSync(join(projectRoot(), 'docs/operate/backups.md'), 'utf8');
   const chapter = page.split(/^## /m).find((text) => text.startsWith(`${heading}\n`));
   assert.ok(chapter !== undefined, heading);
   const found = [...chapter.matchAll(/^ {4}(skep .*)$/gm)].map(([, command = '']) => command);

@@ -11,10 +11,10 @@ function flagsOf(text: string, pattern: RegExp): readonly string[] {
   return [...new Set(text.match(pattern) ?? [])].sort();
 }
 
-describe('docs/skepd.md', () => {
+describe('docs/operate/skepd.md', () => {
   it('lists exactly the flags of skepd', () => {
     const help = execFileSync(join(projectRoot(), 'bin', 'skepd'), ['--help'], { encoding: 'utf8' });
-    const page = readFileSync(join(projectRoot(), 'docs', 'skepd.md'), 'utf8');
+    const page = readFileSync(join(projectRoot(), 'docs/operate/skepd.md'), 'utf8');
     const rows = page.split('\n').filter((line) => line.startsWith('| `--'));
     const documented = flagsOf(rows.map((row) => row.split(' | ')[0]).join('\n'), /--[a-z-]+/g);
     const known = flagsOf(help, /(?<=^ {2})--[a-z-]+/gm);

@@ -7,8 +7,8 @@ import { MISSING_ROUTES } from '../../docker-api/missing-routes.ts';
 import { ROUTES } from '../../docker-api/routes.ts';
 import { projectRoot } from '../../platform/project.ts';
 
-it('docs/docker-api.md lists all endpoints (otherwise run npm run docs)', async () => {
-  const page = await readFile(join(projectRoot(), 'docs', 'docker-api.md'), 'utf8');
+it('docs/reference/docker-api.md lists all endpoints (otherwise run npm run docs)', async () => {
+  const page = await readFile(join(projectRoot(), 'docs/reference/docker-api.md'), 'utf8');
   assert.equal(page, endpointsPage(ROUTES, MISSING_ROUTES));
 });
 

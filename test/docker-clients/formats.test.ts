@@ -142,7 +142,7 @@ describe('templates in docker and skep', { skip: whyNoDocker() }, () => {
   after(() => cluster?.close());
 
   it('work as shown in the manual', async () => {
-    const page = await readFile(join(projectRoot(), 'docs', 'formats.md'), 'utf8');
+    const page = await readFile(join(projectRoot(), 'docs/reference/formats.md'), 'utf8');
     const examples = page.split('\n').filter((line) => line.startsWith('    skep '));
     assert.ok(examples.length >= 5);
     for (const example of examples) {

@@ -7,8 +7,8 @@ import { metricsPage } from '../../metrics/metrics-page.ts';
 import { projectRoot } from '../../platform/project.ts';
 
 describe('metrics', () => {
-  it('are listed in docs/metrics.md, which `npm run docs` updates', async () => {
-    const page = await readFile(join(projectRoot(), 'docs', 'metrics.md'), 'utf8');
+  it('are listed in docs/operate/metrics.md, which `npm run docs` updates', async () => {
+    const page = await readFile(join(projectRoot(), 'docs/operate/metrics.md'), 'utf8');
     assert.equal(page, metricsPage(DEFINITIONS));
   });
 

@@ -47,7 +47,7 @@ export function describeInstalled(npmPackage: () => string): void {
       const own = files.filter((file) => !file.startsWith('node_modules'));
       const expected = [
         'dist/proto/generated/skep.js',
-        'docs/limits.md',
+        'docs/reference/limits.md',
         'dist/dashboard/index.html',
         'dist/dashboard/page.js',
       ];

@@ -1,7 +1,7 @@
 import path from 'node:path/posix';
 import { headingsOf } from './document-rule.ts';
 import type { SourceFile } from './repository.ts';
-import { type Problem, problem } from './rule.ts';
+import { type Problem, problem, type Rule } from './rule.ts';
 
 interface Link {
   /** For example, `traffic.md#ready`. */
@@ -53,13 +53,30 @@ export function brokenLinks(files: readonly SourceFile[], paths: readonly string
   );
 }
 
-/** Finds pages of a folder without a link in its README.md. */
+/** Finds paths of pages, such as those in messages and comments, whose page or heading does not exist. */
+export const namedPageRule: Rule = (files) => {
+  const pages = new Map(files.map((file) => [file.path, file]));
+  // The tests of these rules name pages that they make up.
+  const sources = files.filter((file) => file.path !== 'test/tidy/rules.test.ts');
+  return sources.flatMap((file) =>
+    file.lines.flatMap((text, place) =>
+      [...text.matchAll(/\b(docs\/[\w/-]+\.md)(?:#([\w-]+))?/g)].flatMap(([named, target = '', anchor]) => {
+        const page = pages.get(target);
+        const exists = page !== undefined && (anchor === undefined || anchorsOf(page).has(anchor));
+        return exists ? [] : [problem(file, place + 1, `names ${named}, which does not exist`)];
+      }),
+    ),
+  );
+};
+
+/** Finds pages in a folder or below it without a link in its README.md. Decisions are linked as a whole. */
 export function strayPages(files: readonly SourceFile[], folder: string): readonly Problem[] {
   const entry = files.find((file) => file.path === `${folder}/README.md`);
   if (entry === undefined) return [`${folder}/README.md:1: is missing`];
   const linked = new Set(linksOf(entry).map(({ target }) => path.join(folder, target.split('#')[0] ?? '')));
   return files
-    .filter((file) => path.dirname(file.path) === folder && file.path.endsWith('.md') && file !== entry)
+    .filter((file) => file.path.startsWith(`${folder}/`) && file.path.endsWith('.md') && file !== entry)
+    .filter((file) => !file.path.startsWith(`${folder}/decisions/`))
     .filter((file) => !linked.has(file.path))
     .map((file) => problem(entry, 1, `does not link to ${file.path}`));
 }

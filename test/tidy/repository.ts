@@ -11,6 +11,7 @@ const TEXT_SUFFIXES = new Set([
   '.tsx',
   '.css',
   '.c',
+  '.conf',
   '.h',
   '.md',
   '.json',
@@ -68,6 +69,7 @@ export function sourceFile(filePath: string, text: string): SourceFile {
 /** Reads every text file of the repository. */
 export function readSources(root: string): readonly SourceFile[] {
   return listFiles(root)
-    .filter((file) => TEXT_SUFFIXES.has(path.extname(file)) && path.basename(file) !== 'package-lock.json')
+    .filter((file) => TEXT_SUFFIXES.has(path.extname(file)) || file.startsWith('packaging/debian/'))
+    .filter((file) => path.basename(file) !== 'package-lock.json')
     .map((file) => sourceFile(file, readFileSync(path.join(root, file), 'utf8')));
 }

@@ -3,7 +3,7 @@ import { describe, it } from 'node:test';
 import { errorPageProblems, machinePathRule, titleRule } from './document-rule.ts';
 import { cycleRule, importRule } from './import-rule.ts';
 import { keeperHeaderRule, keeperNumbersRule } from './keeper-rule.ts';
-import { brokenLinks, strayPages } from './link-rule.ts';
+import { brokenLinks, namedPageRule, strayPages } from './link-rule.ts';
 import { libOrderRule } from './order-rule.ts';
 import { purityRule, synchronousCallRule } from './purity-rule.ts';
 import { sourceFile } from './repository.ts';
@@ -187,7 +187,7 @@ describe('rules for pages', () => {
   });
 
   it('require one section for each error code', () => {
-    const page = (text: string) => sourceFile('docs/errors.md', text);
+    const page = (text: string) => sourceFile('docs/reference/errors.md', text);
     assert.deepEqual(errorPageProblems(['A', 'B'], page('# T\n## A\ntext\n## B\ntext\n')), []);
     assert.equal(errorPageProblems(['A', 'B'], page('# T\n## A\ntext\n')).length, 1);
     assert.equal(errorPageProblems(['A'], page('# T\n## A\ntext\n## C\ntext\n')).length, 1);
@@ -224,6 +224,16 @@ describe('rules for pages', () => {
     const entry = (text: string) => sourceFile('docs/README.md', `# R\n${text}`);
     assert.deepEqual(strayPages([page, entry('[a](a.md#twice)')], 'docs'), []);
     assert.equal(strayPages([page, entry('')], 'docs').length, 1);
+    assert.equal(strayPages([sourceFile('docs/run/b.md', '# B'), entry('[r](run/)')], 'docs').length, 1);
+  });
+
+  it('find messages that name a missing page or heading', () => {
+    const page = sourceFile('docs/run/a.md', '# A\n## Ports\n');
+    const named = (text: string) => namedPageRule([page, sourceFile('cli/a.ts', `'see ${text}.'`)]);
+    assert.deepEqual(named('docs/run/a.md and docs/run/a.md#ports'), []);
+    for (const missing of ['docs/a.md', 'docs/run/a.md#port', '/usr/share/doc/skep/docs/a.md']) {
+      assert.match(named(missing).join(), /^cli\/a.ts:1: names docs\//, missing);
+    }
   });
 });
 

@@ -4,7 +4,7 @@ import { ERROR_CODES } from '../../lib/errors.ts';
 import { errorPageProblems, machinePathRule, titleRule } from './document-rule.ts';
 import { cycleRule, importRule } from './import-rule.ts';
 import { keeperHeaderRule, keeperNumbersRule } from './keeper-rule.ts';
-import { brokenLinks, strayPages } from './link-rule.ts';
+import { brokenLinks, namedPageRule, strayPages } from './link-rule.ts';
 import { libOrderRule } from './order-rule.ts';
 import { pureListRule, purityRule, synchronousCallRule } from './purity-rule.ts';
 import { listFiles, readSources, repositoryRoot } from './repository.ts';
@@ -37,6 +37,7 @@ const RULES: readonly (readonly [string, Rule])[] = [
   [`each function has fewer than ${FUNCTION_LINES_IN_ALL} lines, with nested functions`, closureSizeRule],
   ['there are no banned constructs and comments', bannedRule],
   ['every page has exactly one title', titleRule],
+  ['each page that a file names exists, with its heading', namedPageRule],
   ['there are no paths that only exist on one machine', machinePathRule],
   ['the keeper and the agent use the same numbers in their protocol', keeperNumbersRule],
   ['each header of the keeper only declares functions of its source', keeperHeaderRule],
@@ -52,9 +53,9 @@ describe('the repository', () => {
 
   it('files and folders have meaningful names', () => requireNone(badNames(listFiles(root))));
 
-  it('docs/errors.md has one section for each error code', () => {
-    const page = files.find((file) => file.path === 'docs/errors.md');
-    assert.ok(page !== undefined, 'docs/errors.md exists');
+  it('docs/reference/errors.md has one section for each error code', () => {
+    const page = files.find((file) => file.path === 'docs/reference/errors.md');
+    assert.ok(page !== undefined, 'docs/reference/errors.md exists');
     requireNone(errorPageProblems(ERROR_CODES, page));
   });
 

@@ -5,12 +5,12 @@ import { ufwCommands } from './core/paths.ts';
 import { isPrivateAddress } from './core/server-facts.ts';
 import type { Server } from './servers.ts';
 
-/** TCP ports for traffic between nodes, which should not be public (docs/install.md#ports). */
+/** TCP ports for traffic between nodes, which should not be public (docs/start/install.md#ports). */
 const NODE_PORTS = [2377, 2378, 7946];
 
 const NOT_ENCRYPTED =
   'Container traffic between the servers is not encrypted, including HTTPS requests on their way to a task on ' +
-  'another server, so use a private network (docs/servers.md#firewalls).\n';
+  'another server, so use a private network (docs/start/servers.md#firewalls).\n';
 
 /** Returns a command that leaves only SSH and web sites open to machines outside the cluster. */
 function closingCommand(server: Server, all: readonly Server[]): string {

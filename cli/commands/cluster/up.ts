@@ -109,7 +109,7 @@ async function findAddresses(
         ? 'it has no unique IPv4 address'
         : `${choice.blocked.join(' and ')} cannot reach ${choice.address} on port ${MANAGER_PORT}`;
     const help =
-      'allow the ports in docs/install.md#ports between the servers, including in the firewall of your provider';
+      'allow the ports in docs/start/install.md#ports between the servers, including in the firewall of your provider';
     reportServerError(context, server.name, new SkepError('UNAVAILABLE', reason, { help }));
   }
   return addresses;

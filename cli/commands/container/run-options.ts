@@ -10,7 +10,7 @@ export const NO_SUCH_LIMITS = {
   'kernel-memory': 'the kernel no longer supports this limit',
 };
 
-/** Docker's flags that Skep does not support (docs/docker-flags.md). */
+/** Docker's flags that Skep does not support (docs/reference/docker-flags.md). */
 const REFUSED = {
   ...NO_SUCH_LIMITS,
   'cpu-count': WINDOWS_ONLY,

@@ -85,7 +85,7 @@ async function login(context: Context, text: string | undefined, flags: Flags): 
   const path = await storeLogin(entered, terminal.environment);
   if (path !== undefined) {
     terminal.writeError(`WARNING! Your password will be stored unencrypted in ${path}.\n`);
-    terminal.writeError('Configure a credential helper to remove this warning (docs/images.md).\n');
+    terminal.writeError('Configure a credential helper to remove this warning (docs/run/images.md).\n');
   }
   terminal.writeOut('Login Succeeded\n');
 }

@@ -195,7 +195,7 @@ describe('a volume with a driver', { skip: reasonToSkip() }, () => {
 
   it('has the requested size with the driver in the manual', async (test) => {
     const { place, store } = await openVolumes(test);
-    const page = readFileSync(join(projectRoot(), 'docs', 'volume-drivers.md'), 'utf8');
+    const page = readFileSync(join(projectRoot(), 'docs/run/volume-drivers.md'), 'utf8');
     install(place, 'sized', /```sh\n(.*?)```/s.exec(page)?.[1] ?? '');
     const folder = join(place.folder, 'images');
     await store.create({ name: 'small', driver: 'sized', labels: {}, options: { size: '20M', folder } });

@@ -10,7 +10,7 @@ import { projectRoot } from '../../../platform/project.ts';
 
 describe('the page with all commands', () => {
   it('matches the command line (otherwise run npm run docs)', async () => {
-    const page = readFileSync(join(projectRoot(), 'docs', 'commands.md'), 'utf8');
+    const page = readFileSync(join(projectRoot(), 'docs/reference/commands.md'), 'utf8');
     assert.equal(page, commandsPage(await wholeProgram(processTerminal())));
   });
 

@@ -59,7 +59,7 @@ function commandOf(program: SkepCommand, path: string): Command {
 }
 
 describe("the table of Docker's flags", () => {
-  const page = readFileSync(join(projectRoot(), 'docs', 'docker-flags.md'), 'utf8');
+  const page = readFileSync(join(projectRoot(), 'docs/reference/docker-flags.md'), 'utf8');
   let program: SkepCommand;
   before(async () => {
     program = await wholeProgram(processTerminal());

@@ -19,7 +19,7 @@ export function waitFor(condition: string): string {
     skep service ls; skep service ps web database; journalctl --unit skepd --lines 40 --no-pager; exit 1; }\n`;
 }
 
-/** Installs the package and starts a service, as in `docs/install.md`. Returns the seconds until its first response. */
+/** Installs the package and starts a service, as in `docs/start/install.md`. Returns the seconds until its first response. */
 export async function startService(machine: Machine): Promise<number> {
   await runOn(machine, '/mnt/list-system-state.sh >before');
   const startedAtMs = Date.now();

@@ -33,7 +33,7 @@ const NOTICE_MS = 5_000;
 /** A leader that decides for this long, despite pauses, has removed the stand-ins that are no longer needed. */
 const REMOVAL_MS = 10_000;
 
-/** Checks the promises about gaps (docs/services.md, "Disconnected nodes") at each decision of a leader. */
+/** Checks the promises about gaps (docs/run/services.md, "Disconnected nodes") at each decision of a leader. */
 export interface GapCheck {
   /** Returns the store for the leader on this node. */
   observed<Observed extends Store>(store: Observed, leaderId: string): Observed;

@@ -14,7 +14,7 @@ interface Origin {
 
 export type BackupOracle = ReturnType<typeof createBackupOracle>;
 
-/** Checks the fourth rule of docs/volumes.md, without the tags and lineages that Skep gives its backups. */
+/** Checks the fourth rule of docs/run/volumes.md, without the tags and lineages that Skep gives its backups. */
 export function createBackupOracle({ fail }: Inputs, oracle: Oracle, counts: Counts) {
   const origins = new Map<string, Origin>();
   const atStart = new Map<string, (content: Content) => boolean>();

@@ -5,7 +5,7 @@ import { type Container, type NodeMachine, runningContainers } from './machine.t
 import { SEPARATE, TRACKED } from './services.ts';
 
 /*
- * Checks the first three rules of docs/volumes.md. The oracle sees the commands of the user, the disks and the
+ * Checks the first three rules of docs/run/volumes.md. The oracle sees the commands of the user, the disks and the
  * containers. It never sees the identities or the other records that managers and nodes keep of volumes.
  */
 

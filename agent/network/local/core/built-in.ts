@@ -12,7 +12,7 @@ const IDS: Readonly<Record<BuiltInName, string>> = {
   none: '0d'.padEnd(64, '0'),
 };
 
-/** The ID of the default bridge, which has no name service: see docs/networks.md. */
+/** The ID of the default bridge, which has no name service: see docs/run/networks.md. */
 export const BRIDGE_ID = IDS.bridge;
 
 const DRIVERS: Readonly<Record<BuiltInName, NetworkDriver>> = {

@@ -395,7 +395,7 @@ export const UPDATE_FLAGS: ServiceFlags = [
   ...SHARED,
 ];
 
-/** Docker's service flags that Skep does not support (docs/docker-flags.md). */
+/** Docker's service flags that Skep does not support (docs/reference/docker-flags.md). */
 const REFUSED = {
   'credential-spec': WINDOWS_ONLY,
 };
