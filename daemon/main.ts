@@ -1,7 +1,7 @@
 import { describeError } from '../lib/errors.ts';
 import type { Log, LogLevel } from '../lib/seams.ts';
 import { releaseIdleMemory } from '../platform/idle-memory.ts';
-import { parseDaemonOptions } from './options.ts';
+import { parseDaemonOptions } from './options/options.ts';
 import { type Daemon, startDaemon } from './skepd.ts';
 
 /** The daemon exits after this time even if its shutdown has not finished. Containers are not affected. */

@@ -3,6 +3,15 @@ import { release } from 'node:os';
 import { join } from 'node:path';
 import { hasRunningProcess, stopSignalOf } from '../agent/containers/standalone/local-context.ts';
 import { type StoppedContainer, stopAll } from '../agent/containers/supervisor/stop-all.ts';
+import { openNodeBuilder } from '../agent/handlers/build-handlers.ts';
+import { containerHandlers } from '../agent/handlers/container-handlers.ts';
+import { holdingsHandlers } from '../agent/handlers/holdings-handlers.ts';
+import { imageHandlers } from '../agent/handlers/image-handlers.ts';
+import { networkHandlers, refuseLocalNetworkNames } from '../agent/handlers/network-handlers.ts';
+import { followNode } from '../agent/handlers/node-events.ts';
+import { volumeHandlers } from '../agent/handlers/volume-handlers.ts';
+import { startImageUpkeep, type UpkeepDependencies } from '../agent/images/image-use.ts';
+import { openNodeNetworks } from '../agent/network/local/node-networks.ts';
 import {
   beginStop,
   nextDrainStep,
@@ -11,17 +20,17 @@ import {
 } from '../agent/swarm/worker/core/drain-step.ts';
 import { readOpenSockets } from '../agent/swarm/worker/open-connections.ts';
 import type { TaskContainer } from '../agent/swarm/worker/worker.ts';
-import { routeHoldings } from '../dashboard/server/ask-node.ts';
 import { createDashboard } from '../dashboard/server/dashboard.ts';
-import { holdingsHandlers } from '../dashboard/server/node-holdings.ts';
 import type { Task } from '../lib/domain/objects.ts';
 import { describeError, SkepError, systemCodeOf } from '../lib/errors.ts';
 import { explainStartFailure, requireSupportedMachine } from '../lib/host-check/start-refusal.ts';
 import type { Clock, Log } from '../lib/seams.ts';
+import { controlOnSocket } from '../manager/calls/control-calls.ts';
 import { readRecord } from '../platform/files.ts';
 import { readDiskFacts } from '../platform/host-facts/disk-facts.ts';
 import { readNftVersion } from '../platform/host-facts/read-host-facts.ts';
 import { textOrNull } from '../platform/host-facts/text-or-null.ts';
+import { findGroupId, listenOnSocket, requireUnusedSocket, USER_GROUP } from '../platform/listen.ts';
 import { pause, systemClock, systemRandom } from '../platform/system-clock.ts';
 import { createLocalServer } from '../proto/local/local-server.ts';
 import type { Handlers } from '../proto/rpc.ts';
@@ -34,26 +43,17 @@ import {
   nodeNetworksMethods,
 } from '../proto/services.ts';
 import type { calledNodeMethods } from '../proto/tunnel-services.ts';
+import { routeHoldings } from './calls/ask-node.ts';
+import { remoteContainersOf, routeContainers } from './calls/container-router.ts';
+import { createDistributionLookup, createLocalImageLookup } from './calls/image-distribution.ts';
+import { localHandlers } from './calls/local-handlers.ts';
 import { createMembership, type Membership } from './cluster/membership.ts';
-import { containerHandlers } from './containers/container-handlers.ts';
-import { remoteContainersOf, routeContainers } from './containers/container-router.ts';
-import { openNodeContainers } from './containers/node-containers.ts';
-import { volumeHandlers } from './containers/volume-handlers.ts';
-import { controlOnSocket } from './control/control-calls.ts';
-import { openDockerSockets } from './control/docker-sockets.ts';
-import { localHandlers } from './control/local-handlers.ts';
-import { findGroupId, listenOnSocket, requireUnusedSocket, USER_GROUP } from './control/local-socket.ts';
-import { type Engine, startEngine } from './engine.ts';
-import { followNode } from './events/node-events.ts';
-import { openNodeBuilder } from './images/build-handlers.ts';
-import { createDistributionLookup, createLocalImageLookup } from './images/image-distribution.ts';
-import { imageHandlers } from './images/image-handlers.ts';
-import { registrySettings } from './images/image-options.ts';
-import { startImageUpkeep, type UpkeepDependencies } from './images/image-use.ts';
-import { openMetrics } from './metrics/open-metrics.ts';
-import { networkHandlers, refuseLocalNetworkNames } from './networks/network-handlers.ts';
-import { openNodeNetworks } from './networks/node-networks.ts';
-import type { DaemonOptions } from './options.ts';
+import { openNodeContainers } from './cluster/node-containers.ts';
+import { type Engine, startEngine } from './engine/engine.ts';
+import { openDockerSockets } from './entrances/docker-sockets.ts';
+import { openMetrics } from './entrances/open-metrics.ts';
+import { registrySettings } from './options/image-options.ts';
+import type { DaemonOptions } from './options/options.ts';
 
 type NodeHandlers = Handlers<typeof calledNodeMethods>;
 

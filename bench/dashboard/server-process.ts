@@ -1,7 +1,7 @@
 // The part of a manager that serves the dashboard: its store, the connections of pages, and the web server.
 import type { AddressInfo } from 'node:net';
 import { addLink, noSessions } from '../../dashboard/server/core/sessions.ts';
-import { createGate, newToken } from '../../dashboard/server/gate.ts';
+import { createGate, newToken } from '../../dashboard/server/logins.ts';
 import type { PageServices } from '../../dashboard/server/page-calls.ts';
 import { createPageConnections } from '../../dashboard/server/page-connections.ts';
 import { createPageServer } from '../../dashboard/server/page-server.ts';

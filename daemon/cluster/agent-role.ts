@@ -11,6 +11,7 @@ import {
 import type { ImageSupply } from '../../agent/images/supply/image-supply.ts';
 import { createImageSupply } from '../../agent/images/supply/image-supply.ts';
 import { createLoginOf } from '../../agent/images/supply/task-login.ts';
+import type { NodeNetwork } from '../../agent/network/node-network.ts';
 import { openSession, type Session } from '../../agent/swarm/session/session.ts';
 import { createStatusReporter } from '../../agent/swarm/session/status-reporter.ts';
 import { serveTunnels } from '../../agent/swarm/tunnel/serve-tunnels.ts';
@@ -28,6 +29,7 @@ import type { Clock } from '../../lib/seams.ts';
 import { isSidecar } from '../../lib/services/sidecars.ts';
 import { NANO_PER_CPU } from '../../lib/text/units.ts';
 import { runPeriodically } from '../../lib/time/timing.ts';
+import { createNetworkBrokerClient, type NetworkBrokerClient } from '../../manager/calls/network-broker.ts';
 import { createImageResolver } from '../../manager/operations/images/registry-answers.ts';
 import { readHostRoutes } from '../../platform/host-facts/host-routes.ts';
 import { pause, untilAborted } from '../../platform/system-clock.ts';
@@ -42,15 +44,13 @@ import {
   volumeMovesMethods,
 } from '../../proto/services.ts';
 import { calledNodeMethods, tunnelAgentMethods } from '../../proto/tunnel-services.ts';
-import { type NodeSeams, pausedFolder, VERSION } from '../engine.ts';
+import { type NodeSeams, pausedFolder, VERSION } from '../engine/engine.ts';
 import { withManager } from '../identity/ask-managers.ts';
 import { channelCredentials } from '../identity/channel-credentials.ts';
 import { describeRoots, type IdentityHolder } from '../identity/node-identity.ts';
-import { type NodeTransfer, startNodeTransfer } from '../images/node-transfer.ts';
-import { createNetworkBrokerClient, type NetworkBrokerClient } from '../networks/network-broker.ts';
-import type { NodeNetwork } from '../networks/node-network.ts';
 import { splitHostPort } from './addresses.ts';
 import type { NodeState } from './node-state.ts';
+import { type NodeTransfer, startNodeTransfer } from './node-transfer.ts';
 
 /** How long a node that leaves the swarm waits for its tasks to stop. */
 const LEAVE_TIMEOUT_MS = 30_000;

@@ -17,10 +17,28 @@ import { createJoinToken } from '../../manager/ca/root-authority.ts';
 import { createRootControl } from '../../manager/ca/rotate-root.ts';
 import { UNIT_OF_ROLE } from '../../manager/ca/sign-certificate.ts';
 import type { AskAuthority } from '../../manager/ca/sites/acme-client.ts';
+import {
+  forwardSigningToLeader,
+  logBrokerHandlers,
+  managersHandlers,
+  requireSession,
+  tunnelAgentHandlers,
+  tunnelHandlers,
+} from '../../manager/calls/cluster-handlers.ts';
+import {
+  answerAtManager,
+  type ControlAnswer,
+  controlHandlers,
+  controlOnClusterPort,
+} from '../../manager/calls/control-calls.ts';
+import { imageBrokerHandlers } from '../../manager/calls/image-broker.ts';
+import { networkBrokerHandlers } from '../../manager/calls/network-broker.ts';
+import { createToLeader, type ToLeader } from '../../manager/calls/to-leader.ts';
 import { dispatcherHandlers } from '../../manager/dispatcher/dispatcher.ts';
 import { parseStoreAddress } from '../../manager/etcd/core/records.ts';
 import { createEtcdReplica } from '../../manager/etcd/etcd-replica.ts';
 import { followLeadership } from '../../manager/leading.ts';
+import { countAtManager, type ManagerCounts } from '../../manager/manager-counts.ts';
 import { certificateControl } from '../../manager/operations/certificates/certificate-control.ts';
 import { createImageResolver } from '../../manager/operations/images/registry-answers.ts';
 import { repositoryControl } from '../../manager/operations/repositories/repository-control.ts';
@@ -31,6 +49,7 @@ import type { Member } from '../../manager/raft/member/member.ts';
 import type { DataKeys, MemberStatus } from '../../manager/raft/member/thread-messages.ts';
 import type { MemberTls } from '../../manager/raft/member/transport-settings.ts';
 import { startRaftReplica } from '../../manager/raft/replica.ts';
+import { membersInStore, membersOf, quorumControlOf } from '../../manager/raft-quorum.ts';
 import { commonFormat } from '../../manager/store/core/manager-formats.ts';
 import type { Replica } from '../../manager/store/replica.ts';
 import { mayAffect } from '../../manager/store/store.ts';
@@ -52,33 +71,14 @@ import {
 } from '../../proto/services.ts';
 import { tunnelAgentMethods, tunnelMethods } from '../../proto/tunnel-services.ts';
 import type { RegistryClient } from '../../registry/registry-client.ts';
-import {
-  answerAtManager,
-  type ControlAnswer,
-  controlHandlers,
-  controlOnClusterPort,
-} from '../control/control-calls.ts';
-import { createToLeader, type ToLeader } from '../control/to-leader.ts';
-import { PROJECT_ROOT } from '../engine.ts';
+import { PROJECT_ROOT } from '../engine/engine.ts';
 import { withAnyManager } from '../identity/ask-managers.ts';
 import { followClusterLock } from '../identity/cluster-lock.ts';
 import type { IdentityHolder, NodeIdentity } from '../identity/node-identity.ts';
 import type { NodeSecrets, SecretsPaths } from '../identity/node-secrets.ts';
 import { serverCredentials } from '../identity/server-credentials.ts';
-import { imageBrokerHandlers } from '../images/image-broker.ts';
-import { countAtManager, type ManagerCounts } from '../metrics/manager-counts.ts';
-import { networkBrokerHandlers } from '../networks/network-broker.ts';
+import { type EtcdFiles, readEtcdAccess } from '../options/etcd-access.ts';
 import type { HostPort } from './addresses.ts';
-import {
-  forwardSigningToLeader,
-  logBrokerHandlers,
-  managersHandlers,
-  requireSession,
-  tunnelAgentHandlers,
-  tunnelHandlers,
-} from './cluster-handlers.ts';
-import { type EtcdFiles, readEtcdAccess } from './etcd-access.ts';
-import { membersInStore, membersOf, quorumControlOf } from './raft-quorum.ts';
 
 /** How long the only manager of a cluster may take to become the leader. Normally it does so immediately. */
 const FIRST_LEAD_TIMEOUT_MS = 15_000;

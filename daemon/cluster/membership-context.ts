@@ -1,7 +1,7 @@
 import { failedPrecondition, SkepError } from '../../lib/errors.ts';
 import type { Handlers } from '../../proto/rpc.ts';
 import type { calledNodeMethods } from '../../proto/tunnel-services.ts';
-import type { NodeSeams } from '../engine.ts';
+import type { NodeSeams } from '../engine/engine.ts';
 import type { IdentityHolder } from '../identity/node-identity.ts';
 import { managerIsLocked, type NodeSecrets } from '../identity/node-secrets.ts';
 import type { Renewal } from '../identity/renewal.ts';

@@ -11,6 +11,7 @@ import { decodeBackup, objectsOfBackup } from '../../manager/backup/backup-decod
 import { preparedForRestore } from '../../manager/backup/core/only-manager.ts';
 import { signingRoot, trustedRootsPem } from '../../manager/ca/core/root-rotation.ts';
 import { createRootAuthority } from '../../manager/ca/root-authority.ts';
+import { FIRST_RAFT_ID, firstObjects } from '../../manager/new-cluster.ts';
 import { createKeyRing } from '../../manager/raft/keys/key-ring.ts';
 import { seedMember } from '../../manager/raft/member/member-rescue.ts';
 import { encodeParts } from '../../manager/store/replica.ts';
@@ -45,7 +46,6 @@ import {
   type MembershipDependencies,
   requireManager,
 } from './membership-context.ts';
-import { FIRST_RAFT_ID, firstObjects } from './new-cluster.ts';
 import { loadNodeState, type NodeState, removeNodeState, saveNodeState } from './node-state.ts';
 import { becomeManager, checkRole, untilCaughtUp } from './role-change.ts';
 

@@ -1,9 +1,9 @@
 import { readFile, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { SkepError } from '../../lib/errors.ts';
+import { FIRST_RAFT_ID } from '../../manager/new-cluster.ts';
 import { nullIfMissing, replaceFile } from '../../platform/files.ts';
 import type { ManagerAddress } from '../../proto/messages.ts';
-import { FIRST_RAFT_ID } from './new-cluster.ts';
 
 /** The cluster membership of a node, as stored on disk. */
 export interface NodeState {

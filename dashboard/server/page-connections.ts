@@ -1,5 +1,5 @@
 import type { WebSocket } from 'ws';
-import { VERSION } from '../../daemon/engine.ts';
+import { VERSION } from '../../daemon/engine/engine.ts';
 import { toSkepError } from '../../lib/errors.ts';
 import type { Clock } from '../../lib/seams.ts';
 import type { Store } from '../../manager/store/store.ts';

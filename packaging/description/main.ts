@@ -5,7 +5,7 @@ import { dirname, join } from 'node:path';
 import { wholeProgram } from '../../cli/program.ts';
 import { describeCommands, joinSameCommands } from '../../cli/reference/commands-page.ts';
 import { processTerminal } from '../../cli/terminal.ts';
-import { daemonCommand } from '../../daemon/options.ts';
+import { daemonCommand } from '../../daemon/options/options.ts';
 import { clientVersion } from '../../platform/project.ts';
 import { completionTable } from './completion-table.ts';
 import { commandPages, type ManPage, pageNameOf, programPage } from './man-page.ts';

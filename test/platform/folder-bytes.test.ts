@@ -3,7 +3,7 @@ import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, it } from 'node:test';
 
-import { folderBytes } from '../../dashboard/server/node-holdings.ts';
+import { folderBytes } from '../../agent/handlers/holdings-handlers.ts';
 import { withFolder } from '../harness/folder.ts';
 
 const TIMEOUT_MS = 60_000;

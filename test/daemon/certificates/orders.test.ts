@@ -6,7 +6,7 @@ import { createServer } from 'node:http';
 import { join } from 'node:path';
 import { after, afterEach, before, describe, it } from 'node:test';
 import { setTimeout as pause } from 'node:timers/promises';
-import { connectAuthorities } from '../../../daemon/engine.ts';
+import { connectAuthorities } from '../../../daemon/engine/engine.ts';
 import type { AcmeSpec, SiteCertificate } from '../../../lib/domain/objects.ts';
 import { SkepError } from '../../../lib/errors.ts';
 import type { Clock } from '../../../lib/seams.ts';

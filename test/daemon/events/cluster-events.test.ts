@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { followObjects } from '../../../daemon/events/event-log.ts';
 import type { Change, Event } from '../../../lib/domain/objects.ts';
 import { createStore } from '../../../manager/store/memory-store.ts';
+import { followObjects } from '../../../platform/event-log.ts';
 import { transactionCodec } from '../../../proto/messages.ts';
 import { service } from '../../manager/api/cluster-samples.ts';
 

@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { reportProgress } from '../../../daemon/images/pull-handlers.ts';
+import { reportProgress } from '../../../agent/handlers/pull-handlers.ts';
 import type { ImageProgress } from '../../../lib/domain/image.ts';
 import { createQuickClock } from '../../registry/quick-client.ts';
 

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { countAtManager } from '../../../daemon/metrics/manager-counts.ts';
-import { readClusterFacts } from '../../../daemon/metrics/open-metrics.ts';
+import { readClusterFacts } from '../../../daemon/entrances/open-metrics.ts';
 import type { StoreObject, Task } from '../../../lib/domain/objects.ts';
+import { countAtManager } from '../../../manager/manager-counts.ts';
 import { createStore, type ReplicatedStore } from '../../../manager/store/memory-store.ts';
 import type { ReplicaLeadership } from '../../../manager/store/replica.ts';
 import { clusterFamilies } from '../../../metrics/cluster.ts';

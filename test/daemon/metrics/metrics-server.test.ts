@@ -4,7 +4,7 @@ import type { IncomingMessage } from 'node:http';
 import { request } from 'node:https';
 import { join } from 'node:path';
 import { describe, it, type TestContext } from 'node:test';
-import { readScrapeAccess, type ScrapeAccess, serveMetrics } from '../../../daemon/metrics/open-metrics.ts';
+import { readScrapeAccess, type ScrapeAccess, serveMetrics } from '../../../daemon/entrances/open-metrics.ts';
 import { certifyDockerServer } from '../../../manager/ca/docker-access.ts';
 import { createRootAuthority } from '../../../manager/ca/root-authority.ts';
 import { single } from '../../../metrics/family.ts';

@@ -6,7 +6,7 @@ import { LOG_FORMAT, SECOND_FORMAT } from '../../../proto/log-format.ts';
 import { withDaemon } from '../../cli/daemon-double.ts';
 import { CLUSTER, openApi } from '../../manager/api/api-store.ts';
 import { node } from '../../manager/api/cluster-samples.ts';
-import { repositoriesOf } from '../control/volumes-of.ts';
+import { repositoriesOf } from '../../manager/calls/volumes-of.ts';
 
 async function openStore(logFormat = LOG_FORMAT): Promise<Store> {
   const manager = node('m1', { spec: { role: 'manager' }, description: { logFormat } });

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import path from 'node:path';
 import { describe, it } from 'node:test';
-import { membersOf, quorumControlOf } from '../../../daemon/cluster/raft-quorum.ts';
 import type { Node } from '../../../lib/domain/objects.ts';
 import { createManagers } from '../../../manager/quorum/managers.ts';
 import { type QuorumLoop, startQuorumLoop } from '../../../manager/quorum/quorum-loop.ts';
 import { type Member, startMember } from '../../../manager/raft/member/member.ts';
+import { membersOf, quorumControlOf } from '../../../manager/raft-quorum.ts';
 import { createStore, type ReplicatedStore } from '../../../manager/store/memory-store.ts';
 import { systemClock } from '../../../platform/system-clock.ts';
 import { eventually } from '../../harness/eventually.ts';

@@ -1,0 +1,126 @@
+import { join } from 'node:path';
+import { type Engine, type NodeSeams, UNPACK_BINARY } from '../../daemon/engine/engine.ts';
+import { registrySettings } from '../../daemon/options/image-options.ts';
+import type { Platform } from '../../lib/domain/image.ts';
+import { hasCode, SkepError } from '../../lib/errors.ts';
+import { parseReference } from '../../lib/images/image-reference.ts';
+import { normalArchitecture, parsePlatform, platformRank } from '../../lib/images/platform.ts';
+import type { BuildHeader, BuildInput, BuildMessage } from '../../proto/messages.ts';
+import type { SupplyOptions } from '../images/build/build-session.ts';
+import { type Builder, createBuilder } from '../images/build/builder.ts';
+import { createMessageQueue } from '../images/build/message-queue.ts';
+import { machinePlatform } from '../images/pull/machine-platform.ts';
+import type { Image } from '../images/store/image-store.ts';
+
+/**
+ * Reports whether an image on this node can be used for a platform. A merely compatible image, such as an older
+ * variant, is used only if a user named it locally. For a pulled image, the registry may have an exact match.
+ */
+function matchesPlatform({ os, architecture, variant, localReferences }: Image, wanted: Platform): boolean {
+  const isSame = normalArchitecture(architecture) === normalArchitecture(wanted.architecture);
+  // Many images omit their variant, so assume the wanted variant if the architecture matches.
+  const rank = platformRank(wanted, { os, architecture, variant: variant || (isSame ? wanted.variant : '') });
+  return rank === 0 || (rank !== undefined && localReferences.length > 0);
+}
+
+function findImage({ images }: Engine, reference: string): Image | null {
+  try {
+    return images.inspect(reference);
+  } catch (thrown) {
+    if (hasCode(thrown, 'NOT_FOUND')) return null;
+    throw thrown;
+  }
+}
+
+/** Returns the image of a FROM instruction from this node or its registry. */
+async function getBaseImage(
+  { engine }: NodeSeams,
+  reference: string,
+  { platform: text, pull, logins, onProgress, signal }: SupplyOptions,
+): Promise<Image> {
+  const platform = parsePlatform(text, machinePlatform());
+  const localImage = findImage(engine, reference);
+  if (
+    localImage !== null &&
+    matchesPlatform(localImage, platform) &&
+    !(pull && localImage.digests.length > 0)
+  )
+    return localImage;
+  const { domain } = parseReference(reference);
+  const login = logins.find(({ server }) => server === domain) ?? null;
+  const pulled = await engine.puller.pull({ reference, login, platform }, { onProgress, signal });
+  return pulled.image;
+}
+
+/** Opens the builder of this node, and removes unfinished work of an earlier daemon. */
+export function openNodeBuilder(dependencies: NodeSeams): Promise<Builder> {
+  const { options, engine, clock, random, log } = dependencies;
+  return createBuilder({
+    images: engine.images,
+    executor: engine.executor,
+    network: engine.network,
+    facts: engine.facts,
+    supplyImage: (reference, settings) => getBaseImage(dependencies, reference, settings),
+    registrySettings: registrySettings(options),
+    unpackBinaryPath: UNPACK_BINARY,
+    folder: join(options.dataRoot, 'build'),
+    secretFolder: join(options.runRoot, 'build-secrets'),
+    clock,
+    random,
+    log,
+  });
+}
+
+async function openInput(
+  inputs: AsyncIterable<BuildInput>,
+): Promise<{ readonly header: BuildHeader; readonly context: AsyncIterable<Uint8Array> }> {
+  const iterator = inputs[Symbol.asyncIterator]();
+  const first = await iterator.next();
+  if (first.done === true || first.value.header === undefined) {
+    throw new SkepError('INVALID_ARGUMENT', 'a build must begin with its header');
+  }
+  const firstInput = first.value;
+  const { header } = first.value;
+  async function* context(): AsyncGenerator<Uint8Array> {
+    for (let input = firstInput; ; ) {
+      if (input.data.length > 0) yield input.data;
+      if (input.end) return;
+      const next = await iterator.next();
+      // A build with an incomplete context would produce a wrong image.
+      if (next.done === true) throw new SkepError('CANCELLED', 'the build context is incomplete');
+      input = next.value;
+    }
+  }
+  return { header, context: context() };
+}
+
+const EMPTY_MESSAGE: BuildMessage = { totalSteps: 0, progress: [], warnings: [] };
+
+/** Builds an image. Yields the progress, then the result. */
+export async function* build(
+  builder: Builder,
+  inputs: AsyncIterable<BuildInput>,
+  signal: AbortSignal,
+): AsyncGenerator<BuildMessage> {
+  const { header, context } = await openInput(inputs);
+  const readerGone = new AbortController();
+  const queue = createMessageQueue<BuildMessage>();
+  async function* requestedContext(): AsyncGenerator<Uint8Array> {
+    if (header.contextKey !== '') await queue.push({ ...EMPTY_MESSAGE, contextWanted: true });
+    yield* context;
+  }
+  const built = builder
+    .build(header, requestedContext(), queue.push, AbortSignal.any([signal, readerGone.signal]))
+    .finally(() => queue.end());
+  built.catch(() => undefined);
+  try {
+    yield* queue.read();
+    const { id, references } = await built;
+    yield {
+      ...EMPTY_MESSAGE,
+      result: { imageId: id, references: header.references.length > 0 ? references : [] },
+    };
+  } finally {
+    readerGone.abort();
+  }
+}

@@ -1,0 +1,72 @@
+import type { Membership } from '../../daemon/cluster/membership.ts';
+import type { Engine } from '../../daemon/engine/engine.ts';
+import { invalidArgument } from '../../lib/errors.ts';
+import type { ImageChunk, PruneImagesRequest } from '../../proto/messages.ts';
+import type { Handlers } from '../../proto/rpc.ts';
+import type { imageMethods } from '../../proto/services.ts';
+import type { LocalContainers } from '../containers/standalone/local-containers.ts';
+import type { Builder } from '../images/build/builder.ts';
+import { imageUsersOf } from '../images/image-use.ts';
+import type { PrunedImages } from '../images/store/image-store.ts';
+import { build } from './build-handlers.ts';
+import { type PullHandlerDependencies, pullHandlers } from './pull-handlers.ts';
+import { requireUsageKnown } from './volume-handlers.ts';
+
+export interface ImageDependencies extends PullHandlerDependencies {
+  readonly engine: Engine;
+  readonly membership: Pick<Membership, 'active'>;
+  readonly containers: Pick<LocalContainers, 'usesImage'>;
+  readonly builder: Builder;
+}
+
+/** The accepted values of `format`. Both select Docker's archive format. */
+const ARCHIVE_FORMATS: readonly string[] = ['', 'docker-archive'];
+/** Large enough that the overhead of messages is small. */
+const CHUNK_BYTES = 256 * 1024;
+const NOTHING_PRUNED: PrunedImages = { untagged: [], deleted: [], reclaimedBytes: 0 };
+
+async function* chunks(bytes: AsyncIterable<Uint8Array>): AsyncGenerator<ImageChunk> {
+  for await (const chunk of bytes) {
+    for (let offset = 0; offset < chunk.length; offset += CHUNK_BYTES)
+      yield { data: chunk.subarray(offset, offset + CHUNK_BYTES) };
+  }
+}
+
+async function prune(dependencies: ImageDependencies, request: PruneImagesRequest): Promise<PrunedImages> {
+  const { engine, membership, builder } = dependencies;
+  await requireUsageKnown(engine, membership, 'image');
+  // The build cache is cleaned first, because it may be the only user of a layer.
+  const cache = request.buildCache ? await builder.prune(request.all, request.untilMs) : NOTHING_PRUNED;
+  const pruned = request.images
+    ? await engine.images.prune(request, imageUsersOf(dependencies))
+    : NOTHING_PRUNED;
+  return { ...pruned, reclaimedBytes: cache.reclaimedBytes + pruned.reclaimedBytes };
+}
+
+export function imageHandlers(dependencies: ImageDependencies): Handlers<typeof imageMethods> {
+  const { engine, builder } = dependencies;
+  const { images } = engine;
+  return {
+    ...pullHandlers(dependencies),
+    build: (inputs, { signal }) => build(builder, inputs, signal),
+    tag: async ({ source, target }) => {
+      await images.tag(source, target);
+      return {};
+    },
+    save: ({ references, format }, { signal }) => {
+      if (!ARCHIVE_FORMATS.includes(format)) {
+        throw invalidArgument(`cannot save images in the format ${JSON.stringify(format)}`, {
+          help: 'omit the format, or use docker-archive, which is also a valid OCI layout',
+        });
+      }
+      return chunks(images.save(references, signal));
+    },
+    history: async ({ reference }) => ({ entries: await images.history(reference) }),
+    prune: (request) => prune(dependencies, request),
+    verify: ({ references }, { signal }) => images.verify(references, signal),
+    diskUsage: async () => {
+      const { bytes: buildCacheBytes, entries: buildCacheEntries } = builder.usage();
+      return { ...images.diskUsage(imageUsersOf(dependencies)), buildCacheBytes, buildCacheEntries };
+    },
+  };
+}

@@ -1,0 +1,74 @@
+import type { Membership } from '../../daemon/cluster/membership.ts';
+import { type Engine, imageFolder } from '../../daemon/engine/engine.ts';
+import type { DaemonOptions } from '../../daemon/options/options.ts';
+import { tryOr } from '../../lib/errors.ts';
+import type { Clock, Log } from '../../lib/seams.ts';
+import type { LocalContainers } from '../containers/standalone/local-containers.ts';
+import { requireUsageKnown } from '../handlers/volume-handlers.ts';
+import type { ImageStore } from './store/image-store.ts';
+import { type Collector, startCollector } from './store/upkeep.ts';
+
+export interface ImageUse {
+  readonly tasks: () => readonly { readonly spec: { readonly container: TaskImage } }[];
+  /** Reports whether a standalone container or a prepared task uses the image. */
+  readonly isHeld: (imageId: string) => boolean;
+}
+
+interface TaskImage {
+  readonly image: string;
+  /** The ID of the image that the task is pinned to. If absent, the image is looked up by its name, `image`. */
+  readonly imageId?: string;
+}
+
+function idOf(images: Pick<ImageStore, 'inspect'>, { image, imageId }: TaskImage): string | null {
+  if (imageId !== undefined) return imageId;
+  return tryOr(() => images.inspect(image).id, null);
+}
+
+/** Returns a function that reports whether a task or container uses an image now. */
+export function imageUsers(images: Pick<ImageStore, 'inspect'>, use: ImageUse): (imageId: string) => boolean {
+  const ofTasks = new Set(use.tasks().map(({ spec }) => idOf(images, spec.container)));
+  return (imageId) => ofTasks.has(imageId) || use.isHeld(imageId);
+}
+
+export function imageUsersOf(node: {
+  readonly engine: Pick<Engine, 'images'>;
+  readonly membership: Pick<Membership, 'active'>;
+  readonly containers: Pick<LocalContainers, 'usesImage'>;
+}): (imageId: string) => boolean {
+  return imageUsers(node.engine.images, {
+    tasks: () => node.membership.active()?.agent.worker.tasks() ?? [],
+    // A prepared task keeps its image by ID, even if the name now belongs to another image.
+    isHeld: (imageId) =>
+      node.containers.usesImage(imageId) ||
+      (node.membership.active()?.agent.worker.usesImage(imageId) ?? false),
+  });
+}
+
+export interface UpkeepDependencies {
+  readonly options: DaemonOptions;
+  readonly engine: Engine;
+  readonly membership: Membership;
+  readonly containers: LocalContainers;
+  readonly clock: Clock;
+  readonly log: Log;
+}
+
+/** Removes unused images when the disk fills up. */
+export function startImageUpkeep(dependencies: UpkeepDependencies): Collector {
+  const { options, engine, membership, clock, log } = dependencies;
+  return startCollector({
+    images: {
+      collect: async (...request) => {
+        await requireUsageKnown(engine, membership, 'image');
+        return engine.images.collect(...request);
+      },
+      cleanDownloads: engine.images.cleanDownloads,
+    },
+    folder: imageFolder(options),
+    policy: options.imageCollection,
+    inUse: () => imageUsersOf(dependencies),
+    clock,
+    log,
+  });
+}

@@ -1,0 +1,87 @@
+import { readFile } from 'node:fs/promises';
+import type { Task } from '../../lib/domain/objects.ts';
+import type { Clock } from '../../lib/seams.ts';
+import { runPeriodically } from '../../lib/time/timing.ts';
+import { parseResolvers, type Resolver, resolversAt } from './dns/core/resolvers.ts';
+
+/** How often resolv.conf is read again. The file changes when the node moves to another network. */
+const REREAD_MS = 10_000;
+
+export interface ContainerResolversOptions {
+  /** The last known resolv.conf of the node, and its path. */
+  readonly hostResolvConf: string;
+  readonly path: string;
+  /** The address of Skep's name server, which must not forward queries to itself. */
+  readonly ownAddress: string;
+  readonly clock: Clock;
+}
+
+interface ContainerDns {
+  readonly addresses: readonly string[];
+  readonly resolvers: readonly Resolver[];
+}
+
+/** The name servers for a container's queries: its own (`--dns`), or the node's. */
+export type ContainerResolvers = ReturnType<typeof createContainerResolvers>;
+
+/** Follows the node's resolv.conf until `close`. */
+export function createContainerResolvers(options: ContainerResolversOptions) {
+  const { path, ownAddress, clock } = options;
+  let { hostResolvConf } = options;
+  let hostResolvers = parseResolvers(hostResolvConf, ownAddress);
+  let ofTasks: ReadonlyMap<string, readonly Resolver[]> = new Map();
+  const containers = new Map<string, ContainerDns>();
+  let ofContainers: ReadonlyMap<string, readonly Resolver[]> = new Map();
+
+  async function reread(): Promise<void> {
+    // The file may be missing for a moment while it is replaced.
+    const text = await readFile(path, 'utf8').catch(() => null);
+    if (text !== null) {
+      hostResolvConf = text;
+      hostResolvers = parseResolvers(text, ownAddress);
+    }
+  }
+
+  const update = (): void => {
+    ofContainers = byAddress([...containers.values()]);
+  };
+  return {
+    /** Returns the servers for the container with this IPv4 address. */
+    of: (client: string): readonly Resolver[] =>
+      ofTasks.get(client) ?? ofContainers.get(client) ?? hostResolvers,
+    setTasks: (tasks: Iterable<Task>) => {
+      ofTasks = byAddress([...tasks].map((task) => dnsOfTask(task, ownAddress)));
+    },
+    /** Sets the addresses and name servers of a standalone container. With no `servers`, it uses those of the node. */
+    setContainer: (containerId: string, addresses: readonly string[], servers: readonly string[]) => {
+      containers.set(containerId, { addresses, resolvers: resolversAt(servers, ownAddress) });
+      update();
+    },
+    forgetContainer: (containerId: string) => {
+      if (containers.delete(containerId)) update();
+    },
+    /** Returns the last known resolv.conf of the node. */
+    hostResolvConf: () => hostResolvConf,
+    close: runPeriodically(clock, REREAD_MS, reread),
+  };
+}
+
+function dnsOfTask(task: Task, ownAddress: string): ContainerDns {
+  // Skip the addresses of an ended task, because they may have been reassigned.
+  const addresses =
+    task.status.state === 'RUNNING' || task.desiredState === 'RUNNING' ? task.attachments : [];
+  return {
+    addresses: addresses.map(({ address }) => address),
+    resolvers: resolversAt(task.spec.container.dns, ownAddress),
+  };
+}
+
+function byAddress(all: readonly ContainerDns[]): ReadonlyMap<string, readonly Resolver[]> {
+  return new Map(
+    all
+      .filter(({ resolvers }) => resolvers.length > 0)
+      .flatMap(({ addresses, resolvers }) =>
+        addresses.map((address): [string, readonly Resolver[]] => [address, resolvers]),
+      ),
+  );
+}

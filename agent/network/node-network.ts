@@ -1,0 +1,398 @@
+import { readFile } from 'node:fs/promises';
+import type { NetworkState } from '../../lib/domain/assignment.ts';
+import type { Task } from '../../lib/domain/objects.ts';
+import { describeError, SkepError } from '../../lib/errors.ts';
+import type { Clock, Log } from '../../lib/seams.ts';
+import { pause } from '../../platform/system-clock.ts';
+import type { ContainerNetwork, Executor } from '../containers/executor/executor.ts';
+import type { LocalNetwork } from '../containers/standalone/local-context.ts';
+import type { LinkMembership } from './container-links.ts';
+import { type ContainerResolvers, createContainerResolvers } from './container-resolvers.ts';
+import type { LocalPort } from './core/address.ts';
+import { GATEWAY_ADDRESS, OVERLAY_LINK } from './core/names.ts';
+import type { NodeFacts } from './core/node-plan.ts';
+import type { Resolver } from './dns/core/resolvers.ts';
+import { createDnsServer, type DnsServer } from './dns/dns-server.ts';
+import { createEncryption, type Encryption } from './encryption/encryption.ts';
+import { type LocalPart, mergeNetworkState } from './local/core/merge-network-state.ts';
+import { createNetwork, type Network } from './network.ts';
+
+/** The address of the node for all its containers: gateway and name server. */
+export const RESOLVER_ADDRESS = GATEWAY_ADDRESS;
+const HOST_RESOLV_CONF = '/etc/resolv.conf';
+const EMPTY_NETWORK_STATE: NetworkState = { peers: [], networks: [], balancers: [], backends: [] };
+/** Port 0: the node has no overlay. */
+const NO_SWARM: NodeFacts = { nodeId: '', dataPathAddress: '', dataPathPort: 0 };
+/** How long a container waits for the kernel's network to be configured. */
+const READY_TIMEOUT_MS = 30_000;
+const NETWORKS_TIMEOUT_MS = 5_000;
+const NETWORKS_POLL_MS = 50;
+
+/**
+ * The network of a node, with or without a swarm. The links (network interfaces) of standalone containers are kept when
+ * the node joins or leaves a swarm.
+ */
+export interface NodeNetwork {
+  /** Called when the node joins a swarm. Calls to `apply` follow with the network state from the managers. */
+  join(facts: NodeFacts): void;
+  /** Called when the node is in a swarm but still locked. The swarm's configuration stays in the kernel. */
+  expectSwarm(): void;
+  apply(networkState: NetworkState): void;
+  /** Resolves when the latest network state is in the kernel. */
+  applied(): Promise<void>;
+  /** Throws UNAVAILABLE before the first network state is in the kernel. */
+  linkFor(task: Task): ContainerNetwork;
+  /** Removes the swarm's configuration from the kernel, or everything if no standalone container has a link. */
+  leave(): Promise<void>;
+  /** Returns a link for a standalone container. Throws UNAVAILABLE when the kernel refuses. */
+  link(containerId: string): Promise<{ readonly address: string; readonly network: ContainerNetwork }>;
+  /** Returns a link to the given networks once this node knows them. `address` is from the node-local pool, or ''. */
+  memberLink: LocalNetwork['memberLink'];
+  /** Updates the link of a running container. */
+  change: LocalNetwork['change'];
+  /** Registers the source of the node's local networks and containers, which are merged into the network state. */
+  addToNetworkState(part: () => Omit<LocalPart, 'nodeId'>): void;
+  /** Called when the local networks or containers have changed. */
+  refresh(): void;
+  /** Takes over a running container of an earlier daemon. */
+  adopt(containerId: string): void;
+  release(containerId: string): void;
+  /** Publishes the ports of standalone containers. Resolves when they are in the kernel. */
+  publish(ports: readonly LocalPort[]): Promise<void>;
+  /** Returns the component that encrypts the overlay traffic of this node; null outside a swarm. */
+  encryption(): Encryption | null;
+  networkState(): NetworkState;
+  /** Returns the number of connections to each service; empty while the node has no network. */
+  serviceConnections: Network['serviceConnections'];
+  /** Returns an empty string outside a swarm. */
+  nodeId(): string;
+  /** Looks up the upstream name servers of each container. */
+  readonly resolvers: ContainerResolvers;
+  /** Stops applying changes. The configuration stays in the kernel. */
+  close(): Promise<void>;
+}
+
+export interface NodeNetworkOptions {
+  readonly executor: Pick<Executor, 'netlink'>;
+  readonly clock: Clock;
+  readonly log: Log;
+}
+
+interface OpenNetwork {
+  readonly network: Network;
+  readonly dns: NodeDns;
+  /** Resolves when the kernel has been configured for the first time. */
+  opening: Promise<void> | null;
+}
+
+interface NodeNetworkState {
+  readonly options: NodeNetworkOptions;
+  encryption: Encryption | null;
+  readonly resolvers: ContainerResolvers;
+  current: OpenNetwork | null;
+  facts: NodeFacts;
+  /** The last network state from the managers; empty outside a swarm. */
+  managed: NetworkState;
+  /** `managed`, merged with the node's local networks and containers from `localPart`. */
+  networkState: NetworkState;
+  localPart: (() => Omit<LocalPart, 'nodeId'>) | null;
+  /** True when any network state was applied. */
+  hasNetworkState: boolean;
+  /** True when the managers have sent a network state. */
+  isManaged: boolean;
+  /** True when the node is in a swarm but still locked, so that a network state will follow. */
+  expectsSwarm: boolean;
+  readonly links: Set<string>;
+  ports: readonly LocalPort[];
+}
+
+function open(state: NodeNetworkState): OpenNetwork {
+  if (state.current !== null) return state.current;
+  const { executor, clock, log } = state.options;
+  const network = createNetwork({ ...state.facts, send: executor.netlink, clock, log });
+  network.publish(state.ports);
+  const dns = createNodeDns({
+    address: RESOLVER_ADDRESS,
+    network,
+    networkState: () => state.networkState,
+    resolvers: state.resolvers.of,
+    clock,
+    log,
+  });
+  state.current = { network, dns, opening: null };
+  return state.current;
+}
+
+function apply(state: NodeNetworkState, networkState: NetworkState): void {
+  const { network, dns } = open(state);
+  state.managed = networkState;
+  state.networkState =
+    state.localPart === null
+      ? networkState
+      : mergeNetworkState(networkState, { nodeId: state.facts.nodeId, ...state.localPart() });
+  state.hasNetworkState = true;
+  network.apply(state.networkState);
+  dns.start();
+}
+
+/**
+ * Configures the kernel for the first time. If no network state has arrived yet, applies an empty one. The exception is
+ * a swarm's overlay left by a previous daemon: it stays, so that its tasks keep working until a state arrives.
+ */
+async function prepareFirstState(state: NodeNetworkState, { network, dns }: OpenNetwork): Promise<void> {
+  const kernel = await network.readState();
+  if (state.hasNetworkState) return network.applied();
+  const hasOverlay = kernel.links.some(({ name }) => name === OVERLAY_LINK);
+  if (hasOverlay && (state.expectsSwarm || state.facts !== NO_SWARM)) return dns.start();
+  apply(state, EMPTY_NETWORK_STATE);
+  return network.applied();
+}
+
+function noNetworkState(task: Task): SkepError {
+  return new SkepError('UNAVAILABLE', `the network is not ready for task ${task.id}`, {
+    help: 'the task starts once the managers have sent the state of the network',
+  });
+}
+
+function withTimeout(clock: Clock, subject: string, work: Promise<void>): Promise<void> {
+  return new Promise((resolve, reject) => {
+    const cancel = clock.schedule(READY_TIMEOUT_MS, () =>
+      reject(
+        new SkepError(
+          'UNAVAILABLE',
+          `${subject}: the network of this node was not ready within ${READY_TIMEOUT_MS / 1_000} s`,
+          { help: 'see the log of skepd; containers with --network host or none do not need it' },
+        ),
+      ),
+    );
+    work.then(resolve, reject).finally(cancel);
+  });
+}
+
+async function waitUntilReady(state: NodeNetworkState, subject: string): Promise<Network> {
+  const current = open(state);
+  current.opening ??= prepareFirstState(state, current).catch((thrown: unknown) => {
+    current.opening = null;
+    throw thrown;
+  });
+  await withTimeout(state.options.clock, subject, current.opening);
+  return current.network;
+}
+
+/** Creates a link. Records the container first, so that leaving the swarm in the meantime does not remove the link. */
+async function reserveLink<Link>(
+  state: NodeNetworkState,
+  containerId: string,
+  createLink: (network: Network) => Promise<Link>,
+): Promise<Link> {
+  state.links.add(containerId);
+  try {
+    return await createLink(await waitUntilReady(state, `container ${containerId}`));
+  } catch (thrown) {
+    state.links.delete(containerId);
+    throw thrown;
+  }
+}
+
+/**
+ * Waits briefly for networks that the leader already knows but this node does not. The caller reports any still
+ * missing.
+ */
+async function waitForNetworks(state: NodeNetworkState, { attachments }: LinkMembership): Promise<void> {
+  const { clock } = state.options;
+  const deadlineMs = clock.nowMs() + NETWORKS_TIMEOUT_MS;
+  const isKnown = () =>
+    attachments.every(({ networkId }) => state.networkState.networks.some(({ id }) => id === networkId));
+  while (!isKnown() && clock.nowMs() < deadlineMs) {
+    await pause(clock, NETWORKS_POLL_MS);
+  }
+}
+
+async function leave(state: NodeNetworkState): Promise<void> {
+  state.facts = NO_SWARM;
+  state.isManaged = false;
+  state.expectsSwarm = false;
+  const { current, encryption } = state;
+  state.encryption = null;
+  await encryption?.removeAll();
+  if (current === null) return;
+  if (state.links.size > 0) {
+    current.network.moveTo(NO_SWARM);
+    apply(state, EMPTY_NETWORK_STATE);
+    return current.network.applied();
+  }
+  state.current = null;
+  state.managed = EMPTY_NETWORK_STATE;
+  state.networkState = EMPTY_NETWORK_STATE;
+  state.hasNetworkState = false;
+  await current.dns.close();
+  await current.network.removeAll();
+}
+
+/** Creates the node's network. The kernel is not changed until a network state arrives or a container needs a link. */
+export async function createNodeNetwork(options: NodeNetworkOptions): Promise<NodeNetwork> {
+  const hostResolvConf = await readFile(HOST_RESOLV_CONF, 'utf8').catch(() => '');
+  const resolvers = createContainerResolvers({
+    hostResolvConf,
+    path: HOST_RESOLV_CONF,
+    ownAddress: RESOLVER_ADDRESS,
+    clock: options.clock,
+  });
+  const state: NodeNetworkState = {
+    options,
+    encryption: null,
+    resolvers,
+    current: null,
+    facts: NO_SWARM,
+    managed: EMPTY_NETWORK_STATE,
+    networkState: EMPTY_NETWORK_STATE,
+    localPart: null,
+    hasNetworkState: false,
+    isManaged: false,
+    expectsSwarm: false,
+    links: new Set(),
+    ports: [],
+  };
+  return {
+    resolvers,
+    join: (facts) => {
+      state.facts = facts;
+      open(state).network.moveTo(facts);
+      const { executor, clock, log } = options;
+      state.encryption ??= createEncryption({ facts, send: executor.netlink, clock, log });
+      state.encryption.moveTo(facts);
+    },
+    expectSwarm: () => {
+      state.expectsSwarm = true;
+    },
+    apply: (networkState) => {
+      state.isManaged = true;
+      apply(state, networkState);
+      state.encryption?.apply(networkState);
+    },
+    applied: () => state.current?.network.applied() ?? Promise.resolve(),
+    linkFor: (task) => {
+      if (!state.isManaged) throw noNetworkState(task);
+      return open(state).network.linkFor(task);
+    },
+    leave: () => leave(state),
+    link: (containerId) =>
+      reserveLink(state, containerId, async (network) =>
+        network.memberLink(containerId, { attachments: [], local: true }),
+      ),
+    memberLink: (containerId, membership) =>
+      reserveLink(state, containerId, async (network) => {
+        await waitForNetworks(state, membership);
+        return network.memberLink(containerId, membership);
+      }),
+    change: async (containerId, before, after) => {
+      const network = await waitUntilReady(state, `container ${containerId}`);
+      await waitForNetworks(state, after);
+      await network.attachmentsChanged(containerId, before, after);
+    },
+    addToNetworkState: (part) => {
+      state.localPart = part;
+    },
+    refresh: () => {
+      if (state.hasNetworkState) apply(state, state.managed);
+    },
+    adopt: (containerId) => {
+      state.links.add(containerId);
+    },
+    release: (containerId) => {
+      state.links.delete(containerId);
+      state.current?.network.release(containerId);
+    },
+    publish: async (ports) => {
+      // Even without ports, adopted containers need the name server and a configured network.
+      if (ports.length === 0 && state.ports.length === 0 && state.links.size === 0) return;
+      state.ports = ports;
+      const network = await waitUntilReady(state, 'published ports');
+      network.publish(ports);
+      await withTimeout(options.clock, 'published ports', network.applied());
+    },
+    encryption: () => state.encryption,
+    networkState: () => state.networkState,
+    serviceConnections: async (serviceIds) =>
+      (await state.current?.network.serviceConnections(serviceIds)) ?? new Map(),
+    nodeId: () => state.facts.nodeId,
+    close: async () => {
+      resolvers.close();
+      await state.encryption?.close();
+      await state.current?.dns.close();
+      await state.current?.network.close();
+    },
+  };
+}
+
+const DNS_PORT = 53;
+const RETRY_MS = 1_000;
+/** How long a DNS response waits for routes to reach the kernel, which usually takes milliseconds. */
+const MAX_ROUTE_WAIT_MS = 250;
+
+interface NodeDnsOptions {
+  readonly address: string;
+  readonly network: Network;
+  readonly networkState: () => NetworkState;
+  /** Returns the upstream name servers, for names outside the cluster. */
+  readonly resolvers: (client: string) => readonly Resolver[];
+  readonly clock: Clock;
+  readonly log: Log;
+}
+
+type NodeDns = ReturnType<typeof createNodeDns>;
+
+/** The name server starts when its address exists, and retries until it listens. */
+function createNodeDns(options: NodeDnsOptions) {
+  const { address, network, networkState, resolvers, clock, log } = options;
+  const closing = new AbortController();
+  let started = false;
+  let running: DnsServer | null = null;
+
+  const routesApplied = (): Promise<void> =>
+    new Promise((resolve) => {
+      const cancel = clock.schedule(MAX_ROUTE_WAIT_MS, resolve);
+      void network.applied().then(() => {
+        cancel();
+        resolve();
+      });
+    });
+
+  async function listen(): Promise<void> {
+    await network.applied();
+    while (!closing.signal.aborted) {
+      const server = createDnsServer({
+        address,
+        port: DNS_PORT,
+        networkState,
+        routesApplied,
+        resolvers,
+        clock,
+        log,
+      });
+      try {
+        await server.listen();
+        if (closing.signal.aborted) await server.close();
+        else running = server;
+        return;
+      } catch (thrown) {
+        log('warn', 'The name server could not start; retrying.', { error: describeError(thrown) });
+        await server.close();
+        await pause(clock, RETRY_MS);
+      }
+    }
+  }
+
+  return {
+    /** Called after a network state was applied, which creates the address that the server listens on. */
+    start() {
+      if (started) return;
+      started = true;
+      void listen();
+    },
+    async close() {
+      closing.abort();
+      await running?.close();
+    },
+  };
+}

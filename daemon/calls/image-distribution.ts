@@ -1,0 +1,96 @@
+import { buffer } from 'node:stream/consumers';
+import type { ImageDistribution, NodeCalls } from '../../docker-api/endpoint.ts';
+import type { Platform } from '../../lib/domain/image.ts';
+import type { NodeImage } from '../../lib/domain/objects.ts';
+import { notFound, SkepError } from '../../lib/errors.ts';
+import { formatReference, type ImageReference, parseReference } from '../../lib/images/image-reference.ts';
+import { asRecord, parseJson, textOrEmpty } from '../../lib/text/json-fields.ts';
+import { RESOLVE_TIMEOUT_MS } from '../../manager/operations/images/registry-answers.ts';
+import type { Call } from '../../proto/method.ts';
+import { parseManifest } from '../../registry/core/manifest.ts';
+import type { BlobDescriptor, RegistryCall, RegistryClient } from '../../registry/registry-client.ts';
+import type { Engine } from '../engine/engine.ts';
+
+/** The maximum size of an image configuration; the same limit as for pulls. */
+const MAX_CONFIG_BYTES = 4 << 20;
+
+type NamedImage = Pick<NodeImage, 'localReferences'>;
+
+export interface DistributionDependencies {
+  readonly engine: {
+    readonly registry: Pick<RegistryClient, 'manifest' | 'blob'>;
+    readonly images: { list(): readonly NamedImage[] };
+  };
+  readonly control: Pick<NodeCalls['control'], 'listNodes'>;
+}
+
+/** See {@link NodeCalls}. Throws INVALID_ARGUMENT for an invalid reference. */
+export function createLocalImageLookup(images: Pick<Engine['images'], 'list'>): NodeCalls['localImageId'] {
+  return (reference) => {
+    const name = formatReference(parseReference(reference));
+    return images.list().find(({ localReferences }) => localReferences.includes(name))?.id;
+  };
+}
+
+/** Returns the images of this node and, on a manager, those of all other nodes. */
+async function imagesOfNodes(
+  { engine, control }: DistributionDependencies,
+  call: Call,
+): Promise<readonly NamedImage[]> {
+  const localImages = engine.images.list();
+  try {
+    const { nodes } = await control.listNodes({}, call);
+    return [...localImages, ...nodes.flatMap(({ description }) => description?.images ?? [])];
+  } catch (thrown) {
+    // The call fails if no manager is available, for example on a worker.
+    if (thrown instanceof SkepError) return localImages;
+    throw thrown;
+  }
+}
+
+/** Reads the platform of a single-platform image from its configuration. */
+async function platformOf(
+  registry: Pick<RegistryClient, 'blob'>,
+  reference: ImageReference,
+  config: BlobDescriptor,
+  call: RegistryCall,
+): Promise<Platform> {
+  if (config.sizeBytes > MAX_CONFIG_BYTES) {
+    throw new SkepError('RESOURCE_EXHAUSTED', `the configuration of ${reference.path} is too large`);
+  }
+  const { content } = await registry.blob(reference, config, { ...call, fromByte: 0 });
+  const document = asRecord(parseJson(await buffer(content), 'the configuration'), 'the configuration');
+  return {
+    os: textOrEmpty(document.os, 'os'),
+    architecture: textOrEmpty(document.architecture, 'architecture'),
+    variant: textOrEmpty(document.variant, 'variant'),
+  };
+}
+
+/**
+ * Returns a function that looks up an image in its registry. The function throws NOT_FOUND if any node has a local
+ * (not pulled) image of that name, because services would use that image instead of the registry's.
+ */
+export function createDistributionLookup(dependencies: DistributionDependencies): NodeCalls['distribution'] {
+  return async (reference, login, call): Promise<ImageDistribution> => {
+    const parsed = parseReference(reference);
+    const name = formatReference(parsed);
+    const images = await imagesOfNodes(dependencies, call);
+    if (images.some(({ localReferences }) => localReferences.includes(name))) {
+      throw notFound(`${name} is a local image of the cluster and is not looked up in a registry`);
+    }
+    const signal = AbortSignal.any([call.signal, AbortSignal.timeout(RESOLVE_TIMEOUT_MS)]);
+    const fetched = await dependencies.engine.registry.manifest(parsed, { login, signal });
+    const manifest = parseManifest(fetched.bytes, fetched.mediaType, name);
+    const platforms =
+      manifest.kind === 'index'
+        ? manifest.entries.flatMap(({ platform }) => platform ?? [])
+        : [await platformOf(dependencies.engine.registry, parsed, manifest.config, { login, signal })];
+    return {
+      mediaType: fetched.mediaType,
+      digest: fetched.digest,
+      sizeBytes: fetched.bytes.length,
+      platforms,
+    };
+  };
+}

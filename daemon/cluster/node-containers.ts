@@ -1,0 +1,68 @@
+import { join } from 'node:path';
+import { logSources } from '../../agent/containers/logs/forward/log-sources.ts';
+import { localLogs } from '../../agent/containers/standalone/container-logs.ts';
+import type { UsedPort } from '../../agent/containers/standalone/core/host-ports.ts';
+import {
+  createLocalContainers,
+  type LocalContainers,
+} from '../../agent/containers/standalone/local-containers.ts';
+import type { NodeNetworks } from '../../agent/network/local/node-networks.ts';
+import { taskLogPath } from '../../agent/swarm/worker/worker-context.ts';
+import type { NetworkState } from '../../lib/domain/assignment.ts';
+import { type NodeSeams, stateFolder, writableFolder } from '../engine/engine.ts';
+import { workerFolder } from './agent-role.ts';
+import type { Membership } from './membership.ts';
+
+export interface NodeContainersDependencies extends NodeSeams {
+  readonly membership: Membership;
+  readonly networks: NodeNetworks;
+}
+
+/** Returns the ports of this node that services publish, which standalone containers therefore cannot use. */
+export function swarmPorts({ balancers, backends }: NetworkState, nodeId: string): readonly UsedPort[] {
+  const localServiceIds = new Set(
+    backends.filter((backend) => backend.nodeId === nodeId).map(({ serviceId }) => serviceId),
+  );
+  return balancers.flatMap(({ id, name, ports }) =>
+    ports
+      .filter(
+        ({ publishMode, publishedPort }) =>
+          publishedPort > 0 && (publishMode === 'ingress' || localServiceIds.has(id)),
+      )
+      .map(({ protocol, publishedPort }) => ({
+        protocol,
+        hostAddress: '',
+        hostPort: publishedPort,
+        holder: `service ${name}`,
+      })),
+  );
+}
+
+/** Loads the standalone containers of this node. They are not restarted or changed until `begin` is called. */
+export async function openNodeContainers(dependencies: NodeContainersDependencies): Promise<LocalContainers> {
+  const { options, engine, membership, networks, clock, random, log } = dependencies;
+  const { executor, images, volumes, network } = engine;
+  const { dataRoot, cgroupParent } = options;
+  const containers = await createLocalContainers({
+    executor,
+    keeperInstance: () => executor.keeperInstance,
+    images,
+    volumes,
+    network,
+    networks: networks.named,
+    facts: engine.facts,
+    folder: join(dataRoot, 'containers.local'),
+    stateFolder: stateFolder(options),
+    taskLayersFolder: writableFolder(options),
+    cgroupParent,
+    tasks: () => membership.active()?.agent.worker.containers() ?? [],
+    taskLogPath: (taskId) => taskLogPath(workerFolder(dataRoot), taskId),
+    swarmPorts: () => swarmPorts(network.networkState(), membership.active()?.state.nodeId ?? ''),
+    clock,
+    random,
+    log,
+  });
+  networks.begin(containers.context);
+  engine.forwarding.addSources(() => logSources(localLogs(containers.context), options.logDriver));
+  return containers;
+}

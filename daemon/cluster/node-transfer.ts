@@ -1,0 +1,134 @@
+import type { ImageExchange } from '../../agent/images/store/image-exchange.ts';
+import type { ImageStore } from '../../agent/images/store/image-store.ts';
+import { createImageFetcher } from '../../agent/images/transfer/create-image-fetcher.ts';
+import {
+  createImageBrokerLink,
+  type ImageBrokerLink,
+} from '../../agent/images/transfer/image-broker-link.ts';
+import type { ImageFetcher } from '../../agent/images/transfer/image-fetcher.ts';
+import { createPeerClient, type PeerClient } from '../../agent/images/transfer/peer-client.ts';
+import {
+  startTransferServer,
+  type TransferServer,
+  type TransferServerOptions,
+} from '../../agent/images/transfer/transfer-server.ts';
+import { DEFAULT_API_PORT } from '../../lib/defaults.ts';
+import { describeError } from '../../lib/errors.ts';
+import type { Seams } from '../../lib/seams.ts';
+import { authenticatePeer } from '../../manager/ca/authenticate.ts';
+import { untilAborted } from '../../platform/system-clock.ts';
+import { imageBrokerMethods } from '../../proto/services.ts';
+import { withManager } from '../identity/ask-managers.ts';
+import { channelCredentials } from '../identity/channel-credentials.ts';
+import type { IdentityHolder } from '../identity/node-identity.ts';
+import type { DaemonOptions } from '../options/options.ts';
+import { splitHostPort } from './addresses.ts';
+import type { NodeState } from './node-state.ts';
+
+/** The compression of layers between nodes; see docs/decisions/0012-images-between-nodes.md. */
+const COMPRESSION = 'zstd';
+
+export interface NodeTransferOptions extends Seams, Pick<TransferServerOptions, 'sendVolume'> {
+  readonly options: DaemonOptions;
+  readonly state: NodeState;
+  readonly images: ImageStore & ImageExchange;
+  readonly identities: IdentityHolder;
+}
+
+/** Exchanges images with other nodes of the cluster. */
+export interface NodeTransfer {
+  readonly fetcher: ImageFetcher;
+  readonly broker: ImageBrokerLink;
+  /** The port on which this node serves images; undefined if it does not serve them. */
+  readonly port: number | undefined;
+  /** Asks another node to test whether it can connect to ports of this node. */
+  readonly reach: PeerClient['reach'];
+  /** Returns the bytes of layers that were exchanged since the node joined. */
+  exchangedBytes(): { readonly sent: number; readonly received: number };
+  /** Stays connected to the leader's image broker until the signal aborts. The broker knows where each image is. */
+  whileOpen(address: string, sessionId: string, signal: AbortSignal): Promise<void>;
+  close(): Promise<void>;
+}
+
+/** Returns 0.0.0.0 if the cluster API listens on all addresses, or else the data path address. */
+function listenHost({ listenAddress, dataPathAddress }: NodeState): string {
+  const { host } = splitHostPort(listenAddress, DEFAULT_API_PORT);
+  return host === '0.0.0.0' ? host : dataPathAddress;
+}
+
+/** Starts the transfer server. Returns null if it is disabled or fails to start, because a node can run without it. */
+async function startServer(dependencies: NodeTransferOptions): Promise<TransferServer | null> {
+  const { options, state, images, identities, sendVolume, clock, log } = dependencies;
+  if (options.transferPort === 0) return null;
+  const { clusterId } = identities.current();
+  try {
+    return await startTransferServer({
+      exchange: images,
+      images,
+      sendVolume,
+      tls: identities.current,
+      onTlsChange: identities.watch,
+      authenticate: (certificate) =>
+        authenticatePeer(certificate, identities.current().rootCertificatePem, clock.nowMs(), clusterId),
+      listen: { host: listenHost(state), port: options.transferPort },
+      rateBytesPerSecond: options.transferRateBytes,
+      clock,
+      log,
+    });
+  } catch (thrown) {
+    log('warn', 'This node cannot serve images to other nodes.', { error: describeError(thrown) });
+    return null;
+  }
+}
+
+function countingClient(client: PeerClient): { readonly client: PeerClient; receivedBytes(): number } {
+  let receivedBytes = 0;
+  return {
+    receivedBytes: () => receivedBytes,
+    client: {
+      ...client,
+      part: async (...args) => {
+        const answer = await client.part(...args);
+        if (answer.kind === 'part') receivedBytes += answer.bytes.byteLength;
+        return answer;
+      },
+    },
+  };
+}
+
+export async function startNodeTransfer(dependencies: NodeTransferOptions): Promise<NodeTransfer> {
+  const { images, identities, clock, random, log } = dependencies;
+  const server = await startServer(dependencies);
+  const { clusterId } = identities.current();
+  const { client, receivedBytes } = countingClient(
+    createPeerClient({ clusterId, tls: identities.current, onTlsChange: identities.watch }),
+  );
+  const broker = createImageBrokerLink();
+  const fetcher = createImageFetcher({
+    exchange: images,
+    client,
+    locate: broker.locate,
+    compression: COMPRESSION,
+    clock,
+    random,
+    log,
+  });
+  return {
+    fetcher,
+    broker,
+    port: server?.port,
+    reach: client.reach,
+    exchangedBytes: () => ({ sent: server?.sentBytes() ?? 0, received: receivedBytes() }),
+    whileOpen: (address, sessionId, signal) =>
+      withManager(imageBrokerMethods, address, channelCredentials(identities), async (calls) => {
+        const detach = broker.attach({ calls, sessionId });
+        await untilAborted(signal);
+        detach();
+      }),
+    async close() {
+      fetcher.close();
+      client.close();
+      await server?.close();
+    },
+  };
+}

@@ -1,0 +1,183 @@
+import { mkdir } from 'node:fs/promises';
+import { join } from 'node:path';
+import { createExecutor } from '../../agent/containers/executor/executor-factory.ts';
+import { createLogForwarding, type LogForwarding } from '../../agent/containers/logs/forward/forwarding.ts';
+import type { NodeFacts } from '../../agent/containers/request/container-request.ts';
+import { createUsageReader, type UsageReader } from '../../agent/containers/standalone/usage-reader.ts';
+import { type CountingPuller, createImagePuller } from '../../agent/images/pull/create-image-puller.ts';
+import { createImageStore } from '../../agent/images/store/create-image-store.ts';
+import type { ImageExchange } from '../../agent/images/store/image-exchange.ts';
+import type { ImageStore } from '../../agent/images/store/image-store.ts';
+import { createNodeNetwork, type NodeNetwork, RESOLVER_ADDRESS } from '../../agent/network/node-network.ts';
+import { resumeLeftovers } from '../../agent/volumes/backup/volume-users.ts';
+import { createVolumeStore, type VolumeStore } from '../../agent/volumes/volume-store.ts';
+import { SkepError } from '../../lib/errors.ts';
+import type { Log, Seams } from '../../lib/seams.ts';
+import type { AskAuthority } from '../../manager/ca/sites/acme-client.ts';
+import { systemClock, systemRandom } from '../../platform/system-clock.ts';
+import { createRegistryClient } from '../../registry/create-registry-client.ts';
+import type { RegistryClient, RegistrySettings } from '../../registry/registry-client.ts';
+import { createTransport, NoAnswer, type Transport } from '../../registry/transport.ts';
+import { registrySettings } from '../options/image-options.ts';
+import type { DaemonOptions } from '../options/options.ts';
+import { readContainerDefaults } from './container-defaults.ts';
+import { createNodeIngress, type NodeIngress } from './node-ingress.ts';
+
+/** The version that nodes report and `skep version` prints; must match package.json. */
+export const VERSION = '0.3.0';
+
+export type NodeExecutor = Awaited<ReturnType<typeof createExecutor>>;
+
+/** The components that a node runs whether or not it is in a cluster: images, volumes and containers. */
+export interface Engine {
+  readonly executor: NodeExecutor;
+  readonly images: ImageStore & ImageExchange;
+  /** Opens no connection before the first use. */
+  readonly registry: RegistryClient;
+  /** The client for ACME certificate authorities. Opens no connection before the first use. */
+  readonly authorities: AuthorityConnection;
+  readonly puller: CountingPuller;
+  readonly volumes: VolumeStore;
+  readonly usage: UsageReader;
+  /** Ships logs to the destinations of their drivers. */
+  readonly forwarding: LogForwarding;
+  readonly facts: Omit<NodeFacts, 'logPath' | 'volumeFolders'>;
+  readonly network: NodeNetwork;
+  readonly ingress: NodeIngress;
+  close(): Promise<void>;
+}
+
+/** Returns the folder in which the keeper, the process that supervises containers, stores their runtime state. */
+export function stateFolder({ runRoot }: DaemonOptions): string {
+  return join(runRoot, 'containers');
+}
+
+export function imageFolder({ dataRoot }: DaemonOptions): string {
+  return join(dataRoot, 'image');
+}
+
+export function writableFolder({ dataRoot }: DaemonOptions): string {
+  return join(dataRoot, 'containers');
+}
+
+/** Contains the compiled code in `dist` and the native programs in `build`. */
+export const PROJECT_ROOT = join(import.meta.dirname, '..', '..');
+/** Unpacks layers, fills volumes and reads the files of containers. */
+export const UNPACK_BINARY = join(PROJECT_ROOT, 'build', 'skep-unpack');
+
+const KEEPER_BINARY = join(PROJECT_ROOT, 'build', 'skep-keeper');
+
+/** Returns the folder that records which containers are paused while their volume is copied. */
+export function pausedFolder({ runRoot }: Pick<DaemonOptions, 'runRoot'>): string {
+  return join(runRoot, 'paused');
+}
+
+/** Opens the image and volume stores, and connects to the node's keeper or starts it. */
+export async function startEngine(options: DaemonOptions, log: Log): Promise<Engine> {
+  const { dataRoot, runRoot, cgroupParent } = options;
+  await Promise.all([dataRoot, runRoot].map((folder) => mkdir(folder, { recursive: true, mode: 0o700 })));
+  const defaults = await readContainerDefaults(options);
+  const images = await createImageStore({
+    folder: imageFolder(options),
+    unpackBinaryPath: UNPACK_BINARY,
+    nowMs: systemClock.nowMs,
+    log,
+  });
+  const volumes = await createVolumeStore({
+    folder: join(dataRoot, 'volumes'),
+    copyBinaryPath: UNPACK_BINARY,
+    nowMs: systemClock.nowMs,
+    log,
+  });
+  const executor = await createExecutor({
+    keeperSocketPath: join(runRoot, 'keeper.sock'),
+    keeperBinaryPath: KEEPER_BINARY,
+    stateFolder: stateFolder(options),
+    writableFolder: writableFolder(options),
+    cgroupParent,
+    log,
+  });
+  // Remove containers that the keeper does not know. Standalone containers keep their permanent files elsewhere.
+  await executor.cleanLeftovers([]);
+  await resumeLeftovers(executor, pausedFolder(options), log);
+  const forwarding = createLogForwarding({ hostname: options.hostname, clock: systemClock, log });
+  const network = await createNodeNetwork({ executor, clock: systemClock, log });
+  const facts = {
+    hostname: options.hostname,
+    resolverAddress: RESOLVER_ADDRESS,
+    // A getter, so that each new container gets the current content.
+    get hostResolvConf() {
+      return network.resolvers.hostResolvConf();
+    },
+    genericDevices: options.genericDevices,
+    logDriver: options.logDriver,
+    defaults,
+  };
+  const seams = { clock: systemClock, random: systemRandom, log };
+  const ingress = await createNodeIngress({ options, keeperBinaryPath: KEEPER_BINARY, ...seams });
+  const registry = createRegistryClient(registrySettings(options), seams);
+  const authorities = connectAuthorities(registrySettings(options));
+  const puller = createImagePuller({ client: registry, exchange: images, ...seams });
+  const usage = createUsageReader(systemClock);
+  const close = async () => {
+    const parts = [network, ingress, forwarding, registry, authorities, usage];
+    await Promise.all(parts.map((part) => part.close()));
+    executor.close();
+  };
+  return {
+    executor,
+    images,
+    registry,
+    authorities,
+    puller,
+    volumes,
+    usage,
+    forwarding,
+    facts,
+    network,
+    ingress,
+    close,
+  };
+}
+
+/** The dependencies of most parts of the daemon: the options, the engine, and the clock, randomness and log. */
+export interface NodeSeams extends Seams {
+  readonly options: DaemonOptions;
+  readonly engine: Engine;
+}
+
+/** How long a response may go without data. */
+const STALL_TIMEOUT_MS = 30_000;
+/** A chain of certificates has a few kilobytes. */
+const MAX_ANSWER_BYTES = 1024 * 1024;
+
+interface AuthorityConnection {
+  readonly ask: AskAuthority;
+  close(): Promise<void>;
+}
+
+/**
+ * Connects to ACME certificate authorities in the same way as to registries: through the proxies set in the
+ * environment, trusting the system's root certificates and those in `certificateFolders`.
+ */
+export function connectAuthorities({
+  certificateFolders,
+}: Pick<RegistrySettings, 'certificateFolders'>): AuthorityConnection {
+  let transport: Transport | undefined;
+  return {
+    async ask({ method, url, headers, body }, signal) {
+      transport ??= createTransport({ insecure: [], mirrors: [], certificateFolders }, STALL_TIMEOUT_MS);
+      const target = new URL(url);
+      try {
+        const request = { method, url: target, trust: 'checked', headers, signal } as const;
+        const answer = await transport.send(body === undefined ? request : { ...request, body });
+        const text = new TextDecoder().decode(await answer.collect(MAX_ANSWER_BYTES));
+        return { status: answer.status, text, header: answer.header };
+      } catch (thrown) {
+        if (!(thrown instanceof NoAnswer)) throw thrown;
+        throw new SkepError('UNAVAILABLE', `${target.host} does not answer`, { cause: thrown.failure });
+      }
+    },
+    close: async () => transport?.close(),
+  };
+}

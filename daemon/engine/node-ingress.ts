@@ -1,0 +1,181 @@
+import { totalmem } from 'node:os';
+import { join } from 'node:path';
+import { type AccessLog, followAccessLog } from '../../agent/network/ingress/access-log.ts';
+import { createIngress, type Ingress } from '../../agent/network/ingress/ingress.ts';
+import type { IngressState } from '../../lib/domain/assignment.ts';
+import { isUsableHaproxy } from '../../lib/host-check/check-host.ts';
+import { idInTaskName } from '../../lib/identifiers.ts';
+import { createListeners } from '../../lib/listeners.ts';
+import type { Clock, Seams } from '../../lib/seams.ts';
+import { NO_REQUESTS, type RequestCounts } from '../../lib/services/load-windows.ts';
+import { runPeriodically } from '../../lib/time/timing.ts';
+import { createRootAuthority } from '../../manager/ca/root-authority.ts';
+import type { IngressFacts } from '../../metrics/ingress.ts';
+import { pathExists } from '../../platform/files.ts';
+import { readHaproxyVersion } from '../../platform/host-facts/read-host-facts.ts';
+import { textOrNull } from '../../platform/host-facts/text-or-null.ts';
+import type { TaskRequests } from '../../proto/messages.ts';
+import type { DaemonOptions } from '../options/options.ts';
+
+/** How often to check whether HAProxy was installed, upgraded or removed. */
+const VERSION_PERIOD_MS = 30_000;
+
+/** Controls this node's web server (HAProxy), which routes requests to services. Exists even outside a swarm. */
+export interface NodeIngress {
+  apply(state: IngressState): void;
+  /** Resolves when the web server routes requests according to the latest state. */
+  applied(): Promise<void>;
+  /** Returns `HAProxy 2.6.12`; undefined when no usable version is installed. */
+  webServer(): string | undefined;
+  /** Calls the listener when HAProxy was installed, upgraded or removed. */
+  onChange(listener: () => void): () => void;
+  facts(): Promise<readonly IngressFacts[]>;
+  /**
+   * Returns the request counts of the services, by service ID and task. Counting starts with the first call. Services
+   * that this node does not route are left out.
+   */
+  load(serviceIds: readonly string[]): Promise<ReadonlyMap<string, IngressLoad>>;
+  /** Calls the listener every second with the ID of each service whose web requests are waiting for a first task. */
+  onNeeded(listener: (serviceId: string) => void): () => void;
+  /** Stops the web server. The next call to `apply` starts it again. */
+  leave(): Promise<void>;
+  /** Stops updating the web server, which keeps running. */
+  close(): Promise<void>;
+}
+
+/** The web requests for a service that arrived at this node. */
+export interface IngressLoad {
+  readonly countedForMs: number;
+  readonly tasks: ReadonlyMap<string, TaskRequests>;
+}
+
+export interface NodeIngressOptions extends Seams {
+  readonly options: Pick<DaemonOptions, 'dataRoot' | 'runRoot' | 'web'>;
+  /** The keeper's executable, which is also used to write the access log. */
+  readonly keeperBinaryPath: string;
+}
+
+/** The limit to assume if /proc/self/limits cannot be read. */
+const DEFAULT_MAX_OPEN_FILES = 4_096;
+
+async function readVersion(): Promise<string | undefined> {
+  const version = await readHaproxyVersion();
+  return version !== null && isUsableHaproxy(version) ? version : undefined;
+}
+
+/** Looks for HAProxy, then creates the ingress. */
+export async function createNodeIngress(dependencies: NodeIngressOptions): Promise<NodeIngress> {
+  const { options, keeperBinaryPath, clock, random, log } = dependencies;
+  const accessLogPath = join(options.dataRoot, 'web', 'access.log');
+  const place = { folder: join(options.runRoot, 'web'), accessLogPath, keeperBinaryPath };
+  const [hasIpv6, users, limits, firstVersion, accessLog] = await Promise.all([
+    pathExists('/proc/net/if_inet6'),
+    textOrNull('/etc/passwd'),
+    textOrNull('/proc/self/limits'),
+    readVersion(),
+    followAccessLog(accessLogPath, clock),
+  ]);
+  const facts = {
+    hasIpv6,
+    hasOwnUser: /^haproxy:/m.test(users ?? ''),
+    memoryBytes: totalmem(),
+    maxOpenFiles: Number(/^Max open files +\S+ +(\d+)/m.exec(limits ?? '')?.[1] ?? DEFAULT_MAX_OPEN_FILES),
+    ...options.web,
+  };
+  const createNodeCertificate = async () => {
+    const { keyPem, certificatePem } = await createRootAuthority({
+      nowMs: clock.nowMs(),
+      random,
+      commonName: 'no certificate for this domain yet',
+    });
+    return `${keyPem.trim()}\n${certificatePem}`;
+  };
+  const neededServices = createListeners<[serviceId: string]>();
+  let version = firstVersion;
+  const open = () =>
+    createIngress({
+      place,
+      facts,
+      version: () => version ?? '',
+      createNodeCertificate,
+      onNeeded: neededServices.call,
+      clock,
+      log,
+    });
+  let ingress = open();
+  let latest: IngressState | undefined;
+  const listeners = createListeners<[]>();
+  const stopChecking = runPeriodically(clock, VERSION_PERIOD_MS, async () => {
+    const before = version;
+    version = await readVersion();
+    if (version === before) return;
+    if (before !== undefined && version !== undefined) ingress.restart();
+    if (version !== undefined && latest !== undefined) ingress.apply(latest);
+    listeners.call();
+  });
+  return {
+    apply(state) {
+      latest = state;
+      if (version !== undefined) ingress.apply(state);
+    },
+    applied: () => ingress.applied(),
+    webServer: () => (version === undefined ? undefined : `HAProxy ${version}`),
+    onChange: listeners.add,
+    onNeeded: neededServices.add,
+    async facts() {
+      const [counted, openCounts] = await Promise.all([
+        accessLog.requests(),
+        ingress.openRequests().catch(() => new Map<string, number>()),
+      ]);
+      return counted.map((serviceFacts) => ({
+        ...serviceFacts,
+        open: openCounts.get(serviceFacts.service) ?? 0,
+      }));
+    },
+    load: (serviceIds) =>
+      loadOf({ accessLog, ingress, clock }, version === undefined ? undefined : latest, serviceIds),
+    async leave() {
+      latest = undefined;
+      const before = ingress;
+      ingress = open();
+      await before.end();
+    },
+    async close() {
+      stopChecking();
+      await ingress.close();
+      await accessLog.close();
+    },
+  };
+}
+
+interface LoadSources {
+  readonly accessLog: AccessLog;
+  readonly ingress: Ingress;
+  readonly clock: Clock;
+}
+
+async function loadOf(
+  { accessLog, ingress, clock }: LoadSources,
+  state: IngressState | undefined,
+  serviceIds: readonly string[],
+): Promise<ReadonlyMap<string, IngressLoad>> {
+  const services = (state?.balancers ?? []).filter(({ id }) => serviceIds.includes(id));
+  const names = services.map(({ name }) => name);
+  const liveTaskIds = new Set(state?.backends.map(({ id }) => id));
+  const [counted, open] = await Promise.all([
+    accessLog.requestsByTask(names, (id) => liveTaskIds.has(id)),
+    names.length === 0 ? new Map<string, number>() : ingress.openRequestsByTask(new Set(names)),
+  ]);
+  return new Map(
+    services.map(({ id, name }) => {
+      const { sinceMs = clock.nowMs(), tasks = new Map<string, RequestCounts>() } = counted.get(name) ?? {};
+      const load = new Map([...tasks].map(([task, counts]) => [task, { ...counts, open: 0 }]));
+      for (const [task, count] of open) {
+        if (!task.startsWith(`${name}.`) || count === 0) continue;
+        const taskId = idInTaskName(task);
+        load.set(taskId, { ...(load.get(taskId) ?? NO_REQUESTS), open: count });
+      }
+      return [id, { countedForMs: clock.nowMs() - sinceMs, tasks: load }];
+    }),
+  );
+}

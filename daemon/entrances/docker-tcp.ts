@@ -1,0 +1,116 @@
+import type { TLSSocket } from 'node:tls';
+import { createSecureDockerServer, type DockerServerOptions } from '../../docker-api/server/docker-server.ts';
+import { describeError } from '../../lib/errors.ts';
+import type { Clock, Log, Random } from '../../lib/seams.ts';
+import { createWakeup, type Wakeup } from '../../lib/time/timing.ts';
+import { dockerHosts, refusalOfClient } from '../../manager/ca/docker-access.ts';
+import { mayAffect, type Store } from '../../manager/store/store.ts';
+import { listenOnAddress } from '../../platform/listen.ts';
+import { splitHostPort } from '../cluster/addresses.ts';
+import type { Membership } from '../cluster/membership.ts';
+import { createCertifier } from '../identity/node-identity.ts';
+
+const DEFAULT_PORT = 2376;
+/** How often the node's role and certificate expiry are checked. Changes to the allowed clients apply at once. */
+const CHECK_PERIOD_MS = 1_000;
+const ALL_ADDRESSES = '0.0.0.0';
+
+export interface DockerTcpOptions extends DockerServerOptions {
+  /** `host[:port]` from the user. */
+  readonly address: string;
+  readonly membership: Pick<Membership, 'active'>;
+  readonly clock: Clock;
+  readonly random: Random;
+}
+
+/** Returns the `host:port` that clients connect to. If `address` is 0.0.0.0, uses the host of `advertised`. */
+export function addressForClients(address: string, advertised: string): string {
+  const { host, port } = splitHostPort(address, DEFAULT_PORT);
+  return `${host === ALL_ADDRESSES ? splitHostPort(advertised, port).host : host}:${port}`;
+}
+
+/** Calls `check` after changes of the allowed clients, and regularly. */
+async function followAccess(
+  store: () => Store | undefined,
+  check: () => Promise<void>,
+  { clock, wakeup, signal }: { readonly clock: Clock; readonly wakeup: Wakeup; readonly signal: AbortSignal },
+): Promise<void> {
+  let followed: Store | undefined;
+  let unwatch: (() => void) | undefined;
+  while (!signal.aborted) {
+    const current = store();
+    if (current !== followed) {
+      unwatch?.();
+      unwatch = current?.watch((changes) => {
+        if (mayAffect(changes, 'cluster')) wakeup.wake();
+      });
+      followed = current;
+    }
+    await check();
+    const cancel = clock.schedule(CHECK_PERIOD_MS, wakeup.wake);
+    await wakeup.next();
+    cancel();
+  }
+  unwatch?.();
+}
+
+function warnOnce(log: Log): (thrown: unknown) => void {
+  let last = '';
+  return (thrown) => {
+    const error = describeError(thrown);
+    if (error !== last) log('warn', "This manager has no certificate for Docker's API.", { error });
+    last = error;
+  };
+}
+
+/** Serves Docker's API over TLS while this node is a manager. The store lists the clients that may connect. */
+export async function openDockerTcp(options: DockerTcpOptions): Promise<{ close(): Promise<void> }> {
+  const { address, membership, clock, log } = options;
+  const store = () => membership.active()?.manager?.replica.store;
+  const currentAccess = () => store()?.view().cluster?.dockerAccess;
+  const currentRefusal = (socket: TLSSocket) =>
+    refusalOfClient(currentAccess(), socket.getPeerX509Certificate(), clock.nowMs());
+  /** The open connections that were accepted, so that they can be closed when their client loses access. */
+  const admitted = new Set<TLSSocket>();
+  const server = createSecureDockerServer(options, (socket) => {
+    const refusal = currentRefusal(socket);
+    if (refusal === null && !admitted.has(socket)) {
+      admitted.add(socket);
+      socket.once('close', () => admitted.delete(socket));
+    }
+    return refusal;
+  });
+  await listenOnAddress(server, splitHostPort(address, DEFAULT_PORT), {
+    subject: "Docker's API",
+    help: 'choose another address with --docker-tcp',
+  });
+
+  const certify = createCertifier(server, options);
+  const warn = warnOnce(log);
+  const stop = new AbortController();
+  const check = async (): Promise<void> => {
+    const clientAddress = addressForClients(
+      address,
+      membership.active()?.state.advertiseAddress ?? ALL_ADDRESSES,
+    );
+    const access = currentAccess();
+    const names = [
+      splitHostPort(clientAddress, DEFAULT_PORT).host,
+      ...(access === undefined ? [] : dockerHosts(access)),
+    ];
+    await certify(access?.authority, names).catch(warn);
+    // Close the connections of clients that lost access, because a request for events or logs can last for days.
+    for (const socket of admitted) if (currentRefusal(socket) !== null) socket.destroy();
+  };
+  const wakeup = createWakeup(stop.signal);
+  const following = followAccess(store, check, { clock, wakeup, signal: stop.signal });
+  return {
+    async close() {
+      stop.abort();
+      await following;
+      server.close();
+      server.closeAllConnections();
+      for (const socket of admitted) socket.destroy();
+    },
+  };
+}

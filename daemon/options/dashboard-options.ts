@@ -1,0 +1,45 @@
+import type { Command } from 'commander';
+
+import { append } from './image-options.ts';
+
+/** How managers serve the dashboard to users. */
+export interface DashboardSettings {
+  /** `host[:port]`; empty when the dashboard is not served to remote users. */
+  readonly address: string;
+  /** Additional host names, besides those of the node and its certificate. */
+  readonly names: readonly string[];
+  /** Paths of PEM files; empty when the cluster's certificate authority issues the certificate. */
+  readonly certificateFile: string;
+  readonly keyFile: string;
+}
+
+export function addDashboardOptions(command: Command): Command {
+  return command
+    .option(
+      '--dashboard <address>',
+      'address at which managers serve the dashboard over TLS: 0.0.0.0:8443',
+      '',
+    )
+    .option('--dashboard-name <name>', 'additional host name of the dashboard (repeatable)', append, [])
+    .option(
+      '--dashboard-cert <file>',
+      'TLS certificate of the dashboard (PEM); by default, the cluster issues one',
+      '',
+    )
+    .option('--dashboard-key <file>', 'key of the certificate in --dashboard-cert', '');
+}
+
+/** Exits when the options contradict each other. */
+export function dashboardSettingsOf(command: Command): DashboardSettings {
+  const { dashboard, dashboardName, dashboardCert, dashboardKey } = command.opts();
+  if ((dashboardCert === '') !== (dashboardKey === ''))
+    command.error('--dashboard-cert and --dashboard-key must be used together', { exitCode: 2 });
+  if (dashboard === '' && (dashboardCert !== '' || dashboardName.length > 0))
+    command.error('--dashboard-cert and --dashboard-name need --dashboard', { exitCode: 2 });
+  return {
+    address: dashboard,
+    names: dashboardName,
+    certificateFile: dashboardCert,
+    keyFile: dashboardKey,
+  };
+}

@@ -1,0 +1,56 @@
+import assert from 'node:assert/strict';
+import { after, before, describe, it } from 'node:test';
+import { createDistributionLookup } from '../../../daemon/calls/image-distribution.ts';
+import { SkepError } from '../../../lib/errors.ts';
+import type { Call } from '../../../proto/method.ts';
+import { OCI_INDEX, OCI_MANIFEST } from '../../../registry/core/manifest.ts';
+import type { RegistryClient } from '../../../registry/registry-client.ts';
+import { reasonToSkip, startRegistry, type TestRegistry } from '../../registry/programs.ts';
+import { forever, quickClient } from '../../registry/quick-client.ts';
+import { fill, makeImage } from '../../registry/sample-image.ts';
+
+describe('the image information of a registry', { skip: reasonToSkip() }, () => {
+  let server: TestRegistry;
+  let registry: RegistryClient;
+  const call: Call = { peerCertificate: null, peerAddress: '', signal: forever(), header: () => undefined };
+
+  before(async () => {
+    server = await startRegistry();
+    registry = quickClient();
+  });
+  after(async () => {
+    await registry?.close();
+    await server?.close();
+  });
+
+  /** Looks up an image on a node outside a swarm that has local images with these names. */
+  function find(name: string, ...localReferences: readonly string[]) {
+    const engine = { registry, images: { list: () => [{ localReferences }] } };
+    const listNodes = () => Promise.reject(new SkepError('FAILED_PRECONDITION', 'no manager'));
+    return createDistributionLookup({ engine, control: { listNodes } })(`${server.host}/${name}`, null, call);
+  }
+
+  it('contains the digest of an image', async () => {
+    const image = makeImage([10]);
+    await fill(`${server.host}/wax:1`, [image]);
+    const { digest, manifest } = image;
+    const platforms = [{ os: 'linux', architecture: 'amd64', variant: '' }];
+    const expected = { mediaType: OCI_MANIFEST, digest, sizeBytes: manifest.length, platforms };
+    assert.deepEqual(await find('wax:1'), expected);
+  });
+
+  it('contains the digest of an index and its platforms', async () => {
+    const digest = await fill(`${server.host}/comb:1`, [makeImage([10]), makeImage([10], 'arm64')]);
+    const found = await find('comb:1');
+    assert.deepEqual([found.mediaType, found.digest], [OCI_INDEX, digest]);
+    assert.deepEqual(
+      found.platforms.map(({ architecture }) => architecture),
+      ['amd64', 'arm64'],
+    );
+  });
+
+  it('is not requested if a node has a local image with this name', async () => {
+    const name = `${server.host}/wax:1`;
+    await assert.rejects(find('wax:1', name), { code: 'NOT_FOUND', message: /a local image of the cluster/ });
+  });
+});

@@ -1,0 +1,185 @@
+import assert from 'node:assert/strict';
+import { describe, it } from 'node:test';
+import type { IdentityHolder } from '../../../daemon/identity/node-identity.ts';
+import { SkepError } from '../../../lib/errors.ts';
+import type { Clock } from '../../../lib/seams.ts';
+import { createToLeader } from '../../../manager/calls/to-leader.ts';
+import type { Leading } from '../../../manager/leading.ts';
+import type { Replica, ReplicaLeadership } from '../../../manager/store/replica.ts';
+import type { Call } from '../../../proto/rpc.ts';
+import { refusal } from '../../harness/refusal.ts';
+
+const NO_LEADER: ReplicaLeadership = { isLeader: false, leaderId: null, term: 1 };
+const LEADER: ReplicaLeadership = { isLeader: true, leaderId: 'n1', term: 2 };
+const IDENTITIES = { watch: () => () => undefined } as unknown as IdentityHolder;
+const LEADING = {} as Leading;
+
+/** A clock that skips to the next timer when nothing else is pending. */
+function jumpingClock(): Clock {
+  let nowMs = 0;
+  return {
+    nowMs: () => nowMs,
+    schedule(delayMs, callback) {
+      let isCancelled = false;
+      setImmediate(() => {
+        if (isCancelled) return;
+        nowMs += delayMs;
+        callback();
+      });
+      return () => {
+        isCancelled = true;
+      };
+    },
+  };
+}
+
+/** Returns a call with headers, which can show that another manager forwarded it. */
+function callOf(headers: Readonly<Record<string, string>>): Call {
+  return {
+    peerCertificate: null,
+    peerAddress: 'unix',
+    signal: new AbortController().signal,
+    header: (name) => headers[name],
+  };
+}
+
+/** Returns a manager with this leadership, which changes to `confirmed` after a read barrier. */
+function setUp(
+  first: ReplicaLeadership,
+  confirmed = first,
+  nodes: readonly { readonly id: string; readonly description?: object; readonly manager?: object }[] = [],
+) {
+  let leadership = first;
+  const clock = jumpingClock();
+  const replica = {
+    leadership: () => leadership,
+    onLeadership: () => () => undefined,
+    readBarrier: async () => {
+      leadership = confirmed;
+    },
+    store: { view: () => ({ nodes: new Map(nodes.map((node) => [node.id, node])) }) },
+  } as unknown as Replica;
+  const toLeader = createToLeader({
+    replica,
+    identities: IDENTITIES,
+    leading: () => (leadership.isLeader ? LEADING : null),
+    clock,
+  });
+  const lead = (next: ReplicaLeadership) => {
+    leadership = next;
+  };
+  return { toLeader, lead, clock };
+}
+
+const failRemote = () => Promise.reject(new Error('it was sent to another manager'));
+const nameInUse = () => Promise.reject(new SkepError('ALREADY_EXISTS', 'the name is taken'));
+
+describe('a request to the leader', () => {
+  it('is handled locally on the leader', async () => {
+    const { toLeader } = setUp(LEADER);
+    assert.equal(await toLeader.run(async () => 'done', failRemote), 'done');
+  });
+
+  it('waits for an election, and is handled when this manager becomes the leader', async () => {
+    const { toLeader, lead, clock } = setUp(NO_LEADER);
+    const answer = toLeader.run(async () => 'done', failRemote);
+    clock.schedule(0, () => lead(LEADER));
+    assert.equal(await answer, 'done');
+  });
+
+  it('is repeated if the manager was no longer the leader and changed nothing', async () => {
+    const { toLeader } = setUp(LEADER);
+    let tries = 0;
+    const answer = await toLeader.run(async () => {
+      tries++;
+      if (tries < 3) throw new SkepError('NOT_LEADER', 'not any more');
+      return 'done';
+    }, failRemote);
+    assert.deepEqual([answer, tries], ['done', 3]);
+  });
+
+  it('is not repeated if it may have had an effect', async () => {
+    const { toLeader } = setUp(LEADER);
+    let tries = 0;
+    await assert.rejects(
+      toLeader.run(async () => {
+        tries++;
+        throw new SkepError('UNAVAILABLE', 'the lead was lost meanwhile');
+      }, failRemote),
+      /lost meanwhile/,
+    );
+    assert.equal(tries, 1);
+  });
+
+  it('fails after a timeout without a leader, with the size of the quorum', async () => {
+    const { toLeader, clock } = setUp(NO_LEADER);
+    await assert.rejects(
+      toLeader.run(async () => 'done', failRemote),
+      (error: SkepError) =>
+        error.code === 'NOT_LEADER' && /nothing was changed: 1 of its 0/.test(error.message),
+    );
+    assert.ok(clock.nowMs() >= 10_000, 'it waited for a leader');
+  });
+
+  it('fails with the name of the leader and its reason', async () => {
+    const { toLeader } = setUp({ isLeader: false, leaderId: 'n2', term: 2 }, undefined, [
+      { id: 'n2', description: { hostname: 'bee' }, manager: { address: '192.0.2.2:2377' } },
+    ]);
+    await assert.rejects(
+      toLeader.run(failRemote, async () => {
+        throw new SkepError('NOT_LEADER', 'not any more');
+      }),
+      (error: SkepError) =>
+        error.code === 'NOT_LEADER' && /^cannot reach the leader bee; .*: not any more$/.test(error.message),
+    );
+  });
+
+  it('fails with the name of the leader if its version does not support the request', async () => {
+    const { toLeader } = setUp({ isLeader: false, leaderId: 'n2', term: 2 }, undefined, [
+      { id: 'n2', description: { hostname: 'bee' }, manager: { address: '192.0.2.2:2377' } },
+    ]);
+    await assert.rejects(
+      toLeader.run(failRemote, async () => {
+        throw new SkepError('UNIMPLEMENTED', 'The server does not implement the method');
+      }),
+      refusal('FAILED_PRECONDITION', /^the leader "bee" runs an earlier version/),
+    );
+  });
+
+  it('fails immediately on another manager if it was already forwarded', async () => {
+    const { toLeader, clock } = setUp(NO_LEADER);
+    await assert.rejects(
+      toLeader.answer(callOf({ 'skep-forwarded': '1' }), async () => 'done', failRemote),
+      (error: SkepError) => error.code === 'NOT_LEADER',
+    );
+    assert.equal(clock.nowMs(), 0);
+  });
+
+  it('fails because of the local state if this manager is still the leader', async () => {
+    const { toLeader } = setUp(LEADER);
+    const isInUse = (error: SkepError) => error.code === 'ALREADY_EXISTS';
+    await assert.rejects(toLeader.answer(callOf({}), nameInUse, failRemote), isInUse);
+    await assert.rejects(toLeader.run(nameInUse, failRemote), isInUse);
+  });
+
+  it('does not fail because of the state of a replaced leader', async () => {
+    for (const now of [NO_LEADER, { ...LEADER, term: 7 }]) {
+      const { toLeader } = setUp(LEADER, now);
+      const forwarded = callOf({ 'skep-forwarded': '1' });
+      await assert.rejects(
+        toLeader.answer(forwarded, nameInUse, failRemote),
+        (error: SkepError) => error.code === 'NOT_LEADER',
+      );
+    }
+  });
+
+  it('is repeated with the new leader if a replaced one refused it', async () => {
+    const { toLeader } = setUp(LEADER, { ...LEADER, term: 7 });
+    let tries = 0;
+    const answer = toLeader.run(async () => {
+      tries++;
+      return tries === 1 ? nameInUse() : 'done';
+    }, failRemote);
+    assert.equal(await answer, 'done');
+  });
+});
