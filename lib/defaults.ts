@@ -66,3 +66,6 @@ export const MAX_REPORTED_VOLUMES = 1_000;
 
 /** A stored time that is further ahead of the leader's clock comes from a wrong clock, and is corrected. */
 export const MAX_CLOCK_SKEW_MS = 60_000;
+
+/** The lowest supported TLS version, as some Docker clients are old. */
+export const MIN_TLS_VERSION = 'TLSv1.2';

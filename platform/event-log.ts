@@ -1,8 +1,5 @@
-import type { Event, StoreObject } from '../lib/domain/objects.ts';
+import type { Event } from '../lib/domain/objects.ts';
 import { SkepError } from '../lib/errors.ts';
-import { objectEvent } from '../lib/events/object-event.ts';
-import type { Store } from '../manager/store/store.ts';
-import type { EventsMessage, EventsRequest } from '../proto/messages.ts';
 
 const MAX_HISTORY = 1_000;
 /** A reader with more unread events is disconnected. */
@@ -64,9 +61,9 @@ export function createEventLog() {
 
 export async function* messagesOf(
   read: EventLog['read'],
-  { sinceMs, untilMs }: EventsRequest,
+  { sinceMs, untilMs }: { readonly sinceMs?: number; readonly untilMs?: number },
   signal: AbortSignal,
-): AsyncGenerator<EventsMessage> {
+): AsyncGenerator<{ readonly events: readonly Event[] }> {
   const end = new AbortController();
   const stop = () => end.abort();
   signal.addEventListener('abort', stop);
@@ -83,27 +80,4 @@ export async function* messagesOf(
     clearTimeout(timer);
     signal.removeEventListener('abort', stop);
   }
-}
-
-/** Turns each change to this manager's store into an event. Returns the function that reads these events. */
-export function followObjects(store: Pick<Store, 'view' | 'watch'>): EventLog['read'] {
-  const log = createEventLog();
-  // An event compares an object with its previous version, which the store has dropped when it reports the change.
-  const previousVersions = new Map<string, StoreObject>();
-  const { services, tasks, nodes, networks, secrets, configs, repositories } = store.view();
-  for (const table of [services, tasks, nodes, networks, secrets, configs, repositories]) {
-    for (const object of table.values()) previousVersions.set(object.id, object);
-  }
-  store.watch((changes, _index, decidedAtMs) => {
-    const events = changes.flatMap((change) => {
-      const id = change.kind === 'put' ? change.object.id : change.id;
-      const before = previousVersions.get(id);
-      const after = change.kind === 'put' ? change.object : undefined;
-      if (after === undefined) previousVersions.delete(id);
-      else previousVersions.set(id, after);
-      return objectEvent(before, after, decidedAtMs) ?? [];
-    });
-    log.add(events);
-  });
-  return log.read;
 }

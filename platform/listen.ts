@@ -2,8 +2,8 @@ import { once } from 'node:events';
 import { chmod, chown, mkdtemp, readFile, rename, rm } from 'node:fs/promises';
 import { connect as connectSocket, type Server } from 'node:net';
 import { dirname, join } from 'node:path';
-import type { HostPort } from '../daemon/cluster/addresses.ts';
 import { describeError, SkepError } from '../lib/errors.ts';
+import type { HostPort } from '../lib/network/host-port.ts';
 
 /** Members of this group may use the sockets of the node, which gives them the rights of root. */
 export const USER_GROUP = 'skep';

@@ -1,11 +1,12 @@
 import { join } from 'node:path';
-import { type Engine, type NodeSeams, UNPACK_BINARY } from '../../daemon/engine/engine.ts';
-import { registrySettings } from '../../daemon/options/image-options.ts';
 import type { Platform } from '../../lib/domain/image.ts';
 import { hasCode, SkepError } from '../../lib/errors.ts';
 import { parseReference } from '../../lib/images/image-reference.ts';
 import { normalArchitecture, parsePlatform, platformRank } from '../../lib/images/platform.ts';
+import type { Seams } from '../../lib/seams.ts';
 import type { BuildHeader, BuildInput, BuildMessage } from '../../proto/messages.ts';
+import type { RegistrySettings } from '../../registry/registry-client.ts';
+import type { Engine } from '../engine.ts';
 import type { SupplyOptions } from '../images/build/build-session.ts';
 import { type Builder, createBuilder } from '../images/build/builder.ts';
 import { createMessageQueue } from '../images/build/message-queue.ts';
@@ -34,7 +35,7 @@ function findImage({ images }: Engine, reference: string): Image | null {
 
 /** Returns the image of a FROM instruction from this node or its registry. */
 async function getBaseImage(
-  { engine }: NodeSeams,
+  engine: Engine,
   reference: string,
   { platform: text, pull, logins, onProgress, signal }: SupplyOptions,
 ): Promise<Image> {
@@ -52,17 +53,23 @@ async function getBaseImage(
   return pulled.image;
 }
 
+export interface NodeBuilderOptions extends Seams {
+  readonly engine: Engine;
+  readonly options: { readonly dataRoot: string; readonly runRoot: string };
+  readonly registrySettings: RegistrySettings;
+}
+
 /** Opens the builder of this node, and removes unfinished work of an earlier daemon. */
-export function openNodeBuilder(dependencies: NodeSeams): Promise<Builder> {
-  const { options, engine, clock, random, log } = dependencies;
+export function openNodeBuilder(dependencies: NodeBuilderOptions): Promise<Builder> {
+  const { options, engine, registrySettings, clock, random, log } = dependencies;
   return createBuilder({
     images: engine.images,
     executor: engine.executor,
     network: engine.network,
     facts: engine.facts,
-    supplyImage: (reference, settings) => getBaseImage(dependencies, reference, settings),
-    registrySettings: registrySettings(options),
-    unpackBinaryPath: UNPACK_BINARY,
+    supplyImage: (reference, settings) => getBaseImage(engine, reference, settings),
+    registrySettings,
+    unpackBinaryPath: engine.unpackBinaryPath,
     folder: join(options.dataRoot, 'build'),
     secretFolder: join(options.runRoot, 'build-secrets'),
     clock,

@@ -1,4 +1,3 @@
-import { type Engine, UNPACK_BINARY } from '../../daemon/engine/engine.ts';
 import type { Labels } from '../../lib/domain/objects.ts';
 import type { FileChange } from '../../proto/messages.ts';
 import type { Handlers } from '../../proto/method.ts';
@@ -29,6 +28,7 @@ import {
   prepareWritable,
 } from '../containers/standalone/unpack-process.ts';
 import { containerStats, findMeasured, runningContainers } from '../containers/standalone/usage-reader.ts';
+import type { Engine } from '../engine.ts';
 
 async function diff(
   fileHelper: FileHelper,
@@ -54,9 +54,10 @@ function recordEvent(
   if (found.kind === 'local') reportAction(context, found.record, action, attributes);
 }
 
-export function containerFileHandlers({ executor, images, usage }: Engine, context: LocalContext) {
+export function containerFileHandlers(engine: Engine, context: LocalContext) {
+  const { executor, images, usage } = engine;
   const { clock } = context;
-  const fileHelper = createFileHelper(UNPACK_BINARY);
+  const fileHelper = createFileHelper(engine.unpackBinaryPath);
   const find = (reference: string) => containerOnNode(context, reference);
   const prepare = (reference: string) => prepareFileAccess(context, fileHelper, reference);
   return {

@@ -1,4 +1,3 @@
-import type { Engine } from '../../daemon/engine/engine.ts';
 import type { Empty, StopContainerRequest } from '../../proto/messages.ts';
 import type { Handlers } from '../../proto/rpc.ts';
 import type { containerMethods } from '../../proto/services.ts';
@@ -27,6 +26,7 @@ import {
   stopTask,
 } from '../containers/standalone/task-actions.ts';
 import { updateContainer } from '../containers/standalone/update-container.ts';
+import type { Engine } from '../engine.ts';
 import type { TaskContainer } from '../swarm/worker/worker.ts';
 import { containerFileHandlers } from './container-file-handlers.ts';
 

@@ -1,20 +1,18 @@
-import type { Membership } from '../../daemon/cluster/membership.ts';
-import type { Engine } from '../../daemon/engine/engine.ts';
 import { invalidArgument } from '../../lib/errors.ts';
 import type { ImageChunk, PruneImagesRequest } from '../../proto/messages.ts';
 import type { Handlers } from '../../proto/rpc.ts';
 import type { imageMethods } from '../../proto/services.ts';
 import type { LocalContainers } from '../containers/standalone/local-containers.ts';
+import { type Engine, requireUsageKnown, type SwarmLink } from '../engine.ts';
 import type { Builder } from '../images/build/builder.ts';
 import { imageUsersOf } from '../images/image-use.ts';
 import type { PrunedImages } from '../images/store/image-store.ts';
 import { build } from './build-handlers.ts';
 import { type PullHandlerDependencies, pullHandlers } from './pull-handlers.ts';
-import { requireUsageKnown } from './volume-handlers.ts';
 
 export interface ImageDependencies extends PullHandlerDependencies {
   readonly engine: Engine;
-  readonly membership: Pick<Membership, 'active'>;
+  readonly membership: SwarmLink;
   readonly containers: Pick<LocalContainers, 'usesImage'>;
   readonly builder: Builder;
 }

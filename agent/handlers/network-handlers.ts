@@ -1,4 +1,3 @@
-import type { Engine } from '../../daemon/engine/engine.ts';
 import type { NetworkItem, NetworkState } from '../../lib/domain/assignment.ts';
 import type { Network } from '../../lib/domain/objects.ts';
 import { failedPrecondition, SkepError } from '../../lib/errors.ts';
@@ -13,6 +12,7 @@ import type { StoredContainer } from '../containers/standalone/core/container-re
 import { isOnBridge } from '../containers/standalone/core/joined-networks.ts';
 import { findOnNode } from '../containers/standalone/find-container.ts';
 import type { LocalContext, LocalRecord } from '../containers/standalone/local-context.ts';
+import type { Engine } from '../engine.ts';
 import { LOCAL_POOL, taskLinkName, taskMac } from '../network/core/names.ts';
 import { builtInNetworks } from '../network/local/core/built-in.ts';
 import { overlappedNetworks } from '../network/local/core/merge-network-state.ts';

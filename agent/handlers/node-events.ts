@@ -1,5 +1,3 @@
-import type { Membership } from '../../daemon/cluster/membership.ts';
-import type { Engine } from '../../daemon/engine/engine.ts';
 import type { Event, Labels, Network } from '../../lib/domain/objects.ts';
 import { type NodeObject, nodeEvents, type Use } from '../../lib/events/node-event.ts';
 import { taskName } from '../../lib/identifiers.ts';
@@ -15,15 +13,18 @@ import {
   type LocalRecord,
   volumesOf,
 } from '../containers/standalone/local-context.ts';
+import type { Engine, SwarmLink } from '../engine.ts';
 import { LOCAL_POOL } from '../network/core/names.ts';
 import { builtInNetworks } from '../network/local/core/built-in.ts';
 import type { NodeNetworks } from '../network/local/node-networks.ts';
 
 export interface NodeEventsDependencies {
   readonly engine: Pick<Engine, 'images' | 'volumes'>;
-  readonly membership: Pick<Membership, 'active' | 'requireManager'>;
+  readonly membership: SwarmLink;
   readonly networks: Pick<NodeNetworks, 'local' | 'onChange'>;
   readonly containers: LocalContext;
+  /** Returns the events of the cluster; undefined unless this node is a manager. */
+  readonly swarmEvents: (request: EventsRequest, call: Call) => AsyncIterable<EventsMessage> | undefined;
   readonly nowMs: () => number;
 }
 
@@ -137,7 +138,7 @@ function keyOf({ type, id, attributes }: NodeObject): string {
 export type NodeEvents = ReturnType<typeof followNode>;
 
 export function followNode(dependencies: NodeEventsDependencies) {
-  const { engine, membership, networks, containers, nowMs } = dependencies;
+  const { engine, networks, containers, swarmEvents, nowMs } = dependencies;
   const log = createEventLog();
   const lastSeen = new Map(
     [
@@ -186,8 +187,8 @@ export function followNode(dependencies: NodeEventsDependencies) {
     stream(request: EventsRequest, call: Call): AsyncIterable<EventsMessage> {
       check();
       const localMessages = messagesOf(log.read, request, call.signal);
-      if (membership.active()?.manager === null || membership.active() === null) return localMessages;
-      return mergeStreams([localMessages, clusterMessages(membership, request, call)]);
+      const ofSwarm = swarmEvents(request, call);
+      return ofSwarm === undefined ? localMessages : mergeStreams([localMessages, ofSwarm]);
     },
     close() {
       clearInterval(timer);
@@ -198,18 +199,11 @@ export function followNode(dependencies: NodeEventsDependencies) {
   };
 }
 
-async function* clusterMessages(
-  { requireManager }: Pick<Membership, 'requireManager'>,
-  request: EventsRequest,
-  call: Call,
-): AsyncGenerator<EventsMessage> {
-  yield* (await requireManager().answerControl('events', request, call)) as AsyncIterable<EventsMessage>;
-}
-
 /** Merges streams. Ends when all streams have ended, and throws the first error. */
-async function* mergeStreams<Message>(streams: readonly AsyncGenerator<Message>[]): AsyncGenerator<Message> {
-  const next = (stream: AsyncGenerator<Message>) => stream.next().then((result) => ({ stream, result }));
-  const waiting = new Map(streams.map((stream) => [stream, next(stream)]));
+async function* mergeStreams<Message>(streams: readonly AsyncIterable<Message>[]): AsyncGenerator<Message> {
+  const next = (stream: AsyncIterator<Message>) => stream.next().then((result) => ({ stream, result }));
+  const iterators = streams.map((stream) => stream[Symbol.asyncIterator]());
+  const waiting = new Map(iterators.map((stream) => [stream, next(stream)]));
   while (waiting.size > 0) {
     const { stream, result } = await Promise.race(waiting.values());
     if (result.done === true) waiting.delete(stream);

@@ -1,4 +1,3 @@
-import type { Engine } from '../../daemon/engine/engine.ts';
 import type { ImageProgress } from '../../lib/domain/image.ts';
 import { SkepError } from '../../lib/errors.ts';
 import { formatReference, parseReference, repositoryOf } from '../../lib/images/image-reference.ts';
@@ -11,6 +10,7 @@ import type {
 } from '../../proto/messages.ts';
 import type { Handlers } from '../../proto/rpc.ts';
 import type { imageMethods } from '../../proto/services.ts';
+import type { Engine } from '../engine.ts';
 import type { PulledImage, TransferOptions } from '../images/pull/image-puller.ts';
 import type { ImageStore } from '../images/store/image-store.ts';
 

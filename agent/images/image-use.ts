@@ -1,10 +1,8 @@
-import type { Membership } from '../../daemon/cluster/membership.ts';
-import { type Engine, imageFolder } from '../../daemon/engine/engine.ts';
-import type { DaemonOptions } from '../../daemon/options/options.ts';
 import { tryOr } from '../../lib/errors.ts';
 import type { Clock, Log } from '../../lib/seams.ts';
 import type { LocalContainers } from '../containers/standalone/local-containers.ts';
-import { requireUsageKnown } from '../handlers/volume-handlers.ts';
+import { type Engine, requireUsageKnown, type SwarmLink } from '../engine.ts';
+import type { CollectionPolicy } from './store/core/collection-plan.ts';
 import type { ImageStore } from './store/image-store.ts';
 import { type Collector, startCollector } from './store/upkeep.ts';
 
@@ -33,7 +31,7 @@ export function imageUsers(images: Pick<ImageStore, 'inspect'>, use: ImageUse): 
 
 export function imageUsersOf(node: {
   readonly engine: Pick<Engine, 'images'>;
-  readonly membership: Pick<Membership, 'active'>;
+  readonly membership: SwarmLink;
   readonly containers: Pick<LocalContainers, 'usesImage'>;
 }): (imageId: string) => boolean {
   return imageUsers(node.engine.images, {
@@ -46,9 +44,10 @@ export function imageUsersOf(node: {
 }
 
 export interface UpkeepDependencies {
-  readonly options: DaemonOptions;
+  readonly folder: string;
+  readonly policy: CollectionPolicy;
   readonly engine: Engine;
-  readonly membership: Membership;
+  readonly membership: SwarmLink;
   readonly containers: LocalContainers;
   readonly clock: Clock;
   readonly log: Log;
@@ -56,7 +55,7 @@ export interface UpkeepDependencies {
 
 /** Removes unused images when the disk fills up. */
 export function startImageUpkeep(dependencies: UpkeepDependencies): Collector {
-  const { options, engine, membership, clock, log } = dependencies;
+  const { folder, policy, engine, membership, clock, log } = dependencies;
   return startCollector({
     images: {
       collect: async (...request) => {
@@ -65,8 +64,8 @@ export function startImageUpkeep(dependencies: UpkeepDependencies): Collector {
       },
       cleanDownloads: engine.images.cleanDownloads,
     },
-    folder: imageFolder(options),
-    policy: options.imageCollection,
+    folder,
+    policy,
     inUse: () => imageUsersOf(dependencies),
     clock,
     log,

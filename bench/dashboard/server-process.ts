@@ -69,7 +69,7 @@ serveQuestions(async (settings: ServerSettings) => {
   const { store, tasks } = await fill(settings);
   const sessions = noSessions();
   const seams = { clock: systemClock, random: systemRandom };
-  const currentManager = () => ({ nodeId: 'bench', store });
+  const currentManager = () => ({ nodeId: 'bench', advertiseAddress: '', store });
   const pageConnections = createPageConnections({
     currentManager,
     services: NO_SERVICES,

@@ -1,21 +1,18 @@
 import type { Task } from '../../lib/domain/objects.ts';
 import { hasCode, SkepError } from '../../lib/errors.ts';
-import type { ToLeader } from '../../manager/calls/to-leader.ts';
+import { openTunnel } from '../../manager/calls/open-tunnel.ts';
 import type { Replica } from '../../manager/store/replica.ts';
 import { findTaskOfContainer } from '../../manager/tunnel/core/find-task.ts';
 import type {
-  ContainerStatsMessage,
   ContainerStatsRequest,
   CopyToRequest,
   StreamInput,
-  TunnelFrame,
   TunnelTarget,
 } from '../../proto/messages.ts';
-import { type Call, endSource, type Handlers } from '../../proto/rpc.ts';
+import type { Call, Handlers } from '../../proto/rpc.ts';
 import { containerMethods } from '../../proto/services.ts';
-import { BLANK_FRAME, END_FRAME, framesOf, messagesOf, piecesOf } from '../../proto/tunnel-frames.ts';
-import { ConnectionError } from '../../proto/wire-error.ts';
 import type { Membership } from '../cluster/membership.ts';
+import { mergeStats } from './merge-stats.ts';
 
 export type Containers = Handlers<typeof containerMethods>;
 
@@ -266,188 +263,4 @@ async function* stats(router: Router, request: ContainerStatsRequest, call: Call
   const [first, ...others] = sources;
   if (first !== undefined && others.length === 0) yield* first;
   else yield* mergeStats(sources);
-}
-
-type StatsStream = AsyncIterable<ContainerStatsMessage>;
-
-/** The latest message of one node's stream. `isFresh` is true until the message has been sent to the client. */
-interface NodeStats {
-  latest: ContainerStatsMessage | undefined;
-  isFresh: boolean;
-}
-
-/**
- * Merges the stats streams of several nodes. Sends a message when every node has new values, or when one node reports
- * again before that, so that slow nodes do not delay the others. Ends with the last stream, and throws the first error.
- */
-export async function* mergeStats(sources: readonly StatsStream[]): AsyncGenerator<ContainerStatsMessage> {
-  const iterators = sources.map((source) => source[Symbol.asyncIterator]());
-  const parts = new Map<number, NodeStats>(
-    iterators.map((_, index) => [index, { latest: undefined, isFresh: false }]),
-  );
-  const readNext = (sourceIndex: number) => {
-    const reading = (async () => ({ sourceIndex, result: await iterators[sourceIndex]?.next() }))();
-    // The promise may reject when nobody awaits it any more.
-    reading.catch(() => undefined);
-    return reading;
-  };
-  const pending = new Map(iterators.map((_, index) => [index, readNext(index)]));
-  try {
-    while (pending.size > 0) {
-      const { sourceIndex, result } = await Promise.race(pending.values());
-      if (result === undefined || result.done === true) {
-        pending.delete(sourceIndex);
-        const part = parts.get(sourceIndex);
-        // When a stream ends, keep its last values only if they have not been sent yet.
-        if (part?.isFresh !== true) parts.delete(sourceIndex);
-        if (isRoundComplete(parts, pending)) yield finishRound(parts, pending);
-        continue;
-      }
-      const part = parts.get(sourceIndex);
-      if (part?.isFresh === true) yield finishRound(parts, pending);
-      parts.set(sourceIndex, { latest: result.value, isFresh: true });
-      pending.set(sourceIndex, readNext(sourceIndex));
-      if (isRoundComplete(parts, pending)) yield finishRound(parts, pending);
-    }
-  } finally {
-    for (const iterator of iterators) endSource(iterator);
-  }
-}
-
-type Pending = ReadonlyMap<number, unknown>;
-
-/** Reports whether every connected node has new values. */
-function isRoundComplete(parts: ReadonlyMap<number, NodeStats>, pending: Pending): boolean {
-  const isAnyFresh = [...parts.values()].some(({ isFresh }) => isFresh);
-  return isAnyFresh && [...pending.keys()].every((sourceIndex) => parts.get(sourceIndex)?.isFresh === true);
-}
-
-function finishRound(parts: Map<number, NodeStats>, pending: Pending): ContainerStatsMessage {
-  const containers = [...parts.values()].flatMap(({ latest }) => latest?.containers ?? []);
-  for (const [sourceIndex, part] of [...parts]) {
-    part.isFresh = false;
-    if (!pending.has(sourceIndex)) parts.delete(sourceIndex);
-  }
-  return { containers };
-}
-
-interface TunnelOpenerDependencies {
-  readonly toLeader: ToLeader;
-  readonly replica: Replica;
-}
-
-type OpenTunnel = (frames: AsyncIterable<TunnelFrame>) => AsyncIterable<TunnelFrame>;
-
-/**
- * Calls a method of a node through the leader, with encoded requests and responses. Waits for a leader if there is
- * none. A call that has started is never retried. Throws the node's errors, or UNAVAILABLE if the leader or node is
- * lost.
- */
-export async function* openTunnel(
-  { toLeader, replica }: TunnelOpenerDependencies,
-  target: TunnelTarget,
-  requests: AsyncIterable<Uint8Array>,
-  signal: AbortSignal,
-): AsyncGenerator<Uint8Array> {
-  const source = watchFailure(requests);
-  const abort = new AbortController();
-  const cancel = () => abort.abort();
-  signal.addEventListener('abort', cancel, { once: true });
-  if (signal.aborted) cancel();
-  let unwatch = (): void => undefined;
-  try {
-    const first = await source.next();
-    const begin = (open: OpenTunnel) => beginTunnel(target, first, source, abort.signal, open);
-    const { leaderId } = replica.leadership();
-    const answers = await toLeader.run(
-      (leading) => begin((frames) => leading.tunnels.open(frames, abort.signal)),
-      (calls) => begin((frames) => calls.openTunnel(frames, { signal: abort.signal })),
-    );
-    const initialLeaderId = leaderId ?? replica.leadership().leaderId;
-    // Abort when the leader changes: a connection to a dead leader stays open long after a new leader is elected.
-    unwatch = replica.onLeadership((now) => {
-      if (now.leaderId !== initialLeaderId) abort.abort();
-    });
-    yield* messagesOf(answers);
-  } catch (thrown) {
-    const failure = source.failure();
-    if (failure !== undefined) throw failure.thrown;
-    if (signal.aborted) throw thrown;
-    const wasCutOff = thrown instanceof ConnectionError && thrown.wasSent;
-    if (abort.signal.aborted || wasCutOff) throw leaderLost(thrown);
-    throw thrown;
-  } finally {
-    unwatch();
-    signal.removeEventListener('abort', cancel);
-    abort.abort();
-    endSource(source);
-  }
-}
-
-function leaderLost(cause: unknown): SkepError {
-  return new SkepError(
-    'UNAVAILABLE',
-    'the connection to the container was lost, because the leader changed or failed',
-    {
-      help: 'check whether the request was carried out, then try again',
-      cause,
-    },
-  );
-}
-
-/** Records an error of the request stream, because the tunnel would report it only as a closed connection. */
-function watchFailure(requests: AsyncIterable<Uint8Array>) {
-  const source = requests[Symbol.asyncIterator]();
-  let failure: { readonly thrown: unknown } | undefined;
-  return {
-    next: async () => {
-      try {
-        return await source.next();
-      } catch (thrown) {
-        failure = { thrown };
-        throw thrown;
-      }
-    },
-    return: async () => (await source.return?.()) ?? { done: true as const, value: undefined },
-    failure: () => failure,
-  };
-}
-
-/**
- * Opens a tunnel, and resolves with its responses once the node has accepted it. Until then only the first request is
- * sent, so that the call can be retried if the leader refuses it.
- */
-async function beginTunnel(
-  target: TunnelTarget,
-  first: IteratorResult<Uint8Array>,
-  source: AsyncIterator<Uint8Array>,
-  signal: AbortSignal,
-  open: OpenTunnel,
-): Promise<AsyncIterable<TunnelFrame>> {
-  let resolveAccepted: (isAccepted: boolean) => void = () => undefined;
-  const accepted = new Promise<boolean>((resolve) => {
-    resolveAccepted = resolve;
-  });
-  const frames = async function* (): AsyncGenerator<TunnelFrame> {
-    yield { ...BLANK_FRAME, target };
-    if (first.done === true) {
-      yield END_FRAME;
-      return;
-    }
-    yield* piecesOf(first.value);
-    // Closing this generator must not close `source`, because the call may be retried with another leader.
-    if (await accepted) yield* framesOf({ [Symbol.asyncIterator]: () => ({ next: () => source.next() }) });
-  };
-  if (signal.aborted) throw new SkepError('CANCELLED', 'the call was cancelled');
-  const answers = open(frames())[Symbol.asyncIterator]();
-  try {
-    const head = await answers.next();
-    if (head.done === true || !head.value.accepted) {
-      throw new SkepError('UNAVAILABLE', 'the leader did not confirm the connection to the node');
-    }
-    resolveAccepted(true);
-  } finally {
-    resolveAccepted(false);
-  }
-  return { [Symbol.asyncIterator]: () => answers };
 }

@@ -1,4 +1,5 @@
 import { buffer } from 'node:stream/consumers';
+import type { Engine } from '../../agent/engine.ts';
 import type { ImageDistribution, NodeCalls } from '../../docker-api/endpoint.ts';
 import type { Platform } from '../../lib/domain/image.ts';
 import type { NodeImage } from '../../lib/domain/objects.ts';
@@ -9,7 +10,6 @@ import { RESOLVE_TIMEOUT_MS } from '../../manager/operations/images/registry-ans
 import type { Call } from '../../proto/method.ts';
 import { parseManifest } from '../../registry/core/manifest.ts';
 import type { BlobDescriptor, RegistryCall, RegistryClient } from '../../registry/registry-client.ts';
-import type { Engine } from '../engine/engine.ts';
 
 /** The maximum size of an image configuration; the same limit as for pulls. */
 const MAX_CONFIG_BYTES = 4 << 20;

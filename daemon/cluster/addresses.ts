@@ -3,26 +3,11 @@ import type { NetworkInterfaceInfo } from 'node:os';
 import { OVERLAY_LINK } from '../../agent/network/core/names.ts';
 import { DEFAULT_API_PORT } from '../../lib/defaults.ts';
 import { failedPrecondition, invalidArgument } from '../../lib/errors.ts';
+import { type HostPort, splitHostPort } from '../../lib/network/host-port.ts';
+
+export const DOCKER_TLS_PORT = 2376;
 
 export type Interfaces = Readonly<Record<string, readonly NetworkInterfaceInfo[] | undefined>>;
-
-export interface HostPort {
-  readonly host: string;
-  readonly port: number;
-}
-
-/** Splits `host[:port]`. Throws INVALID_ARGUMENT for an invalid port. */
-export function splitHostPort(text: string, defaultPort: number): HostPort {
-  const match = /^(?<host>[^:]+)(?::(?<port>\d+))?$/.exec(text);
-  const port = Number(match?.groups?.port ?? defaultPort);
-  const host = match?.groups?.host;
-  if (host === undefined || port < 1 || port > 65_535) {
-    throw invalidArgument(`"${text}" is not a valid address`, {
-      help: 'use HOST or HOST:PORT, for example 192.0.2.10:2377',
-    });
-  }
-  return { host, port };
-}
 
 function usableAddresses(
   interfaces: Interfaces,
@@ -98,4 +83,10 @@ export function resolveNodeAddresses(
     advertiseAddress: `${host}:${port}`,
     dataPathAddress: dataPathAddress(requested.dataPathAddress || host, interfaces),
   };
+}
+
+/** Returns the `host:port` that Docker clients connect to. If `address` is 0.0.0.0, uses the host of `advertised`. */
+export function dockerAddressOf(address: string, advertised: string): string {
+  const { host, port } = splitHostPort(address, DOCKER_TLS_PORT);
+  return `${host === '0.0.0.0' ? splitHostPort(advertised, port).host : host}:${port}`;
 }

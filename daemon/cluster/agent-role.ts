@@ -8,9 +8,11 @@ import {
   createTaskSecrets,
   type TaskSecrets,
 } from '../../agent/containers/secrets/task-secrets.ts';
+import type { SwarmAgent } from '../../agent/engine.ts';
 import type { ImageSupply } from '../../agent/images/supply/image-supply.ts';
 import { createImageSupply } from '../../agent/images/supply/image-supply.ts';
 import { createLoginOf } from '../../agent/images/supply/task-login.ts';
+import { createNetworkBrokerClient } from '../../agent/network/local/network-broker-client.ts';
 import type { NodeNetwork } from '../../agent/network/node-network.ts';
 import { openSession, type Session } from '../../agent/swarm/session/session.ts';
 import { createStatusReporter } from '../../agent/swarm/session/status-reporter.ts';
@@ -24,12 +26,13 @@ import { isTerminal, type NodeDescription, type Task } from '../../lib/domain/ob
 import { describeError, SkepError } from '../../lib/errors.ts';
 import { normalArchitecture } from '../../lib/images/platform.ts';
 import { createListeners } from '../../lib/listeners.ts';
+import { splitHostPort } from '../../lib/network/host-port.ts';
 import { nodePorts } from '../../lib/network/ports.ts';
 import type { Clock } from '../../lib/seams.ts';
 import { isSidecar } from '../../lib/services/sidecars.ts';
 import { NANO_PER_CPU } from '../../lib/text/units.ts';
 import { runPeriodically } from '../../lib/time/timing.ts';
-import { createNetworkBrokerClient, type NetworkBrokerClient } from '../../manager/calls/network-broker.ts';
+import { VERSION } from '../../lib/version.ts';
 import { createImageResolver } from '../../manager/operations/images/registry-answers.ts';
 import { readHostRoutes } from '../../platform/host-facts/host-routes.ts';
 import { pause, untilAborted } from '../../platform/system-clock.ts';
@@ -39,16 +42,16 @@ import { connect, type Handlers } from '../../proto/rpc.ts';
 import {
   dispatcherMethods,
   logBrokerMethods,
+  networkBrokerMethods,
   volumeBrokerMethods,
   volumeCopiesMethods,
   volumeMovesMethods,
 } from '../../proto/services.ts';
 import { calledNodeMethods, tunnelAgentMethods } from '../../proto/tunnel-services.ts';
-import { type NodeSeams, pausedFolder, VERSION } from '../engine/engine.ts';
+import { type NodeSeams, pausedFolder } from '../engine/engine.ts';
 import { withManager } from '../identity/ask-managers.ts';
 import { channelCredentials } from '../identity/channel-credentials.ts';
 import { describeRoots, type IdentityHolder } from '../identity/node-identity.ts';
-import { splitHostPort } from './addresses.ts';
 import type { NodeState } from './node-state.ts';
 import { type NodeTransfer, startNodeTransfer } from './node-transfer.ts';
 
@@ -68,13 +71,9 @@ export interface AgentDependencies extends NodeSeams {
   readonly onRejected: (error: SkepError) => void;
 }
 
-export interface AgentRole {
-  readonly worker: Worker;
+export interface AgentRole extends SwarmAgent {
   readonly session: Session;
   readonly transfer: NodeTransfer;
-  /** Connects containers of this node to networks of the cluster. */
-  readonly networkBroker: NetworkBrokerClient;
-  readonly volumeClaims: VolumeClaims;
   /** Closes the session. Containers keep running. */
   close(): Promise<void>;
   /** Stops all tasks and removes the node's network. Called instead of `close`. */
@@ -119,7 +118,7 @@ export async function startAgent(dependencies: AgentDependencies): Promise<Agent
     sendVolume: moves.send,
   });
   const hostRoutes = await followHostRoutes(clock);
-  const networkBroker = createNetworkBrokerClient(identities);
+  const networkBroker = createNetworkBrokerClient();
   const secrets = openTaskSecrets(dependencies, transfer);
   const volumeClaims = createVolumeClaims({
     volumes: engine.volumes,
@@ -165,7 +164,11 @@ export async function startAgent(dependencies: AgentDependencies): Promise<Agent
     whileOpen: (address, sessionId, signal) =>
       Promise.race([
         transfer.whileOpen(address, sessionId, signal),
-        networkBroker.whileOpen(address, sessionId, signal),
+        withManager(networkBrokerMethods, address, channelCredentials(identities), async (calls) => {
+          const end = networkBroker.open({ calls, sessionId });
+          await untilAborted(signal);
+          end();
+        }),
         askAboutVolumes(dependencies, volumeClaims, { address, sessionId, signal }),
         serveLogs(dependencies, worker, address, sessionId, signal),
         serveContainers(dependencies, { moves, copies }, address, sessionId, signal),

@@ -7,6 +7,7 @@ import { RAFT_PORT_OFFSET } from '../../lib/defaults.ts';
 import type { Node, StoreObject } from '../../lib/domain/objects.ts';
 import { assert, describeError, SkepError } from '../../lib/errors.ts';
 import { newId } from '../../lib/identifiers.ts';
+import type { HostPort } from '../../lib/network/host-port.ts';
 import { DEFAULT_TRANSFER_PORT } from '../../lib/network/ports.ts';
 import type { Clock, Log, Seams } from '../../lib/seams.ts';
 import { createDelayedRun } from '../../lib/time/timing.ts';
@@ -54,6 +55,7 @@ import { commonFormat } from '../../manager/store/core/manager-formats.ts';
 import type { Replica } from '../../manager/store/replica.ts';
 import { mayAffect } from '../../manager/store/store.ts';
 import { nullIfMissing, replaceFile } from '../../platform/files.ts';
+import { projectRoot } from '../../platform/project.ts';
 import { findPortState } from '../../platform/try-ports.ts';
 import { until } from '../../platform/until.ts';
 import { LOG_FORMAT } from '../../proto/log-format.ts';
@@ -71,14 +73,13 @@ import {
 } from '../../proto/services.ts';
 import { tunnelAgentMethods, tunnelMethods } from '../../proto/tunnel-services.ts';
 import type { RegistryClient } from '../../registry/registry-client.ts';
-import { PROJECT_ROOT } from '../engine/engine.ts';
 import { withAnyManager } from '../identity/ask-managers.ts';
+import { channelCredentials } from '../identity/channel-credentials.ts';
 import { followClusterLock } from '../identity/cluster-lock.ts';
 import type { IdentityHolder, NodeIdentity } from '../identity/node-identity.ts';
 import type { NodeSecrets, SecretsPaths } from '../identity/node-secrets.ts';
 import { serverCredentials } from '../identity/server-credentials.ts';
 import { type EtcdFiles, readEtcdAccess } from '../options/etcd-access.ts';
-import type { HostPort } from './addresses.ts';
 
 /** How long the only manager of a cluster may take to become the leader. Normally it does so immediately. */
 const FIRST_LEAD_TIMEOUT_MS = 15_000;
@@ -281,7 +282,7 @@ export async function startManager(dependencies: ManagerDependencies): Promise<M
   const copies = createWorkingCopies({
     folder: join(folder, 'repositories'),
     keyFolder: join(dependencies.runRoot, 'repository-keys'),
-    program: [process.execPath, '--', join(PROJECT_ROOT, 'bin', 'skep')],
+    program: [process.execPath, '--', join(projectRoot(), 'bin', 'skep')],
     socket: join(dependencies.runRoot, 'skep.sock'),
   });
   // Remove git working copies left by a killed daemon now, because this manager may never become the leader again.
@@ -292,7 +293,13 @@ export async function startManager(dependencies: ManagerDependencies): Promise<M
   const quorum = member === null ? null : quorumControlOf(member, raftId);
   const resolve = createImageResolver(dependencies.registry, clock);
   const leading = followLeadership({ ...dependencies, replica, quorum, resolve, copies, isMachineAnswering });
-  const toLeader = createToLeader({ replica, identities, leading: leading.current, clock });
+  const toLeader = createToLeader({
+    replica,
+    credentials: () => channelCredentials(identities),
+    onRenewal: identities.watch,
+    leading: leading.current,
+    clock,
+  });
   const api = createControlApi({
     store,
     nowMs: clock.nowMs,

@@ -5,6 +5,7 @@ import { DEFAULT_API_PORT } from '../../lib/defaults.ts';
 import type { Cluster, NodeAvailability, StoreObject } from '../../lib/domain/objects.ts';
 import { describeError, failedPrecondition, hasCode, SkepError } from '../../lib/errors.ts';
 import { newId } from '../../lib/identifiers.ts';
+import { splitHostPort } from '../../lib/network/host-port.ts';
 import { validateClusterSpec } from '../../lib/validation/cluster-spec.ts';
 import { initialRanges } from '../../manager/allocator/initial-networks.ts';
 import { decodeBackup, objectsOfBackup } from '../../manager/backup/backup-decoder.ts';
@@ -36,7 +37,7 @@ import {
   openNodeSecrets,
 } from '../identity/node-secrets.ts';
 import { activate, isAdmittedManager, raftAddressOf } from './activation.ts';
-import { advertiseAddress, resolveNodeAddresses, splitHostPort } from './addresses.ts';
+import { advertiseAddress, resolveNodeAddresses } from './addresses.ts';
 import { workerFolder } from './agent-role.ts';
 import { forceNewCluster } from './force-new-cluster.ts';
 import { dataKeysOf, type ManagerRole, managerFolder, raftFolder, secretsPaths } from './manager-role.ts';

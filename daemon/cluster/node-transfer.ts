@@ -14,6 +14,7 @@ import {
 } from '../../agent/images/transfer/transfer-server.ts';
 import { DEFAULT_API_PORT } from '../../lib/defaults.ts';
 import { describeError } from '../../lib/errors.ts';
+import { splitHostPort } from '../../lib/network/host-port.ts';
 import type { Seams } from '../../lib/seams.ts';
 import { authenticatePeer } from '../../manager/ca/authenticate.ts';
 import { untilAborted } from '../../platform/system-clock.ts';
@@ -22,7 +23,6 @@ import { withManager } from '../identity/ask-managers.ts';
 import { channelCredentials } from '../identity/channel-credentials.ts';
 import type { IdentityHolder } from '../identity/node-identity.ts';
 import type { DaemonOptions } from '../options/options.ts';
-import { splitHostPort } from './addresses.ts';
 import type { NodeState } from './node-state.ts';
 
 /** The compression of layers between nodes; see docs/decisions/0012-images-between-nodes.md. */

@@ -1,48 +1,31 @@
 import { mkdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { createExecutor } from '../../agent/containers/executor/executor-factory.ts';
-import { createLogForwarding, type LogForwarding } from '../../agent/containers/logs/forward/forwarding.ts';
-import type { NodeFacts } from '../../agent/containers/request/container-request.ts';
-import { createUsageReader, type UsageReader } from '../../agent/containers/standalone/usage-reader.ts';
-import { type CountingPuller, createImagePuller } from '../../agent/images/pull/create-image-puller.ts';
+import { createLogForwarding } from '../../agent/containers/logs/forward/forwarding.ts';
+import { createUsageReader } from '../../agent/containers/standalone/usage-reader.ts';
+import type { Engine } from '../../agent/engine.ts';
+import { createImagePuller } from '../../agent/images/pull/create-image-puller.ts';
 import { createImageStore } from '../../agent/images/store/create-image-store.ts';
-import type { ImageExchange } from '../../agent/images/store/image-exchange.ts';
-import type { ImageStore } from '../../agent/images/store/image-store.ts';
-import { createNodeNetwork, type NodeNetwork, RESOLVER_ADDRESS } from '../../agent/network/node-network.ts';
+import { createNodeNetwork, RESOLVER_ADDRESS } from '../../agent/network/node-network.ts';
 import { resumeLeftovers } from '../../agent/volumes/backup/volume-users.ts';
-import { createVolumeStore, type VolumeStore } from '../../agent/volumes/volume-store.ts';
+import { createVolumeStore } from '../../agent/volumes/volume-store.ts';
 import { SkepError } from '../../lib/errors.ts';
 import type { Log, Seams } from '../../lib/seams.ts';
 import type { AskAuthority } from '../../manager/ca/sites/acme-client.ts';
+import { projectRoot } from '../../platform/project.ts';
 import { systemClock, systemRandom } from '../../platform/system-clock.ts';
 import { createRegistryClient } from '../../registry/create-registry-client.ts';
-import type { RegistryClient, RegistrySettings } from '../../registry/registry-client.ts';
+import type { RegistrySettings } from '../../registry/registry-client.ts';
 import { createTransport, NoAnswer, type Transport } from '../../registry/transport.ts';
 import { registrySettings } from '../options/image-options.ts';
 import type { DaemonOptions } from '../options/options.ts';
 import { readContainerDefaults } from './container-defaults.ts';
 import { createNodeIngress, type NodeIngress } from './node-ingress.ts';
 
-/** The version that nodes report and `skep version` prints; must match package.json. */
-export const VERSION = '0.3.0';
-
-export type NodeExecutor = Awaited<ReturnType<typeof createExecutor>>;
-
-/** The components that a node runs whether or not it is in a cluster: images, volumes and containers. */
-export interface Engine {
-  readonly executor: NodeExecutor;
-  readonly images: ImageStore & ImageExchange;
-  /** Opens no connection before the first use. */
-  readonly registry: RegistryClient;
+/** The engine with the parts that only the daemon uses. */
+export interface StartedEngine extends Engine {
   /** The client for ACME certificate authorities. Opens no connection before the first use. */
   readonly authorities: AuthorityConnection;
-  readonly puller: CountingPuller;
-  readonly volumes: VolumeStore;
-  readonly usage: UsageReader;
-  /** Ships logs to the destinations of their drivers. */
-  readonly forwarding: LogForwarding;
-  readonly facts: Omit<NodeFacts, 'logPath' | 'volumeFolders'>;
-  readonly network: NodeNetwork;
   readonly ingress: NodeIngress;
   close(): Promise<void>;
 }
@@ -60,12 +43,8 @@ export function writableFolder({ dataRoot }: DaemonOptions): string {
   return join(dataRoot, 'containers');
 }
 
-/** Contains the compiled code in `dist` and the native programs in `build`. */
-export const PROJECT_ROOT = join(import.meta.dirname, '..', '..');
-/** Unpacks layers, fills volumes and reads the files of containers. */
-export const UNPACK_BINARY = join(PROJECT_ROOT, 'build', 'skep-unpack');
-
-const KEEPER_BINARY = join(PROJECT_ROOT, 'build', 'skep-keeper');
+const UNPACK_BINARY = join(projectRoot(), 'build', 'skep-unpack');
+const KEEPER_BINARY = join(projectRoot(), 'build', 'skep-keeper');
 
 /** Returns the folder that records which containers are paused while their volume is copied. */
 export function pausedFolder({ runRoot }: Pick<DaemonOptions, 'runRoot'>): string {
@@ -73,7 +52,7 @@ export function pausedFolder({ runRoot }: Pick<DaemonOptions, 'runRoot'>): strin
 }
 
 /** Opens the image and volume stores, and connects to the node's keeper or starts it. */
-export async function startEngine(options: DaemonOptions, log: Log): Promise<Engine> {
+export async function startEngine(options: DaemonOptions, log: Log): Promise<StartedEngine> {
   const { dataRoot, runRoot, cgroupParent } = options;
   await Promise.all([dataRoot, runRoot].map((folder) => mkdir(folder, { recursive: true, mode: 0o700 })));
   const defaults = await readContainerDefaults(options);
@@ -136,6 +115,7 @@ export async function startEngine(options: DaemonOptions, log: Log): Promise<Eng
     facts,
     network,
     ingress,
+    unpackBinaryPath: UNPACK_BINARY,
     close,
   };
 }
@@ -143,7 +123,7 @@ export async function startEngine(options: DaemonOptions, log: Log): Promise<Eng
 /** The dependencies of most parts of the daemon: the options, the engine, and the clock, randomness and log. */
 export interface NodeSeams extends Seams {
   readonly options: DaemonOptions;
-  readonly engine: Engine;
+  readonly engine: StartedEngine;
 }
 
 /** How long a response may go without data. */

@@ -4,8 +4,8 @@ import { createBuildTable, createInitialTerminalSizes, type NodeCalls } from '..
 import { createDockerServer } from '../../docker-api/server/docker-server.ts';
 import { createExecTable } from '../../docker-api/server/exec-table.ts';
 import { createWaitingClients } from '../../docker-api/server/waiting-clients.ts';
+import { VERSION } from '../../lib/version.ts';
 import { findGroupId, listenOnPassed, listenOnSocket, USER_GROUP } from '../../platform/listen.ts';
-import { VERSION } from '../engine/engine.ts';
 import type { DaemonOptions } from '../options/options.ts';
 import { type DockerTcpOptions, openDockerTcp } from './docker-tcp.ts';
 

@@ -1,16 +1,16 @@
 import type { TLSSocket } from 'node:tls';
 import { createSecureDockerServer, type DockerServerOptions } from '../../docker-api/server/docker-server.ts';
 import { describeError } from '../../lib/errors.ts';
+import { splitHostPort } from '../../lib/network/host-port.ts';
 import type { Clock, Log, Random } from '../../lib/seams.ts';
 import { createWakeup, type Wakeup } from '../../lib/time/timing.ts';
 import { dockerHosts, refusalOfClient } from '../../manager/ca/docker-access.ts';
+import { createCertifier } from '../../manager/ca/server-certifier.ts';
 import { mayAffect, type Store } from '../../manager/store/store.ts';
 import { listenOnAddress } from '../../platform/listen.ts';
-import { splitHostPort } from '../cluster/addresses.ts';
+import { DOCKER_TLS_PORT, dockerAddressOf } from '../cluster/addresses.ts';
 import type { Membership } from '../cluster/membership.ts';
-import { createCertifier } from '../identity/node-identity.ts';
 
-const DEFAULT_PORT = 2376;
 /** How often the node's role and certificate expiry are checked. Changes to the allowed clients apply at once. */
 const CHECK_PERIOD_MS = 1_000;
 const ALL_ADDRESSES = '0.0.0.0';
@@ -21,12 +21,6 @@ export interface DockerTcpOptions extends DockerServerOptions {
   readonly membership: Pick<Membership, 'active'>;
   readonly clock: Clock;
   readonly random: Random;
-}
-
-/** Returns the `host:port` that clients connect to. If `address` is 0.0.0.0, uses the host of `advertised`. */
-export function addressForClients(address: string, advertised: string): string {
-  const { host, port } = splitHostPort(address, DEFAULT_PORT);
-  return `${host === ALL_ADDRESSES ? splitHostPort(advertised, port).host : host}:${port}`;
 }
 
 /** Calls `check` after changes of the allowed clients, and regularly. */
@@ -80,7 +74,7 @@ export async function openDockerTcp(options: DockerTcpOptions): Promise<{ close(
     }
     return refusal;
   });
-  await listenOnAddress(server, splitHostPort(address, DEFAULT_PORT), {
+  await listenOnAddress(server, splitHostPort(address, DOCKER_TLS_PORT), {
     subject: "Docker's API",
     help: 'choose another address with --docker-tcp',
   });
@@ -89,13 +83,13 @@ export async function openDockerTcp(options: DockerTcpOptions): Promise<{ close(
   const warn = warnOnce(log);
   const stop = new AbortController();
   const check = async (): Promise<void> => {
-    const clientAddress = addressForClients(
+    const clientAddress = dockerAddressOf(
       address,
       membership.active()?.state.advertiseAddress ?? ALL_ADDRESSES,
     );
     const access = currentAccess();
     const names = [
-      splitHostPort(clientAddress, DEFAULT_PORT).host,
+      splitHostPort(clientAddress, DOCKER_TLS_PORT).host,
       ...(access === undefined ? [] : dockerHosts(access)),
     ];
     await certify(access?.authority, names).catch(warn);

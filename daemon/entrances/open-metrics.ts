@@ -16,7 +16,9 @@ import { type MeasuredContainer, runningContainers } from '../../agent/container
 import type { NetworkState } from '../../lib/domain/assignment.ts';
 import type { TaskState } from '../../lib/domain/objects.ts';
 import { describeError, failedPrecondition } from '../../lib/errors.ts';
+import { type HostPort, splitHostPort } from '../../lib/network/host-port.ts';
 import type { Log } from '../../lib/seams.ts';
+import { VERSION } from '../../lib/version.ts';
 import { nameOfCertificate } from '../../manager/api/core/certificate-rules.ts';
 import { serviceStatus } from '../../manager/api/core/service-status.ts';
 import { isServing } from '../../manager/dispatcher/core/traffic-shares.ts';
@@ -38,10 +40,9 @@ import { type NodeFacts, nodeFamilies } from '../../metrics/node.ts';
 import { CONTENT_TYPES, formatFor, metricsPieces, type TextFormat } from '../../metrics/text-format.ts';
 import { listenOnAddress } from '../../platform/listen.ts';
 import { singleFlight } from '../../platform/slots.ts';
-import { type HostPort, splitHostPort } from '../cluster/addresses.ts';
 import type { ManagerRole } from '../cluster/manager-role.ts';
 import type { Membership } from '../cluster/membership.ts';
-import { type Engine, VERSION } from '../engine/engine.ts';
+import type { StartedEngine } from '../engine/engine.ts';
 import { DEFAULT_METRICS_PORT, type MetricsOptions } from '../options/metrics-options.ts';
 import { readOptionFile } from '../options/option-file.ts';
 import type { DaemonOptions } from '../options/options.ts';
@@ -72,7 +73,7 @@ const MICROSECONDS_PER_SECOND = 1e6;
 
 interface MetricsSources {
   readonly options: Pick<DaemonOptions, 'dataRoot' | 'hostname'>;
-  readonly engine: Pick<Engine, 'ingress' | 'network' | 'puller' | 'usage'>;
+  readonly engine: Pick<StartedEngine, 'ingress' | 'network' | 'puller' | 'usage'>;
   readonly membership: Pick<Membership, 'active'>;
   readonly containers: LocalContext;
 }
@@ -84,7 +85,9 @@ function networkItems({ peers, networks, balancers, backends }: NetworkState): N
 }
 
 /** Returns the connections of each service. Omits idle services, so that not every node lists all of them. */
-async function serviceConnections(network: Engine['network']): Promise<NodeFacts['serviceConnections']> {
+async function serviceConnections(
+  network: StartedEngine['network'],
+): Promise<NodeFacts['serviceConnections']> {
   const counted = await network.serviceConnections().catch(() => new Map<string, number>());
   return network.networkState().balancers.flatMap(({ id, name: service }) => {
     const connections = counted.get(id) ?? 0;

@@ -1,17 +1,7 @@
 import type { Command } from 'commander';
+import type { DashboardSettings } from '../../dashboard/server/tls-server.ts';
 
 import { append } from './image-options.ts';
-
-/** How managers serve the dashboard to users. */
-export interface DashboardSettings {
-  /** `host[:port]`; empty when the dashboard is not served to remote users. */
-  readonly address: string;
-  /** Additional host names, besides those of the node and its certificate. */
-  readonly names: readonly string[];
-  /** Paths of PEM files; empty when the cluster's certificate authority issues the certificate. */
-  readonly certificateFile: string;
-  readonly keyFile: string;
-}
 
 export function addDashboardOptions(command: Command): Command {
   return command

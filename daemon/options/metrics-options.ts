@@ -1,6 +1,6 @@
 import { type Command, Option } from 'commander';
 import { describeError } from '../../lib/errors.ts';
-import { splitHostPort } from '../cluster/addresses.ts';
+import { splitHostPort } from '../../lib/network/host-port.ts';
 
 /** The port in Docker's documentation. */
 export const DEFAULT_METRICS_PORT = 9323;

@@ -1,6 +1,7 @@
 import { hostname } from 'node:os';
 import { Command, InvalidArgumentError, Option } from 'commander';
 import type { GenericDevices } from '../../agent/containers/request/node-options.ts';
+import type { DashboardSettings } from '../../dashboard/server/tls-server.ts';
 import { isNamedDevice } from '../../lib/containers/device.ts';
 import { DEFAULT_API_PORT } from '../../lib/defaults.ts';
 import type { LogDriver } from '../../lib/domain/container-spec.ts';
@@ -14,7 +15,7 @@ import {
   parseNodeResources,
 } from '../../lib/services/generic-resource.ts';
 import { LOG_DRIVER_NAMES, parseLogDriver } from '../../lib/validation/log-driver.ts';
-import { addDashboardOptions, type DashboardSettings, dashboardSettingsOf } from './dashboard-options.ts';
+import { addDashboardOptions, dashboardSettingsOf } from './dashboard-options.ts';
 import { addEtcdOptions, type EtcdFiles, etcdFilesOf } from './etcd-access.ts';
 import { addImageOptions, append, type ImageOptions, imageOptionsOf } from './image-options.ts';
 import { addMetricsOptions, type MetricsOptions, metricsOptionsOf } from './metrics-options.ts';

@@ -2,12 +2,10 @@ import { once } from 'node:events';
 import type { Server } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
-import type { Membership } from '../../daemon/cluster/membership.ts';
-import { PROJECT_ROOT } from '../../daemon/engine/engine.ts';
-import type { DaemonOptions } from '../../daemon/options/options.ts';
 import { SkepError, systemCodeOf } from '../../lib/errors.ts';
 import type { Seams } from '../../lib/seams.ts';
 import { runPeriodically } from '../../lib/time/timing.ts';
+import { projectRoot } from '../../platform/project.ts';
 import type { Role } from '../protocol.ts';
 import { LINK_PATH } from './core/request-rules.ts';
 import { addLink, hasValidToken, LINK_MS, noSessions } from './core/sessions.ts';
@@ -15,7 +13,7 @@ import { createGate, newToken } from './logins.ts';
 import type { PageServices } from './page-calls.ts';
 import { createPageConnections, type LocalManager } from './page-connections.ts';
 import { createPageServer, type PageFile, readPageFiles } from './page-server.ts';
-import { openTlsServer } from './tls-server.ts';
+import { type DashboardSettings, openTlsServer } from './tls-server.ts';
 
 const LOOPBACK = '127.0.0.1';
 /** If this port is in use, another one is chosen. */
@@ -23,8 +21,10 @@ const DEFAULT_PORT = 8947;
 const CHECK_PERIOD_MS = 1_000;
 
 export interface DashboardDependencies extends Seams {
-  readonly options: Pick<DaemonOptions, 'dashboard' | 'hostname'>;
-  readonly membership: Pick<Membership, 'active' | 'requireManager'>;
+  readonly settings: DashboardSettings;
+  readonly hostname: string;
+  /** Returns undefined when this node is not a manager. */
+  readonly currentManager: () => LocalManager | undefined;
   readonly services: PageServices;
 }
 
@@ -36,7 +36,7 @@ export interface DashboardLink {
 export interface Dashboard {
   /** Starts the TLS server if `--dashboard` is set. Throws FAILED_PRECONDITION when the address is in use. */
   open(): Promise<void>;
-  /** Returns a single-use login link for a browser on this machine. Throws on a node that is not a manager. */
+  /** Returns a single-use login link for a browser on this machine. */
   link(role: Role): Promise<DashboardLink>;
   close(): Promise<void>;
 }
@@ -66,19 +66,13 @@ interface LoopbackServer {
 
 /** Creates the dashboard. Its loopback port is open only while a login link or a session is valid. */
 export function createDashboard(dependencies: DashboardDependencies): Dashboard {
-  const { options, membership, services, clock, random, log } = dependencies;
-  const { dashboard: settings, hostname } = options;
+  const { settings, currentManager, services, clock, random, log } = dependencies;
   const sessions = noSessions();
-  const currentManager = (): LocalManager | undefined => {
-    const active = membership.active();
-    if (active === null || active.manager === null) return undefined;
-    return { nodeId: active.state.nodeId, store: active.manager.replica.store };
-  };
   const pageConnections = createPageConnections({ currentManager, services, clock });
   const gate = createGate({
     sessions,
     // Browsers share cookies between all ports of a host, so each manager needs its own cookie name.
-    cookie: { name: () => `skep-${membership.active()?.state.nodeId.slice(0, 8)}`, isSecure: false },
+    cookie: { name: () => `skep-${currentManager()?.nodeId.slice(0, 8)}`, isSecure: false },
     hasManager: () => currentManager() !== undefined,
     isKnown: () => true,
     pageConnections,
@@ -87,7 +81,7 @@ export function createDashboard(dependencies: DashboardDependencies): Dashboard 
   });
   let files: Promise<ReadonlyMap<string, PageFile>> | undefined;
   const readFiles = () => {
-    files ??= readPageFiles(join(PROJECT_ROOT, 'dist', 'dashboard'));
+    files ??= readPageFiles(join(projectRoot(), 'dist', 'dashboard'));
     return files;
   };
   let tlsServer: { close(): void } | undefined;
@@ -121,15 +115,12 @@ export function createDashboard(dependencies: DashboardDependencies): Dashboard 
       if (settings.address !== '')
         tlsServer = await openTlsServer({
           ...dependencies,
-          settings,
-          hostname,
           pageConnections,
           control: services.control,
           files: await readFiles(),
         });
     },
     async link(role) {
-      membership.requireManager();
       const token = newToken(random);
       const nowMs = clock.nowMs();
       addLink(sessions, token, role, nowMs);

@@ -1,7 +1,7 @@
 import type { WebSocket } from 'ws';
-import { VERSION } from '../../daemon/engine/engine.ts';
 import { toSkepError } from '../../lib/errors.ts';
 import type { Clock } from '../../lib/seams.ts';
+import { VERSION } from '../../lib/version.ts';
 import type { Store } from '../../manager/store/store.ts';
 import { SESSION_ENDED, type ServerMessage } from '../protocol.ts';
 import {
@@ -32,6 +32,7 @@ interface PageConnection {
 /** The manager whose state the pages show. */
 export interface LocalManager {
   readonly nodeId: string;
+  readonly advertiseAddress: string;
   readonly store: Store;
 }
 

@@ -1,22 +1,20 @@
 import { X509Certificate } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
 import type { Server } from 'node:https';
-import { splitHostPort } from '../../daemon/cluster/addresses.ts';
-import type { Membership } from '../../daemon/cluster/membership.ts';
-import { createCertifier } from '../../daemon/identity/node-identity.ts';
-import type { DashboardSettings } from '../../daemon/options/dashboard-options.ts';
 import type { DashboardAccess } from '../../lib/domain/objects.ts';
 import { describeError, SkepError } from '../../lib/errors.ts';
+import { splitHostPort } from '../../lib/network/host-port.ts';
 import type { Clock, Seams } from '../../lib/seams.ts';
 import { runPeriodically } from '../../lib/time/timing.ts';
 import { type FailureTable, isBlocked, recordFailure } from '../../manager/ca/core/failure-limit.ts';
 import { matchesPasswordHash } from '../../manager/ca/dashboard-users.ts';
+import { createCertifier } from '../../manager/ca/server-certifier.ts';
 import { listenOnAddress } from '../../platform/listen.ts';
 import { createSerialQueue } from '../../platform/slots.ts';
 import { noSessions, type Visitor } from './core/sessions.ts';
 import { createGate } from './logins.ts';
 import type { PageServices } from './page-calls.ts';
-import type { PageConnections } from './page-connections.ts';
+import type { LocalManager, PageConnections } from './page-connections.ts';
 import { createSecurePageServer, type PageFile } from './page-server.ts';
 
 const DEFAULT_PORT = 8443;
@@ -24,10 +22,22 @@ const CHECK_PERIOD_MS = 1_000;
 const HOOK_TIMEOUT_MS = 20_000;
 const ALL_ADDRESSES = '0.0.0.0';
 
+/** How managers serve the dashboard to users. */
+export interface DashboardSettings {
+  /** `host[:port]`; empty when the dashboard is not served to remote users. */
+  readonly address: string;
+  /** Additional host names, besides those of the node and its certificate. */
+  readonly names: readonly string[];
+  /** Paths of PEM files; empty when the cluster's certificate authority issues the certificate. */
+  readonly certificateFile: string;
+  readonly keyFile: string;
+}
+
 export interface TlsServerOptions extends Seams {
   readonly settings: DashboardSettings;
   readonly hostname: string;
-  readonly membership: Pick<Membership, 'active'>;
+  /** Returns undefined when this node is not a manager. */
+  readonly currentManager: () => LocalManager | undefined;
   readonly pageConnections: PageConnections;
   readonly control: PageServices['control'];
   readonly files: ReadonlyMap<string, PageFile>;
@@ -51,7 +61,7 @@ function createFileCertifier(server: Server, { certificateFile, keyFile }: Dashb
 
 /** Returns `check`, which keeps the server's certificate up to date, and `knows`, which accepts its host names. */
 function certificateOf(server: Server, options: TlsServerOptions) {
-  const { settings, hostname, membership } = options;
+  const { settings, hostname, currentManager } = options;
   const hostNames = [hostname.toLowerCase(), ...settings.names.map((name) => name.toLowerCase())];
   if (settings.certificateFile !== '') {
     const { knows, check } = createFileCertifier(server, settings);
@@ -59,10 +69,10 @@ function certificateOf(server: Server, options: TlsServerOptions) {
   }
   const certify = createCertifier(server, options);
   const check = async (): Promise<void> => {
-    const active = membership.active();
+    const manager = currentManager();
     const { host } = splitHostPort(settings.address, DEFAULT_PORT);
-    const advertisedHost = splitHostPort(active?.state.advertiseAddress ?? ALL_ADDRESSES, DEFAULT_PORT).host;
-    const cluster = active?.manager?.replica.store.view().cluster;
+    const advertisedHost = splitHostPort(manager?.advertiseAddress ?? ALL_ADDRESSES, DEFAULT_PORT).host;
+    const cluster = manager?.store.view().cluster;
     await certify(cluster?.dashboardAccess?.authority, [
       host === ALL_ADDRESSES ? advertisedHost : host,
       ...hostNames,
@@ -76,12 +86,12 @@ function certificateOf(server: Server, options: TlsServerOptions) {
  * a file is unreadable.
  */
 export async function openTlsServer(options: TlsServerOptions): Promise<{ close(): void }> {
-  const { settings, membership, pageConnections, files, clock, random, log } = options;
-  const access = () => membership.active()?.manager?.replica.store.view().cluster?.dashboardAccess;
+  const { settings, currentManager, pageConnections, files, clock, random, log } = options;
+  const access = () => currentManager()?.store.view().cluster?.dashboardAccess;
   const gate = createGate({
     sessions: noSessions(),
     cookie: { name: () => '__Host-skep', isSecure: true },
-    hasManager: () => (membership.active()?.manager ?? null) !== null,
+    hasManager: () => currentManager() !== undefined,
     isKnown: (visitor) => isStillUser(access(), visitor),
     identify: createIdentification(access, clock),
     pageConnections,

@@ -3,6 +3,7 @@ import { createServer as createSecureServer, type Server as SecureServer } from 
 import type { Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import type { TLSSocket } from 'node:tls';
+import { MIN_TLS_VERSION } from '../../lib/defaults.ts';
 import { describeError, invalidArgument, SkepError, systemCodeOf, toSkepError } from '../../lib/errors.ts';
 import type { Log } from '../../lib/seams.ts';
 import { createByteGatherer } from '../../lib/text/user-text.ts';
@@ -32,8 +33,6 @@ const HTTP_OPTIONS = {
 /** Anyone can open a TCP connection, so this limit leaves file descriptors for the rest of the daemon. */
 const MAX_TCP_CONNECTIONS = 1_000;
 const HANDSHAKE_TIMEOUT_MS = 10_000;
-/** The lowest supported TLS version, as some Docker clients are old. */
-export const MIN_TLS_VERSION = 'TLSv1.2';
 
 export interface DockerServerOptions {
   readonly node: NodeCalls;

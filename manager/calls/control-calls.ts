@@ -1,6 +1,6 @@
 import { SkepError, toCancellation } from '../../lib/errors.ts';
 import { newId } from '../../lib/identifiers.ts';
-import { followObjects, messagesOf } from '../../platform/event-log.ts';
+import { messagesOf } from '../../platform/event-log.ts';
 import { pause, systemClock, systemRandom } from '../../platform/system-clock.ts';
 import type { BackUpVolumeRequest } from '../../proto/backup-messages.ts';
 import { LOG_FORMAT } from '../../proto/log-format.ts';
@@ -46,6 +46,7 @@ import { forecastChange, taskMoves } from '../plan/forecast.ts';
 import { isSoonUnused } from '../store/network-users.ts';
 import type { Replica } from '../store/replica.ts';
 import type { DecisionContext, Store, StoreView } from '../store/store.ts';
+import { followObjects } from './object-events.ts';
 import type { ToLeader } from './to-leader.ts';
 
 type Control = Handlers<typeof controlMethods>;

@@ -1,5 +1,4 @@
-import { channelCredentials } from '../../daemon/identity/channel-credentials.ts';
-import type { IdentityHolder } from '../../daemon/identity/node-identity.ts';
+import type { ChannelCredentials } from '@grpc/grpc-js';
 import { nodeName, quorumOf } from '../../lib/cluster/nodes.ts';
 import { hasCode, SkepError } from '../../lib/errors.ts';
 import type { Clock } from '../../lib/seams.ts';
@@ -54,24 +53,26 @@ export interface ToLeader {
 
 export interface ToLeaderOptions {
   readonly replica: Replica;
-  readonly identities: IdentityHolder;
+  readonly credentials: () => ChannelCredentials;
+  /** Calls the listener when the credentials have changed. */
+  readonly onRenewal: (listener: () => void) => () => void;
   readonly leading: () => Leading | null;
   readonly clock: Clock;
 }
 
 export function createToLeader(options: ToLeaderOptions): ToLeader {
-  const { replica, identities, leading, clock } = options;
+  const { replica, credentials, onRenewal, leading, clock } = options;
   let connection: (Connection<typeof FORWARDED_METHODS> & { readonly address: string }) | undefined;
   const disconnect = (): void => {
     connection?.close();
     connection = undefined;
   };
-  const unwatch = identities.watch(disconnect);
+  const unwatch = onRenewal(disconnect);
 
   const callsTo = (address: string): LeaderCalls => {
     if (connection?.address !== address) {
       disconnect();
-      connection = { address, ...connect(FORWARDED_METHODS, address, channelCredentials(identities)) };
+      connection = { address, ...connect(FORWARDED_METHODS, address, credentials()) };
     }
     return connection.call;
   };

@@ -14,9 +14,19 @@ const MANAGER_IMPORTS: Readonly<Record<string, readonly string[]>> = {
   api: ['manager/api/', 'manager/store/', 'manager/orchestrator/rollout/phase.ts'],
   // Runs the controllers of the leader on a copy of the state.
   plan: ['manager/'],
+  // The handlers of all calls, and their way to the leader.
+  calls: ['manager/'],
   // The leader's work with side effects, which needs rules, controllers and connections to nodes.
   operations: ['manager/', 'registry/'],
 };
+
+/** The folders of daemon/. Each may only import those before it, and the files directly in daemon/ import all. */
+const DAEMON_ROOMS = ['options', 'identity', 'engine', 'cluster', 'calls', 'entrances'];
+
+function daemonRoomsFor(room: string): readonly string[] {
+  if (room === '') return ['daemon/'];
+  return DAEMON_ROOMS.slice(0, DAEMON_ROOMS.indexOf(room) + 1).map((name) => `daemon/${name}/`);
+}
 
 const SHARED = ['lib/', 'platform/', 'proto/'];
 
@@ -35,7 +45,15 @@ function allowedImports(filePath: string): readonly string[] | undefined {
     case 'stack':
       return ['lib/', 'stack/'];
     case 'dashboard':
-      if (second === 'server') return [...SHARED, 'agent/', 'manager/', 'daemon/', 'dashboard/'];
+      if (second === 'server')
+        return [
+          ...SHARED,
+          'manager/store/',
+          'manager/api/core/',
+          'manager/ca/',
+          'dashboard/protocol.ts',
+          'dashboard/server/',
+        ];
       return ['lib/', 'proto/', 'dashboard/protocol.ts', 'dashboard/page/'];
     case 'docker-api':
       return [...SHARED, 'docker-api/'];
@@ -55,12 +73,11 @@ function allowedImports(filePath: string): readonly string[] | undefined {
       return [
         ...SHARED,
         'registry/',
-        'stack/',
         'docker-api/',
         'metrics/',
         'agent/',
         'manager/',
-        'daemon/',
+        ...daemonRoomsFor(rest.length === 0 ? '' : second),
         'dashboard/protocol.ts',
         'dashboard/server/',
       ];

@@ -59,6 +59,11 @@ describe('import rules', () => {
     assert.equal(countProblems('manager/scheduler/a.ts', '../allocator/b.ts'), 1);
     assert.equal(countProblems('manager/api/a.ts', '../run.ts'), 1);
     assert.equal(countProblems('cli/a.ts', '../daemon/b.ts'), 1);
+    assert.equal(countProblems('daemon/cluster/a.ts', '../engine/b.ts'), 0);
+    assert.equal(countProblems('daemon/engine/a.ts', '../cluster/b.ts'), 1);
+    assert.equal(countProblems('daemon/entrances/a.ts', '../skepd.ts'), 1);
+    assert.equal(countProblems('daemon/unlisted/a.ts', '../options/b.ts'), 1);
+    assert.equal(countProblems('dashboard/server/a.ts', '../../daemon/options/b.ts'), 1);
     assert.equal(countProblems('lib/a.ts', '../platform/b.ts'), 1);
     assert.equal(countProblems('proto/a.ts', '../platform/b.ts'), 1);
     assert.equal(countProblems('platform/a.ts', '../proto/b.ts'), 1);

@@ -1,13 +1,11 @@
 import { join } from 'node:path';
-import type { Membership } from '../../../daemon/cluster/membership.ts';
-import type { Engine, NodeSeams } from '../../../daemon/engine/engine.ts';
 import type { NetworkItem } from '../../../lib/domain/assignment.ts';
 import type { Network } from '../../../lib/domain/objects.ts';
 import { describeError, failedPrecondition, SkepError } from '../../../lib/errors.ts';
 import { createListeners } from '../../../lib/listeners.ts';
+import type { Seams } from '../../../lib/seams.ts';
 import { findNetwork, findOneNamed } from '../../../lib/text/same-name.ts';
 import { runPeriodically } from '../../../lib/time/timing.ts';
-import type { NetworkBrokerClient } from '../../../manager/calls/network-broker.ts';
 import {
   attachedContainers,
   networkedContainers,
@@ -16,6 +14,7 @@ import {
 import { isLocalContainerId } from '../../containers/standalone/core/container-record.ts';
 import type { JoinableNetwork } from '../../containers/standalone/core/joined-networks.ts';
 import type { LocalContext, NamedNetworks } from '../../containers/standalone/local-context.ts';
+import type { Engine, SwarmLink } from '../../engine.ts';
 import type { KernelLink } from '../core/kernel-state.ts';
 import { MAIN_TABLE, ROUTE_PROTOCOL } from '../core/names.ts';
 import { sendAll } from '../kernel-port.ts';
@@ -25,14 +24,17 @@ import { BUILT_IN_NAMES } from './core/built-in.ts';
 import { macvlanLink, removeVlan } from './core/macvlan.ts';
 import type { HostRoute } from './core/network-rules.ts';
 import { type LocalNetworks, openLocalNetworks } from './local-networks.ts';
+import type { NetworkBrokerClient } from './network-broker-client.ts';
 
 /** How often the node sends the leader the list of containers that still need their addresses. */
 const KEEP_PERIOD_MS = 60_000;
 /** How often the node checks for a new session, so that a new leader gets that list quickly. */
 const BROKER_POLL_MS = 1_000;
 
-export interface NodeNetworksDependencies extends NodeSeams {
-  readonly membership: Membership;
+export interface NodeNetworksDependencies extends Seams {
+  readonly options: { readonly dataRoot: string };
+  readonly engine: Engine;
+  readonly membership: SwarmLink;
 }
 
 export type NetworkListener = (network: Network, exists: boolean) => void;
@@ -88,7 +90,7 @@ function findJoinable(candidates: readonly JoinableNetwork[], reference: string)
   return findNetwork(candidates, (network) => network, reference);
 }
 
-function brokerOf(membership: Membership): NetworkBrokerClient {
+function brokerOf(membership: SwarmLink): NetworkBrokerClient {
   const active = membership.active();
   if (active !== null) return active.agent.networkBroker;
   throw new SkepError('UNAVAILABLE', 'this node is not connected to a swarm and cannot use its networks');

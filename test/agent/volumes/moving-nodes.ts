@@ -2,11 +2,11 @@ import { join } from 'node:path';
 import { startTransferServer } from '../../../agent/images/transfer/transfer-server.ts';
 import { createVolumeMoves } from '../../../agent/volumes/volume-moves.ts';
 import { createVolumeStore, type VolumeStore } from '../../../agent/volumes/volume-store.ts';
-import { UNPACK_BINARY } from '../../../daemon/engine/engine.ts';
 import { authenticatePeer } from '../../../manager/ca/authenticate.ts';
 import { createRootAuthority } from '../../../manager/ca/root-authority.ts';
 import { systemClock, systemRandom } from '../../../platform/system-clock.ts';
 import type { Call } from '../../../proto/method.ts';
+import { UNPACK_BINARY } from '../images/store/workspace.ts';
 import { memoryExchange } from '../images/transfer/memory-exchange.ts';
 import { identityOf } from '../images/transfer/transfer-cluster.ts';
 

@@ -2,10 +2,10 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import {
   type Containers,
-  mergeStats,
   type RemoteContainers,
   routeContainers,
 } from '../../../daemon/calls/container-router.ts';
+import { mergeStats } from '../../../daemon/calls/merge-stats.ts';
 import type { Task } from '../../../lib/domain/objects.ts';
 import { SkepError } from '../../../lib/errors.ts';
 import { stateFromObjects, viewOfState } from '../../../manager/store/core/memory-state.ts';

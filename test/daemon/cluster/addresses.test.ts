@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import type { NetworkInterfaceInfo } from 'node:os';
 import { describe, it } from 'node:test';
-
-import { advertiseAddress, splitHostPort } from '../../../daemon/cluster/addresses.ts';
+import { advertiseAddress } from '../../../daemon/cluster/addresses.ts';
+import { splitHostPort } from '../../../lib/network/host-port.ts';
 
 function ipv4(address: string, internal = false): NetworkInterfaceInfo {
   return { address, netmask: '255.255.255.0', family: 'IPv4', mac: '', internal, cidr: null };

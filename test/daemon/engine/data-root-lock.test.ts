@@ -4,7 +4,7 @@ import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSy
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, it } from 'node:test';
-import { lockDataRoot } from '../../../daemon/skepd.ts';
+import { lockDataRoot } from '../../../daemon/engine/data-root-lock.ts';
 
 describe('the lock of a data folder', () => {
   let folder = '';

@@ -1,8 +1,8 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { Change, Event } from '../../../lib/domain/objects.ts';
+import { followObjects } from '../../../manager/calls/object-events.ts';
 import { createStore } from '../../../manager/store/memory-store.ts';
-import { followObjects } from '../../../platform/event-log.ts';
 import { transactionCodec } from '../../../proto/messages.ts';
 import { service } from '../../manager/api/cluster-samples.ts';
 

@@ -1,11 +1,11 @@
 import assert from 'node:assert/strict';
 import { after, describe, it } from 'node:test';
-import type { IdentityHolder } from '../../../daemon/identity/node-identity.ts';
+import { createNetworkBrokerClient } from '../../../agent/network/local/network-broker-client.ts';
 import { SkepError } from '../../../lib/errors.ts';
 import { newId } from '../../../lib/identifiers.ts';
 import { decideAllocation } from '../../../manager/allocator/allocation.ts';
 import type { CallAuthorizer } from '../../../manager/ca/authorize-call.ts';
-import { createNetworkBrokerClient, networkBrokerHandlers } from '../../../manager/calls/network-broker.ts';
+import { networkBrokerHandlers } from '../../../manager/calls/network-broker.ts';
 import type { ToLeader } from '../../../manager/calls/to-leader.ts';
 import { startControlLoop } from '../../../manager/control-loop.ts';
 import { itemKey, networkItems } from '../../../manager/dispatcher/core/assignment-set.ts';
@@ -40,7 +40,7 @@ function nodeOf(nodeId: string, sessions: ReadonlySet<string>) {
     log,
   });
   const call = {} as Call;
-  const client = createNetworkBrokerClient(null as unknown as IdentityHolder);
+  const client = createNetworkBrokerClient();
   const calls = {
     attach: (request: Parameters<typeof handlers.attach>[0]) => handlers.attach(request, call),
     detach: (request: Parameters<typeof handlers.detach>[0]) => handlers.detach(request, call),

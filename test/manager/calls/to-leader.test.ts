@@ -1,6 +1,6 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import type { IdentityHolder } from '../../../daemon/identity/node-identity.ts';
+import { credentials } from '@grpc/grpc-js';
 import { SkepError } from '../../../lib/errors.ts';
 import type { Clock } from '../../../lib/seams.ts';
 import { createToLeader } from '../../../manager/calls/to-leader.ts';
@@ -11,7 +11,6 @@ import { refusal } from '../../harness/refusal.ts';
 
 const NO_LEADER: ReplicaLeadership = { isLeader: false, leaderId: null, term: 1 };
 const LEADER: ReplicaLeadership = { isLeader: true, leaderId: 'n1', term: 2 };
-const IDENTITIES = { watch: () => () => undefined } as unknown as IdentityHolder;
 const LEADING = {} as Leading;
 
 /** A clock that skips to the next timer when nothing else is pending. */
@@ -61,7 +60,8 @@ function setUp(
   } as unknown as Replica;
   const toLeader = createToLeader({
     replica,
-    identities: IDENTITIES,
+    credentials: () => credentials.createInsecure(),
+    onRenewal: () => () => undefined,
     leading: () => (leadership.isLeader ? LEADING : null),
     clock,
   });

@@ -1,0 +1,2 @@
+/** The version that nodes report; must match package.json. */
+export const VERSION = '0.3.0';
