@@ -9,7 +9,7 @@ const INTRODUCTION = `Every node supports Docker's API: the \`docker\` command l
     export DOCKER_HOST=unix:///run/skep/docker.sock
     docker run --rm -it debian bash
 
-- **Access:** the socket belongs to root. If the machine has a group \`skep\`, its members can use the socket too, which gives them the rights of root on the node.
+- **Access:** root and the members of the group \`skep\` can use the socket, which [makes them root](../operate/security.md#who-is-root).
 - **Docker's own path:** \`skepd --docker-socket /var/run/docker.sock\` creates a second socket, which clients find without a setting. If another daemon already uses that path, \`skepd\` does not start.
 - **Containers** get the socket with \`-v /run/skep/docker.sock:/var/run/docker.sock\`, and services with \`--mount type=bind,src=/run/skep/docker.sock,dst=/var/run/docker.sock\`. After a restart of \`skepd\`, the socket is a new file, and a container with the old one cannot connect any more. To avoid this, mount the folder instead (\`-v /run/skep:/run/skep -e DOCKER_HOST=unix:///run/skep/docker.sock\`), or let systemd keep the socket (see below).
 - **Playground:** \`skep playground exec h1 -- docker ps\` works without a setting.
@@ -45,7 +45,7 @@ Managers accept remote clients over TLS if \`skepd\` runs with \`--docker-tcp 0.
     docker context import hive hive.dockercontext                 # on the client
     docker --context hive service ls
 
-- The file gives the rights of root on all managers. Protect it like a private key.
+- The file gives the [rights of root](../operate/security.md#who-is-root) on all nodes. Protect it like a private key.
 - It contains the address of the manager that created it, or the one from \`--address HOST[:PORT]\`, for example a DNS name or a load balancer. All managers accept the client.
 - It is valid for a year, or for the time from \`--cert-expiry\`. \`skep context ls\` lists the clients with access. \`skep context rm\` revokes it immediately on all managers, and closes open connections.
 - For programs without support for contexts, extract the certificates: \`tar -xf hive.dockercontext --strip-components 2 tls/docker\`, and set \`DOCKER_HOST=tcp://HOST:2376 DOCKER_TLS_VERIFY=1 DOCKER_CERT_PATH=.\`.

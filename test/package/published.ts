@@ -81,10 +81,11 @@ export function describePublished(packages: () => string): void {
     });
     after(() => close());
 
-    it('install Skep and run a service with the commands of the README', async () => {
-      const [commands = []] = documentedCommands('README.md');
+    it('install Skep and run a service with the commands of docs/start/install.md', async () => {
+      const [commands = []] = documentedCommands('docs/start/install.md');
       assert.ok(commands.length > 1 && commands.length <= 5);
-      assert.deepEqual(documentedCommands('docs/start/install.md')[0], commands);
+      // The README installs from a file, and then has the same commands.
+      assert.deepEqual(documentedCommands('README.md')[0], commands.slice(1));
       let answer = '';
       for (const command of commands) {
         answer = await runOn(server, command);
@@ -93,7 +94,7 @@ export function describePublished(packages: () => string): void {
       assert.match(answer, /^task=\S* node=\S* client=\S+ version=\S*$/m);
     });
 
-    it('upgrade Skep with the commands of docs/start/install.md, but change nothing without a newer version', async () => {
+    it('upgrade Skep with the commands of docs/upgrades.md, but change nothing without a newer version', async () => {
       const printState = `${VERSION}; pgrep --exact 'skep-keeper|httpd'; systemctl show --property MainPID skepd; md5sum ${SOURCE}`;
       const before = await runOn(server, printState);
       await runOn(server, INSTALL);
@@ -101,7 +102,7 @@ export function describePublished(packages: () => string): void {
       await link(join(web, '..', 'next.deb'), join(web, `skep_${NEXT_VERSION}_amd64.deb`));
       // Uses the key and the address of the first call.
       assert.match(await requirePublished(), new RegExp(`^ +curl -fsSL ${ADDRESS}/install.sh`, 'm'));
-      const upgrade = documentedCommands('docs/start/install.md')[1] ?? [];
+      const upgrade = documentedCommands('docs/upgrades.md')[0] ?? [];
       assert.ok(upgrade.length > 0);
       for (const command of upgrade) await runOn(server, `${command} </dev/null`);
       assert.equal(await runOn(server, VERSION), NEXT_VERSION);
