@@ -72,6 +72,8 @@ export interface Context extends NodeClients {
   localUrl(url: string): Promise<string>;
   /** Sets the exit code of a command that ends without an error. */
   exitWith(code: number): void;
+  /** The real path of the files of a commit, in a deploy from git. It reads no other files, and no variables. */
+  readonly checkout?: string;
   /** Gets the warnings about stack files, which are printed too. */
   readonly onWarning?: (text: string) => void;
 }

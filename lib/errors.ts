@@ -132,8 +132,15 @@ export function toCancellation(signal: AbortSignal): SkepError {
   });
 }
 
-/** Returns one line for the user: the message, each cause that adds something, and the hint. */
-export function describeError(thrown: unknown): string {
+/** An error as plain data, for another process. */
+export interface ErrorFields {
+  readonly code: ErrorCode;
+  /** One line, with each cause that adds something. */
+  readonly message: string;
+  readonly help: string;
+}
+
+export function errorFieldsOf(thrown: unknown): ErrorFields {
   const parts: string[] = [];
   let help = '';
   let current: unknown = thrown;
@@ -144,8 +151,17 @@ export function describeError(thrown: unknown): string {
     if (current instanceof SkepError && help === '') help = current.help;
     current = current.cause;
   }
-  const line = (parts.length === 0 ? String(thrown) : parts.join(': ')).replace(/\s*\n\s*/g, ' ');
-  return help === '' ? line : `${line} (${help})`;
+  const message = (parts.length === 0 ? String(thrown) : parts.join(': ')).replace(/\s*\n\s*/g, ' ');
+  return { code: thrown instanceof SkepError ? thrown.code : 'INTERNAL', message, help };
+}
+
+export function formatErrorFields({ message, help }: ErrorFields): string {
+  return help === '' ? message : `${message} (${help})`;
+}
+
+/** Returns one line for the user: the message, each cause that adds something, and the hint. */
+export function describeError(thrown: unknown): string {
+  return formatErrorFields(errorFieldsOf(thrown));
 }
 
 /** Throws when an invariant is violated: a bug in Skep, never bad input. */

@@ -32,6 +32,8 @@ export interface ComposeRequest {
   /** The directory for `~`. */
   readonly home?: string;
   readonly environment: Readonly<Record<string, string | undefined>>;
+  /** The variables of a server that deploys a commit. Using one that no file sets is an error, not an empty text. */
+  readonly withheldVariables?: readonly string[];
   /** Files of variables; absent = `.env` next to the first file, if it exists. */
   readonly environmentFiles?: readonly string[];
   /** Active profiles; `*` means all. */
@@ -125,7 +127,13 @@ export function composeStack(
     folder,
     root: start,
     home,
-    lookUp: (name: string) => ownEntry(environment, name),
+    lookUp(name: string, hasFallback = false) {
+      if (!hasFallback && request.withheldVariables?.includes(name) === true) {
+        const message = `cannot use the variable ${name} of the server in a deploy from git`;
+        findings.error(place, message, 'set it in the .env of the repository');
+      }
+      return ownEntry(environment, name);
+    },
   };
   const variableFiles = request.environmentFiles?.map((name) => resolveFrom(start, home, name));
   const isOptional = variableFiles === undefined;

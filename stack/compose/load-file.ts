@@ -15,6 +15,7 @@ import {
 } from '../text/tree.ts';
 import { readEnvironmentText } from '../variables/environment-text.ts';
 import type { LookUp } from '../variables/substitute.ts';
+import { withFallback } from '../variables/substitute.ts';
 import { type OpenFile, openFile, type Project, readContextOf } from './open-file.ts';
 import { folderOf, resolveFrom, shownPath } from './paths.ts';
 import { boolean, filePath, keyValues, text } from './scalars.ts';
@@ -169,7 +170,7 @@ export function readVariableFiles(
   for (const path of paths) {
     const content = sources.text(path, place, { isOptional });
     if (content === undefined) continue;
-    const known: LookUp = (name) => lookUp(name) ?? found.get(name);
+    const known = withFallback(lookUp, found);
     for (const { name, value } of readEnvironmentText(shownPath(root, path), content, known, findings)) {
       if (value !== undefined) found.set(name, value);
     }
@@ -185,7 +186,7 @@ export function withVariableFiles(
   isOptional: boolean,
 ): LookUp {
   const found = readVariableFiles(paths, place, project, isOptional);
-  return (name) => project.lookUp(name) ?? found.get(name);
+  return withFallback(project.lookUp, found);
 }
 
 function loadIncluded(item: Value, path: string, project: Project, depth: number): Mapping | undefined {

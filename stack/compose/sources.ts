@@ -11,8 +11,14 @@ export interface WantedFile {
   readonly maxBytes: number;
 }
 
+/** Why a file may not be read. */
+export interface RefusedFile {
+  readonly message: string;
+  readonly help: string;
+}
+
 /** The contents of files by path; null when a file does not exist. */
-export type Contents = ReadonlyMap<string, Uint8Array | null>;
+export type Contents = ReadonlyMap<string, Uint8Array | RefusedFile | null>;
 
 export interface SourceOptions {
   readonly isOptional?: boolean;
@@ -55,6 +61,7 @@ export function createSources(contents: Contents, findings: Findings): Sources {
     }
     const content = contents.get(path);
     if (content === undefined) wanted.set(path, { path, maxBytes });
+    else if (content !== null && 'help' in content) findings.error(place, content.message, content.help);
     else if (content === null && !isOptional) findings.error(place, `${path}: no such file`);
     else if (content !== null && content.length > maxBytes) {
       findings.error(place, `${path} is larger than ${maxBytes} bytes`);

@@ -12,6 +12,7 @@ import { toByteString } from '../../../platform/archive/core/tar-codec.ts';
 import { projectRoot } from '../../../platform/project.ts';
 import { type ContextFilter, contextKey, packContext } from '../../archive/pack-context.ts';
 import { unpackTree } from '../../archive/unpack-tree.ts';
+import { requireInCheckout } from '../../checkout.ts';
 import type { Terminal } from '../../context.ts';
 import { UsageError } from '../../usage.ts';
 import { readFileIfThere, readUserText } from '../../user-file.ts';
@@ -35,6 +36,15 @@ export interface BuildSource {
 const NO_IGNORED_FILES: ContextFilter = { isIgnored: () => false, mayContainIncluded: () => true };
 const NO_DISCARD = async () => undefined;
 
+type ReadFile = typeof readFileIfThere;
+
+function readerIn(checkout: string | undefined): ReadFile {
+  return async (path, what) => {
+    await requireInCheckout(checkout, path);
+    return readFileIfThere(path, what);
+  };
+}
+
 function refuseRemote(text: string): void {
   if (!REMOTE.test(text) && !/\.git(?:#|$)/.test(text)) return;
   throw new UsageError(
@@ -50,13 +60,17 @@ function withLowerCaseFallbacks(paths: readonly string[]): readonly string[] {
 }
 
 /** Reads the ignore file of the Dockerfile (`Dockerfile.dockerignore`), or else the `.dockerignore` of the context. */
-async function filterOf(folder: string, dockerfilePath: string | undefined): Promise<ContextFilter> {
+async function filterOf(
+  folder: string,
+  dockerfilePath: string | undefined,
+  read: ReadFile,
+): Promise<ContextFilter> {
   // As in Docker, `Dockerfile.dockerignore` also applies to a lowercase `dockerfile`.
   const dockerfiles = dockerfilePath === undefined ? [] : [dockerfilePath];
   if (dockerfiles[0]?.endsWith('/dockerfile')) dockerfiles.push(join(dirname(dockerfiles[0]), 'Dockerfile'));
   let text: string | undefined;
   for (const path of [...dockerfiles, `${folder}/`])
-    text ??= await readFileIfThere(`${path}.dockerignore`, '.dockerignore');
+    text ??= await read(`${path}.dockerignore`, '.dockerignore');
   if (text === undefined) return NO_IGNORED_FILES;
   const patterns = parseIgnoreFile(withLineFeeds(text));
   return {
@@ -81,9 +95,9 @@ async function inputText(terminal: Terminal): Promise<string> {
  * Finds the Dockerfile. `--file` is tried relative to the current directory, then relative to the context. The default
  * is `Dockerfile` in the context.
  */
-async function dockerfileOf(folder: string, file: string | undefined): Promise<Dockerfile> {
+async function dockerfileOf(folder: string, file: string | undefined, read: ReadFile): Promise<Dockerfile> {
   const paths = file === undefined ? [join(folder, 'Dockerfile')] : [resolve(file), resolve(folder, file)];
-  return readFirst(paths, file, `cannot find a Dockerfile at ${paths[0]}`);
+  return readFirst(paths, file, `cannot find a Dockerfile at ${paths[0]}`, read);
 }
 
 /** Throws NOT_FOUND when none of the files exists. */
@@ -91,9 +105,10 @@ async function readFirst(
   paths: readonly string[],
   file: string | undefined,
   error: string,
+  read: ReadFile,
 ): Promise<Dockerfile> {
   for (const path of withLowerCaseFallbacks(paths)) {
-    const text = await readFileIfThere(path, file ?? path);
+    const text = await read(path, file ?? path);
     if (text !== undefined) return { text, name: file ?? basename(path), path };
   }
   throw new SkepError('NOT_FOUND', error, { help: 'specify its path with --file' });
@@ -103,10 +118,11 @@ async function folderSource(
   contextPath: string,
   findDockerfile: (folder: string) => Promise<Dockerfile>,
   onSkip: (path: string) => void,
+  read: ReadFile,
 ): Promise<BuildSource> {
   const folder = await realpath(contextPath);
   const { text, name, path } = await findDockerfile(folder);
-  const filter = await filterOf(folder, path);
+  const filter = await filterOf(folder, path, read);
   const root = toByteString(folder);
   const key = contextKey(root, filter, onSkip, Date.now());
   // `contextKey` has already reported the skipped files.
@@ -126,15 +142,17 @@ async function archiveSource(
   archive: AsyncIterable<Uint8Array>,
   file: string | undefined,
   onSkip: (path: string) => void,
+  isOfCommit = false,
 ): Promise<BuildSource> {
   const folder = await mkdtemp(join(tmpdir(), 'skep-build-'));
   const discard = () => rm(folder, { recursive: true, force: true });
   try {
     await unpackContext(archive, folder, onSkip);
     const name = file ?? 'Dockerfile';
+    const read = readerIn(isOfCommit ? await realpath(folder) : undefined);
     const findDockerfile = (root: string) =>
-      readFirst([join(root, name)], file, `cannot find ${name} in the archive`);
-    return { ...(await folderSource(folder, findDockerfile, onSkip)), discard };
+      readFirst([join(root, name)], file, `cannot find ${name} in the archive`, read);
+    return { ...(await folderSource(folder, findDockerfile, onSkip, read)), discard };
   } catch (thrown) {
     await discard();
     throw thrown;
@@ -166,12 +184,13 @@ async function* emptyContext(): AsyncGenerator<Uint8Array> {
 
 /**
  * Finds the Dockerfile and the context of a build: a directory, a tar archive (also gzipped), or `-` for an archive or
- * a Dockerfile on standard input. Throws UsageError and NOT_FOUND.
+ * a Dockerfile on standard input. Throws UsageError and NOT_FOUND. With `checkout`, no file outside it is read.
  */
 export async function openBuildSource(
   terminal: Terminal,
   contextPath: string,
   file: string | undefined,
+  checkout?: string,
 ): Promise<BuildSource> {
   const onSkip = (path: string) => terminal.writeError(`Warning: skipped ${path}: it is a device or pipe\n`);
   if (contextPath === STDIN) {
@@ -179,24 +198,31 @@ export async function openBuildSource(
       throw new UsageError('invalid argument: cannot use stdin for both build context and dockerfile');
     return inputSource(terminal, file, onSkip);
   }
+  await requireInCheckout(checkout, contextPath);
   const status = await stat(contextPath).catch(() => undefined);
   if (status === undefined) {
     refuseRemote(contextPath);
     throw new SkepError('NOT_FOUND', `cannot find the build context ${contextPath}`);
   }
   if (status.isDirectory()) {
+    const read = readerIn(checkout);
     const findDockerfile = async (folder: string) =>
       file === STDIN
         ? { text: await inputText(terminal), name: 'Dockerfile', path: undefined }
-        : dockerfileOf(folder, file);
-    return folderSource(contextPath, findDockerfile, onSkip);
+        : dockerfileOf(folder, file, read);
+    return folderSource(contextPath, findDockerfile, onSkip, read);
   }
   if (file === STDIN)
     throw new UsageError(
       'with an archive as build context, the Dockerfile must be in the archive',
       'specify its path with --file',
     );
-  return archiveSource(createReadStream(contextPath) as AsyncIterable<Uint8Array>, file, onSkip);
+  return archiveSource(
+    createReadStream(contextPath) as AsyncIterable<Uint8Array>,
+    file,
+    onSkip,
+    checkout !== undefined,
+  );
 }
 
 const MAGIC_OFFSET = 257;

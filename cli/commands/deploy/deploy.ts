@@ -8,16 +8,15 @@ import { stackOf } from '../../../lib/text/labels.ts';
 import { pathExists } from '../../../platform/files.ts';
 import type { Context } from '../../context.ts';
 import { booleanFlag, type Flags, listFlag, textFlag } from '../../flag-values.ts';
-import { localPlatform } from '../../local-platform.ts';
 import { type SkepCommand, UsageError } from '../../usage.ts';
 import { openBuildSource } from '../builder/build-context.ts';
-import { parseBuildFlags } from '../builder/core/build-flags.ts';
 import { runBuild } from '../builder/run-build.ts';
 import { addListOption } from '../options.ts';
 import { awaitConvergence } from '../service/convergence.ts';
 import { createService } from '../service/create.ts';
 import { withOutputOfFailure } from '../service/deploy-output.ts';
 import { updateService } from '../service/update.ts';
+import { buildSettingsOf } from '../stack/build-images.ts';
 import { deployStack } from '../stack/deploy.ts';
 import { COMPOSE_FILE_NAMES, warnOfOverrideFile } from '../stack/read-files.ts';
 import { type SuggestedDockerfile, suggestDockerfile } from './dockerfile.ts';
@@ -32,6 +31,17 @@ const STACK_FILES = [
 ];
 /** Flags that apply only when a Dockerfile is deployed. A stack file contains these settings itself. */
 export const SERVICE_FLAGS: readonly string[] = ['domain', 'env', 'publish', 'replicas'];
+
+export interface DeployFolderOptions {
+  /** Absent = `name:` of the stack file, or the name of the folder. */
+  readonly name?: string | undefined;
+  /** Values of `SERVICE_FLAGS`, as `skep service create` reads them. */
+  readonly serviceFlags?: Flags;
+  readonly environmentFiles?: readonly string[];
+  readonly mayWriteDockerfile?: boolean;
+  readonly isDetached?: boolean;
+  readonly isQuiet?: boolean;
+}
 
 export function stackFileIn(names: readonly string[]): string | undefined {
   return STACK_FILES.find((file) => names.includes(file));
@@ -95,9 +105,8 @@ export async function writeDockerfile(
 
 async function buildFolder(context: Context, folder: string, name: string, isQuiet: boolean): Promise<void> {
   const { terminal } = context;
-  const choices = parseBuildFlags({ tag: [name], quiet: isQuiet }, terminal.environment, localPlatform());
-
-  const source = await openBuildSource(terminal, folder, undefined);
+  const choices = buildSettingsOf(context, { tag: [name], quiet: isQuiet });
+  const source = await openBuildSource(terminal, folder, undefined, context.checkout);
   try {
     if (copiesVariablesFile(source) && (await pathExists(join(folder, VARIABLES_FILE)))) {
       terminal.writeError(
@@ -149,35 +158,47 @@ async function rollOut(
   context: Context,
   name: string,
   before: Service | undefined,
-  flags: Flags,
+  { serviceFlags: flags = {}, isDetached = false, isQuiet = false }: DeployFolderOptions,
   check: (serviceId: string) => Promise<void>,
 ): Promise<void> {
   if (before === undefined) {
     const serviceFlags = await withImagePorts(context, name, flags);
     // This update policy keeps the service available during later deploys, even if they fail.
     const updatePolicy = { updateOrder: 'start-first', updateFailureAction: 'rollback' };
-    await createService(context, name, [], { ...serviceFlags, name, ...updatePolicy, detach: true });
+    await createService(context, name, [], {
+      ...serviceFlags,
+      name,
+      ...updatePolicy,
+      detach: true,
+      quiet: isQuiet,
+    });
   } else {
     const { domain, env, publish, ...others } = flags;
     const hasDomains = listFlag(flags, 'domain').length > 0;
     const domainAdd = hasDomains ? (await withImagePorts(context, name, flags)).domain : domain;
     const added = { domainAdd, envAdd: env, publishAdd: publish };
-    await updateService(context, name, { ...others, image: name, ...added, detach: true });
+    await updateService(context, name, { ...others, image: name, ...added, detach: true, quiet: isQuiet });
   }
   const service = await findService(context, name);
-  if (service === undefined || booleanFlag(flags, 'detach') === true) return;
+  if (service === undefined || isDetached) return;
   const earlierStatus = before?.updateStatus;
   await awaitConvergence(context, {
     serviceId: service.id,
     serviceName: name,
     operation: before === undefined ? 'create' : 'update',
-    quiet: booleanFlag(flags, 'quiet') === true,
+    quiet: isQuiet,
     check: () => check(service.id),
     ...(earlierStatus === undefined ? {} : { earlierStatus }),
   });
 }
 
-async function deployDockerfile(context: Context, folder: string, name: string, flags: Flags): Promise<void> {
+async function deployDockerfile(
+  context: Context,
+  folder: string,
+  name: string,
+  options: DeployFolderOptions,
+): Promise<void> {
+  const { environmentFiles = [], isQuiet = false } = options;
   const before = await findService(context, name);
   const image = before?.spec.task.container.image;
   if (image !== undefined && image !== `${name}:latest`) {
@@ -186,30 +207,38 @@ async function deployDockerfile(context: Context, folder: string, name: string, 
     });
   }
   const hasVariablesFile = await pathExists(join(folder, VARIABLES_FILE));
-  if (before === undefined && hasVariablesFile && flags.envFile === undefined) {
+  if (before === undefined && hasVariablesFile && environmentFiles.length === 0) {
     context.terminal.writeError(
       `Warning: ${VARIABLES_FILE} does not set variables of the service (use skep deploy --env-file ${VARIABLES_FILE})\n`,
     );
   }
-  const serviceFlags = await withVariablesOfFiles(context, flags);
-  await buildFolder(context, folder, name, booleanFlag(flags, 'quiet') === true);
-  await withOutputOfFailure(context, before, (check) => rollOut(context, name, before, serviceFlags, check));
+  const serviceFlags = await withVariablesOfFiles(context, options.serviceFlags ?? {}, environmentFiles);
+  await buildFolder(context, folder, name, isQuiet);
+  await withOutputOfFailure(context, before, (check) =>
+    rollOut(context, name, before, { ...options, serviceFlags }, check),
+  );
   const service = await findService(context, name);
   if (service !== undefined) await printAddresses(context, service);
 }
 
-async function deployStackFile(context: Context, folder: string, file: string, flags: Flags): Promise<void> {
-  const unused = SERVICE_FLAGS.find((flag) => flags[flag] !== undefined);
+async function deployStackFile(
+  context: Context,
+  folder: string,
+  file: string,
+  options: DeployFolderOptions,
+): Promise<void> {
+  const { serviceFlags = {}, environmentFiles = [], isDetached = false, isQuiet = false } = options;
+  const unused = SERVICE_FLAGS.find((flag) => serviceFlags[flag] !== undefined);
   if (unused !== undefined)
     throw new UsageError(`--${unused} works only with a ${DOCKERFILE}`, `set it in ${file}`);
-  const stackFlags = { ...flags, composeFile: [join(folder, file)], refusesHostAddresses: true };
+  const files = { files: [join(folder, file)], environmentFiles, refusesHostAddresses: true };
   const name =
-    textFlag(flags, 'name') ??
-    (await nameInStackFile(context, stackFlags, nameOfFolder(folder))) ??
+    options.name ??
+    (await nameInStackFile(context, files, nameOfFolder(folder))) ??
     requireNameOfFolder(folder);
   await warnOfOverrideFile(context, join(folder, file));
   warnOfOtherStackFiles(context, await readdir(folder));
-  await deployStack(context, name, stackFlags);
+  await deployStack(context, name, { ...files, isDetached, isQuiet });
   const { services } = await context.control().listServices({});
   for (const service of services) {
     if (stackOf(service) === name) await printAddresses(context, service);
@@ -219,22 +248,33 @@ async function deployStackFile(context: Context, folder: string, file: string, f
 export async function deployFolder(
   context: Context,
   folderArgument: string | undefined,
-  flags: Flags,
+  options: DeployFolderOptions,
 ): Promise<void> {
   const folder = resolve(folderArgument ?? '.');
   const names = await namesIn(folder);
   const stackFile = stackFileIn(names);
-  if (stackFile !== undefined) return deployStackFile(context, folder, stackFile, flags);
-  const name = textFlag(flags, 'name') ?? requireNameOfFolder(folder);
+  if (stackFile !== undefined) return deployStackFile(context, folder, stackFile, options);
+  const name = options.name ?? requireNameOfFolder(folder);
   if (!names.includes(DOCKERFILE)) {
     await writeDockerfile(folder, names, {
       folderName: folder,
-      mayCreate: booleanFlag(flags, 'init') === true,
+      mayCreate: options.mayWriteDockerfile === true,
     });
     const path = join(folder, DOCKERFILE);
     context.terminal.writeError(`Wrote ${path}; check it, and commit it with your application\n`);
   }
-  return deployDockerfile(context, folder, name, flags);
+  return deployDockerfile(context, folder, name, options);
+}
+
+function folderOptionsOf(flags: Flags): DeployFolderOptions {
+  return {
+    name: textFlag(flags, 'name'),
+    serviceFlags: Object.fromEntries(Object.entries(flags).filter(([flag]) => SERVICE_FLAGS.includes(flag))),
+    environmentFiles: listFlag(flags, 'envFile'),
+    mayWriteDockerfile: booleanFlag(flags, 'init') === true,
+    isDetached: booleanFlag(flags, 'detach') === true,
+    isQuiet: booleanFlag(flags, 'quiet') === true,
+  };
 }
 
 const EXAMPLES = `
@@ -280,6 +320,6 @@ export function addDeployFolder(parent: SkepCommand, context: Context): void {
   );
   command.addHelpText('after', EXAMPLES);
   command.action((folder: string | undefined, flags: Flags) =>
-    withRepeatedWarnings(context, (watched) => deployFolder(watched, folder, flags)),
+    withRepeatedWarnings(context, (watched) => deployFolder(watched, folder, folderOptionsOf(flags))),
   );
 }

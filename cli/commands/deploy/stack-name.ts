@@ -3,8 +3,7 @@ import { stackOf } from '../../../lib/text/labels.ts';
 import { readComposed } from '../../../stack/read-stack.ts';
 import { entriesOf, textOf, valueAt } from '../../../stack/text/tree.ts';
 import type { Context } from '../../context.ts';
-import type { Flags } from '../../flag-values.ts';
-import { composeRequest, readStackFiles } from '../stack/read-files.ts';
+import { composeRequest, readStackFiles, type StackFiles } from '../stack/read-files.ts';
 
 /**
  * Returns `name:` of the stack file; undefined without one. Earlier releases used the name of the folder regardless, so
@@ -12,10 +11,10 @@ import { composeRequest, readStackFiles } from '../stack/read-files.ts';
  */
 export async function nameInStackFile(
   context: Context,
-  flags: Flags,
+  files: StackFiles,
   folderName: string,
 ): Promise<string | undefined> {
-  const request = composeRequest(context, flags);
+  const request = composeRequest(context, files);
   const { content } = await readStackFiles(context, (contents) => {
     const answer = readComposed(request, contents);
     // The deploy reads the files again, and prints the warnings.

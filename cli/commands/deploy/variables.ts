@@ -7,9 +7,12 @@ import { readStackFiles } from '../stack/read-files.ts';
 
 export const VARIABLES_FILE = '.env';
 
-/** Replaces `--env-file` by `--env` flags. The files follow the same rules as next to a stack file. */
-export async function withVariablesOfFiles(context: Context, flags: Flags): Promise<Flags> {
-  const environmentFiles = listFlag(flags, 'envFile');
+/** Adds the variables of files to the `--env` flags. The files follow the same rules as next to a stack file. */
+export async function withVariablesOfFiles(
+  context: Context,
+  flags: Flags,
+  environmentFiles: readonly string[],
+): Promise<Flags> {
   if (environmentFiles.length === 0) return flags;
   const request = { environmentFiles, environment: {}, folder: resolve('.') };
   const variables = await readStackFiles(context, (contents) => readVariables(request, contents));
@@ -17,8 +20,7 @@ export async function withVariablesOfFiles(context: Context, flags: Flags): Prom
   const fromFiles = Object.entries(variables)
     .filter(([name]) => !given.some((entry) => entry.split('=')[0] === name))
     .map(([name, value]) => `${name}=${value}`);
-  const { envFile: _, ...others } = flags;
-  return { ...others, env: [...fromFiles, ...given] };
+  return { ...flags, env: [...fromFiles, ...given] };
 }
 
 /** Reports whether the Dockerfile copies `.env`, by its name or with the whole folder. */

@@ -1,5 +1,5 @@
-import { mkdir, readdir, rm } from 'node:fs/promises';
-import { basename, resolve } from 'node:path';
+import { mkdir, readdir, realpath, rm } from 'node:fs/promises';
+import { basename, join, resolve } from 'node:path';
 import { text } from 'node:stream/consumers';
 import type { Service } from '../../../lib/domain/objects.ts';
 import { describeError, SkepError } from '../../../lib/errors.ts';
@@ -54,7 +54,7 @@ async function deployCheckout(
     for (const flag of Object.keys(settings)) {
       terminal.writeError(`Warning: --${flag} of skep git init is not used; set it in ${stackFile}\n`);
     }
-    return deployFolder(context, checkout, { name, checkout });
+    return deployFolder(context, checkout, { name });
   }
   if (!names.includes('Dockerfile')) {
     const folderName = 'the repository';
@@ -69,7 +69,7 @@ async function deployCheckout(
   }
   // The settings only apply to a new service, so that later manual changes are kept.
   const isNew = (await findService(context, name)) === undefined;
-  return deployFolder(context, checkout, { name, ...(isNew ? settings : {}) });
+  return deployFolder(context, checkout, { name, serviceFlags: isNew ? settings : {} });
 }
 
 /** Runs the deploy of a push. If it fails, git keeps the previous commit, so its changes of services are taken back. */
@@ -84,9 +84,7 @@ async function orRollBack(
   try {
     await deploy(withCommit(context, { commit, onChanged: (id) => changed.add(id) }));
   } catch (thrown) {
-    // The error of the deploy matters more than one of this request.
-    const { services } = await control.listServices({}).catch(() => ({ services: [] }));
-    for (const service of services.filter(({ id }) => changed.has(id))) {
+    for (const service of await changedServices(context, changed)) {
       const earlier = before.get(service.id);
       if (earlier !== undefined && isSameButForContents(withStateOf(service.spec, earlier), service.spec))
         continue;
@@ -94,6 +92,20 @@ async function orRollBack(
       context.terminal.writeError(`Service ${service.spec.name} ${note}\n`);
     }
     throw thrown;
+  }
+}
+
+/** Returns none if the managers do not answer, and says so: the error of the deploy must stay the one that is thrown. */
+async function changedServices(context: Context, ids: ReadonlySet<string>): Promise<readonly Service[]> {
+  if (ids.size === 0) return [];
+  try {
+    return (await context.control().listServices({})).services.filter(({ id }) => ids.has(id));
+  } catch (thrown) {
+    context.terminal.writeError(
+      `Nothing was rolled back, because the services cannot be listed: ${describeError(thrown)}\n` +
+        `These may keep the version of this push; use skep service rollback: ${[...ids].join(' ')}\n`,
+    );
+    return [];
   }
 }
 
@@ -124,7 +136,7 @@ async function receive(context: Context): Promise<void> {
   for (const note of notes) context.terminal.writeOut(`${note}\n`);
   if (deployed === undefined) return;
   await requireUnchanged(deployed, env);
-  const [checkout, index] = [resolve(folder, CHECKOUT), resolve(folder, INDEX)];
+  const [checkout, index] = [join(await realpath(folder), CHECKOUT), resolve(folder, INDEX)];
   const clear = async () => {
     for (const path of [checkout, index, `${index}.lock`]) await rm(path, { recursive: true, force: true });
   };
@@ -136,7 +148,9 @@ async function receive(context: Context): Promise<void> {
       env: { ...env, GIT_INDEX_FILE: index },
     });
     const settings = await readSettings(env);
-    await orRollBack(context, deployed.after, (marked) => deployCheckout(marked, checkout, name, settings));
+    await orRollBack({ ...context, checkout }, deployed.after, (marked) =>
+      deployCheckout(marked, checkout, name, settings),
+    );
   } finally {
     await clear();
   }

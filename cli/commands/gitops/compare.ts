@@ -1,10 +1,14 @@
 import { createHash } from 'node:crypto';
-import { readdir, stat } from 'node:fs/promises';
-import { join, resolve } from 'node:path';
-import { SkepError, systemCodeOf } from '../../../lib/errors.ts';
+import { readdir, realpath, stat } from 'node:fs/promises';
+import { join } from 'node:path';
+import type { Service } from '../../../lib/domain/objects.ts';
+import { type ErrorFields, errorFieldsOf, SkepError, systemCodeOf } from '../../../lib/errors.ts';
 import { sidecarsOf } from '../../../lib/services/sidecars.ts';
+import type { ComparedStack, GitopsResult } from '../../../proto/gitops-result.ts';
 import type { DeployStackRequest } from '../../../proto/messages.ts';
-import type { Context } from '../../context.ts';
+import type { DesiredStack } from '../../../stack/desired/objects.ts';
+import { requireInCheckout } from '../../checkout.ts';
+import type { Context, Terminal } from '../../context.ts';
 import { type Flags, textFlag, wordFlag } from '../../flag-values.ts';
 import type { SkepCommand } from '../../usage.ts';
 import { stackFileIn, warnOfOtherStackFiles } from '../deploy/deploy.ts';
@@ -14,20 +18,24 @@ import {
   addDeployOptions,
   changesText,
   compareStack,
+  deployOptionsOf,
   deployStack,
-  requireNoFolders,
+  loadStack,
   stackRequest,
 } from '../stack/deploy.ts';
-import { warnOfOverrideFile } from '../stack/read-files.ts';
+import { StackFileErrors, warnOfOverrideFile } from '../stack/read-files.ts';
 
 /** Longer diffs are truncated, because the managers store them in the status of the repository. */
 const MAX_DIFFERENCES_LENGTH = 16_384;
 const MAX_WARNINGS = 20;
 const MAX_WARNING_LENGTH = 500;
 
+type CheckoutContext = Context & { readonly checkout: string };
+
 /** Returns the stack file at `path` in the repository. `path` names either the file or its directory. */
-async function findStackFile(context: Context, root: string, path: string): Promise<string> {
-  const absolutePath = join(root, path);
+async function findStackFile(context: CheckoutContext, path: string): Promise<string> {
+  const absolutePath = join(context.checkout, path);
+  await requireInCheckout(context.checkout, absolutePath);
   const shown = path === '' || path === '.' ? 'the repository' : path;
   try {
     if (!(await stat(absolutePath)).isDirectory()) return absolutePath;
@@ -64,65 +72,85 @@ function shownWarnings(warnings: readonly string[], root: string): readonly stri
   ];
 }
 
-async function compare(caller: Context, name: string, flags: Flags): Promise<void> {
-  const fileWarnings: string[] = [];
-  const context: Context = { ...caller, onWarning: (text) => fileWarnings.push(text) };
-  const root = resolve(textFlag(flags, 'root') ?? '.');
-  const file = await findStackFile(context, root, textFlag(flags, 'path') ?? '');
-  const { services } = await context.control().listServices({});
-  const stackFlags = { composeFile: [file], resolveImage: 'changed', refusesHostAddresses: true };
-  await warnOfOverrideFile(context, file);
-  const planFlags = { ...stackFlags };
-  let fingerprint = '';
-  let serviceCount = 0;
-  const { changes, warnings } = await compareStack(context, name, planFlags, async (stack) => {
-    requireNoFolders(root, stack);
-    const commit = stack.builds.length === 0 ? '' : (textFlag(flags, 'commit') ?? '');
-    fingerprint = fingerprintOf(await stackRequest(context, stackFlags, stack), commit);
-    serviceCount = stack.services.length;
-    // A comparison builds no images, so services with a build section are compared with their current image.
-    const built = stack.builds.map(({ service }) => `${stack.name}_${service}`);
-    const containers = services.flatMap(({ spec }) => [
-      { name: spec.name, container: spec.task.container },
-      ...sidecarsOf({ spec: spec.task }).map(({ name, container }) => ({
-        name: `${stack.name}_${name}`,
-        container,
-      })),
-    ]);
-    const current = containers.flatMap(({ name, container: { imageId } }): [string, string][] =>
+/** Returns the images that services and sidecars with a build section have now, because a comparison builds none. */
+function currentImages(services: readonly Service[], stack: DesiredStack): ReadonlyMap<string, string> {
+  const built = stack.builds.map(({ service }) => `${stack.name}_${service}`);
+  const containers = services.flatMap(({ spec }) => [
+    { name: spec.name, container: spec.task.container },
+    ...sidecarsOf({ spec: spec.task }).map(({ name, container }) => ({
+      name: `${stack.name}_${name}`,
+      container,
+    })),
+  ]);
+  return new Map(
+    containers.flatMap(({ name, container: { imageId } }): [string, string][] =>
       imageId === undefined || !built.includes(name) ? [] : [[name, imageId]],
-    );
-    // No registry has an image that is yet to be built.
-    if (current.length < built.length) planFlags.resolveImage = 'never';
-    return withImages(stack, new Map(current));
-  });
+    ),
+  );
+}
+
+async function compare(context: CheckoutContext, name: string, flags: Flags): Promise<ComparedStack> {
+  const file = await findStackFile(context, textFlag(flags, 'path') ?? '');
+  await warnOfOverrideFile(context, file);
+  const stack = await loadStack(context, name, { files: [file], refusesHostAddresses: true });
+  const request = await stackRequest(context, { resolveImage: 'changed' }, stack);
+  const images = currentImages((await context.control().listServices({})).services, stack);
+  // No registry has an image that is yet to be built.
+  const resolveImage = images.size < stack.builds.length ? 'never' : 'changed';
+  const { changes, warnings } = await compareStack(context, { resolveImage }, withImages(stack, images));
+  for (const warning of warnings) context.onWarning?.(warning);
   const orphans = changes.filter(({ outcome }) => outcome === 'left');
   const differences = changesText(changes.filter(({ outcome }) => outcome !== 'left'));
-  const result = {
+  return {
     file,
-    fingerprint,
-    serviceCount,
+    fingerprint: fingerprintOf(request, stack.builds.length === 0 ? '' : (textFlag(flags, 'commit') ?? '')),
+    serviceCount: stack.services.length,
     differences:
       differences.length > MAX_DIFFERENCES_LENGTH
         ? `${differences.slice(0, MAX_DIFFERENCES_LENGTH)}\n…\n`
         : differences,
     orphans: orphans.map(({ kind, name: part }) => `${kind} ${part}`),
-    warnings: shownWarnings([...fileWarnings, ...warnings], root),
   };
-  context.terminal.writeOut(`${JSON.stringify(result)}\n`);
 }
 
-function deploy(context: Context, name: string, flags: Flags): Promise<void> {
+async function deploy(context: Context, name: string, flags: Flags): Promise<undefined> {
   const repository = {
     fingerprint: textFlag(flags, 'fingerprint') ?? '',
     failedVersions: wordFlag(flags, 'failedVersions', ['retry', 'skip', 'refuse']) ?? 'refuse',
   };
-  const stackFlags = { ...flags, detach: true, quiet: true, withRegistryAuth: true };
-  return deployStack(
+  const options = { ...deployOptionsOf(flags), isDetached: true, isQuiet: true, withRegistryAuth: true };
+  await deployStack(
     withCommit(context, { commit: textFlag(flags, 'commit') ?? '', repository }),
     name,
-    stackFlags,
+    options,
   );
+}
+
+/** Runs a command in the checkout of `--root`, and prints its result as JSON. Other output goes to standard error. */
+async function printResult(
+  caller: Context,
+  flags: Flags,
+  run: (context: CheckoutContext) => Promise<ComparedStack | undefined>,
+): Promise<void> {
+  const checkout = await realpath(textFlag(flags, 'root') ?? '.');
+  const warnings: string[] = [];
+  const print = (errors: readonly ErrorFields[], compared?: ComparedStack): void => {
+    const result: GitopsResult = {
+      ...compared,
+      errors: errors.map((error) => ({ ...error, message: error.message.replaceAll(`${checkout}/`, '') })),
+      warnings: shownWarnings(warnings, checkout),
+    };
+    caller.terminal.writeOut(`${JSON.stringify(result)}\n`);
+  };
+  const terminal: Terminal = Object.assign(Object.create(caller.terminal), {
+    writeOut: (text: string) => caller.terminal.writeError(text),
+  });
+  try {
+    print([], await run({ ...caller, terminal, checkout, onWarning: (text) => warnings.push(text) }));
+  } catch (thrown) {
+    print(thrown instanceof StackFileErrors ? thrown.errors : [errorFieldsOf(thrown)]);
+    throw thrown;
+  }
 }
 
 export function addCompare(parent: SkepCommand, context: Context): void {
@@ -131,10 +159,13 @@ export function addCompare(parent: SkepCommand, context: Context): void {
     .description('Deploy the files of a commit; managers run this command');
   addDeployOptions(deployCommand.argument('<stack>'));
   deployCommand
+    .option('--root <folder>', 'Folder with the files of the commit')
     .option('--commit <id>', 'The commit')
     .option('--fingerprint <hash>', 'The fingerprint that gitops compare printed')
     .option('--failed-versions <action>', 'For versions that have failed: retry, skip or refuse (default)')
-    .action((name: string, flags: Flags) => deploy(context, name, flags));
+    .action((name: string, flags: Flags) =>
+      printResult(context, flags, (inside) => deploy(inside, name, flags)),
+    );
 
   const command = parent
     .command('compare')
@@ -144,5 +175,7 @@ export function addCompare(parent: SkepCommand, context: Context): void {
     .option('--root <folder>', 'Folder with the files of the commit')
     .option('--path <path>', 'Stack file or its folder, relative to the files of the commit')
     .option('--commit <id>', 'The commit');
-  command.action((name: string, flags: Flags) => compare(context, name, flags));
+  command.action((name: string, flags: Flags) =>
+    printResult(context, flags, (inside) => compare(inside, name, flags)),
+  );
 }

@@ -1,7 +1,6 @@
 import type { Repository } from '../../../lib/domain/objects.ts';
 import { SkepError } from '../../../lib/errors.ts';
 import { isSameName } from '../../../lib/text/same-name.ts';
-import { formatDuration } from '../../../lib/text/units.ts';
 import type { Context } from '../../context.ts';
 import { booleanFlag, durationFlag, type Flags, textFlag } from '../../flag-values.ts';
 import { filterRows, formatList, isTable } from '../../format/list.ts';
@@ -99,11 +98,11 @@ async function diff(context: Context, name: string): Promise<void> {
   const repository = await find(context, name);
   const { differences, message, state } = repository.status;
   printWarnings(context, repository);
-  const { suspended, intervalMs } = repository.spec;
+  const { suspended } = repository.spec;
   context.terminal.writeError(
     suspended
       ? 'Warning: the repository is suspended, so later changes are missing here; skep stack diff shows them\n'
-      : `As of the last check, at most ${formatDuration(intervalMs)} ago\n`,
+      : 'As of the last check; skep stack diff compares with the stack as it is now\n',
   );
   if (state === 'failed') context.terminal.writeError(`Warning: ${message}\n`);
   context.terminal.writeOut(differences === '' ? 'No changes.\n' : differences);

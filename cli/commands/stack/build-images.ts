@@ -6,10 +6,10 @@ import { pause, systemClock } from '../../../platform/system-clock.ts';
 import type { DesiredBuild, DesiredStack, NamedContext } from '../../../stack/desired/objects.ts';
 import { formatPosition } from '../../../stack/text/position.ts';
 import type { Context } from '../../context.ts';
-import { booleanFlag, type Flags } from '../../flag-values.ts';
+import type { Flags } from '../../flag-values.ts';
 import { localPlatform } from '../../local-platform.ts';
 import { type BuildSource, openBuildSource } from '../builder/build-context.ts';
-import { parseBuildFlags } from '../builder/core/build-flags.ts';
+import { type BuildSettings, parseBuildFlags } from '../builder/core/build-flags.ts';
 import { runBuild } from '../builder/run-build.ts';
 
 /** A Dockerfile that turns a directory into an image, for builds that copy from it by name. */
@@ -29,12 +29,13 @@ async function sourceOf(
     dockerfileText,
   }: Pick<DesiredBuild, 'context' | 'dockerfile' | 'dockerfileText'>,
 ): Promise<BuildSource> {
-  if (dockerfileText === undefined) return openBuildSource(context.terminal, folder, dockerfile);
+  if (dockerfileText === undefined)
+    return openBuildSource(context.terminal, folder, dockerfile, context.checkout);
   const readInput = async function* () {
     yield Buffer.from(dockerfileText);
   };
   const terminal = { ...context.terminal, readInput, inputIsTerminal: false };
-  return openBuildSource(terminal, folder, '-');
+  return openBuildSource(terminal, folder, '-', context.checkout);
 }
 
 function flagsOf(build: DesiredBuild, options: BuildOptions): Flags {
@@ -53,10 +54,14 @@ function flagsOf(build: DesiredBuild, options: BuildOptions): Flags {
   };
 }
 
+export function buildSettingsOf({ terminal, checkout }: Context, flags: Flags): BuildSettings {
+  return parseBuildFlags(flags, checkout === undefined ? terminal.environment : {}, localPlatform());
+}
+
 async function imageOfFolder(context: Context, folder: string, options: BuildOptions): Promise<string> {
   const source = await sourceOf(context, { context: folder, dockerfileText: FOLDER_AS_IMAGE });
   const flags = { quiet: options.isQuiet === true };
-  const choices = parseBuildFlags(flags, context.terminal.environment, localPlatform());
+  const choices = buildSettingsOf(context, flags);
   return (await runBuild(context, choices, source, [])).imageId;
 }
 
@@ -87,7 +92,7 @@ async function buildOne(
   built: ReadonlyMap<string, string>,
   options: BuildOptions,
 ): Promise<string> {
-  const choices = parseBuildFlags(flagsOf(build, options), context.terminal.environment, localPlatform());
+  const choices = buildSettingsOf(context, flagsOf(build, options));
   const { images, temporary } = await contextImages(context, build.contexts, built, options);
   const source = await sourceOf(context, build);
   try {
@@ -127,6 +132,7 @@ export async function buildImages(
     if (options.usesExisting === true && build.isNamed && !(await isFolder(build.context))) {
       const what = `using the existing image ${references[0]}: the build context ${build.context} does not exist`;
       context.terminal.writeError(`Warning: ${formatPosition(place)}: ${what}\n`);
+      context.onWarning?.(`${formatPosition(place)}: ${what}`);
       continue;
     }
     if (options.isQuiet !== true) context.terminal.writeError(`Building ${service}\n`);
@@ -210,14 +216,19 @@ async function localImages(
   return found;
 }
 
+export interface StackBuildOptions {
+  /** True builds all images, false none. If absent, an image without its build context is used as it is. */
+  readonly builds?: boolean | undefined;
+  readonly isQuiet?: boolean;
+}
+
 /** Builds the images of a stack, unless disabled, and pins its services to them. */
 export async function withBuiltImages(
   context: Context,
-  flags: Flags,
+  { builds: isBuildRequested, isQuiet = false }: StackBuildOptions,
   stack: DesiredStack,
 ): Promise<DesiredStack> {
   if (stack.builds.length === 0) return stack;
-  const isBuildRequested = booleanFlag(flags, 'build');
   let images: ReadonlyMap<string, string>;
   if (isBuildRequested === false) {
     images = await localImages(context, stack, ({ service, references }) => {
@@ -226,7 +237,6 @@ export async function withBuiltImages(
       });
     });
   } else {
-    const isQuiet = booleanFlag(flags, 'quiet') === true;
     const built = await buildImages(context, stack.builds, {
       isQuiet,
       usesExisting: isBuildRequested !== true,

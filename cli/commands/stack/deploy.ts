@@ -24,9 +24,15 @@ import type { SkepCommand } from '../../usage.ts';
 import { warnAboutHiddenVolumesOf } from '../hidden-volumes.ts';
 import { CHANGES_EXIT_CODE, planWith } from '../print-plan.ts';
 import { SERVICE_CALL } from '../service/registry-flags.ts';
-import { withBuiltImages, withLastImages } from './build-images.ts';
-import { addFileOptions, composeRequest, readStackFiles } from './read-files.ts';
-import { addWaitOptions, awaitStack, deadlineOf } from './wait.ts';
+import { type StackBuildOptions, withBuiltImages, withLastImages } from './build-images.ts';
+import {
+  addFileOptions,
+  composeRequest,
+  readStackFiles,
+  type StackFiles,
+  stackFilesOf,
+} from './read-files.ts';
+import { addWaitOptions, awaitStack, deadlineOf, waitTimeoutMsOf } from './wait.ts';
 
 /** The verbs that `docker stack deploy` prints for each outcome. Other outcomes have no such line. */
 const VERBS: Partial<Readonly<Record<StackPart['outcome'], string>>> = {
@@ -47,22 +53,43 @@ export function printParts({ terminal }: Context, parts: readonly StackPart[]): 
   }
 }
 
-/**
- * Reads the stack files, lets `withImages` select the images of services with a build section, and passes the request
- * to `send`. If the files are invalid, prints all errors and throws INVALID_ARGUMENT.
- */
-export async function sendStack<Answer>(
+export interface RequestOptions {
+  readonly prune?: boolean;
+  /** Absent = `always`. */
+  readonly resolveImage?: DeployStackRequest['resolveImage'] | undefined;
+  readonly withRegistryAuth?: boolean;
+}
+
+export interface DeployStackOptions extends StackFiles, RequestOptions, StackBuildOptions {
+  readonly isDetached?: boolean;
+  readonly waitTimeoutMs?: number | undefined;
+}
+
+/** Reads the flags of `addDeployOptions`. */
+export function deployOptionsOf(flags: Flags): StackFiles & RequestOptions {
+  return {
+    ...stackFilesOf(flags),
+    prune: booleanFlag(flags, 'prune') === true,
+    resolveImage: wordFlag(flags, 'resolveImage', ['always', 'changed', 'never']),
+    withRegistryAuth: booleanFlag(flags, 'withRegistryAuth') === true,
+  };
+}
+
+/** Reads the files of a stack. If they are invalid, prints all errors and throws INVALID_ARGUMENT. */
+export async function loadStack(context: Context, name: string, files: StackFiles): Promise<DesiredStack> {
+  const source = composeRequest(context, files);
+  const stack = await readStackFiles(context, (contents) => readStack(name, source, contents));
+  if (context.checkout !== undefined) requireNoFolders(context.checkout, stack);
+  return stack;
+}
+
+async function sendStack<Answer>(
   context: Context,
-  name: string,
-  flags: Flags,
-  withImages: (stack: DesiredStack) => Promise<DesiredStack>,
+  options: RequestOptions,
+  stack: DesiredStack,
   send: (request: DeployStackRequest) => Promise<Answer>,
 ): Promise<Answer> {
-  const source = composeRequest(context, flags);
-  const stack = await withImages(
-    await readStackFiles(context, (contents) => readStack(name, source, contents)),
-  );
-  const request = await stackRequest(context, flags, stack);
+  const request = await stackRequest(context, options, stack);
   try {
     return await send(request);
   } catch (thrown) {
@@ -95,24 +122,27 @@ export function requireNoFolders(root: string, { services }: DesiredStack): void
   }
 }
 
-/** Deploys a stack, and waits until it runs. `flags.checkout` is the temporary git checkout of the stack, if any. */
-export async function deployStack(context: Context, name: string, flags: Flags): Promise<void> {
+/** Deploys a stack, and waits until it runs. */
+export async function deployStack(
+  context: Context,
+  name: string,
+  options: DeployStackOptions,
+): Promise<void> {
   const { terminal } = context;
-  const checkout = textFlag(flags, 'checkout');
-  const withImages = (stack: DesiredStack) => {
-    if (checkout !== undefined) requireNoFolders(checkout, stack);
-    return withBuiltImages(context, flags, stack);
-  };
-  const { parts, warnings } = await sendStack(context, name, flags, withImages, (request) =>
+  const stack = await withBuiltImages(context, options, await loadStack(context, name, options));
+  const { parts, warnings } = await sendStack(context, options, stack, (request) =>
     context.control().deployStack(request, SERVICE_CALL),
   );
-  const checkTime = deadlineOf(context, flags);
-  for (const warning of warnings) terminal.writeError(`Warning: ${warning}\n`);
+  const checkTime = deadlineOf(context, options.waitTimeoutMs);
+  for (const warning of warnings) {
+    terminal.writeError(`Warning: ${warning}\n`);
+    context.onWarning?.(warning);
+  }
   printParts(context, parts);
   if (parts.every(({ outcome }) => VERBS[outcome] === undefined))
     terminal.writeOut(`No changes in ${name}\n`);
-  if (booleanFlag(flags, 'detach') === true) return;
-  await awaitStack(context, name, parts, { checkTime, isQuiet: booleanFlag(flags, 'quiet') === true });
+  if (options.isDetached === true) return;
+  await awaitStack(context, name, parts, { checkTime, isQuiet: options.isQuiet === true });
   await warnAboutHiddenVolumesOf(context, ({ id }) => parts.some((part) => part.id === id), warnings);
 }
 
@@ -127,7 +157,15 @@ export function addDeploy(parent: SkepCommand, context: Context): void {
     .option('--no-build', 'Do not build images')
     .option('-q, --quiet', 'Suppress progress output');
   addWaitOptions(command);
-  command.action((name: string, flags: Flags) => deployStack(context, name, flags));
+  command.action((name: string, flags: Flags) =>
+    deployStack(context, name, {
+      ...deployOptionsOf(flags),
+      builds: booleanFlag(flags, 'build'),
+      isQuiet: booleanFlag(flags, 'quiet') === true,
+      isDetached: booleanFlag(flags, 'detach') === true,
+      waitTimeoutMs: waitTimeoutMsOf(flags),
+    }),
+  );
 }
 
 function references(files: readonly StackFileReference[]): FileReferences {
@@ -207,14 +245,11 @@ function loginOfService(
 
 export async function stackRequest(
   context: LoginContext,
-  flags: Flags,
+  { prune = false, resolveImage = 'always', withRegistryAuth = false }: RequestOptions,
   stack: DesiredStack,
 ): Promise<DeployStackRequest> {
   const images = stack.services.flatMap(({ spec }) => containersOf(spec.task).map(({ image }) => image));
-  const logins =
-    booleanFlag(flags, 'withRegistryAuth') === true
-      ? await loginsFor(context, images)
-      : new Map<string, never>();
+  const logins = withRegistryAuth ? await loginsFor(context, images) : new Map<string, never>();
   return {
     name: stack.name,
     services: stack.services.map((service) => {
@@ -226,8 +261,8 @@ export async function stackRequest(
     externalNetworks: stack.externalNetworks.map(({ name }) => name),
     files: filesToCreate(stack),
     backups: { items: stack.backups },
-    prune: booleanFlag(flags, 'prune') === true,
-    resolveImage: wordFlag(flags, 'resolveImage', ['always', 'changed', 'never']) ?? 'always',
+    prune,
+    resolveImage,
   };
 }
 
@@ -248,7 +283,7 @@ function withPlace(thrown: unknown, stack: DesiredStack): unknown {
 }
 
 async function printStack(context: Context, flags: Flags): Promise<void> {
-  const request = composeRequest(context, flags);
+  const request = composeRequest(context, stackFilesOf(flags));
   const stack = await readStackFiles(context, (contents) => readChecked(request, contents));
   context.terminal.writeOut(formatStack(stack));
 }
@@ -273,19 +308,18 @@ export interface StackChange {
   readonly differences: readonly DataDifference[];
 }
 
-/** Returns what a deploy would change. `prepare` selects the images of services with a build section. */
+/** Returns what a deploy would change. */
 export async function compareStack(
   context: Context,
-  name: string,
-  flags: Flags,
-  prepare: (stack: DesiredStack) => Promise<DesiredStack>,
+  options: RequestOptions,
+  stack: DesiredStack,
 ): Promise<{ readonly changes: readonly StackChange[]; readonly warnings: readonly string[] }> {
   const { services } = await context.control().listServices({});
   const {
     parts,
     warnings,
     services: planned,
-  } = await sendStack(context, name, flags, prepare, (request) =>
+  } = await sendStack(context, options, stack, (request) =>
     context.control().planStack(request, SERVICE_CALL),
   );
   const changed = parts.filter(({ outcome }) => outcome !== 'unchanged');
@@ -312,8 +346,9 @@ export function changesText(changes: readonly StackChange[]): string {
 
 async function diff(context: Context, name: string, flags: Flags): Promise<void> {
   const { terminal } = context;
-  const prepare = (stack: DesiredStack) => withLastImages(context, stack);
-  const { changes, warnings } = await compareStack(context, name, flags, prepare);
+  const options = deployOptionsOf(flags);
+  const stack = await withLastImages(context, await loadStack(context, name, options));
+  const { changes, warnings } = await compareStack(context, options, stack);
   for (const warning of warnings) terminal.writeError(`Warning: ${warning}\n`);
   const format = textFlag(flags, 'format');
   if (format !== undefined) terminal.writeOut(formatInspection(changes, format));

@@ -1,14 +1,15 @@
 import { createReadStream } from 'node:fs';
 import { basename, resolve } from 'node:path';
-import { SkepError, systemCodeOf } from '../../../lib/errors.ts';
+import { type ErrorFields, errorFieldsOf, SkepError, systemCodeOf } from '../../../lib/errors.ts';
 import { pathExists } from '../../../platform/files.ts';
 import type { ComposeRequest } from '../../../stack/compose/compose-stack.ts';
-import type { Contents, WantedFile } from '../../../stack/compose/sources.ts';
+import type { Contents, RefusedFile, WantedFile } from '../../../stack/compose/sources.ts';
 import type { StackAnswer } from '../../../stack/read-stack.ts';
 import { type Finding, formatFinding } from '../../../stack/text/findings.ts';
 import { formatPosition } from '../../../stack/text/position.ts';
+import { requireInCheckout } from '../../checkout.ts';
 import type { Context } from '../../context.ts';
-import { booleanFlag, type Flags, listFlag } from '../../flag-values.ts';
+import { type Flags, listFlag } from '../../flag-values.ts';
 import { type SkepCommand, UsageError } from '../../usage.ts';
 import { addListOption } from '../options.ts';
 
@@ -21,7 +22,15 @@ export const COMPOSE_FILE_NAMES = [
 ];
 
 /** Reads a file; returns null if it is missing. Stops just past `maxBytes`, so the parser can tell it is too big. */
-async function readBytes(context: Context, { path, maxBytes }: WantedFile): Promise<Uint8Array | null> {
+async function readBytes(
+  context: Context,
+  { path, maxBytes }: WantedFile,
+): Promise<Uint8Array | RefusedFile | null> {
+  try {
+    await requireInCheckout(context.checkout, path);
+  } catch (thrown) {
+    return errorFieldsOf(thrown);
+  }
   const pieces = path === '-' ? context.terminal.readInput() : createReadStream(path, { end: maxBytes });
   const chunks: Uint8Array[] = [];
   let length = 0;
@@ -36,6 +45,20 @@ async function readBytes(context: Context, { path, maxBytes }: WantedFile): Prom
     if (['ENOENT', 'ENOTDIR'].includes(systemCodeOf(cause))) return null;
     throw new SkepError('FAILED_PRECONDITION', `cannot read ${path}`, { cause });
   }
+}
+
+/** Several errors in the files of a stack, which have been printed. */
+export class StackFileErrors extends SkepError {
+  readonly errors: readonly ErrorFields[];
+
+  constructor(errors: readonly ErrorFields[]) {
+    super('INVALID_ARGUMENT', `the stack file has ${errors.length} errors`);
+    this.errors = errors;
+  }
+}
+
+function fieldsOf({ place, message, help }: Finding): ErrorFields {
+  return { code: 'INVALID_ARGUMENT', message: `${formatPosition(place)}: ${message}`, help };
 }
 
 function report(context: Context, findings: readonly Finding[]): void {
@@ -72,21 +95,34 @@ export function addFileOptions(command: SkepCommand): void {
   addListOption(command, '--profile <name>', 'Enable a profile (* = all)');
 }
 
-/** Returns the request for reading the Compose files of the flags. Throws UsageError if no file is given. */
-export function composeRequest(context: Context, flags: Flags): ComposeRequest {
+export type StackFiles = Pick<
+  ComposeRequest,
+  'files' | 'environmentFiles' | 'profiles' | 'refusesHostAddresses'
+>;
+
+/** Reads the flags of `addFileOptions`. Throws UsageError if no file is given. */
+export function stackFilesOf(flags: Flags): StackFiles {
   const files = listFlag(flags, 'composeFile');
   if (files.length === 0)
     throw new UsageError('please specify a Compose file', 'use --compose-file FILE, or - for standard input');
-  const { environment } = context.terminal;
-  const [environmentFiles, profiles] = [listFlag(flags, 'envFile'), listFlag(flags, 'profile')];
+  return { files, environmentFiles: listFlag(flags, 'envFile'), profiles: listFlag(flags, 'profile') };
+}
+
+export function composeRequest(
+  { terminal: { environment }, checkout }: Context,
+  source: StackFiles,
+): ComposeRequest {
+  const { files, environmentFiles = [], profiles = [], refusesHostAddresses = false } = source;
   return {
     files,
     folder: resolve('.'),
-    environment,
+    ...(checkout === undefined
+      ? { environment }
+      : { environment: {}, withheldVariables: Object.keys(environment) }),
     ...(environment.HOME === undefined ? {} : { home: environment.HOME }),
     ...(environmentFiles.length === 0 ? {} : { environmentFiles }),
     ...(profiles.length === 0 ? {} : { profiles }),
-    refusesHostAddresses: booleanFlag(flags, 'refusesHostAddresses') === true,
+    refusesHostAddresses,
   };
 }
 
@@ -98,7 +134,7 @@ export async function readStackFiles<Result>(
   context: Context,
   parse: (contents: Contents) => StackAnswer<Result>,
 ): Promise<Result> {
-  const contents = new Map<string, Uint8Array | null>();
+  const contents = new Map<string, Uint8Array | RefusedFile | null>();
   for (;;) {
     const { wanted, findings, result } = parse(contents);
     for (const file of wanted) contents.set(file.path, await readBytes(context, file));
@@ -108,10 +144,8 @@ export async function readStackFiles<Result>(
     // A single error is thrown. Several errors are printed here, and the thrown error only states their number.
     report(context, errors.length === 1 ? findings.filter((finding) => finding !== first) : findings);
     if (result !== undefined) return result;
-    if (first === undefined || errors.length > 1) {
-      throw new SkepError('INVALID_ARGUMENT', `the stack file has ${errors.length} errors`);
-    }
-    const { place, message, help } = first;
-    throw new SkepError('INVALID_ARGUMENT', `${formatPosition(place)}: ${message}`, { help });
+    if (first === undefined || errors.length > 1) throw new StackFileErrors(errors.map(fieldsOf));
+    const { code, message, help } = fieldsOf(first);
+    throw new SkepError(code, message, { help });
   }
 }

@@ -6,7 +6,7 @@ import type { SkepCommand } from '../../usage.ts';
 import { awaitDone } from '../await-done.ts';
 import { forEachReference } from '../each.ts';
 import { printParts } from './deploy.ts';
-import { addWaitOptions, deadlineOf } from './wait.ts';
+import { addWaitOptions, deadlineOf, waitTimeoutMsOf } from './wait.ts';
 
 /** Starts the removal of a stack. A missing stack only causes a warning, so that scripts can repeat the command. */
 async function startRemoval(context: Context, name: string): Promise<string | undefined> {
@@ -21,7 +21,7 @@ async function startRemoval(context: Context, name: string): Promise<string | un
 }
 
 async function remove(context: Context, names: readonly string[], flags: Flags): Promise<void> {
-  const checkTime = deadlineOf(context, flags);
+  const checkTime = deadlineOf(context, waitTimeoutMsOf(flags));
   const removed = (await forEachReference(context, names, (name) => startRemoval(context, name))).filter(
     (name) => name !== undefined,
   );

@@ -25,9 +25,16 @@ export function addTimeoutOptions(command: SkepCommand): SkepCommand {
     .failWith((thrown) => (thrown instanceof SkepError ? EXIT_CODES[thrown.code] : undefined));
 }
 
+export function waitTimeoutMsOf(flags: Flags): number | undefined {
+  return durationFlag(flags, 'waitTimeout');
+}
+
 /** Returns a function that throws DEADLINE_EXCEEDED, with the given progress line, once `--wait-timeout` has passed. */
-export function deadlineOf({ terminal }: Context, flags: Flags): (stack: string, line: string) => void {
-  const deadlineMs = terminal.nowMs() + (durationFlag(flags, 'waitTimeout') ?? DEFAULT_TIMEOUT_MS);
+export function deadlineOf(
+  { terminal }: Context,
+  timeoutMs = DEFAULT_TIMEOUT_MS,
+): (stack: string, line: string) => void {
+  const deadlineMs = terminal.nowMs() + timeoutMs;
   return (stack, line) => {
     if (terminal.nowMs() < deadlineMs) return;
     throw new SkepError('DEADLINE_EXCEEDED', `timeout while waiting for the stack ${stack}: ${line}`, {
@@ -84,7 +91,7 @@ export async function awaitStack(
 }
 
 export async function waitForStack(context: Context, stack: string, flags: Flags): Promise<void> {
-  const checkTime = deadlineOf(context, flags);
+  const checkTime = deadlineOf(context, waitTimeoutMsOf(flags));
   const services = await servicesOf(context, stack);
   // Treats all services as updated, so that a failure of their last update is reported.
   const parts = services.map(

@@ -127,9 +127,11 @@ export function startRepositoryLoop(options: RepositoryLoopOptions): RepositoryL
     let problem: string | undefined;
     try {
       const asksRegistries = because !== 'drift';
+      const onWarning = (warning: string) =>
+        log('info', 'A deploy has a warning.', { stack: spec.name, warning });
       await copies.deploy(
         { id, spec },
-        { comparison, asksRegistries, failedVersions: FAILED_VERSIONS[because], signal },
+        { comparison, asksRegistries, failedVersions: FAILED_VERSIONS[because], signal, onWarning },
       );
     } catch (thrown) {
       signal.throwIfAborted();

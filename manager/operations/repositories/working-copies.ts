@@ -2,12 +2,12 @@ import { mkdir, readFile, rm, writeFile } from 'node:fs/promises';
 import { homedir } from 'node:os';
 import { join } from 'node:path';
 import type { RepositorySpec } from '../../../lib/domain/objects.ts';
-import { SkepError } from '../../../lib/errors.ts';
-import { parseJson } from '../../../lib/text/json-fields.ts';
+import { formatErrorFields, SkepError, tryOr } from '../../../lib/errors.ts';
 import { nullIfMissing, replaceFile } from '../../../platform/files.ts';
 import { gitProblem, runGit, tryGit } from '../../../platform/git.ts';
 import { type ProgramResult, runUntilExit } from '../../../platform/run-program.ts';
 import { createSerialQueue } from '../../../platform/slots.ts';
+import type { ComparedStack, GitopsResult } from '../../../proto/gitops-result.ts';
 import type { RepositoryDeploy } from '../../../proto/messages.ts';
 import { type GitAccess, gitAccess, isSshKey } from './core/git-access.ts';
 import type { Comparison } from './core/sync-step.ts';
@@ -50,6 +50,7 @@ export interface DeployOptions {
   readonly asksRegistries: boolean;
   readonly failedVersions: RepositoryDeploy['failedVersions'];
   readonly signal: AbortSignal;
+  readonly onWarning: (text: string) => void;
 }
 
 /** The local copies of the repositories that stacks follow. */
@@ -64,27 +65,26 @@ export interface WorkingCopies {
 }
 
 const MAX_SHOWN_ERRORS = 3;
+const MAX_CRASH_CHARACTERS = 500;
 
-/** Summarizes the errors that a failed `skep` command printed. Paths are made relative to the checkout, `files`. */
-function problemOf({ signal, stderr, code }: ProgramResult, files: string): string {
-  if (signal !== null) return 'it took too long';
-  const lines = stderr.replaceAll(`${files}/`, '').split('\n');
-  const errors = lines.flatMap((line) => (line.startsWith('Error: ') ? line.slice('Error: '.length) : []));
-  // If there are several errors, the last line only counts them, so it is dropped.
-  const shown = errors.length > 1 ? errors.slice(0, -1) : errors;
-  const more = shown.length > MAX_SHOWN_ERRORS ? `; and ${shown.length - MAX_SHOWN_ERRORS} more` : '';
-  if (shown.length === 0) return `skep ended with exit code ${code}`;
-  return `${shown.slice(0, MAX_SHOWN_ERRORS).join('; ')}${more}`;
+/** Returns the result that a `skep gitops` command printed. Throws its errors as one. */
+function resultOf({ signal, stdout, stderr, code }: ProgramResult): GitopsResult {
+  if (signal !== null) throw new SkepError('FAILED_PRECONDITION', 'it took too long');
+  const result = tryOr(() => JSON.parse(stdout) as GitopsResult | null, null);
+  const errors = result?.errors ?? [];
+  const [first] = errors;
+  if (first === undefined) {
+    if (code === 0 && result !== null) return result;
+    const cause = new Error(stderr.trim().slice(-MAX_CRASH_CHARACTERS));
+    throw new SkepError('INTERNAL', `skep ended with exit code ${code} and no result`, { cause });
+  }
+  if (errors.length === 1) throw new SkepError(first.code, first.message, { help: first.help });
+  const shown = errors.slice(0, MAX_SHOWN_ERRORS).map(formatErrorFields);
+  if (errors.length > shown.length) shown.push(`and ${errors.length - shown.length} more`);
+  throw new SkepError(first.code, shown.join('; '));
 }
 
-/** The output of `skep gitops compare`. */
-interface CompareOutput extends Omit<Comparison, 'commit'> {
-  readonly file: string;
-}
-
-/**
- * Returns a minimal environment. With the daemon's variables, a stack file could expand differently on each manager.
- */
+/** Returns the few variables of the daemon that git and `skep` need. */
 function minimalEnvironment(): NodeJS.ProcessEnv {
   const names = Object.keys(process.env).filter(
     (name) => name === 'PATH' || /^(?:https?|no|all)_proxy$/i.test(name),
@@ -120,7 +120,7 @@ export function createWorkingCopies(options: WorkingCopiesOptions): WorkingCopie
     key: join(keyFolder, id),
   });
 
-  const runSkep = async (args: readonly string[], files: string, timeoutMs: number, signal: AbortSignal) => {
+  const runSkep = async (args: readonly string[], timeoutMs: number, signal: AbortSignal) => {
     const [path, ...first] = program;
     const result = await runUntilExit(path, [...first, ...args], {
       env: { ...environment, SKEP_HOST: `unix://${socket}` },
@@ -129,8 +129,7 @@ export function createWorkingCopies(options: WorkingCopiesOptions): WorkingCopie
       timeoutMs,
       signal,
     });
-    if (result.code !== 0) throw new SkepError('FAILED_PRECONDITION', problemOf(result, files));
-    return result.stdout;
+    return resultOf(result);
   };
 
   /** Checks out the newest commit in the folder, and returns its ID. */
@@ -193,29 +192,26 @@ export function createWorkingCopies(options: WorkingCopiesOptions): WorkingCopie
         await rm(paths.key, { force: true });
       }
       const args = ['--root', paths.files, '--path', spec.path, '--commit', commit];
-      const output = await runSkep(
-        ['gitops', 'compare', ...args, spec.name],
-        paths.files,
-        COMPARE_TIMEOUT_MS,
-        signal,
-      );
-      const { file, ...comparison } = parseJson(
-        Buffer.from(output),
-        'the comparison of a stack',
-      ) as CompareOutput;
+      const result = await runSkep(['gitops', 'compare', ...args, spec.name], COMPARE_TIMEOUT_MS, signal);
+      const { file, errors: _, ...comparison } = result as GitopsResult & ComparedStack;
       stackFiles.set(id, file);
       const knownHosts = (await nullIfMissing(readFile(paths.knownHosts, 'utf8'))) ?? '';
       return { comparison: { ...comparison, commit }, knownHosts };
     },
-    async deploy({ id, spec }, { comparison, asksRegistries, failedVersions, signal }) {
+    async deploy({ id, spec }, { comparison, asksRegistries, failedVersions, signal, onWarning }) {
       const flags = [
         ...['--commit', comparison.commit, '--fingerprint', comparison.fingerprint],
         ...['--failed-versions', failedVersions],
         ...['--resolve-image', asksRegistries ? 'always' : 'changed'],
         ...(spec.prune ? ['--prune'] : []),
-        ...['--compose-file', stackFiles.get(id) ?? ''],
+        ...['--root', pathsOf(id).files, '--compose-file', stackFiles.get(id) ?? ''],
       ];
-      await runSkep(['gitops', 'deploy', ...flags, spec.name], pathsOf(id).files, DEPLOY_TIMEOUT_MS, signal);
+      const { warnings } = await runSkep(
+        ['gitops', 'deploy', ...flags, spec.name],
+        DEPLOY_TIMEOUT_MS,
+        signal,
+      );
+      for (const warning of warnings) onWarning(warning);
     },
     async remove(id) {
       commits.delete(id);
