@@ -17,12 +17,13 @@ interface Step {
   readonly expected: string | undefined;
 }
 
-/** Returns the commands in the `sh` blocks, with a separate playground and `folder` instead of /tmp. */
+/** Returns the commands in the `sh` blocks, with a separate playground, `folder` for /tmp, and shorter updates. */
 function stepsOf(folder: string): readonly Step[] {
   const page = readFileSync(join(projectRoot(), 'docs/start/tutorial.md'), 'utf8');
   const script = [...page.matchAll(/^```sh\n([\s\S]*?)^```/gm)]
     .map(([, block]) => block)
     .join('')
+    .replaceAll('parallelism: 3', 'parallelism: 3, monitor: 100ms')
     .replaceAll('/tmp/', `${folder}/`)
     .replaceAll(/bin\/skep playground (\w+)/g, `bin/skep playground $1 --name ${PLAYGROUND}`);
   const steps = script.matchAll(/^(.*<<'EOF'\n[\s\S]*?\nEOF|.+)\n(?:# (.*)\n)?/gm);
