@@ -12,6 +12,7 @@ import type {
   UpdatePolicy,
 } from '../lib/domain/objects.ts';
 import { fileIdOf } from '../lib/services/file-versions.ts';
+import { mainContainerOf } from '../lib/services/sidecars.ts';
 import { NANOSECONDS_PER_MS } from '../lib/text/units.ts';
 import { LOCAL_DRIVER } from '../lib/validation/volume-driver.ts';
 import { healthJson } from './json/health-json.ts';
@@ -178,7 +179,8 @@ function policyJson(policy: UpdatePolicy): Json {
 }
 
 export function taskSpecJson(task: TaskSpec): Json {
-  const { container, limits, reservations, placement, networks } = task;
+  const { limits, reservations, placement, networks } = task;
+  const container = mainContainerOf(task);
   return {
     ContainerSpec: containerJson(container),
     Resources: withoutEmpty({ Limits: resourcesJson(limits), Reservations: resourcesJson(reservations) }),

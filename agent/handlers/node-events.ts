@@ -1,6 +1,7 @@
 import type { Event, Labels, Network } from '../../lib/domain/objects.ts';
 import { type NodeObject, nodeEvents, type Use } from '../../lib/events/node-event.ts';
 import { taskName } from '../../lib/identifiers.ts';
+import { mainContainerOf } from '../../lib/services/sidecars.ts';
 import { createEventLog, messagesOf } from '../../platform/event-log.ts';
 import type { EventsMessage, EventsRequest } from '../../proto/messages.ts';
 import type { Call } from '../../proto/rpc.ts';
@@ -93,8 +94,8 @@ function taskObjects({ active }: NodeEventsDependencies['membership']): readonly
     type: 'container',
     id: task.id,
     attributes: {
-      ...task.spec.container.labels,
-      image: task.spec.container.image,
+      ...mainContainerOf(task.spec).labels,
+      image: mainContainerOf(task.spec).image,
       name: taskName(task),
       'com.docker.swarm.task.id': task.id,
       'com.docker.swarm.service.id': task.serviceId,

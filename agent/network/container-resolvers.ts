@@ -1,6 +1,7 @@
 import { readFile } from 'node:fs/promises';
 import type { Task } from '../../lib/domain/objects.ts';
 import type { Clock } from '../../lib/seams.ts';
+import { mainContainerOf } from '../../lib/services/sidecars.ts';
 import { runPeriodically } from '../../lib/time/timing.ts';
 import { parseResolvers, type Resolver, resolversAt } from './dns/core/resolvers.ts';
 
@@ -72,7 +73,7 @@ function dnsOfTask(task: Task, ownAddress: string): ContainerDns {
     task.status.state === 'RUNNING' || task.desiredState === 'RUNNING' ? task.attachments : [];
   return {
     addresses: addresses.map(({ address }) => address),
-    resolvers: resolversAt(task.spec.container.dns, ownAddress),
+    resolvers: resolversAt(mainContainerOf(task.spec).dns, ownAddress),
   };
 }
 

@@ -1,4 +1,5 @@
 import type { Clock, Log } from '../../lib/seams.ts';
+import { mainContainerOf } from '../../lib/services/sidecars.ts';
 import { pause } from '../../platform/system-clock.ts';
 import type { LocalContainers } from '../containers/standalone/local-containers.ts';
 import { hasRunningProcess, stopSignalOf } from '../containers/standalone/local-context.ts';
@@ -68,7 +69,7 @@ async function stopNode(node: StoppingNode): Promise<void> {
     (entry): StoppedContainer => ({
       id: entry.container.id,
       signal: entry.stopSignal,
-      graceMs: entry.task.spec.container.stopGracePeriodMs,
+      graceMs: mainContainerOf(entry.task.spec).stopGracePeriodMs,
       drained: withdrawn.then(() => drain(clock, entry)),
     }),
   );

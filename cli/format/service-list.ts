@@ -6,6 +6,7 @@ import { formatPublished, portsOfMesh } from '../../lib/network/ports.ts';
 import type { DataDifference } from '../../lib/same-data.ts';
 import { scheduleSummary } from '../../lib/schedules/run-text.ts';
 import { isJob } from '../../lib/services/service-mode.ts';
+import { mainContainerOf } from '../../lib/services/sidecars.ts';
 import { matchesLabel } from '../../lib/text/labels.ts';
 import { formatAgo } from '../../lib/text/units.ts';
 import type { ServiceRevision, ServiceStatus } from '../../proto/messages.ts';
@@ -57,7 +58,7 @@ export const serviceColumns: readonly Column<ServiceRow>[] = [
   {
     title: 'IMAGE',
     field: 'Image',
-    cell: ({ service }) => imageWithoutDigest(service.spec.task.container.image),
+    cell: ({ service }) => imageWithoutDigest(mainContainerOf(service.spec.task).image),
   },
   { title: 'PORTS', field: 'Ports', cell: ({ service }) => formatPublished(portsOfMesh(service)) },
 ];

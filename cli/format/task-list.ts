@@ -2,6 +2,7 @@ import { isTerminal, isWanted, type NodeState, type Task, type TaskState } from 
 import { shortId } from '../../lib/identifiers.ts';
 import { imageWithoutDigest } from '../../lib/images/image-reference.ts';
 import { formatPublished } from '../../lib/network/ports.ts';
+import { mainContainerOf } from '../../lib/services/sidecars.ts';
 import { imageProgress, taskReason } from '../../lib/services/task-reason.ts';
 import { formatAgo } from '../../lib/text/units.ts';
 import type { Column, FilterTests, RawLines } from './list.ts';
@@ -98,7 +99,7 @@ export function taskColumns(nowMs: number, noTrunc: boolean): readonly Column<Ta
       title: 'IMAGE',
       field: 'Image',
       cell: ({ task }) =>
-        noTrunc ? task.spec.container.image : imageWithoutDigest(task.spec.container.image),
+        noTrunc ? mainContainerOf(task.spec).image : imageWithoutDigest(mainContainerOf(task.spec).image),
     },
     { title: 'NODE', field: 'Node', cell: ({ nodeName }) => nodeName },
     { title: 'DESIRED STATE', field: 'DesiredState', cell: ({ task }) => stateWord(task.desiredState) },

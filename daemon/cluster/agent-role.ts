@@ -29,7 +29,7 @@ import { createListeners } from '../../lib/listeners.ts';
 import { splitHostPort } from '../../lib/network/host-port.ts';
 import { nodePorts } from '../../lib/network/ports.ts';
 import type { Clock } from '../../lib/seams.ts';
-import { isSidecar } from '../../lib/services/sidecars.ts';
+import { isSidecar } from '../../lib/services/sidecar-task.ts';
 import { NANO_PER_CPU } from '../../lib/text/units.ts';
 import { runPeriodically } from '../../lib/time/timing.ts';
 import { VERSION } from '../../lib/version.ts';

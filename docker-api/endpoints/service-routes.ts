@@ -1,6 +1,7 @@
 import type { Service, ServiceSpec } from '../../lib/domain/objects.ts';
 import { isDigest } from '../../lib/images/image-reference.ts';
 import { isJob } from '../../lib/services/service-mode.ts';
+import { mainContainerOf } from '../../lib/services/sidecars.ts';
 import type { LogLine, LogsRequest } from '../../proto/messages.ts';
 import { logLine, outputFrame, outputType } from '../containers/log-frames.ts';
 import type { Answer, DockerRequest, NodeCalls, Route } from '../endpoint.ts';
@@ -55,7 +56,7 @@ const CLIENT_RESOLVES_DIGESTS_SINCE = 30;
 
 /** Adds the ID of an image that was built or loaded on this node, because the managers may not know it yet. */
 function withLocalImage(spec: ServiceSpec, { localImageId }: NodeCalls): ServiceSpec {
-  const { container } = spec.task;
+  const container = mainContainerOf(spec.task);
   const isPinned = container.imageId !== undefined || container.image === '' || isDigest(container.image);
   const imageId = isPinned ? undefined : localImageId(container.image);
   return imageId === undefined
@@ -66,7 +67,7 @@ function withLocalImage(spec: ServiceSpec, { localImageId }: NodeCalls): Service
 async function create(request: DockerRequest, node: NodeCalls): Promise<Answer> {
   const { header, call, version } = request;
   const { spec, writtenForm, warnings } = parseService(await request.body());
-  const registryLogin = registryLoginOf(header('X-Registry-Auth'), spec.task.container.image);
+  const registryLogin = registryLoginOf(header('X-Registry-Auth'), mainContainerOf(spec.task).image);
   const answer = await node.control.createService(
     {
       spec: withLocalImage(spec, node),
@@ -95,7 +96,7 @@ async function update(request: DockerRequest, node: NodeCalls): Promise<Answer> 
     return { kind: 'json', value: { Warnings: warnings } };
   }
   const { spec, writtenForm, warnings } = parseServiceUpdate(await request.body(), current);
-  const registryLogin = registryLoginOf(header('X-Registry-Auth'), spec.task.container.image);
+  const registryLogin = registryLoginOf(header('X-Registry-Auth'), mainContainerOf(spec.task).image);
   const answer = await control.updateService(
     {
       ...common,

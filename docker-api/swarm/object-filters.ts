@@ -14,6 +14,7 @@ import { canServePorts } from '../../lib/network/ports.ts';
 import { withoutConstraints } from '../../lib/placement/placement.ts';
 import { isSameData } from '../../lib/same-data.ts';
 import { isJob } from '../../lib/services/service-mode.ts';
+import { mainContainerOf } from '../../lib/services/sidecars.ts';
 import { matchesLabel } from '../../lib/text/labels.ts';
 import { findNetworks } from '../../lib/text/same-name.ts';
 import type { NetworkMember, StoredFile } from '../../proto/messages.ts';
@@ -105,7 +106,7 @@ export function isUpToDate(task: Task, service: Service | undefined): boolean {
 
 /** Returns the labels that the `label` filter tests: the service's, or the task's own if the service is gone. */
 function labelsOf(task: Task, service: Service | undefined): Labels {
-  return service?.spec.labels ?? task.serviceLabels?.items ?? task.spec.container.labels;
+  return service?.spec.labels ?? task.serviceLabels?.items ?? mainContainerOf(task.spec).labels;
 }
 
 /**

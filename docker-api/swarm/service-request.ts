@@ -23,6 +23,7 @@ import { forcedUpdateWarnings, withScheduledRestart } from '../../lib/schedules/
 import { blankServiceSpec } from '../../lib/services/blank-service.ts';
 import { NO_HEALTH_CHECK } from '../../lib/services/health-check.ts';
 import { isJob } from '../../lib/services/service-mode.ts';
+import { mainContainerOf } from '../../lib/services/sidecars.ts';
 import { normalizeCapability } from '../../lib/specification/container-fields.ts';
 import { listOr } from '../../lib/text/requirements.ts';
 import { LOG_DRIVER_NAMES, logDriverNamed, logOptionNames } from '../../lib/validation/log-driver.ts';
@@ -167,7 +168,7 @@ function taskOf(body: Fields, blank: TaskSpec, warn: Warn): TaskSpec {
   const networks = taskNetworks.length > 0 ? taskNetworks : body.list('Networks');
   return {
     ...blank,
-    container: containerOf(task, blank.container, warn),
+    container: containerOf(task, mainContainerOf(blank), warn),
     limits: resourcesOf(resources.fields('Limits')),
     reservations: resourcesOf(resources.fields('Reservations')),
     restart: restartOf(task.fields('RestartPolicy')),
@@ -209,8 +210,10 @@ export function parseService(body: Fields): ParsedService {
 
 /** Drops the pinned image ID if the image name changed or the update is forced, so the name is resolved again. */
 function withoutStalePin(spec: ServiceSpec, before: ServiceSpec): ServiceSpec {
-  const { container, forceUpdate } = spec.task;
-  if (container.image === before.task.container.image && forceUpdate === before.task.forceUpdate) return spec;
+  const { forceUpdate } = spec.task;
+  const container = mainContainerOf(spec.task);
+  if (container.image === mainContainerOf(before.task).image && forceUpdate === before.task.forceUpdate)
+    return spec;
   const { imageId: _stale, ...rest } = container;
   return { ...spec, task: { ...spec.task, container: rest } };
 }

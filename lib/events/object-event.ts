@@ -3,6 +3,7 @@ import type { Event, Labels, Node, Repository, Service, StoreObject, Task } from
 import { taskName } from '../identifiers.ts';
 import { isSameData } from '../same-data.ts';
 import { failureText, isReleasing } from '../services/release.ts';
+import { mainContainerOf } from '../services/sidecars.ts';
 
 /** The types of objects, besides tasks, whose changes are events. The others are internal to managers. */
 const KINDS_WITH_EVENTS = ['service', 'node', 'network', 'secret', 'config', 'repository'] as const;
@@ -35,7 +36,7 @@ function serviceProperties({ spec, updateStatus, release }: Service): Labels {
   const { mode, task } = spec;
   const { failure, share } = release ?? {};
   return {
-    image: task.container.image,
+    image: mainContainerOf(task).image,
     ...('replicas' in mode ? { replicas: String(mode.replicas) } : {}),
     ...(updateStatus === undefined ? {} : { updatestate: updateStatus.state }),
     // During a release: the new version's share of the traffic, or the reason why the version was withdrawn.

@@ -7,6 +7,7 @@ import {
 import type { ContainerSpec } from '../domain/container-spec.ts';
 import type { LocalContainerSpec } from '../domain/local-container.ts';
 import type { ServiceMode, ServiceSpec, TaskSpec } from '../domain/objects.ts';
+import { mainContainerOf } from './sidecars.ts';
 
 function blankContainerSpec(image: string): ContainerSpec {
   return {
@@ -61,7 +62,7 @@ export function blankServiceSpec(name: string, mode: ServiceMode, image: string)
 export function blankLocalContainer(name: string, image: string): LocalContainerSpec {
   return {
     name,
-    container: blankTaskSpec(image).container,
+    container: mainContainerOf(blankTaskSpec(image)),
     limits: {},
     reservations: {},
     restart: { name: 'no', maxRetries: 0 },

@@ -2,6 +2,7 @@ import type { DeployCommands, Deployment, DeployResult, Service, ServiceSpec } f
 import { isSameData } from '../same-data.ts';
 import { formatCommand } from '../text/shell-script.ts';
 import { NO_HEALTH_CHECK } from './health-check.ts';
+import { mainContainerOf } from './sidecars.ts';
 
 export const DEFAULT_COMMAND_TIMEOUT_MS = 5 * 60_000;
 
@@ -93,8 +94,12 @@ const MEANT_FOR_SERVICE = /^(?:traefik\.|swarm\.cronjob\.|com\.docker\.stack\.)/
 /** Returns the specification of the job that runs a command in the same environment as the tasks of the service. */
 export function commandSpec(spec: ServiceSpec, command: readonly string[]): ServiceSpec {
   const { name, labels, task, update, rollback, dependsOn } = spec;
-  const { imagePolicy: _, hostname: _own, ...container } = task.container;
-  const sidecars = task.sidecars?.items.map(({ reservations: _reserved, ...sidecar }) => sidecar);
+  const { imagePolicy: _, hostname: _own, ...container } = mainContainerOf(task);
+  const sidecars = task.sidecars?.items.map(({ reservations: _reserved, ...sidecar }) => {
+    // A job that followed a tag would run its command again for each new image.
+    const { imagePolicy, ...untracked } = sidecar.container;
+    return imagePolicy === 'track' ? { ...sidecar, container: untracked } : sidecar;
+  });
   return {
     // This name cannot conflict with a user's service, because service names cannot contain dots.
     name: `${name}.deploy`,

@@ -10,6 +10,7 @@ import type {
 } from '../domain/objects.ts';
 import { isSameData } from '../same-data.ts';
 import { normalizePath } from '../text/normalize-path.ts';
+import { containerNamed, mainContainerOf } from './sidecars.ts';
 
 /** Separates the ID of a file from its version number. Generated IDs never contain this character. */
 const DELIMITER = '.';
@@ -40,7 +41,7 @@ export function filesOfTask(
   { spec, files }: Pick<Task, 'spec' | 'files'>,
   kind: FileKind,
 ): readonly FileReference[] {
-  if (files === undefined) return filesOfSpec(spec.container, kind);
+  if (files === undefined) return filesOfSpec(mainContainerOf(spec), kind);
   return kind === 'secret' ? files.secrets : files.configs;
 }
 
@@ -68,16 +69,16 @@ function canStay(current: FileReference, wanted: FileReference | undefined, isJo
  * content of secrets and configs that need no restart. A job never runs again for new content.
  */
 export function isSameTaskSpec(current: TaskSpec, wanted: TaskSpec, isJob = false): boolean {
-  const { secrets, configs, ...container } = current.container;
-  const { secrets: wantedSecrets, configs: wantedConfigs, ...wantedContainer } = wanted.container;
+  const { secrets, configs, ...container } = mainContainerOf(current);
+  const { secrets: wantedSecrets, configs: wantedConfigs, ...wantedContainer } = mainContainerOf(wanted);
   if ((secrets ?? configs ?? wantedSecrets ?? wantedConfigs) === undefined)
     return isSameData(current, wanted);
   const kinds = ['secret', 'config'] as const;
   return (
     kinds.every((kind) => {
       const [files, wantedFiles] = [
-        filesOfSpec(current.container, kind),
-        filesOfSpec(wanted.container, kind),
+        filesOfSpec(mainContainerOf(current), kind),
+        filesOfSpec(mainContainerOf(wanted), kind),
       ];
       return (
         files.length === wantedFiles.length &&
@@ -90,9 +91,9 @@ export function isSameTaskSpec(current: TaskSpec, wanted: TaskSpec, isJob = fals
 type ChangeReferences = (references: readonly FileReference[], kind: FileKind) => readonly FileReference[];
 
 function withTaskReferences(task: TaskSpec, change: ChangeReferences): TaskSpec {
-  const { secrets, configs } = task.container;
+  const { secrets, configs } = mainContainerOf(task);
   const container = {
-    ...task.container,
+    ...mainContainerOf(task),
     ...(secrets === undefined ? {} : { secrets: { items: change(secrets.items, 'secret') } }),
     ...(configs === undefined ? {} : { configs: { items: change(configs.items, 'config') } }),
   };
@@ -138,7 +139,8 @@ function withNewerContents(
   return isSameData(task, earlier) ? earlier : task;
 }
 
-function followedFile({ container }: TaskSpec, fileId: string, kind: FileKind): FileReference | undefined {
+function followedFile(spec: TaskSpec, fileId: string, kind: FileKind): FileReference | undefined {
+  const container = mainContainerOf(spec);
   return filesOfSpec(container, kind).find(({ id = '', fixed }) => fixed !== true && fileIdOf(id) === fileId);
 }
 
@@ -151,7 +153,7 @@ export function withSecretsOf(
   earlier: TaskSpec,
   newestOf?: (fileId: string) => Content | undefined,
 ): TaskSpec {
-  if (earlier.container.secrets === undefined) return earlier;
+  if (mainContainerOf(earlier).secrets === undefined) return earlier;
   return withNewerContents(earlier, (fileId, kind) =>
     kind === 'secret' ? (followedFile(current, fileId, kind) ?? newestOf?.(fileId)) : undefined,
   );
@@ -167,7 +169,7 @@ export function withChangedContents(other: TaskSpec, before: TaskSpec, after: Ta
 
 /** Describes each secret that has older content in `restored`: `version 1 of the secret pw`. */
 export function olderSecrets(current: TaskSpec, restored: TaskSpec): readonly string[] {
-  return filesOfSpec(restored.container, 'secret').flatMap(({ id = '', name, version = 1, fixed }) => {
+  return filesOfSpec(mainContainerOf(restored), 'secret').flatMap(({ id = '', name, version = 1, fixed }) => {
     const isOlder = fixed !== true && (followedFile(current, fileIdOf(id), 'secret')?.version ?? 1) > version;
     return isOlder ? `version ${version} of the secret ${name}` : [];
   });
@@ -182,10 +184,10 @@ export function withCurrentContents(
   read: ServiceSpec,
   current: ServiceSpec,
 ): ServiceSpec {
-  if (read === current || wanted?.task?.container === undefined) return wanted;
+  if (read === current || containerNamed(wanted?.task) === undefined) return wanted;
   return withReferences(wanted, (references, kind) => {
-    const before = filesOfSpec(read.task.container, kind);
-    const now = filesOfSpec(current.task.container, kind);
+    const before = filesOfSpec(mainContainerOf(read.task), kind);
+    const now = filesOfSpec(mainContainerOf(current.task), kind);
     return references.map(
       (reference) => now[before.findIndex((candidate) => isSameData(candidate, reference))] ?? reference,
     );

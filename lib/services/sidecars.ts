@@ -1,14 +1,7 @@
-import type { ContainerSpec } from '../domain/container-spec.ts';
+import type { ContainerSpec, Mount } from '../domain/container-spec.ts';
 import type { Resources, Sidecar, Task, TaskSpec } from '../domain/objects.ts';
-import { encodeBase36, shortId } from '../identifiers.ts';
-import { digestOf } from '../images/digest.ts';
 
 const NONE: readonly Sidecar[] = [];
-
-/** A sidecar, represented as a task on the agent. The managers know only the task that it belongs to. */
-export interface SidecarTask extends Task {
-  readonly sidecar: string;
-}
 
 export function sidecarsOf({ spec }: Pick<Task, 'spec'>): readonly Sidecar[] {
   return spec.sidecars?.items ?? NONE;
@@ -19,14 +12,53 @@ export function containersOf(spec: TaskSpec): readonly ContainerSpec[] {
   return [spec.container, ...sidecarsOf({ spec }).map(({ container }) => container)];
 }
 
-/** Returns the task with each sidecar's container replaced by the result of `containerOf`. */
-export function withSidecarContainers(
-  task: TaskSpec,
-  containerOf: (sidecar: Sidecar) => ContainerSpec,
+/**
+ * Returns the container of the service's own program, for code that does not mean the sidecars. It also has the secrets
+ * and configs of the whole task. On an agent, each sidecar is the main container of its own task: see `sidecarTask`.
+ */
+export function mainContainerOf(spec: Pick<TaskSpec, 'container'>): ContainerSpec {
+  return spec.container;
+}
+
+/** Returns the mounts of all containers. */
+export function mountsOf(spec: TaskSpec): readonly Mount[] {
+  return containersOf(spec).flatMap(({ mounts }) => mounts);
+}
+
+/** Returns the image references of all containers, each once. */
+export function imagesOf(spec: TaskSpec): readonly string[] {
+  return [...new Set(containersOf(spec).map(({ image }) => image))];
+}
+
+/** Returns the task with each container replaced by the result of `change`. The main container has no `sidecar`. */
+export function mapContainers(
+  spec: TaskSpec,
+  change: (container: ContainerSpec, sidecar?: Sidecar) => ContainerSpec,
 ): TaskSpec {
-  if (task.sidecars === undefined) return task;
-  const items = task.sidecars.items.map((sidecar) => ({ ...sidecar, container: containerOf(sidecar) }));
-  return { ...task, sidecars: { items } };
+  const changed = { ...spec, container: change(spec.container) };
+  if (spec.sidecars === undefined) return changed;
+  const items = spec.sidecars.items.map((sidecar) => ({
+    ...sidecar,
+    container: change(sidecar.container, sidecar),
+  }));
+  return { ...changed, sidecars: { items } };
+}
+
+/** Returns the arguments of `containerNamed` for all containers. Accepts a task that has not been validated. */
+export function containerNamesOf(spec: TaskSpec | undefined): readonly (string | undefined)[] {
+  return [undefined, ...(spec?.sidecars?.items ?? NONE).map(({ name }) => name)];
+}
+
+/**
+ * Returns how long the containers of a task may take to stop. The sidecars with `startsAfter` stop together, then the
+ * main container, then the other sidecars.
+ */
+export function stopGraceMsOf(spec: TaskSpec): number {
+  const longestMs = (isLate: boolean): number =>
+    sidecarsOf({ spec })
+      .filter(({ startsAfter = false }) => startsAfter === isLate)
+      .reduce((soFarMs, { container }) => Math.max(soFarMs, container.stopGracePeriodMs), 0);
+  return longestMs(true) + spec.container.stopGracePeriodMs + longestMs(false);
 }
 
 /** Returns the container of the named sidecar, or the main container if no name is given; undefined if not found. */
@@ -50,41 +82,4 @@ export function mainReservations({
   };
   const { nanoCpus: _cpus, memoryBytes: _memory, ...others } = reservations;
   return { ...others, ...remaining('nanoCpus'), ...remaining('memoryBytes') };
-}
-
-export function isSidecar(task: Task): task is SidecarTask {
-  return 'sidecar' in task;
-}
-
-/** Returns the ID of a sidecar. The ID has the format of a task ID, and every node derives the same ID. */
-export function sidecarId(taskId: string, name: string): string {
-  const digest = digestOf(new TextEncoder().encode(`${taskId}/${name}`));
-  return encodeBase36(Buffer.from(digest.slice('sha256:'.length), 'hex'), taskId.length);
-}
-
-/** Returns the task that represents a sidecar on the agent. It shares the addresses, secrets and configs of `task`. */
-export function sidecarTask(
-  task: Task,
-  { name, container, limits, reservations = {} }: Sidecar,
-): SidecarTask {
-  const { secrets, configs, hostname = shortId(task.id) } = task.spec.container;
-  const { sidecars: _, ...spec } = task.spec;
-  return {
-    ...task,
-    id: sidecarId(task.id, name),
-    sidecar: name,
-    ports: [],
-    spec: {
-      ...spec,
-      container: {
-        hostname,
-        ...container,
-        ...(secrets === undefined ? {} : { secrets }),
-        ...(configs === undefined ? {} : { configs }),
-      },
-      limits,
-      reservations,
-      drainMs: 0,
-    },
-  };
 }

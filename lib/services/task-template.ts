@@ -1,5 +1,5 @@
 import type { ContainerSpec } from '../domain/container-spec.ts';
-import type { Labels, Task } from '../domain/objects.ts';
+import type { Labels, Task, TaskSpec } from '../domain/objects.ts';
 import { invalidArgument, type SkepError } from '../errors.ts';
 import { TemplateFault } from '../go-template/fault.ts';
 import { FUNCTIONS, type Functions } from '../go-template/functions.ts';
@@ -9,6 +9,7 @@ import { renderTemplate } from '../go-template/render.ts';
 import { TemplateObject } from '../go-template/values.ts';
 import { taskName } from '../identifiers.ts';
 import { quote } from '../text/requirements.ts';
+import { containersOf } from './sidecars.ts';
 
 /** The data for a `{{…}}` in an environment variable, a host name or a mount. */
 export interface TemplateContext {
@@ -118,8 +119,10 @@ export function templatedTexts({ env, hostname, mounts }: ContainerSpec): readon
 }
 
 /** Returns the service labels to copy into a new task, or nothing if no template uses them. */
-export function labelsForTemplates(container: ContainerSpec, labels: Labels): Pick<Task, 'serviceLabels'> {
-  const isNeeded = templatedTexts(container).some(({ text }) => text.includes('Labels'));
+export function labelsForTemplates(spec: TaskSpec, labels: Labels): Pick<Task, 'serviceLabels'> {
+  const isNeeded = containersOf(spec)
+    .flatMap(templatedTexts)
+    .some(({ text }) => text.includes('Labels'));
   return isNeeded ? { serviceLabels: { items: labels } } : {};
 }
 

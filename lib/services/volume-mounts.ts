@@ -11,14 +11,14 @@ import {
 } from '../domain/objects.ts';
 import { maxReplicasOf } from './autoscale.ts';
 import { isPerNode } from './service-mode.ts';
-import { containersOf } from './sidecars.ts';
+import { mountsOf } from './sidecars.ts';
 
 export type VolumeMount = Extract<Mount, { kind: 'volume' }>;
 
 function namedMounts(task: TaskSpec): readonly VolumeMount[] {
-  return containersOf(task)
-    .flatMap(({ mounts }) => mounts)
-    .filter((mount): mount is VolumeMount => mount.kind === 'volume' && mount.source !== '');
+  return mountsOf(task).filter(
+    (mount): mount is VolumeMount => mount.kind === 'volume' && mount.source !== '',
+  );
 }
 
 /** Returns the mounts of named volumes. Leaves out names with a template (`{{`), which are different for each task. */

@@ -116,7 +116,7 @@ function validateTask(subject: string, task: TaskSpec, mode: ServiceMode): void 
   requireInteger(subject, 'force-update', task.forceUpdate, { min: 0, max: MAX_COUNT });
 }
 
-const MAX_SIDECARS = 16;
+export const MAX_SIDECARS = 16;
 const SIDECAR_NAME = /^[a-zA-Z0-9][a-zA-Z0-9_.-]{0,62}$/;
 
 function validateSidecars(subject: string, { sidecars }: TaskSpec): void {

@@ -37,7 +37,6 @@ import {
   showFile,
   updateFileRule,
 } from './core/file-rules.ts';
-import type { RegistryAnswer } from './core/image-pinning.ts';
 import { createNetworkRule, networkUse, removeNetworkRule } from './core/network-rules.ts';
 import { listNodes, removeNodeRule, updateNodeRule } from './core/node-rules.ts';
 import { findNetwork, findNode, findService, findTask } from './core/references.ts';
@@ -48,6 +47,7 @@ import { runServiceRule, suspendServiceRule } from './core/run-rules.ts';
 import { progressOfServices } from './core/service-progress.ts';
 import {
   createServiceRule,
+  type ImageAnswers,
   removeServiceRule,
   type ServiceExtras,
   updateServiceRule,
@@ -224,10 +224,10 @@ export function createControlApi(dependencies: ControlApiDependencies) {
         createServiceRule(view, context(extras?.author), spec, extras);
       return changeService('Created a service.', rule, extras?.registryLogin);
     },
-    /** `answer` is the result of the image lookup, if there was one. For `author`, see RuleContext. */
-    updateService: async (request: UpdateServiceRequest, answer?: RegistryAnswer, author?: string) => {
+    /** `answers` are the results of looking up the images. For `author`, see RuleContext. */
+    updateService: async (request: UpdateServiceRequest, answers?: ImageAnswers, author?: string) => {
       const rule: Rule<ServiceResponse> = (view) =>
-        updateServiceRule(view, context(author), request, { answer });
+        updateServiceRule(view, context(author), request, answers);
       const message = request.rollback ? 'Rolled back a service.' : 'Updated a service.';
       return changeService(message, rule, request.registryLogin);
     },

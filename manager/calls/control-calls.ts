@@ -34,7 +34,7 @@ import type { Dispatcher } from '../dispatcher/dispatcher.ts';
 import type { LogBroker } from '../logbroker/log-broker.ts';
 import type { CertificateControl } from '../operations/certificates/certificate-control.ts';
 import {
-  answerForRequest,
+  answersForRequest,
   answersForStack,
   type ImageResolver,
   RESOLVE_TIMEOUT_MS,
@@ -248,18 +248,18 @@ export function controlHandlers(options: ControlHandlersOptions): Control {
     ...options.certificates,
     ...options.repositories,
     createService: async (request, call) => {
-      const answer = await answerForRequest(store, resolve, request, call.signal);
+      const answers = await answersForRequest(store, resolve, request, call.signal);
       const { registryLogin, writtenForm } = request;
       return api.createService(request.spec, {
         registryLogin,
         writtenForm,
-        answer,
+        ...answers,
         author: authorOfDeploy(request, call),
       });
     },
     updateService: async (request, call) => {
-      const answer = await answerForRequest(store, resolve, request, call.signal);
-      return api.updateService(request, answer, authorOfDeploy(request, call));
+      const answers = await answersForRequest(store, resolve, request, call.signal);
+      return api.updateService(request, answers, authorOfDeploy(request, call));
     },
     abortService: ({ reference }, call) => api.abortService(reference, authorOf(call)),
     rollBackService: (request, call) => api.rollBackService(request, authorOf(call)),
@@ -368,12 +368,12 @@ async function ruleOf(
 ): Promise<PlannedRule> {
   if (createService?.spec !== undefined) {
     const { spec } = createService;
-    const answer = await answerForRequest(store, resolve, createService, signal);
-    return (view, context) => createServiceRule(view, context, spec, { answer });
+    const answers = await answersForRequest(store, resolve, createService, signal);
+    return (view, context) => createServiceRule(view, context, spec, answers);
   }
   if (updateService !== undefined) {
-    const answer = await answerForRequest(store, resolve, updateService, signal);
-    return (view, context) => updateServiceRule(view, context, { ...updateService, version: 0 }, { answer });
+    const answers = await answersForRequest(store, resolve, updateService, signal);
+    return (view, context) => updateServiceRule(view, context, { ...updateService, version: 0 }, answers);
   }
   if (updateNode !== undefined) {
     return (view, context) => ({

@@ -1,6 +1,8 @@
 import type { RegistryLogin } from '../../lib/domain/image.ts';
 import type { Service } from '../../lib/domain/objects.ts';
-import { imageWithoutDigest, isDigest } from '../../lib/images/image-reference.ts';
+import { lastLookupOf, trackedImages } from '../../lib/services/image-tracking.ts';
+import { FOURTH_FORMAT } from '../../proto/log-format.ts';
+import { commonFormat } from '../store/core/manager-formats.ts';
 import type { StoreView } from '../store/store.ts';
 
 /** The interval between registry lookups for a service that follows its image tag. */
@@ -26,24 +28,28 @@ function fractionOf(text: string): number {
   return ((hash ^ (hash >>> 16)) >>> 0) / 2 ** 32;
 }
 
-function dueAtMs({ id, createdAtMs, imageTracking }: Service): number {
-  const sinceMs = imageTracking?.lookedAtMs ?? createdAtMs;
-  return sinceMs + TRACKING_PERIOD_MS + (fractionOf(id) - 0.5) * TRACKING_SPREAD_MS;
+function dueAtMs(service: Service, sidecar: string | undefined): number {
+  const sinceMs = lastLookupOf(service, sidecar)?.lookedAtMs ?? service.createdAtMs;
+  return sinceMs + TRACKING_PERIOD_MS + (fractionOf(service.id) - 0.5) * TRACKING_SPREAD_MS;
 }
 
 /** Returns the lookups that are due, oldest first. Services with the same tag and registry user share a lookup. */
 export function dueLookups(view: StoreView, nowMs: number): readonly TagLookup[] {
+  // Managers with an earlier format cannot store the lookups of sidecars.
+  const tracksSidecars = commonFormat(view) >= FOURTH_FORMAT;
   const due = [...view.services.values()]
-    .filter(({ spec }) => spec.task.container.imagePolicy === 'track' && !isDigest(spec.task.container.image))
-    .map((service) => ({ service, atMs: dueAtMs(service) }))
+    .flatMap((service) =>
+      trackedImages(service.spec)
+        .filter(({ sidecar }) => sidecar === undefined || tracksSidecars)
+        .map(({ sidecar, reference }) => ({ service, reference, atMs: dueAtMs(service, sidecar) })),
+    )
     .filter(({ atMs }) => atMs <= nowMs)
     .sort((left, right) => left.atMs - right.atMs);
   const lookups = new Map<string, TagLookup>();
-  for (const { service } of due) {
-    const reference = imageWithoutDigest(service.spec.task.container.image);
+  for (const { service, reference } of due) {
     const login = service.registryLogin ?? null;
     const key = JSON.stringify([reference, login?.server ?? '', login?.username ?? '']);
-    const serviceIds = [...(lookups.get(key)?.serviceIds ?? []), service.id];
+    const serviceIds = [...new Set(lookups.get(key)?.serviceIds).add(service.id)];
     lookups.set(key, { key, reference, login, serviceIds });
   }
   return [...lookups.values()];

@@ -1,5 +1,6 @@
 import { MAX_CLOCK_SKEW_MS } from '../../lib/defaults.ts';
 import { isTerminal, type Service, type Task } from '../../lib/domain/objects.ts';
+import { withLastLookup } from '../../lib/services/image-tracking.ts';
 import type { Decide } from '../store/store.ts';
 import { createPass, existingServices, isFull, put, toDecision } from './pass.ts';
 import { MAX_BACK_OFF_MS } from './slots.ts';
@@ -48,6 +49,10 @@ function serviceAt(service: Service, nowMs: number): Service {
   correct('updateStatus', (status) => notAfter(status, ['startedAtMs', 'completedAtMs'], nowMs));
   correct('scaling', (scaling) => notAfter(scaling, ['changedAtMs', 'periodAtMs'], nowMs));
   correct('imageTracking', (tracking) => notAfter(tracking, ['lookedAtMs'], nowMs));
+  for (const [sidecar, lookup] of Object.entries(service.sidecarTracking?.lookups ?? {})) {
+    const fixed = notAfter(lookup, ['lookedAtMs'], nowMs);
+    if (fixed !== lookup) result = withLastLookup(result, sidecar, fixed);
+  }
   correct('release', (release) => {
     const { numbers, ...others } = release;
     const isStale = (numbers?.untilMs ?? 0) > nowMs + MAX_CLOCK_SKEW_MS;

@@ -1,4 +1,5 @@
 import { isWanted, type PortConfig, type Task } from '../../lib/domain/objects.ts';
+import { stopGraceMsOf } from '../../lib/services/sidecars.ts';
 import type { StoreView } from '../store/store.ts';
 import { isStopAwaited } from './absent-nodes.ts';
 import { createdAtMsOf, hasStopped, type Slot } from './slots.ts';
@@ -13,7 +14,7 @@ export function stoppingTasks(view: StoreView, tasks: readonly Task[]): readonly
 
 /** Returns when a task should have stopped, counted from its last change: the stop request, or a later report. */
 export function stopDeadlineMs({ spec, updatedAtMs }: Task): number {
-  return updatedAtMs + spec.drainMs + spec.container.stopGracePeriodMs + MAX_STOP_WAIT_MS;
+  return updatedAtMs + spec.drainMs + stopGraceMsOf(spec) + MAX_STOP_WAIT_MS;
 }
 
 /** Returns the initial desired state of a new task: READY while earlier tasks of its slot are still stopping. */

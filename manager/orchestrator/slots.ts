@@ -131,7 +131,7 @@ export function createTask(request: NewTask, context: DecisionContext): Task {
     ...(request.inPlace === true ? { inPlace: true } : {}),
     ...(files === undefined ? {} : { files }),
     ...(request.restarts === undefined ? {} : { restarts: request.restarts }),
-    ...labelsForTemplates(spec.container, service.spec.labels),
+    ...labelsForTemplates(spec, service.spec.labels),
   };
 }
 

@@ -242,6 +242,7 @@ const REMEDIES: Readonly<Record<FilterName, Remedy>> = {
   spread: () => 'free resources where the fewest tasks run, or raise max-skew',
   files: () => 'upgrade Skep on the node',
   'security modules': () => 'upgrade Skep on the node',
+  sidecars: () => 'upgrade Skep on the node',
   encryption: () => 'load the kernel module wireguard on the node, or use a network without encryption',
 };
 

@@ -5,8 +5,9 @@ import { SkepError } from '../../lib/errors.ts';
 import { isDigest } from '../../lib/images/image-reference.ts';
 import { type Constraint, nodeMatches, parseConstraints } from '../../lib/placement/placement.ts';
 import { filesOfSpec } from '../../lib/services/file-versions.ts';
+import { containersOf, mainContainerOf } from '../../lib/services/sidecars.ts';
 import { counted } from '../../lib/text/units.ts';
-import { SECOND_FORMAT } from '../../proto/log-format.ts';
+import { SECOND_FORMAT, THIRD_FORMAT } from '../../proto/log-format.ts';
 import { formatOfNode } from '../store/core/manager-formats.ts';
 import { hostPortKeys } from '../store/core/node-use.ts';
 import { missingGeneric } from './generic-resources.ts';
@@ -22,10 +23,10 @@ export interface Demand {
   readonly nanoCpus: number;
   readonly memoryBytes: number;
   readonly generic: readonly GenericResource[];
-  readonly image: string;
+  /** The nodes that have the image of the main container, which is usually the largest. */
   readonly imageHolders: ReadonlySet<string>;
-  /** True when the image is in no registry and no node can share it, so only nodes that have it can run the task. */
-  readonly isImageUnavailable: boolean;
+  /** The images that are in no registry and that no node can share, so only nodes that have them can run the task. */
+  readonly unsharedImages: readonly { readonly image: string; readonly holders: ReadonlySet<string> }[];
   readonly constraints: readonly { readonly text: string; readonly parsed: Constraint }[];
   /** Set when a stored constraint is invalid; no node is suitable then. */
   readonly constraintProblem: string | undefined;
@@ -34,7 +35,8 @@ export interface Demand {
   readonly isEncrypted: boolean;
   /** True when the tasks use secrets or configs. */
   readonly hasFiles: boolean;
-  /** True when the container needs a custom AppArmor profile or SELinux label. */
+  readonly hasSidecars: boolean;
+  /** True when a container needs a custom AppArmor profile or SELinux label. */
   readonly needsSecurityModules: boolean;
   /** Rules that depend on tasks already placed. */
   readonly rules: readonly PlacementRule[];
@@ -44,8 +46,8 @@ export interface Demand {
 
 export function demandOf(task: Task, context: DemandContext): Demand {
   const { view, table } = context;
-  const holders = imageHolders(task.spec.container, table);
-  const { container, reservations, placement } = task.spec;
+  const { reservations, placement } = task.spec;
+  const [main, containers] = [mainContainerOf(task.spec), containersOf(task.spec)];
   let constraints: readonly Constraint[] = [];
   let rules: readonly PlacementRule[] = [];
   let constraintProblem: string | undefined;
@@ -61,10 +63,11 @@ export function demandOf(task: Task, context: DemandContext): Demand {
     nanoCpus: reservations.nanoCpus ?? 0,
     memoryBytes: reservations.memoryBytes ?? 0,
     generic: reservations.generic?.items ?? [],
-    image: container.image,
-    imageHolders: holders,
-    isImageUnavailable:
-      container.imageId !== undefined && ![...holders].some((id) => canShareImages(table.byId.get(id))),
+    imageHolders: imageHolders(main, table),
+    unsharedImages: containers
+      .filter(({ imageId }) => imageId !== undefined)
+      .map((container) => ({ image: container.image, holders: imageHolders(container, table) }))
+      .filter(({ holders }) => ![...holders].some((id) => canShareImages(table.byId.get(id)))),
     constraints: constraints.map((parsed, index) => ({
       text: placement.constraints[index] ?? '',
       parsed,
@@ -73,8 +76,9 @@ export function demandOf(task: Task, context: DemandContext): Demand {
     hostPorts: hostPortKeys(task.ports),
     maxReplicasPerNode: placement.maxReplicasPerNode,
     isEncrypted: task.spec.networks.some(({ target }) => view.networks.get(target)?.spec.encrypted === true),
-    hasFiles: [...filesOfSpec(container, 'secret'), ...filesOfSpec(container, 'config')].length > 0,
-    needsSecurityModules: changesSecurityModules(container),
+    hasFiles: [...filesOfSpec(main, 'secret'), ...filesOfSpec(main, 'config')].length > 0,
+    hasSidecars: containers.length > 1,
+    needsSecurityModules: containers.some(changesSecurityModules),
     rules,
     isPacked: placement.strategy === 'binpack' && reservesAny(reservations),
   };
@@ -119,9 +123,11 @@ const generic: Filter = {
 };
 
 const image: Filter = {
-  concerns: ({ isImageUnavailable }) => isImageUnavailable,
-  refusalOf: (demand, { node }) =>
-    demand.imageHolders.has(node.id) ? undefined : `image ${demand.image} missing on {count}`,
+  concerns: ({ unsharedImages }) => unsharedImages.length > 0,
+  refusalOf: ({ unsharedImages }, { node }) => {
+    const missing = unsharedImages.find(({ holders }) => !holders.has(node.id));
+    return missing === undefined ? undefined : `image ${missing.image} missing on {count}`;
+  },
 };
 
 const constraint: Filter = {
@@ -155,12 +161,12 @@ const encryption: Filter = {
     node.description?.encryptionKeys?.length ? undefined : '{count} without WireGuard',
 };
 
-/** Refuses nodes with the first release of Skep, which would start the container without `feature`. */
-function versionFilter(concerns: Filter['concerns'], feature: string): Filter {
+/** Refuses nodes with a version of Skep before `format`, which would start the task without `feature`. */
+function versionFilter(concerns: Filter['concerns'], feature: string, format = SECOND_FORMAT): Filter {
   const refusal = `{count} with an earlier version of Skep, without ${feature}`;
   return {
     concerns,
-    refusalOf: (_demand, { node }) => (formatOfNode(node) >= SECOND_FORMAT ? undefined : refusal),
+    refusalOf: (_demand, { node }) => (formatOfNode(node) >= format ? undefined : refusal),
   };
 }
 
@@ -169,6 +175,7 @@ const securityModules = versionFilter(
   (demand) => demand.needsSecurityModules,
   'AppArmor profiles and SELinux labels',
 );
+const sidecars = versionFilter(({ hasSidecars }) => hasSidecars, 'sidecars', THIRD_FORMAT);
 
 function ruleFilter(name: PlacementRule['filter']): Filter {
   const applies = ({ filter, isHard }: PlacementRule): boolean => isHard && filter === name;
@@ -195,6 +202,7 @@ export const FILTERS = {
   encryption,
   files,
   'security modules': securityModules,
+  sidecars,
   volumes: ruleFilter('volumes'),
   affinity: ruleFilter('affinity'),
   'anti-affinity': ruleFilter('anti-affinity'),

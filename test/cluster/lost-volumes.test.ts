@@ -135,6 +135,26 @@ describe('the data of a service', { skip }, () => {
     await manage('service', 'rm', 'db');
   });
 
+  it('stays with its running service if a sidecar cannot follow', async () => {
+    await manage('volume', 'create', 'side', '--node', 'h2');
+    await shell('h2', `mkdir -p ${STORAGE}-of-sidecar`);
+    const container = { image: 'hello-web:1', command: ['sh', '-c', SLOW_TO_STOP] };
+    const helper = { image: 'hello-web:1', volumes: [`${STORAGE}-of-sidecar:/x`] };
+    const web = { ...container, volumes: ['side:/data'], 'x-sidecars': { helper } };
+    const file = `${cluster.folder}/side.yml`;
+    const stack = JSON.stringify({ services: { web }, volumes: { side: { external: true } } });
+    await writeFile(file, stack.replaceAll('$', '$$$$'));
+    await manage('stack', 'deploy', '--detach', '-c', file, 'side');
+    await awaitUp(cluster, 'side_web', 1);
+    const moved = await skep(cluster, 'h1', 'service', 'move', 'side_web', '--to', 'h1');
+    assert.match(
+      moved.stderr,
+      /was not moved: side_web cannot start on the new node: .*bind source path does not exist/,
+    );
+    assert.equal(await logOf('h2', 'side'), 'start\n');
+    await manage('service', 'rm', 'side_web');
+  });
+
   it('stays with its running service if a move cannot work, and is not stopped for a copy beside a job', async () => {
     await manage('volume', 'create', 'tied', '--node', 'h2');
     await shell('h2', `mkdir -p ${STORAGE}-only-here`);

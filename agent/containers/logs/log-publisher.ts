@@ -2,6 +2,7 @@ import type { LogDriver } from '../../../lib/domain/container-spec.ts';
 import type { Task } from '../../../lib/domain/objects.ts';
 import { describeError } from '../../../lib/errors.ts';
 import type { Clock, Log } from '../../../lib/seams.ts';
+import { mainContainerOf } from '../../../lib/services/sidecars.ts';
 import { mergeByTime } from '../../../platform/merge-by-time.ts';
 import type { LogLine, LogSubscription, PublishLogsRequest } from '../../../proto/messages.ts';
 import type { Connection } from '../../../proto/rpc.ts';
@@ -45,7 +46,7 @@ async function* publishRequests(
   const subscriptionId = subscription.id;
   const tasks = dependencies.tasks().filter((task) => subscription.taskIds.includes(task.id));
   const hasLog = (task: Task) =>
-    effectiveLogDriver(task.spec.container.logDriver, dependencies.logDriver).name !== 'none';
+    effectiveLogDriver(mainContainerOf(task.spec).logDriver, dependencies.logDriver).name !== 'none';
   const taskIdsWithoutLog = tasks.filter((task) => !hasLog(task)).map((task) => task.id);
   if (taskIdsWithoutLog.length > 0)
     yield { subscriptionId, lines: [], done: false, unkeptTaskIds: taskIdsWithoutLog };

@@ -4,6 +4,7 @@ import type { GenericResources, Resources, Task } from '../../../lib/domain/obje
 import { SkepError } from '../../../lib/errors.ts';
 import { shortId } from '../../../lib/identifiers.ts';
 import { genericEnvironment } from '../../../lib/services/generic-resource.ts';
+import { mainContainerOf } from '../../../lib/services/sidecars.ts';
 import { expandTemplate } from '../../../lib/services/task-template.ts';
 import { DEFAULT_PATH } from '../../images/store/image-config.ts';
 import type { ContainerImage } from '../../images/store/image-store.ts';
@@ -67,14 +68,14 @@ const NO_FOLDERS: ReadonlyMap<string, string> = new Map();
 
 /** Returns the command from the specification, with missing parts from the image. */
 export function argvOf(task: ContainerSubject, { image }: Pick<ContainerImage, 'image'>): readonly string[] {
-  const { command, args } = task.spec.container;
+  const { command, args } = mainContainerOf(task.spec);
   // A command replaces the image's entrypoint and its arguments.
   const defaults = command.length > 0 ? { entrypoint: command, cmd: [] } : image.config;
   const argv = [...defaults.entrypoint, ...(args.length > 0 ? args : defaults.cmd)];
   if (argv.length === 0) {
     throw new SkepError(
       'FAILED_PRECONDITION',
-      `no command specified: image ${task.spec.container.image} has none`,
+      `no command specified: image ${mainContainerOf(task.spec).image} has none`,
       { help: 'add a command after the image name, or import the image with --change "CMD …"' },
     );
   }
@@ -109,7 +110,7 @@ function bindsOf(
     const bind = { source, target, readOnly, propagation: 'rprivate', isManaged: true } as const;
     return below === undefined ? bind : { ...bind, below };
   };
-  const requested = task.spec.container.mounts.flatMap((mount): ContainerBind[] => {
+  const requested = mainContainerOf(task.spec).mounts.flatMap((mount): ContainerBind[] => {
     if (mount.kind === 'tmpfs') return [];
     const { target, readOnly } = mount;
     if (mount.kind === 'volume') return [volumeAt(target, readOnly, mount.subpath)];
@@ -126,12 +127,12 @@ function bindsOf(
   });
   return [
     ...requested,
-    ...imageVolumeTargets(task.spec.container.mounts, image).map((target) => volumeAt(target, false)),
+    ...imageVolumeTargets(mainContainerOf(task.spec).mounts, image).map((target) => volumeAt(target, false)),
   ];
 }
 
 function tmpfsOf(task: ContainerSubject): ContainerTmpfs[] {
-  const mounts = task.spec.container.mounts.filter((mount) => mount.kind === 'tmpfs');
+  const mounts = mainContainerOf(task.spec).mounts.filter((mount) => mount.kind === 'tmpfs');
   return mounts.map(({ target, readOnly, sizeBytes, mode, options }) => ({
     target,
     readOnly,
@@ -146,12 +147,12 @@ function hostsFile(task: ContainerSubject, hostname: string): string {
   const domain = task.kind === 'local' ? task.domainname : undefined;
   const names = domain === undefined ? hostname : `${hostname}.${domain} ${hostname}`;
   const lines = ['127.0.0.1 localhost', '::1 localhost ip6-localhost ip6-loopback', `${ownAddress} ${names}`];
-  return `${[...lines, ...task.spec.container.hosts].join('\n')}\n`;
+  return `${[...lines, ...mainContainerOf(task.spec).hosts].join('\n')}\n`;
 }
 
 /** The node's DNS comes first, because only it knows the names in the task's networks. */
 function nameServers(task: ContainerSubject, resolverAddress: string, isOnHost: boolean): readonly string[] {
-  const { dns } = task.spec.container;
+  const { dns } = mainContainerOf(task.spec);
   if (dns.length === 0) return [resolverAddress];
   const hasNames = task.kind === 'task' ? task.attachments.length > 0 : task.hasNames === true;
   const needsNode = hasNames && !isOnHost;
@@ -163,7 +164,7 @@ function resolvConf(
   facts: Pick<NodeFacts, 'resolverAddress' | 'hostResolvConf'>,
   network: Pick<ContainerNetwork, 'kind'>,
 ): string {
-  const { dns, dnsSearch, dnsOptions } = task.spec.container;
+  const { dns, dnsSearch, dnsOptions } = mainContainerOf(task.spec);
   const isOnHost = network.kind === 'host';
   if (isOnHost && dns.length === 0) return facts.hostResolvConf;
   const servers = nameServers(task, facts.resolverAddress, isOnHost);
@@ -185,7 +186,7 @@ function processOptions(spec: ContainerSpec): Pick<ContainerRequest, ProcessOpti
 }
 
 function hostnameOf(task: ContainerSubject, nodeHostname: string): string {
-  const { hostname, utsMode } = task.spec.container;
+  const { hostname, utsMode } = mainContainerOf(task.spec);
   if (utsMode === 'host') return nodeHostname;
   return hostname === undefined ? shortId(task.id) : expanderOf(task, nodeHostname)(hostname);
 }
@@ -195,7 +196,7 @@ export function processSettingsOf(
   config: Pick<ContainerImage['image']['config'], 'env' | 'workingDir' | 'user'>,
   nodeHostname: string,
 ): ProcessSettings {
-  const spec = task.spec.container;
+  const spec = mainContainerOf(task.spec);
   const specEnv = spec.env.map(expanderOf(task, nodeHostname));
   const resources = genericEnvironment(task.assignedGeneric?.items ?? []);
   const terminal = spec.tty ? ['TERM=xterm'] : [];
@@ -229,7 +230,7 @@ export function containerRequest(
   network: ContainerNetwork,
   facts: NodeFacts,
 ): ContainerRequest {
-  const spec = task.spec.container;
+  const spec = mainContainerOf(task.spec);
   const expand = expanderOf(task, facts.hostname);
   const hostname = hostnameOf(task, facts.hostname);
   return {

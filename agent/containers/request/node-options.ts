@@ -2,7 +2,7 @@ import { ALL_PERMISSIONS } from '../../../lib/containers/device.ts';
 import type { ContainerSpec, DeviceMapping } from '../../../lib/domain/container-spec.ts';
 import type { GenericResources, TaskSpec } from '../../../lib/domain/objects.ts';
 import { SkepError } from '../../../lib/errors.ts';
-import { mainReservations } from '../../../lib/services/sidecars.ts';
+import { mainContainerOf, mainReservations } from '../../../lib/services/sidecars.ts';
 import { joinedReference } from '../../../lib/validation/namespaces.ts';
 import type { ContainerRequest, IdMap, NamespaceChoice } from '../executor/executor.ts';
 
@@ -42,7 +42,8 @@ export function nodeOptions(
   consumer: ResourceConsumer,
   genericDevices: readonly GenericDevices[] = [],
 ): Pick<ContainerRequest, NodeOptionName> {
-  const { limits, container } = consumer.spec;
+  const { limits } = consumer.spec;
+  const container = mainContainerOf(consumer.spec);
   const devices = [...genericDevicesOf(consumer, genericDevices), ...(container.devices?.mappings ?? [])];
   return {
     nanoCpus: limits.nanoCpus ?? null,

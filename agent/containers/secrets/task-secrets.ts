@@ -4,6 +4,7 @@ import type { FileReference, Task } from '../../../lib/domain/objects.ts';
 import { describeError, SkepError } from '../../../lib/errors.ts';
 import type { Log } from '../../../lib/seams.ts';
 import { filesOfTask, pathInContainer } from '../../../lib/services/file-versions.ts';
+import { mainContainerOf } from '../../../lib/services/sidecars.ts';
 import { expandTemplate } from '../../../lib/services/task-template.ts';
 import { lastName } from '../../../lib/text/normalize-path.ts';
 import { writePrivate } from '../../../platform/files.ts';
@@ -170,7 +171,7 @@ function createSharedFiles(folder: string, hostname: string, contentOf: ContentO
   const fetchOnce = async (task: Task, reference: FileReference): Promise<FetchedFile> => {
     const { id, uid, gid, mode } = reference;
     // The userns mode is part of the key, because it changes which IDs own the file on the node.
-    const key = [id, uid, gid, mode, task.spec.container.usernsMode].join(' ');
+    const key = [id, uid, gid, mode, mainContainerOf(task.spec).usernsMode].join(' ');
     // If the earlier request failed, ask again, because the request may succeed for this task.
     const earlier = fetchedFiles.get(key);
     const shared = earlier && (await earlier.catch(() => undefined));

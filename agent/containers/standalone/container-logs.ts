@@ -1,5 +1,6 @@
 import type { LogDriver } from '../../../lib/domain/container-spec.ts';
 import { SkepError } from '../../../lib/errors.ts';
+import { mainContainerOf } from '../../../lib/services/sidecars.ts';
 import type { ContainerLogsMessage, ContainerLogsRequest } from '../../../proto/messages.ts';
 import { DEFAULT_LOG_DRIVER, effectiveLogDriver } from '../logs/core/log-settings.ts';
 import type { LoggedContainer } from '../logs/forward/log-sources.ts';
@@ -44,7 +45,7 @@ export async function* containerLogs(
   const found = findOnNode(context, request.reference);
   const { id } = found;
   const { logDriver } =
-    found.kind === 'local' ? found.record.stored.spec.container : found.entry.task.spec.container;
+    found.kind === 'local' ? found.record.stored.spec.container : mainContainerOf(found.entry.task.spec);
   requireLog(context, found.name, logDriver);
   const path = found.kind === 'local' ? logPathOf(context, id) : context.taskLogPath(id);
   const isLive = () => (found.kind === 'local' ? isWrittenTo(found.record) : isTaskRunning(context, id));

@@ -3,7 +3,7 @@ import { labelOfRoot, profileOfLabel } from '../../../lib/containers/security-mo
 import type { LocalContainerSpec } from '../../../lib/domain/local-container.ts';
 import { failedPrecondition, hasCode, tryOr } from '../../../lib/errors.ts';
 import { taskName } from '../../../lib/identifiers.ts';
-import { mainReservations } from '../../../lib/services/sidecars.ts';
+import { mainContainerOf, mainReservations } from '../../../lib/services/sidecars.ts';
 import { hasSelinux } from '../../../platform/host-facts/security-facts.ts';
 import { textOrNull } from '../../../platform/host-facts/text-or-null.ts';
 import { runProgram } from '../../../platform/run-program.ts';
@@ -151,7 +151,7 @@ function shownArgv(images: ImageStore, imageId: string, subject: ContainerSubjec
   try {
     return argvOf(subject, { image: images.inspect(imageId) });
   } catch {
-    const { command, args } = subject.spec.container;
+    const { command, args } = mainContainerOf(subject.spec);
     return [...command, ...args];
   }
 }
@@ -223,7 +223,8 @@ function localMessage(dependencies: LocalDependencies, record: LocalRecord): Loc
 }
 
 function specOfTask({ task }: TaskContainer): LocalContainerSpec {
-  const { container, limits } = task.spec;
+  const { limits } = task.spec;
+  const container = mainContainerOf(task.spec);
   return {
     name: taskName(task),
     container,
@@ -239,7 +240,7 @@ function specOfTask({ task }: TaskContainer): LocalContainerSpec {
 
 function imageOfTask({ task, imageId: preparedId }: TaskContainer, images: ImageStore): string {
   if (preparedId !== '') return preparedId;
-  const { imageId, image } = task.spec.container;
+  const { imageId, image } = mainContainerOf(task.spec);
   if (imageId !== undefined) return imageId;
   return tryOr(() => images.inspect(image).id, '');
 }

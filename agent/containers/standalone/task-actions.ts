@@ -1,5 +1,6 @@
 import { failedPrecondition, ignoreNotFound, type SkepError } from '../../../lib/errors.ts';
 import { taskName } from '../../../lib/identifiers.ts';
+import { mainContainerOf } from '../../../lib/services/sidecars.ts';
 import type { StopContainerRequest } from '../../../proto/messages.ts';
 import type { TaskContainer } from '../../swarm/worker/worker.ts';
 import type { ContainerState } from '../executor/executor.ts';
@@ -67,7 +68,7 @@ export async function stopTask(
   const { task, container, stopSignal } = entry;
   if (container.exit !== null) return;
   const { executor } = context;
-  const limitMs = effectiveGraceMs(graceMs, task.spec.container.stopGracePeriodMs);
+  const limitMs = effectiveGraceMs(graceMs, mainContainerOf(task.spec).stopGracePeriodMs);
   const number = signal === '' ? stopSignal : parseSignal(signal);
   if (number !== SIGNAL_KILL) {
     const ended = endedWithin(context, () => isTaskRunning(context, task.id), task.id, limitMs);

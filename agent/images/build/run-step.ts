@@ -2,6 +2,7 @@ import { chmod, chown, mkdir, open, rm } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { CommandFailure, SkepError } from '../../../lib/errors.ts';
 import { blankTaskSpec } from '../../../lib/services/blank-service.ts';
+import { mainContainerOf } from '../../../lib/services/sidecars.ts';
 import { hostAddress } from '../../../lib/specification/container-fields.ts';
 import { ignorePatterns } from '../../../lib/text/path-pattern.ts';
 import { writePrivate } from '../../../platform/files.ts';
@@ -51,7 +52,9 @@ function requestFor(
   parts: { readonly mounts: RunMounts; readonly network: ContainerNetwork; readonly address: string },
 ): ContainerRequest {
   const { mounts, network, address } = parts;
-  const { container, reservations } = blankTaskSpec('');
+  const blank = blankTaskSpec('');
+  const { reservations } = blank;
+  const container = mainContainerOf(blank);
   const { memoryBytes, shmSizeBytes, controlGroup, ulimits = [] } = session.header.limits ?? {};
   const spec = {
     ...container,

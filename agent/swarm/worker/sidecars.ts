@@ -1,5 +1,6 @@
 import type { Sidecar, Task, TaskStatus } from '../../../lib/domain/objects.ts';
-import { isSidecar, sidecarId, sidecarsOf, sidecarTask } from '../../../lib/services/sidecars.ts';
+import { isSidecar, sidecarId, sidecarTask } from '../../../lib/services/sidecar-task.ts';
+import { sidecarsOf } from '../../../lib/services/sidecars.ts';
 import { nextPauseMs, type RetryPauses } from '../../../lib/time/timing.ts';
 import type { ContainerNetwork } from '../../containers/executor/executor.ts';
 import {

@@ -2,6 +2,7 @@ import { mkdir, rm } from 'node:fs/promises';
 import type { ImageProgress } from '../../../lib/domain/image.ts';
 import { isTerminal, type Task, type TaskStatus } from '../../../lib/domain/objects.ts';
 import { describeError, hasCode, ignoreNotFound, SkepError, unreachable } from '../../../lib/errors.ts';
+import { mainContainerOf } from '../../../lib/services/sidecars.ts';
 import { expandTemplate } from '../../../lib/services/task-template.ts';
 import { checkBinds } from '../../containers/executor/bind-sources.ts';
 import type { ContainerBind } from '../../containers/executor/executor.ts';
@@ -88,16 +89,20 @@ async function holdVolumes(
 }
 
 /**
- * A task that follows its volume to this node checks its bind mounts early. The move then fails while the old task
+ * A task that follows its volume to this node checks the bind mounts of all its containers early. The move then fails while the old task
  * still runs. Other tasks check them at their start, because their predecessor may create the sources.
  */
 async function requireBindsOfMove({ volumes, facts }: WorkerContext, record: TaskRecord): Promise<void> {
-  const { task } = record;
-  const binds = task.spec.container.mounts.filter((mount) => mount.kind === 'bind');
+  const main = record.sidecar?.main ?? record;
+  const binds = [main, ...main.sidecars].flatMap(({ task }) =>
+    mainContainerOf(task.spec).mounts.flatMap((mount) => (mount.kind === 'bind' ? { task, mount } : [])),
+  );
   if (binds.length === 0) return;
-  const held = volumesOf(task, facts.hostname, { volumes: [] });
+  const held = volumesOf(record.task, facts.hostname, { volumes: [] });
   if (!held.some(({ name }) => isBeingReceived(volumes.inspect(name)))) return;
-  const sources = binds.map(({ source }) => expandTemplate(source, { task, nodeHostname: facts.hostname }));
+  const sources = binds.map(({ task, mount }) =>
+    expandTemplate(mount.source, { task, nodeHostname: facts.hostname }),
+  );
   await checkBinds({ binds: sources.map((source) => ({ source })) });
 }
 
@@ -298,7 +303,7 @@ function progressReporter(context: WorkerContext, record: TaskRecord) {
 
 /** Reserves the image. Rejects after a failure or timeout, or when the task is no longer wanted. */
 async function obtainImage(context: WorkerContext, record: TaskRecord): Promise<void> {
-  const { image, imageId, imagePolicy } = record.task.spec.container;
+  const { image, imageId, imagePolicy } = mainContainerOf(record.task.spec);
   const abort = new AbortController();
   const stopTimer = context.clock.schedule(IMAGE_TIMEOUT_MS, () => {
     const minutes = IMAGE_TIMEOUT_MS / 60_000;

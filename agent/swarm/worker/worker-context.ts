@@ -4,6 +4,7 @@ import type { HealthCheck } from '../../../lib/domain/container-spec.ts';
 import type { Task, TaskStatus } from '../../../lib/domain/objects.ts';
 import { describeError } from '../../../lib/errors.ts';
 import type { Clock, Log } from '../../../lib/seams.ts';
+import { mainContainerOf } from '../../../lib/services/sidecars.ts';
 import { readRecordFolder, recordPath, replaceFile } from '../../../platform/files.ts';
 import type { ContainerNetwork, Executor, ProcessSettings } from '../../containers/executor/executor.ts';
 import { type NodeFacts, processSettingsOf } from '../../containers/request/container-request.ts';
@@ -55,7 +56,7 @@ export function taskLogFolder(folder: string, taskId: string): string {
 export type PreparedTask = Pick<TaskRecord, 'task' | 'imageId'>;
 
 export function healthCheckOf(images: ImageStore, prepared: PreparedTask): HealthCheck | undefined {
-  return prepared.task.spec.container.health ?? configOf(images, imageOf(prepared)).health;
+  return mainContainerOf(prepared.task.spec).health ?? configOf(images, imageOf(prepared)).health;
 }
 
 export function probeSettingsOf(
@@ -71,7 +72,7 @@ export function stopSignalOf(
   prepared: PreparedTask,
 ): number {
   const { id: taskId, spec } = prepared.task;
-  return effectiveStopSignal(spec.container, configOf(images, imageOf(prepared)), (error) =>
+  return effectiveStopSignal(mainContainerOf(spec), configOf(images, imageOf(prepared)), (error) =>
     log('warn', 'The stop signal of a task is unknown; SIGTERM is used.', { taskId, error }),
   );
 }

@@ -4,6 +4,7 @@ import type { Service } from '../../../lib/domain/objects.ts';
 import { SkepError, systemCodeOf } from '../../../lib/errors.ts';
 import { parseDomain } from '../../../lib/ingress/domain.ts';
 import { ingressOf, urlOf } from '../../../lib/ingress/ingress.ts';
+import { mainContainerOf } from '../../../lib/services/sidecars.ts';
 import { stackOf } from '../../../lib/text/labels.ts';
 import { pathExists } from '../../../platform/files.ts';
 import type { Context } from '../../context.ts';
@@ -200,7 +201,7 @@ async function deployDockerfile(
 ): Promise<void> {
   const { environmentFiles = [], isQuiet = false } = options;
   const before = await findService(context, name);
-  const image = before?.spec.task.container.image;
+  const image = before && mainContainerOf(before.spec.task).image;
   if (image !== undefined && image !== `${name}:latest`) {
     throw new SkepError('ALREADY_EXISTS', `service ${name} already exists with a different image, ${image}`, {
       help: 'choose another service name with --name',

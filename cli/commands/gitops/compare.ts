@@ -3,7 +3,7 @@ import { readdir, realpath, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Service } from '../../../lib/domain/objects.ts';
 import { type ErrorFields, errorFieldsOf, SkepError, systemCodeOf } from '../../../lib/errors.ts';
-import { sidecarsOf } from '../../../lib/services/sidecars.ts';
+import { mainContainerOf, sidecarsOf } from '../../../lib/services/sidecars.ts';
 import type { ComparedStack, GitopsResult } from '../../../proto/gitops-result.ts';
 import type { DeployStackRequest } from '../../../proto/messages.ts';
 import type { DesiredStack } from '../../../stack/desired/objects.ts';
@@ -76,7 +76,7 @@ function shownWarnings(warnings: readonly string[], root: string): readonly stri
 function currentImages(services: readonly Service[], stack: DesiredStack): ReadonlyMap<string, string> {
   const built = stack.builds.map(({ service }) => `${stack.name}_${service}`);
   const containers = services.flatMap(({ spec }) => [
-    { name: spec.name, container: spec.task.container },
+    { name: spec.name, container: mainContainerOf(spec.task) },
     ...sidecarsOf({ spec: spec.task }).map(({ name, container }) => ({
       name: `${stack.name}_${name}`,
       container,

@@ -2,6 +2,7 @@ import type { ServiceSpec } from '../../../lib/domain/objects.ts';
 import { nextTimeMs } from '../../../lib/schedules/cron.ts';
 import { localTimeText } from '../../../lib/schedules/run-text.ts';
 import { scheduleOf } from '../../../lib/schedules/schedule.ts';
+import { mainContainerOf } from '../../../lib/services/sidecars.ts';
 import type { PlanResponse } from '../../../proto/messages.ts';
 import type { Context } from '../../context.ts';
 import type { Flags } from '../../flag-values.ts';
@@ -41,7 +42,7 @@ const plannedUpdate = ({ before, request }: ServiceChange, nowMs: number, to?: n
 function mainProperties({ service }: PlanResponse, nowMs: number): unknown {
   if (service === undefined) return {};
   const { name, mode, task, schedule } = service.spec;
-  const shown = { name, mode, image: task.container.image };
+  const shown = { name, mode, image: mainContainerOf(task).image };
   return schedule === undefined
     ? shown
     : { ...shown, schedule: schedule.cron, ...nextRunOf(service.spec, nowMs) };

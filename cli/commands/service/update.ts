@@ -4,6 +4,7 @@ import { dataDifferences, isSameData } from '../../../lib/same-data.ts';
 import { scheduleSentence } from '../../../lib/schedules/run-text.ts';
 import { forcedUpdateWarnings } from '../../../lib/schedules/schedule.ts';
 import { isReleasing, releaseText } from '../../../lib/services/release.ts';
+import { mainContainerOf } from '../../../lib/services/sidecars.ts';
 import { formatChoice } from '../../../lib/specification/autoscale-fields.ts';
 import type { NetworkIds } from '../../../lib/specification/inputs.ts';
 import { serviceFields } from '../../../lib/specification/service-fields.ts';
@@ -117,7 +118,8 @@ export async function updateService(context: Context, reference: string, flags: 
   const { before, request } = await prepareUpdate(context, reference, flags);
   const answer = context.control().updateService(request, SERVICE_CALL);
   // The managers query the registry only when the image changes.
-  const isImageChanged = request.spec?.task.container.image !== before.spec.task.container.image;
+  const isImageChanged =
+    (request.spec && mainContainerOf(request.spec.task).image) !== mainContainerOf(before.spec.task).image;
   const { service, warnings } = await (isImageChanged
     ? withRegistryNotice(context, request, answer)
     : answer);

@@ -1,7 +1,7 @@
 import { stat } from 'node:fs/promises';
 import type { ContainerSpec } from '../../../lib/domain/container-spec.ts';
 import { ignoreNotFound, SkepError } from '../../../lib/errors.ts';
-import { withSidecarContainers } from '../../../lib/services/sidecars.ts';
+import { mapContainers } from '../../../lib/services/sidecars.ts';
 import { pause, systemClock } from '../../../platform/system-clock.ts';
 import type { DesiredBuild, DesiredStack, NamedContext } from '../../../stack/desired/objects.ts';
 import { formatPosition } from '../../../stack/text/position.ts';
@@ -167,11 +167,12 @@ export function withImages(stack: DesiredStack, images: ReadonlyMap<string, stri
     const { spec } = service;
     // Only sidecars with `startsAfter` are services in the stack file, and so can have a build. The other sidecars
     // are skipped, because their names may match an unrelated service.
-    const task = withSidecarContainers(spec.task, ({ name, container, startsAfter }) =>
-      withImage(container, startsAfter === true ? images.get(`${stack.name}_${name}`) : undefined),
-    );
-    const container = withImage(task.container, images.get(spec.name));
-    return { ...service, spec: { ...spec, task: { ...task, container } } };
+    const task = mapContainers(spec.task, (container, sidecar) => {
+      if (sidecar === undefined) return withImage(container, images.get(spec.name));
+      const isService = sidecar.startsAfter === true;
+      return withImage(container, isService ? images.get(`${stack.name}_${sidecar.name}`) : undefined);
+    });
+    return { ...service, spec: { ...spec, task } };
   });
   return { ...stack, services };
 }

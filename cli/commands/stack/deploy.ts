@@ -1,11 +1,8 @@
 import { relative } from 'node:path';
-import type { ContainerSpec } from '../../../lib/domain/container-spec.ts';
-import type { RegistryLogin } from '../../../lib/domain/image.ts';
 import type { FileReferences, ServiceSpec } from '../../../lib/domain/objects.ts';
 import { SkepError } from '../../../lib/errors.ts';
-import { isDigest, parseReference } from '../../../lib/images/image-reference.ts';
 import { type DataDifference, dataDifferences } from '../../../lib/same-data.ts';
-import { containersOf } from '../../../lib/services/sidecars.ts';
+import { imagesOf, mainContainerOf, mountsOf } from '../../../lib/services/sidecars.ts';
 import type { CreateFileRequest, DeployStackRequest, StackPart } from '../../../proto/messages.ts';
 import { formatStack } from '../../../stack/compose/compose-stack.ts';
 import type {
@@ -15,15 +12,14 @@ import type {
 } from '../../../stack/desired/objects.ts';
 import { readChecked, readStack } from '../../../stack/read-stack.ts';
 import { formatPosition } from '../../../stack/text/position.ts';
-import type { Context, Terminal } from '../../context.ts';
+import type { Context } from '../../context.ts';
 import { booleanFlag, type Flags, textFlag, wordFlag } from '../../flag-values.ts';
 import { formatInspection } from '../../format/list.ts';
 import { formatDifferences } from '../../format/plan.ts';
-import { loginFor } from '../../registry/credentials.ts';
 import type { SkepCommand } from '../../usage.ts';
 import { warnAboutHiddenVolumesOf } from '../hidden-volumes.ts';
 import { CHANGES_EXIT_CODE, planWith } from '../print-plan.ts';
-import { SERVICE_CALL } from '../service/registry-flags.ts';
+import { type LoginContext, loginOfService, loginsFor, SERVICE_CALL } from '../service/registry-flags.ts';
 import { type StackBuildOptions, withBuiltImages, withLastImages } from './build-images.ts';
 import {
   addFileOptions,
@@ -112,7 +108,7 @@ export function addDeployOptions(command: SkepCommand): void {
 export function requireNoFolders(root: string, { services }: DesiredStack): void {
   const isInside = (source: string) => source === root || source.startsWith(`${root}/`);
   for (const { spec } of services) {
-    for (const mount of containersOf(spec.task).flatMap(({ mounts }) => mounts)) {
+    for (const mount of mountsOf(spec.task)) {
       if (mount.kind !== 'bind' || !isInside(mount.source)) continue;
       const path = relative(root, mount.source) || 'the top folder';
       throw new SkepError('INVALID_ARGUMENT', `service ${spec.name} mounts ${path} of the repository`, {
@@ -175,7 +171,7 @@ function references(files: readonly StackFileReference[]): FileReferences {
 function withFiles({ spec, secrets, configs }: DesiredService): ServiceSpec {
   if (secrets.length + configs.length === 0) return spec;
   const container = {
-    ...spec.task.container,
+    ...mainContainerOf(spec.task),
     ...(secrets.length === 0 ? {} : { secrets: references(secrets) }),
     ...(configs.length === 0 ? {} : { configs: references(configs) }),
   };
@@ -195,60 +191,12 @@ function filesToCreate({ secrets, configs }: DesiredStack): readonly CreateFileR
   );
 }
 
-interface LoginContext {
-  readonly terminal: Pick<Terminal, 'environment' | 'writeError'>;
-}
-
-/** Returns the logins for images by registry. Warns about missing ones. */
-async function loginsFor(
-  { terminal }: LoginContext,
-  images: readonly string[],
-): Promise<ReadonlyMap<string, RegistryLogin>> {
-  const domains = new Set(
-    images.filter((image) => !isDigest(image)).map((image) => parseReference(image).domain),
-  );
-  const logins = new Map<string, RegistryLogin>();
-  for (const domain of domains) {
-    const login = await loginFor(domain, terminal.environment);
-    if (login !== null) logins.set(domain, login);
-    else
-      terminal.writeError(
-        `Warning: the nodes get no credentials for ${domain}, because you are not logged in\n`,
-      );
-  }
-  return logins;
-}
-
-/**
- * Chooses the one registry login that a service can store: the first that matches one of its images. Warns about other
- * matching logins. Locally built images are considered last, because nodes do not pull them from a registry.
- */
-function loginOfService(
-  { terminal }: LoginContext,
-  { name, task }: ServiceSpec,
-  logins: ReadonlyMap<string, RegistryLogin>,
-): RegistryLogin | undefined {
-  const loginsOf = (containers: readonly ContainerSpec[]) =>
-    containers.flatMap(({ image }) =>
-      isDigest(image) ? [] : (logins.get(parseReference(image).domain) ?? []),
-    );
-  const containers = containersOf(task);
-  const [login, ...others] = new Set(loginsOf(containers.filter(({ imageId }) => imageId === undefined)));
-  if (login === undefined) return loginsOf(containers)[0];
-  for (const { server } of others) {
-    terminal.writeError(
-      `Warning: the nodes get no credentials for ${server} with ${name}, because a service has only one login, and uses that for ${login.server}\n`,
-    );
-  }
-  return login;
-}
-
 export async function stackRequest(
   context: LoginContext,
   { prune = false, resolveImage = 'always', withRegistryAuth = false }: RequestOptions,
   stack: DesiredStack,
 ): Promise<DeployStackRequest> {
-  const images = stack.services.flatMap(({ spec }) => containersOf(spec.task).map(({ image }) => image));
+  const images = stack.services.flatMap(({ spec }) => imagesOf(spec.task));
   const logins = withRegistryAuth ? await loginsFor(context, images) : new Map<string, never>();
   return {
     name: stack.name,
@@ -298,7 +246,7 @@ export function addConfig(parent: SkepCommand, context: Context): void {
 
 /** Returns the few properties to show for a new service, because the full specification is long. */
 function mainProperties({ mode, task }: ServiceSpec) {
-  return { mode, image: task.container.image };
+  return { mode, image: mainContainerOf(task).image };
 }
 
 export interface StackChange {

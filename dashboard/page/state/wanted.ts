@@ -3,6 +3,7 @@ import { SkepError } from '../../../lib/errors.ts';
 import { isSameData } from '../../../lib/same-data.ts';
 import { withScheduledRestart } from '../../../lib/schedules/schedule.ts';
 import { blankServiceSpec } from '../../../lib/services/blank-service.ts';
+import { mainContainerOf } from '../../../lib/services/sidecars.ts';
 import { isRecord } from '../../../lib/text/json-fields.ts';
 import { formatCommand } from '../../../lib/text/shell-script.ts';
 import { formatByteCount, formatDuration } from '../../../lib/text/units.ts';
@@ -98,7 +99,7 @@ export function updateCommand(name: string, flags: readonly FlagWithValue[]): st
 
 /** Returns the `skep service create` command. `flags` are the update flags from `editService`. */
 export function createCommand({ name, task }: ServiceSpec, flags: readonly FlagWithValue[]): string {
-  const { image, args } = task.container;
+  const { image, args } = mainContainerOf(task);
   const words = flags.flatMap(([flag, value]) =>
     flag === 'args' ? [] : flagWords([flag.replace(/-add$/, ''), value]),
   );

@@ -1,3 +1,4 @@
+import { mountsOf } from '../../../lib/services/sidecars.ts';
 import type { ComponentChildren } from 'preact';
 import { useState } from 'preact/hooks';
 import type { Node, NodeImage } from '../../../lib/domain/objects.ts';
@@ -175,7 +176,7 @@ function Mounts({ node }: NodeProps) {
     `${node.id} ${ids.join()}`,
   );
   const mounts = (result.answer ?? []).flatMap((task) =>
-    task.spec.container.mounts.map((mount) => ({ task, mount, key: `${task.id} ${mount.target}` })),
+    mountsOf(task.spec).map((mount, index) => ({ task, mount, key: `${task.id} ${index}` })),
   );
   return (
     <>

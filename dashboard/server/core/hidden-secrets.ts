@@ -1,6 +1,7 @@
 import { HIDDEN, hideSecrets, restoreSecrets } from '../../../lib/containers/volume-secrets.ts';
 import type { ContainerSpec, Mount } from '../../../lib/domain/container-spec.ts';
 import type { ServiceSpec } from '../../../lib/domain/objects.ts';
+import { containerNamed, containersOf, mapContainers } from '../../../lib/services/sidecars.ts';
 
 type PlainObject = Readonly<Record<string, unknown>>;
 
@@ -40,8 +41,7 @@ function hasHiddenMount({ mounts }: ContainerSpec): boolean {
 }
 
 export function hasHiddenPasswords({ task }: ServiceSpec): boolean {
-  const sidecars = task.sidecars?.items ?? [];
-  return [task, ...sidecars].some(({ container }) => hasHiddenMount(container));
+  return containersOf(task).some(hasHiddenMount);
 }
 
 function restoreMounts(container: ContainerSpec, currentMounts: readonly Mount[] = []): ContainerSpec {
@@ -61,12 +61,8 @@ function restoreMounts(container: ContainerSpec, currentMounts: readonly Mount[]
 
 /** Replaces the masked passwords in `spec` with those of `current`. Throws if `current` lacks one of them. */
 export function withPasswords(spec: ServiceSpec, current: ServiceSpec | undefined): ServiceSpec {
-  const { sidecars, ...task } = spec.task;
-  const container = restoreMounts(task.container, current?.task.container.mounts);
-  if (sidecars === undefined) return { ...spec, task: { ...task, container } };
-  const items = sidecars.items.map((sidecar) => {
-    const before = current?.task.sidecars?.items.find(({ name }) => name === sidecar.name);
-    return { ...sidecar, container: restoreMounts(sidecar.container, before?.container.mounts) };
-  });
-  return { ...spec, task: { ...task, container, sidecars: { items } } };
+  const task = mapContainers(spec.task, (container, sidecar) =>
+    restoreMounts(container, containerNamed(current?.task, sidecar?.name)?.mounts),
+  );
+  return { ...spec, task };
 }

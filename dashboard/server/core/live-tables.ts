@@ -15,6 +15,7 @@ import { portsOfMesh, publishedRanges } from '../../../lib/network/ports.ts';
 import { scheduleSummary } from '../../../lib/schedules/run-text.ts';
 import { isCommandJob } from '../../../lib/services/deploy-commands.ts';
 import { fileIdOf, versionOf } from '../../../lib/services/file-versions.ts';
+import { mainContainerOf, mountsOf } from '../../../lib/services/sidecars.ts';
 import { imageProgress, taskReason } from '../../../lib/services/task-reason.ts';
 import { formatScaling } from '../../../lib/specification/autoscale-fields.ts';
 import { stackOf } from '../../../lib/text/labels.ts';
@@ -234,14 +235,18 @@ function nodeRow(node: Node): NodeRow {
 }
 
 function usedBy({ spec: { task } }: Service): Pick<ServiceRow, 'networks' | 'files' | 'volumes'> {
-  const { secrets, configs, mounts } = task.container;
+  const { secrets, configs } = mainContainerOf(task);
   const references = [...(secrets?.items ?? []), ...(configs?.items ?? [])];
   return {
     networks: task.networks.map(({ target }) => target),
     files: [...new Set(references.flatMap(({ id }) => (id === undefined ? [] : [fileIdOf(id)])))],
-    volumes: mounts.flatMap((mount) =>
-      mount.kind === 'volume' && mount.source !== '' ? [mount.source] : [],
-    ),
+    volumes: [
+      ...new Set(
+        mountsOf(task).flatMap((mount) =>
+          mount.kind === 'volume' && mount.source !== '' ? [mount.source] : [],
+        ),
+      ),
+    ],
   };
 }
 
@@ -267,7 +272,7 @@ function serviceRow(service: Service, { running, desired, completed, outdated }:
     name: spec.name,
     stack: stackOf(service) ?? '',
     mode: spec.mode.kind,
-    image: imageWithoutDigest(spec.task.container.image),
+    image: imageWithoutDigest(mainContainerOf(spec.task).image),
     running,
     desired,
     ...(completed === undefined ? {} : { completed }),

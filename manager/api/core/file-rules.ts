@@ -17,6 +17,7 @@ import { isCommandJob } from '../../../lib/services/deploy-commands.ts';
 import { fileIdOf, filesOfSpec, versionId, versionOf } from '../../../lib/services/file-versions.ts';
 import { staysPausedForContents } from '../../../lib/services/previous-version.ts';
 import { isJob } from '../../../lib/services/service-mode.ts';
+import { mainContainerOf } from '../../../lib/services/sidecars.ts';
 import { isSameName, spellingHint } from '../../../lib/text/same-name.ts';
 import { validateStoredFile } from '../../../lib/validation/stored-file.ts';
 import type {
@@ -117,7 +118,7 @@ export function removeFileRule(view: StoreView, { kind, reference }: FileRequest
   const services = [...view.services.values()].filter((service) => isUsedBy(service, file));
   const users = services.map(({ spec }) => spec.name);
   if (users.length > 0) {
-    const isNamed = services.some(({ spec }) => isNamedBy(spec.task.container, file));
+    const isNamed = services.some(({ spec }) => isNamedBy(mainContainerOf(spec.task), file));
     throw failedPrecondition(
       `${kind} "${file.spec.name}" is in use by ${users.length === 1 ? 'service' : 'services'} ${shortList(users)}`,
       {
@@ -236,7 +237,7 @@ function followersOf(view: StoreView, { kind, id }: Secret | Config): readonly F
   return [...view.services.values()]
     .filter((service) => !isCommandJob(service))
     .flatMap((service) => {
-      const actions = filesOfSpec(service.spec.task.container, kind)
+      const actions = filesOfSpec(mainContainerOf(service.spec.task), kind)
         .filter((reference) => reference.id !== id && fileIdOf(reference.id ?? '') === fileId)
         .map((reference) => followerOf(service, reference));
       // If the service mounts the file several times, a restart takes precedence, because it updates all mounts.

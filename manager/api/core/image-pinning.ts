@@ -3,12 +3,13 @@ import type { ImageTracking, NodeImage, Service } from '../../../lib/domain/obje
 import { invalidArgument, notFound } from '../../../lib/errors.ts';
 import {
   formatReference,
-  imageWithoutDigest,
   isDigest,
   parseReference,
   repositoryOf,
 } from '../../../lib/images/image-reference.ts';
+import { lastLookupOf, trackedImages, withLastLookup } from '../../../lib/services/image-tracking.ts';
 import { awaitsTrial } from '../../../lib/services/previous-version.ts';
+import { containerNamed, mapContainers } from '../../../lib/services/sidecars.ts';
 import { counted } from '../../../lib/text/units.ts';
 import { replaceSpec, revisionChanges, triedSpecs } from '../../store/core/service-revisions.ts';
 import type { StoreView } from '../../store/store.ts';
@@ -271,34 +272,54 @@ export function pinContainer(
  * Reports whether the service has given up the image. Before the first lookup, this includes an image that ran, because
  * a user may have rolled back from it.
  */
-function wasGivenUp(view: StoreView, service: Service, image: string): boolean {
-  const tried = triedSpecs(view, service).filter(({ spec }) => spec.task.container.image === image);
-  if (tried.length > 0 && (service.imageTracking?.digest ?? '') === '') return true;
+function wasGivenUp(view: StoreView, service: Service, sidecar: string | undefined, image: string): boolean {
+  const tried = triedSpecs(view, service).filter(
+    ({ spec }) => containerNamed(spec.task, sidecar)?.image === image,
+  );
+  if (tried.length > 0 && (lastLookupOf(service, sidecar)?.digest ?? '') === '') return true;
   return tried.some(({ outcome }) => outcome === 'failed') && tried.every(({ outcome }) => outcome !== 'ran');
 }
 
-/** Records a registry's response; a new digest replaces the one in the specification. */
+/** Reports whether the container that follows a tag must get the digest that the registry answered. */
+function isNewImage(
+  view: StoreView,
+  service: Service,
+  sidecar: string | undefined,
+  { reference, digest }: Extract<RegistryAnswer, { kind: 'digest' }>,
+): boolean {
+  // A known digest is not rolled out again, because the service may have been rolled back from it.
+  if (digest === lastLookupOf(service, sidecar)?.digest) return false;
+  const current = containerNamed(service.spec.task, sidecar)?.image ?? reference;
+  if (parseReference(current).digest === digest) return false;
+  return !wasGivenUp(view, service, sidecar, formatReference({ ...parseReference(reference), digest }));
+}
+
+/** Records a registry's response for the containers that follow its tag; a new digest replaces theirs. */
 function withRegistryAnswer(
   view: StoreView,
   service: Service,
+  followers: readonly (string | undefined)[],
   answer: RegistryAnswer,
   nowMs: number,
 ): Service {
-  const { imageTracking, spec } = service;
-  const { container } = spec.task;
-  const known = imageTracking?.digest ?? '';
-  const found: ImageTracking =
+  const { spec } = service;
+  const foundFor = (sidecar: string | undefined): ImageTracking =>
     answer.kind === 'failed'
-      ? { lookedAtMs: nowMs, digest: known, error: answer.reason }
+      ? { lookedAtMs: nowMs, digest: lastLookupOf(service, sidecar)?.digest ?? '', error: answer.reason }
       : { lookedAtMs: nowMs, digest: answer.digest, error: '' };
-  const tracked = { ...service, imageTracking: found };
-  // A known digest is not rolled out again, because the service may have been rolled back from it.
-  if (answer.kind === 'failed' || answer.digest === known) return tracked;
-  if (parseReference(container.image).digest === answer.digest) return tracked;
+  const tracked = followers.reduce<Service>(
+    (result, sidecar) => withLastLookup(result, sidecar, foundFor(sidecar)),
+    service,
+  );
+  if (answer.kind === 'failed') return tracked;
+  const outdated = followers.filter((sidecar) => isNewImage(view, service, sidecar, answer));
+  if (outdated.length === 0) return tracked;
   const image = formatReference({ ...parseReference(answer.reference), digest: answer.digest });
-  if (wasGivenUp(view, service, image)) return tracked;
-  const { imageId: _before, ...unpinned } = container;
-  const next = replaceSpec(tracked, { ...spec, task: { ...spec.task, container: { ...unpinned, image } } });
+  const task = mapContainers(spec.task, (container, sidecar) => {
+    const { imageId: _before, ...unpinned } = container;
+    return outdated.includes(sidecar?.name) ? { ...unpinned, image } : container;
+  });
+  const next = replaceSpec(tracked, { ...spec, task });
   // Leave the status unset: a canary, or the waking of an idle service, only begins if no update is in progress.
   if (spec.release !== undefined || awaitsTrial(next)) return next;
   const message = `${answer.reference} refers to a new image in its registry`;
@@ -316,11 +337,11 @@ export function trackImageRule(
   answer: RegistryAnswer,
 ): Outcome<{ readonly isUpdated: boolean }> {
   const service = view.services.get(serviceId);
-  const container = service?.spec.task.container;
-  const isTracked =
-    container?.imagePolicy === 'track' && imageWithoutDigest(container.image) === answer.reference;
-  if (service === undefined || !isTracked) return { changes: [], result: { isUpdated: false } };
-  const next = withRegistryAnswer(view, service, answer, context.nowMs);
+  const followers = (service === undefined ? [] : trackedImages(service.spec))
+    .filter(({ reference }) => reference === answer.reference)
+    .map(({ sidecar }) => sidecar);
+  if (service === undefined || followers.length === 0) return { changes: [], result: { isUpdated: false } };
+  const next = withRegistryAnswer(view, service, followers, answer, context.nowMs);
   const authorship = { nowMs: context.nowMs, author: 'new image in the registry' };
   return {
     changes: [{ kind: 'put', object: next }, ...revisionChanges(view, service, next, authorship)],

@@ -4,7 +4,7 @@ import type { Change, Service } from '../../../lib/domain/objects.ts';
 import { invalidArgument } from '../../../lib/errors.ts';
 import { isDigest, parseReference } from '../../../lib/images/image-reference.ts';
 import { isSameData } from '../../../lib/same-data.ts';
-import { containersOf } from '../../../lib/services/sidecars.ts';
+import { imagesOf } from '../../../lib/services/sidecars.ts';
 import type { ServiceResponse } from '../../../proto/messages.ts';
 import type { StoreView } from '../../store/store.ts';
 import type { Outcome } from '../rule.ts';
@@ -53,7 +53,7 @@ export function withLogin(
 
 /** Returns the images of a service without their tags and digests. */
 function repositoriesOf({ spec }: Service): readonly string[] {
-  return containersOf(spec.task).flatMap(({ image }) => {
+  return imagesOf(spec.task).flatMap((image) => {
     if (isDigest(image)) return [];
     const { domain, path } = parseReference(image);
     return `${domain}/${path}`;

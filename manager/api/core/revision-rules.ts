@@ -1,6 +1,7 @@
 import type { Revision, Service } from '../../../lib/domain/objects.ts';
 import { failedPrecondition, notFound } from '../../../lib/errors.ts';
 import { isSameData } from '../../../lib/same-data.ts';
+import { mainContainerOf } from '../../../lib/services/sidecars.ts';
 import type { RollBackServiceRequest, ServiceResponse, ServiceRevision } from '../../../proto/messages.ts';
 import { unpackSpec } from '../../../proto/packed-spec.ts';
 import { requireFormat } from '../../store/core/manager-formats.ts';
@@ -34,7 +35,7 @@ export function listRevisions(view: StoreView, reference: string): readonly Serv
       author,
       current: next === undefined,
       outcome: next === undefined ? currentOutcome(view, service) : (next.formerOutcome ?? 'unknown'),
-      image: unpackSpec(packedSpec).task.container.image,
+      image: mainContainerOf(unpackSpec(packedSpec).task).image,
     };
   });
 }

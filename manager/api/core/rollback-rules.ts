@@ -12,6 +12,7 @@ import {
   withFailedOrigin,
 } from '../../../lib/services/previous-version.ts';
 import { isJob } from '../../../lib/services/service-mode.ts';
+import { mainContainerOf } from '../../../lib/services/sidecars.ts';
 import { validateServiceSpec } from '../../../lib/validation/service-spec.ts';
 import { validateTemplates } from '../../../lib/validation/templates.ts';
 import type { ServiceResponse } from '../../../proto/messages.ts';
@@ -102,7 +103,7 @@ function restoredSpec(view: StoreView, service: Service, earlier: ServiceSpec): 
   requireSupportedSettings(view, spec);
   const task = withWorkingSecrets(view, service, spec.task);
   // Referenced objects may have been removed and created again.
-  const container = resolveFiles(view, `service "${spec.name}"`, task.container);
+  const container = resolveFiles(view, `service "${spec.name}"`, mainContainerOf(task));
   return { ...spec, task: { ...task, container } };
 }
 

@@ -1,6 +1,7 @@
 import type { NetworkAttachmentSpec, PortConfig, Service, ServiceSpec } from '../../../lib/domain/objects.ts';
 import { failedPrecondition, invalidArgument, SkepError } from '../../../lib/errors.ts';
 import { nodeMatches, parseConstraint } from '../../../lib/placement/placement.ts';
+import { mainContainerOf } from '../../../lib/services/sidecars.ts';
 import { isSameName, spellingHint } from '../../../lib/text/same-name.ts';
 import { NANO_PER_CPU } from '../../../lib/text/units.ts';
 import { isNetworkSysctl } from '../../../lib/validation/process-options.ts';
@@ -79,7 +80,7 @@ export function resolveNetworks(view: StoreView, spec: ServiceSpec): readonly Ne
     if (resolved.length > 1) {
       throw invalidArgument(`${subject}: the network "host" cannot be combined with others`);
     }
-    const setting = Object.keys(spec.task.container.sysctls).find(isNetworkSysctl);
+    const setting = Object.keys(mainContainerOf(spec.task).sysctls).find(isNetworkSysctl);
     if (setting !== undefined) {
       throw invalidArgument(
         `${subject}: sysctl ${setting} is not allowed on the network "host", where it would change the node`,

@@ -15,6 +15,7 @@ import type {
 import { formatReference, isDigest, parseReference } from '../../../lib/images/image-reference.ts';
 import { isSameData } from '../../../lib/same-data.ts';
 import { jobOf, scheduleOf } from '../../../lib/schedules/schedule.ts';
+import { containerNamed, mainContainerOf, mapContainers } from '../../../lib/services/sidecars.ts';
 
 function completeHealth(health: HealthCheck): HealthCheck {
   return {
@@ -69,12 +70,12 @@ function completeRestart(spec: ServiceSpec, restart: RestartPolicy): RestartPoli
  */
 export function completeServiceSpec(spec: ServiceSpec): ServiceSpec {
   const { task } = spec;
-  if (!task?.container || !task.limits || !task.reservations) return spec;
+  if (!containerNamed(task) || !task.limits || !task.reservations) return spec;
   return {
     ...spec,
     task: {
       ...task,
-      container: completeContainer(task.container),
+      container: completeContainer(mainContainerOf(task)),
       ...(task.sidecars === undefined ? {} : { sidecars: completeSidecars(task.sidecars) }),
       limits: completeResources(task.limits),
       reservations: completeResources(task.reservations),
@@ -95,32 +96,36 @@ function referencesInOrderOf(before: FileReferences | undefined, wanted: FileRef
   return { items: inOrderOf(before?.items, wanted.items) };
 }
 
+function containerInOrderOf(before: ContainerSpec | undefined, wanted: ContainerSpec): ContainerSpec {
+  const { secrets, configs } = wanted;
+  return {
+    ...wanted,
+    capabilityAdd: inOrderOf(before?.capabilityAdd, wanted.capabilityAdd),
+    capabilityDrop: inOrderOf(before?.capabilityDrop, wanted.capabilityDrop),
+    groups: inOrderOf(before?.groups, wanted.groups),
+    hosts: inOrderOf(before?.hosts, wanted.hosts),
+    ulimits: inOrderOf(before?.ulimits, wanted.ulimits),
+    ...(secrets === undefined ? {} : { secrets: referencesInOrderOf(before?.secrets, secrets) }),
+    ...(configs === undefined ? {} : { configs: referencesInOrderOf(before?.configs, configs) }),
+  };
+}
+
 /** Returns the specification with the list order of `before`, so that a reordered file does not replace tasks. */
 export function withOrderOf(before: ServiceSpec, wanted: ServiceSpec): ServiceSpec {
   const { task, endpoint } = wanted;
-  const { container, placement } = task;
+  const { placement } = task;
   const old = before.task;
-  const oldContainer = old.container;
-  const { secrets, configs } = container;
   return {
     ...wanted,
     endpoint: { ...endpoint, ports: inOrderOf(before.endpoint.ports, endpoint.ports) },
     task: {
-      ...task,
+      ...mapContainers(task, (container, sidecar) =>
+        containerInOrderOf(containerNamed(old, sidecar?.name), container),
+      ),
       networks: inOrderOf(old.networks, task.networks),
       placement: {
         ...placement,
         constraints: inOrderOf(old.placement.constraints, placement.constraints),
-      },
-      container: {
-        ...container,
-        capabilityAdd: inOrderOf(oldContainer.capabilityAdd, container.capabilityAdd),
-        capabilityDrop: inOrderOf(oldContainer.capabilityDrop, container.capabilityDrop),
-        groups: inOrderOf(oldContainer.groups, container.groups),
-        hosts: inOrderOf(oldContainer.hosts, container.hosts),
-        ulimits: inOrderOf(oldContainer.ulimits, container.ulimits),
-        ...(secrets === undefined ? {} : { secrets: referencesInOrderOf(oldContainer.secrets, secrets) }),
-        ...(configs === undefined ? {} : { configs: referencesInOrderOf(oldContainer.configs, configs) }),
       },
     },
   };

@@ -16,8 +16,14 @@ import { withReplicasOf } from '../../../lib/services/autoscale.ts';
 import { newDeployment, withDeployment } from '../../../lib/services/deploy-commands.ts';
 import { withCurrentContents } from '../../../lib/services/file-versions.ts';
 import { hiddenVolumeWarnings } from '../../../lib/services/hidden-volumes.ts';
+import { withoutStaleLookups } from '../../../lib/services/image-tracking.ts';
 import { replicasOf } from '../../../lib/services/service-mode.ts';
-import { containerNamed, withSidecarContainers } from '../../../lib/services/sidecars.ts';
+import {
+  containerNamed,
+  containersOf,
+  mainContainerOf,
+  mapContainers,
+} from '../../../lib/services/sidecars.ts';
 import { version1Warnings } from '../../../lib/services/version-1-settings.ts';
 import { formatChoice } from '../../../lib/specification/autoscale-fields.ts';
 import { stackOf } from '../../../lib/text/labels.ts';
@@ -46,6 +52,7 @@ import {
   resolveNetworks,
 } from './service-checks.ts';
 import { completeServiceSpec, withOrderOf } from './service-completion.ts';
+import { requirePossibleSidecars } from './sidecar-checks.ts';
 import { storeService } from './store-service.ts';
 import { requireSupportedSettings } from './supported-settings.ts';
 
@@ -53,7 +60,7 @@ import { requireSupportedSettings } from './supported-settings.ts';
 const FRACTION_DIGITS = 8;
 
 /** What the registries answered about the images of a service. */
-interface ImageAnswers {
+export interface ImageAnswers {
   /** The registry's response for the image; absent without a request to the registry. */
   readonly answer?: RegistryAnswer | undefined;
   /** The responses for the images of sidecars, by the name of the sidecar. */
@@ -128,9 +135,8 @@ function pinImages(
     );
     return container;
   };
-  const task = withSidecarContainers(
-    { ...spec.task, container: pin(spec.task.container, mainAnswer) },
-    ({ name, container }) => pin(container, sidecarAnswers?.get(name), name),
+  const task = mapContainers(spec.task, (container, sidecar) =>
+    pin(container, sidecar === undefined ? mainAnswer : sidecarAnswers?.get(sidecar.name), sidecar?.name),
   );
   return { task, warnings: [...warnings] };
 }
@@ -148,10 +154,11 @@ function resolveSpec(
   if (before !== undefined) requireSameIdentity(before, completed);
   else requireFreeServiceName(view, completed.name);
   const networks = resolveNetworks(view, completed);
+  requirePossibleSidecars(view, completed, before?.spec);
   requireFreePorts(view, completed, before?.id);
   requireAcyclicDependencies(view, completed);
   const pinned = pinImages(view, completed, answers, before);
-  const container = resolveFiles(view, `service "${completed.name}"`, pinned.task.container);
+  const container = resolveFiles(view, `service "${completed.name}"`, mainContainerOf(pinned.task));
   const resolved = { ...completed, task: { ...pinned.task, container, networks } };
   const spec = before === undefined ? resolved : withOrderOf(before.spec, resolved);
   requirePossibleReservation(view, spec);
@@ -171,7 +178,7 @@ function resolveSpec(
       ...dependencyWarnings(view, spec),
       ...ingressWarnings(view, spec),
       ...scheduleWarnings(spec),
-      ...version1Warnings(spec.task.container),
+      ...new Set(containersOf(spec.task).flatMap(version1Warnings)),
       ...hiddenVolumeWarnings(view.nodes.values(), spec.task),
     ],
   };
@@ -260,7 +267,7 @@ function changeService(
     if (next === service && isSameForm) return { changes: [], result: { service, warnings } };
     return storeService(view, context, service, { service: next, warnings });
   }
-  const next = replaceSpec(isSameImage(service.spec, spec) ? service : withoutImageTracking(service), spec);
+  const next = replaceSpec(withoutStaleLookups(service, spec), spec);
   const scaled = chosen.isScaled ? { ...next, scaling: scalingByUser(service, spec, context.nowMs) } : next;
   // Docker's clients wait without showing why.
   if (
@@ -286,17 +293,6 @@ function withClearedStatus(view: StoreView, service: Service, isFromDocker: bool
   // Docker clients would mistake the result of an earlier update for that of this one.
   const isStale = isFromDocker && updateStatus.state.endsWith('completed');
   return hasOutdatedTasks || isStale ? rest : service;
-}
-
-function isSameImage(left: ServiceSpec, right: ServiceSpec): boolean {
-  const { image, imagePolicy } = left.task.container;
-  return image === right.task.container.image && imagePolicy === right.task.container.imagePolicy;
-}
-
-/** Removes the tracking state of the previous image. */
-function withoutImageTracking(service: Service): Service {
-  const { imageTracking: _, ...rest } = service;
-  return rest;
 }
 
 /** Removes a service; the orchestrator stops and removes its tasks. */

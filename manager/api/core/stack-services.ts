@@ -6,7 +6,12 @@ import { withMaintenanceOf } from '../../../lib/ingress/ingress.ts';
 import { isSameData } from '../../../lib/same-data.ts';
 import { withReplicasOf } from '../../../lib/services/autoscale.ts';
 import { fileIdOf, filesOfSpec } from '../../../lib/services/file-versions.ts';
-import { containerNamed, withSidecarContainers } from '../../../lib/services/sidecars.ts';
+import {
+  containerNamed,
+  containerNamesOf,
+  mainContainerOf,
+  mapContainers,
+} from '../../../lib/services/sidecars.ts';
 import { STACK_LABEL, stackOf } from '../../../lib/text/labels.ts';
 import { isSameName } from '../../../lib/text/same-name.ts';
 import type {
@@ -86,14 +91,14 @@ export function keepUnspecified(
     return { ...container, image, ...(imageId === undefined ? {} : { imageId }) };
   };
   const { forceUpdate } = before.spec.task;
-  const task = withSidecarContainers(requested.task, ({ name, container }) => withKeptImage(container, name));
+  const task = mapContainers(requested.task, (container, sidecar) => withKeptImage(container, sidecar?.name));
   const scaled = withReplicasOf(before.spec, requested);
   const next = requested.ingress?.maintenance === undefined ? withMaintenanceOf(before.spec, scaled) : scaled;
   const kept = WITHOUT_KEYS.filter((key) => key in before.spec).map((key) => [key, before.spec[key]]);
   return {
     ...Object.fromEntries(kept),
     ...next,
-    task: { ...task, forceUpdate, container: withKeptImage(task.container) },
+    task: { ...task, forceUpdate },
   };
 }
 
@@ -118,7 +123,7 @@ export function imagesToLookUp(
     const before = existing.get(spec.name.toLowerCase());
     const next = before === undefined ? spec : keepUnspecified(before, spec, resolveImage);
     const login = registryLogin ?? before?.registryLogin;
-    return [undefined, ...sidecarNames(spec)].flatMap((sidecar) => {
+    return containerNamesOf(spec.task).flatMap((sidecar) => {
       const reference = imageToLookUp(view, next, before, sidecar);
       if (reference === null) return [];
       const isRefresh = before !== undefined && hasSameImageName(before, spec, sidecar);
@@ -167,7 +172,7 @@ function nameToIds({ networks, secrets, configs }: StoreView): NameToIds {
     return { [kind]: { items } };
   };
   return (spec) => {
-    const { container } = spec.task;
+    const container = mainContainerOf(spec.task);
     const files = { ...withIds(container, 'secrets'), ...withIds(container, 'configs') };
     const attachments = spec.task.networks.map((attachment) => ({
       ...attachment,
@@ -223,7 +228,7 @@ function keptImageWarnings(
   requested: ServiceSpec,
   answers: StackAnswers,
 ): readonly string[] {
-  return [undefined, ...sidecarNames(requested)].flatMap((sidecar) => {
+  return containerNamesOf(requested.task).flatMap((sidecar) => {
     const answer = answers.get(answerKey(requested.name, sidecar));
     if (answer?.kind !== 'failed' || !hasSameImageName(before, requested, sidecar)) return [];
     const { reference, reason } = answer;
@@ -233,7 +238,7 @@ function keptImageWarnings(
 
 function usesFile({ task }: ServiceSpec, kind: StackPart['kind'], name: string): boolean {
   if (kind !== 'secret' && kind !== 'config') return false;
-  return filesOfSpec(task.container, kind).some((reference) => reference.name === name);
+  return filesOfSpec(mainContainerOf(task), kind).some((reference) => reference.name === name);
 }
 
 /** Deploys the services of a stack, one per step. Throws the first error. */

@@ -30,6 +30,7 @@ import {
   type SiblingsOf,
   waitsForPredecessor,
 } from '../../../lib/services/sibling-tasks.ts';
+import { mainContainerOf } from '../../../lib/services/sidecars.ts';
 import { expandTemplate } from '../../../lib/services/task-template.ts';
 import type { Changed } from '../../store/core/journal.ts';
 import type { StoreView } from '../../store/store.ts';
@@ -276,7 +277,7 @@ function containerItems(view: StoreView): readonly BackendItem[] {
 
 /** Returns the hostname of a task, from the service's template. */
 function hostnameOf(task: Task, node: Node | undefined): Pick<BackendItem, 'hostname'> {
-  const { hostname, utsMode } = task.spec.container;
+  const { hostname, utsMode } = mainContainerOf(task.spec);
   if (hostname === undefined || utsMode === 'host') return {};
   try {
     return { hostname: expandTemplate(hostname, { task, nodeHostname: node?.description?.hostname ?? '' }) };

@@ -1,6 +1,7 @@
 import { type Config, isTerminal, type Secret, type Task } from '../../../lib/domain/objects.ts';
 import { failedPrecondition, SkepError } from '../../../lib/errors.ts';
 import { filesOfSpec, filesOfTask } from '../../../lib/services/file-versions.ts';
+import { mainContainerOf } from '../../../lib/services/sidecars.ts';
 import type { StoreView } from '../../store/store.ts';
 
 /** Returns the ID of the file version that the task should use. The node may ask for an older version. */
@@ -8,7 +9,7 @@ function currentFileId(task: Task, fileId: string): string | undefined {
   for (const kind of ['secret', 'config'] as const) {
     const files = filesOfTask(task, kind);
     if (files.some(({ id }) => id === fileId)) return fileId;
-    const index = filesOfSpec(task.spec.container, kind).findIndex(({ id }) => id === fileId);
+    const index = filesOfSpec(mainContainerOf(task.spec), kind).findIndex(({ id }) => id === fileId);
     if (index !== -1) return files[index]?.id;
   }
   return undefined;

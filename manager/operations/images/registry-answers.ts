@@ -1,9 +1,11 @@
 import type { RegistryLogin } from '../../../lib/domain/image.ts';
-import type { Service, ServiceSpec } from '../../../lib/domain/objects.ts';
+import type { ServiceSpec } from '../../../lib/domain/objects.ts';
 import { describeError, SkepError } from '../../../lib/errors.ts';
 import { parseReference } from '../../../lib/images/image-reference.ts';
 import type { Clock } from '../../../lib/seams.ts';
+import { containerNamed } from '../../../lib/services/sidecars.ts';
 import { MS_PER_SECOND } from '../../../lib/text/units.ts';
+import { MAX_SIDECARS } from '../../../lib/validation/service-spec.ts';
 import { pause, rejectWhenAborted, systemClock } from '../../../platform/system-clock.ts';
 import { until } from '../../../platform/until.ts';
 import type {
@@ -15,7 +17,7 @@ import type { RegistryClient } from '../../../registry/registry-client.ts';
 import type { RegistryAnswer } from '../../api/core/image-pinning.ts';
 import { isOnAnyNode } from '../../api/core/image-pinning.ts';
 import { findService } from '../../api/core/references.ts';
-import { imageToLookUp } from '../../api/core/service-rules.ts';
+import { type ImageAnswers, imageToLookUp } from '../../api/core/service-rules.ts';
 import { imagesToLookUp, type StackAnswers } from '../../api/core/stack-services.ts';
 import type { Store } from '../../store/store.ts';
 
@@ -29,32 +31,46 @@ export type ImageResolver = (
   signal?: AbortSignal,
 ) => Promise<RegistryAnswer>;
 
-/** Returns the image ID in the new spec; undefined if it has none, or if the service already has that ID. */
-function changedImageId({ task }: ServiceSpec, before: Service | undefined): string | undefined {
-  const imageId = task?.container?.imageId;
-  return imageId === before?.spec.task.container.imageId ? undefined : imageId;
-}
-
-/** Returns the registry's answer for a service's image; undefined when it is not needed. */
-export async function answerForRequest(
+/** Returns the registry's answer for the image of one container; undefined when it is not needed. */
+async function answerForContainer(
   store: Store,
   resolve: ImageResolver,
-  request: CreateServiceRequest | UpdateServiceRequest,
+  request: (CreateServiceRequest | UpdateServiceRequest) & { readonly spec: ServiceSpec },
+  sidecar: string | undefined,
   signal: AbortSignal,
 ): Promise<RegistryAnswer | undefined> {
   const { spec, registryLogin, noResolveImage } = request;
-  if (spec === undefined) return undefined;
   const before = 'reference' in request ? findService(store.view(), request.reference) : undefined;
   // Wait briefly for the image to appear in the store: a node may have just received it and not reported it yet.
   const reportWait = { watch: store.watch, timeoutMs: NODE_REPORT_MS, signal };
-  const imageId = changedImageId(spec, before);
-  if (imageId !== undefined) await until(systemClock, () => isOnAnyNode(store.view(), imageId), reportWait);
+  const imageId = containerNamed(spec.task, sidecar)?.imageId;
+  if (imageId !== undefined && imageId !== containerNamed(before?.spec.task, sidecar)?.imageId)
+    await until(systemClock, () => isOnAnyNode(store.view(), imageId), reportWait);
   if (noResolveImage === true) return undefined;
-  const referenceToResolve = () => imageToLookUp(store.view(), spec, before);
+  const referenceToResolve = () => imageToLookUp(store.view(), spec, before, sidecar);
   await until(systemClock, () => referenceToResolve() === null, reportWait);
   const reference = referenceToResolve();
   if (reference === null) return undefined;
   return resolve(reference, registryLogin ?? before?.registryLogin ?? null, signal);
+}
+
+/** Returns the answers of registries for the images of a service. */
+export async function answersForRequest(
+  store: Store,
+  resolve: ImageResolver,
+  request: CreateServiceRequest | UpdateServiceRequest,
+  signal: AbortSignal,
+): Promise<ImageAnswers> {
+  const { spec } = request;
+  if (spec === undefined) return {};
+  const ask = (sidecar?: string) => answerForContainer(store, resolve, { ...request, spec }, sidecar, signal);
+  // The validation refuses more sidecars later.
+  const sidecars = spec.task?.sidecars?.items.slice(0, MAX_SIDECARS) ?? [];
+  const [answer, ofSidecars] = await Promise.all([
+    ask(),
+    Promise.all(sidecars.map(async ({ name }) => [name, await ask(name)] as const)),
+  ]);
+  return { answer, sidecarAnswers: new Map(ofSidecars) };
 }
 
 export async function answersForStack(

@@ -20,7 +20,7 @@ import {
   newDeployment,
 } from '../../../lib/services/deploy-commands.ts';
 import { isLeftBehind } from '../../../lib/services/service-mode.ts';
-import { withSidecarContainers } from '../../../lib/services/sidecars.ts';
+import { mainContainerOf, mapContainers } from '../../../lib/services/sidecars.ts';
 import { formatDuration } from '../../../lib/text/units.ts';
 import { createOutdatedCheck } from '../../store/core/outdated.ts';
 import { createPlacementCheck } from '../../store/core/placement-check.ts';
@@ -160,8 +160,7 @@ function startCommand(
 function withoutUnusedMounts(view: StoreView, { id, spec: { task } }: Service): TaskSpec {
   if (view.tasksOfService(id).some(({ status }) => !isTerminal(status.state))) return task;
   if (oneNodeVolumes(view, task).some(({ nodeId }) => nodeId === '')) return task;
-  const unmounted = withSidecarContainers(task, ({ container }) => ({ ...container, mounts: [] }));
-  return { ...unmounted, container: { ...task.container, mounts: [] } };
+  return mapContainers(task, (container) => ({ ...container, mounts: [] }));
 }
 
 /**
@@ -176,7 +175,7 @@ function stopJob({ pass, view }: ServicePass, job: Service): void {
   const { previousSpec: _, ...others } = job;
   const { mode } = job.spec;
   const task = withoutUnusedMounts(view, job);
-  const { secrets: _secrets, configs: _configs, ...container } = task.container;
+  const { secrets: _secrets, configs: _configs, ...container } = mainContainerOf(task);
   const spec = {
     ...job.spec,
     mode: hasSucceeded || mode.kind !== 'replicated-job' ? mode : { ...mode, replicas: 0 },

@@ -24,6 +24,7 @@ import {
   specBefore,
   staysPausedForContents,
 } from '../../../lib/services/previous-version.ts';
+import { mainContainerOf } from '../../../lib/services/sidecars.ts';
 import { hasVersions, isNamedBy, isVersionNeeded, newestFiles } from '../../store/core/file-users.ts';
 import { differsBeyondConstraints } from '../../store/core/outdated.ts';
 import { replaceSpec, revisionChanges } from '../../store/core/service-revisions.ts';
@@ -73,8 +74,8 @@ function withNewest(container: ContainerSpec, file: Secret | Config): ContainerS
 }
 
 function withFile(spec: ServiceSpec, file: Secret | Config): ServiceSpec {
-  const container = withNewest(spec.task.container, file);
-  return container === spec.task.container ? spec : { ...spec, task: { ...spec.task, container } };
+  const container = withNewest(mainContainerOf(spec.task), file);
+  return container === mainContainerOf(spec.task) ? spec : { ...spec, task: { ...spec.task, container } };
 }
 
 /** Returns the service with the version of the file; the same object if it has it. */
@@ -83,7 +84,7 @@ function withVersion(service: Service, file: Secret | Config): Service {
   if (spec !== service.spec) return withContents(service, spec);
   // A rollback must not restore the old content of a secret that only the previous version uses.
   const { previousSpec } = service;
-  if (previousSpec === undefined || file.kind !== 'secret' || isNamedBy(spec.task.container, file))
+  if (previousSpec === undefined || file.kind !== 'secret' || isNamedBy(mainContainerOf(spec.task), file))
     return service;
   const followed = withFile(previousSpec, file);
   return followed === previousSpec ? service : { ...service, previousSpec: followed };
@@ -136,14 +137,14 @@ function removeOldVersions(pass: Pass, view: StoreView, files: Files, newest: Fi
 }
 
 function hasSignalledFiles({ spec }: Service): boolean {
-  const { container } = spec.task;
+  const container = mainContainerOf(spec.task);
   const files = [...filesOfSpec(container, 'secret'), ...filesOfSpec(container, 'config')];
   return files.some(({ onChange }) => onChange === 'signal');
 }
 
 /** Returns the files that a running task should have. Only files that are reloaded by a signal can change. */
 function filesFor(task: Task, spec: TaskSpec, kind: FileKind): readonly FileReference[] {
-  const wanted = filesOfSpec(spec.container, kind);
+  const wanted = filesOfSpec(mainContainerOf(spec), kind);
   return filesOfTask(task, kind).map((current, index) => {
     const next = wanted[index];
     return next?.onChange === 'signal' ? next : current;

@@ -9,6 +9,7 @@ import {
 } from '../../../lib/domain/objects.ts';
 import { taskPlace } from '../../../lib/identifiers.ts';
 import { endedByItself, mayRestart } from '../../../lib/services/restart-rule.ts';
+import { stopGraceMsOf } from '../../../lib/services/sidecars.ts';
 import type { OutdatedCheck } from '../../store/core/outdated.ts';
 import { createdAtMsOf, endedWithin, groupSlots, isRunning, type Slot, slotPhase } from '../slots.ts';
 
@@ -117,7 +118,7 @@ function measureSlot(
 function deadlineOf(service: Service, policy: UpdatePolicy, slot: Slot, awaited: Task): number | undefined {
   const { deadlineMs = DEFAULT_UPDATE_DEADLINE_MS } = policy;
   if (deadlineMs === 0) return undefined;
-  const stopMs = slot.tasks.map(({ spec }) => spec.drainMs + spec.container.stopGracePeriodMs);
+  const stopMs = slot.tasks.map(({ spec }) => spec.drainMs + stopGraceMsOf(spec));
   const sinceMs = Math.max(createdAtMsOf(awaited), service.updateStatus?.startedAtMs ?? 0);
   return sinceMs + deadlineMs + Math.max(0, ...stopMs);
 }

@@ -12,6 +12,7 @@ import {
 import { fileIdOf, filesOfSpec, filesOfTask, versionOf } from '../../../lib/services/file-versions.ts';
 import { mayStartPrevious } from '../../../lib/services/previous-version.ts';
 import { isReleasing } from '../../../lib/services/release.ts';
+import { mainContainerOf } from '../../../lib/services/sidecars.ts';
 import { unpackSpec } from '../../../proto/packed-spec.ts';
 import type { StoreView } from '../store.ts';
 
@@ -32,20 +33,20 @@ export function isNamedBy(container: ContainerSpec, { kind, id }: Secret | Confi
  */
 export function isUsedBy(service: Service, file: Secret | Config): boolean {
   const { spec, previousSpec, updateStatus } = service;
-  if (isNamedBy(spec.task.container, file)) return true;
+  if (isNamedBy(mainContainerOf(spec.task), file)) return true;
   // `updateStatus` is not enough: it shows a blue-green update as completed while the old tasks are still kept.
   const isUpdating =
     isReleasing(service) ||
     mayStartPrevious(service) ||
     (updateStatus !== undefined && !updateStatus.state.endsWith('completed'));
-  return isUpdating && previousSpec !== undefined && isNamedBy(previousSpec.task.container, file);
+  return isUpdating && previousSpec !== undefined && isNamedBy(mainContainerOf(previousSpec.task), file);
 }
 
 /** Reports whether the service uses any version of the file, or would after a rollback at any time. */
 export function mayNeedFile({ spec, previousSpec }: Service, file: Secret | Config): boolean {
   return (
-    isNamedBy(spec.task.container, file) ||
-    (previousSpec !== undefined && isNamedBy(previousSpec.task.container, file))
+    isNamedBy(mainContainerOf(spec.task), file) ||
+    (previousSpec !== undefined && isNamedBy(mainContainerOf(previousSpec.task), file))
   );
 }
 
@@ -66,7 +67,7 @@ const idsOfRevisions = new WeakMap<Revision, ReadonlySet<string>>();
 function versionIdsOf(revision: Revision): ReadonlySet<string> {
   const cached = idsOfRevisions.get(revision);
   if (cached !== undefined) return cached;
-  const { container } = unpackSpec(revision.packedSpec).task;
+  const container = mainContainerOf(unpackSpec(revision.packedSpec).task);
   const files = [...filesOfSpec(container, 'secret'), ...filesOfSpec(container, 'config')];
   const ids = new Set(files.flatMap(({ id }) => id ?? []));
   idsOfRevisions.set(revision, ids);
@@ -78,7 +79,7 @@ function hasReference(files: readonly FileReference[], { id }: Secret | Config):
 }
 
 function specUses(spec: ServiceSpec | undefined, file: Secret | Config): boolean {
-  return spec !== undefined && hasReference(filesOfSpec(spec.task.container, file.kind), file);
+  return spec !== undefined && hasReference(filesOfSpec(mainContainerOf(spec.task), file.kind), file);
 }
 
 function taskUses(task: Task, file: Secret | Config): boolean {

@@ -69,7 +69,13 @@ const FOURTH_FIELDS: FieldPaths = {
     ['status', 'attempt'],
     ['status', 'warnings'],
   ],
-  service: [['hasSeparateVolumes'], ['spec', 'schedule', 'timeoutMs'], ['previousOutcome'], ['origin']],
+  service: [
+    ['hasSeparateVolumes'],
+    ['spec', 'schedule', 'timeoutMs'],
+    ['previousOutcome'],
+    ['origin'],
+    ['sidecarTracking'],
+  ],
   volume: [['identity'], ['lineage'], ['removedNodeName']],
   backup: [
     ['spec', 'beforeService'],

@@ -1,7 +1,8 @@
 import { hasReached, isTerminal, type Service, type Task } from '../../../lib/domain/objects.ts';
 import { failedPrecondition, invalidArgument, type SkepError } from '../../../lib/errors.ts';
 import { taskName } from '../../../lib/identifiers.ts';
-import { sidecarsOf, sidecarTask } from '../../../lib/services/sidecars.ts';
+import { sidecarTask } from '../../../lib/services/sidecar-task.ts';
+import { sidecarsOf } from '../../../lib/services/sidecars.ts';
 import { findOneNamed } from '../../../lib/text/same-name.ts';
 import type { StoreView } from '../../store/store.ts';
 

@@ -3,6 +3,7 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, it } from 'node:test';
+import { registryOptions } from '../../../cli/commands/service/registry-flags.ts';
 import { withImages } from '../../../cli/commands/stack/build-images.ts';
 import { requireNoFolders, stackRequest } from '../../../cli/commands/stack/deploy.ts';
 import { moveService } from '../../../cli/commands/volume/move.ts';
@@ -44,6 +45,10 @@ services:
     );
     assert.equal(warnings.length, 2);
     assert.match(warnings[1] ?? '', /no credentials for b\.test with shop_two/);
+    const [first] = services;
+    assert.ok(first);
+    const ofUpdate = await registryOptions({ terminal }, { withRegistryAuth: true }, first.spec);
+    assert.equal(ofUpdate.registryLogin?.server, 'b.test');
   });
 
   it('refuse a mount from a git checkout', () => {

@@ -1,6 +1,7 @@
 import type { LogDriver } from '../../../../lib/domain/container-spec.ts';
 import type { Task } from '../../../../lib/domain/objects.ts';
 import { taskName } from '../../../../lib/identifiers.ts';
+import { mainContainerOf } from '../../../../lib/services/sidecars.ts';
 import { forwardsLogs } from '../../../../lib/validation/log-driver.ts';
 import { effectiveLogDriver, type LogSettings, logSettings, logTag } from '../core/log-settings.ts';
 import type { LogSource } from './forwarder.ts';
@@ -47,7 +48,7 @@ export function taskLogSources(logs: TaskLogs, nodeDriver: LogDriver): readonly 
   const containers = logs.tasks().map((task) => ({
     id: task.id,
     name: taskName(task),
-    spec: task.spec.container,
+    spec: mainContainerOf(task.spec),
     path: () => logs.logPath(task.id),
     isLive: () => logs.isLive(task.id),
   }));

@@ -7,6 +7,7 @@ import {
   type TaskStatus,
 } from '../../../../lib/domain/objects.ts';
 import { taskName } from '../../../../lib/identifiers.ts';
+import { mainContainerOf } from '../../../../lib/services/sidecars.ts';
 import { expandTemplate } from '../../../../lib/services/task-template.ts';
 import { containerVolumes } from '../../../containers/request/container-request.ts';
 import { changedFiles, versionsWanted } from '../../../containers/secrets/wanted-files.ts';
@@ -87,7 +88,9 @@ export interface StoredTask {
 
 /** Returns the wait that makes a task check its named volumes before its next start; null if it has none. */
 export function firstVolumeWait({ spec }: Task): VolumeWait | null {
-  const hasVolumes = spec.container.mounts.some((mount) => mount.kind === 'volume' && mount.source !== '');
+  const hasVolumes = mainContainerOf(spec).mounts.some(
+    (mount) => mount.kind === 'volume' && mount.source !== '',
+  );
   return hasVolumes ? { reason: '', untilMs: 0 } : null;
 }
 
@@ -156,7 +159,7 @@ export function observe(record: TaskRecord, nowMs: number): TaskObservation {
 
 /** Returns the image that the task was prepared with, or that of its specification. */
 export function imageOf({ task, imageId }: Pick<TaskRecord, 'task' | 'imageId'>): string {
-  return imageId !== '' ? imageId : (task.spec.container.imageId ?? task.spec.container.image);
+  return imageId !== '' ? imageId : (mainContainerOf(task.spec).imageId ?? mainContainerOf(task.spec).image);
 }
 
 /** Reports whether the task should start or continue. */
@@ -171,7 +174,7 @@ export function isWanted({
 /** Returns the volumes of a task, whose names may be templates. Throws INVALID_ARGUMENT for an invalid template. */
 export function volumesOf(task: Task, nodeHostname: string, image: ImageVolumes): readonly WantedVolume[] {
   const nameOf = (source: string) => expandTemplate(source, { task, nodeHostname });
-  return containerVolumes(task.id, task.spec.container.mounts, image, nameOf);
+  return containerVolumes(task.id, mainContainerOf(task.spec).mounts, image, nameOf);
 }
 
 export function volumeUser(record: TaskRecord): VolumeUser {

@@ -6,6 +6,7 @@ import {
   type TaskState,
   type TaskStatus,
 } from '../../../../lib/domain/objects.ts';
+import { mainContainerOf } from '../../../../lib/services/sidecars.ts';
 import type { ContainerState } from '../../../containers/executor/executor.ts';
 import type { HealthStatus } from '../../../containers/supervisor/core/health.ts';
 import { nextStopStep, type StopStep } from '../../../containers/supervisor/core/stop-step.ts';
@@ -143,7 +144,7 @@ function stepStop(observation: TaskObservation): TaskStep {
     if (step.kind !== 'drained') return step;
     if (!sidecars.haveLateSidecarsEnded) return WAIT;
   }
-  const graceMs = task.spec.container.stopGracePeriodMs;
+  const graceMs = mainContainerOf(task.spec).stopGracePeriodMs;
   return nextStopStep({ ...stop, signal: observation.stopSignal, graceMs }, nowMs);
 }
 
