@@ -1,7 +1,7 @@
 import { type DataDifference, dataDifferences } from '../../lib/same-data.ts';
 import { type StartedCommand, startedCommandText } from '../../lib/services/deploy-commands.ts';
+import { filesText } from '../../lib/specification/files-text.ts';
 import type { TaskMove } from '../../proto/messages.ts';
-import { filesText } from './files-text.ts';
 import { formatInspection } from './list.ts';
 import { formatTable } from './table.ts';
 

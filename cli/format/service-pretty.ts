@@ -28,12 +28,12 @@ import {
   minSuccessRate,
   successRateOf,
 } from '../../lib/services/release.ts';
-import { formatAutoscale, formatScaling } from '../../lib/specification/autoscale-fields.ts';
+import { formatAutoscale, formatScaling } from '../../lib/specification/autoscale-text.ts';
+import { filesText } from '../../lib/specification/files-text.ts';
 import { formatRate } from '../../lib/specification/ingress-fields.ts';
 import { formatSteps } from '../../lib/specification/release-fields.ts';
 import { formatCommand } from '../../lib/text/shell-script.ts';
 import { formatDuration, formatMemory } from '../../lib/text/units.ts';
-import { filesText } from './files-text.ts';
 
 type Line = readonly [label: string, value: string | number | undefined];
 

@@ -28,7 +28,7 @@ import { parseMinAvailable } from '../services/disruption-budget.ts';
 import { parseGenericResource } from '../services/generic-resource.ts';
 import { listOr } from '../text/requirements.ts';
 import { findOneNamed, isSameName } from '../text/same-name.ts';
-import { autoscaleFields } from './autoscale-fields.ts';
+import { autoscaleFields } from './autoscale-text.ts';
 import {
   type Field,
   inside,

@@ -4,7 +4,7 @@ import type { Service } from '../../../lib/domain/objects.ts';
 import type { TemplateObject } from '../../../lib/go-template/values.ts';
 import { scheduleSentence } from '../../../lib/schedules/run-text.ts';
 import { isReleasing, releaseText } from '../../../lib/services/release.ts';
-import { formatScaling } from '../../../lib/specification/autoscale-fields.ts';
+import { formatScaling } from '../../../lib/specification/autoscale-text.ts';
 import { formatAgo } from '../../../lib/text/units.ts';
 import type { Context } from '../../context.ts';
 import { inspected } from '../../format/inspection/docker-objects.ts';

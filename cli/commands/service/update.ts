@@ -5,7 +5,7 @@ import { scheduleSentence } from '../../../lib/schedules/run-text.ts';
 import { forcedUpdateWarnings } from '../../../lib/schedules/schedule.ts';
 import { isReleasing, releaseText } from '../../../lib/services/release.ts';
 import { mainContainerOf } from '../../../lib/services/sidecars.ts';
-import { formatChoice } from '../../../lib/specification/autoscale-fields.ts';
+import { formatChoice } from '../../../lib/specification/autoscale-text.ts';
 import type { NetworkIds } from '../../../lib/specification/inputs.ts';
 import { serviceFields } from '../../../lib/specification/service-fields.ts';
 import { counted } from '../../../lib/text/units.ts';

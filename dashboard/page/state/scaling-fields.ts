@@ -1,4 +1,4 @@
-import { formatPercent } from '../../../lib/specification/autoscale-fields.ts';
+import { formatPercent } from '../../../lib/specification/autoscale-text.ts';
 import { formatRate } from '../../../lib/specification/ingress-fields.ts';
 import { serviceFields } from '../../../lib/specification/service-fields.ts';
 import { countText, type ServiceField, value } from './service-field.ts';

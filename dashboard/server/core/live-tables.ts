@@ -17,7 +17,7 @@ import { isCommandJob } from '../../../lib/services/deploy-commands.ts';
 import { fileIdOf, versionOf } from '../../../lib/services/file-versions.ts';
 import { mainContainerOf, mountsOf } from '../../../lib/services/sidecars.ts';
 import { imageProgress, taskReason } from '../../../lib/services/task-reason.ts';
-import { formatScaling } from '../../../lib/specification/autoscale-fields.ts';
+import { formatScaling } from '../../../lib/specification/autoscale-text.ts';
 import { stackOf } from '../../../lib/text/labels.ts';
 import { withWaitingReason } from '../../../manager/api/core/dependency-rules.ts';
 import { showFile } from '../../../manager/api/core/file-rules.ts';

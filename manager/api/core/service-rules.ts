@@ -25,7 +25,7 @@ import {
   mapContainers,
 } from '../../../lib/services/sidecars.ts';
 import { version1Warnings } from '../../../lib/services/version-1-settings.ts';
-import { formatChoice } from '../../../lib/specification/autoscale-fields.ts';
+import { formatChoice } from '../../../lib/specification/autoscale-text.ts';
 import { stackOf } from '../../../lib/text/labels.ts';
 import { validateServiceSpec } from '../../../lib/validation/service-spec.ts';
 import { validateTemplates } from '../../../lib/validation/templates.ts';

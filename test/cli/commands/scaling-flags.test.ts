@@ -4,7 +4,7 @@ import { applyUpdateFlags, specOfCreate } from '../../../cli/commands/service/co
 import type { Flags } from '../../../cli/flag-values.ts';
 import { formatServicePretty } from '../../../cli/format/service-pretty.ts';
 import type { Autoscale, Scaling } from '../../../lib/domain/objects.ts';
-import { formatScaling } from '../../../lib/specification/autoscale-fields.ts';
+import { formatScaling } from '../../../lib/specification/autoscale-text.ts';
 import { usageError } from '../../harness/refusal.ts';
 import { sampleService } from '../sample-objects.ts';
 

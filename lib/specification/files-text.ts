@@ -1,5 +1,5 @@
-import type { FileKind, FileReference } from '../../lib/domain/objects.ts';
-import { pathInContainer } from '../../lib/services/file-versions.ts';
+import type { FileKind, FileReference } from '../domain/objects.ts';
+import { pathInContainer } from '../services/file-versions.ts';
 
 const READABLE_BY_ALL = 0o444;
 
