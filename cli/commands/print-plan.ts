@@ -50,7 +50,8 @@ export async function printPlans(
       tasks: answer.moves.map((move) => plannedTask(move, (id) => names.get(id) ?? id)),
       commands: answer.service === undefined ? [] : startedCommands(answer.service, service),
     };
-    context.terminal.writeOut(formatPlan(plan, typeof flags.format === 'string' ? flags.format : undefined));
+    const format = typeof flags.format === 'string' ? flags.format : undefined;
+    context.terminal.writeOut(formatPlan(plan, format, 'updateNode' in request ? 'node' : 'service'));
     if (plan.differences.length + plan.tasks.length + plan.commands.length > 0)
       context.exitWith(CHANGES_EXIT_CODE);
   }

@@ -1,6 +1,6 @@
-import { type DataDifference, dataDifferences } from '../../lib/same-data.ts';
+import type { DataDifference } from '../../lib/same-data.ts';
 import { type StartedCommand, startedCommandText } from '../../lib/services/deploy-commands.ts';
-import { filesText } from '../../lib/specification/files-text.ts';
+import { describeDifferences } from '../../lib/settings/differences.ts';
 import type { TaskMove } from '../../proto/messages.ts';
 import { formatInspection } from './list.ts';
 import { formatTable } from './table.ts';
@@ -42,42 +42,37 @@ export function plannedTask(move: TaskMove, nameOf: (nodeId: string) => string):
   };
 }
 
-/** Matches the paths of secrets and configs, which are shown as text instead of JSON. */
-const FILES = /^task\.container\.(secret|config)s(?:\.items)?$/;
-
-function itemsOf(value: unknown): unknown {
-  return typeof value === 'object' && value !== null && 'items' in value ? value.items : value;
-}
-
-function formatValue(path: string, value: unknown): string {
-  if (value === undefined) return '';
-  const kind = FILES.exec(path)?.[1];
-  const files = kind === undefined ? undefined : itemsOf(value);
-  if (Array.isArray(files)) return filesText(kind === 'secret' ? 'secret' : 'config', files);
-  return typeof value === 'string' ? value : JSON.stringify(value);
-}
-
-const SIDECARS = 'task.sidecars';
-
-/** Splits a difference between two lists of sidecars into the changed fields of each sidecar. */
-function sidecarDifferences(difference: DataDifference): readonly DataDifference[] {
-  if (difference.path !== SIDECARS && difference.path !== `${SIDECARS}.items`) return [difference];
-  const byName = (value: unknown) => {
-    const items = itemsOf(value);
-    const sidecars: readonly { readonly name: string }[] = Array.isArray(items) ? items : [];
-    return Object.fromEntries(sidecars.map(({ name, ...sidecar }) => [name, sidecar]));
-  };
-  return dataDifferences(byName(difference.before), byName(difference.after), SIDECARS);
-}
-
+/** Formats the differences between two specifications of a service. */
 export function formatDifferences(
   differences: readonly DataDifference[],
   sides: readonly [string, string] = ['BEFORE', 'AFTER'],
 ): string {
-  const rows = differences
-    .flatMap(sidecarDifferences)
-    .map(({ path, before, after }) => [path, formatValue(path, before), formatValue(path, after)]);
+  const rows = describeDifferences(differences).map(({ title, removed, added }) => [
+    title,
+    removed.join(', '),
+    added.join(', '),
+  ]);
   return formatTable(['FIELD', ...sides], rows);
+}
+
+function formatNodeDifferences(differences: readonly DataDifference[]): string {
+  const textOf = (value: unknown = '') => (typeof value === 'string' ? value : JSON.stringify(value));
+  const rows = differences.map(({ path, before, after }) => [path, textOf(before), textOf(after)]);
+  return formatTable(['FIELD', 'BEFORE', 'AFTER'], rows);
+}
+
+interface RevisionDifference {
+  readonly before: number;
+  readonly after: number;
+  readonly differences: readonly DataDifference[];
+}
+
+export function formatRevisionDifference(found: RevisionDifference, format: string | undefined): string {
+  if (format !== undefined) return formatInspection([found], format);
+  const { before, after, differences } = found;
+  if (differences.length === 0)
+    return `There are no differences between the revisions ${before} and ${after}.\n`;
+  return formatDifferences(differences, [`REVISION ${before}`, `REVISION ${after}`]);
 }
 
 const SENTENCES: Readonly<Record<PlannedTask['action'], readonly [one: string, many: string]>> = {
@@ -96,13 +91,19 @@ function summary(tasks: readonly PlannedTask[]): string {
   return parts.length === 0 ? 'No task starts or stops.' : `Tasks: ${parts.join(', ')}.`;
 }
 
-export function formatPlan(plan: Plan, format: string | undefined): string {
+export function formatPlan(
+  plan: Plan,
+  format: string | undefined,
+  subject: 'service' | 'node' = 'service',
+): string {
   if (format !== undefined) return formatInspection([plan], format);
   const { differences, tasks, commands } = plan;
   if (differences.length + tasks.length + commands.length === 0) return 'No changes.\n';
   const rows = tasks.map(({ task, action, from, to, reason }) => [task, action, from, to, reason]);
   return [
-    ...(differences.length === 0 ? [] : [formatDifferences(differences)]),
+    ...(differences.length === 0
+      ? []
+      : [(subject === 'node' ? formatNodeDifferences : formatDifferences)(differences)]),
     ...(rows.length === 0 ? [] : [formatTable(['TASK', 'ACTION', 'FROM', 'TO', 'REASON'], rows)]),
     [...commands.map(startedCommandText), summary(tasks), ''].join('\n'),
   ].join('\n');

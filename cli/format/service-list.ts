@@ -3,7 +3,6 @@ import { shortId } from '../../lib/identifiers.ts';
 import { imageWithoutDigest } from '../../lib/images/image-reference.ts';
 import { urlsOf } from '../../lib/ingress/ingress.ts';
 import { formatPublished, portsOfMesh } from '../../lib/network/ports.ts';
-import type { DataDifference } from '../../lib/same-data.ts';
 import { scheduleSummary } from '../../lib/schedules/run-text.ts';
 import { isJob } from '../../lib/services/service-mode.ts';
 import { mainContainerOf } from '../../lib/services/sidecars.ts';
@@ -13,14 +12,12 @@ import type { ServiceRevision, ServiceStatus } from '../../proto/messages.ts';
 import {
   type Column,
   type FilterTests,
-  formatInspection,
   formatList,
   isTable,
   type ListFormat,
   labelsColumn,
   type RawLines,
 } from './list.ts';
-import { formatDifferences } from './plan.ts';
 
 export interface ServiceRow {
   readonly service: Service;
@@ -116,18 +113,4 @@ export function formatRevisions(
   return formatList(forTable ? columns : [...columns, ...templateColumns], rows, choices, ({ number }) =>
     String(number),
   );
-}
-
-interface RevisionDifference {
-  readonly before: number;
-  readonly after: number;
-  readonly differences: readonly DataDifference[];
-}
-
-export function formatRevisionDifference(found: RevisionDifference, format: string | undefined): string {
-  if (format !== undefined) return formatInspection([found], format);
-  const { before, after, differences } = found;
-  if (differences.length === 0)
-    return `There are no differences between the revisions ${before} and ${after}.\n`;
-  return formatDifferences(differences, [`REVISION ${before}`, `REVISION ${after}`]);
 }

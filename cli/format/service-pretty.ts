@@ -6,33 +6,17 @@ import type {
   DeviceRate,
   Mount,
 } from '../../lib/domain/container-spec.ts';
-import type {
-  PartitionPolicy,
-  Resources,
-  Service,
-  ServiceMode,
-  ServiceSpec,
-  UpdatePolicy,
-} from '../../lib/domain/objects.ts';
+import type { Resources, Service, ServiceMode, ServiceSpec, UpdatePolicy } from '../../lib/domain/objects.ts';
 import { hasOwnDomains, ingressOf, urlOf } from '../../lib/ingress/ingress.ts';
 import { portRanges, shownNumbers } from '../../lib/network/ports.ts';
 import { formatPreferences } from '../../lib/placement/placement.ts';
 import { localTimeText, scheduleSummary } from '../../lib/schedules/run-text.ts';
 import { scheduleOf } from '../../lib/schedules/schedule.ts';
 import { formatGenericResource } from '../../lib/services/generic-resource.ts';
-import {
-  DEFAULT_KEEP_MS,
-  DEFAULT_PAUSE_MS,
-  failureText,
-  isReleasing,
-  minSuccessRate,
-  successRateOf,
-} from '../../lib/services/release.ts';
+import { failureText, isReleasing, successRateOf } from '../../lib/services/release.ts';
+import { prettyLines } from '../../lib/settings/table.ts';
 import { formatAutoscale, formatScaling } from '../../lib/specification/autoscale-text.ts';
 import { filesText } from '../../lib/specification/files-text.ts';
-import { formatRate } from '../../lib/specification/ingress-fields.ts';
-import { formatSteps } from '../../lib/specification/release-fields.ts';
-import { formatCommand } from '../../lib/text/shell-script.ts';
 import { formatDuration, formatMemory } from '../../lib/text/units.ts';
 
 type Line = readonly [label: string, value: string | number | undefined];
@@ -40,6 +24,10 @@ type Line = readonly [label: string, value: string | number | undefined];
 function block(title: string, lines: readonly Line[]): readonly string[] {
   const shown = lines.filter(([, value]) => value !== undefined && value !== '');
   return shown.length === 0 ? [] : [title, ...shown.map(([label, value]) => ` ${label}:\t${value}`)];
+}
+
+function settingsBlock(title: string, spec: ServiceSpec): readonly string[] {
+  return block(`${title}:`, prettyLines(title, spec));
 }
 
 function policyLines(policy: UpdatePolicy): readonly Line[] {
@@ -52,10 +40,6 @@ function policyLines(policy: UpdatePolicy): readonly Line[] {
     ['Max failure ratio', policy.maxFailureRatio],
     ['Update order', policy.order],
   ];
-}
-
-function formatPartitionPolicy({ action, waitMs = 0 }: PartitionPolicy): string {
-  return action === 'wait' ? `wait=${formatDuration(waitMs)}` : action;
 }
 
 function resourceLines(resources: Resources): readonly Line[] {
@@ -192,26 +176,17 @@ function headLines({ id, spec, updateStatus }: Service): readonly string[] {
 function domainLines(spec: ServiceSpec): readonly string[] {
   const ingress = ingressOf(spec);
   if (ingress === undefined) return [];
-  const { routes, redirects, users, allowed, rateLimit, responseTimeoutMs, headers } = ingress;
   return [
     ...block(
       'Domains:',
-      routes.map((route) => [
+      ingress.routes.map((route) => [
         urlOf(ingress, route),
         `port ${route.port}${route.stripPath ? ', path stripped' : ''}${route.exactPath ? ', only this path' : ''}`,
       ]),
     ),
     ...block('Domain settings:', [
       ['Source', hasOwnDomains(spec) ? undefined : 'Traefik labels'],
-      ['Maintenance', ingress.maintenance === true ? 'on' : undefined],
-      ['Plain HTTP', ingress.plainHttp === true ? 'served' : undefined],
-      ['Redirected', redirects.join(', ')],
-      ['Users', users?.map(({ name }) => name).join(', ')],
-      ['Allowed', allowed?.join(', ')],
-      ['Rate limit', rateLimit === undefined ? undefined : formatRate(rateLimit)],
-      ['Cookie', ingress.stickyCookie],
-      ['Timeout', responseTimeoutMs === undefined ? undefined : formatDuration(responseTimeoutMs)],
-      ['Headers', headers?.map(({ name, value }) => `${name}: ${value}`).join(', ')],
+      ...prettyLines('Domain settings', { ...spec, ingress }),
     ]),
   ];
 }
@@ -222,14 +197,17 @@ function scheduleLines(service: Service, nowMs: number): readonly string[] {
   const summary = scheduleSummary(service, nowMs);
   if (schedule === undefined || summary === undefined) return [];
   const { nextAtMs } = service.runs ?? {};
-  const { timeZone, cron } = schedule.times;
+  const {
+    times: { timeZone, cron },
+    job: _,
+    ...settings
+  } = schedule;
+  const lines = prettyLines('Schedule', { ...service.spec, schedule: { ...settings, cron, timeZone } });
   return block('Schedule:', [
-    ['Times', cron],
-    ['Time zone', timeZone],
-    ['Source', service.spec.schedule === undefined ? 'labels of swarm-cronjob' : undefined],
-    ['Overlap', schedule.overlap],
-    ['Deadline', schedule.deadlineMs === undefined ? undefined : formatDuration(schedule.deadlineMs)],
-    ['Timeout', schedule.timeoutMs === undefined ? undefined : formatDuration(schedule.timeoutMs)],
+    ...lines.toSpliced(2, 0, [
+      'Source',
+      service.spec.schedule === undefined ? 'labels of swarm-cronjob' : undefined,
+    ]),
     [
       'Next run',
       nextAtMs === undefined ? summary.next : `${localTimeText(nextAtMs, timeZone)} (${summary.next})`,
@@ -256,19 +234,7 @@ function releaseLines({ spec, release }: Service): readonly string[] {
             failure === undefined ? undefined : (failureText(failure) ?? failure.cause),
           ],
         ])),
-    ...(policy === undefined
-      ? []
-      : block(policy.kind === 'canary' ? 'Canary:' : 'Blue-green:', [
-          ['Steps', formatSteps(policy.steps)],
-          [
-            'Pause',
-            policy.kind === 'canary' ? formatDuration(policy.pauseMs ?? DEFAULT_PAUSE_MS) : undefined,
-          ],
-          ['Keep', policy.kind === 'canary' ? undefined : formatDuration(policy.keepMs ?? DEFAULT_KEEP_MS)],
-          ['Promote', policy.promote ?? 'auto'],
-          ['Success rate', `${minSuccessRate(policy)} %`],
-          ['Latency', policy.latencyMs === undefined ? undefined : formatDuration(policy.latencyMs)],
-        ])),
+    ...(policy === undefined ? [] : settingsBlock(policy.kind === 'canary' ? 'Canary' : 'Blue-green', spec)),
   ];
 }
 
@@ -285,28 +251,18 @@ export function formatServicePretty(service: Service, nowMs: number): string {
     ...block('Placement:', [
       ['Constraints', placement.constraints.join(', ')],
       ['Preferences', formatPreferences(placement).join(' ')],
-      ['Affinity', placement.affinity?.rules.join(' ')],
-      ['Anti-Affinity', placement.antiAffinity?.rules.join(' ')],
-      ['Strategy', placement.strategy],
-      ['Priority', spec.priority],
+      ...prettyLines('Placement', spec),
       ['Max Replicas Per Node', maxReplicasPerNode === 0 ? undefined : maxReplicasPerNode],
     ]),
     ...block(
       'DependsOn:',
       (spec.dependsOn?.items ?? []).map(({ service, condition }) => [service, condition]),
     ),
-    ...block('Deploy commands:', [
-      ['Before', formatCommand(spec.deployCommands?.before?.command ?? [])],
-      ['After', formatCommand(spec.deployCommands?.after?.command ?? [])],
-    ]),
+    ...settingsBlock('Deploy commands', spec),
     ...releaseLines(service),
     ...block('UpdateConfig:', policyLines(spec.update)),
     ...block('RollbackConfig:', policyLines(spec.rollback)),
-    ...block('Disruptions:', [
-      ['Min available', spec.minAvailable],
-      ['On partition', spec.onPartition && formatPartitionPolicy(spec.onPartition)],
-      ['Rebalance', spec.rebalance],
-    ]),
+    ...settingsBlock('Disruptions', spec),
     ...block('ContainerSpec:', containerLines(spec.task.container)),
     `Drain:\t${formatDuration(spec.task.drainMs)}`,
     ...block('SysCtls:', Object.entries(spec.task.container.sysctls)),

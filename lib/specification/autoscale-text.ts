@@ -1,50 +1,11 @@
-import type { Autoscale, Scaling, ServiceSpec } from '../domain/objects.ts';
+import type { Autoscale, Scaling } from '../domain/objects.ts';
 import { SCALING_TARGETS, type ScalingTarget, targetsOf } from '../services/autoscale.ts';
 import { counted } from '../text/units.ts';
-import { type Field, inside, type Lens, lensesOf, type ReadValue, readCount, valueField } from './field.ts';
-import { readRate } from './ingress-fields.ts';
 
-const ofAutoscale = lensesOf<Autoscale>();
-const autoscale = lensesOf<ServiceSpec>()('autoscale');
-/** The initial settings. Validation rejects them until the user sets `maxReplicas`. */
-const BLANK: Autoscale = { minReplicas: 1, maxReplicas: 0 };
-
-function setting<Value>(inner: Lens<Autoscale, Value>): Lens<ServiceSpec, Value> {
-  return inside(autoscale, inner, BLANK);
-}
-
-/** Parses `70%` or `70` as 0.7. */
-const readPercent: ReadValue<number> = (text, refuse) => {
-  const [, number, sign] = /^\s*(\d{1,5}(?:\.\d+)?)\s*(%?)\s*$/.exec(text) ?? [];
-  const percent = Number(number);
-  // Without a percent sign, 0.7 is ambiguous: it could mean 70% or 0.7%.
-  if (number === undefined || (sign === '' && percent > 0 && percent <= 1)) {
-    throw refuse('expected a percentage such as 70%');
-  }
-  return percent / 100;
-};
-
-/** Formats a ratio for {@link readPercent}: `70%`. */
+/** Formats a ratio such as 0.7 as `70%`. */
 export function formatPercent(ratio: number): string {
   return `${Math.round(ratio * 1e4) / 100}%`;
 }
-
-/** Zero turns autoscaling off. */
-const maxReplicas: Field<ServiceSpec, number> = {
-  read: readCount,
-  set: (spec, count) =>
-    count === 0 ? autoscale.put(spec, undefined) : setting(ofAutoscale('maxReplicas')).put(spec, count),
-};
-
-/** The limits and targets of a service that scales itself. A target of zero means none. */
-export const autoscaleFields = {
-  maxReplicas,
-  minReplicas: valueField(setting(ofAutoscale('minReplicas')), readCount),
-  cpu: valueField(setting(ofAutoscale('cpu')), readPercent, 0),
-  memory: valueField(setting(ofAutoscale('memory')), readPercent, 0),
-  requests: valueField(setting(ofAutoscale('requests')), readRate),
-  connections: valueField(setting(ofAutoscale('connections')), readCount, 0),
-};
 
 function formatLoad(target: ScalingTarget, load: number): string {
   if (target === 'cpu' || target === 'memory') return formatPercent(load);

@@ -1,21 +1,14 @@
 import type { ContainerSpec } from '../domain/container-spec.ts';
 import type {
-  Dependencies,
-  Dependency,
-  DeployCommand,
-  DeployCommands,
   EndpointSpec,
   GenericResource,
   GenericResources,
   NetworkAttachmentSpec,
-  PartitionPolicy,
   Placement,
   PlacementPreferences,
   PortConfig,
   Resources,
   RestartPolicy,
-  Schedule,
-  ServiceAffinities,
   ServiceSpec,
   SpreadBound,
   TaskSpec,
@@ -23,12 +16,8 @@ import type {
 } from '../domain/objects.ts';
 import { UsageError } from '../errors.ts';
 import { ownEntry } from '../same-data.ts';
-import { DEFAULT_RUN_HISTORY } from '../schedules/schedule.ts';
-import { parseMinAvailable } from '../services/disruption-budget.ts';
 import { parseGenericResource } from '../services/generic-resource.ts';
-import { listOr } from '../text/requirements.ts';
-import { findOneNamed, isSameName } from '../text/same-name.ts';
-import { autoscaleFields } from './autoscale-text.ts';
+import { findOneNamed } from '../text/same-name.ts';
 import {
   type Field,
   inside,
@@ -42,25 +31,19 @@ import {
   type Refuse,
   readBoolean,
   readBytes,
-  readCommand,
   readCount,
   readCpus,
   readDuration,
-  readInteger,
   readLabel,
   readRatio,
-  readText,
   readWord,
   unchangedByZero,
   valueField,
   withoutEmpty,
   wordsField,
 } from './field.ts';
-import { ingressFields } from './ingress-fields.ts';
 import type { NetworkIds } from './inputs.ts';
-import { releaseFields } from './release-fields.ts';
 import { parsePublish, parsePublishRemoval } from './service-port.ts';
-import { shellOperatorWarning } from './shell-operators.ts';
 
 /** Fields of `--network` with a single value, and their names in the specification. */
 const FIXED_ADDRESSES: Readonly<Record<string, 'address' | 'address6' | 'vip' | 'vip6'>> = {
@@ -134,12 +117,12 @@ function networksField<Spec>(
 const ofPlacement = lensesOf<Placement>();
 const ofPreferences = lensesOf<PlacementPreferences>();
 
-function inPlacement<Value>(inner: Lens<Placement, Value>): Lens<ServiceSpec, Value> {
+export function inPlacement<Value>(inner: Lens<Placement, Value>): Lens<ServiceSpec, Value> {
   return inside(inside(lensesOf<ServiceSpec>()('task'), lensesOf<TaskSpec>()('placement')), inner);
 }
 
 /** A property to spread tasks over, with an optional limit on the imbalance (`max-skew`), which Docker lacks. */
-type Preference = Pick<SpreadBound, 'property'> & Partial<SpreadBound>;
+export type Preference = Pick<SpreadBound, 'property'> & Partial<SpreadBound>;
 
 const EXAMPLE = 'for example spread=node.labels.zone or spread=node.labels.zone,max-skew=1';
 
@@ -164,7 +147,7 @@ function hasLimit(preference: Preference): preference is SpreadBound {
 }
 
 /** Presents all preferences as one list. Those with a limit are stored in `bounds`, the others in `spread`. */
-const allPreferences: Lens<PlacementPreferences, readonly Preference[]> = {
+export const allPreferences: Lens<PlacementPreferences, readonly Preference[]> = {
   get: ({ spread, bounds }) => [...spread.map((property) => ({ property })), ...(bounds?.items ?? [])],
   put: (before, preferences = []) => {
     const withLimit = preferences.filter(hasLimit);
@@ -192,36 +175,9 @@ const placementPreferences: ListField<ServiceSpec, Preference> = listField(
   },
 );
 
-/** Returns the key of an affinity rule: the rule without `soft`, so that a new rule can change that option. */
-function withoutSoft(rule: string): string {
-  const parts = rule.split(',');
-  return parts.filter((part) => part !== 'soft').join(',');
-}
-
-function affinities(key: 'affinity' | 'antiAffinity'): ListField<ServiceSpec, string> {
-  const rules = withoutEmpty(
-    inPlacement(ofPlacement(key)),
-    (value: ServiceAffinities) => value.rules.length === 0,
-  );
-  return listField(
-    inside(rules, lensesOf<ServiceAffinities>()('rules'), { rules: [] }),
-    (text) => [text.replaceAll(/\s*([,=])\s*/g, '$1').trim()],
-    { keyOf: withoutSoft, named: (name) => (rule) => rule === name || rule.startsWith(`${name},`) },
-  );
-}
-
-const strategy: Field<ServiceSpec, 'spread' | 'binpack'> = valueField(
-  inPlacement(ofPlacement('strategy')),
-  readWord(['spread', 'binpack']),
-  'spread',
-);
-
 const placementFields = {
   constraints: wordsField(inPlacement(ofPlacement('constraints'))),
   placementPreferences,
-  affinities: affinities('affinity'),
-  antiAffinities: affinities('antiAffinity'),
-  strategy,
   maxReplicasPerNode: valueField(inPlacement(ofPlacement('maxReplicasPerNode')), readCount),
 };
 
@@ -232,7 +188,7 @@ const ofPolicy = lensesOf<UpdatePolicy>();
 const ofEndpoint = lensesOf<EndpointSpec>();
 const ofResources = lensesOf<Resources>();
 
-function inTask<Value>(inner: Lens<TaskSpec, Value>): Lens<ServiceSpec, Value> {
+export function inTask<Value>(inner: Lens<TaskSpec, Value>): Lens<ServiceSpec, Value> {
   return inside(lens('task'), inner);
 }
 
@@ -283,32 +239,6 @@ const genericResources = listField(
   },
 );
 
-const CONDITIONS = ['started', 'healthy', 'completed'] as const;
-
-/** Parses `db` or `db:healthy`. As in Compose, the default condition is `started`. */
-const dependsOn = listField(
-  inside(
-    withoutEmpty(lens('dependsOn'), ({ items }: Dependencies) => items.length === 0),
-    lensesOf<Dependencies>()('items'),
-    { items: [] },
-  ),
-  (text, refuse): readonly Dependency[] => {
-    const [service = '', word = 'started', ...more] = text.trim().split(':');
-    const condition = CONDITIONS.find((known) => known === word);
-    if (service === '' || condition === undefined || more.length > 0) {
-      throw refuse(`expected SERVICE or SERVICE:CONDITION, with the condition ${listOr(CONDITIONS)}`);
-    }
-    return [{ service, condition }];
-  },
-  {
-    keyOf: ({ service }) => service.toLowerCase(),
-    named: (name) => {
-      const [wanted = ''] = name.split(':', 1);
-      return ({ service }) => isSameName(service, wanted);
-    },
-  },
-);
-
 const ports = listField(
   inside(lens('endpoint'), ofEndpoint('ports')),
   (text): readonly PortConfig[] => parsePublish(text),
@@ -343,91 +273,11 @@ function policyFields(side: 'update' | 'rollback') {
   };
 }
 
-const ofSchedule = lensesOf<Schedule>();
-
-/** Returns the lens of a schedule setting. If no schedule is set, `cron` stays empty and validation reports it. */
-function scheduled<Value>(inner: Lens<Schedule, Value>): Lens<ServiceSpec, Value> {
-  return inside(lens('schedule'), inner, { cron: '' });
-}
-
-const scheduleFields = {
-  /** `none` removes the schedule with its other settings. */
-  cron: {
-    read: (text, refuse) => readText(text, refuse).trim(),
-    set: (spec, cron) =>
-      cron === '' || cron.toLowerCase() === 'none'
-        ? lens('schedule').put(spec, undefined)
-        : scheduled(ofSchedule('cron')).put(spec, cron),
-  } satisfies Field<ServiceSpec, string>,
-  timeZone: valueField(scheduled(ofSchedule('timeZone')), readText, 'UTC'),
-  overlap: valueField(
-    scheduled(ofSchedule('overlap')),
-    readWord(['skip', 'replace', 'allow']),
-    'skip' as const,
-  ),
-  /** Zero means none. */
-  deadline: valueField(scheduled(ofSchedule('deadlineMs')), readDuration, 0),
-  /** Zero means none. */
-  timeout: valueField(scheduled(ofSchedule('timeoutMs')), readDuration, 0),
-  history: valueField(scheduled(ofSchedule('history')), readCount, DEFAULT_RUN_HISTORY),
-};
-
-const ofCommands = lensesOf<DeployCommands>();
-const ofCommand = lensesOf<DeployCommand>();
-const deployCommands = withoutEmpty(
-  lens('deployCommands'),
-  ({ before, after }: DeployCommands) => before === undefined && after === undefined,
-);
-
-/** Returns the fields of a deploy command. An empty command, or `none`, removes the command. */
-function deployCommand(side: 'before' | 'after') {
-  const commandsField = inside(deployCommands, ofCommands(side), {});
-  return {
-    command: {
-      read: (text, refuse, { warn }) => {
-        const words = readCommand(text, refuse);
-        const warning = shellOperatorWarning(words);
-        if (warning !== undefined) warn?.(`${side}-deploy: ${warning}`);
-        return words;
-      },
-      set: (spec, words) =>
-        words.length === 0 || (words.length === 1 && words[0] === 'none')
-          ? commandsField.put(spec, undefined)
-          : inside(commandsField, ofCommand('command'), { command: [] }).put(spec, words),
-    } satisfies Field<ServiceSpec, readonly string[]>,
-    /** Zero means the default. */
-    timeout: valueField(inside(commandsField, ofCommand('timeoutMs'), { command: [] }), readDuration, 0),
-  };
-}
-
-/** A minimum of 0 has no effect and is not stored. */
-const minAvailable: Field<ServiceSpec, string | undefined> = {
-  read: (text, refuse) => {
-    const minimum = parseMinAvailable(text);
-    if (minimum === undefined)
-      throw refuse('expected a number of tasks such as 2, or a percentage such as 50%');
-    return minimum.amount === 0 ? undefined : `${minimum.amount}${minimum.isShare ? '%' : ''}`;
-  },
-  set: lens('minAvailable').put,
-};
-
-const onPartition: Field<ServiceSpec, PartitionPolicy | undefined> = {
-  read: (text, refuse) => {
-    if (text === 'replace') return undefined;
-    if (text === 'keep') return { action: 'keep' };
-    const [, duration] = /^wait=(.*)$/.exec(text) ?? [];
-    if (duration === undefined) throw refuse('expected replace, keep or wait=DURATION');
-    return { action: 'wait', waitMs: readDuration(duration, refuse) };
-  },
-  set: lens('onPartition').put,
-};
-
-/** The fields of a service other than those of its container. A limit of zero means no limit. */
+/** Docker's fields of a service, other than those of its container. A limit of zero means no limit. */
 export const serviceFields = {
   labels: labelsField(lens('labels'), readLabel),
   replicas,
   maxConcurrent,
-  priority: valueField(lens('priority'), readInteger, 0),
   force,
   limitCpu: valueField(resource('limits', 'nanoCpus'), readCpus, 0),
   limitMemory: valueField(resource('limits', 'memoryBytes'), readBytes, 0),
@@ -440,20 +290,9 @@ export const serviceFields = {
   restartMaxAttempts: valueField(restart(ofRestart('maxAttempts')), readCount),
   restartWindow: valueField(restart(ofRestart('windowMs')), readDuration),
   ...placementFields,
-  dependsOn,
   networks: networksField(inTask(ofTask('networks'))),
-  drain: valueField(inTask(ofTask('drainMs')), readDuration),
   update: policyFields('update'),
   rollback: policyFields('rollback'),
-  minAvailable,
-  rebalance: valueField(lens('rebalance'), readWord(['auto', 'off']), 'off' as const),
-  onPartition,
-  ingress: ingressFields,
-  schedule: scheduleFields,
-  autoscale: autoscaleFields,
-  beforeDeploy: deployCommand('before'),
-  afterDeploy: deployCommand('after'),
-  ...releaseFields,
   endpointMode: valueField(inside(lens('endpoint'), ofEndpoint('mode')), readWord(['vip', 'dnsrr'])),
   ports,
 };

@@ -19,6 +19,8 @@ export interface ReadContext {
 export interface Schema {
   readonly read: (value: Value, path: string, context: ReadContext) => Value | undefined;
   readonly merge: (base: Value, over: Value) => Value;
+  /** The schemas below a mapping with fixed keys. */
+  readonly keys?: Readonly<Record<string, Schema>>;
 }
 
 type Read = Schema['read'];
@@ -124,7 +126,9 @@ export function fields(table: Readonly<Record<string, Schema>>, options: FieldsO
     }
     return { ...value, entries };
   };
-  return schema(read, (base, over) => mergeMappings(base, over, (key) => known.get(key)?.merge ?? takeLater));
+  const merge: Schema['merge'] = (base, over) =>
+    mergeMappings(base, over, (key) => known.get(key)?.merge ?? takeLater);
+  return { read, merge, keys: table };
 }
 
 /** Reads the value of a key, and stores the result below the same key. */

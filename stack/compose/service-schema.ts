@@ -1,17 +1,4 @@
-import { SkepError } from '../../lib/errors.ts';
-import { readCommand } from '../../lib/specification/field.ts';
-import {
-  type Entry,
-  entriesOf,
-  itemsOf,
-  list,
-  mapping,
-  scalar,
-  textOf,
-  type Value,
-  valueAt,
-} from '../text/tree.ts';
-import { ingress } from './ingress-schema.ts';
+import { type Entry, entriesOf, list, mapping, scalar, textOf, type Value, valueAt } from '../text/tree.ts';
 import { mounts } from './mount-schema.ts';
 import { ports } from './port-schema.ts';
 import {
@@ -30,16 +17,17 @@ import {
   texts,
   word,
 } from './scalars.ts';
+import { anything, fields, listOf, type ReadContext, record, type Schema, schema } from './schema.ts';
 import {
-  anything,
-  fields,
-  listOf,
-  type ReadContext,
-  record,
-  reportWrongType,
-  type Schema,
-  schema,
-} from './schema.ts';
+  afterDeploy,
+  autoscale,
+  beforeDeploy,
+  blueGreen,
+  canary,
+  command,
+  ingress,
+  schedule,
+} from './setting-schema.ts';
 
 const updatePolicy = fields({
   parallelism: integer(),
@@ -68,32 +56,6 @@ const deviceRequests: Schema = listOf(device.read);
 
 const preference = fields({ spread: text });
 
-const promotion = { promote: word, 'success-rate': textOrNumber, latency: duration };
-const percentages = listOf(textOrNumber.read, { single: true, keyOf: sameText });
-const canaryFields = fields({
-  steps: schema((value, path, context) => {
-    const read = percentages.read(value, path, context);
-    return read === undefined ? undefined : scalar(itemsOf(read).map(sameText).join(), value.place);
-  }),
-  pause: duration,
-  ...promotion,
-});
-
-/** `x-canary`: a mapping of settings, or only the steps. */
-const canary: Schema = schema((value, path, context) => {
-  const settings = value.kind === 'mapping' ? value : mapping([['steps', value]], value.place);
-  return canaryFields.read(settings, path, context);
-}, canaryFields.merge);
-
-const blueGreenFields = fields({ on: boolean, keep: duration, ...promotion });
-
-/** `x-blue-green`: a mapping of settings, or only a boolean. */
-const blueGreen: Schema = schema((value, path, context) => {
-  const isOn = value.kind === 'mapping' ? scalar(true, value.place) : value;
-  const settings = value.kind === 'mapping' ? entriesOf(value) : [];
-  return blueGreenFields.read(mapping([['on', isOn], ...settings], value.place), path, context);
-}, blueGreenFields.merge);
-
 const deploy: Schema = fields(
   {
     'x-canary': canary,
@@ -119,14 +81,7 @@ const deploy: Schema = fields(
       preferences: listOf(preference.read),
       max_replicas_per_node: integer(),
     }),
-    'x-autoscale': fields({
-      min: integer(),
-      max: integer(),
-      cpu: textOrNumber,
-      memory: textOrNumber,
-      requests: textOrNumber,
-      connections: integer(),
-    }),
+    'x-autoscale': autoscale,
   },
   { nullable: true },
 );
@@ -135,27 +90,6 @@ const deploy: Schema = fields(
 export const NAMES = /^[a-zA-Z0-9._-]+$/;
 
 const argumentList = texts();
-
-/**
- * A command as a list; a string is split into words as in a shell. An empty list is kept, whereas null selects the
- * command of the image.
- */
-const command: Schema = schema((value, path, context) => {
-  if (value.kind === 'list') return argumentList.read(value, path, context);
-  if (value.kind !== 'scalar' || (value.value !== null && typeof value.value !== 'string')) {
-    return reportWrongType(value, path, 'a string or a list of strings', context);
-  }
-  if (value.value === null) return undefined;
-  try {
-    const refuse = (why: string) => new SkepError('INVALID_ARGUMENT', why);
-    const words = readCommand(value.value, refuse).map((word) => scalar(word, value.place));
-    return list(words, value.place);
-  } catch (thrown) {
-    if (!(thrown instanceof SkepError)) throw thrown;
-    context.findings.error(value.place, `${path}: ${thrown.message}`);
-    return undefined;
-  }
-});
 
 /** A keyword, or a case-sensitive name of a container or service. */
 const namespaceMode: Schema = schema((value, path, context) =>
@@ -343,34 +277,6 @@ const gpus = schema((value, path, context) =>
   value.kind === 'scalar' && value.value === 'all' ? value : deviceRequests.read(value, path, context),
 );
 
-const scheduleFields = fields({
-  cron: text,
-  'time-zone': text,
-  overlap: word,
-  deadline: duration,
-  timeout: duration,
-  history: integer(1),
-});
-
-const deployCommandFields = fields({ command, timeout: duration }, { required: ['command'] });
-
-/** `x-before-deploy` and `x-after-deploy`: a mapping of settings, or only the command. */
-const deployCommand: Schema = schema((value, path, context) => {
-  const words = value.kind === 'mapping' ? value.entries.get('command')?.value : value;
-  if (words?.kind === 'scalar' && words.value === null)
-    return reportWrongType(words, path, 'a command', context);
-  if (value.kind === 'mapping') return deployCommandFields.read(value, path, context);
-  const read = command.read(value, path, context);
-  return read === undefined ? undefined : mapping([['command', read]], value.place);
-}, deployCommandFields.merge);
-
-/** `x-schedule`: a mapping of settings, or only the cron expression. */
-const schedule: Schema = schema((value, path, context) => {
-  if (value.kind === 'mapping') return scheduleFields.read(value, path, context);
-  const read = text.read(value, path, context);
-  return read === undefined ? undefined : mapping([['cron', read]], value.place);
-}, scheduleFields.merge);
-
 /** The keys that both services and sidecars accept. */
 const CONTAINER_FIELDS: Readonly<Record<string, Schema>> = {
   annotations: keyValues(),
@@ -487,8 +393,8 @@ export const SERVICE_FIELDS: Readonly<Record<string, Schema>> = {
   ...CONTAINER_FIELDS,
   'x-ingress': ingress,
   'x-schedule': schedule,
-  'x-before-deploy': deployCommand,
-  'x-after-deploy': deployCommand,
+  'x-before-deploy': beforeDeploy,
+  'x-after-deploy': afterDeploy,
   'x-sidecars': record(fields(CONTAINER_FIELDS), { names: NAMES }),
 };
 

@@ -1,6 +1,7 @@
 import { serviceFields } from '../../lib/specification/service-fields.ts';
 import { itemsOf, list, scalar, textListOf, textOf, type Value, valueAt } from '../text/tree.ts';
 import { type KeyHandler, listHandler, valueHandler } from './key-handlers.ts';
+import { extensionHandlers } from './setting-keys.ts';
 
 const UNLIMITED = '-1';
 const GPU = 'GPU';
@@ -19,15 +20,6 @@ function updatePolicy(side: 'update' | 'rollback'): Readonly<Record<string, KeyH
     monitor: valueHandler(fields.monitor),
     max_failure_ratio: valueHandler(fields.maxFailureRatio),
     order: valueHandler(fields.order),
-  };
-}
-
-function promotion(kind: 'canary' | 'blueGreen'): Readonly<Record<string, KeyHandler>> {
-  const fields = serviceFields[kind];
-  return {
-    promote: valueHandler(fields.promote),
-    'success-rate': valueHandler(fields.successRate),
-    latency: valueHandler(fields.latency),
   };
 }
 
@@ -90,16 +82,8 @@ const preferences: KeyHandler = (value, context) => {
 /** The keys below `deploy`, except for the mode, which is read first. */
 export const DEPLOY_HANDLERS = {
   // These keys are read before `update_config`, because `update_config.order` may conflict with them.
-  'x-canary': {
-    steps: valueHandler(serviceFields.canary.steps),
-    pause: valueHandler(serviceFields.canary.pause),
-    ...promotion('canary'),
-  },
-  'x-blue-green': {
-    on: valueHandler(serviceFields.blueGreen.isOn),
-    keep: valueHandler(serviceFields.blueGreen.keep),
-    ...promotion('blueGreen'),
-  },
+  'x-canary': extensionHandlers('deploy.x-canary'),
+  'x-blue-green': extensionHandlers('deploy.x-blue-green'),
   replicas: valueHandler(serviceFields.replicas),
   endpoint_mode: valueHandler(serviceFields.endpointMode),
   labels: listHandler(serviceFields.labels),
@@ -139,16 +123,4 @@ export const OLDER_LIMITS: Readonly<
   mem_limit: [valueHandler(serviceFields.limitMemory), ['limits', 'memory']],
   pids_limit: [valueHandler(serviceFields.limitPids, unlimitedAsZero), ['limits', 'pids']],
   mem_reservation: [valueHandler(serviceFields.reserveMemory), ['reservations', 'memory']],
-};
-
-const { autoscale } = serviceFields;
-
-/** The keys below `deploy.x-autoscale`. `max` is read first, because the other keys need it. */
-export const AUTOSCALE_HANDLERS = {
-  max: valueHandler(autoscale.maxReplicas),
-  min: valueHandler(autoscale.minReplicas),
-  cpu: valueHandler(autoscale.cpu),
-  memory: valueHandler(autoscale.memory),
-  requests: valueHandler(autoscale.requests),
-  connections: valueHandler(autoscale.connections),
 };

@@ -5,7 +5,6 @@ import { blankServiceSpec } from '../../lib/services/blank-service.ts';
 import { securityFiles } from '../../lib/specification/container-fields.ts';
 import type { Inputs } from '../../lib/specification/inputs.ts';
 import { serviceFields } from '../../lib/specification/service-fields.ts';
-import { shellOperatorWarning } from '../../lib/specification/shell-operators.ts';
 import { IMAGE_LABEL, STACK_LABEL } from '../../lib/text/labels.ts';
 import { listOr, quote } from '../../lib/text/requirements.ts';
 import { resolveFrom } from '../compose/paths.ts';
@@ -17,68 +16,32 @@ import {
   itemsOf,
   list,
   type Mapping,
-  textListOf,
   textOf,
   type Value,
   valueAt,
 } from '../text/tree.ts';
 import { builtImage } from './build.ts';
-import { CONTAINER_HANDLERS, command } from './container-keys.ts';
+import { CONTAINER_HANDLERS } from './container-keys.ts';
 import { dependencies } from './dependencies.ts';
-import { AUTOSCALE_HANDLERS, DEPLOY_HANDLERS, gpus, OLDER_LIMITS } from './deploy-keys.ts';
+import { DEPLOY_HANDLERS, gpus, OLDER_LIMITS } from './deploy-keys.ts';
 import { fileReferences } from './files.ts';
 import { joinNetworks } from './joined-networks.ts';
-import {
-  attempt,
-  type KeyContext,
-  type KeyHandler,
-  listHandler,
-  valueHandler,
-  warnAt,
-} from './key-handlers.ts';
+import { attempt, type KeyContext, type KeyHandler, listHandler, warnAt } from './key-handlers.ts';
 import { tmpfs, volumes } from './mounts.ts';
 import type { DesiredService } from './objects.ts';
 import type { Scope } from './scope.ts';
+import { extensionHandlers } from './setting-keys.ts';
 import { checkJoined, containingService, withSidecars } from './sidecars.ts';
 import { buildSpec, type Step } from './steps.ts';
 
-const { ingress } = serviceFields;
-
-/** The keys below `x-ingress`. */
-const INGRESS_HANDLERS = {
-  domains: listHandler(ingress.domains),
-  redirect: listHandler(ingress.redirects),
-  http: valueHandler(ingress.plainHttp),
-  auth: listHandler(ingress.users),
-  allow: listHandler(ingress.allowed),
-  rate: valueHandler(ingress.rate),
-  sticky: valueHandler(ingress.sticky),
-  timeout: valueHandler(ingress.timeout),
-  headers: listHandler(ingress.headers),
-  maintenance: valueHandler(ingress.maintenance),
+const EXTENSION_HANDLERS = {
+  'x-ingress': extensionHandlers('x-ingress'),
+  'x-schedule': extensionHandlers('x-schedule'),
+  'x-before-deploy': extensionHandlers('x-before-deploy'),
+  'x-after-deploy': extensionHandlers('x-after-deploy'),
+  // Autoscaling comes after `x-ingress`, because targets for requests and connections need a domain.
+  deploy: { 'x-autoscale': extensionHandlers('deploy.x-autoscale') },
 };
-
-const { schedule } = serviceFields;
-
-/** The keys below `x-schedule`. */
-const SCHEDULE_HANDLERS = {
-  cron: valueHandler(schedule.cron),
-  'time-zone': valueHandler(schedule.timeZone),
-  overlap: valueHandler(schedule.overlap),
-  deadline: valueHandler(schedule.deadline),
-  timeout: valueHandler(schedule.timeout),
-  history: valueHandler(schedule.history),
-};
-
-/** The keys below `x-before-deploy` and `x-after-deploy`. */
-const deployCommandHandlers = ({ command: words, timeout }: typeof serviceFields.beforeDeploy) => ({
-  command: ((value, context) => {
-    const warning = shellOperatorWarning(textListOf(value));
-    if (warning !== undefined) warnAt(value, context, warning, '');
-    return command(words)(value, context);
-  }) satisfies KeyHandler,
-  timeout: valueHandler(timeout),
-});
 
 const MODES = ['replicated', 'global', 'replicated-job', 'global-job'] as const;
 
@@ -220,18 +183,7 @@ function serviceWithoutSidecars(scope: Scope, name: string, entry: Entry): Desir
     ...stepsBelow(service, { deploy: DEPLOY_HANDLERS }, context),
     ...(scale === undefined ? [] : DEPLOY_HANDLERS.replicas(scale, { ...context, path: `${path}.scale` })),
     ...stepsBelow(service, SERVICE_HANDLERS, context),
-    ...stepsBelow(
-      service,
-      {
-        'x-ingress': INGRESS_HANDLERS,
-        'x-schedule': SCHEDULE_HANDLERS,
-        'x-before-deploy': deployCommandHandlers(serviceFields.beforeDeploy),
-        'x-after-deploy': deployCommandHandlers(serviceFields.afterDeploy),
-      },
-      context,
-    ),
-    // Autoscaling comes after `x-ingress`, because targets for requests and connections need a domain.
-    ...stepsBelow(service, { deploy: { 'x-autoscale': AUTOSCALE_HANDLERS } }, context),
+    ...stepsBelow(service, EXTENSION_HANDLERS, context),
     ...joinNetworks(service, name, context),
   ];
   warnOfUnused(service, path, scope);

@@ -5,14 +5,14 @@ import { scheduleSentence } from '../../../lib/schedules/run-text.ts';
 import { forcedUpdateWarnings } from '../../../lib/schedules/schedule.ts';
 import { isReleasing, releaseText } from '../../../lib/services/release.ts';
 import { mainContainerOf } from '../../../lib/services/sidecars.ts';
+import { withMaintenance } from '../../../lib/settings/domains.ts';
 import { formatChoice } from '../../../lib/specification/autoscale-text.ts';
 import type { NetworkIds } from '../../../lib/specification/inputs.ts';
-import { serviceFields } from '../../../lib/specification/service-fields.ts';
 import { counted } from '../../../lib/text/units.ts';
 import type { ProgressQuestion, UpdateServiceRequest } from '../../../proto/messages.ts';
 import type { Context } from '../../context.ts';
 import { booleanFlag, type Flags, listFlag, textFlag } from '../../flag-values.ts';
-import { formatRevisionDifference } from '../../format/service-list.ts';
+import { formatRevisionDifference } from '../../format/plan.ts';
 import { type SkepCommand, UsageError } from '../../usage.ts';
 import { awaitDone, type OperationState } from '../await-done.ts';
 import { actOnEach, forEachReference } from '../each.ts';
@@ -223,7 +223,7 @@ async function setMaintenance(context: Context, state: string, references: reado
     throw new UsageError(`invalid value "${state}"`, 'use skep service maintenance on SERVICE, or off');
   await forEachReference(context, references, async (reference) => {
     const { id, version, spec: before } = await context.control().getService({ reference });
-    const spec = serviceFields.ingress.maintenance.set(before, state === 'on');
+    const spec = withMaintenance(before, state === 'on');
     const { warnings } = await context
       .control()
       .updateService({ reference: id, version, spec, rollback: false });

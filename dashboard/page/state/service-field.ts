@@ -1,10 +1,7 @@
 import type { ServiceSpec } from '../../../lib/domain/objects.ts';
 import { UsageError } from '../../../lib/errors.ts';
+import { flagNameOf, itemsIn, type NetworkNames, type Setting } from '../../../lib/settings/setting.ts';
 import type { Field, ListField, Refuse } from '../../../lib/specification/field.ts';
-import { formatDuration } from '../../../lib/text/units.ts';
-
-/** Maps network IDs to names, because a stored service refers to its networks only by ID. */
-export type NetworkNames = ReadonlyMap<string, { readonly name: string }>;
 
 /** A flag of `skep service update` without dashes, and its value. */
 export type FlagWithValue = readonly [flag: string, value: string];
@@ -20,8 +17,7 @@ export interface ServiceField {
   readonly title: string;
   /** The flag of `skep service update`, without dashes. */
   readonly flag: string;
-  /** The path of the field in the specification. */
-  readonly path: string;
+  readonly setting: Setting;
   /** True when the text has one line for each item. */
   readonly isList: boolean;
   /** All possible values; absent when any text is possible. */
@@ -33,53 +29,26 @@ export interface ServiceField {
   readonly edit: (spec: ServiceSpec, lines: readonly string[], networks: NetworkNames) => Edit;
 }
 
-export const sameText = (text: string): string => text;
-export const durationText = (ms: number | undefined) => (ms === undefined ? undefined : formatDuration(ms));
-export const countText = (count: number | undefined) => count?.toString();
-
-interface Value<Read> {
-  readonly field: Field<ServiceSpec, Read>;
-  readonly text: (spec: ServiceSpec) => string | undefined;
-  readonly example?: string;
-  readonly words?: readonly string[];
-  /** The flag value that an empty field stands for. */
-  readonly none?: string;
-}
-
 export const NO_INPUTS = { environment: {}, files: {} };
 
 export const refuse: Refuse = (why, help) => new UsageError(why, help);
 
-/** Returns a field with one value. */
-export function value<Read>(
-  title: string,
-  flag: string,
-  path: string,
-  { field, text, example = '', none = '', ...more }: Value<Read>,
-): ServiceField {
+type Editing = Pick<ServiceField, 'lines' | 'edit'>;
+
+function valueEditing(setting: Setting, field: Field<ServiceSpec, unknown>): Editing {
+  const { none = '' } = setting.form ?? {};
   return {
-    title,
-    flag,
-    path,
-    example,
-    isList: false,
-    ...more,
-    lines: (spec) => [text(spec) ?? ''].filter((line) => line !== ''),
+    lines: (spec, networks) =>
+      itemsIn(spec, setting)
+        .filter((item) => item !== 0 || none !== '0')
+        .map((item) => setting.format(item, networks))
+        .filter((line) => line !== ''),
     edit: (spec, [typed = '']) => {
       const wanted = typed === '' ? none : typed;
       const read = field.read(wanted, refuse, NO_INPUTS);
-      return { spec: field.set(spec, read), flags: [[flag, wanted]] };
+      return { spec: field.set(spec, read), flags: [[flagNameOf(setting), wanted]] };
     },
   };
-}
-
-interface List<Item> {
-  readonly field: ListField<ServiceSpec, Item>;
-  readonly items: (spec: ServiceSpec) => readonly Item[] | undefined;
-  readonly text: (item: Item, networks: NetworkNames) => string;
-  /** Returns the value that identifies an item for removal, such as `KEY` in `--env-rm KEY`. */
-  readonly nameOf: (item: Item, networks: NetworkNames) => string;
-  readonly example: string;
 }
 
 /** Quotes a text that a line cannot hold, because it has line breaks, or spaces at its ends. */
@@ -95,30 +64,25 @@ function fromLine(line: string): string {
   }
 }
 
-/** Returns a field with several items. Changes follow the rules of the command line. */
-export function list<Item>(
-  title: string,
-  flag: string,
-  path: string,
-  { field, items, text, nameOf, example }: List<Item>,
-): ServiceField {
-  const itemsOf = (spec: ServiceSpec) => items(spec) ?? [];
+/** Changes of a list follow the rules of the command line. */
+function listEditing(
+  setting: Setting,
+  field: ListField<ServiceSpec, unknown>,
+  nameOf: (item: unknown, networks: NetworkNames) => string,
+): Editing {
+  const [flag, text] = [flagNameOf(setting), setting.format];
+  const itemsOf = (spec: ServiceSpec) => itemsIn(spec, setting);
   return {
-    title,
-    flag,
-    path,
-    example,
-    isList: true,
     lines: (spec, networks) => itemsOf(spec).map((item) => asLine(text(item, networks))),
     edit: (spec, lines, networks) => {
       const networkIds = Object.fromEntries([...networks].map(([id, { name }]) => [name, id]));
       const inputs = { ...NO_INPUTS, networkIds };
       const wanted = lines.flatMap((line) => field.read(fromLine(line), refuse, inputs));
-      const missing = (all: readonly Item[], others: readonly Item[]) => {
+      const missing = (all: readonly unknown[], others: readonly unknown[]) => {
         const known = new Set(others.map((item) => text(item, networks)));
         return all.filter((item) => !known.has(text(item, networks)));
       };
-      const add = (to: ServiceSpec, more: readonly Item[]) =>
+      const add = (to: ServiceSpec, more: readonly unknown[]) =>
         more.length === 0 ? to : field.add(to, more, inputs);
       // Adding an item replaces an old item with the same name, so only the remaining old items need a `-rm` flag.
       const withNew = add(spec, missing(wanted, itemsOf(spec)));
@@ -134,4 +98,14 @@ export function list<Item>(
       };
     },
   };
+}
+
+/** Returns the field for a row of the table of settings. */
+export function fieldOf(setting: Setting): ServiceField {
+  const { title, input, form: { example = '', words } = {} } = setting;
+  const field = { title, flag: flagNameOf(setting), setting, example, ...(words && { words }) };
+  if (input?.type === 'value') return { ...field, isList: false, ...valueEditing(setting, input.field) };
+  if (input?.type === 'list')
+    return { ...field, isList: true, ...listEditing(setting, input.field, input.nameOf) };
+  throw new Error(`the setting ${setting.path} has a form that cannot change it`);
 }

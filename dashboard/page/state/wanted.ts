@@ -1,14 +1,14 @@
 import type { ServiceSpec } from '../../../lib/domain/objects.ts';
 import { SkepError } from '../../../lib/errors.ts';
-import { isSameData } from '../../../lib/same-data.ts';
+import { dataDifferences, isSameData } from '../../../lib/same-data.ts';
 import { withScheduledRestart } from '../../../lib/schedules/schedule.ts';
 import { blankServiceSpec } from '../../../lib/services/blank-service.ts';
 import { mainContainerOf } from '../../../lib/services/sidecars.ts';
-import { isRecord } from '../../../lib/text/json-fields.ts';
+import { describeDifferences, titleInDiffs } from '../../../lib/settings/differences.ts';
+import type { NetworkNames } from '../../../lib/settings/setting.ts';
 import { formatCommand } from '../../../lib/text/shell-script.ts';
-import { formatByteCount, formatDuration } from '../../../lib/text/units.ts';
 import { type Difference, lineDifference, valueText } from './plan-view.ts';
-import type { Edit, FlagWithValue, NetworkNames, ServiceField } from './service-field.ts';
+import type { Edit, FlagWithValue, ServiceField } from './service-field.ts';
 import { SECTIONS } from './service-fields.ts';
 
 export function replicasOf({ mode }: ServiceSpec): number | undefined {
@@ -85,8 +85,10 @@ export function editService(
   return { spec: setsRestartCondition ? spec : withScheduledRestart(before, spec), flags, faults };
 }
 
+const FIELDS = SECTIONS.flatMap(({ fields }) => fields);
+
 /** Flags with an optional value, which therefore needs the form `--flag=value`. */
-const OPTIONAL_VALUE = ['blue-green', 'domain-http', 'domain-sticky'];
+const OPTIONAL_VALUE = FIELDS.filter(({ setting }) => !setting.flag?.includes('<')).map(({ flag }) => flag);
 
 function flagWords([flag, value]: FlagWithValue): readonly string[] {
   return OPTIONAL_VALUE.includes(flag) ? [`--${flag}=${value}`] : [`--${flag}`, value];
@@ -106,50 +108,29 @@ export function createCommand({ name, task }: ServiceSpec, flags: readonly FlagW
   return commandLine('skep', 'service', 'create', '--name', name, ...words, image, ...args);
 }
 
-/** Flattens an object to `[path, value]` pairs. Lists are not flattened. */
-function leavesOf(value: unknown, path = ''): readonly (readonly [path: string, value: unknown])[] {
-  if (!isRecord(value)) return [[path, value]];
-  return Object.entries(value).flatMap(([name, inner]) =>
-    leavesOf(inner, path === '' ? name : `${path}.${name}`),
-  );
-}
+/** The settings that have a field, that the page shows in another place, or that users do not set. */
+const SHOWN_ELSEWHERE = [
+  ...FIELDS.map(({ setting }) => setting.path),
+  'name',
+  'mode.kind',
+  'task.forceUpdate',
+];
 
-/** Fields that the page shows in another place, or that users do not set. */
-const HIDDEN = ['name', 'mode.kind', 'task.forceUpdate'];
-
-/** Turns a path such as `task.container.shmSizeBytes` into a title (`Shm size`), and formats the value. */
-function settingText(path: string, value: unknown): readonly [title: string, text: string] {
-  const name = path
-    .replace(/^(?:task\.)?(?:container\.)?/, '')
-    .replace(/(?:Ms|Bytes)$/, '')
-    .replaceAll(/([A-Z])|\./g, (_, letter: string | undefined) => ` ${letter?.toLowerCase() ?? ''}`)
-    .replaceAll('  ', ' ');
-  const title = name.charAt(0).toUpperCase() + name.slice(1);
-  if (typeof value === 'number' && path.endsWith('Ms')) return [title, formatDuration(value)];
-  if (typeof value === 'number' && path.endsWith('Bytes')) return [title, formatByteCount(value)];
-  return [title, valueText(value)];
+/** Returns the differences in settings for which the page has no field. */
+function furtherDifferences(before: ServiceSpec, after: ServiceSpec): readonly Difference[] {
+  return describeDifferences(dataDifferences(before, after))
+    .filter(({ setting }) => !SHOWN_ELSEWHERE.includes(setting?.path ?? ''))
+    .map(({ title, removed, added }) => ({
+      title,
+      removed: removed.map(valueText),
+      added: added.map(valueText),
+    }));
 }
 
 /** Returns the non-default settings for which the page has no field. */
 export function furtherSettings(spec: ServiceSpec): readonly (readonly [title: string, text: string])[] {
-  const covered = [...HIDDEN, ...SECTIONS.flatMap(({ fields }) => fields.map(({ path }) => path))];
-  const defaults = new Map(leavesOf(blankServiceSpec(spec.name, spec.mode, '')));
-  const isCustom = (path: string, value: unknown) =>
-    value !== undefined && !isSameData(value, defaults.get(path));
-  const { sidecars, ...task } = spec.task;
-  const serviceSettings = leavesOf({ ...spec, task })
-    .filter(([path]) => !covered.some((known) => path === known || path.startsWith(`${known}.`)))
-    .filter(([path, value]) => isCustom(path, value))
-    .map(([path, value]) => settingText(path, value));
-  const sidecarSettings = (sidecars?.items ?? []).flatMap(({ name, ...sidecar }) =>
-    leavesOf(sidecar)
-      .filter(([path, value]) => isCustom(`task.${path}`, value))
-      .map(([path, value]) => {
-        const [title, text] = settingText(path, value);
-        return [`Sidecar ${name}: ${title.toLowerCase()}`, text] as const;
-      }),
-  );
-  return [...serviceSettings, ...sidecarSettings];
+  const blank = blankServiceSpec(spec.name, { kind: 'global' }, '');
+  return furtherDifferences(blank, spec).map(({ title, added }) => [title, added.join(', ')]);
 }
 
 /** Returns the differences between two specifications, by the titles of the fields. */
@@ -158,19 +139,9 @@ export function serviceDifferences(
   after: ServiceSpec,
   networks: NetworkNames,
 ): readonly Difference[] {
-  const fieldDifferences = SECTIONS.flatMap(({ title: section, fields }) =>
-    fields.flatMap(({ title, flag, lines }) => {
-      // These sections have fields with the same titles, so the section's name is added.
-      const isPolicy = /^(?:update|rollback|canary|blue-green)\b/.test(flag);
-      const name = isPolicy ? `${section}: ${title.toLowerCase()}` : title;
-      return lineDifference(name, lines(before, networks), lines(after, networks)) ?? [];
-    }),
+  const fieldDifferences = FIELDS.flatMap(
+    ({ setting, lines }) =>
+      lineDifference(titleInDiffs(setting), lines(before, networks), lines(after, networks)) ?? [],
   );
-  const [old, current] = [before, after].map((spec) => new Map(furtherSettings(spec)));
-  const titles = new Set([...(old?.keys() ?? []), ...(current?.keys() ?? [])]);
-  const others = [...titles].flatMap((title) => {
-    const [left, right] = [old?.get(title), current?.get(title)];
-    return lineDifference(title, left === undefined ? [] : [left], right === undefined ? [] : [right]) ?? [];
-  });
-  return [...fieldDifferences, ...others];
+  return [...fieldDifferences, ...furtherDifferences(before, after)];
 }

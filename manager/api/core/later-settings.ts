@@ -1,3 +1,5 @@
+import { CONTAINER_PATH, type Setting } from '../../../lib/settings/setting.ts';
+import { SETTINGS } from '../../../lib/settings/table.ts';
 import { FOURTH_FORMAT, SECOND_FORMAT, THIRD_FORMAT } from '../../../proto/log-format.ts';
 
 /*
@@ -8,34 +10,21 @@ import { FOURTH_FORMAT, SECOND_FORMAT, THIRD_FORMAT } from '../../../proto/log-f
 /** The paths of fields, by the format that added them. A path through a list applies to each item. */
 export type LaterSettings = ReadonlyMap<number, readonly string[]>;
 
-function ofContainers(...paths: readonly string[]): readonly string[] {
-  return paths.flatMap((path) => [`task.container.${path}`, `task.sidecars.items.container.${path}`]);
+/** A sidecar has the settings of a container too. */
+function pathsOf({ path }: Setting): readonly string[] {
+  return path.startsWith(CONTAINER_PATH) ? [path, path.replace('task.', 'task.sidecars.items.')] : [path];
 }
 
-/** Stands for fields that the first release has, but that its `service update` leaves out. */
-const AFTER_FIRST_RELEASE = 1;
+const SERVICE_FORMATS = [...new Set(SETTINGS.flatMap(({ since }) => since ?? []))].sort(
+  (left, right) => left - right,
+);
 
-export const LATER_SERVICE_SETTINGS: LaterSettings = new Map([
-  [AFTER_FIRST_RELEASE, ['task.container.openStdin']],
-  [
-    SECOND_FORMAT,
-    [
-      ...['mode.maxConcurrent', 'update.deadlineMs', 'rollback.deadlineMs'],
-      ...['minAvailable', 'rebalance', 'onPartition', 'priority', 'dependsOn'],
-      ...['preferences', 'affinity', 'antiAffinity', 'strategy'].map((name) => `task.placement.${name}`),
-      ...ofContainers('mounts.options', 'mounts.subpath', 'mounts.relabel', 'controlGroup.deviceWeights'),
-      ...ofContainers('apparmorProfile', 'selinux', 'secrets', 'configs'),
-    ],
-  ],
-  [
-    THIRD_FORMAT,
-    [
-      ...['ingress', 'schedule', 'release', 'autoscale', 'deployCommands', 'task.sidecars'],
-      ...ofContainers('mounts.createMountpoint', 'mounts.driver'),
-    ],
-  ],
-  [FOURTH_FORMAT, ['schedule.timeoutMs']],
-]);
+export const LATER_SERVICE_SETTINGS: LaterSettings = new Map(
+  SERVICE_FORMATS.map((format) => [
+    format,
+    SETTINGS.filter(({ since }) => since === format).flatMap(pathsOf),
+  ]),
+);
 
 export const LATER_NODE_SETTINGS: LaterSettings = new Map([
   [SECOND_FORMAT, ['drainDeadlineMs']],
@@ -63,7 +52,7 @@ function isFields(value: unknown): value is Fields {
   return typeof value === 'object' && value !== null;
 }
 
-function hasField(value: unknown, [name, ...path]: readonly string[]): boolean {
+export function hasField(value: unknown, [name, ...path]: readonly string[]): boolean {
   if (name === undefined) return value !== undefined;
   if (Array.isArray(value)) return value.some((item) => hasField(item, [name, ...path]));
   return isFields(value) && hasField(value[name], path);

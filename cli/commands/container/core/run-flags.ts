@@ -1,23 +1,16 @@
 import type { ContainerSpec } from '../../../../lib/domain/container-spec.ts';
 import type { LocalContainerSpec } from '../../../../lib/domain/local-container.ts';
+import { CONTROL_GROUP, CPU_SHARES, DEVICES, namespaceSettings } from '../../../../lib/settings/process.ts';
 import {
   containerFields,
+  controlGroupFields,
   logDriver,
   logOptions,
   processFields,
 } from '../../../../lib/specification/container-fields.ts';
 import { environment, environmentFiles } from '../../../../lib/specification/environment.ts';
 import { CONTAINER_OF_RUN, runFields } from '../../../../lib/specification/run-fields.ts';
-import {
-  BLOCK_WEIGHT_FLAG,
-  CONTROL_GROUP_FLAGS,
-  containerFlags,
-  cpuSharesFlag,
-  DEVICE_FLAGS,
-  GPUS_FLAG,
-  HEALTH_FLAGS,
-  namespaceFlags,
-} from '../../../specification/container-flags.ts';
+import { ISOLATION_FLAG, sharedFlags } from '../../../specification/container-flags.ts';
 import {
   commandFlag,
   type Flag,
@@ -26,6 +19,7 @@ import {
   switchFlag,
   valueFlag,
 } from '../../../specification/flag.ts';
+import { flagOf, flagsOfSettings } from '../../../specification/setting-flag.ts';
 
 type RunFlags = readonly Flag<LocalContainerSpec>[];
 
@@ -33,10 +27,15 @@ function ofContainer(...rows: readonly Flag<ContainerSpec>[]): RunFlags {
   return flagsOf(CONTAINER_OF_RUN, rows);
 }
 
+const CONTROL_GROUP_FLAGS = [
+  flagOf({ ...CPU_SHARES, flag: `-c, ${CPU_SHARES.flag}` }),
+  ...flagsOfSettings(CONTROL_GROUP),
+];
+
 const PROGRAM: RunFlags = [
   valueFlag('--name <name>', 'Assign a name to the container', runFields.name),
   ...ofContainer(
-    containerFlags.tty,
+    ...sharedFlags('tty'),
     switchFlag(
       '-i, --interactive',
       'Keep standard input open even if not attached',
@@ -52,8 +51,7 @@ const PROGRAM: RunFlags = [
     repeatedFlag('--env-file <file>', 'Read environment variables from a file', environmentFiles),
     repeatedFlag('-l, --label <key=value>', 'Add a label', containerFields.labels),
     repeatedFlag('--label-file <file>', 'Read labels from a file', runFields.labelFiles),
-    containerFlags.workdir,
-    containerFlags.user,
+    ...sharedFlags('workdir', 'user'),
     repeatedFlag('--group-add <group>', 'Add additional groups to join', processFields.groups),
     valueFlag('-h, --hostname <name>', 'Container host name', containerFields.hostname),
   ),
@@ -75,8 +73,7 @@ const FILES: RunFlags = ofContainer(
     'Mount a tmpfs directory: TARGET[:size=64m,mode=1777,exec]',
     runFields.tmpfs,
   ),
-  containerFlags.readOnly,
-  containerFlags.init,
+  ...sharedFlags('read-only', 'init'),
 );
 
 /** The meaning of ports and networks depends on other flags: `container-spec.ts` parses them together. */
@@ -111,25 +108,29 @@ const RESTART = valueFlag(
 const LIFECYCLE: RunFlags = [
   RESTART,
   ...ofContainer(
-    containerFlags.stopSignal,
+    ...sharedFlags('stop-signal'),
     valueFlag(
       '--stop-timeout <seconds>',
       'Time to wait before killing the container when it is stopped (default 10)',
       runFields.stopTimeout,
     ),
-    ...HEALTH_FLAGS,
-    containerFlags.noHealthcheck,
+    ...sharedFlags(
+      'health-cmd',
+      'health-interval',
+      'health-timeout',
+      'health-retries',
+      'health-start-period',
+      'health-start-interval',
+      'no-healthcheck',
+    ),
   ),
 ];
 
 const PRIVILEGES: RunFlags = ofContainer(
-  containerFlags.capDrop,
-  containerFlags.capAdd,
-  containerFlags.securityOpt,
+  ...sharedFlags('cap-drop', 'cap-add', 'security-opt'),
   repeatedFlag('--ulimit <name=soft[:hard]>', 'Ulimit options (-1 = unlimited)', processFields.ulimits),
   repeatedFlag('--sysctl <name=value>', 'Sysctl options', processFields.sysctls),
-  containerFlags.shmSize,
-  containerFlags.oomScoreAdj,
+  ...sharedFlags('shm-size', 'oom-score-adj'),
 );
 
 const RESOURCES: RunFlags = [
@@ -140,11 +141,7 @@ const RESOURCES: RunFlags = [
 ];
 
 /** Flags that can be changed while a container runs. */
-export const UPDATE_FLAGS: RunFlags = [
-  RESTART,
-  ...RESOURCES,
-  ...ofContainer(cpuSharesFlag('-c, '), ...CONTROL_GROUP_FLAGS),
-];
+export const UPDATE_FLAGS: RunFlags = [RESTART, ...RESOURCES, ...ofContainer(...CONTROL_GROUP_FLAGS)];
 
 const OTHER_SETTINGS: RunFlags = [
   repeatedFlag(
@@ -181,14 +178,21 @@ export const RUN_FLAGS: RunFlags = [
   commandFlag('--net-alias <name>', '', 'repeated'),
   ...ofContainer(
     repeatedFlag('--dns-opt <option>', '', containerFields.dnsOptions),
-    containerFlags.privileged,
-    cpuSharesFlag('-c, '),
+    ...sharedFlags('privileged'),
     ...CONTROL_GROUP_FLAGS,
-    ...DEVICE_FLAGS,
-    ...namespaceFlags(true),
-    containerFlags.isolation,
+    ...flagsOfSettings(DEVICES),
+    ...flagsOfSettings(namespaceSettings(true)),
+    ISOLATION_FLAG,
     valueFlag('--volume-driver <name>', '', runFields.volumeDriver),
-    BLOCK_WEIGHT_FLAG,
-    GPUS_FLAG,
+    repeatedFlag(
+      '--blkio-weight-device </dev/x:weight>',
+      'Block IO weight (relative device weight), between 10 and 1000',
+      controlGroupFields.deviceWeights,
+    ),
+    repeatedFlag(
+      '--gpus <gpus>',
+      'GPU devices to add to the container: all, a number, or device=0',
+      controlGroupFields.gpus,
+    ),
   ),
 ];

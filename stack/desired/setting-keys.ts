@@ -1,0 +1,24 @@
+import type { ServiceSpec } from '../../lib/domain/objects.ts';
+import type { Setting } from '../../lib/settings/setting.ts';
+import { settingsBelow } from '../../lib/settings/table.ts';
+import type { Field } from '../../lib/specification/field.ts';
+import { shellOperatorWarning } from '../../lib/specification/shell-operators.ts';
+import { textListOf } from '../text/tree.ts';
+import { command } from './container-keys.ts';
+import { type KeyHandler, listHandler, valueHandler, warnAt } from './key-handlers.ts';
+
+function handlerOf({ input, yaml, path }: Setting): KeyHandler {
+  if (input === undefined) throw new Error(`the setting ${path} has a key that cannot set it`);
+  if (input.type !== 'value') return listHandler(input.field);
+  if (yaml !== 'command') return valueHandler(input.field);
+  return (value, context) => {
+    const warning = shellOperatorWarning(textListOf(value));
+    if (warning !== undefined) warnAt(value, context, warning, '');
+    return command(input.field as Field<ServiceSpec, readonly string[]>)(value, context);
+  };
+}
+
+/** Returns the handlers for the keys of one of Skep's extensions, in the order of the table of settings. */
+export function extensionHandlers(key: string): Readonly<Record<string, KeyHandler>> {
+  return Object.fromEntries(settingsBelow(key).map(([name, setting]) => [name, handlerOf(setting)]));
+}
