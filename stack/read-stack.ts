@@ -150,7 +150,7 @@ export function readProject(
   });
 }
 
-const BACKUP_KEYS = [
+export const BACKUP_KEYS = [
   'to',
   'schedule',
   'time-zone',

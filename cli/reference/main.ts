@@ -10,8 +10,10 @@ import { projectRoot } from '../../platform/project.ts';
 import { wholeProgram } from '../program.ts';
 import { processTerminal } from '../terminal.ts';
 import { commandsPage } from './commands-page.ts';
+import { stackKeysPage } from './stack-keys-page.ts';
 
 const folder = join(projectRoot(), 'docs');
 await writeFile(join(folder, 'reference/commands.md'), commandsPage(await wholeProgram(processTerminal())));
+await writeFile(join(folder, 'reference/stack-keys.md'), stackKeysPage());
 await writeFile(join(folder, 'reference/docker-api.md'), endpointsPage(ROUTES, MISSING_ROUTES));
 await writeFile(join(folder, 'operate/metrics.md'), metricsPage(DEFINITIONS));

@@ -147,6 +147,7 @@ export const PLACEMENT: readonly Setting[] = [
     flag: '--depends-on <service[:condition]>',
     help: 'service that must be started, healthy or completed before tasks start',
     key: 'depends_on',
+    note: 'Services that must be started, healthy or completed before tasks start: names, or mappings with `condition`',
     holds: 'items.service items.condition',
     items: wrapped<Dependency>,
     format: ({ service, condition }) => `${service}:${condition}`,

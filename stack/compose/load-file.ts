@@ -138,6 +138,9 @@ const fileFields: Schema = fields({
   models: anything,
 });
 
+/** For the reference of keys. */
+export const TOP_LEVEL_SCHEMAS = { file: fileFields, network, volume, secret };
+
 function mergeFiles(base: Mapping, over: Mapping, services: Schema): Mapping {
   const merged = mergeMappings(base, over, (key) => {
     if (key === 'services') return services.merge;

@@ -198,12 +198,15 @@ const rates = listOf(rate.read, { keyOf: (item) => textOf(valueAt(item, 'path'))
 
 const loggingFields = fields({ driver: text, options: keyValues() });
 /** When a later file selects a different log driver, the options of the earlier driver are dropped. */
-const logging = schema(loggingFields.read, (base, over) => {
-  const [before, after] = [valueAt(base, 'driver'), valueAt(over, 'driver')].map(textOf);
-  return before === undefined || after === undefined || before === after
-    ? loggingFields.merge(base, over)
-    : over;
-});
+const logging: Schema = {
+  ...loggingFields,
+  merge: (base, over) => {
+    const [before, after] = [valueAt(base, 'driver'), valueAt(over, 'driver')].map(textOf);
+    return before === undefined || after === undefined || before === after
+      ? loggingFields.merge(base, over)
+      : over;
+  },
+};
 
 /** A remote or named location instead of a directory: `https://…`, `git@…`, `service:…`. */
 const REMOTE = /^(?:[a-z][a-z0-9+.-]*:|git@|github\.com\/)/i;
@@ -253,11 +256,14 @@ const buildFields = fields({
   provenance: anything,
   sbom: anything,
 });
-const build = schema((value, path, context) => {
-  if (value.kind !== 'scalar') return buildFields.read(value, path, context);
-  const location = folderOrAddress.read(value, path, context);
-  return location === undefined ? undefined : mapping([['context', location]], value.place);
-}, buildFields.merge);
+const build: Schema = {
+  ...buildFields,
+  read: (value, path, context) => {
+    if (value.kind !== 'scalar') return buildFields.read(value, path, context);
+    const location = folderOrAddress.read(value, path, context);
+    return location === undefined ? undefined : mapping([['context', location]], value.place);
+  },
+};
 
 const environmentFile = fields({ path: filePath, required: boolean, format: word }, { required: ['path'] });
 const environmentFiles: Schema = listOf(

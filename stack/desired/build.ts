@@ -18,7 +18,7 @@ import type { DesiredBuild, NamedContext } from './objects.ts';
 import { isExternal, nameOf, type Scope } from './scope.ts';
 
 /** Unsupported build keys that would change the result, each with an alternative for the warning. */
-const UNSUPPORTED_KEYS: Readonly<Record<string, string>> = {
+export const UNSUPPORTED_KEYS: Readonly<Record<string, string>> = {
   ssh: 'provide the key as a secret',
   privileged: 'use "entitlements: [security.insecure]", and RUN --security=insecure',
   ulimits: 'set the limits in the RUN instructions that need them',

@@ -15,7 +15,7 @@ export const DEFAULT_NETWORK = 'default';
 /** Built-in networks of every node, without DNS. */
 const BUILT_IN_NETWORKS = [HOST_NETWORK_NAME, 'bridge', 'none'];
 
-const UNSUPPORTED_KEYS = [
+export const UNSUPPORTED_KEYS = [
   'interface_name',
   'link_local_ips',
   'mac_address',
