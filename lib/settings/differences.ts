@@ -60,6 +60,12 @@ function sideOf(setting: Setting, differences: readonly DataDifference[], side: 
   }, undefined);
 }
 
+/** Turns a path without a row, such as `nextRun` in a plan, into a title: `Next run`. */
+function plainTitle(path: string): string {
+  const words = path.replace(/^task\./, '').replaceAll(/[A-Z]/g, (letter) => ` ${letter.toLowerCase()}`);
+  return words.charAt(0).toUpperCase() + words.slice(1);
+}
+
 function plainText(value: unknown): readonly string[] {
   if (value === undefined || isSameData(value, [])) return [];
   return [typeof value === 'string' ? value : JSON.stringify(value)];
@@ -97,7 +103,7 @@ function sidecarDifferences(
   const found = names.flatMap((name) => {
     const differences = dataDifferences(old.get(name) ?? blank, current.get(name) ?? blank, 'task');
     return describeDifferences(differences, networks).map(({ title, removed, added }) => ({
-      title: `Sidecar ${name}: ${title.replace(/^task\./, '').replace(/^[A-Z](?![A-Z])/, (letter) => letter.toLowerCase())}`,
+      title: `Sidecar ${name}: ${title.replace(/^[A-Z](?![A-Z])/, (letter) => letter.toLowerCase())}`,
       removed: old.has(name) ? removed : [],
       added: current.has(name) ? added : [],
     }));
@@ -120,7 +126,7 @@ export function describeDifferences(
   }
   const described = [...groups].flatMap(([key, found]): readonly SettingDifference[] => {
     if (!('title' in key))
-      return [{ title: key.path, removed: plainText(key.before), added: plainText(key.after) }];
+      return [{ title: plainTitle(key.path), removed: plainText(key.before), added: plainText(key.after) }];
     const [before, after] = [sideOf(key, found, 'before'), sideOf(key, found, 'after')];
     if (key.path === SIDECARS) return sidecarDifferences(before, after, networks);
     // Canary and blue-green updates share fields, and the difference does not say which of them is meant.

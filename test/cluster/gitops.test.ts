@@ -122,7 +122,7 @@ describe('a stack that follows a Git repository', { skip }, () => {
     await untilListed('{{.State}}', /^OutOfSync$/m);
     const { exitCode, stdout } = await skep(cluster, 'h1', 'gitops', 'diff', 'shop');
     assert.equal(exitCode, 1);
-    assert.match(stdout, /service shop_web: updated\n.*\nmode\.replicas +2 +1\n/);
+    assert.match(stdout, /service shop_web: updated\n.*\nReplicas +2 +1\n/);
     const commit = await push({ 'README.md': 'Nothing for the stack\n' });
     await untilListed('{{.Commit}} {{.State}}', new RegExp(`^${commit} OutOfSync$`, 'm'));
     assert.deepEqual(await replicas(), { kind: 'replicated', replicas: 2 });

@@ -59,8 +59,8 @@ describe('skep service history', () => {
 describe('skep service diff', () => {
   const outcomes: [string, number, RegExp][] = [
     ['web', 0, /There are no differences between the revisions 5 and 6\./],
-    ['web 4', 1, /^FIELD +REVISION 4 +REVISION 6\nlabels\.tier +back +front\n$/],
-    ['web 5 4', 1, /^FIELD +REVISION 5 +REVISION 4\nlabels\.tier +front +back\n$/],
+    ['web 4', 1, /^FIELD +REVISION 4 +REVISION 6\nService labels +tier=back +tier=front\n$/],
+    ['web 5 4', 1, /^FIELD +REVISION 5 +REVISION 4\nService labels +tier=front +tier=back\n$/],
     ['web 4 5 --format {{.Before}}-{{.After}}', 1, /^4-5\n$/],
     ['web four', 2, /^$/],
   ];

@@ -25,7 +25,7 @@ describe('a plan', () => {
       commands: [{ when: 'before', command: ['./migrate', 'a b'] } as const],
     };
     const text = formatPlan(plan, undefined);
-    assert.match(text, /task\.container\.image +web:1 +web:2\n/);
+    assert.match(text, /^Image +web:1 +web:2\n/m);
     assert.match(text, /web\.1 +move +host-a +host-b\n/);
     assert.match(
       text,
@@ -35,27 +35,34 @@ describe('a plan', () => {
     assert.equal(formatPlan({ differences: [], tasks: [], commands: [] }, undefined), 'No changes.\n');
   });
 
+  it('does not mistake the fields of a node for those of a service', () => {
+    const plan = {
+      differences: [{ path: 'labels.disk', before: undefined, after: 'ssd' }],
+      tasks: [],
+      commands: [],
+    };
+    assert.match(formatPlan(plan, undefined, 'node'), /^labels\.disk +ssd$/m);
+  });
+
   it('shows only the changed fields of a sidecar', () => {
     const sidecars = (image: string) => ({ items: [{ name: 'proxy', container: { image, args: ['run'] } }] });
     const change = { path: 'task.sidecars', before: sidecars('proxy:1'), after: sidecars('proxy:2') };
     const text = formatDifferences([change]);
-    assert.match(text, /^task\.sidecars\.proxy\.container\.image +proxy:1 +proxy:2$/m);
+    assert.match(text, /^Sidecar proxy: image +proxy:1 +proxy:2$/m);
     assert.doesNotMatch(text, /run/);
   });
 
   it('shows the version of a secret, but not its content', () => {
     const key = { id: 'f', name: 'key', target: 'key', uid: '0', gid: '0', mode: 0o444 };
     const path = 'task.container.secrets';
-    const text = formatDifferences([
+    const changes = [
       { path: `${path}.items`, before: [key], after: [{ ...key, id: 'f.2', version: 2, mode: 0o400 }] },
       { path, before: undefined, after: { items: [{ ...key, version: 1, fixed: true }] } },
       { path, before: { items: [{ ...key, onChange: 'signal', signal: 'HUP' }] }, after: undefined },
-    ]);
+    ];
     const place = 'key → /run/secrets/key';
-    const rows = text
-      .trimEnd()
-      .split('\n')
-      .slice(1)
+    const rows = changes
+      .flatMap((change) => formatDifferences([change]).trimEnd().split('\n').slice(1))
       .map((line) => line.split(/ {2,}/).slice(1));
     assert.deepEqual(rows, [
       [place, `${place} (version 2, mode 0400)`],

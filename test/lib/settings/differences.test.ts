@@ -31,9 +31,9 @@ describe('the differences between services', () => {
   const cases: readonly (readonly [Flags, Flags, readonly (readonly string[])[]])[] = [
     [
       {},
-      { domain: ['a.example:80'], domainRate: '30/m' },
+      { domain: ['a.example:81'], domainRate: '30/m' },
       [
-        ['Domains', '', 'a.example:80'],
+        ['Domains', '', 'a.example:81'],
         ['Requests per client', '', '30/m'],
       ],
     ],

@@ -90,7 +90,11 @@ describe('the list of later settings', () => {
       const listed = [...settings].flatMap(([format, paths]) => paths.map((path) => `${format} ${path}`));
       const oldest = Math.min(...Object.keys(RELEASED[message] ?? {}).map(Number));
       const missing = laterFields(message, oldest).filter((field) => !listed.includes(field));
-      assert.deepEqual(missing, [], 'add them to manager/api/core/later-settings.ts');
+      assert.deepEqual(
+        missing,
+        [],
+        'add "since" to their rows in lib/settings/, or add them to later-settings.ts',
+      );
     });
   }
 

@@ -34,8 +34,8 @@ describe('the revisions of a service', () => {
       await skep('service update --detach --label-add tier=front web');
       const history = 'service history --format {{.Revision}}:{{.By}}:{{.Image}}:{{.Current}} web';
       assert.equal(await skep(history), '3:m1:web:1:true\n2:m1:web:1:false\n1:m1:web:1:false\n');
-      assert.match(await skep('service diff web', 1), /^FIELD .*\nlabels\.tier +front\n$/);
-      assert.match(await skep('service diff web 1 2', 1), /\ntask\.container\.args +\["one"\] +\["two"\]\n$/);
+      assert.match(await skep('service diff web', 1), /^FIELD .*\nService labels +tier=front\n$/);
+      assert.match(await skep('service diff web 1 2', 1), /\nArguments +one +two\n$/);
       assert.match(await skep('service plan rollback --to 1 web', 1), /args +\["two"\] +\["one"\]/);
       const planned = 'service plan update --before-deploy ./migrate --after-deploy ./announce';
       assert.match(

@@ -104,14 +104,14 @@ describe('skep stack', () => {
       const diff = (more = '') => skep('stack diff --prune -c - shop', web(more));
       assert.match(
         (await diff())[1],
-        /^network shop_default: created\n\nservice shop_web: created\nFIELD .*\nimage +web:1\n/s,
+        /^network shop_default: created\n\nservice shop_web: created\nFIELD .*\nImage +web:1\n/s,
       );
       await skep(DEPLOY, web('  old: {image: "web:1"}\n'));
       const [code, output] = await diff('    deploy: {replicas: 3}\n');
       assert.equal(code, 1, output);
       assert.match(
         output,
-        /^service shop_web: updated\nFIELD +BEFORE +AFTER\nmode.replicas +1 +3\n\nservice shop_old: removed\n$/,
+        /^service shop_web: updated\nFIELD +BEFORE +AFTER\nReplicas +1 +3\n\nservice shop_old: removed\n$/,
       );
       assert.match((await skep('stack services shop'))[1], /shop_old .*\n.*shop_web +replicated +1\/1/);
       await skep(`${DEPLOY} --prune`, web());

@@ -277,7 +277,7 @@ describe('settings without a field', () => {
     const container = { ...BLANK.task.container, capabilityAdd: ['CAP_NET_ADMIN'], shmSizeBytes: 2 ** 20 };
     const spec = { ...BLANK, minAvailable: '1', task: { ...BLANK.task, container, drainMs: 5_000 } };
     assert.deepEqual(Object.fromEntries(furtherSettings(spec)), {
-      ...{ 'Capability add': '[ "CAP_NET_ADMIN" ]', 'Shm size': '1m', Drain: '5s', 'Min available': '1' },
+      ...{ 'Added capabilities': 'CAP_NET_ADMIN', 'Shm size': '1m', Drain: '5s', 'Min available': '1' },
     });
   });
 
@@ -286,8 +286,8 @@ describe('settings without a field', () => {
     const items = [{ name: 'proxy', container, limits: { memoryBytes: 2 ** 20 } }];
     assert.deepEqual(furtherSettings({ ...BLANK, task: { ...BLANK.task, sidecars: { items } } }), [
       ['Sidecar proxy: image', 'proxy:1'],
-      ['Sidecar proxy: env', '[ "A=1" ]'],
-      ['Sidecar proxy: limits memory', '1m'],
+      ['Sidecar proxy: environment', 'A=1'],
+      ['Sidecar proxy: memory limit', '1m'],
     ]);
   });
 });
