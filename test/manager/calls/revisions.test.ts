@@ -36,7 +36,7 @@ describe('the revisions of a service', () => {
       assert.equal(await skep(history), '3:m1:web:1:true\n2:m1:web:1:false\n1:m1:web:1:false\n');
       assert.match(await skep('service diff web', 1), /^FIELD .*\nService labels +tier=front\n$/);
       assert.match(await skep('service diff web 1 2', 1), /\nArguments +one +two\n$/);
-      assert.match(await skep('service plan rollback --to 1 web', 1), /args +\["two"\] +\["one"\]/);
+      assert.match(await skep('service plan rollback --to 1 web', 1), /Arguments +two +one/);
       const planned = 'service plan update --before-deploy ./migrate --after-deploy ./announce';
       assert.match(
         await skep(`${planned} --args three web`, 1),
