@@ -156,7 +156,7 @@ describe('an update by an earlier client', () => {
     const stored = specNamed('web');
     assert.throws(
       () => updated(stored, asKnown('ServiceSpec', stored, SECOND_FORMAT), forwarded),
-      refusal('FAILED_PRECONDITION', /"web" would lose ingress, release, autoscale/),
+      refusal('FAILED_PRECONDITION', /"web" would lose ingress, autoscale, release/),
     );
     const { release: _, ...plain } = stored;
     assert.deepEqual(updated(stored, plain, forwarded).spec, plain);
