@@ -96,13 +96,22 @@ function buildSidecar(
   return [{ sidecar, reservations, secrets: built.secrets, configs: built.configs }];
 }
 
-/** Adds references, except for those with a target that is already used. */
+/** Adds references, except for those with a target that is already used. Warns if that has another content. */
 function withFiles(
+  { findings }: Scope,
   existing: readonly FileReference[],
   added: readonly FileReference[],
 ): readonly FileReference[] {
-  const targets = new Set(existing.map(({ target }) => target));
-  return [...existing, ...added.filter(({ target }) => !targets.has(target) && targets.add(target))];
+  const files = [...existing];
+  for (const file of added) {
+    const used = files.find(({ target }) => target === file.target);
+    if (used === undefined) files.push(file);
+    else if (used.name !== file.name) {
+      const message = `the sidecar gets ${used.name} instead of ${file.name} as ${file.target}, because all containers of a task have the same files`;
+      findings.warn(file.place, message, 'choose another target');
+    }
+  }
+  return files;
 }
 
 function sum(left: number | undefined, right: number | undefined): number | undefined {
@@ -156,8 +165,8 @@ export function withSidecars(
   };
   return {
     ...service,
-    secrets: built.reduce((files, { secrets }) => withFiles(files, secrets), service.secrets),
-    configs: built.reduce((files, { configs }) => withFiles(files, configs), service.configs),
+    secrets: built.reduce((files, { secrets }) => withFiles(scope, files, secrets), service.secrets),
+    configs: built.reduce((files, { configs }) => withFiles(scope, files, configs), service.configs),
     spec: {
       ...service.spec,
       task: { ...task, reservations, sidecars: { items: built.map(({ sidecar }) => sidecar) } },

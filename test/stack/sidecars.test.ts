@@ -63,6 +63,18 @@ secrets: {cert: {external: true}, key: {external: true}}
     assert.deepEqual(proxy?.limits, { memoryBytes: 50 * 2 ** 20 });
   });
 
+  it('warn if the target of their secret has another content', () => {
+    const { messages } = read(`
+services:
+  web:
+    image: web:1
+    secrets: [cert, {source: a, target: password}]
+    x-sidecars: {proxy: {image: envoy:1, secrets: [cert, {source: b, target: password}]}}
+secrets: {cert: {external: true}, a: {external: true}, b: {external: true}}
+`);
+    assert.match(messages, /^[^\n]*the sidecar gets a instead of b as password[^\n]*$/);
+  });
+
   for (const [mode, reason] of [
     ['service:wep', /there is no service "wep".*did you mean web/s],
     ['service:a', /the services name each other in a cycle/],
