@@ -27,6 +27,7 @@ import { mainContainerOf } from '../../lib/services/sidecars.ts';
 import { normalizeCapability } from '../../lib/specification/container-fields.ts';
 import { listOr } from '../../lib/text/requirements.ts';
 import { LOG_DRIVER_NAMES, logDriverNamed, logOptionNames } from '../../lib/validation/log-driver.ts';
+import { withChanges } from '../../lib/with-changes.ts';
 import { type Fields, fieldsOf } from '../json/fields.ts';
 import { serviceSpecJson } from '../service-spec.ts';
 import {
@@ -40,7 +41,6 @@ import {
   wordOf,
 } from './field-values.ts';
 import { mountOf } from './mount-request.ts';
-import { withChanges } from './with-changes.ts';
 import { asWritten, previousForm, withPreviousForm, writtenForm } from './written-form.ts';
 
 const MODES = ['Replicated', 'Global', 'ReplicatedJob', 'GlobalJob'] as const;
@@ -254,7 +254,7 @@ export function parseServiceUpdate(
   const shown = parseService(fieldsOf(asWritten(serviceSpecJson(current), form, true)));
   const merged = withImpliedSettings(
     body,
-    withBoundsOf(current, withChanges(current, shown.spec, wanted)),
+    withBoundsOf(current, withChanges(current, shown.spec, wanted, { isView: true })),
     current,
   );
   const changed = withoutStalePin(merged, current);

@@ -1,7 +1,7 @@
 import type { Service, ServiceSpec } from '../domain/objects.ts';
 import { withoutConstraints } from '../placement/placement.ts';
-import { isSameData, ownEntry } from '../same-data.ts';
-import { isRecord } from '../text/json-fields.ts';
+import { isSameData } from '../same-data.ts';
+import { withChanges } from '../with-changes.ts';
 import { withStateOf } from './autoscale.ts';
 import { isHeldBack, withoutCommands } from './deploy-commands.ts';
 import {
@@ -37,17 +37,6 @@ export function specBefore({ spec, previousSpec = spec }: Service): ServiceSpec 
 /** The settings that apply to the tasks of both versions at once. */
 const SHARED_SETTINGS = ['ingress', 'endpoint', 'labels', 'mode'] as const;
 
-/** Applies the differences between `before` and `after` to `other`. A list changes as a whole. */
-function withDifferences(other: unknown, before: unknown, after: unknown): unknown {
-  if (isSameData(before, after)) return other;
-  if (!isRecord(other) || !isRecord(before) || !isRecord(after)) return after;
-  const entries = [...new Set([...Object.keys(other), ...Object.keys(after)])].map((key) => [
-    key,
-    withDifferences(ownEntry(other, key), ownEntry(before, key), ownEntry(after, key)),
-  ]);
-  return Object.fromEntries(entries.filter(([, value]) => value !== undefined));
-}
-
 /**
  * Returns the previous specification for a service that changes to `next` before its update has succeeded. What
  * changes meanwhile is no part of that update, and must not be taken back with it: new content of a secret or config,
@@ -62,7 +51,7 @@ export function previousAfterChange(service: Service, next: ServiceSpec): Servic
   }
   const task = isRotation ? previousSpec.task : withChangedContents(previousSpec.task, spec.task, next.task);
   const sharedOf = (from: ServiceSpec) => Object.fromEntries(SHARED_SETTINGS.map((key) => [key, from[key]]));
-  const changed = withDifferences({ ...previousSpec, task }, sharedOf(spec), sharedOf(next)) as ServiceSpec;
+  const changed = withChanges({ ...previousSpec, task }, sharedOf(spec), sharedOf(next));
   return isSameData(changed, previousSpec) ? previousSpec : changed;
 }
 
