@@ -19,8 +19,6 @@ const EXEMPT = [
   'stack/',
   'cli/commands/service/core/service-flags.ts',
   'cli/format/service-pretty.ts',
-  'dashboard/page/state/service-fields.ts',
-  'manager/api/core/supported-settings.ts',
 ];
 
 const FIELD = 'container';

@@ -1,4 +1,5 @@
 import assert from 'node:assert/strict';
+import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, it } from 'node:test';
 import { CREATE_FLAGS, UPDATE_FLAGS } from '../../../cli/commands/service/core/service-flags.ts';
@@ -71,5 +72,19 @@ describe('the table of settings', () => {
         assert.equal(found.length, only === command ? 1 : 0, `${command} ${flag}`);
       }
     }
+  });
+
+  it('is not loaded by skep service ls', () => {
+    const folder = join(projectRoot(), 'dist/cli/program');
+    const names = readdirSync(folder).filter((name) => name.endsWith('.cjs'));
+    const withText = (text: string) =>
+      names.filter((name) => readFileSync(join(folder, name), 'utf8').includes(text));
+    const withTable = withText('Requests per client');
+    const ofList = withText('"List services"').filter((name) => name.endsWith('-list.cjs'));
+    assert.deepEqual([withTable.length > 0, ofList.length], [true, 1]);
+    assert.deepEqual(
+      ['main.cjs', ...ofList].filter((name) => withTable.includes(name)),
+      [],
+    );
   });
 });
