@@ -7,7 +7,12 @@ import {
   localCalls,
   nodeNetworksCalls,
 } from '../proto/generated/calls.ts';
-import { type CallTable, connectLocally } from '../proto/local/local-call.ts';
+import {
+  type CallTable,
+  connectLocally,
+  REPOSITORY_HEADER,
+  REPOSITORY_VARIABLE,
+} from '../proto/local/local-call.ts';
 import type { TerminalSize } from '../proto/messages.ts';
 import type { MethodTable, RpcClient } from '../proto/method.ts';
 import type { NodeServices } from '../proto/node-services.ts';
@@ -119,12 +124,17 @@ export function createContext(
       });
     return daemon;
   };
+  const repository = terminal.environment[REPOSITORY_VARIABLE];
   const lazily = <Table extends MethodTable>(table: CallTable<Table>): (() => RpcClient<Table>) => {
     let client: RpcClient<Table> | undefined;
     return () => {
       client ??= isRemote(host())
-        ? connectLocally(table, host(), async () => (await openRemote()).socketPath)
-        : connectLocally(table, `unix:${socketPathOf(host())}`);
+        ? connectLocally(table, host(), { openSocket: async () => (await openRemote()).socketPath })
+        : connectLocally(
+            table,
+            `unix:${socketPathOf(host())}`,
+            repository ? { headers: { [REPOSITORY_HEADER]: repository } } : {},
+          );
       return client;
     };
   };

@@ -156,7 +156,7 @@ export type ServerMessage =
     };
 
 /**
- * `method` is one of CALLS. Requests and answers are the method's messages in proto/ as JSON, with bytes in base64.
+ * `method` has the permission `view` or `operate`. Requests and answers are the method's messages in proto/ as JSON, with bytes in base64.
  * Missing fields have their defaults, and unknown fields are refused. For a bidirectional stream, `request` is the
  * first message.
  */
@@ -165,56 +165,3 @@ export type ClientMessage =
   /** Another message of a bidirectional stream, such as the input of a terminal. */
   | { readonly kind: 'say'; readonly call: number; readonly value: unknown }
   | { readonly kind: 'cancel'; readonly call: number };
-
-/**
- * The methods that the page can call, with the lowest role that may call them. `inspect`, `stats` and `exec` work for
- * tasks on any node. Methods that name a node are answered by that node. `planChange` needs an operator, because it may
- * contact any registry. `getFile` needs an operator because it returns the content of configs.
- */
-export const CALLS = {
-  getService: 'viewer',
-  listRevisions: 'viewer',
-  getRevision: 'viewer',
-  explainTask: 'viewer',
-  getTask: 'viewer',
-  getNode: 'viewer',
-  networkUse: 'viewer',
-  nodeContainers: 'viewer',
-  nodeVolumes: 'viewer',
-  nodeNetworks: 'viewer',
-  nodeDisk: 'viewer',
-  nodeLoad: 'viewer',
-  createNodeVolume: 'operator',
-  removeNodeVolume: 'operator',
-  listClusterVolumes: 'viewer',
-  createClusterVolume: 'operator',
-  moveVolume: 'operator',
-  listStacks: 'viewer',
-  listCertificates: 'viewer',
-  planRollBack: 'viewer',
-  serviceConnections: 'viewer',
-  events: 'viewer',
-  logs: 'viewer',
-  inspect: 'viewer',
-  stats: 'viewer',
-  planChange: 'operator',
-  createService: 'operator',
-  updateService: 'operator',
-  rollBackService: 'operator',
-  rebalanceService: 'operator',
-  runService: 'operator',
-  suspendService: 'operator',
-  promoteService: 'operator',
-  abortService: 'operator',
-  removeService: 'operator',
-  updateNode: 'operator',
-  removeNode: 'operator',
-  createNetwork: 'operator',
-  removeNetwork: 'operator',
-  getFile: 'operator',
-  createFile: 'operator',
-  updateFile: 'operator',
-  removeFile: 'operator',
-  exec: 'operator',
-} as const satisfies Readonly<Record<string, Role>>;
-export type CallName = keyof typeof CALLS;

@@ -1,56 +1,16 @@
-import type { Platform, RegistryLogin } from '../lib/domain/image.ts';
-import type { Task } from '../lib/domain/objects.ts';
 import type { ErrorCode } from '../lib/errors.ts';
 import type { TerminalSize } from '../proto/messages.ts';
-import type { Call, Handlers } from '../proto/method.ts';
-import type { NodeServices } from '../proto/node-services.ts';
+import type { Call } from '../proto/method.ts';
+import type { GuardedNode } from '../proto/node-services.ts';
 import type { Fields } from './json/fields.ts';
 import type { Query } from './query.ts';
 import type { ExecTable } from './server/exec-table.ts';
 import type { WaitingClients } from './server/waiting-clients.ts';
 
-/** The handlers of the API that the node serves on its local socket. */
-type NodeHandlers = { readonly [Name in keyof NodeServices]: Handlers<NodeServices[Name]> };
-
 /** The node as the endpoints see it. Calls stay in the process and are not serialized. */
-export interface NodeCalls extends NodeHandlers {
-  readonly taskOf: (taskId: string) => Task | undefined;
-  /** Returns an image's data in a registry. Throws NOT_FOUND, UNAUTHENTICATED, UNAVAILABLE. */
-  readonly distribution: (
-    reference: string,
-    login: RegistryLogin | null,
-    call: Call,
-  ) => Promise<ImageDistribution>;
-  /** Returns the ID of a local image; undefined when it came from a registry or does not exist. */
-  readonly localImageId: (reference: string) => string | undefined;
-  readonly registries: RegistryRules;
-  /** Measures the size of a volume by walking all its files. */
-  readonly volumeBytes: (name: string) => Promise<number>;
-  readonly buildCache: () => readonly CachedStep[];
+export interface NodeCalls extends GuardedNode {
   /** State for operations that clients split into several requests. */
   readonly sessions: Sessions;
-}
-
-export interface CachedStep {
-  /** `sha256:…` of everything that the step depends on. */
-  readonly key: string;
-  readonly createdAtMs: number;
-  readonly lastUsedAtMs: number;
-  readonly sizeBytes: number;
-}
-
-export interface ImageDistribution {
-  readonly mediaType: string;
-  readonly digest: string;
-  /** The size of the manifest or index. */
-  readonly sizeBytes: number;
-  readonly platforms: readonly Platform[];
-}
-
-export interface RegistryRules {
-  readonly mirrors: readonly string[];
-  /** Registries that do not need verified TLS, as host names or CIDR ranges. */
-  readonly insecure: readonly string[];
 }
 
 export interface Sessions {

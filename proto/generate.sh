@@ -14,7 +14,11 @@ if is_stale generated/calls.ts generate.sh generator/*.ts ./*.proto ../lib/domai
   ../node_modules/.bin/tsx generator/main.ts
 fi
 if is_stale generated/skep.js generate.sh ./*.proto; then
+  # Without the import of the option, which would add the codecs of descriptor.proto.
+  mkdir -p generated/messages
+  rm -f generated/messages/*.proto
+  for file in *.proto; do sed '\|^import "options/|d' "$file" >"generated/messages/$file"; done
   ../node_modules/.bin/pbjs -t static-module -w esm --force-number --null-semantics --no-comments \
-    --no-create --no-service --no-verify --no-delimited --no-typeurl -p . -o generated/skep.js *.proto
+    --no-create --no-service --no-verify --no-delimited --no-typeurl -o generated/skep.js generated/messages/*.proto
   sed -i "1a import '../without-long.js';" generated/skep.js
 fi

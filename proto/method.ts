@@ -1,4 +1,5 @@
 import type { Codec } from './codec.ts';
+import type { Caller, MethodRule } from './generated/skep.js';
 
 export const DEFAULT_CALL_TIMEOUT_MS = 15_000;
 /** The timeout of calls such as init and join, in which the daemon waits for its disk and for the managers. */
@@ -9,6 +10,7 @@ interface MethodBase<Request, Response> {
   readonly path: string;
   readonly request: Codec<Request>;
   readonly response: Codec<Response>;
+  readonly rule: MethodRule;
 }
 export interface UnaryMethod<Request, Response> extends MethodBase<Request, Response> {
   readonly kind: 'unary';
@@ -27,24 +29,27 @@ export function unary<Request, Response>(
   path: string,
   request: Codec<Request>,
   response: Codec<Response>,
+  rule: MethodRule,
 ): UnaryMethod<Request, Response> {
-  return { kind: 'unary', path, request, response };
+  return { kind: 'unary', path, request, response, rule };
 }
 
 export function serverStream<Request, Response>(
   path: string,
   request: Codec<Request>,
   response: Codec<Response>,
+  rule: MethodRule,
 ): ServerStreamMethod<Request, Response> {
-  return { kind: 'serverStream', path, request, response };
+  return { kind: 'serverStream', path, request, response, rule };
 }
 
 export function clientStream<Request, Response>(
   path: string,
   request: Codec<Request>,
   response: Codec<Response>,
+  rule: MethodRule,
 ): ClientStreamMethod<Request, Response> {
-  return { kind: 'clientStream', path, request, response };
+  return { kind: 'clientStream', path, request, response, rule };
 }
 
 /** Declares a call with independent streams of requests and answers. */
@@ -52,11 +57,13 @@ export function bidi<Request, Response>(
   path: string,
   request: Codec<Request>,
   response: Codec<Response>,
+  rule: MethodRule,
 ): BidiMethod<Request, Response> {
-  return { kind: 'bidi', path, request, response };
+  return { kind: 'bidi', path, request, response, rule };
 }
 
-export interface Call {
+/** What a transport knows about a call, before an entrance has identified the caller. */
+export interface Arrival {
   /** The caller's verified certificate in DER; null if the caller sent none or uses a unix socket. */
   readonly peerCertificate: Uint8Array | null;
   /** `address:port`, or the socket's path. */
@@ -64,9 +71,20 @@ export interface Call {
   /** Aborts when the caller cancels or disconnects. */
   readonly signal: AbortSignal;
   /** The newest format that the caller knows; null if that is unknown. Absent = the caller has this version. */
-  readonly callerFormat?: number | null;
+  readonly callerFormat?: number | null | undefined;
   header(name: string): string | undefined;
 }
+
+declare const IS_CALL: unique symbol;
+
+/** A call with its caller. Only entrances make one, with `createCall` of proto/gate.ts. */
+export interface Call extends Arrival {
+  readonly caller: Caller;
+  readonly [IS_CALL]: true;
+}
+
+/** What a handler needs that does the same for every caller. */
+export type Cancellable = Pick<Call, 'signal'>;
 
 export type Method =
   | UnaryMethod<unknown, unknown>
@@ -76,18 +94,25 @@ export type Method =
 
 export type MethodTable = Readonly<Record<string, Method>>;
 
-type HandlerOf<Method> =
+/** Returns the name of a method in its .proto file. */
+export function methodName({ path }: Pick<Method, 'path'>): string {
+  return path.slice(path.lastIndexOf('/') + 1);
+}
+
+type HandlerOf<Method, Context> =
   Method extends UnaryMethod<infer Request, infer Response>
-    ? (request: Request, call: Call) => Promise<Response>
+    ? (request: Request, call: Context) => Promise<Response>
     : Method extends ServerStreamMethod<infer Request, infer Response>
-      ? (request: Request, call: Call) => AsyncIterable<Response>
+      ? (request: Request, call: Context) => AsyncIterable<Response>
       : Method extends ClientStreamMethod<infer Request, infer Response>
-        ? (requests: AsyncIterable<Request>, call: Call) => Promise<Response>
+        ? (requests: AsyncIterable<Request>, call: Context) => Promise<Response>
         : Method extends BidiMethod<infer Request, infer Response>
-          ? (requests: AsyncIterable<Request>, call: Call) => AsyncIterable<Response>
+          ? (requests: AsyncIterable<Request>, call: Context) => AsyncIterable<Response>
           : never;
 
-export type Handlers<Table extends MethodTable> = { readonly [Name in keyof Table]: HandlerOf<Table[Name]> };
+export type Handlers<Table extends MethodTable, Context = Call> = {
+  readonly [Name in keyof Table]: HandlerOf<Table[Name], Context>;
+};
 
 export interface CallSettings {
   /** The timeout; Infinity disables it. Calls that stream their responses have no timeout by default. */
@@ -96,7 +121,7 @@ export interface CallSettings {
   readonly headers?: Readonly<Record<string, string>>;
 }
 
-type CallerOf<Method> =
+type ClientOf<Method> =
   Method extends UnaryMethod<infer Request, infer Response>
     ? (request: Request, settings?: CallSettings) => Promise<Response>
     : Method extends ServerStreamMethod<infer Request, infer Response>
@@ -108,5 +133,5 @@ type CallerOf<Method> =
           : never;
 
 export type RpcClient<Table extends MethodTable> = {
-  readonly [Name in keyof Table]: CallerOf<Table[Name]>;
+  readonly [Name in keyof Table]: ClientOf<Table[Name]>;
 };

@@ -1,6 +1,9 @@
+import type { Guarded } from './gate.ts';
 import type {
   containerMethods,
   controlMethods,
+  detailsMethods,
+  holdingsMethods,
   imageMethods,
   localMethods,
   nodeNetworksMethods,
@@ -13,3 +16,9 @@ export interface NodeServices {
   readonly images: typeof imageMethods;
   readonly networks: typeof nodeNetworksMethods;
 }
+
+/** All that a node answers for its users, behind the gate. Entrances get these handlers and no others. */
+export type GuardedNode = { readonly [Name in keyof NodeServices]: Guarded<NodeServices[Name]> } & {
+  readonly holdings: Guarded<typeof holdingsMethods>;
+  readonly details: Guarded<typeof detailsMethods>;
+};

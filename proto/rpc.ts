@@ -22,7 +22,7 @@ import { ensureError, SkepError, toSkepError } from '../lib/errors.ts';
 import type { Codec } from './codec.ts';
 import { LOG_FORMAT, SECOND_FORMAT } from './log-format.ts';
 import {
-  type Call,
+  type Arrival,
   type CallSettings,
   DEFAULT_CALL_TIMEOUT_MS,
   type Handlers,
@@ -68,7 +68,7 @@ function formatOfCaller(metadata: Metadata): number | null {
 }
 
 /** The properties of the call are computed on first use, because they are slow and rarely used. */
-function describeCall(call: AnyServerCall): Call {
+function describeCall(call: AnyServerCall): Arrival {
   let abort: AbortController | undefined;
   let isCancelled = false;
   // gRPC emits this event at the end of every call, also after an answer.
@@ -128,7 +128,7 @@ async function writeAll(
 export function serve<Table extends MethodTable>(
   server: Server,
   table: Table,
-  handlers: Handlers<Table>,
+  handlers: Handlers<Table, Arrival>,
 ): void {
   const definition: Record<string, ServiceDefinition[string]> = {};
   const implementation: UntypedServiceImplementation = {};
@@ -144,7 +144,7 @@ export function serve<Table extends MethodTable>(
       responseSerialize: isStream ? serializer(method.response) : toBuffer,
       responseDeserialize: (bytes: Buffer) => method.response.decode(bytes),
     };
-    const handler = handlers[name] as (request: unknown, call: Call) => unknown;
+    const handler = handlers[name] as (request: unknown, call: Arrival) => unknown;
     if (method.kind === 'serverStream') {
       implementation[name] = (stream: ServerWritableStream<unknown, unknown>) => {
         const call = describeCall(stream);
@@ -196,11 +196,11 @@ function toCallOptions(settings: CallSettings | undefined, hasSingleResponse: bo
     : { deadline: new Date(Date.now() + timeoutMs) };
 }
 
-interface Cancellable {
+interface ClientCall {
   cancel(): void;
 }
 
-function cancelOnAbort(call: Cancellable, signal: AbortSignal | undefined): () => void {
+function cancelOnAbort(call: ClientCall, signal: AbortSignal | undefined): () => void {
   if (signal === undefined) return () => undefined;
   const cancel = () => call.cancel();
   if (signal.aborted) cancel();

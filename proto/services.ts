@@ -3,6 +3,7 @@ export {
   certificateAuthorityMethods,
   containersMethods as containerMethods,
   controlMethods,
+  detailsMethods,
   dispatcherMethods,
   holdingsMethods,
   imageBrokerMethods,

@@ -1,6 +1,6 @@
 import type { Labels } from '../../lib/domain/objects.ts';
 import type { FileChange } from '../../proto/messages.ts';
-import type { Handlers } from '../../proto/method.ts';
+import type { Cancellable, Handlers } from '../../proto/method.ts';
 import type { containerMethods } from '../../proto/services.ts';
 import { commitContainer } from '../containers/standalone/commit.ts';
 import {
@@ -122,5 +122,5 @@ export function containerFileHandlers(engine: Engine, context: LocalContext) {
       recordEvent(context, id, 'extract-to-dir');
       return {};
     },
-  } satisfies Partial<Handlers<typeof containerMethods>>;
+  } satisfies Partial<Handlers<typeof containerMethods, Cancellable>>;
 }

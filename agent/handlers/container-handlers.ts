@@ -1,4 +1,5 @@
 import type { Empty, StopContainerRequest } from '../../proto/messages.ts';
+import type { Cancellable } from '../../proto/method.ts';
 import type { Handlers } from '../../proto/rpc.ts';
 import type { containerMethods } from '../../proto/services.ts';
 import {
@@ -30,7 +31,7 @@ import type { Engine } from '../engine.ts';
 import type { TaskContainer } from '../swarm/worker/worker.ts';
 import { containerFileHandlers } from './container-file-handlers.ts';
 
-type ContainerHandlers = Handlers<typeof containerMethods>;
+type ContainerHandlers = Handlers<typeof containerMethods, Cancellable>;
 
 /** Returns a standalone container. Throws for a task's container, which only its service may change. */
 function requireStandalone(context: LocalContext, reference: string, verb: string): LocalRecord {

@@ -12,7 +12,7 @@ import type {
   NodeNetworkMessage,
   VolumeMessage,
 } from '../../proto/messages.ts';
-import type { Call, Handlers } from '../../proto/method.ts';
+import type { Cancellable, Handlers } from '../../proto/method.ts';
 import type {
   containerMethods,
   holdingsMethods,
@@ -31,10 +31,13 @@ const VOLUMES_TIMEOUT_MS = 2_000;
 const DISK_TIMEOUT_MS = 10_000;
 
 export interface HoldingsSources {
-  readonly containers: Pick<Handlers<typeof containerMethods>, 'list'>;
-  readonly volumes: Pick<Handlers<typeof localMethods>, 'listVolumes' | 'createVolume' | 'removeVolume'>;
-  readonly networks: Pick<Handlers<typeof nodeNetworksMethods>, 'list'>;
-  readonly images: Pick<Handlers<typeof imageMethods>, 'diskUsage'>;
+  readonly containers: Pick<Handlers<typeof containerMethods, Cancellable>, 'list'>;
+  readonly volumes: Pick<
+    Handlers<typeof localMethods, Cancellable>,
+    'listVolumes' | 'createVolume' | 'removeVolume'
+  >;
+  readonly networks: Pick<Handlers<typeof nodeNetworksMethods, Cancellable>, 'list'>;
+  readonly images: Pick<Handlers<typeof imageMethods, Cancellable>, 'diskUsage'>;
   readonly dataRoot: string;
   /** The folders with the writable layers of tasks and of standalone containers. */
   readonly layerFolders: readonly string[];
@@ -77,12 +80,8 @@ function toNetwork({ network, members }: NodeNetworkMessage): HeldNetwork {
   };
 }
 
-const INTERNAL_CALL: Call = {
-  peerCertificate: null,
-  peerAddress: 'the dashboard',
-  header: () => undefined,
-  signal: new AbortController().signal,
-};
+/** Several callers share a measurement, so none of them can cancel it. */
+const SHARED: Cancellable = { signal: new AbortController().signal };
 
 async function measureVolumes(
   volumes: readonly VolumeMessage[],
@@ -102,9 +101,9 @@ async function measureDisk(sources: HoldingsSources): Promise<HeldDisk> {
   const { dataRoot, layerFolders } = sources;
   const [space, images, { containers }, { volumes }] = await Promise.all([
     diskSpaceOf(dataRoot),
-    sources.images.diskUsage({}, INTERNAL_CALL),
-    sources.containers.list({ all: true, size: false }, INTERNAL_CALL),
-    sources.volumes.listVolumes({}, INTERNAL_CALL),
+    sources.images.diskUsage({}, SHARED),
+    sources.containers.list({ all: true, size: false }, SHARED),
+    sources.volumes.listVolumes({}, SHARED),
   ]);
   const logsOf = (isOfTask: boolean) =>
     containers
@@ -141,7 +140,7 @@ async function measureDisk(sources: HoldingsSources): Promise<HeldDisk> {
 /** Returns the handlers that show the dashboard what this node holds: containers, volumes, networks and disk usage. */
 export function holdingsHandlers(sources: HoldingsSources): Handlers<typeof holdingsMethods> {
   const volumes = singleFlight(async () => {
-    const all = (await sources.volumes.listVolumes({}, INTERNAL_CALL)).volumes;
+    const all = (await sources.volumes.listVolumes({}, SHARED)).volumes;
     return { volumes: await measureVolumes(all.slice(0, MAX_ENTRIES), sources.nowMs), total: all.length };
   });
   const disk = singleFlight(() => measureDisk(sources));

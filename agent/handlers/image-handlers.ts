@@ -1,5 +1,6 @@
 import { invalidArgument } from '../../lib/errors.ts';
 import type { ImageChunk, PruneImagesRequest } from '../../proto/messages.ts';
+import type { Cancellable } from '../../proto/method.ts';
 import type { Handlers } from '../../proto/rpc.ts';
 import type { imageMethods } from '../../proto/services.ts';
 import type { LocalContainers } from '../containers/standalone/local-containers.ts';
@@ -41,7 +42,7 @@ async function prune(dependencies: ImageDependencies, request: PruneImagesReques
   return { ...pruned, reclaimedBytes: cache.reclaimedBytes + pruned.reclaimedBytes };
 }
 
-export function imageHandlers(dependencies: ImageDependencies): Handlers<typeof imageMethods> {
+export function imageHandlers(dependencies: ImageDependencies): Handlers<typeof imageMethods, Cancellable> {
   const { engine, builder } = dependencies;
   const { images } = engine;
   return {

@@ -5,6 +5,7 @@ import { shortId } from '../../lib/identifiers.ts';
 import { passesLabelTest } from '../../lib/text/labels.ts';
 import { findNetwork, isSameName } from '../../lib/text/same-name.ts';
 import type { NetworkMember, NodeNetworkMessage } from '../../proto/messages.ts';
+import type { Cancellable } from '../../proto/method.ts';
 import type { Handlers } from '../../proto/rpc.ts';
 import type { controlMethods, nodeNetworksMethods } from '../../proto/services.ts';
 import { connectContainer, disconnectContainer } from '../containers/standalone/connect-container.ts';
@@ -153,7 +154,9 @@ function requireStandalone(containers: LocalContext, reference: string): LocalRe
   );
 }
 
-export function networkHandlers(options: NetworkHandlersOptions): Handlers<typeof nodeNetworksMethods> {
+export function networkHandlers(
+  options: NetworkHandlersOptions,
+): Handlers<typeof nodeNetworksMethods, Cancellable> {
   const { networks, containers } = options;
   return {
     create: async ({ spec }) => ({ network: await networks.local.create(spec), members: [] }),

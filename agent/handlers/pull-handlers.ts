@@ -8,6 +8,7 @@ import type {
   PushImageMessage,
   PushImageRequest,
 } from '../../proto/messages.ts';
+import type { Cancellable } from '../../proto/method.ts';
 import type { Handlers } from '../../proto/rpc.ts';
 import type { imageMethods } from '../../proto/services.ts';
 import type { Engine } from '../engine.ts';
@@ -69,7 +70,7 @@ function push(
 
 export function pullHandlers(
   dependencies: PullHandlerDependencies,
-): Pick<Handlers<typeof imageMethods>, 'pull' | 'push' | 'search' | 'checkLogin'> {
+): Pick<Handlers<typeof imageMethods, Cancellable>, 'pull' | 'push' | 'search' | 'checkLogin'> {
   return {
     pull: (request, { signal }) => pull(dependencies, request, signal),
     push: (request, { signal }) => push(dependencies, request, signal),

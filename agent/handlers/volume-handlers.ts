@@ -2,6 +2,7 @@ import { randomBytes } from 'node:crypto';
 import { ANONYMOUS_VOLUME_LABEL, passesLabelTest } from '../../lib/text/labels.ts';
 import { LOCAL_DRIVER } from '../../lib/validation/volume-driver.ts';
 import type { VolumeMessage } from '../../proto/messages.ts';
+import type { Cancellable } from '../../proto/method.ts';
 import type { Handlers } from '../../proto/rpc.ts';
 import type { localMethods } from '../../proto/services.ts';
 import { type Engine, requireUsageKnown, type SwarmLink } from '../engine.ts';
@@ -60,5 +61,5 @@ export function volumeHandlers(engine: Engine, membership: SwarmLink) {
       const matches = (volume: Volume) => labels.every((test) => passesLabelTest(volume.labels, test));
       return pruneVolumes(ofNode(), { all, matches });
     },
-  } satisfies Partial<Handlers<typeof localMethods>>;
+  } satisfies Partial<Handlers<typeof localMethods, Cancellable>>;
 }

@@ -2,6 +2,7 @@
 import type { Codec } from '../../proto/codec.ts';
 import { emptyCodec } from '../../proto/messages.ts';
 import { unary } from '../../proto/rpc.ts';
+import { SAMPLE_RULE } from '../../test/samples/call.ts';
 
 export interface KeyValue {
   readonly key: string;
@@ -26,9 +27,9 @@ export const keyValueCodec: Codec<KeyValue> = {
 };
 
 export const keyValueMethods = {
-  put: unary('/skep.bench.KeyValue/Put', keyValueCodec, emptyCodec),
+  put: unary('/skep.bench.KeyValue/Put', keyValueCodec, emptyCodec, SAMPLE_RULE),
   /** Linearizable. The value in the request is ignored. */
-  get: unary('/skep.bench.KeyValue/Get', keyValueCodec, keyValueCodec),
+  get: unary('/skep.bench.KeyValue/Get', keyValueCodec, keyValueCodec, SAMPLE_RULE),
   /** Answers at once, to measure gRPC without the consensus. */
-  ignore: unary('/skep.bench.KeyValue/Ignore', keyValueCodec, emptyCodec),
+  ignore: unary('/skep.bench.KeyValue/Ignore', keyValueCodec, emptyCodec, SAMPLE_RULE),
 } as const;

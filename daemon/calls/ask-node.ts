@@ -31,7 +31,7 @@ async function ask(
   const request = { ...nodeRequest, reference: node.id };
   if (node.id === remote.nodeId) return (local[name] as Ask)(request, call);
   const method: Method = holdingsMethods[name];
-  const target = { nodeId: node.id, method: method.path };
+  const target = { nodeId: node.id, method: method.path, caller: call.caller };
   try {
     const answers = remote.callNode(target, streamOf(method.request.encode(request)), call.signal);
     return method.response.decode(await singleResponse(answers));

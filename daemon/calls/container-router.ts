@@ -17,7 +17,7 @@ import { mergeStats } from './merge-stats.ts';
 export type Containers = Handlers<typeof containerMethods>;
 
 export type CallNode = (
-  target: TunnelTarget,
+  target: Required<TunnelTarget>,
   requests: AsyncIterable<Uint8Array>,
   signal: AbortSignal,
 ) => AsyncIterable<Uint8Array>;
@@ -62,7 +62,7 @@ export function remoteContainersOf(membership: Membership): RemoteContainers {
 
 /**
  * Returns the container handlers for users. Calls for a container on this node are handled locally. A manager forwards
- * calls for the container of a task to the task's node. `create` and `list` are never forwarded.
+ * calls for the container of a task to the task's node.
  */
 export function routeContainers(local: Containers, remoteContainers: () => RemoteContainers): Containers {
   const entries = Object.entries(containerMethods).map(([key, method]) => {
@@ -79,7 +79,7 @@ interface Router {
 
 function route(router: Router, name: MethodName, method: Method): unknown {
   const callLocal = router.local[name] as AnyCall;
-  if (name === 'create' || name === 'list') return callLocal;
+  if (method.rule.place === 'here') return callLocal;
   if (name === 'stats') return (request: ContainerStatsRequest, call: Call) => stats(router, request, call);
   switch (method.kind) {
     case 'unary':
@@ -90,13 +90,13 @@ function route(router: Router, name: MethodName, method: Method): unknown {
       return async (requests: AsyncIterable<unknown>, call: Call) => {
         const { location, locatedRequests } = await locateForStream(router, requests, call);
         if (location.kind === 'local') return callLocal(locatedRequests, call);
-        return singleResponse(callOtherNode(location, name, locatedRequests, call.signal));
+        return singleResponse(callOtherNode(location, name, locatedRequests, call));
       };
     case 'bidi':
       return async function* (requests: AsyncIterable<unknown>, call: Call) {
         const { location, locatedRequests } = await locateForStream(router, requests, call);
         if (location.kind === 'local') yield* callLocal(locatedRequests, call) as AsyncIterable<unknown>;
-        else yield* callOtherNode(location, name, locatedRequests, call.signal);
+        else yield* callOtherNode(location, name, locatedRequests, call);
       };
   }
 }
@@ -119,7 +119,7 @@ async function handleUnary(
     const location = await locateAfterError(router, request.reference, thrown, call);
     const locatedRequest = { ...request, reference: location.reference };
     if (location.kind === 'local') return callLocal(locatedRequest, call);
-    return singleResponse(callOtherNode(location, name, streamOf(locatedRequest), call.signal));
+    return singleResponse(callOtherNode(location, name, streamOf(locatedRequest), call));
   }
 }
 
@@ -131,7 +131,7 @@ async function* handleServerStream(
 ): AsyncGenerator<unknown> {
   const location = await locate(router, request.reference, call);
   const locatedRequest = { ...request, reference: location.reference };
-  if (location.kind === 'remote') yield* callOtherNode(location, name, streamOf(locatedRequest), call.signal);
+  if (location.kind === 'remote') yield* callOtherNode(location, name, streamOf(locatedRequest), call);
   else yield* (router.local[name] as AnyCall)(locatedRequest, call) as AsyncIterable<unknown>;
 }
 
@@ -213,14 +213,14 @@ async function* callOtherNode(
   { nodeId, callNode }: Extract<Location, { kind: 'remote' }>,
   name: MethodName,
   requests: AsyncIterable<unknown>,
-  signal: AbortSignal,
+  { caller, signal }: Call,
 ): AsyncGenerator<unknown> {
   const method = containerMethods[name];
   const encode = method.request.encode as (request: unknown) => Uint8Array;
   const encoded = async function* () {
     for await (const request of requests) yield encode(request);
   };
-  for await (const answer of callNode({ nodeId, method: method.path }, encoded(), signal)) {
+  for await (const answer of callNode({ nodeId, method: method.path, caller }, encoded(), signal)) {
     yield method.response.decode(answer);
   }
 }
@@ -256,9 +256,7 @@ async function* stats(router: Router, request: ContainerStatsRequest, call: Call
   const sources = [...groups.values()].map(({ location, references: ofNode }) => {
     const groupRequest: ContainerStatsRequest = { references: ofNode, ...statsOptions };
     if (location.kind === 'local') return router.local.stats(groupRequest, call);
-    return callOtherNode(location, 'stats', streamOf(groupRequest), call.signal) as ReturnType<
-      Containers['stats']
-    >;
+    return callOtherNode(location, 'stats', streamOf(groupRequest), call) as ReturnType<Containers['stats']>;
   });
   const [first, ...others] = sources;
   if (first !== undefined && others.length === 0) yield* first;

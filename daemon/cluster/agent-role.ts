@@ -36,11 +36,15 @@ import { VERSION } from '../../lib/version.ts';
 import { createImageResolver } from '../../manager/operations/images/registry-answers.ts';
 import { readHostRoutes } from '../../platform/host-facts/host-routes.ts';
 import { pause, untilAborted } from '../../platform/system-clock.ts';
+import { guard } from '../../proto/gate.ts';
 import { LOG_FORMAT } from '../../proto/log-format.ts';
 import type { ManagerAddress, ServiceLoad, SessionMessage, TaskLoad } from '../../proto/messages.ts';
+import type { Cancellable } from '../../proto/method.ts';
 import { connect, type Handlers } from '../../proto/rpc.ts';
 import {
+  type containerMethods,
   dispatcherMethods,
+  type holdingsMethods,
   logBrokerMethods,
   networkBrokerMethods,
   volumeBrokerMethods,
@@ -61,12 +65,15 @@ const LEAVE_POLL_MS = 50;
 /** How long to wait for a registry to resolve a tag to a digest. */
 const REGISTRY_TIMEOUT_MS = 5_000;
 
+export type CalledNodeHandlers = Handlers<typeof containerMethods, Cancellable> &
+  Handlers<typeof holdingsMethods>;
+
 export interface AgentDependencies extends NodeSeams {
   readonly state: NodeState;
   readonly identities: IdentityHolder;
   readonly managers: () => readonly ManagerAddress[];
   /** Returns the handlers for requests from managers to this node; null while the daemon is starting. */
-  readonly nodeHandlers: () => Handlers<typeof calledNodeMethods> | null;
+  readonly nodeHandlers: () => CalledNodeHandlers | null;
   readonly onSession: (message: SessionMessage) => void;
   readonly onRejected: (error: SkepError) => void;
 }
@@ -408,7 +415,7 @@ async function serveContainers(
   const handlers = nodeHandlers();
   if (handlers === null) return new Promise(() => undefined);
   const table = { ...calledNodeMethods, ...volumeMovesMethods, ...volumeCopiesMethods };
-  const service = { table, handlers: { ...handlers, ...moves.handlers, ...copies } };
+  const service = { table, handlers: guard(table, { ...handlers, ...moves.handlers, ...copies }) };
   await withManager(tunnelAgentMethods, address, channelCredentials(identities), (calls) =>
     serveTunnels(calls, sessionId, service, signal),
   );

@@ -1,7 +1,5 @@
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
-import { Server } from '@grpc/grpc-js';
-import { nodeName } from '../../lib/cluster/nodes.ts';
 import { newUnlockKey } from '../../lib/cluster/unlock-key.ts';
 import { RAFT_PORT_OFFSET } from '../../lib/defaults.ts';
 import type { Node, StoreObject } from '../../lib/domain/objects.ts';
@@ -12,30 +10,16 @@ import { DEFAULT_TRANSFER_PORT } from '../../lib/network/ports.ts';
 import type { Clock, Log, Seams } from '../../lib/seams.ts';
 import { createDelayedRun } from '../../lib/time/timing.ts';
 import { createControlApi } from '../../manager/api/control-api.ts';
-import { type CallAuthorizer, createCallAuthorizer } from '../../manager/ca/authorize-call.ts';
-import { certificateAuthorityHandlers } from '../../manager/ca/certificate-authority.ts';
+import { createCallAuthorizer } from '../../manager/ca/authorize-call.ts';
 import { createJoinToken } from '../../manager/ca/root-authority.ts';
 import { createRootControl } from '../../manager/ca/rotate-root.ts';
 import { UNIT_OF_ROLE } from '../../manager/ca/sign-certificate.ts';
 import type { AskAuthority } from '../../manager/ca/sites/acme-client.ts';
-import {
-  forwardSigningToLeader,
-  logBrokerHandlers,
-  managersHandlers,
-  requireSession,
-  tunnelAgentHandlers,
-  tunnelHandlers,
-} from '../../manager/calls/cluster-handlers.ts';
-import {
-  answerAtManager,
-  type ControlAnswer,
-  controlHandlers,
-  controlOnClusterPort,
-} from '../../manager/calls/control-calls.ts';
-import { imageBrokerHandlers } from '../../manager/calls/image-broker.ts';
-import { networkBrokerHandlers } from '../../manager/calls/network-broker.ts';
+import { clusterHandlers } from '../../manager/calls/cluster-handlers.ts';
+import { controlHandlers } from '../../manager/calls/control-handlers.ts';
+import { answerAtManager, type ControlAnswer } from '../../manager/calls/control-routes.ts';
+import { identifyOnClusterPort } from '../../manager/calls/identify.ts';
 import { createToLeader, type ToLeader } from '../../manager/calls/to-leader.ts';
-import { dispatcherHandlers } from '../../manager/dispatcher/dispatcher.ts';
 import { parseStoreAddress } from '../../manager/etcd/core/records.ts';
 import { createEtcdReplica } from '../../manager/etcd/etcd-replica.ts';
 import { followLeadership } from '../../manager/leading.ts';
@@ -44,7 +28,6 @@ import { certificateControl } from '../../manager/operations/certificates/certif
 import { createImageResolver } from '../../manager/operations/images/registry-answers.ts';
 import { repositoryControl } from '../../manager/operations/repositories/repository-control.ts';
 import { createWorkingCopies } from '../../manager/operations/repositories/working-copies.ts';
-import { volumeBrokerHandlers } from '../../manager/operations/volumes/volume-broker.ts';
 import { volumeCalls } from '../../manager/operations/volumes/volume-calls.ts';
 import type { Member } from '../../manager/raft/member/member.ts';
 import type { DataKeys, MemberStatus } from '../../manager/raft/member/thread-messages.ts';
@@ -60,26 +43,15 @@ import { findPortState } from '../../platform/try-ports.ts';
 import { until } from '../../platform/until.ts';
 import { LOG_FORMAT } from '../../proto/log-format.ts';
 import type { QuorumInfo, RaftPeer } from '../../proto/messages.ts';
-import { type Call, MAX_MESSAGE_BYTES, serve } from '../../proto/rpc.ts';
-import {
-  certificateAuthorityMethods,
-  controlMethods,
-  dispatcherMethods,
-  imageBrokerMethods,
-  logBrokerMethods,
-  managersMethods,
-  networkBrokerMethods,
-  volumeBrokerMethods,
-} from '../../proto/services.ts';
-import { tunnelAgentMethods, tunnelMethods } from '../../proto/tunnel-services.ts';
+import { managersMethods } from '../../proto/services.ts';
 import type { RegistryClient } from '../../registry/registry-client.ts';
 import { withAnyManager } from '../identity/ask-managers.ts';
 import { channelCredentials } from '../identity/channel-credentials.ts';
 import { followClusterLock } from '../identity/cluster-lock.ts';
 import type { IdentityHolder, NodeIdentity } from '../identity/node-identity.ts';
 import type { NodeSecrets, SecretsPaths } from '../identity/node-secrets.ts';
-import { serverCredentials } from '../identity/server-credentials.ts';
 import { type EtcdFiles, readEtcdAccess } from '../options/etcd-access.ts';
+import { createClusterPort } from './cluster-port.ts';
 
 /** How long the only manager of a cluster may take to become the leader. Normally it does so immediately. */
 const FIRST_LEAD_TIMEOUT_MS = 15_000;
@@ -113,7 +85,7 @@ export interface ManagerDependencies extends Seams {
 }
 
 export interface ManagerRole {
-  /** The control API for callers on the node's own socket. */
+  /** The control API for the users of this node. It is not guarded; see daemon/calls/node-handlers.ts. */
   readonly answerControl: ControlAnswer;
   readonly replica: Replica;
   readonly toLeader: ToLeader;
@@ -220,55 +192,6 @@ export async function untilLeading(replica: Replica, clock: Clock): Promise<void
   throw new SkepError('UNAVAILABLE', 'the only manager of the cluster did not become the leader in time');
 }
 
-function listenOn(server: Server, { host, port }: HostPort, identities: IdentityHolder): Promise<void> {
-  return new Promise((resolve, reject) => {
-    server.bindAsync(`${host}:${port}`, serverCredentials(identities), (error) => {
-      if (error === null) return resolve();
-      reject(
-        new SkepError('FAILED_PRECONDITION', `cannot listen on ${host}:${port}: ${error.message}`, {
-          help: 'if another daemon uses the port, choose another one with --listen-addr',
-        }),
-      );
-    });
-  });
-}
-
-interface ClusterServerOptions extends Seams, Pick<Replica, 'store' | 'readBarrier'> {
-  readonly toLeader: ToLeader;
-  readonly authorize: CallAuthorizer;
-  readonly answerControl: ControlAnswer;
-}
-
-/** Creates the server for other nodes, which does not listen yet. */
-function createClusterServer(options: ClusterServerOptions): Server {
-  const { store, toLeader, authorize, answerControl, clock, random, log } = options;
-  const authority = certificateAuthorityHandlers({
-    store,
-    nowMs: clock.nowMs,
-    newId: () => newId(random),
-    random,
-    log,
-  });
-  const server = new Server({
-    'grpc.max_receive_message_length': MAX_MESSAGE_BYTES,
-    // Nobody reads these statistics, and they cost time in each call.
-    'grpc.enable_channelz': 0,
-  });
-  serve(server, certificateAuthorityMethods, forwardSigningToLeader(authority, toLeader));
-  serve(server, dispatcherMethods, dispatcherHandlers(toLeader, authorize.node));
-  serve(server, logBrokerMethods, logBrokerHandlers(toLeader, authorize));
-  serve(server, imageBrokerMethods, imageBrokerHandlers(toLeader, authorize, options));
-  serve(server, networkBrokerMethods, networkBrokerHandlers(toLeader, authorize, options));
-  const nodeIdOf = (sessionId: string, call: Call): string =>
-    requireSession(toLeader, authorize, sessionId, call, 'VolumeBroker').nodeId;
-  serve(server, volumeBrokerMethods, volumeBrokerHandlers({ ...options, nodeIdOf }));
-  serve(server, tunnelAgentMethods, tunnelAgentHandlers(toLeader, authorize));
-  serve(server, tunnelMethods, tunnelHandlers(toLeader, authorize));
-  serve(server, managersMethods, managersHandlers(toLeader, authorize));
-  serve(server, controlMethods, controlOnClusterPort(answerControl, authorize));
-  return server;
-}
-
 async function isMachineAnswering({ status, description }: Node): Promise<boolean> {
   const port = description?.transferPort ?? DEFAULT_TRANSFER_PORT;
   return (await findPortState(status.address, port)) !== 'silent';
@@ -310,12 +233,6 @@ export async function startManager(dependencies: ManagerDependencies): Promise<M
   });
   const localRoots = () => identities.current().rootCertificatePem;
   const authorize = createCallAuthorizer({ store, localRoots, nowMs: clock.nowMs, log });
-  const authorOf = (call: Call): string => {
-    // Callers on the node's own socket have no certificate.
-    const id = call.peerCertificate === null ? nodeId : authorize.manager(call, 'Control').nodeId;
-    const node = store.view().nodes.get(id);
-    return node === undefined ? id : nodeName(node);
-  };
   const leader = { store, leading: toLeader.requireLeading, clock, random, log };
   const handlers = controlHandlers({
     api,
@@ -327,19 +244,14 @@ export async function startManager(dependencies: ManagerDependencies): Promise<M
     logBroker: () => toLeader.requireLeading().logBroker,
     dispatcher: () => toLeader.requireLeading().dispatcher,
     resolve,
-    authorOf,
   });
   const answerControl = answerAtManager(handlers, replica, toLeader);
   const readBarrier = () => replica.readBarrier();
-  const server = createClusterServer({
-    toLeader,
-    authorize,
-    answerControl,
-    store,
-    readBarrier,
-    clock,
-    random,
-    log,
+  const port = createClusterPort({
+    handlers: clusterHandlers({ toLeader, answerControl, store, readBarrier, clock, random, log }),
+    identify: identifyOnClusterPort(authorize),
+    caughtUp: async () => (toLeader.isLeading() ? undefined : readBarrier()),
+    identities,
   });
   const { secrets, renew } = dependencies;
   const lock = followClusterLock({ secrets, replica, member, renew, clock, log });
@@ -364,10 +276,10 @@ export async function startManager(dependencies: ManagerDependencies): Promise<M
     await replica.close();
     leading.close();
     toLeader.close();
-    server.forceShutdown();
+    port.close();
   }
   try {
-    await listenOn(server, dependencies.listen, identities);
+    await port.listen(dependencies.listen);
   } catch (thrown) {
     await close();
     throw thrown;

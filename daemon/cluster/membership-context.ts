@@ -1,17 +1,15 @@
 import { failedPrecondition, SkepError } from '../../lib/errors.ts';
-import type { Handlers } from '../../proto/rpc.ts';
-import type { calledNodeMethods } from '../../proto/tunnel-services.ts';
 import type { NodeSeams } from '../engine/engine.ts';
 import type { IdentityHolder } from '../identity/node-identity.ts';
 import { managerIsLocked, type NodeSecrets } from '../identity/node-secrets.ts';
 import type { Renewal } from '../identity/renewal.ts';
-import type { AgentRole } from './agent-role.ts';
+import type { AgentRole, CalledNodeHandlers } from './agent-role.ts';
 import type { ManagerRole } from './manager-role.ts';
 import type { NodeState } from './node-state.ts';
 
 export interface MembershipDependencies extends NodeSeams {
   /** Returns the handlers for requests from managers to this node; null while the daemon is starting. */
-  readonly nodeHandlers: () => Handlers<typeof calledNodeMethods> | null;
+  readonly nodeHandlers: () => CalledNodeHandlers | null;
 }
 
 /** The running components of a node that is in a cluster. */

@@ -6,6 +6,8 @@ import { createExecTable } from '../../docker-api/server/exec-table.ts';
 import { createWaitingClients } from '../../docker-api/server/waiting-clients.ts';
 import { VERSION } from '../../lib/version.ts';
 import { findGroupId, listenOnPassed, listenOnSocket, USER_GROUP } from '../../platform/listen.ts';
+import type { Caller } from '../../proto/messages.ts';
+import type { GuardedNode } from '../../proto/node-services.ts';
 import type { DaemonOptions } from '../options/options.ts';
 import { type DockerTcpOptions, openDockerTcp } from './docker-tcp.ts';
 
@@ -18,8 +20,8 @@ export interface DockerSockets {
 /** Opens the sockets of Docker's API: `docker.sock` in the run folder, those set by options, and those from systemd. */
 export async function openDockerSockets(
   { runRoot, dockerSocket, dockerTcp }: Pick<DaemonOptions, 'runRoot' | 'dockerSocket' | 'dockerTcp'>,
-  calls: Omit<NodeCalls, 'sessions'>,
-  seams: Pick<DockerTcpOptions, 'membership' | 'clock' | 'random' | 'log'>,
+  calls: GuardedNode,
+  seams: Pick<DockerTcpOptions, 'nodeId' | 'currentManager' | 'clock' | 'random' | 'log'>,
 ): Promise<DockerSockets> {
   const sessions = {
     execs: createExecTable(),
@@ -40,10 +42,12 @@ export async function openDockerSockets(
     for (const cleanUp of cleanups.splice(0)) await cleanUp();
   };
   const options = { node, version: VERSION, log: seams.log };
+  // The modes of the sockets admit only administrators.
+  const identify = (): Caller => ({ kind: 'administrator', name: '', nodeId: seams.nodeId() });
   const passed = await passedSockets();
   try {
     for (const path of new Set([...paths, ...passed.keys()])) {
-      const server = createDockerServer(options);
+      const server = createDockerServer(options, identify);
       const descriptor = passed.get(path);
       if (descriptor === undefined) await listenOnSocket(server, path, { groupId }, HELP);
       else await listenOnPassed(server, descriptor);

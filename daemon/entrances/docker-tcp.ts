@@ -1,15 +1,14 @@
 import type { TLSSocket } from 'node:tls';
 import { createSecureDockerServer, type DockerServerOptions } from '../../docker-api/server/docker-server.ts';
-import { describeError } from '../../lib/errors.ts';
+import { describeError, SkepError } from '../../lib/errors.ts';
 import { splitHostPort } from '../../lib/network/host-port.ts';
 import type { Clock, Log, Random } from '../../lib/seams.ts';
 import { createWakeup, type Wakeup } from '../../lib/time/timing.ts';
-import { dockerHosts, refusalOfClient } from '../../manager/ca/docker-access.ts';
+import { dockerHosts, identifyClient } from '../../manager/ca/docker-access.ts';
 import { createCertifier } from '../../manager/ca/server-certifier.ts';
 import { mayAffect, type Store } from '../../manager/store/store.ts';
 import { listenOnAddress } from '../../platform/listen.ts';
 import { DOCKER_TLS_PORT, dockerAddressOf } from '../cluster/addresses.ts';
-import type { Membership } from '../cluster/membership.ts';
 
 /** How often the node's role and certificate expiry are checked. Changes to the allowed clients apply at once. */
 const CHECK_PERIOD_MS = 1_000;
@@ -18,7 +17,10 @@ const ALL_ADDRESSES = '0.0.0.0';
 export interface DockerTcpOptions extends DockerServerOptions {
   /** `host[:port]` from the user. */
   readonly address: string;
-  readonly membership: Pick<Membership, 'active'>;
+  /** Returns an empty string outside a swarm. */
+  readonly nodeId: () => string;
+  /** Returns undefined when this node is not a manager. */
+  readonly currentManager: () => { readonly store: Store; readonly advertiseAddress: string } | undefined;
   readonly clock: Clock;
   readonly random: Random;
 }
@@ -59,20 +61,21 @@ function warnOnce(log: Log): (thrown: unknown) => void {
 
 /** Serves Docker's API over TLS while this node is a manager. The store lists the clients that may connect. */
 export async function openDockerTcp(options: DockerTcpOptions): Promise<{ close(): Promise<void> }> {
-  const { address, membership, clock, log } = options;
-  const store = () => membership.active()?.manager?.replica.store;
+  const { address, nodeId, currentManager, clock, log } = options;
+  const store = () => currentManager()?.store;
   const currentAccess = () => store()?.view().cluster?.dockerAccess;
-  const currentRefusal = (socket: TLSSocket) =>
-    refusalOfClient(currentAccess(), socket.getPeerX509Certificate(), clock.nowMs());
+  const contextOf = (socket: TLSSocket) =>
+    identifyClient(currentAccess(), socket.getPeerX509Certificate(), clock.nowMs());
   /** The open connections that were accepted, so that they can be closed when their client loses access. */
   const admitted = new Set<TLSSocket>();
   const server = createSecureDockerServer(options, (socket) => {
-    const refusal = currentRefusal(socket);
-    if (refusal === null && !admitted.has(socket)) {
+    const context = contextOf(socket);
+    if (context instanceof SkepError) throw context;
+    if (!admitted.has(socket)) {
       admitted.add(socket);
       socket.once('close', () => admitted.delete(socket));
     }
-    return refusal;
+    return { kind: 'context', name: context.name, nodeId: nodeId() };
   });
   await listenOnAddress(server, splitHostPort(address, DOCKER_TLS_PORT), {
     subject: "Docker's API",
@@ -83,10 +86,7 @@ export async function openDockerTcp(options: DockerTcpOptions): Promise<{ close(
   const warn = warnOnce(log);
   const stop = new AbortController();
   const check = async (): Promise<void> => {
-    const clientAddress = dockerAddressOf(
-      address,
-      membership.active()?.state.advertiseAddress ?? ALL_ADDRESSES,
-    );
+    const clientAddress = dockerAddressOf(address, currentManager()?.advertiseAddress ?? ALL_ADDRESSES);
     const access = currentAccess();
     const names = [
       splitHostPort(clientAddress, DOCKER_TLS_PORT).host,
@@ -94,7 +94,7 @@ export async function openDockerTcp(options: DockerTcpOptions): Promise<{ close(
     ];
     await certify(access?.authority, names).catch(warn);
     // Close the connections of clients that lost access, because a request for events or logs can last for days.
-    for (const socket of admitted) if (currentRefusal(socket) !== null) socket.destroy();
+    for (const socket of admitted) if (contextOf(socket) instanceof SkepError) socket.destroy();
   };
   const wakeup = createWakeup(stop.signal);
   const following = followAccess(store, check, { clock, wakeup, signal: stop.signal });

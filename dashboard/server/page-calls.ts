@@ -3,10 +3,13 @@ import { invalidArgument, SkepError, toSkepError, tryOr } from '../../lib/errors
 import type { Clock } from '../../lib/seams.ts';
 import { createWakeup } from '../../lib/time/timing.ts';
 import { rejectWhenAborted } from '../../platform/system-clock.ts';
+import { createCall, hasPermission } from '../../proto/gate.ts';
+import type { Caller } from '../../proto/messages.ts';
 import type { Call, Handlers, Method } from '../../proto/method.ts';
+import type { GuardedNode } from '../../proto/node-services.ts';
 import { endSource } from '../../proto/send-requests.ts';
 import { containerMethods, controlMethods, holdingsMethods } from '../../proto/services.ts';
-import { CALLS, type CallName, type ClientMessage, type Role } from '../protocol.ts';
+import type { ClientMessage } from '../protocol.ts';
 import { hasHiddenPasswords, withoutPasswords, withPasswords } from './core/hidden-secrets.ts';
 import { messageText, readMessage } from './core/message-json.ts';
 
@@ -16,17 +19,11 @@ const MAX_CALLS = 64;
 const ANSWER_TIMEOUT_MS = 60_000;
 const MAX_UNREAD_MESSAGES = 1_000;
 
-/** The handlers that dashboard pages can call. The same handlers serve the node's socket. */
-export interface PageServices {
-  readonly control: Handlers<typeof controlMethods>;
-  readonly containers: Handlers<typeof containerMethods>;
-  /** Returns the containers, volumes and disk usage of a node. */
-  readonly holdings: Handlers<typeof holdingsMethods>;
-}
+export type PageServices = Pick<GuardedNode, 'control' | 'containers' | 'holdings'>;
 
 export interface PageCallsOptions {
   readonly services: PageServices;
-  readonly role: Role;
+  readonly caller: Caller;
   readonly peerAddress: string;
   /** Resolves when the connection has accepted the message. */
   readonly send: (text: string) => Promise<void>;
@@ -35,37 +32,29 @@ export interface PageCallsOptions {
 
 type AnyHandler = (request: unknown, call: Call) => unknown;
 
-const CONTAINER_CALLS: readonly CallName[] = ['inspect', 'stats', 'exec'];
-const NODE_CALLS: readonly string[] = Object.keys(holdingsMethods);
+const TABLES = { control: controlMethods, containers: containerMethods, holdings: holdingsMethods };
+const OPERATOR: Caller = { kind: 'user', name: '', role: 'operator', nodeId: '' };
 
-/** Throws PERMISSION_DENIED or UNIMPLEMENTED when the role may not call the method. */
-export function requireCall(name: string, role: Role): CallName {
-  if (!Object.hasOwn(CALLS, name)) {
+/** The methods that any user of the dashboard may call, by name. Their names are unique, unlike those of the others. */
+export const PAGE_METHODS: ReadonlyMap<
+  string,
+  { readonly service: keyof PageServices; readonly method: Method }
+> = new Map(
+  (['control', 'containers', 'holdings'] as const).flatMap((service) =>
+    Object.entries<Method>(TABLES[service])
+      .filter(([, { rule }]) => hasPermission(OPERATOR, rule.permission))
+      .map(([name, method]) => [name, { service, method }] as const),
+  ),
+);
+
+function findCall(services: PageServices, name: string): readonly [Method, AnyHandler] {
+  const found = PAGE_METHODS.get(name);
+  if (found === undefined)
     throw new SkepError('UNIMPLEMENTED', `the dashboard cannot call "${name}"`, {
       help: 'use the command line',
     });
-  }
-  const callName = name as CallName;
-  if (CALLS[callName] === 'operator' && role !== 'operator') {
-    throw new SkepError('PERMISSION_DENIED', `viewers cannot call "${name}"`, {
-      help: 'log in as an operator',
-    });
-  }
-  return callName;
-}
-
-function serviceOf({ control, containers, holdings }: PageServices, name: CallName) {
-  if (CONTAINER_CALLS.includes(name)) return [containerMethods, containers] as const;
-  if (NODE_CALLS.includes(name)) return [holdingsMethods, holdings] as const;
-  return [controlMethods, control] as const;
-}
-
-function findCall(services: PageServices, name: CallName): readonly [Method, AnyHandler] {
-  const [methods, handlers] = serviceOf(services, name);
-  const method = (methods as Readonly<Record<string, Method>>)[name];
-  const handler = (handlers as Readonly<Record<string, unknown>>)[name] as AnyHandler | undefined;
-  if (method !== undefined && handler !== undefined) return [method, handler];
-  throw new SkepError('INTERNAL', `no service has the call "${name}"`);
+  const handlers: Readonly<Record<string, unknown>> = services[found.service];
+  return [found.method, handlers[name] as AnyHandler];
 }
 
 /** The queue of messages that the page has sent for a streaming call. */
@@ -130,7 +119,7 @@ function readClientMessage(text: string): ClientMessage {
 }
 
 export function createPageCalls(options: PageCallsOptions): PageCalls {
-  const { services, role, peerAddress, send, clock } = options;
+  const { services, caller, peerAddress, send, clock } = options;
   const running = new Map<number, RunningCall>();
 
   const sendError = (call: number, thrown: unknown): void => {
@@ -140,11 +129,16 @@ export function createPageCalls(options: PageCallsOptions): PageCalls {
 
   const run = async (
     [method, handler]: readonly [Method, AnyHandler],
-    { call, name, request }: { readonly call: number; readonly name: CallName; readonly request: unknown },
+    { call, name, request }: { readonly call: number; readonly name: string; readonly request: unknown },
     signal: AbortSignal,
     input: Input,
   ): Promise<void> => {
-    const context: Call = { peerCertificate: null, peerAddress, signal, header: () => undefined };
+    const context = createCall(caller, {
+      peerCertificate: null,
+      peerAddress,
+      signal,
+      header: () => undefined,
+    });
     if (method.kind === 'unary') {
       const complete = await restorePasswords(services.control, name, request, context);
       // Stop waiting as soon as the signal aborts, because the handler may take a while to notice.
@@ -161,8 +155,7 @@ export function createPageCalls(options: PageCallsOptions): PageCalls {
   const startCall = (call: number, name: string, payload: unknown): void => {
     if (running.size >= MAX_CALLS)
       throw new SkepError('RESOURCE_EXHAUSTED', `too many calls: ${MAX_CALLS} are already in progress`);
-    const callName = requireCall(name, role);
-    const found = findCall(services, callName);
+    const found = findCall(services, name);
     const [method] = found;
     const request = readMessage(method.request, payload);
     const abort = new AbortController();
@@ -179,7 +172,7 @@ export function createPageCalls(options: PageCallsOptions): PageCalls {
       input.add(readMessage(method.request, value));
     };
     running.set(call, { end, addInput });
-    void run(found, { call, name: callName, request }, abort.signal, input)
+    void run(found, { call, name, request }, abort.signal, input)
       .catch((thrown: unknown) => sendError(call, thrown))
       .finally(() => {
         cancelTimeout();
@@ -232,7 +225,7 @@ async function restore<Request extends ServiceRequest>(
 /** Restores the volume passwords in a request from the stored service, because the page only sees them masked. */
 async function restorePasswords(
   control: Control,
-  name: CallName,
+  name: string,
   request: unknown,
   call: Call,
 ): Promise<unknown> {

@@ -3,6 +3,8 @@ import { toSkepError } from '../../lib/errors.ts';
 import type { Clock } from '../../lib/seams.ts';
 import { VERSION } from '../../lib/version.ts';
 import type { Store } from '../../manager/store/store.ts';
+import { hasPermission } from '../../proto/gate.ts';
+import type { Caller } from '../../proto/messages.ts';
 import { SESSION_ENDED, type ServerMessage } from '../protocol.ts';
 import {
   countDirtyRows,
@@ -62,7 +64,11 @@ export function createPageConnections(options: {
       if (pageConnections.size >= MAX_PAGES)
         return socket.close(TOO_MANY_PAGES, `${MAX_PAGES} pages are open`);
       const { nodeId, store } = manager;
+      const caller: Caller = { kind: 'user', name: visitor.user, role: visitor.role, nodeId };
+      // The live tables come from the store and not from a handler.
+      if (!hasPermission(caller, 'view')) return socket.close(SESSION_ENDED, 'you may not view this swarm');
       const page = openPage(socket, {
+        caller,
         hello: {
           kind: 'hello',
           role: visitor.role,
@@ -100,6 +106,7 @@ const SILENCE_MS = 30_000;
 const INVALID_MESSAGE = 1008;
 
 interface OpenPageOptions {
+  readonly caller: Caller;
   readonly hello: Extract<ServerMessage, { readonly kind: 'hello' }>;
   readonly hub: PageHub;
   readonly services: PageServices;
@@ -112,13 +119,13 @@ type OpenPage = ReturnType<typeof openPage>;
 
 /** Serves the page behind a socket until either side closes it. */
 function openPage(socket: WebSocket, options: OpenPageOptions) {
-  const { hello, hub, services, peerAddress, clock, onClosed } = options;
+  const { caller, hello, hub, services, peerAddress, clock, onClosed } = options;
   let lastMessageAtMs = clock.nowMs();
   let lastPingAtMs = lastMessageAtMs;
   const sendText = (text: Buffer | string, onSent: () => void): void =>
     socket.send(text, { binary: false }, onSent);
   const send = (text: string): Promise<void> => new Promise((resolve) => sendText(text, resolve));
-  const calls = createPageCalls({ services, role: hello.role, peerAddress, send, clock });
+  const calls = createPageCalls({ services, caller, peerAddress, send, clock });
   socket.on('error', () => undefined);
   socket.on('pong', () => {
     lastMessageAtMs = clock.nowMs();

@@ -11,6 +11,8 @@ import { matchesPasswordHash } from '../../manager/ca/dashboard-users.ts';
 import { createCertifier } from '../../manager/ca/server-certifier.ts';
 import { listenOnAddress } from '../../platform/listen.ts';
 import { createSerialQueue } from '../../platform/slots.ts';
+import { createCall } from '../../proto/gate.ts';
+import type { Caller } from '../../proto/messages.ts';
 import { noSessions, type Visitor } from './core/sessions.ts';
 import { createGate } from './logins.ts';
 import type { PageServices } from './page-calls.ts';
@@ -101,7 +103,8 @@ export async function openTlsServer(options: TlsServerOptions): Promise<{ close(
   const pageAddress = { scheme: 'https', isKnownName: (name: string) => certificate.knows(name) } as const;
   const onHook = async (reference: string, peerAddress: string): Promise<void> => {
     const signal = AbortSignal.timeout(HOOK_TIMEOUT_MS);
-    const call = { peerCertificate: null, peerAddress, signal, header: () => undefined };
+    const caller: Caller = { kind: 'webhook', name: '', nodeId: currentManager()?.nodeId ?? '' };
+    const call = createCall(caller, { peerCertificate: null, peerAddress, signal, header: () => undefined });
     await options.control.checkRepository({ reference }, call);
   };
   const server = createSecurePageServer({ pageAddress, gate, files, log, onHook });

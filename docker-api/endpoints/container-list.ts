@@ -55,13 +55,16 @@ export async function withContext(
 ): Promise<readonly ContainerWithContext[]> {
   const networks = (await node.networks.list({}, request.call)).networks.map(({ network }) => network);
   const names = new Map(networks.map(({ id, spec }) => [id, spec.name]));
+  const hasTasks = containers.some(({ taskId }) => taskId !== '');
+  const onNode = hasTasks ? (await node.details.tasksOnNode({}, request.call)).tasks : [];
+  const tasks = new Map(onNode.map((task) => [task.id, task]));
   const images = new Map<string, Promise<ImageMessage | undefined>>();
   return Promise.all(
     containers.map(async (container) => {
       const { imageId, taskId } = container;
       const image = images.get(imageId) ?? imageOf(imageId, request, node);
       images.set(imageId, image);
-      const task = taskId === '' ? undefined : node.taskOf(taskId);
+      const task = tasks.get(taskId);
       return {
         container: withTaskNetworks(container, task, names),
         context: { image: await image, task, networks },

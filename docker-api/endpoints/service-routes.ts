@@ -2,7 +2,8 @@ import type { Service, ServiceSpec } from '../../lib/domain/objects.ts';
 import { isDigest } from '../../lib/images/image-reference.ts';
 import { isJob } from '../../lib/services/service-mode.ts';
 import { mainContainerOf } from '../../lib/services/sidecars.ts';
-import type { LogLine, LogsRequest } from '../../proto/messages.ts';
+import type { FoundImage, LogLine, LogsRequest } from '../../proto/messages.ts';
+import type { Call } from '../../proto/method.ts';
 import { logLine, outputFrame, outputType } from '../containers/log-frames.ts';
 import type { Answer, DockerRequest, NodeCalls, Route } from '../endpoint.ts';
 import { filtersOf } from '../filters.ts';
@@ -55,10 +56,12 @@ async function inspect({ parameters, query, call }: DockerRequest, node: NodeCal
 const CLIENT_RESOLVES_DIGESTS_SINCE = 30;
 
 /** Adds the ID of an image that was built or loaded on this node, because the managers may not know it yet. */
-function withLocalImage(spec: ServiceSpec, { localImageId }: NodeCalls): ServiceSpec {
+async function withLocalImage(spec: ServiceSpec, { details }: NodeCalls, call: Call): Promise<ServiceSpec> {
   const container = mainContainerOf(spec.task);
   const isPinned = container.imageId !== undefined || container.image === '' || isDigest(container.image);
-  const imageId = isPinned ? undefined : localImageId(container.image);
+  const { imageId }: FoundImage = isPinned
+    ? {}
+    : await details.findLocalImage({ reference: container.image }, call);
   return imageId === undefined
     ? spec
     : { ...spec, task: { ...spec.task, container: { ...container, imageId } } };
@@ -70,7 +73,7 @@ async function create(request: DockerRequest, node: NodeCalls): Promise<Answer> 
   const registryLogin = registryLoginOf(header('X-Registry-Auth'), mainContainerOf(spec.task).image);
   const answer = await node.control.createService(
     {
-      spec: withLocalImage(spec, node),
+      spec: await withLocalImage(spec, node, call),
       noResolveImage: version >= CLIENT_RESOLVES_DIGESTS_SINCE,
       writtenForm,
       ...(registryLogin === undefined ? {} : { registryLogin }),
@@ -100,7 +103,7 @@ async function update(request: DockerRequest, node: NodeCalls): Promise<Answer> 
   const answer = await control.updateService(
     {
       ...common,
-      spec: withLocalImage(spec, node),
+      spec: await withLocalImage(spec, node, call),
       noResolveImage: request.version >= CLIENT_RESOLVES_DIGESTS_SINCE,
       writtenForm,
       rollback: false,

@@ -50,13 +50,16 @@ const KINDS = ['container', 'image', 'volume', 'build-cache'];
 async function volumesJson(
   volumes: readonly VolumeMessage[],
   { call }: DockerRequest,
-  { volumeBytes }: NodeCalls,
+  { details }: NodeCalls,
 ) {
   const shown: unknown[] = [];
   for (const volume of volumes) {
     if (call.signal.aborted) throw toCancellation(call.signal);
     // A volume that is removed or changes too fast has an unknown size.
-    const size = await volumeBytes(volume.name).catch(() => NOT_COUNTED);
+    const size = await details.measureVolume({ reference: volume.name }, call).then(
+      ({ usedBytes }) => usedBytes,
+      () => NOT_COUNTED,
+    );
     shown.push({ ...volumeJson(volume), UsageData: { Size: size, RefCount: volume.users.length } });
   }
   return shown;
@@ -101,7 +104,10 @@ async function diskUsage(request: DockerRequest, node: NodeCalls): Promise<Answe
     ...(isRequested('container') ? { Containers: await summariesOf(containers, request, node) } : {}),
     ...(isRequested('volume') ? { Volumes: await volumesJson(volumes, request, node) } : {}),
     ...(isRequested('build-cache')
-      ? { BuildCache: node.buildCache().map(cachedStepJson), BuilderSize: usage.buildCacheBytes }
+      ? {
+          BuildCache: (await node.details.listCachedSteps({}, call)).steps.map(cachedStepJson),
+          BuilderSize: usage.buildCacheBytes,
+        }
       : {}),
   };
   return { kind: 'json', value };
@@ -117,18 +123,19 @@ async function inspectPlugin({ parameters }: DockerRequest): Promise<Answer> {
 }
 
 async function info({ call }: DockerRequest, node: NodeCalls): Promise<Answer> {
-  const [nodeInfo, { containers }, swarm, system] = await Promise.all([
+  const [nodeInfo, { containers }, swarm, system, registries] = await Promise.all([
     node.local.info({}, call),
     node.containers.list({ all: true, size: false }, call),
     swarmInfo(node, call),
     localOperatingSystem(),
+    node.details.getRegistryRules({}, call),
   ]);
   return {
     kind: 'json',
     value: infoJson(nodeInfo, containers, swarm, {
       machine: localMachine(),
       system,
-      registries: node.registries,
+      registries,
       nowMs: Date.now(),
     }),
   };
@@ -156,8 +163,9 @@ async function inspectDistribution(
   node: NodeCalls,
 ): Promise<Answer> {
   const reference = parameters.name ?? '';
-  const login = registryLoginOf(header('X-Registry-Auth'), reference) ?? null;
-  const { mediaType, digest, sizeBytes, platforms } = await node.distribution(reference, login, call);
+  const login = registryLoginOf(header('X-Registry-Auth'), reference);
+  const asked = { reference, ...(login && { login }) };
+  const { mediaType, digest, sizeBytes, platforms } = await node.details.inspectDistribution(asked, call);
   const value = {
     Descriptor: { mediaType, digest, size: sizeBytes },
     Platforms: platforms.map(({ os, architecture, variant }) => ({

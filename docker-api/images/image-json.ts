@@ -1,6 +1,5 @@
 import { MS_PER_SECOND } from '../../lib/text/units.ts';
-import type { ImageHistoryEntry, ImageMessage } from '../../proto/messages.ts';
-import type { CachedStep } from '../endpoint.ts';
+import type { CachedStep, ImageHistoryEntry, ImageMessage } from '../../proto/messages.ts';
 import { healthJson } from '../json/health-json.ts';
 import { orNull } from '../json/json-text.ts';
 import { timeText } from '../json/time-text.ts';

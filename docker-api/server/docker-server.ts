@@ -7,6 +7,8 @@ import { MIN_TLS_VERSION } from '../../lib/defaults.ts';
 import { describeError, invalidArgument, SkepError, systemCodeOf, toSkepError } from '../../lib/errors.ts';
 import type { Log } from '../../lib/seams.ts';
 import { createByteGatherer } from '../../lib/text/user-text.ts';
+import { createCall } from '../../proto/gate.ts';
+import type { Caller } from '../../proto/messages.ts';
 import type { Call } from '../../proto/method.ts';
 import { formatApiVersion, MAX_API_VERSION } from '../api-version.ts';
 import type { Answer, Headers, NodeCalls, Route } from '../endpoint.ts';
@@ -41,18 +43,14 @@ export interface DockerServerOptions {
   readonly log: Log;
 }
 
-/** Returns the reason why a client may not use the API; null when it may. */
-type RefusalOf = (socket: Socket) => SkepError | null;
+/** Returns who is at the other end of a connection. Throws the reason why a client may not use the API. */
+type IdentifyClient<Connection = Socket> = (socket: Connection) => Caller;
 
 const findRoute = createRouter(ROUTES, MISSING_ROUTES);
 
-function callOf(recipient: Recipient, signal: AbortSignal): Call {
-  return {
-    peerCertificate: null,
-    peerAddress: recipient.request.socket.remoteAddress ?? 'unix:docker.sock',
-    signal,
-    header: () => undefined,
-  };
+function callOf(caller: Caller, socket: Socket, signal: AbortSignal): Call {
+  const peerAddress = socket.remoteAddress ?? 'unix:docker.sock';
+  return createCall(caller, { peerCertificate: null, peerAddress, signal, header: () => undefined });
 }
 
 function sendError(recipient: Recipient, thrown: unknown, statuses: Route['statuses']): void {
@@ -72,7 +70,7 @@ function sendError(recipient: Recipient, thrown: unknown, statuses: Route['statu
 }
 
 async function serve(
-  { node, log, refusalOf }: DockerServerOptions & { readonly refusalOf: RefusalOf },
+  { node, log, identify }: DockerServerOptions & { readonly identify: IdentifyClient },
   recipient: Recipient,
   input: AsyncIterable<Uint8Array>,
 ): Promise<void> {
@@ -91,8 +89,7 @@ async function serve(
   const [path = '/', search = ''] = splitOnce(request.url ?? '/', '?');
   let statuses: Route['statuses'];
   try {
-    const refusal = refusalOf(socket);
-    if (refusal !== null) throw refusal;
+    const caller = identify(socket);
     const { route, version, parameters } = findRoute(request.method ?? 'GET', path);
     statuses = route.statuses;
     const answer: Answer = await route.answer(
@@ -103,7 +100,7 @@ async function serve(
         header: (name) => [request.headers[name.toLowerCase()]].flat()[0],
         body: () => readFields(input),
         input,
-        call: callOf(recipient, closed.signal),
+        call: callOf(caller, socket, closed.signal),
       },
       node,
     );
@@ -185,7 +182,7 @@ function refuseInvalidRequest(error: Error, socket: Duplex, isResponding: boolea
 function handleRequests(
   server: Server | SecureServer,
   options: DockerServerOptions,
-  refusalOf: RefusalOf,
+  identify: IdentifyClient,
 ): void {
   const headers: Headers = {
     'Api-Version': formatApiVersion(MAX_API_VERSION),
@@ -193,7 +190,7 @@ function handleRequests(
     Ostype: 'linux',
     Server: `Skep/${options.version} (linux)`,
   };
-  const serverOptions = { ...options, refusalOf };
+  const serverOptions = { ...options, identify };
   const responding = new WeakSet<Duplex>();
   server.on('clientError', (error, socket) => refuseInvalidRequest(error, socket, responding.has(socket)));
   server.on('request', (request: IncomingMessage, response: ServerResponse) => {
@@ -215,19 +212,19 @@ function handleRequests(
 }
 
 /** Returns a server for the Docker API over HTTP, not yet listening. */
-export function createDockerServer(options: DockerServerOptions): Server {
+export function createDockerServer(options: DockerServerOptions, identify: IdentifyClient): Server {
   const server = createServer(HTTP_OPTIONS);
-  handleRequests(server, options, () => null);
+  handleRequests(server, options, identify);
   return server;
 }
 
 /**
- * Returns the server over TLS. It requests a certificate from every client, which `refusalOf` checks before each
+ * Returns the server over TLS. It requests a certificate from every client, which `identify` checks before each
  * request, so that rejected clients get a reason. Handshakes fail until `setSecureContext` sets a certificate.
  */
 export function createSecureDockerServer(
   options: DockerServerOptions,
-  refusalOf: (socket: TLSSocket) => SkepError | null,
+  identify: IdentifyClient<TLSSocket>,
 ): SecureServer {
   const server = createSecureServer({
     ...HTTP_OPTIONS,
@@ -239,7 +236,7 @@ export function createSecureDockerServer(
     allowHalfOpen: true,
   });
   server.maxConnections = MAX_TCP_CONNECTIONS;
-  handleRequests(server, options, (socket) => refusalOf(socket as TLSSocket));
+  handleRequests(server, options, (socket) => identify(socket as TLSSocket));
   return server;
 }
 

@@ -1,7 +1,6 @@
 import type { Machine, OperatingSystem } from '../../lib/images/platform.ts';
-import type { LocalContainerMessage, NodeInfo } from '../../proto/messages.ts';
+import type { LocalContainerMessage, NodeInfo, RegistryRules } from '../../proto/messages.ts';
 import { RUNTIME } from '../containers/rows.ts';
-import type { RegistryRules } from '../endpoint.ts';
 import { timeText } from '../json/time-text.ts';
 import { machineOf } from '../swarm/node-json.ts';
 

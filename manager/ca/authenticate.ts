@@ -1,7 +1,7 @@
 import { X509Certificate } from 'node:crypto';
 import type { NodeRole } from '../../lib/domain/objects.ts';
 import { SkepError } from '../../lib/errors.ts';
-import type { Call } from '../../proto/rpc.ts';
+import type { Arrival } from '../../proto/method.ts';
 import { requireCluster, type StoreView } from '../store/store.ts';
 import { trustedRootsPem } from './core/root-rotation.ts';
 import { signerOf } from './root-authority.ts';
@@ -147,7 +147,7 @@ const ADDRESS_HEADER = 'skep-forwarded-address';
 /** The size limit of a certificate in a header. Certificates of nodes have about 500 bytes. */
 const MAX_CERTIFICATE_BYTES = 4_096;
 
-export function isForwarded(call: Call): boolean {
+export function isForwarded(call: Arrival): boolean {
   return call.header(ADDRESS_HEADER) !== undefined || call.header(CERTIFICATE_HEADER) !== undefined;
 }
 
@@ -156,7 +156,7 @@ export function isForwarded(call: Call): boolean {
  * was already forwarded to this manager, because calls are forwarded only once, and UNAUTHENTICATED for a certificate
  * that is too long.
  */
-export function forwardHeaders(call: Call): Record<string, string> {
+export function forwardHeaders(call: Arrival): Record<string, string> {
   if (isForwarded(call)) {
     throw new SkepError('NOT_LEADER', 'this manager is no longer the leader; nothing was changed', {
       help: 'try again in a moment',
@@ -176,7 +176,7 @@ export function forwardHeaders(call: Call): Record<string, string> {
  * Returns a call as if its original caller had made it here, with the certificate and address of that caller. Throws
  * PERMISSION_DENIED or UNAUTHENTICATED if the call was not forwarded by a manager of this cluster.
  */
-export function originalCall(call: Call, view: StoreView, nowMs: number): Call {
+export function originalCall(call: Arrival, view: StoreView, nowMs: number): Arrival {
   if (!isForwarded(call)) return call;
   const cluster = requireCluster(view);
   const peer = authenticatePeer(call.peerCertificate, trustedRootsPem(cluster), nowMs, cluster.id);

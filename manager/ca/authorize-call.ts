@@ -1,7 +1,7 @@
 import type { Cluster } from '../../lib/domain/objects.ts';
 import { ensureError } from '../../lib/errors.ts';
 import type { Log } from '../../lib/seams.ts';
-import type { Call } from '../../proto/rpc.ts';
+import type { Arrival } from '../../proto/method.ts';
 import { requireCluster, type Store } from '../store/store.ts';
 import {
   type AuthenticatedPeer,
@@ -16,9 +16,9 @@ import { trustedRootsPem } from './core/root-rotation.ts';
 
 export interface CallAuthorizer {
   /** Allows any node of the cluster. Throws UNAUTHENTICATED or PERMISSION_DENIED. */
-  node(call: Call, method: string): AuthenticatedPeer;
+  node(call: Arrival, method: string): AuthenticatedPeer;
   /** Allows managers only. Throws UNAUTHENTICATED or PERMISSION_DENIED. */
-  manager(call: Call, method: string): AuthenticatedPeer;
+  manager(call: Arrival, method: string): AuthenticatedPeer;
 }
 
 /** The maximum number of cached certificates: more than the nodes of a cluster have, including renewed ones. */
@@ -53,7 +53,7 @@ export function createCallAuthorizer(options: {
     const localRoots = options.localRoots?.() ?? roots;
     return localRoots === roots ? roots : roots + localRoots;
   };
-  const authorize = (call: Call, method: string, isForManagers: boolean): AuthenticatedPeer => {
+  const authorize = (call: Arrival, method: string, isForManagers: boolean): AuthenticatedPeer => {
     try {
       const view = store.view();
       const cluster = requireCluster(view);

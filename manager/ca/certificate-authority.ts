@@ -8,7 +8,8 @@ import type {
   IssueCertificateResponse,
   RootCertificate,
 } from '../../proto/messages.ts';
-import type { Call, Handlers } from '../../proto/rpc.ts';
+import type { Arrival } from '../../proto/method.ts';
+import type { Handlers } from '../../proto/rpc.ts';
 import type { certificateAuthorityMethods } from '../../proto/services.ts';
 import { requireCluster, type StoreView } from '../store/store.ts';
 import { authenticatePeer, originalCall, requireNode } from './authenticate.ts';
@@ -145,7 +146,7 @@ async function joinNode(
 async function renewCertificate(
   options: CertificateAuthorityOptions,
   request: IssueCertificateRequest,
-  call: Call,
+  call: Arrival,
 ): Promise<IssueCertificateResponse> {
   const view = options.store.view();
   const cluster = requireCluster(view);

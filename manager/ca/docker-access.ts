@@ -135,18 +135,18 @@ export function dockerHosts({ contexts }: DockerAccess): readonly string[] {
   return [...new Set(contexts.map(({ address }) => hostOfPeer(address)))];
 }
 
-/** Returns why the owner of a certificate may not use Docker's API remotely; null if allowed. */
-export function refusalOfClient(
+/** Returns the context with this certificate, or the reason why the client may not use Docker's API. */
+export function identifyClient(
   access: DockerAccess | undefined,
   certificate: X509Certificate | undefined,
   nowMs: number,
-): SkepError | null {
+): { readonly name: string } | SkepError {
   const refuse = (message: string) => new SkepError('UNAUTHENTICATED', message, { help: NEW_CONTEXT_HELP });
   if (certificate === undefined)
     return refuse("remote access to Docker's API requires the certificate of a context");
   const { fingerprint256, validTo } = certificate;
   const context = access?.contexts.find(({ fingerprint }) => fingerprint === fingerprint256);
-  if (context !== undefined && nowMs < context.expiresAtMs) return null;
+  if (context !== undefined && nowMs < context.expiresAtMs) return context;
   if (signerOf(certificate, access?.authority.certificatePem ?? '') === undefined)
     return refuse("the certificate is not valid for Docker's API of this swarm");
   const { CN: name } = subjectOf(certificate);

@@ -1,72 +1,110 @@
+import { newId } from '../../lib/identifiers.ts';
+import type { Seams } from '../../lib/seams.ts';
+import { guard } from '../../proto/gate.ts';
+import type { Caller, TunnelFrame } from '../../proto/messages.ts';
 import type { Call, Handlers } from '../../proto/rpc.ts';
-import type { certificateAuthorityMethods, logBrokerMethods, managersMethods } from '../../proto/services.ts';
-import type { tunnelAgentMethods, tunnelMethods } from '../../proto/tunnel-services.ts';
+import {
+  certificateAuthorityMethods,
+  controlMethods,
+  dispatcherMethods,
+  imageBrokerMethods,
+  logBrokerMethods,
+  managersMethods,
+  networkBrokerMethods,
+  volumeBrokerMethods,
+} from '../../proto/services.ts';
+import { tunnelAgentMethods, tunnelMethods } from '../../proto/tunnel-services.ts';
 import { forwardHeaders } from '../ca/authenticate.ts';
-import type { CallAuthorizer } from '../ca/authorize-call.ts';
-import { callerOf } from '../dispatcher/open-sessions.ts';
+import { certificateAuthorityHandlers } from '../ca/certificate-authority.ts';
+import { dispatcherHandlers } from '../dispatcher/dispatcher.ts';
+import { callingNodeOf } from '../dispatcher/open-sessions.ts';
+import { volumeBrokerHandlers } from '../operations/volumes/volume-broker.ts';
+import type { Replica } from '../store/replica.ts';
+import { type ControlAnswer, controlOf } from './control-routes.ts';
+import { imageBrokerHandlers } from './image-broker.ts';
+import { networkBrokerHandlers } from './network-broker.ts';
 import type { ToLeader } from './to-leader.ts';
+import { requireSession } from './to-leader.ts';
 
-/** Returns the calling node, which must have a session with this leader. `method` names the call in error messages. */
-export function requireSession(
-  toLeader: ToLeader,
-  authorize: CallAuthorizer,
-  sessionId: string,
-  call: Call,
-  method = 'Listen',
-) {
-  const peer = authorize.node(call, method);
-  toLeader.requireLeading().dispatcher.requireSession(peer.nodeId, sessionId);
-  return callerOf(peer, call);
+export interface ClusterHandlersOptions extends Seams, Pick<Replica, 'store' | 'readBarrier'> {
+  readonly toLeader: ToLeader;
+  readonly answerControl: ControlAnswer;
 }
 
-export function logBrokerHandlers(
-  toLeader: ToLeader,
-  authorize: CallAuthorizer,
-): Handlers<typeof logBrokerMethods> {
+export type GuardedCluster = ReturnType<typeof clusterHandlers>;
+
+/** Returns all that a manager answers for other nodes, behind the gate. */
+export function clusterHandlers(options: ClusterHandlersOptions) {
+  const { store, toLeader, answerControl, clock, random, log } = options;
+  const authority = certificateAuthorityHandlers({
+    store,
+    nowMs: clock.nowMs,
+    newId: () => newId(random),
+    random,
+    log,
+  });
+  const nodeIdOf = (sessionId: string, call: Call): string =>
+    requireSession(toLeader, sessionId, call).nodeId;
+  return {
+    authority: guard(certificateAuthorityMethods, forwardSigningToLeader(authority, toLeader)),
+    dispatcher: guard(dispatcherMethods, dispatcherHandlers(toLeader)),
+    logBroker: guard(logBrokerMethods, logBrokerHandlers(toLeader)),
+    imageBroker: guard(imageBrokerMethods, imageBrokerHandlers(toLeader, options)),
+    networkBroker: guard(networkBrokerMethods, networkBrokerHandlers(toLeader, options)),
+    volumeBroker: guard(volumeBrokerMethods, volumeBrokerHandlers({ ...options, nodeIdOf })),
+    tunnelAgents: guard(tunnelAgentMethods, tunnelAgentHandlers(toLeader)),
+    tunnels: guard(tunnelMethods, tunnelHandlers(toLeader)),
+    managers: guard(managersMethods, managersHandlers(toLeader)),
+    control: guard(controlMethods, controlOf(answerControl)),
+  };
+}
+
+function logBrokerHandlers(toLeader: ToLeader): Handlers<typeof logBrokerMethods> {
   return {
     async *listen(request, call) {
-      const caller = requireSession(toLeader, authorize, request.sessionId, call);
+      const caller = requireSession(toLeader, request.sessionId, call);
       yield* toLeader.requireLeading().logBroker.listen(caller);
     },
     publish: async (requests, call) => {
-      const peer = authorize.node(call, 'Publish');
-      return toLeader.requireLeading().logBroker.publish(requests, callerOf(peer, call));
+      return toLeader.requireLeading().logBroker.publish(requests, callingNodeOf(call));
     },
   };
 }
 
 /** Returns the handlers for the agent side of tunnels, through which the leader sends requests to a node. */
-export function tunnelAgentHandlers(
-  toLeader: ToLeader,
-  authorize: CallAuthorizer,
-): Handlers<typeof tunnelAgentMethods> {
+function tunnelAgentHandlers(toLeader: ToLeader): Handlers<typeof tunnelAgentMethods> {
   return {
     async *listen(request, call) {
-      const caller = requireSession(toLeader, authorize, request.sessionId, call);
+      const caller = requireSession(toLeader, request.sessionId, call);
       yield* toLeader.requireLeading().tunnels.listen(caller);
     },
     async *serve(answers, call) {
-      const peer = authorize.node(call, 'Serve');
-      yield* toLeader.requireLeading().tunnels.serve(answers, callerOf(peer, call));
+      yield* toLeader.requireLeading().tunnels.serve(answers, callingNodeOf(call));
     },
   };
 }
 
+/** Managers of release 0.3.0 and earlier name no caller in a tunnel, so the call counts as their own. */
+async function* withCaller(frames: AsyncIterable<TunnelFrame>, manager: Caller): AsyncGenerator<TunnelFrame> {
+  for await (const frame of frames) {
+    const { target } = frame;
+    yield target === undefined
+      ? frame
+      : { ...frame, target: { ...target, caller: target.caller ?? manager } };
+  }
+}
+
 /** Returns the handlers for the caller side of tunnels, which managers use to forward user requests to a node. */
-export function tunnelHandlers(
-  toLeader: ToLeader,
-  authorize: CallAuthorizer,
-): Handlers<typeof tunnelMethods> {
+function tunnelHandlers(toLeader: ToLeader): Handlers<typeof tunnelMethods> {
   return {
     async *openTunnel(requests, call) {
-      authorize.manager(call, 'OpenTunnel');
-      yield* toLeader.requireLeading().tunnels.open(requests, call.signal);
+      yield* toLeader.requireLeading().tunnels.open(withCaller(requests, call.caller), call.signal);
     },
   };
 }
 
 /** Returns the handlers of the certificate authority. Signing requests are forwarded to the leader. */
-export function forwardSigningToLeader(
+function forwardSigningToLeader(
   authority: Handlers<typeof certificateAuthorityMethods>,
   toLeader: ToLeader,
 ): Handlers<typeof certificateAuthorityMethods> {
@@ -82,15 +120,12 @@ export function forwardSigningToLeader(
   };
 }
 
-export function managersHandlers(
-  toLeader: ToLeader,
-  authorize: CallAuthorizer,
-): Handlers<typeof managersMethods> {
+function managersHandlers(toLeader: ToLeader): Handlers<typeof managersMethods> {
   return {
     join: (request, call) =>
       toLeader.answer(
         call,
-        ({ managers }) => managers.join(authorize.manager(call, 'Join').nodeId, request),
+        ({ managers }) => managers.join(call.caller.nodeId, request),
         (calls, settings) => calls.join(request, settings),
         forwardHeaders,
       ),
@@ -99,7 +134,7 @@ export function managersHandlers(
         call,
         async ({ managers }) => {
           // Workers may call this too: if a leaving manager retries, the store already lists it as a worker.
-          await managers.leave(authorize.node(call, 'Leave').nodeId);
+          await managers.leave(call.caller.nodeId);
           return {};
         },
         (calls, settings) => calls.leave(request, settings),
@@ -109,7 +144,7 @@ export function managersHandlers(
       toLeader.answer(
         call,
         async ({ managers }) => {
-          await managers.announce(authorize.manager(call, 'Announce').nodeId, request);
+          await managers.announce(call.caller.nodeId, request);
           return {};
         },
         (calls, settings) => calls.announce(request, settings),

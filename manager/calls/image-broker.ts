@@ -3,13 +3,12 @@ import type { Random } from '../../lib/seams.ts';
 import type { Handlers } from '../../proto/rpc.ts';
 import { sealLogin } from '../../proto/sealed-login.ts';
 import type { imageBrokerMethods } from '../../proto/services.ts';
-import type { CallAuthorizer } from '../ca/authorize-call.ts';
 import { fileOfTask } from '../dispatcher/core/task-file.ts';
 import { locateImage } from '../images/locate-image.ts';
 import { loginOfTask } from '../images/task-login.ts';
 import type { Store } from '../store/store.ts';
-import { requireSession } from './cluster-handlers.ts';
 import type { ToLeader } from './to-leader.ts';
+import { requireSession } from './to-leader.ts';
 
 /** The list of nodes with an image is rotated by a random offset below this number, to spread the downloads. */
 const MAX_OFFSET = 2 ** 20;
@@ -21,17 +20,16 @@ export interface ImageBrokerOptions {
 
 export function imageBrokerHandlers(
   toLeader: ToLeader,
-  authorize: CallAuthorizer,
   { store, random }: ImageBrokerOptions,
 ): Handlers<typeof imageBrokerMethods> {
   return {
     locate: async ({ sessionId, digest, reference }, call) => {
-      const { nodeId } = requireSession(toLeader, authorize, sessionId, call, 'Locate');
+      const { nodeId } = requireSession(toLeader, sessionId, call);
       const offset = Math.floor(random.fraction() * MAX_OFFSET);
       return { sources: locateImage(store.view(), { digest, reference }, nodeId, offset) };
     },
     taskLogin: async ({ sessionId, taskId }, call) => {
-      const { nodeId } = requireSession(toLeader, authorize, sessionId, call, 'TaskLogin');
+      const { nodeId } = requireSession(toLeader, sessionId, call);
       const login = loginOfTask(store.view(), nodeId, taskId);
       if (login === null) return {};
       const { peerCertificate } = call;
@@ -42,7 +40,7 @@ export function imageBrokerHandlers(
       return { sealed: sealLogin(login, taskId, peerCertificate) };
     },
     taskFile: async ({ sessionId, taskId, fileId }, call) => {
-      const { nodeId } = requireSession(toLeader, authorize, sessionId, call, 'TaskFile');
+      const { nodeId } = requireSession(toLeader, sessionId, call);
       const { data, spec } = fileOfTask(store.view(), nodeId, taskId, fileId);
       const { templateDriver } = spec;
       return { data, ...(templateDriver === undefined ? {} : { templateDriver }) };

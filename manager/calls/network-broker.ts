@@ -7,10 +7,9 @@ import type { Handlers } from '../../proto/rpc.ts';
 import type { networkBrokerMethods } from '../../proto/services.ts';
 import { commit } from '../api/control-api.ts';
 import { attachRule, detachRule, pruneAttachmentsRule } from '../api/core/fixed-addresses.ts';
-import type { CallAuthorizer } from '../ca/authorize-call.ts';
 import type { Store } from '../store/store.ts';
-import { requireSession } from './cluster-handlers.ts';
 import type { ToLeader } from './to-leader.ts';
+import { requireSession } from './to-leader.ts';
 
 /** How long to wait for the allocator to assign an address. With a quorum, that takes milliseconds. */
 const ADDRESS_WAIT_MS = 5_000;
@@ -51,24 +50,23 @@ async function withAddress(
 /** Returns the handlers with which a node that has a session attaches its standalone containers to swarm networks. */
 export function networkBrokerHandlers(
   toLeader: ToLeader,
-  authorize: CallAuthorizer,
   options: NetworkBrokerOptions,
 ): Handlers<typeof networkBrokerMethods> {
   const { store, clock, random, log } = options;
   return {
     attach: async (request, call) => {
-      const { nodeId } = requireSession(toLeader, authorize, request.sessionId, call, 'Attach');
+      const { nodeId } = requireSession(toLeader, request.sessionId, call);
       const context = { nowMs: clock.nowMs(), newId: () => newId(random) };
       const attachment = await commit(store, (view) => attachRule(view, context, nodeId, request));
       return withAddress(options, attachment);
     },
     detach: async ({ sessionId, containerId, networkId }, call) => {
-      const { nodeId } = requireSession(toLeader, authorize, sessionId, call, 'Detach');
+      const { nodeId } = requireSession(toLeader, sessionId, call);
       await commit(store, (view) => detachRule(view, nodeId, { containerId, networkId }));
       return {};
     },
     keep: async ({ sessionId, containerIds }, call) => {
-      const { nodeId } = requireSession(toLeader, authorize, sessionId, call, 'Keep');
+      const { nodeId } = requireSession(toLeader, sessionId, call);
       const released = await commit(store, (view) => pruneAttachmentsRule(view, nodeId, containerIds));
       if (released.length > 0)
         log('info', 'Released the addresses of removed containers.', { count: released.length });

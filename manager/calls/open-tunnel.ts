@@ -20,7 +20,7 @@ type OpenTunnel = (frames: AsyncIterable<TunnelFrame>) => AsyncIterable<TunnelFr
  */
 export async function* openTunnel(
   { toLeader, replica }: TunnelOpenerDependencies,
-  target: TunnelTarget,
+  target: Required<TunnelTarget>,
   requests: AsyncIterable<Uint8Array>,
   signal: AbortSignal,
 ): AsyncGenerator<Uint8Array> {

@@ -6,6 +6,7 @@ import { type Call, type CallSettings, type Connection, connect, type RpcClient 
 import { certificateAuthorityMethods, controlMethods, managersMethods } from '../../proto/services.ts';
 import { tunnelMethods } from '../../proto/tunnel-services.ts';
 import { ConnectionError } from '../../proto/wire-error.ts';
+import { type CallingNode, callingNodeOf } from '../dispatcher/open-sessions.ts';
 import type { Leading } from '../leading.ts';
 import { notLeading, type Replica } from '../store/replica.ts';
 
@@ -221,4 +222,14 @@ function noLeaderError({ store, leadership }: Replica, lastError: SkepError | un
       help: 'skep info shows the state of this manager; if managers are lost permanently, see docs/operate/managers.md',
     },
   );
+}
+
+/** Returns the calling node. Throws unless it has this session with this leader. */
+export function requireSession(
+  toLeader: Pick<ToLeader, 'requireLeading'>,
+  sessionId: string,
+  call: Call,
+): CallingNode {
+  toLeader.requireLeading().dispatcher.requireSession(call.caller.nodeId, sessionId);
+  return callingNodeOf(call);
 }

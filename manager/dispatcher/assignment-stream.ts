@@ -17,7 +17,7 @@ import {
 } from './core/assignment-set.ts';
 import type { NetworkStates } from './core/network-state.ts';
 import type { DrainTracker } from './drain-tracker.ts';
-import type { Caller, OpenSession } from './open-sessions.ts';
+import type { CallingNode, OpenSession } from './open-sessions.ts';
 import { createPacer } from './report-queue.ts';
 
 export interface AssignmentSources {
@@ -71,7 +71,7 @@ export async function* streamAssignments(
   store: Store,
   { networkStates, drains, noteMessage }: AssignmentSources,
   session: OpenSession,
-  caller: Caller,
+  caller: CallingNode,
 ): AsyncGenerator<AssignmentMessage> {
   const { nodeId, signal } = caller;
   const stream = createWakeup(signal);

@@ -21,7 +21,7 @@ import type {
   SessionRequest,
   UpdateTaskStatusRequest,
 } from '../../proto/messages.ts';
-import type { Call, Handlers } from '../../proto/method.ts';
+import type { Handlers } from '../../proto/method.ts';
 import type { dispatcherMethods } from '../../proto/services.ts';
 import { type Bookmark, bookmark, changedSince } from '../store/core/journal.ts';
 import { commonFormat } from '../store/core/manager-formats.ts';
@@ -41,8 +41,8 @@ import { applyReports } from './core/task-status.ts';
 import { createDrainTracker, type DrainTracker } from './drain-tracker.ts';
 import {
   admitNode,
-  type Caller,
-  callerOf,
+  type CallingNode,
+  callingNodeOf,
   createOpenSessions,
   type DispatcherOptions,
   endAllSessions,
@@ -67,20 +67,20 @@ export interface Dispatcher {
   /** Ends every session; the agents then look for the new leader. */
   stop(): void;
   /** Registers the node and sends updates about itself and the managers. Replaces the node's earlier session. */
-  session(request: SessionRequest, caller: Caller): AsyncIterable<SessionMessage>;
+  session(request: SessionRequest, caller: CallingNode): AsyncIterable<SessionMessage>;
   /** Yields the rate of new connections to a service, every second until `signal` is aborted. */
   serviceConnections(serviceId: string, signal: AbortSignal): AsyncIterable<ServiceConnectionsMessage>;
   /** The reported load of the services that need it, always up to date. */
   readonly loads: LoadWindows;
   /** Throws NOT_FOUND for an unknown session: the node must open a new one. */
-  heartbeat(request: SessionReference, caller: Pick<Caller, 'nodeId'>): Promise<HeartbeatResponse>;
-  describe(request: DescribeRequest, caller: Pick<Caller, 'nodeId'>): Promise<Empty>;
+  heartbeat(request: SessionReference, caller: Pick<CallingNode, 'nodeId'>): Promise<HeartbeatResponse>;
+  describe(request: DescribeRequest, caller: Pick<CallingNode, 'nodeId'>): Promise<Empty>;
   /** Sends an agent all its assignments, then the changes to them. */
-  assignments(request: SessionReference, caller: Caller): AsyncIterable<AssignmentMessage>;
+  assignments(request: SessionReference, caller: CallingNode): AsyncIterable<AssignmentMessage>;
   /** Confirms that the agent's kernel has applied all messages up to a sequence number. */
-  confirm(request: ConfirmRequest, caller: Pick<Caller, 'nodeId'>): Promise<Empty>;
+  confirm(request: ConfirmRequest, caller: Pick<CallingNode, 'nodeId'>): Promise<Empty>;
   /** Resolves once the statuses are stored. Unknown tasks are ignored. */
-  updateTaskStatus(request: UpdateTaskStatusRequest, caller: Pick<Caller, 'nodeId'>): Promise<Empty>;
+  updateTaskStatus(request: UpdateTaskStatusRequest, caller: Pick<CallingNode, 'nodeId'>): Promise<Empty>;
   /** Reports whether all nodes can answer the ACME challenge with this token. */
   isAnswered(token: string): boolean;
   /** Throws NOT_FOUND unless this is the node's current session. */
@@ -99,27 +99,22 @@ interface Leader {
  * Returns the RPC handlers, which any node may call for itself. All calls except `leader` need the leader.
  * `authorize` throws unless the caller is a node of the cluster.
  */
-export function dispatcherHandlers(
-  leader: Leader,
-  authorize: (call: Call, method: string) => Pick<Caller, 'nodeId'>,
-): Handlers<typeof dispatcherMethods> {
+export function dispatcherHandlers(leader: Leader): Handlers<typeof dispatcherMethods> {
   const dispatcher = () => leader.requireLeading().dispatcher;
   return {
-    leader: async (_request, call) => {
-      authorize(call, 'Leader');
+    leader: async () => {
       const isSelf = leader.isLeading();
       return { isSelf, address: isSelf ? '' : leader.leaderAddress() };
     },
     async *session(request, call) {
-      yield* dispatcher().session(request, callerOf(authorize(call, 'Session'), call));
+      yield* dispatcher().session(request, callingNodeOf(call));
     },
-    heartbeat: async (request, call) => dispatcher().heartbeat(request, authorize(call, 'Heartbeat')),
-    describe: async (request, call) => dispatcher().describe(request, authorize(call, 'Describe')),
-    confirm: async (request, call) => dispatcher().confirm(request, authorize(call, 'Confirm')),
-    updateTaskStatus: async (request, call) =>
-      dispatcher().updateTaskStatus(request, authorize(call, 'UpdateTaskStatus')),
+    heartbeat: async (request, call) => dispatcher().heartbeat(request, call.caller),
+    describe: async (request, call) => dispatcher().describe(request, call.caller),
+    confirm: async (request, call) => dispatcher().confirm(request, call.caller),
+    updateTaskStatus: async (request, call) => dispatcher().updateTaskStatus(request, call.caller),
     async *assignments(request, call) {
-      yield* dispatcher().assignments(request, callerOf(authorize(call, 'Assignments'), call));
+      yield* dispatcher().assignments(request, callingNodeOf(call));
     },
   };
 }
@@ -342,7 +337,7 @@ async function* streamSession(
   sessions: OpenSessions,
   options: DispatcherOptions,
   request: SessionRequest,
-  caller: Caller,
+  caller: CallingNode,
 ): AsyncGenerator<SessionMessage> {
   requireRunning(sessions);
   const { nodeId, signal } = caller;

@@ -17,7 +17,7 @@ import {
   skipTime,
 } from './core/session-table.ts';
 
-export interface Caller {
+export interface CallingNode {
   readonly nodeId: string;
   /** `address:port` of the connection. */
   readonly address: string;
@@ -25,8 +25,8 @@ export interface Caller {
   readonly signal: AbortSignal;
 }
 
-export function callerOf({ nodeId }: Pick<Caller, 'nodeId'>, call: Call): Caller {
-  return { nodeId, address: call.peerAddress, signal: call.signal };
+export function callingNodeOf(call: Call): CallingNode {
+  return { nodeId: call.caller.nodeId, address: call.peerAddress, signal: call.signal };
 }
 
 export interface DispatcherOptions {
@@ -102,7 +102,7 @@ export function requireOpenSession(sessions: OpenSessions, nodeId: string, sessi
 export function admitNode(
   sessions: OpenSessions,
   options: DispatcherOptions,
-  caller: Caller,
+  caller: CallingNode,
   description: NodeDescription,
 ): OpenSession {
   const { nodeId } = caller;

@@ -1,9 +1,12 @@
 import { SkepError } from '../../lib/errors.ts';
-import type { TunnelFrame } from '../../proto/messages.ts';
+import type { Caller, TunnelFrame } from '../../proto/messages.ts';
 import type { ServerStreamMethod, UnaryMethod } from '../../proto/method.ts';
 import { BLANK_FRAME, END_FRAME, messagesOf, piecesOf } from '../../proto/tunnel-frames.ts';
 import type { TunnelBroker } from '../tunnel/tunnel-broker.ts';
 import type { RunnerOptions } from './runner.ts';
+
+/** The caller of what the leader asks of nodes, also for a user, whose permission the gate has checked before. */
+const THE_LEADER: Caller = { kind: 'system', name: 'the leader', nodeId: '' };
 
 export type Tunnels = Pick<TunnelBroker, 'open'>;
 
@@ -25,7 +28,7 @@ export async function* callNode<Request, Response>(
   request: Request,
 ): AsyncGenerator<Response, void> {
   const frames = async function* (): AsyncGenerator<TunnelFrame> {
-    yield { ...BLANK_FRAME, target: { nodeId, method: method.path } };
+    yield { ...BLANK_FRAME, target: { nodeId, method: method.path, caller: THE_LEADER } };
     yield* piecesOf(method.request.encode(request));
     yield END_FRAME;
   };

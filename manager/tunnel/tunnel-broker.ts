@@ -275,7 +275,12 @@ function notifyNode(table: TunnelTable, tunnel: Tunnel, listener: Listener): voi
   tunnel.cancelTimer = table.clock.schedule(ANSWER_TIMEOUT_MS, () =>
     endTunnel(table, tunnel, unavailable(`node ${nameOf(table, target.nodeId)} does not respond`)),
   );
-  sendToNode(listener, { id, method: target.method, close: false });
+  sendToNode(listener, {
+    id,
+    method: target.method,
+    close: false,
+    ...(target.caller && { caller: target.caller }),
+  });
 }
 
 /** Connects the node's end. Throws NOT_FOUND for an unknown tunnel, PERMISSION_DENIED for one of another node. */

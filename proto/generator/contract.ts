@@ -35,6 +35,8 @@ interface ContractMethod {
   readonly request: string;
   readonly response: string;
   readonly kind: 'unary' | 'serverStream' | 'clientStream' | 'bidi';
+  /** The fields of the option `(rule)`, with their names in camelCase. */
+  readonly rule: Readonly<Record<string, unknown>>;
 }
 
 interface ContractService {
@@ -96,8 +98,15 @@ function contractService({ name, comment, methodsArray }: protobuf.Service): Con
     request: withoutPackage(method.requestType),
     response: withoutPackage(method.responseType),
     kind: METHOD_KINDS[`${method.requestStream === true}-${method.responseStream === true}`],
+    rule: ruleOf(method),
   }));
   return { fullName: `${PACKAGE}.${name}`, name, comment: comment ?? '', methods };
+}
+
+function ruleOf({ parsedOptions }: protobuf.Method): ContractMethod['rule'] {
+  const options: Readonly<Record<string, object>> = Object.assign({}, ...(parsedOptions ?? []));
+  const fields = Object.entries(options['(rule)'] ?? {});
+  return Object.fromEntries(fields.map(([name, value]) => [protobuf.util.camelCase(name), value]));
 }
 
 /** Keyed by whether the requests are streamed and whether the responses are. */
@@ -221,6 +230,37 @@ function docComment(comments: readonly string[], indent: string): string {
   return `${indent}/**\n${lines.map((line) => `${indent} * ${line}\n`).join('')}${indent} */\n`;
 }
 
+const TYPE_OF_SCALAR: Readonly<Record<string, string>> = { string: 'string', bool: 'boolean' };
+
+/** Returns what is wrong with the rules of the methods: missing or unknown fields, and values that are not allowed. */
+export function ruleProblems({ messages, services }: Contract): readonly string[] {
+  const fields = messages.find(({ name }) => name === 'MethodRule')?.fields ?? [];
+  const problemsOf = (rule: ContractMethod['rule']): readonly string[] => [
+    ...fields.flatMap(({ name, type, values, isOptional }) => {
+      const value = rule[name];
+      if (value === undefined) return isOptional ? [] : [`does not declare its ${name}`];
+      const isValid =
+        values.length > 0
+          ? values.includes(String(value))
+          : typeof value === (TYPE_OF_SCALAR[type] ?? 'number');
+      return isValid
+        ? []
+        : [`has the ${name} ${JSON.stringify(value)}; expected ${values.join(', ') || type}`];
+    }),
+    ...Object.keys(rule)
+      .filter((key) => !fields.some(({ name }) => name === key))
+      .map((key) => `declares the unknown ${key}`),
+    ...(rule.changesState === true && rule.place === 'manager'
+      ? ['changes state, which only the leader can do']
+      : []),
+  ];
+  return services.flatMap((service) =>
+    service.methods.flatMap(({ name, rule }) =>
+      problemsOf(rule).map((problem) => `${service.name}.${name} ${problem}`),
+    ),
+  );
+}
+
 /** Messages with hand-written codecs, by their module in proto/. */
 const CUSTOM_CODECS: ReadonlyMap<string, string> = new Map([
   ['AssignmentMessage', 'messages.ts'],
@@ -253,8 +293,8 @@ function tableOf({ fullName, name, comment, methods }: ContractService): string 
   return `${docComment([comment], '')}${table}`;
 }
 
-function methodOf(service: string, { name, comment, request, response, kind }: ContractMethod): string {
-  const call = `${kind}('/${service}/${name}', ${codecOf(request)}, ${codecOf(response)})`;
+function methodOf(service: string, { name, comment, request, response, kind, rule }: ContractMethod): string {
+  const call = `${kind}('/${service}/${name}', ${codecOf(request)}, ${codecOf(response)}, ${JSON.stringify(rule)})`;
   return `${docComment([comment], '  ')}  ${lowerFirst(name)}: ${call},\n`;
 }
 

@@ -7,6 +7,7 @@ import {
   exportedTypes,
   parseContract,
   readContract,
+  ruleProblems,
   writeCallTables,
   writeDeclarations,
   writeDomainTypes,
@@ -28,6 +29,13 @@ await writeFile(path.join(domainFolder, 'generated/objects.ts'), domainTypes);
 
 const generated = exportedTypes(domainTypes).map((name) => [name, 'generated/objects.ts'] as const);
 const contract = await readContract(protoFolder);
+const problems = ruleProblems(contract);
+if (problems.length > 0) {
+  console.error(
+    `${problems.join('\n')}\nEach rpc needs the option (rule); see MethodRule in proto/callers.proto.`,
+  );
+  process.exit(1);
+}
 const declarations = writeDeclarations(contract, new Map([...handWritten, ...generated]));
 await writeFile(path.join(protoFolder, 'generated/skep.d.ts'), declarations);
 await writeFile(path.join(protoFolder, 'generated/services.ts'), writeMethodTables(contract));

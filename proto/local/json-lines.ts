@@ -9,7 +9,7 @@ import { MAX_MESSAGE_BYTES } from '../method.ts';
  * with long lists is preceded by `part` lines, which the caller merges.
  */
 export type Line =
-  | { readonly call: string }
+  | { readonly call: string; readonly headers?: Readonly<Record<string, string>> }
   | { readonly request: unknown }
   | { readonly part: object }
   | { readonly answer: unknown }

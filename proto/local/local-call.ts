@@ -17,6 +17,11 @@ type CallShape = Pick<Method, 'kind' | 'path'>;
 /** The calls of a service in `proto/generated/calls.ts`. */
 export type CallTable<Table extends MethodTable> = { readonly [Name in keyof Table]: CallShape };
 
+/** With this header, the daemon's own `skep` says for which repository it deploys. It gives no further rights. */
+export const REPOSITORY_HEADER = 'skep-repository';
+/** The variable from which `skep` takes this header. */
+export const REPOSITORY_VARIABLE = 'SKEP_REPOSITORY';
+
 /** The longest delay that setTimeout supports. */
 const MAX_TIMEOUT_MS = 2 ** 31 - 1;
 
@@ -25,6 +30,7 @@ interface Callee extends CallShape {
   readonly address: string;
   /** Returns the path of the daemon's socket. */
   readonly openSocket: () => Promise<string>;
+  readonly headers?: Readonly<Record<string, string>>;
 }
 
 /** Thrown if the daemon cannot be reached. Errors that the daemon itself reports are plain SkepErrors. */
@@ -37,11 +43,11 @@ function hasSingleResponse({ kind }: CallShape): boolean {
 /** Sends all requests of a call, then the `end` line. The returned function stops the sending. */
 function send(
   socket: Socket,
-  { kind, path }: Callee,
+  { kind, path, headers }: Callee,
   input: unknown,
   onFailure: (thrown: unknown) => void,
 ): () => void {
-  socket.write(writeLine({ call: path }));
+  socket.write(writeLine({ call: path, ...(headers && { headers }) }));
   const end = () => void socket.write(writeLine({ end: true }));
   if (kind === 'unary' || kind === 'serverStream') {
     socket.write(writeLine({ request: input }));
@@ -130,7 +136,10 @@ async function* exchange(
     } else {
       // The daemon has another version, as during an upgrade. Load gRPC only for this case.
       const { callThroughGrpc } = await import('../grpc-call.ts');
-      yield* callThroughGrpc({ ...callee, address: `unix:${path}` }, input, settings);
+      yield* callThroughGrpc({ ...callee, address: `unix:${path}` }, input, {
+        ...settings,
+        ...(callee.headers && { headers: callee.headers }),
+      });
     }
   } catch (thrown) {
     if (ended !== undefined) throw ended.reason;
@@ -154,10 +163,11 @@ async function singleAnswer(answers: AsyncIterable<unknown>): Promise<unknown> {
 export function connectLocally<Table extends MethodTable>(
   table: CallTable<Table>,
   address: string,
-  openSocket: () => Promise<string> = async () => address.replace(/^unix:/, ''),
+  options: Partial<Pick<Callee, 'openSocket' | 'headers'>> = {},
 ): RpcClient<Table> {
+  const openSocket = async () => address.replace(/^unix:/, '');
   const entries = Object.entries<CallShape>(table).map(([name, { kind, path }]) => {
-    const callee = { address, openSocket, kind, path };
+    const callee = { address, openSocket, ...options, kind, path };
     const call = (input: unknown, settings?: CallSettings) => {
       const answers = exchange(callee, input, settings);
       return hasSingleResponse(callee) ? singleAnswer(answers) : answers;

@@ -1,11 +1,11 @@
 import { createServer, type Socket, type Server as SocketServer } from 'node:net';
 import { Server, ServerCredentials } from '@grpc/grpc-js';
-
 import { invalidArgument, SkepError } from '../../lib/errors.ts';
+import { ownEntry } from '../../lib/same-data.ts';
 import type { Codec } from '../codec.ts';
 import { errorToDetail } from '../error-detail.ts';
 import { THIRD_FORMAT } from '../log-format.ts';
-import { type Call, type Handlers, MAX_MESSAGE_BYTES, type Method, type MethodTable } from '../method.ts';
+import { type Arrival, type Handlers, MAX_MESSAGE_BYTES, type Method, type MethodTable } from '../method.ts';
 import { serve } from '../rpc.ts';
 import { drained, untilCancelled } from '../send-requests.ts';
 import { createSlot } from '../slot.ts';
@@ -14,13 +14,13 @@ import { GREETING, type Line, linesOf, type ReceivedLine, readLine, writeLine } 
 /** Serves two protocols on one socket: JSON lines for `skep`, and gRPC for all other clients. */
 export interface LocalServer {
   /** Registers the handlers. Their errors reach the caller with code, hint and causes. */
-  serve<Table extends MethodTable>(table: Table, handlers: Handlers<Table>): void;
+  serve<Table extends MethodTable>(table: Table, handlers: Handlers<Table, Arrival>): void;
   /** Not yet listening. */
   readonly listener: SocketServer;
   close(): void;
 }
 
-type AnyHandler = (request: unknown, call: Call) => unknown;
+type AnyHandler = (request: unknown, call: Arrival) => unknown;
 
 /** The handlers, keyed by method path. */
 type Served = Map<string, { readonly method: Method; readonly handler: AnyHandler }>;
@@ -95,14 +95,15 @@ async function answerCaller(socket: Socket, served: Served): Promise<void> {
     if (greeting?.text !== GREETING && !isThirdRelease) return void socket.end();
     const { value: opening } = await lines.next();
     const line = opening === undefined ? undefined : readLine(opening);
-    const found = line !== undefined && 'call' in line ? served.get(line.call) : undefined;
+    const { call: path = '', headers = {} } = line !== undefined && 'call' in line ? line : {};
+    const found = served.get(path);
     if (found === undefined) throw new SkepError('UNIMPLEMENTED', 'the daemon does not support this call');
     const { method, handler } = found;
-    const call: Call = {
+    const call: Arrival = {
       peerCertificate: null,
       peerAddress: 'unix:',
       signal,
-      header: () => undefined,
+      header: (name) => ownEntry(headers, name),
       ...(isThirdRelease ? { callerFormat: THIRD_FORMAT } : {}),
     };
     const requests = requestsOf(method.request, lines);
@@ -118,11 +119,11 @@ async function answerCaller(socket: Socket, served: Served): Promise<void> {
 }
 
 /** Runs a handler of any method kind and yields its responses. Errors from the handler propagate. */
-export async function* answerCall(
+export async function* answerCall<Context extends Arrival>(
   { kind }: Pick<Method, 'kind'>,
-  handler: AnyHandler,
+  handler: (request: unknown, call: Context) => unknown,
   requests: AsyncGenerator<unknown>,
-  call: Call,
+  call: Context,
 ): AsyncGenerator<unknown> {
   const streamsRequests = kind === 'clientStream' || kind === 'bidi';
   const request = streamsRequests ? requests : await singleRequest(requests);

@@ -1,12 +1,13 @@
 import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-
 import type { Terminal } from '../../cli/context.ts';
 import { runCommandLine } from '../../cli/program.ts';
 import { SkepError } from '../../lib/errors.ts';
+import { admit, guard } from '../../proto/gate.ts';
 import { createLocalServer } from '../../proto/local/local-server.ts';
 import type { TerminalSize } from '../../proto/messages.ts';
+import type { Arrival } from '../../proto/method.ts';
 import type { Handlers, MethodTable } from '../../proto/rpc.ts';
 import {
   containerMethods,
@@ -16,6 +17,7 @@ import {
   localMethods,
   nodeNetworksMethods,
 } from '../../proto/services.ts';
+import { ADMINISTRATOR } from '../samples/call.ts';
 import { THEN_MS } from './sample-objects.ts';
 
 export interface Answers {
@@ -30,13 +32,13 @@ export interface Answers {
 function completed<Table extends MethodTable>(
   table: Table,
   handlers: Partial<Handlers<Table>>,
-): Handlers<Table> {
+): Handlers<Table, Arrival> {
   const refuse = (name: string) => () => {
     throw new SkepError('UNIMPLEMENTED', `${name} is not part of this test`);
   };
   const given = handlers as Readonly<Record<string, unknown>>;
   const entries = Object.keys(table).map((name) => [name, given[name] ?? refuse(name)]);
-  return Object.fromEntries(entries) as Handlers<Table>;
+  return admit(table, guard(table, Object.fromEntries(entries) as Handlers<Table>), () => ADMINISTRATOR);
 }
 
 export interface CommandOutcome {

@@ -6,7 +6,9 @@ import { ChannelCredentials } from '@grpc/grpc-js';
 import type { Codec } from '../../proto/codec.ts';
 import { connectLocally } from '../../proto/local/local-call.ts';
 import { createLocalServer } from '../../proto/local/local-server.ts';
+import type { Arrival } from '../../proto/method.ts';
 import { bidi, clientStream, connect, type Handlers } from '../../proto/rpc.ts';
+import { SAMPLE_RULE } from '../samples/call.ts';
 
 /** A codec whose messages are strings. */
 export const text: Codec<string> = {
@@ -14,10 +16,10 @@ export const text: Codec<string> = {
   decode: (bytes) => Buffer.from(bytes).toString(),
 };
 const methods = {
-  talk: bidi('/skep.test.Streams/Talk', text, text),
-  send: clientStream('/skep.test.Streams/Send', text, text),
+  talk: bidi('/skep.test.Streams/Talk', text, text, SAMPLE_RULE),
+  send: clientStream('/skep.test.Streams/Send', text, text, SAMPLE_RULE),
 } as const;
-type Served = Handlers<typeof methods>;
+type Served = Handlers<typeof methods, Arrival>;
 type Connected = ReturnType<typeof connect<typeof methods>>['call'];
 
 /** Connects to the server at this address. */

@@ -4,17 +4,19 @@ import type { AddressInfo } from 'node:net';
 import { describe, it } from 'node:test';
 import { ChannelCredentials, Server, ServerCredentials } from '@grpc/grpc-js';
 import { SkepError } from '../../lib/errors.ts';
+import type { Arrival } from '../../proto/method.ts';
 import { connect, type Handlers, serve, unary } from '../../proto/rpc.ts';
 import { ConnectionError } from '../../proto/wire-error.ts';
 import { refusal } from '../harness/refusal.ts';
+import { SAMPLE_RULE } from '../samples/call.ts';
 import { ANYTHING, textCodec } from './text-messages.ts';
 
-const methods = { say: unary('/skep.test.Text/Say', textCodec, textCodec) } as const;
+const methods = { say: unary('/skep.test.Text/Say', textCodec, textCodec, SAMPLE_RULE) } as const;
 type Connected = ReturnType<typeof connect<typeof methods>>['call'];
 
 /** Runs `body` with a client and a server with this handler, and closes both afterwards. */
 async function withServer(
-  say: Handlers<typeof methods>['say'],
+  say: Handlers<typeof methods, Arrival>['say'],
   body: (call: Connected) => Promise<void>,
 ): Promise<void> {
   const server = new Server();

@@ -1,8 +1,9 @@
 import { SkepError } from '../../../lib/errors.ts';
 import type { Codec } from '../../../proto/codec.ts';
+import { createCall, type Guarded } from '../../../proto/gate.ts';
 import { answerCall } from '../../../proto/local/local-server.ts';
-import type { TunnelFrame, TunnelOpening } from '../../../proto/messages.ts';
-import type { Call, Handlers, MethodTable, RpcClient } from '../../../proto/rpc.ts';
+import type { Caller, TunnelFrame, TunnelOpening } from '../../../proto/messages.ts';
+import type { Call, MethodTable, RpcClient } from '../../../proto/rpc.ts';
 import { createSlot } from '../../../proto/slot.ts';
 import { BLANK_FRAME, errorFrame, framesOf, messagesOf } from '../../../proto/tunnel-frames.ts';
 import type { tunnelAgentMethods } from '../../../proto/tunnel-services.ts';
@@ -10,15 +11,20 @@ import type { tunnelAgentMethods } from '../../../proto/tunnel-services.ts';
 /** The limit for concurrent calls. Further calls are refused. */
 export const MAX_CALLS = 64;
 
+/**
+ * Leaders up to release 0.3.0 name no caller. The session has authenticated the leader, so the call counts as its own.
+ */
+const EARLIER_LEADER: Caller = { kind: 'system', name: 'a leader of an earlier release', nodeId: '' };
+
 type Client = RpcClient<typeof tunnelAgentMethods>;
 
 /** The calls that this node answers. */
 export interface TunnelService<Table extends MethodTable> {
   readonly table: Table;
-  readonly handlers: Handlers<Table>;
+  readonly handlers: Guarded<Table>;
 }
 
-type Responder = (requests: AsyncIterable<Uint8Array>, call: Call) => AsyncIterable<Uint8Array>;
+type Responder = (requests: AsyncIterable<Uint8Array>, signal: AbortSignal) => AsyncIterable<Uint8Array>;
 
 /** Answers the calls that the leader forwards, until the signal aborts. Throws if the leader ends the stream. */
 export async function serveTunnels<Table extends MethodTable>(
@@ -64,7 +70,9 @@ function responderFor<Table extends MethodTable>(
   }
   const [name, method] = found;
   const handler = handlers[name] as (request: unknown, call: Call) => unknown;
-  return async function* (requests, call) {
+  return async function* (requests, signal) {
+    const arrival = { peerCertificate: null, peerAddress: 'tunnel', signal, header: () => undefined };
+    const call = createCall(opening.caller ?? EARLIER_LEADER, arrival);
     const decoded = decodeAll(method.request, requests);
     for await (const answer of answerCall(method, handler, decoded, call))
       yield method.response.encode(answer);
@@ -98,11 +106,10 @@ async function serveCall(
   // nothing.
   const requests = createSlot<TunnelFrame>();
   signal.addEventListener('abort', requests.discard, { once: true });
-  const call: Call = { peerCertificate: null, peerAddress: 'tunnel', signal, header: () => undefined };
   const answers = async function* (): AsyncGenerator<TunnelFrame> {
     yield { ...BLANK_FRAME, id };
     try {
-      yield* framesOf(answer(messagesOf(requests.values), call));
+      yield* framesOf(answer(messagesOf(requests.values), signal));
     } catch (thrown) {
       yield errorFrame(thrown);
     } finally {

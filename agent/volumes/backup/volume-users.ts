@@ -8,7 +8,7 @@ import { createSerialQueue } from '../../../platform/slots.ts';
 import { pause } from '../../../platform/system-clock.ts';
 import type { CopyOrder } from '../../../proto/backup-messages.ts';
 import type { StreamInput } from '../../../proto/messages.ts';
-import type { Call, Handlers } from '../../../proto/method.ts';
+import type { Cancellable, Handlers } from '../../../proto/method.ts';
 import type { containerMethods } from '../../../proto/services.ts';
 import type { Executor } from '../../containers/executor/executor.ts';
 import type { VolumeStore } from '../volume-store.ts';
@@ -20,7 +20,7 @@ const CHECK_AGAIN_MS = 20;
 const MAX_STDERR = 4_096;
 
 export type ContainerCalls = Pick<
-  Handlers<typeof containerMethods>,
+  Handlers<typeof containerMethods, Cancellable>,
   'inspect' | 'exec' | 'pause' | 'unpause'
 >;
 
@@ -91,12 +91,8 @@ interface RunningUser {
   readonly isPaused: boolean;
 }
 
-function callOf(signal: AbortSignal): Call {
-  return { peerCertificate: null, peerAddress: 'a backup', header: () => undefined, signal };
-}
-
 /** A call that must finish, even when the backup is canceled. */
-const UNCANCELED = callOf(new AbortController().signal);
+const UNCANCELED: Cancellable = { signal: new AbortController().signal };
 
 /**
  * Runs a shell command in a container. Returns its exit code and the end of its standard error. When the signal
@@ -118,7 +114,7 @@ async function runWithShell(
   let exitCode: number | undefined;
   let watched: WatchedCommand | undefined;
   try {
-    for await (const answer of containers().exec(requests(), callOf(signal))) {
+    for await (const answer of containers().exec(requests(), { signal })) {
       if (answer.pid !== undefined) watched = await programs.watchCommand(answer.pid);
       if (answer.stream === 'stderr') errors = (errors + Buffer.from(answer.data)).slice(-MAX_STDERR);
       exitCode = answer.exitCode ?? exitCode;

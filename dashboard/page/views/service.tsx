@@ -118,7 +118,7 @@ function Revisions({ row, service }: { readonly row: ServiceRow; readonly servic
                 <span class="faint">{outcome}</span>
                 <span>{imageWithoutDigest(image)}</span>
                 <span class="faint">
-                  <Ago ms={askedAtMs} /> {author !== '' && `via ${author}`}
+                  <Ago ms={askedAtMs} /> {author !== '' && `by ${author}`}
                 </span>
                 {former !== undefined && (
                   <button

@@ -3,6 +3,7 @@ import { failedPrecondition } from '../../../lib/errors.ts';
 import { SECOND_FORMAT, THIRD_FORMAT } from '../../../proto/log-format.ts';
 import type {
   DeployStackRequest,
+  MethodRule,
   PlanRequest,
   UpdateClusterRequest,
   UpdateNodeRequest,
@@ -21,15 +22,15 @@ import {
 import { findNode, findService } from './references.ts';
 import { servicesOfStack } from './stack-services.ts';
 
-export interface Caller {
-  /** The newest format that the caller knows; null for release f74e792, and for all that an earlier manager forwards. */
+export interface Client {
+  /** The newest format that the client knows; null for release f74e792, and for all that an earlier manager forwards. */
   readonly format: number | null;
   readonly isForwarded: boolean;
 }
 
 interface Completion {
   readonly view: StoreView;
-  readonly caller: Caller;
+  readonly client: Client;
   readonly warnings: string[];
 }
 
@@ -38,18 +39,18 @@ interface Update<Spec> {
   readonly settings: LaterSettings;
   readonly stored: Spec;
   readonly requested: Spec;
-  /** A format that the caller knows, because other parts of its request need it. */
+  /** A format that the client knows, because other parts of its request need it. */
   readonly shownFormat?: number;
 }
 
-function completeSpec<Spec>({ caller, warnings }: Completion, update: Update<Spec>): Spec {
+function completeSpec<Spec>({ client, warnings }: Completion, update: Update<Spec>): Spec {
   const { subject, settings, stored, requested, shownFormat = 0 } = update;
-  const format = caller.format ?? Math.max(shownFormat, formatInUse(settings, requested));
+  const format = client.format ?? Math.max(shownFormat, formatInUse(settings, requested));
   const { spec, kept } = withLaterSettings(settings, format, stored, requested);
   if (kept.length === 0) return spec;
   const names = kept.join(', ');
   // Clients of all versions look alike behind an earlier manager, so the user may well have removed these settings.
-  if (caller.format === null && caller.isForwarded) {
+  if (client.format === null && client.isForwarded) {
     throw failedPrecondition(
       `${subject} would lose ${names}, and this manager is too old to tell whether you meant that; nothing was changed`,
       { help: 'repeat the command on a manager that is already upgraded' },
@@ -138,31 +139,30 @@ function completePlan(completion: Completion, request: PlanRequest): PlanRequest
   };
 }
 
-/** The calls that replace a stored specification. Those for secrets and configs only name what changes. */
-const COMPLETIONS = new Map<string, (completion: Completion, request: never) => unknown>([
-  ['updateService', completeService],
-  ['updateNode', completeNode],
-  ['updateCluster', completeCluster],
-  ['deployStack', completeStack],
-  ['planStack', completeStack],
-  ['planChange', completePlan],
+/** The specifications that replace a stored one. Updates of secrets and configs only name what changes. */
+const COMPLETIONS = new Map<MethodRule['spec'], (completion: Completion, request: never) => unknown>([
+  ['service', completeService],
+  ['node', completeNode],
+  ['swarm', completeCluster],
+  ['stack', completeStack],
+  ['plan', completePlan],
 ]);
 
-export function replacesSpec(method: string): boolean {
-  return COMPLETIONS.has(method);
+export function replacesSpec(kind: MethodRule['spec']): boolean {
+  return COMPLETIONS.has(kind);
 }
 
 /**
- * Returns a request as a client of this version would have sent it: with the stored settings that the caller does not
- * know. Throws NOT_FOUND, and FAILED_PRECONDITION if it is unclear whether the caller removes a setting.
+ * Returns a request as a client of this version would have sent it: with the stored settings that the client does not
+ * know. Throws NOT_FOUND, and FAILED_PRECONDITION if it is unclear whether the client removes a setting.
  */
 export function completeRequest(
   view: StoreView,
-  method: string,
+  kind: MethodRule['spec'],
   request: unknown,
-  caller: Caller,
+  client: Client,
 ): { readonly request: unknown; readonly warnings: readonly string[] } {
   const warnings: string[] = [];
-  const completed = COMPLETIONS.get(method)?.({ view, caller, warnings }, request as never);
+  const completed = COMPLETIONS.get(kind)?.({ view, client, warnings }, request as never);
   return { request: completed ?? request, warnings };
 }

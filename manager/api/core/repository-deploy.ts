@@ -1,5 +1,5 @@
 import type { Change, Service } from '../../../lib/domain/objects.ts';
-import { failedPrecondition, invalidArgument } from '../../../lib/errors.ts';
+import { failedPrecondition } from '../../../lib/errors.ts';
 import { withReplicasOf } from '../../../lib/services/autoscale.ts';
 import { isSameButForContents } from '../../../lib/services/file-versions.ts';
 import { pauseReasonOf } from '../../../lib/services/previous-version.ts';
@@ -7,13 +7,6 @@ import type { RepositoryDeploy } from '../../../proto/messages.ts';
 import { isUnderWay } from '../../orchestrator/rollout/phase.ts';
 import { outcomeOfVersion, triedSpecs } from '../../store/core/service-revisions.ts';
 import type { StoreView } from '../../store/store.ts';
-
-/** Returns the author of a revision. Throws INVALID_ARGUMENT if `commit` is not the ID of a commit. */
-export function authorWithCommit(node: string, commit: string | undefined): string {
-  if (commit === undefined) return node;
-  if (!/^[0-9a-f]{7,64}$/.test(commit)) throw invalidArgument('a commit must be named by its hexadecimal ID');
-  return `commit ${commit.slice(0, 7)}${node === '' ? '' : ` on ${node}`}`;
-}
 
 /** Returns why the version that these files gave the service failed; undefined if it did not. */
 export function failureOfOrigin(service: Service, fingerprint: string): string | undefined {

@@ -8,6 +8,7 @@ import { gitProblem, runGit, tryGit } from '../../../platform/git.ts';
 import { type ProgramResult, runUntilExit } from '../../../platform/run-program.ts';
 import { createSerialQueue } from '../../../platform/slots.ts';
 import type { ComparedStack, GitopsResult } from '../../../proto/gitops-result.ts';
+import { REPOSITORY_VARIABLE } from '../../../proto/local/local-call.ts';
 import type { RepositoryDeploy } from '../../../proto/messages.ts';
 import { type GitAccess, gitAccess, isSshKey } from './core/git-access.ts';
 import type { Comparison } from './core/sync-step.ts';
@@ -120,10 +121,10 @@ export function createWorkingCopies(options: WorkingCopiesOptions): WorkingCopie
     key: join(keyFolder, id),
   });
 
-  const runSkep = async (args: readonly string[], timeoutMs: number, signal: AbortSignal) => {
+  const runSkep = async (stack: string, args: readonly string[], timeoutMs: number, signal: AbortSignal) => {
     const [path, ...first] = program;
-    const result = await runUntilExit(path, [...first, ...args], {
-      env: { ...environment, SKEP_HOST: `unix://${socket}` },
+    const result = await runUntilExit(path, [...first, ...args, stack], {
+      env: { ...environment, SKEP_HOST: `unix://${socket}`, [REPOSITORY_VARIABLE]: stack },
       cwd: folder,
       maxCharacters: MAX_OUTPUT_CHARACTERS,
       timeoutMs,
@@ -192,7 +193,7 @@ export function createWorkingCopies(options: WorkingCopiesOptions): WorkingCopie
         await rm(paths.key, { force: true });
       }
       const args = ['--root', paths.files, '--path', spec.path, '--commit', commit];
-      const result = await runSkep(['gitops', 'compare', ...args, spec.name], COMPARE_TIMEOUT_MS, signal);
+      const result = await runSkep(spec.name, ['gitops', 'compare', ...args], COMPARE_TIMEOUT_MS, signal);
       const { file, errors: _, ...comparison } = result as GitopsResult & ComparedStack;
       stackFiles.set(id, file);
       const knownHosts = (await nullIfMissing(readFile(paths.knownHosts, 'utf8'))) ?? '';
@@ -207,7 +208,8 @@ export function createWorkingCopies(options: WorkingCopiesOptions): WorkingCopie
         ...['--root', pathsOf(id).files, '--compose-file', stackFiles.get(id) ?? ''],
       ];
       const { warnings } = await runSkep(
-        ['gitops', 'deploy', ...flags, spec.name],
+        spec.name,
+        ['gitops', 'deploy', ...flags],
         DEPLOY_TIMEOUT_MS,
         signal,
       );

@@ -4,8 +4,10 @@ import { createServer as createTlsServer, TLSSocket } from 'node:tls';
 import { Server, ServerCredentials } from '@grpc/grpc-js';
 import { ensureError, SkepError } from '../../../lib/errors.ts';
 import type { Log } from '../../../lib/seams.ts';
+import { admit, guard, type Identify } from '../../../proto/gate.ts';
+import type { Arrival } from '../../../proto/method.ts';
 import type { RaftMessage } from '../../../proto/raft-messages.ts';
-import { type Call, MAX_MESSAGE_BYTES, serve } from '../../../proto/rpc.ts';
+import { MAX_MESSAGE_BYTES, serve } from '../../../proto/rpc.ts';
 import { raftMethods } from '../../../proto/services.ts';
 import type { MemberId } from '../core/entry.ts';
 import { FRAMES_PROTOCOL, FROM_HEADER, receiveFrames, TO_HEADER } from './peer-stream.ts';
@@ -54,15 +56,15 @@ export async function openInbox(options: InboxOptions): Promise<Inbox> {
     }
     options.onMessages(messages);
   };
-  serve(server, raftMethods, {
+  const handlers = guard(raftMethods, {
     // Members that run the first release of Skep send their messages this way.
     send: async (frames, call) => {
-      const from = authenticate(callerOf(call), options);
+      const { from } = senderOf(call);
       for await (const { messages } of frames) receiveFrom(from, messages);
       return {};
     },
     sendSnapshot: async (chunks, call) => {
-      const from = authenticate(callerOf(call), options);
+      const { from } = senderOf(call);
       if (incomingSnapshots >= MAX_INCOMING_SNAPSHOTS) {
         throw new SkepError(
           'UNAVAILABLE',
@@ -80,6 +82,11 @@ export async function openInbox(options: InboxOptions): Promise<Inbox> {
       return {};
     },
   });
+  const identify: Identify = (arrival) => {
+    const nodeId = options.commonNameOf(authenticate(senderOf(arrival), options)) ?? '';
+    return { kind: 'node', name: nodeId, role: 'manager', nodeId };
+  };
+  serve(server, raftMethods, admit(raftMethods, handlers, identify));
   // The gRPC server has no port of its own: it gets its connections from the listener below.
   const http2 = server.createConnectionInjector(ServerCredentials.createInsecure());
   let nextRefusalLogMs = 0;
@@ -110,7 +117,7 @@ export async function openInbox(options: InboxOptions): Promise<Inbox> {
 }
 
 /** Who the other end of a connection claims to be, with its certificate as the proof. */
-interface Caller {
+interface Sender {
   readonly from: number;
   /** The member that the caller wants to reach. */
   readonly to: number;
@@ -118,7 +125,7 @@ interface Caller {
   readonly peerCertificate: Uint8Array | null;
 }
 
-function callerOf(call: Call): Caller {
+function senderOf(call: Arrival): Sender {
   const { peerAddress, peerCertificate } = call;
   return {
     from: Number(call.header(FROM_HEADER)),
@@ -128,7 +135,7 @@ function callerOf(call: Call): Caller {
   };
 }
 
-function peerOf(socket: Socket): Pick<Caller, 'peerAddress' | 'peerCertificate'> {
+function peerOf(socket: Socket): Pick<Sender, 'peerAddress' | 'peerCertificate'> {
   const certificate = socket instanceof TLSSocket ? socket.getPeerX509Certificate() : undefined;
   return {
     peerAddress: `${socket.remoteAddress}:${socket.remotePort}`,
@@ -137,8 +144,8 @@ function peerOf(socket: Socket): Pick<Caller, 'peerAddress' | 'peerCertificate'>
 }
 
 /** Returns the member at the other end. TLS has already verified its certificate chain. */
-function authenticate(caller: Caller, { id, transport, commonNameOf }: InboxOptions): MemberId {
-  const { from, to, peerAddress, peerCertificate } = caller;
+function authenticate(sender: Sender, { id, transport, commonNameOf }: InboxOptions): MemberId {
+  const { from, to, peerAddress, peerCertificate } = sender;
   if (!Number.isSafeInteger(from) || from <= 0 || from === id) {
     throw new SkepError('INVALID_ARGUMENT', `${peerAddress} sent the invalid member id ${from}`);
   }

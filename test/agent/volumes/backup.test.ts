@@ -6,20 +6,15 @@ import { after, describe, it, type TestContext } from 'node:test';
 import { createVolumeCopies } from '../../../agent/volumes/backup/volume-copies.ts';
 import { systemClock } from '../../../platform/system-clock.ts';
 import type { CopyOrder, NodeProgress, RestoreOrder, Storage } from '../../../proto/backup-messages.ts';
-import type { Call } from '../../../proto/method.ts';
 import { makeFolder } from '../../harness/folder.ts';
 import { freePort } from '../../harness/free-port.ts';
 import { refusal } from '../../harness/refusal.ts';
+import { LOCAL_CALL } from '../../samples/call.ts';
 import { reasonToSkip } from '../images/store/workspace.ts';
 import { s3Storage, sshStorage, type TestStorage } from './storages.ts';
 import { openVolumes, user, wanted } from './volume-place.ts';
 
 const skip = reasonToSkip();
-
-const CALL: Call = {
-  ...{ peerCertificate: null, peerAddress: '', header: () => undefined },
-  signal: new AbortController().signal,
-};
 
 async function last(steps: AsyncIterable<NodeProgress>): Promise<NodeProgress> {
   let found: NodeProgress | undefined;
@@ -87,14 +82,14 @@ describe('backups of a volume', { skip }, () => {
       const server = await start(makeFolder(test));
       started.push(server);
       const remote = { ...storage, to: server.to, environment: server.environment };
-      const { backupId } = await last(copies.makeBackup({ ...order, storage: remote }, CALL));
+      const { backupId } = await last(copies.makeBackup({ ...order, storage: remote }, LOCAL_CALL));
       const { fileCount } = await last(
-        copies.restoreVolume({ ...restore, storage: remote, into: 'again', verify: true }, CALL),
+        copies.restoreVolume({ ...restore, storage: remote, into: 'again', verify: true }, LOCAL_CALL),
       );
       assert.equal(fileCount, 8);
       assert.equal(listing(place.data('again')), listing(place.data('data')));
-      await last(copies.removeBackups({ storage: remote, ids: [backupId], timeZone: 'UTC' }, CALL));
-      for await (const { backups } of copies.findBackups(remote, CALL)) assert.deepEqual(backups, []);
+      await last(copies.removeBackups({ storage: remote, ids: [backupId], timeZone: 'UTC' }, LOCAL_CALL));
+      for await (const { backups } of copies.findBackups(remote, LOCAL_CALL)) assert.deepEqual(backups, []);
       assert.deepEqual(
         readdirSync(place.folder).includes('keys') ? readdirSync(join(place.folder, 'keys')) : [],
         [],
@@ -105,13 +100,13 @@ describe('backups of a volume', { skip }, () => {
   it('replace the content of a volume, and keep the old content in another volume', async (test) => {
     const { place, store, copies, order, restore } = await nodeWithData(test);
     const before = listing(place.data('data'));
-    await last(copies.makeBackup(order, CALL));
+    await last(copies.makeBackup(order, LOCAL_CALL));
     writeFileSync(place.data('data', 'one'), 'broken');
-    const { former } = await last(copies.restoreVolume(restore, CALL));
+    const { former } = await last(copies.restoreVolume(restore, LOCAL_CALL));
     assert.equal(listing(place.data('data')), before);
     assert.equal(readFileSync(place.data(former, 'one'), 'utf8'), 'broken');
     assert.deepEqual(store.inspect('data').labels, { tier: 'gold' });
-    const { snapshots } = await copies.findSnapshots({ reference: 'data' }, CALL);
+    const { snapshots } = await copies.findSnapshots({ reference: 'data' }, LOCAL_CALL);
     assert.deepEqual(
       snapshots.map(({ name }) => name),
       [former],
@@ -156,14 +151,14 @@ describe('backups of a volume', { skip }, () => {
     const { copies, order, storage } = await nodeWithData(test);
     const made: string[] = [];
     for (const id of ['run1', 'run2', 'run2', 'run3']) {
-      await last(copies.prepareBackup({ ...order, id }, CALL));
-      made.push((await last(copies.makeBackup({ ...order, id }, CALL))).backupId.slice(0, 8));
+      await last(copies.prepareBackup({ ...order, id }, LOCAL_CALL));
+      made.push((await last(copies.makeBackup({ ...order, id }, LOCAL_CALL))).backupId.slice(0, 8));
     }
     assert.equal(made[1], made[2]);
     assert.equal(new Set(made).size, 3);
     const keep = { last: 2, daily: 0, weekly: 0, monthly: 0 };
-    await last(copies.removeBackups({ storage, ids: [], keep, timeZone: 'UTC' }, CALL));
-    for await (const { backups } of copies.findBackups(storage, CALL)) {
+    await last(copies.removeBackups({ storage, ids: [], keep, timeZone: 'UTC' }, LOCAL_CALL));
+    for await (const { backups } of copies.findBackups(storage, LOCAL_CALL)) {
       assert.deepEqual(
         backups.map(({ id }) => id.slice(0, 8)),
         [made[3], made[2]],
@@ -178,28 +173,35 @@ describe('backups of a volume', { skip }, () => {
 
   it('are refused while the volume is in use, and leave no files after a failure', async (test) => {
     const { store, copies, order, storage, restore } = await nodeWithData(test);
-    await last(copies.makeBackup(order, CALL));
+    await last(copies.makeBackup(order, LOCAL_CALL));
     const refused = (steps: AsyncIterable<NodeProgress>, ...what: Parameters<typeof refusal>) =>
       assert.rejects(last(steps), refusal(...what));
     const otherKey = { ...storage, key: 'another-key' };
     await refused(
-      copies.makeBackup({ ...order, id: 'x', storage: otherKey }, CALL),
+      copies.makeBackup({ ...order, id: 'x', storage: otherKey }, LOCAL_CALL),
       'PERMISSION_DENIED',
       /key/,
     );
     await refused(
-      copies.restoreVolume({ ...restore, into: 'new', storage: otherKey }, CALL),
+      copies.restoreVolume({ ...restore, into: 'new', storage: otherKey }, LOCAL_CALL),
       'PERMISSION_DENIED',
     );
     const nowhere = { ...storage, to: '/nonexistent' };
     await refused(
-      copies.makeBackup({ ...order, storage: nowhere }, CALL),
+      copies.makeBackup({ ...order, storage: nowhere }, LOCAL_CALL),
       'FAILED_PRECONDITION',
       /no folder/,
     );
     const closed = { ...storage, to: `sftp://root@127.0.0.1:${await freePort()}/x` };
-    await refused(copies.makeBackup({ ...order, storage: closed }, CALL), 'FAILED_PRECONDITION', /refused/);
-    await refused(copies.restoreVolume({ ...restore, into: 'new', backupId: 'abc' }, CALL), 'NOT_FOUND');
+    await refused(
+      copies.makeBackup({ ...order, storage: closed }, LOCAL_CALL),
+      'FAILED_PRECONDITION',
+      /refused/,
+    );
+    await refused(
+      copies.restoreVolume({ ...restore, into: 'new', backupId: 'abc' }, LOCAL_CALL),
+      'NOT_FOUND',
+    );
     assert.deepEqual(
       store.list().map(({ name }) => name),
       ['data'],
@@ -207,7 +209,7 @@ describe('backups of a volume', { skip }, () => {
     assert.ok(!existsSync('/nonexistent'));
     await store.hold(user('t1'), [wanted('data')], []);
     const release = setTimeout(() => store.release('t1'), 100);
-    await last(copies.makeBackup({ ...order, id: 'run2' }, CALL));
+    await last(copies.makeBackup({ ...order, id: 'run2' }, LOCAL_CALL));
     clearTimeout(release);
   });
 
@@ -217,16 +219,16 @@ describe('backups of a volume', { skip }, () => {
     mkdirSync(small);
     execFileSync('mount', ['-t', 'tmpfs', '-o', 'size=2m', 'skep-test', small]);
     test.after(() => execFileSync('umount', ['--lazy', small]));
-    const full = copies.makeBackup({ ...order, storage: { ...storage, to: small } }, CALL);
+    const full = copies.makeBackup({ ...order, storage: { ...storage, to: small } }, LOCAL_CALL);
     await assert.rejects(last(full), refusal('RESOURCE_EXHAUSTED', /no space left/));
-    await last(copies.makeBackup(order, CALL));
+    await last(copies.makeBackup(order, LOCAL_CALL));
     // The volumes are also on the small disk.
     rmSync(join(place.volumes, '.temporary'), { recursive: true });
     mkdirSync(join(place.volumes, '.temporary'));
     execFileSync('mount', ['--bind', small, join(place.volumes, '.temporary')]);
     test.after(() => execFileSync('umount', ['--lazy', join(place.volumes, '.temporary')]));
     await assert.rejects(
-      last(copies.restoreVolume({ ...restore, into: 'new' }, CALL)),
+      last(copies.restoreVolume({ ...restore, into: 'new' }, LOCAL_CALL)),
       refusal('RESOURCE_EXHAUSTED', /no space left/),
     );
     assert.deepEqual(

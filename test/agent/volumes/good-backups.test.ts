@@ -9,16 +9,11 @@ import { createVolumeCopies } from '../../../agent/volumes/backup/volume-copies.
 import { KEEP_ALL } from '../../../lib/backups/retention.ts';
 import { systemClock } from '../../../platform/system-clock.ts';
 import type { CopyOrder, NodeProgress, RestoreOrder, Storage } from '../../../proto/backup-messages.ts';
-import type { Call } from '../../../proto/method.ts';
 import { eventually } from '../../harness/eventually.ts';
 import { refusal } from '../../harness/refusal.ts';
+import { LOCAL_CALL } from '../../samples/call.ts';
 import { reasonToSkip } from '../images/store/workspace.ts';
 import { NOW_MS, openVolumes, user, wanted } from './volume-place.ts';
-
-const CALL: Call = {
-  ...{ peerCertificate: null, peerAddress: '', header: () => undefined },
-  signal: new AbortController().signal,
-};
 
 async function last<Step>(steps: AsyncIterable<Step>): Promise<Step> {
   let found: Step | undefined;
@@ -55,12 +50,17 @@ async function openNode(test: TestContext) {
   const plainRestore = { volume: 'data', into: '', verify: false, storage, backupId: '', snapshot: '' };
   return {
     ...{ place, store, copies, storage, env, orderWith },
-    backUp: (changes: Partial<CopyOrder> = {}) => last(copies.makeBackup(orderWith(changes), CALL)),
+    backUp: (changes: Partial<CopyOrder> = {}) => last(copies.makeBackup(orderWith(changes), LOCAL_CALL)),
     restore: (changes: Partial<RestoreOrder> = {}): Promise<NodeProgress> =>
-      last(copies.restoreVolume({ ...plainRestore, ...changes }, CALL)),
-    list: async () => (await last(copies.findBackups(storage, CALL))).backups,
+      last(copies.restoreVolume({ ...plainRestore, ...changes }, LOCAL_CALL)),
+    list: async () => (await last(copies.findBackups(storage, LOCAL_CALL))).backups,
     keepOne: () =>
-      last(copies.removeBackups({ storage, ids: [], keep: { ...KEEP_ALL, last: 1 }, timeZone: 'UTC' }, CALL)),
+      last(
+        copies.removeBackups(
+          { storage, ids: [], keep: { ...KEEP_ALL, last: 1 }, timeZone: 'UTC' },
+          LOCAL_CALL,
+        ),
+      ),
   };
 }
 
@@ -81,7 +81,7 @@ describe('a backup', { skip: reasonToSkip(), concurrency: 2 }, () => {
     const far = { volume: 'far', storage: { ...storage, volume: 'far' } };
     assert.equal((await backUp({ ...far, during: 'stop' })).fileCount, 1);
     await restore({ ...far, into: 'again' });
-    await last(copies.copyVolume(orderWith({ volume: 'far', into: 'copy' }), CALL));
+    await last(copies.copyVolume(orderWith({ volume: 'far', into: 'copy' }), LOCAL_CALL));
     for (const name of ['again', 'copy'])
       assert.equal(readFileSync(place.data(name, 'deep', 'rows'), 'utf8'), 'far');
     assert.deepEqual(readdirSync(place.data('far')), [], 'the storage is unmounted again');
@@ -93,7 +93,7 @@ describe('a backup', { skip: reasonToSkip(), concurrency: 2 }, () => {
     const { copies, orderWith, backUp } = await openNode(test);
     await assert.rejects(backUp({ identity: 'other' }), /is lost/);
     await assert.rejects(
-      last(copies.copyVolume(orderWith({ identity: 'other', into: 'copy' }), CALL)),
+      last(copies.copyVolume(orderWith({ identity: 'other', into: 'copy' }), LOCAL_CALL)),
       /is lost/,
     );
   });
@@ -165,7 +165,9 @@ describe('a backup', { skip: reasonToSkip(), concurrency: 2 }, () => {
       kept.sort(),
       [before[0]?.id, before[2]?.id, backupId].map((id) => id?.slice(0, 8)).sort(),
     );
-    assert.deepEqual((await last(copies.findBackups({ ...storage, volume: '' }, CALL))).volumes, ['data']);
+    assert.deepEqual((await last(copies.findBackups({ ...storage, volume: '' }, LOCAL_CALL))).volumes, [
+      'data',
+    ]);
   });
 
   it('succeeds after a program was killed that had locked the storage', async (test) => {

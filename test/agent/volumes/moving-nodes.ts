@@ -5,7 +5,7 @@ import { createVolumeStore, type VolumeStore } from '../../../agent/volumes/volu
 import { authenticatePeer } from '../../../manager/ca/authenticate.ts';
 import { createRootAuthority } from '../../../manager/ca/root-authority.ts';
 import { systemClock, systemRandom } from '../../../platform/system-clock.ts';
-import type { Call } from '../../../proto/method.ts';
+import { ADMINISTRATOR, callBy } from '../../samples/call.ts';
 import { UNPACK_BINARY } from '../images/store/workspace.ts';
 import { memoryExchange } from '../images/transfer/memory-exchange.ts';
 import { identityOf } from '../images/transfer/transfer-cluster.ts';
@@ -69,10 +69,7 @@ export async function startMovingNodes(folder: string, toFolder = join(folder, '
     to: to.volumes,
     async copy(name, { final = false, port = from.port, onProgress } = {}) {
       const abort = new AbortController();
-      const call: Call = {
-        ...{ peerCertificate: null, peerAddress: '', signal: abort.signal },
-        header: () => undefined,
-      };
+      const call = callBy(ADMINISTRATOR, { signal: abort.signal });
       const move = { name, moveId: 'move-1' };
       const offers = from.moves.handlers.offerVolume({ ...move, toNodeId: 'h2', exclusive: final }, call);
       const offered = offers[Symbol.asyncIterator]();

@@ -9,6 +9,8 @@ import type { Leading } from '../../../manager/leading.ts';
 import type { Replica, ReplicaLeadership } from '../../../manager/store/replica.ts';
 import { createTunnelBroker, type TunnelBroker } from '../../../manager/tunnel/tunnel-broker.ts';
 import { systemClock, untilAborted } from '../../../platform/system-clock.ts';
+import { guard } from '../../../proto/gate.ts';
+import type { Caller } from '../../../proto/messages.ts';
 import {
   bidi,
   clientStream,
@@ -28,12 +30,13 @@ import {
   settle,
 } from '../../manager/dispatcher/cluster-fixture.ts';
 import { gather, text, words } from '../../proto/streaming-server.ts';
+import { ADMINISTRATOR, SAMPLE_RULE } from '../../samples/call.ts';
 
 const methods = {
-  echo: unary('/toy/Echo', text, text),
-  count: serverStream('/toy/Count', text, text),
-  join: clientStream('/toy/Join', text, text),
-  talk: bidi('/toy/Talk', text, text),
+  echo: unary('/toy/Echo', text, text, SAMPLE_RULE),
+  count: serverStream('/toy/Count', text, text, SAMPLE_RULE),
+  join: clientStream('/toy/Join', text, text, SAMPLE_RULE),
+  talk: bidi('/toy/Talk', text, text, SAMPLE_RULE),
 } as const;
 
 type TestCalls = Handlers<typeof methods>;
@@ -49,6 +52,7 @@ interface TestCluster {
     name: MethodName | 'unknown',
     requests: AsyncIterable<string>,
     signal?: AbortSignal,
+    caller?: Caller,
   ): AsyncIterable<string>;
   setLeader(leaderId: string | null): void;
   disconnectNode(): void;
@@ -81,7 +85,7 @@ async function withCluster(
   const node = connect(tunnelAgentMethods, address, ChannelCredentials.createInsecure());
   const manager = connect(tunnelMethods, address, ChannelCredentials.createInsecure());
   const session = new AbortController();
-  const service = { table: methods, handlers: { ...NO_HANDLERS, ...handlers } };
+  const service = { table: methods, handlers: guard(methods, { ...NO_HANDLERS, ...handlers }) };
   const serving = serveTunnels(node.call, 's1', service, session.signal).catch((thrown: unknown) => thrown);
   let leadership: ReplicaLeadership = { isLeader: false, leaderId: 'n9', term: 1 };
   const followers = new Set<(now: ReplicaLeadership) => void>();
@@ -100,12 +104,17 @@ async function withCluster(
   try {
     await body({
       broker,
-      async *call(name, requests, signal = never) {
+      async *call(name, requests, signal = never, caller = ADMINISTRATOR) {
         const path = name === 'unknown' ? '/toy/Unknown' : methods[name].path;
         const encoded = async function* () {
           for await (const request of requests) yield text.encode(request);
         };
-        const answers = openTunnel({ toLeader, replica }, { nodeId: 'n1', method: path }, encoded(), signal);
+        const answers = openTunnel(
+          { toLeader, replica },
+          { nodeId: 'n1', method: path, caller },
+          encoded(),
+          signal,
+        );
         for await (const answer of answers) yield text.decode(answer);
       },
       setLeader(leaderId) {
@@ -366,6 +375,17 @@ describe('a call to a node through the leader', () => {
     ));
 });
 
+describe('the caller of a call through a tunnel', () => {
+  it('reaches the node, whose gate checks it again', () =>
+    withCluster({ echo: async (_, { caller }) => `${caller.kind} ${caller.name}` }, async ({ call }) => {
+      const by = (caller: Caller) => gather(call('echo', words('a'), undefined, caller));
+      assert.deepEqual(await by({ kind: 'context', name: 'ci', nodeId: 'm2' }), ['context ci']);
+      await assert.rejects(by({ kind: 'user', name: 'ada', role: 'viewer', nodeId: 'm2' }), {
+        code: 'PERMISSION_DENIED',
+      });
+    }));
+});
+
 describe('a call to a node while the leader changes', () => {
   it('is repeated with the next leader if no node has started it', async () => {
     const store = createTestStore();
@@ -396,13 +416,13 @@ describe('a call to a node while the leader changes', () => {
       ...NO_HANDLERS,
       join: async (requests: AsyncIterable<string>) => (await gather(requests)).join('+'),
     };
-    const service = { table: methods, handlers };
+    const service = { table: methods, handlers: guard(methods, handlers) };
     const serving = serveTunnels(wire, 's1', service, session.signal).catch(() => undefined);
     const requests = async function* () {
       yield text.encode('a');
       yield text.encode('b');
     };
-    const target = { nodeId: 'n1', method: '/toy/Join' };
+    const target = { nodeId: 'n1', method: '/toy/Join', caller: ADMINISTRATOR };
     const answers: string[] = [];
     for await (const answer of openTunnel(
       { toLeader, replica },

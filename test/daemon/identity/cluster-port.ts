@@ -6,8 +6,10 @@ import type { ClusterSpec, RootAuthority } from '../../../lib/domain/objects.ts'
 import { type CallAuthorizer, createCallAuthorizer } from '../../../manager/ca/authorize-call.ts';
 import { certificateAuthorityHandlers } from '../../../manager/ca/certificate-authority.ts';
 import { createJoinTokens, createRootAuthority } from '../../../manager/ca/root-authority.ts';
+import { identifyOnClusterPort } from '../../../manager/calls/identify.ts';
 import type { ReplicatedStore } from '../../../manager/store/memory-store.ts';
 import { systemRandom } from '../../../platform/system-clock.ts';
+import { admit, guard } from '../../../proto/gate.ts';
 import { emptyCodec } from '../../../proto/messages.ts';
 import { serve, unary } from '../../../proto/rpc.ts';
 import { certificateAuthorityMethods, controlMethods } from '../../../proto/services.ts';
@@ -19,11 +21,17 @@ import {
   nodeObject,
   put,
 } from '../../manager/dispatcher/cluster-fixture.ts';
+import { SAMPLE_RULE } from '../../samples/call.ts';
 
 /** A method for all nodes and one for managers, to test permissions. */
 export const probeMethods = {
-  forNodes: unary('/skep.test.Probe/ForNodes', emptyCodec, emptyCodec),
-  forManagers: unary('/skep.test.Probe/ForManagers', emptyCodec, controlMethods.listNodes.response),
+  forNodes: unary('/skep.test.Probe/ForNodes', emptyCodec, emptyCodec, SAMPLE_RULE),
+  forManagers: unary(
+    '/skep.test.Probe/ForManagers',
+    emptyCodec,
+    controlMethods.listNodes.response,
+    SAMPLE_RULE,
+  ),
 } as const;
 
 function bind(server: Server, credentials: ServerCredentials): Promise<number> {
@@ -75,13 +83,20 @@ export async function startClusterPort(
   serve(
     server,
     certificateAuthorityMethods,
-    certificateAuthorityHandlers({
-      store,
-      nowMs: Date.now,
-      newId: nextId,
-      random: systemRandom,
-      log: record.log,
-    }),
+    admit(
+      certificateAuthorityMethods,
+      guard(
+        certificateAuthorityMethods,
+        certificateAuthorityHandlers({
+          store,
+          nowMs: Date.now,
+          newId: nextId,
+          random: systemRandom,
+          log: record.log,
+        }),
+      ),
+      identifyOnClusterPort(authorizer),
+    ),
   );
   serve(server, probeMethods, {
     forNodes: async (_request, call) => {

@@ -1,7 +1,8 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
-import { CALLS, type CallName, type Role } from '../../../dashboard/protocol.ts';
+import type { Role } from '../../../dashboard/protocol.ts';
 import { withoutPasswords } from '../../../dashboard/server/core/hidden-secrets.ts';
+import { PAGE_METHODS } from '../../../dashboard/server/page-calls.ts';
 import { DEFAULT_CLUSTER_SPEC } from '../../../lib/defaults.ts';
 import type { Mount } from '../../../lib/domain/container-spec.ts';
 import type { ServiceSpec } from '../../../lib/domain/objects.ts';
@@ -89,7 +90,7 @@ describe('the dashboard of a manager', { skip: skipReason }, () => {
     // The page sends back the specification without passwords.
     const labelled = { ...(withoutPasswords(service.spec) as ServiceSpec), labels: { changed: 'yes' } };
     const plain = { env: [], workdir: '', user: '', privileged: false, detach: false, tty: false };
-    const requests: Readonly<Record<CallName, unknown>> = {
+    const requests: Readonly<Record<string, unknown>> = {
       getService: of('web'),
       listRevisions: of('web'),
       getRevision: { reference: 'web', number: 1 },
@@ -136,6 +137,7 @@ describe('the dashboard of a manager', { skip: skipReason }, () => {
       removeService: of('other'),
     };
     const inputs = [{ data: Buffer.from('typed').toString('base64') }, { end: true }];
+    assert.deepEqual(Object.keys(requests).sort(), [...PAGE_METHODS.keys()].sort());
     return Object.entries(requests).map(([method, request]) => ({
       ...{ method, request },
       ...(method === 'exec' ? { inputs } : {}),
@@ -183,7 +185,7 @@ describe('the dashboard of a manager', { skip: skipReason }, () => {
     });
     const expected = calls.map(({ method }) => [
       method,
-      CALLS[method as CallName] === 'viewer' ? 'answered' : 'PERMISSION_DENIED',
+      PAGE_METHODS.get(method)?.method.rule.permission === 'view' ? 'answered' : 'PERMISSION_DENIED',
     ]);
     assert.deepEqual(outcomes, expected);
     assert.deepEqual(await state(), before);
@@ -206,6 +208,7 @@ describe('the dashboard of a manager', { skip: skipReason }, () => {
       assert.equal(code, expected, `${method}: ${JSON.stringify(refused)}`);
     }
     const changed = await node.control().getRevision({ reference: 'web', number: 2 });
+    assert.match(changed.author, /^dashboard on \S+$/);
     assert.deepEqual(changed.spec?.task.container.mounts, container.mounts);
     const typed = responses.answers[calls.findIndex(({ method }) => method === 'exec')] ?? [];
     assert.match(JSON.stringify(typed), new RegExp(Buffer.from('typed').toString('base64')));

@@ -8,7 +8,7 @@ import { parseServiceUpdate } from '../../../docker-api/swarm/service-request.ts
 import { KEEP_ALL } from '../../../lib/backups/retention.ts';
 import type { Backup, ServiceSpec } from '../../../lib/domain/objects.ts';
 import { STACK_LABEL } from '../../../lib/text/labels.ts';
-import { type Caller, completeRequest } from '../../../manager/api/core/earlier-clients.ts';
+import { type Client, completeRequest } from '../../../manager/api/core/earlier-clients.ts';
 import {
   LATER_BACKUP_SETTINGS,
   LATER_CLUSTER_SETTINGS,
@@ -18,6 +18,7 @@ import {
 import { projectRoot } from '../../../platform/project.ts';
 import { readContract } from '../../../proto/generator/contract.ts';
 import { LOG_FORMAT, SECOND_FORMAT, THIRD_FORMAT } from '../../../proto/log-format.ts';
+import { controlMethods } from '../../../proto/services.ts';
 import { refusal } from '../../harness/refusal.ts';
 import { servicesWithEverySetting } from '../../samples/every-setting.ts';
 import { node, service, viewOf } from './cluster-samples.ts';
@@ -63,16 +64,11 @@ function allFields(message: string): readonly string[] {
 
 const SPECS = servicesWithEverySetting('web:1', ['true']);
 const specNamed = (name: string) => SPECS.find((spec) => spec.name === name) as ServiceSpec;
-const direct = (format: number | null): Caller => ({ format, isForwarded: false });
+const direct = (format: number | null): Client => ({ format, isForwarded: false });
 
-function updated(stored: ServiceSpec, spec: ServiceSpec, caller: Caller) {
+function updated(stored: ServiceSpec, spec: ServiceSpec, caller: Client) {
   const view = viewOf({ ...service(stored.name), spec: stored });
-  const { request, warnings } = completeRequest(
-    view,
-    'updateService',
-    { reference: stored.name, spec },
-    caller,
-  );
+  const { request, warnings } = completeRequest(view, 'service', { reference: stored.name, spec }, caller);
   return { spec: (request as { readonly spec: ServiceSpec }).spec, warnings };
 }
 
@@ -177,8 +173,8 @@ describe('an update by an earlier client', () => {
       backups: { items: [asKnown('BackupSpec', backup.spec, format)] },
     });
     const view = viewOf({ ...service('job'), spec }, backup);
-    for (const method of ['deployStack', 'planStack']) {
-      const { request } = completeRequest(view, method, requestOf(THIRD_FORMAT), direct(THIRD_FORMAT));
+    for (const { rule } of [controlMethods.deployStack, controlMethods.planStack]) {
+      const { request } = completeRequest(view, rule.spec, requestOf(THIRD_FORMAT), direct(THIRD_FORMAT));
       assert.deepEqual(request, requestOf(LOG_FORMAT));
     }
   });
@@ -187,7 +183,7 @@ describe('an update by an earlier client', () => {
     const stored = node('w1', { spec: { availability: 'drain', drainDeadlineMs: 5_000, name: 'rack' } });
     const completed = (availability: string) => {
       const spec = { ...asKnown('NodeSpec', stored.spec, 0), availability };
-      return completeRequest(viewOf(stored), 'updateNode', { reference: 'w1', spec }, direct(null)).request;
+      return completeRequest(viewOf(stored), 'node', { reference: 'w1', spec }, direct(null)).request;
     };
     assert.deepEqual(completed('drain'), { reference: 'w1', spec: stored.spec });
     const { drainDeadlineMs: _, ...rest } = stored.spec;

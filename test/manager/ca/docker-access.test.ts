@@ -5,7 +5,7 @@ import { authenticatePeer } from '../../../manager/ca/authenticate.ts';
 import {
   certifyDockerServer,
   createDockerAccess,
-  refusalOfClient,
+  identifyClient,
 } from '../../../manager/ca/docker-access.ts';
 import { createRootAuthority } from '../../../manager/ca/root-authority.ts';
 import { formatOfObjects } from '../../../manager/store/core/indexes.ts';
@@ -51,9 +51,14 @@ async function openAccess(logFormat = SECOND_FORMAT) {
     wait: (ms: number) => {
       nowMs += ms;
     },
-    refusalOf: (pem: string | undefined) =>
-      refusalOfClient(cluster().dockerAccess, pem === undefined ? pem : new X509Certificate(pem), nowMs)
-        ?.message,
+    refusalOf(pem: string | undefined) {
+      const found = identifyClient(
+        cluster().dockerAccess,
+        pem === undefined ? pem : new X509Certificate(pem),
+        nowMs,
+      );
+      return found instanceof Error ? found.message : undefined;
+    },
   };
 }
 

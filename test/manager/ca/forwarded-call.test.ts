@@ -13,6 +13,7 @@ import { systemRandom } from '../../../platform/system-clock.ts';
 import { type Call, connect, serve } from '../../../proto/rpc.ts';
 import { certificateAuthorityMethods } from '../../../proto/services.ts';
 import { refusal } from '../../harness/refusal.ts';
+import { callBy } from '../../samples/call.ts';
 import { certifyNode } from '../../samples/node-certificate.ts';
 import {
   clusterObject,
@@ -31,8 +32,8 @@ function callFrom(
   peerAddress: string,
   headers: Readonly<Record<string, string>> = {},
 ): Call {
-  const signal = new AbortController().signal;
-  return { peerCertificate: certificate, peerAddress, signal, header: (name) => headers[name] };
+  const stranger = { kind: 'stranger', name: '', nodeId: '' } as const;
+  return callBy(stranger, { peerCertificate: certificate, peerAddress, header: (name) => headers[name] });
 }
 
 /** Returns a leader with the manager `m2`, the worker `w1` and the former manager `d1`, and their certificates. */

@@ -6,7 +6,7 @@ import { SkepError } from '../../../lib/errors.ts';
 import { formatReference, type ImageReference } from '../../../lib/images/image-reference.ts';
 import type { RegistryAnswer } from '../../../manager/api/core/image-pinning.ts';
 import { createRootControl } from '../../../manager/ca/rotate-root.ts';
-import { controlHandlers } from '../../../manager/calls/control-calls.ts';
+import { controlHandlers } from '../../../manager/calls/control-handlers.ts';
 import { TRACKING_PERIOD_MS } from '../../../manager/images/tracking.ts';
 import { startImageTracking } from '../../../manager/operations/images/image-tracking.ts';
 import {
@@ -115,7 +115,6 @@ describe('a manager that creates or updates a service', () => {
       certificates: certificatesOf(store),
       repositories: repositoriesOf(store),
       ...{ api, root, store, logBroker, dispatcher, resolve },
-      authorOf: () => 'm1',
     });
     return { handlers, store, resolved };
   }

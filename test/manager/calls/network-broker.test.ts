@@ -4,13 +4,12 @@ import { createNetworkBrokerClient } from '../../../agent/network/local/network-
 import { SkepError } from '../../../lib/errors.ts';
 import { newId } from '../../../lib/identifiers.ts';
 import { decideAllocation } from '../../../manager/allocator/allocation.ts';
-import type { CallAuthorizer } from '../../../manager/ca/authorize-call.ts';
 import { networkBrokerHandlers } from '../../../manager/calls/network-broker.ts';
 import type { ToLeader } from '../../../manager/calls/to-leader.ts';
 import { startControlLoop } from '../../../manager/control-loop.ts';
 import { itemKey, networkItems } from '../../../manager/dispatcher/core/assignment-set.ts';
 import { systemClock, systemRandom } from '../../../platform/system-clock.ts';
-import type { Call } from '../../../proto/rpc.ts';
+import { callBy, nodeCaller } from '../../samples/call.ts';
 import { CLUSTER, openApi } from '../api/api-store.ts';
 import { network } from '../api/cluster-samples.ts';
 
@@ -32,14 +31,13 @@ function nodeOf(nodeId: string, sessions: ReadonlySet<string>) {
     if (!sessions.has(`${caller}/${sessionId}`)) throw new SkepError('NOT_FOUND', 'no such session');
   };
   const toLeader = { requireLeading: () => ({ dispatcher: { requireSession } }) } as unknown as ToLeader;
-  const authorize = { node: () => ({ nodeId }) } as unknown as CallAuthorizer;
-  const handlers = networkBrokerHandlers(toLeader, authorize, {
+  const handlers = networkBrokerHandlers(toLeader, {
     store,
     clock: systemClock,
     random: systemRandom,
     log,
   });
-  const call = {} as Call;
+  const call = callBy(nodeCaller(nodeId));
   const client = createNetworkBrokerClient();
   const calls = {
     attach: (request: Parameters<typeof handlers.attach>[0]) => handlers.attach(request, call),

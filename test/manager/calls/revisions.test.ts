@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { createRootControl } from '../../../manager/ca/rotate-root.ts';
-import { controlHandlers } from '../../../manager/calls/control-calls.ts';
+import { controlHandlers } from '../../../manager/calls/control-handlers.ts';
 import { systemRandom } from '../../../platform/system-clock.ts';
 import { LOG_FORMAT } from '../../../proto/log-format.ts';
 import { withDaemon } from '../../cli/daemon-double.ts';
@@ -18,7 +18,7 @@ describe('the revisions of a service', () => {
       volumes: volumesOf(store),
       certificates: certificatesOf(store),
       repositories: repositoriesOf(store),
-      ...{ api, root, store, authorOf: () => 'm1' },
+      ...{ api, root, store },
       logBroker: () => assert.fail('nobody asked for logs'),
       dispatcher: () => assert.fail('nobody asked for connections'),
       resolve: () => assert.fail('the nodes have the image'),

@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { Change, StoreObject } from '../../../lib/domain/objects.ts';
 import { createRootControl } from '../../../manager/ca/rotate-root.ts';
-import { controlHandlers } from '../../../manager/calls/control-calls.ts';
+import { controlHandlers } from '../../../manager/calls/control-handlers.ts';
 import { decideStacks } from '../../../manager/orchestrator/stacks.ts';
 import type { ReplicatedStore } from '../../../manager/store/memory-store.ts';
 import type { StoreView } from '../../../manager/store/store.ts';
@@ -43,7 +43,7 @@ async function openControl(...objects: readonly StoreObject[]) {
     volumes: volumesOf(store),
     certificates: certificatesOf(store),
     repositories: repositoriesOf(store),
-    ...{ api, root, store, authorOf: () => 'm1' },
+    ...{ api, root, store },
     logBroker: () => assert.fail('nobody asked for logs'),
     dispatcher: () => assert.fail('nobody asked for connections'),
     resolve: () => assert.fail('the nodes have the image'),

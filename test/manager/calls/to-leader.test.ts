@@ -8,6 +8,7 @@ import type { Leading } from '../../../manager/leading.ts';
 import type { Replica, ReplicaLeadership } from '../../../manager/store/replica.ts';
 import type { Call } from '../../../proto/rpc.ts';
 import { refusal } from '../../harness/refusal.ts';
+import { ADMINISTRATOR, callBy } from '../../samples/call.ts';
 
 const NO_LEADER: ReplicaLeadership = { isLeader: false, leaderId: null, term: 1 };
 const LEADER: ReplicaLeadership = { isLeader: true, leaderId: 'n1', term: 2 };
@@ -34,12 +35,7 @@ function jumpingClock(): Clock {
 
 /** Returns a call with headers, which can show that another manager forwarded it. */
 function callOf(headers: Readonly<Record<string, string>>): Call {
-  return {
-    peerCertificate: null,
-    peerAddress: 'unix',
-    signal: new AbortController().signal,
-    header: (name) => headers[name],
-  };
+  return callBy(ADMINISTRATOR, { header: (name) => headers[name] });
 }
 
 /** Returns a manager with this leadership, which changes to `confirmed` after a read barrier. */

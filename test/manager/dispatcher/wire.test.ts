@@ -5,11 +5,16 @@ import { joinCluster } from '../../../daemon/identity/join-cluster.ts';
 import { createIdentityHolder } from '../../../daemon/identity/node-identity.ts';
 import type { AssignmentMessage } from '../../../lib/domain/assignment.ts';
 import type { CallAuthorizer } from '../../../manager/ca/authorize-call.ts';
-import { createDispatcher, type Dispatcher } from '../../../manager/dispatcher/dispatcher.ts';
-import type { Caller } from '../../../manager/dispatcher/open-sessions.ts';
+import { identifyOnClusterPort } from '../../../manager/calls/identify.ts';
+import {
+  createDispatcher,
+  type Dispatcher,
+  dispatcherHandlers,
+} from '../../../manager/dispatcher/dispatcher.ts';
 import { systemClock, systemRandom } from '../../../platform/system-clock.ts';
+import { admit, guard } from '../../../proto/gate.ts';
 import type { SessionMessage } from '../../../proto/messages.ts';
-import { type Call, connect, serve } from '../../../proto/rpc.ts';
+import { connect, serve } from '../../../proto/rpc.ts';
 import { dispatcherMethods } from '../../../proto/services.ts';
 import { startClusterPort } from '../../daemon/identity/cluster-port.ts';
 import { sampleTask } from '../store/store-samples.ts';
@@ -34,25 +39,13 @@ describe('the dispatcher on the port of the cluster', () => {
         log: () => undefined,
         managers: () => [],
       });
-      const caller = (call: Call, method: string): Caller => ({
-        nodeId: authorizer.node(call, method).nodeId,
-        address: call.peerAddress,
-        signal: call.signal,
-      });
-      serve(server, dispatcherMethods, {
-        leader: async () => ({ isSelf: true, address: '' }),
-        session: async function* (request, call) {
-          yield* dispatcher.session(request, caller(call, 'Session'));
-        },
-        heartbeat: async (request, call) => dispatcher.heartbeat(request, caller(call, 'Heartbeat')),
-        confirm: async (request, call) => dispatcher.confirm(request, caller(call, 'Confirm')),
-        describe: async (request, call) => dispatcher.describe(request, caller(call, 'Describe')),
-        updateTaskStatus: async (request, call) =>
-          dispatcher.updateTaskStatus(request, caller(call, 'UpdateTaskStatus')),
-        assignments: async function* (request, call) {
-          yield* dispatcher.assignments(request, caller(call, 'Assignments'));
-        },
-      });
+      const leader = {
+        isLeading: () => true,
+        requireLeading: () => ({ dispatcher }),
+        leaderAddress: () => '',
+      };
+      const guarded = guard(dispatcherMethods, dispatcherHandlers(leader));
+      serve(server, dispatcherMethods, admit(dispatcherMethods, guarded, identifyOnClusterPort(authorizer)));
     });
     await dispatcher.start();
   });

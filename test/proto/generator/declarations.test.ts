@@ -134,10 +134,10 @@ service Queries {
 /** What is asked. */
 export const queriesMethods = /* @__PURE__ */ (() => ({
   /** Once. */
-  ask: unary('/skep.v1.Queries/Ask', ${ask}, ${answer}),
-  follow: serverStream('/skep.v1.Queries/Follow', ${ask}, ${answer}),
-  send: clientStream('/skep.v1.Queries/Send', raftFrameCodec, ${answer}),
-  talk: bidi('/skep.v1.Queries/Talk', ${ask}, ${answer}),
+  ask: unary('/skep.v1.Queries/Ask', ${ask}, ${answer}, {}),
+  follow: serverStream('/skep.v1.Queries/Follow', ${ask}, ${answer}, {}),
+  send: clientStream('/skep.v1.Queries/Send', raftFrameCodec, ${answer}, {}),
+  talk: bidi('/skep.v1.Queries/Talk', ${ask}, ${answer}, {}),
 }))();
 `),
       tables,

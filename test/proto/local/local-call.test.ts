@@ -10,14 +10,16 @@ import { holdingsCalls } from '../../../proto/generated/calls.ts';
 import { GREETING } from '../../../proto/local/json-lines.ts';
 import { connectLocally } from '../../../proto/local/local-call.ts';
 import { createLocalServer } from '../../../proto/local/local-server.ts';
+import type { Arrival } from '../../../proto/method.ts';
 import { clientStream, type Handlers, serve, serverStream, unary } from '../../../proto/rpc.ts';
 import { holdingsMethods } from '../../../proto/services.ts';
+import { SAMPLE_RULE } from '../../samples/call.ts';
 import { ANYTHING, type Text, textCodec } from '../text-messages.ts';
 
 const methods = {
-  say: unary('/skep.test.Text/Say', textCodec, textCodec),
-  split: serverStream('/skep.test.Text/Split', textCodec, textCodec),
-  join: clientStream('/skep.test.Text/Join', textCodec, textCodec),
+  say: unary('/skep.test.Text/Say', textCodec, textCodec, SAMPLE_RULE),
+  split: serverStream('/skep.test.Text/Split', textCodec, textCodec, SAMPLE_RULE),
+  join: clientStream('/skep.test.Text/Join', textCodec, textCodec, SAMPLE_RULE),
 } as const;
 type Connected = ReturnType<typeof connectLocally<typeof methods>>;
 
@@ -32,7 +34,7 @@ async function inFolder(body: (socketPath: string) => Promise<void>): Promise<vo
 
 /** Runs `body` with a client and a server with this handler, and closes both afterwards. */
 function withServer(
-  say: Handlers<typeof methods>['say'],
+  say: Handlers<typeof methods, Arrival>['say'],
   body: (call: Connected, socketPath: string) => Promise<void>,
 ): Promise<void> {
   return inFolder(async (socketPath) => {
@@ -113,7 +115,7 @@ describe('a local call to the daemon', () => {
       async () => ({ word: 'unreadable' }),
       async (call, socketPath) => {
         await assert.rejects(call.say(ANYTHING), /this is not a text/);
-        const unknown = { shout: unary('/skep.test.Text/Shout', textCodec, textCodec) } as const;
+        const unknown = { shout: unary('/skep.test.Text/Shout', textCodec, textCodec, SAMPLE_RULE) } as const;
         await assert.rejects(
           connectLocally<typeof unknown>(unknown, `unix:${socketPath}`).shout(ANYTHING),
           isError('UNIMPLEMENTED', /does not support this call/),
@@ -173,7 +175,7 @@ describe('a local call to the daemon', () => {
       const refuse = () => assert.fail('not part of the test');
       const others = Object.fromEntries(Object.keys(holdingsMethods).map((name) => [name, refuse]));
       serve(server, holdingsMethods, {
-        ...(others as unknown as Handlers<typeof holdingsMethods>),
+        ...(others as unknown as Handlers<typeof holdingsMethods, Arrival>),
         nodeDisk: async ({ reference }) => {
           throw new SkepError('NOT_FOUND', `no node ${reference}`, { help: 'look again' });
         },

@@ -3,6 +3,7 @@ import type { VolumeCopies } from '../../../agent/volumes/backup/volume-copies.t
 import { removeNamedVolume } from '../../../agent/volumes/volume-claims.ts';
 import { SkepError } from '../../../lib/errors.ts';
 import { volumeBrokerHandlers } from '../../../manager/operations/volumes/volume-broker.ts';
+import { guard } from '../../../proto/gate.ts';
 import type { Call, CallSettings, Handlers, RpcClient } from '../../../proto/method.ts';
 import {
   holdingsMethods,
@@ -11,6 +12,7 @@ import {
   volumeMovesMethods,
 } from '../../../proto/services.ts';
 import type { tunnelAgentMethods } from '../../../proto/tunnel-services.ts';
+import { ADMINISTRATOR, callBy } from '../../samples/call.ts';
 import type { CallingAgent } from '../cluster/connection.ts';
 import { type ManagerMachine, requireLeading } from '../cluster/manager.ts';
 import type { DaemonParts } from './machine.ts';
@@ -27,7 +29,7 @@ interface OpenSession {
 }
 
 export function callOf(signal: AbortSignal): Call {
-  return { peerCertificate: null, peerAddress: 'simulation', header: () => undefined, signal };
+  return callBy(ADMINISTRATOR, { signal });
 }
 
 function tunnelClient(
@@ -114,7 +116,7 @@ export async function serveLeader(
     await serveTunnels(
       tunnelClient(world, caller, manager),
       sessionId,
-      { table: NODE_METHODS, handlers },
+      { table: NODE_METHODS, handlers: guard(NODE_METHODS, handlers) },
       signal,
     );
   } finally {

@@ -1,18 +1,17 @@
 import assert from 'node:assert/strict';
 import { after, before, describe, it } from 'node:test';
-import { createDistributionLookup } from '../../../daemon/calls/image-distribution.ts';
+import { createDistributionLookup } from '../../../agent/handlers/details-handlers.ts';
 import { SkepError } from '../../../lib/errors.ts';
-import type { Call } from '../../../proto/method.ts';
 import { OCI_INDEX, OCI_MANIFEST } from '../../../registry/core/manifest.ts';
 import type { RegistryClient } from '../../../registry/registry-client.ts';
 import { reasonToSkip, startRegistry, type TestRegistry } from '../../registry/programs.ts';
-import { forever, quickClient } from '../../registry/quick-client.ts';
+import { quickClient } from '../../registry/quick-client.ts';
 import { fill, makeImage } from '../../registry/sample-image.ts';
+import { LOCAL_CALL } from '../../samples/call.ts';
 
 describe('the image information of a registry', { skip: reasonToSkip() }, () => {
   let server: TestRegistry;
   let registry: RegistryClient;
-  const call: Call = { peerCertificate: null, peerAddress: '', signal: forever(), header: () => undefined };
 
   before(async () => {
     server = await startRegistry();
@@ -27,7 +26,10 @@ describe('the image information of a registry', { skip: reasonToSkip() }, () => 
   function find(name: string, ...localReferences: readonly string[]) {
     const engine = { registry, images: { list: () => [{ localReferences }] } };
     const listNodes = () => Promise.reject(new SkepError('FAILED_PRECONDITION', 'no manager'));
-    return createDistributionLookup({ engine, control: { listNodes } })(`${server.host}/${name}`, null, call);
+    return createDistributionLookup({ engine, control: { listNodes }, registryTimeoutMs: 20_000 })(
+      { reference: `${server.host}/${name}` },
+      LOCAL_CALL,
+    );
   }
 
   it('contains the digest of an image', async () => {

@@ -1,31 +1,19 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { StoreObject } from '../../../lib/domain/objects.ts';
-import { SkepError } from '../../../lib/errors.ts';
 import { createRootControl } from '../../../manager/ca/rotate-root.ts';
-import {
-  answerAtManager,
-  controlHandlers,
-  controlOnClusterPort,
-  controlOnSocket,
-} from '../../../manager/calls/control-calls.ts';
+import { controlHandlers } from '../../../manager/calls/control-handlers.ts';
+import { answerAtManager, controlOnNode } from '../../../manager/calls/control-routes.ts';
 import type { LeaderCalls, ToLeader } from '../../../manager/calls/to-leader.ts';
 import type { Leading } from '../../../manager/leading.ts';
 import { systemRandom } from '../../../platform/system-clock.ts';
-import type { Call } from '../../../proto/rpc.ts';
 import { sampleNode } from '../../cli/sample-objects.ts';
 import { refusal } from '../../harness/refusal.ts';
+import { LOCAL_CALL } from '../../samples/call.ts';
 import { nodeDescription } from '../../samples/node.ts';
 import { CLUSTER, openApi } from '../api/api-store.ts';
 import { serviceSpec } from '../api/cluster-samples.ts';
 import { certificatesOf, repositoriesOf, volumesOf } from './volumes-of.ts';
-
-const CALL: Call = {
-  peerCertificate: null,
-  peerAddress: 'unix',
-  signal: new AbortController().signal,
-  header: () => undefined,
-};
 
 const described = () => Promise.resolve();
 
@@ -50,7 +38,6 @@ async function openManager(...more: readonly StoreObject[]) {
     logBroker: () => assert.fail('nobody asked for logs'),
     dispatcher: () => assert.fail('nobody asked for connections'),
     resolve: () => assert.fail('the nodes have the image'),
-    authorOf: () => 'm1',
   });
   return { answerControl: answerAtManager(handlers, replica, toLeader), steps };
 }
@@ -58,8 +45,8 @@ async function openManager(...more: readonly StoreObject[]) {
 describe('the control interface of a manager', () => {
   it('handles a read locally after a read barrier', async () => {
     const { answerControl, steps } = await openManager();
-    const control = controlOnSocket(() => ({ answerControl }), described);
-    const { networks } = await control.listNetworks({}, CALL);
+    const control = controlOnNode(() => ({ answerControl }), described);
+    const { networks } = await control.listNetworks({}, LOCAL_CALL);
     assert.deepEqual(
       networks.map(({ id }) => id),
       ['host', 'ingress', 'net'],
@@ -69,29 +56,29 @@ describe('the control interface of a manager', () => {
 
   it('handles a stream of reads locally after a read barrier', async () => {
     const { answerControl, steps } = await openManager();
-    const control = controlOnSocket(() => ({ answerControl }), described);
+    const control = controlOnNode(() => ({ answerControl }), described);
     let bytes = 0;
-    for await (const { data } of control.saveBackup({}, CALL)) bytes += data.length;
+    for await (const { data } of control.saveBackup({}, LOCAL_CALL)) bytes += data.length;
     assert.ok(bytes > 0);
     assert.deepEqual(steps, ['read barrier']);
   });
 
   it('forwards a change to the leader', async () => {
     const { answerControl, steps } = await openManager();
-    const control = controlOnSocket(() => ({ answerControl }), described);
-    const { service } = await control.createService({ spec: serviceSpec() }, CALL);
+    const control = controlOnNode(() => ({ answerControl }), described);
+    const { service } = await control.createService({ spec: serviceSpec() }, LOCAL_CALL);
     assert.equal(service.spec.name, serviceSpec().name);
     assert.deepEqual(steps, ['to the leader']);
   });
 
   it('reports the images of this node before requests that may use them', async () => {
     const { answerControl, steps } = await openManager();
-    const control = controlOnSocket(
+    const control = controlOnNode(
       () => ({ answerControl }),
       async () => void steps.push('described'),
     );
-    await control.listNetworks({}, CALL);
-    await control.createService({ spec: serviceSpec() }, CALL);
+    await control.listNetworks({}, LOCAL_CALL);
+    await control.createService({ spec: serviceSpec() }, LOCAL_CALL);
     assert.deepEqual(steps, ['read barrier', 'described', 'to the leader']);
   });
 
@@ -101,36 +88,21 @@ describe('the control interface of a manager', () => {
       description: nodeDescription('old', { logFormat: 0 }),
     };
     const { answerControl } = await openManager(earlier);
-    const control = controlOnSocket(() => ({ answerControl }), described);
+    const control = controlOnNode(() => ({ answerControl }), described);
     const spec = { ...serviceSpec(), priority: 5 };
     const names = refusal(
       'FAILED_PRECONDITION',
       /manager ".*" runs an earlier version .* support for priority/,
     );
-    await assert.rejects(control.createService({ spec }, CALL), names);
+    await assert.rejects(control.createService({ spec }, LOCAL_CALL), names);
     await assert.rejects(
-      control.updateService({ reference: 's', version: 0, rollback: false, spec }, CALL),
+      control.updateService({ reference: 's', version: 0, rollback: false, spec }, LOCAL_CALL),
       names,
     );
     const named = { role: 'worker', availability: 'active', labels: {}, name: 'blue' } as const;
     await assert.rejects(
-      control.updateNode({ reference: 'w', version: 0, spec: named }, CALL),
+      control.updateNode({ reference: 'w', version: 0, spec: named }, LOCAL_CALL),
       refusal('FAILED_PRECONDITION', /without support for node names/),
     );
-  });
-
-  it('refuses requests of other nodes on the cluster port before any other step', async () => {
-    const { answerControl, steps } = await openManager();
-    const refused: string[] = [];
-    const refuse = (_call: Call, method: string) => {
-      refused.push(method);
-      throw new SkepError('PERMISSION_DENIED', 'for managers alone');
-    };
-    const control = controlOnClusterPort(answerControl, { node: refuse, manager: refuse });
-    const isRefusal = (error: SkepError) => error.code === 'PERMISSION_DENIED';
-    await assert.rejects(control.createService({ spec: serviceSpec() }, CALL), isRefusal);
-    const backup = control.saveBackup({}, CALL)[Symbol.asyncIterator]();
-    await assert.rejects(backup.next(), isRefusal);
-    assert.deepEqual([refused, steps], [['CreateService', 'SaveBackup'], []]);
   });
 });

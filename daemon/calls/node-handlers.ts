@@ -1,0 +1,104 @@
+import type { LocalContainers } from '../../agent/containers/standalone/local-containers.ts';
+import type { Engine } from '../../agent/engine.ts';
+import { containerHandlers } from '../../agent/handlers/container-handlers.ts';
+import { detailsHandlers } from '../../agent/handlers/details-handlers.ts';
+import { holdingsHandlers } from '../../agent/handlers/holdings-handlers.ts';
+import { imageHandlers } from '../../agent/handlers/image-handlers.ts';
+import { networkHandlers, refuseLocalNetworkNames } from '../../agent/handlers/network-handlers.ts';
+import { followNode } from '../../agent/handlers/node-events.ts';
+import { volumeHandlers } from '../../agent/handlers/volume-handlers.ts';
+import type { Builder } from '../../agent/images/build/builder.ts';
+import type { NodeNetworks } from '../../agent/network/local/node-networks.ts';
+import type { Dashboard } from '../../dashboard/server/dashboard.ts';
+import type { Clock } from '../../lib/seams.ts';
+import { controlOnNode } from '../../manager/calls/control-routes.ts';
+import { RESOLVE_TIMEOUT_MS } from '../../manager/operations/images/registry-answers.ts';
+import { guard } from '../../proto/gate.ts';
+import type { GuardedNode } from '../../proto/node-services.ts';
+import {
+  containerMethods,
+  controlMethods,
+  detailsMethods,
+  holdingsMethods,
+  imageMethods,
+  localMethods,
+  nodeNetworksMethods,
+} from '../../proto/services.ts';
+import type { CalledNodeHandlers } from '../cluster/agent-role.ts';
+import type { Membership } from '../cluster/membership.ts';
+import { registrySettings } from '../options/image-options.ts';
+import type { DaemonOptions } from '../options/options.ts';
+import { routeHoldings } from './ask-node.ts';
+import { remoteContainersOf, routeContainers } from './container-router.ts';
+import { localHandlers } from './local-handlers.ts';
+
+export interface NodeHandlersOptions {
+  readonly options: DaemonOptions;
+  readonly engine: Engine;
+  readonly membership: Membership;
+  readonly networks: NodeNetworks;
+  readonly containers: LocalContainers;
+  readonly builder: Builder;
+  readonly dashboard: Pick<Dashboard, 'link'>;
+  /** Stops all containers. The daemon exits after it has sent the response. */
+  readonly stop: () => Promise<void>;
+  readonly clock: Clock;
+}
+
+export interface NodeHandlers {
+  readonly guarded: GuardedNode;
+  /** The handlers for this node alone, which never forward a call. The agent guards them for its tunnels. */
+  readonly called: CalledNodeHandlers;
+  close(): void;
+}
+
+/** Connects all handlers of the node, and puts them behind the gate. */
+export function createNodeHandlers(parts: NodeHandlersOptions): NodeHandlers {
+  const { options, engine, membership, networks, containers, clock } = parts;
+  const { context } = containers;
+  const control = refuseLocalNetworkNames(
+    controlOnNode(membership.requireManager, async () => membership.active()?.agent.session.described()),
+    networks,
+  );
+  const events = followNode({
+    engine,
+    membership,
+    networks,
+    containers: context,
+    swarmEvents: (request, call) =>
+      membership.active()?.manager ? control.events(request, call) : undefined,
+    nowMs: clock.nowMs,
+  });
+  const localContainers = containerHandlers(engine, context);
+  const images = imageHandlers(parts);
+  const nodeNetworks = networkHandlers({ engine, networks, containers: context });
+  const localHoldings = holdingsHandlers({
+    containers: localContainers,
+    volumes: volumeHandlers(engine, membership),
+    networks: nodeNetworks,
+    images,
+    dataRoot: options.dataRoot,
+    layerFolders: [context.taskLayersFolder, context.folder],
+    nowMs: clock.nowMs,
+  });
+  const details = detailsHandlers({
+    ...parts,
+    control,
+    registries: registrySettings(options),
+    registryTimeoutMs: RESOLVE_TIMEOUT_MS,
+  });
+  const remoteContainers = () => remoteContainersOf(membership);
+  return {
+    guarded: {
+      control: guard(controlMethods, control),
+      local: guard(localMethods, localHandlers({ ...parts, events })),
+      containers: guard(containerMethods, routeContainers(localContainers, remoteContainers)),
+      images: guard(imageMethods, images),
+      networks: guard(nodeNetworksMethods, nodeNetworks),
+      holdings: guard(holdingsMethods, routeHoldings({ control, local: localHoldings, remoteContainers })),
+      details: guard(detailsMethods, details),
+    },
+    called: { ...localContainers, ...localHoldings },
+    close: events.close,
+  };
+}

@@ -1,0 +1,54 @@
+import { rm } from 'node:fs/promises';
+import { SkepError } from '../../lib/errors.ts';
+import { findGroupId, listenOnSocket, USER_GROUP } from '../../platform/listen.ts';
+import { admit, type Guarded } from '../../proto/gate.ts';
+import { REPOSITORY_HEADER, REPOSITORY_VARIABLE } from '../../proto/local/local-call.ts';
+import { createLocalServer } from '../../proto/local/local-server.ts';
+import type { Caller } from '../../proto/messages.ts';
+import type { Arrival, MethodTable } from '../../proto/method.ts';
+import type { GuardedNode } from '../../proto/node-services.ts';
+import {
+  containerMethods,
+  controlMethods,
+  holdingsMethods,
+  imageMethods,
+  localMethods,
+  nodeNetworksMethods,
+} from '../../proto/services.ts';
+
+/** The mode of the socket admits only administrators. They may say that they act for a repository. */
+function callerOnSocket(arrival: Arrival, nodeId: string): Caller {
+  const repository = arrival.header(REPOSITORY_HEADER);
+  if (repository === undefined) return { kind: 'administrator', name: '', nodeId };
+  if (/^[\w.-]{1,253}$/.test(repository)) return { kind: 'repository', name: repository, nodeId };
+  throw new SkepError('INVALID_ARGUMENT', `the header ${REPOSITORY_HEADER} must be the name of a stack`, {
+    help: `unset the variable ${REPOSITORY_VARIABLE}`,
+  });
+}
+
+/** Serves `skep` and gRPC clients on a unix socket. `nodeId` returns an empty string outside a swarm. */
+export async function openSkepSocket(
+  path: string,
+  node: GuardedNode,
+  nodeId: () => string,
+): Promise<{ close(): Promise<void> }> {
+  const server = createLocalServer();
+  const open = <Table extends MethodTable>(table: Table, guarded: Guarded<Table>): void =>
+    server.serve(
+      table,
+      admit(table, guarded, (arrival) => callerOnSocket(arrival, nodeId())),
+    );
+  open(controlMethods, node.control);
+  open(localMethods, node.local);
+  open(containerMethods, node.containers);
+  open(imageMethods, node.images);
+  open(nodeNetworksMethods, node.networks);
+  open(holdingsMethods, node.holdings);
+  await listenOnSocket(server.listener, path, { groupId: await findGroupId(USER_GROUP) });
+  return {
+    async close() {
+      server.close();
+      await rm(path, { force: true });
+    },
+  };
+}

@@ -1,0 +1,100 @@
+// The way of a call of the service Control: to the manager of this node, and from there to its place.
+
+import { handlersOf } from '../../proto/gate.ts';
+import { LOG_FORMAT } from '../../proto/log-format.ts';
+import type { MethodRule } from '../../proto/messages.ts';
+import { type Call, type CallSettings, DEFAULT_CALL_TIMEOUT_MS, type Handlers } from '../../proto/rpc.ts';
+import { controlMethods } from '../../proto/services.ts';
+import { completeRequest, replacesSpec } from '../api/core/earlier-clients.ts';
+import { requireKnownRequest } from '../api/core/earlier-leaders.ts';
+import { RESOLVE_TIMEOUT_MS } from '../operations/images/registry-answers.ts';
+import type { Replica } from '../store/replica.ts';
+import { callerHeaders } from './identify.ts';
+import type { ToLeader } from './to-leader.ts';
+
+type Control = Handlers<typeof controlMethods>;
+type MethodName = keyof Control;
+
+/** Handles a call to the named control method. Resolves with a single response or a stream. */
+export type ControlAnswer = (name: MethodName, request: unknown, call: Call) => Promise<unknown>;
+
+function ruleOf(name: MethodName): MethodRule {
+  return controlMethods[name].rule;
+}
+
+export function controlOf(answer: ControlAnswer): Control {
+  return handlersOf(controlMethods, ({ kind }, name) => {
+    if (kind !== 'serverStream') return (request, call) => answer(name, request, call);
+    return async function* stream(request, call) {
+      yield* (await answer(name, request, call)) as AsyncIterable<unknown>;
+    };
+  });
+}
+
+/** Returns the control API for the users of a node. `imagesReported` resolves when the managers know its images. */
+export function controlOnNode(
+  localManager: () => { readonly answerControl: ControlAnswer },
+  imagesReported: () => Promise<void>,
+): Control {
+  return controlOf(async (name, request, call) => {
+    if (ruleOf(name).namesImages === true) await imagesReported();
+    return localManager().answerControl(name, request, call);
+  });
+}
+
+type AnyHandler = (request: unknown, call: Call) => unknown;
+type AnyClient = (request: unknown, settings: CallSettings) => unknown;
+
+/**
+ * Completes the requests of earlier clients. The first manager that gets a call does this, because only it sees the
+ * client, and because the leader may have an earlier version.
+ */
+function forAllClients(
+  answer: ControlAnswer,
+  replica: Pick<Replica, 'readBarrier' | 'store'>,
+): ControlAnswer {
+  return async (name, sent, call) => {
+    const { spec } = ruleOf(name);
+    if (!replacesSpec(spec)) return answer(name, sent, call);
+    const { callerFormat: format = LOG_FORMAT } = call;
+    if (format !== null && format >= LOG_FORMAT) return answer(name, sent, call);
+    await replica.readBarrier();
+    const client = { format, isForwarded: call.caller.kind === 'node' };
+    const { request, warnings } = completeRequest(replica.store.view(), spec, sent, client);
+    const response = (await answer(name, request, call)) as { readonly warnings?: readonly string[] };
+    if (response.warnings === undefined) return response;
+    return { ...response, warnings: [...warnings, ...response.warnings] };
+  };
+}
+
+/** Returns the timeout of a forwarded call, if the leader may first wait for a registry or for tasks that stop. */
+function timeoutOf({ namesImages = false, waitMs = 0 }: MethodRule): Pick<CallSettings, 'timeoutMs'> {
+  const extraMs = (namesImages ? RESOLVE_TIMEOUT_MS : 0) + waitMs;
+  return extraMs === 0 ? {} : { timeoutMs: DEFAULT_CALL_TIMEOUT_MS + extraMs };
+}
+
+/** Returns the control API of a manager, which runs each call at the place that its method declares. */
+export function answerAtManager(
+  handlers: Control,
+  replica: Pick<Replica, 'readBarrier' | 'store'>,
+  toLeader: Pick<ToLeader, 'answer'>,
+): ControlAnswer {
+  const answer: ControlAnswer = async (name, request, call) => {
+    const handle = handlers[name] as AnyHandler;
+    const rule = ruleOf(name);
+    if (rule.place === 'manager') {
+      await replica.readBarrier();
+      return handle(request, call);
+    }
+    return toLeader.answer(
+      call,
+      async () => handle(request, call),
+      async (calls, settings) => {
+        requireKnownRequest(replica.store.view(), rule.spec, request);
+        return (calls[name] as AnyClient)(request, { ...settings, ...timeoutOf(rule) });
+      },
+      callerHeaders,
+    );
+  };
+  return forAllClients(answer, replica);
+}

@@ -1,0 +1,140 @@
+// The gate between entrances and handlers. An entrance identifies the caller, and only gets handlers that check whether
+// this caller has the permission that the method declares. test/tidy/gate-rule.ts lists the entrances.
+
+import { SkepError } from '../lib/errors.ts';
+import type { Caller, MethodRule } from './messages.ts';
+import {
+  type Arrival,
+  type Call,
+  type Handlers,
+  type Method,
+  type MethodTable,
+  methodName,
+} from './method.ts';
+
+type Permission = MethodRule['permission'];
+
+const OF_VIEWERS: readonly Permission[] = ['anyone', 'view'];
+const OF_OPERATORS: readonly Permission[] = [...OF_VIEWERS, 'operate'];
+const OF_ADMINISTRATORS: readonly Permission[] = [...OF_OPERATORS, 'trigger', 'administer'];
+const OF_WORKERS: readonly Permission[] = ['anyone', 'node'];
+const OF_MANAGERS: readonly Permission[] = [...OF_ADMINISTRATORS, 'node', 'manager'];
+const OF_THE_SYSTEM: readonly Permission[] = [...OF_ADMINISTRATORS, 'manager'];
+const OF_WEBHOOKS: readonly Permission[] = ['anyone', 'trigger'];
+const OF_STRANGERS: readonly Permission[] = ['anyone'];
+
+/** A kind or role from a later version has the permissions of a stranger. */
+function permissionsOf({ kind, role }: Caller): readonly Permission[] {
+  switch (kind) {
+    case 'administrator':
+    case 'context':
+    case 'repository':
+      return OF_ADMINISTRATORS;
+    case 'user':
+      if (role === 'operator') return OF_OPERATORS;
+      return role === 'viewer' ? OF_VIEWERS : OF_STRANGERS;
+    case 'node':
+      if (role === 'manager') return OF_MANAGERS;
+      return role === 'worker' ? OF_WORKERS : OF_STRANGERS;
+    case 'system':
+      return OF_THE_SYSTEM;
+    case 'webhook':
+      return OF_WEBHOOKS;
+    default:
+      return OF_STRANGERS;
+  }
+}
+
+export function hasPermission(caller: Caller, permission: Permission): boolean {
+  return permissionsOf(caller).includes(permission);
+}
+
+function refusalOf(caller: Caller, method: Method): SkepError {
+  const { permission, target, changesState } = method.rule;
+  const who = `${caller.role ?? caller.kind} ${caller.name}`.trim();
+  const asked = `${methodName(method)}, which ${changesState ? 'changes' : 'reads'} a ${target}`;
+  return new SkepError(
+    'PERMISSION_DENIED',
+    `${who} may not call ${asked}: that needs the permission "${permission}"`,
+    { help: permission === 'operate' ? 'log in as an operator' : 'use the command line on a manager' },
+  );
+}
+
+type AnyHandler<Context> = (input: unknown, context: Context) => unknown;
+
+/** Returns handlers for all methods of a table. */
+export function handlersOf<Table extends MethodTable, Context = Call>(
+  table: Table,
+  handlerOf: (method: Method, name: keyof Table & string) => AnyHandler<Context>,
+): Handlers<Table, Context> {
+  const entries = Object.entries(table).map(([name, method]) => [name, handlerOf(method, name)]);
+  return Object.fromEntries(entries) as Handlers<Table, Context>;
+}
+
+/** Fails in the way that callers of the method expect: with a promise, unless it streams its responses. */
+function fail({ kind }: Method, thrown: unknown): Promise<never> {
+  if (kind === 'serverStream' || kind === 'bidi') throw thrown;
+  return Promise.reject(thrown);
+}
+
+declare const IS_GUARDED: unique symbol;
+
+/** Handlers behind the gate. Only {@link guard} makes them. */
+export type Guarded<Table extends MethodTable> = {
+  readonly [Name in keyof Table]: Handlers<Table>[Name] & { readonly [IS_GUARDED]: true };
+};
+
+/** Returns handlers that throw PERMISSION_DENIED, before they read the request, if the caller lacks the permission. */
+export function guard<Table extends MethodTable>(table: Table, handlers: Handlers<Table>): Guarded<Table> {
+  return handlersOf(table, (method, name) => {
+    const handler = handlers[name] as AnyHandler<Call>;
+    return (input, call) =>
+      hasPermission(call.caller, method.rule.permission)
+        ? handler(input, call)
+        : fail(method, refusalOf(call.caller, method));
+  }) as Guarded<Table>;
+}
+
+/** For entrances only. Reads the fields of `arrival` when they are used, because some are slow to compute. */
+export function createCall(caller: Caller, arrival: Arrival): Call {
+  const call: Arrival & Pick<Call, 'caller'> = {
+    caller,
+    get peerCertificate() {
+      return arrival.peerCertificate;
+    },
+    get peerAddress() {
+      return arrival.peerAddress;
+    },
+    get signal() {
+      return arrival.signal;
+    },
+    get callerFormat() {
+      return arrival.callerFormat;
+    },
+    header: (name) => arrival.header(name),
+  };
+  return call as Call;
+}
+
+/** Returns the caller of a call. Throws UNAUTHENTICATED or PERMISSION_DENIED if its proof is not valid. */
+export type Identify = (arrival: Arrival, method: Method) => Caller;
+
+/** For entrances only. Returns the handlers for a server, which make a call of each arrival. */
+export function admit<Table extends MethodTable>(
+  table: Table,
+  guarded: Guarded<Table>,
+  identify: Identify,
+): Handlers<Table, Arrival> {
+  return handlersOf<Table, Arrival>(table, (method, name) => {
+    const handler = guarded[name] as AnyHandler<Call>;
+    return (input, arrival) => {
+      let caller: Caller;
+      try {
+        caller = identify(arrival, method);
+      } catch (thrown) {
+        return fail(method, thrown);
+      }
+      return handler(input, createCall(caller, arrival));
+    };
+  });
+}

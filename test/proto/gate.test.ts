@@ -1,0 +1,123 @@
+import assert from 'node:assert/strict';
+import { describe, it } from 'node:test';
+import { admit, guard, handlersOf } from '../../proto/gate.ts';
+import * as generated from '../../proto/generated/services.ts';
+import type { Caller } from '../../proto/messages.ts';
+import type { Call, MethodTable } from '../../proto/method.ts';
+import { ADMINISTRATOR, callBy, LOCAL_CALL, nodeCaller } from '../samples/call.ts';
+
+const TABLES: readonly MethodTable[] = Object.values(generated);
+const shortName = (path: string): string => path.replace('/skep.v1.', '');
+const ALL = TABLES.flatMap((table) => Object.values(table).map(({ path }) => shortName(path)));
+const ofServices = (...services: readonly string[]) =>
+  ALL.filter((name) => services.includes(name.split('/')[0] ?? ''));
+const named = (service: string, methods: string) =>
+  methods.split(/\s+/).map((method) => `${service}/${method}`);
+
+/** Calls every method of every service, and returns those whose handler ran. All others must be refused. */
+async function reachedBy(caller: Caller): Promise<readonly string[]> {
+  const reached: string[] = [];
+  for (const table of TABLES) {
+    const guarded = guard(
+      table,
+      handlersOf(
+        table,
+        ({ path }) =>
+          () =>
+            void reached.push(shortName(path)),
+      ),
+    );
+    for (const handler of Object.values(guarded)) {
+      try {
+        await (handler as (request: unknown, call: Call) => unknown)({}, callBy(caller));
+      } catch (thrown) {
+        assert.equal((thrown as { code: string }).code, 'PERMISSION_DENIED');
+      }
+    }
+  }
+  return reached.sort();
+}
+
+const FOR_ANYONE = ofServices('CertificateAuthority');
+const FOR_VIEWERS = [
+  ...named(
+    'Control',
+    `GetService ListRevisions GetRevision ExplainTask GetTask GetNode NetworkUse ListClusterVolumes
+    ListStacks ListCertificates PlanRollBack ServiceConnections Events Logs`,
+  ),
+  ...named('Holdings', 'NodeContainers NodeVolumes NodeNetworks NodeDisk NodeLoad'),
+  ...named('Containers', 'Inspect Stats'),
+];
+const FOR_OPERATORS = [
+  ...named(
+    'Control',
+    `CreateClusterVolume MoveVolume PlanChange CreateService UpdateService RollBackService
+    RebalanceService RunService SuspendService PromoteService AbortService RemoveService UpdateNode RemoveNode
+    CreateNetwork RemoveNetwork GetFile CreateFile UpdateFile RemoveFile`,
+  ),
+  ...named('Holdings', 'CreateNodeVolume RemoveNodeVolume'),
+  'Containers/Exec',
+];
+const FOR_ADMINISTRATORS = ofServices(
+  'Control',
+  'Local',
+  'Containers',
+  'Images',
+  'NodeNetworks',
+  'Holdings',
+  'Details',
+);
+const FOR_WORKERS = [
+  ...ofServices('Dispatcher', 'ImageBroker', 'LogBroker', 'NetworkBroker', 'VolumeBroker'),
+  ...['Tunnel/Listen', 'Tunnel/Serve', 'Managers/Leave'],
+];
+
+const user = (role: string) => ({ kind: 'user', name: 'ada', role, nodeId: 'm1' }) as Caller;
+const ofKind = (kind: string) => ({ kind, name: 'a', nodeId: 'm1' }) as Caller;
+
+describe('the gate', () => {
+  for (const [title, caller, methods] of [
+    ['a stranger', ofKind('stranger'), []],
+    ['a caller of a later version', ofKind('token'), []],
+    ['a user with a later role', user('deployer'), []],
+    ['a user without a role', ofKind('user'), []],
+    ['a node without a role', ofKind('node'), []],
+    ['a webhook', ofKind('webhook'), ['Control/CheckRepository']],
+    ['a viewer', user('viewer'), FOR_VIEWERS],
+    ['an operator', user('operator'), [...FOR_VIEWERS, ...FOR_OPERATORS]],
+    ['an administrator', ADMINISTRATOR, FOR_ADMINISTRATORS],
+    ['a context', ofKind('context'), FOR_ADMINISTRATORS],
+    ['a repository', ofKind('repository'), FOR_ADMINISTRATORS],
+    ['a worker', nodeCaller('w1'), FOR_WORKERS],
+    ['a manager', nodeCaller('m1', 'manager'), ALL],
+  ] as const) {
+    it(`lets ${title} reach only its methods`, async () => {
+      assert.deepEqual(await reachedBy(caller), [...new Set([...FOR_ANYONE, ...methods])].sort());
+    });
+  }
+
+  it('lets viewers change nothing', () => {
+    const changing = TABLES.flatMap(Object.values).filter(
+      ({ rule }) => rule.permission === 'view' && rule.changesState,
+    );
+    assert.deepEqual(changing, []);
+  });
+
+  const table = { removeService: generated.controlMethods.removeService };
+  const guarded = guard(table, { removeService: () => assert.fail('the handler ran') });
+
+  it('says who was refused, and what is missing', async () => {
+    await assert.rejects(guarded.removeService({ reference: 'web' }, callBy(user('viewer'))), {
+      message:
+        'viewer ada may not call RemoveService, which changes a service: that needs the permission "operate"',
+      help: 'log in as an operator',
+    });
+  });
+
+  it('runs no handler for a caller that its entrance cannot identify', async () => {
+    const served = admit(table, guarded, () => {
+      throw new Error('unknown');
+    });
+    await assert.rejects(served.removeService({ reference: 'web' }, LOCAL_CALL), /unknown/);
+  });
+});
