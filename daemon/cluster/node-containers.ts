@@ -1,14 +1,13 @@
 import { join } from 'node:path';
 import { logSources } from '../../agent/containers/logs/forward/log-sources.ts';
 import { localLogs } from '../../agent/containers/standalone/container-logs.ts';
-import type { UsedPort } from '../../agent/containers/standalone/core/host-ports.ts';
+import { swarmPorts } from '../../agent/containers/standalone/core/host-ports.ts';
 import {
   createLocalContainers,
   type LocalContainers,
 } from '../../agent/containers/standalone/local-containers.ts';
 import type { NodeNetworks } from '../../agent/network/local/node-networks.ts';
 import { taskLogPath } from '../../agent/swarm/worker/worker-context.ts';
-import type { NetworkState } from '../../lib/domain/assignment.ts';
 import { type NodeSeams, stateFolder, writableFolder } from '../engine/engine.ts';
 import { workerFolder } from './agent-role.ts';
 import type { Membership } from './membership.ts';
@@ -16,26 +15,6 @@ import type { Membership } from './membership.ts';
 export interface NodeContainersDependencies extends NodeSeams {
   readonly membership: Membership;
   readonly networks: NodeNetworks;
-}
-
-/** Returns the ports of this node that services publish, which standalone containers therefore cannot use. */
-export function swarmPorts({ balancers, backends }: NetworkState, nodeId: string): readonly UsedPort[] {
-  const localServiceIds = new Set(
-    backends.filter((backend) => backend.nodeId === nodeId).map(({ serviceId }) => serviceId),
-  );
-  return balancers.flatMap(({ id, name, ports }) =>
-    ports
-      .filter(
-        ({ publishMode, publishedPort }) =>
-          publishedPort > 0 && (publishMode === 'ingress' || localServiceIds.has(id)),
-      )
-      .map(({ protocol, publishedPort }) => ({
-        protocol,
-        hostAddress: '',
-        hostPort: publishedPort,
-        holder: `service ${name}`,
-      })),
-  );
 }
 
 /** Loads the standalone containers of this node. They are not restarted or changed until `begin` is called. */

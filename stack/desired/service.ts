@@ -242,6 +242,6 @@ export const NOT_IN_SWARM: Readonly<Record<string, string>> = {
   runtime: 'Skep has only one runtime',
   storage_opt: 'mount a volume for large data',
   use_api_socket: 'mount the socket as a volume',
-  volume_driver: 'Skep supports only local volumes',
+  volume_driver: 'set the driver of each volume below volumes',
   volumes_from: 'use the same volume in both services',
 };

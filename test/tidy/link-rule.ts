@@ -56,8 +56,10 @@ export function brokenLinks(files: readonly SourceFile[], paths: readonly string
 /** Finds paths of pages, such as those in messages and comments, whose page or heading does not exist. */
 export const namedPageRule: Rule = (files) => {
   const pages = new Map(files.map((file) => [file.path, file]));
-  // The tests of these rules name pages that they make up.
-  const sources = files.filter((file) => file.path !== 'test/tidy/rules.test.ts');
+  // The tests of these rules name pages that they make up. Any change of skepd.conf, even in a comment, makes dpkg ask
+  // everyone who has edited the file which version to keep.
+  const exempt = ['test/tidy/rules.test.ts', 'packaging/skepd.conf'];
+  const sources = files.filter((file) => !exempt.includes(file.path));
   return sources.flatMap((file) =>
     file.lines.flatMap((text, place) =>
       [...text.matchAll(/\b(docs\/[\w/-]+\.md)(?:#([\w-]+))?/g)].flatMap(([named, target = '', anchor]) => {
@@ -79,4 +81,21 @@ export function strayPages(files: readonly SourceFile[], folder: string): readon
     .filter((file) => !file.path.startsWith(`${folder}/decisions/`))
     .filter((file) => !linked.has(file.path))
     .map((file) => problem(entry, 1, `does not link to ${file.path}`));
+}
+
+/** Finds source files and folders in backticks that do not exist. A name may leave out the first folders. */
+export function missingSources(pages: readonly SourceFile[], paths: readonly string[]): readonly Problem[] {
+  const tops = new Set(paths.map((known) => known.split('/')[0]));
+  const isSource = (name: string) =>
+    /\.(?:tsx?|proto|[ch])$/.test(name) || (name.includes('/') && tops.has(name.split('/')[0]));
+  const exists = (name: string) =>
+    paths.some((known) => `/${known}/`.includes(`/${name.replace(/\/$/, '')}/`));
+  return pages.flatMap((page) =>
+    page.lines.flatMap((text, place) =>
+      [...text.matchAll(/`(\w[\w./-]*)`/g)]
+        .map(([, name = '']) => name)
+        .filter((name) => isSource(name) && !exists(name))
+        .map((name) => problem(page, place + 1, `names ${name}, which does not exist`)),
+    ),
+  );
 }

@@ -5,7 +5,7 @@ import { errorPageProblems, machinePathRule, titleRule } from './document-rule.t
 import { gateRule } from './gate-rule.ts';
 import { cycleRule, importRule } from './import-rule.ts';
 import { keeperHeaderRule, keeperNumbersRule } from './keeper-rule.ts';
-import { brokenLinks, namedPageRule, strayPages } from './link-rule.ts';
+import { brokenLinks, missingSources, namedPageRule, strayPages } from './link-rule.ts';
 import { libOrderRule } from './order-rule.ts';
 import { pureListRule, purityRule, synchronousCallRule } from './purity-rule.ts';
 import { listFiles, readSources, repositoryRoot } from './repository.ts';
@@ -51,6 +51,20 @@ describe('the repository', () => {
   it(`each function has fewer than ${FUNCTION_LINES} lines, and a warning from ${FUNCTION_LINES_GOAL} lines`, (t) => {
     for (const warning of longFunctions(files, FUNCTION_LINES_GOAL)) t.diagnostic(warning);
     requireNone(longFunctions(files, FUNCTION_LINES));
+  });
+
+  it('ARCHITECTURE.md has at most 4,000 words', () => {
+    const words =
+      files
+        .find(({ path }) => path === 'ARCHITECTURE.md')
+        ?.lines.join(' ')
+        .split(/\s+/) ?? [];
+    assert.ok(words.length > 1 && words.length <= 4_000, `${words.length} words`);
+  });
+
+  it('the files and folders that ARCHITECTURE.md and CONTRIBUTING.md name exist', () => {
+    const pages = files.filter(({ path }) => path === 'ARCHITECTURE.md' || path === 'CONTRIBUTING.md');
+    requireNone(missingSources(pages, listFiles(root)));
   });
 
   it('files and folders have meaningful names', () => requireNone(badNames(listFiles(root))));

@@ -1,3 +1,4 @@
+import type { NetworkState } from '../../../../lib/domain/assignment.ts';
 import type { PortBinding } from '../../../../lib/domain/local-container.ts';
 import type { PortProtocol } from '../../../../lib/domain/objects.ts';
 import { SkepError } from '../../../../lib/errors.ts';
@@ -82,4 +83,24 @@ export function freePort(
     if (!taken.has(hostPort)) return hostPort;
   }
   return null;
+}
+
+/** Returns the ports of this node that services publish, which standalone containers therefore cannot use. */
+export function swarmPorts({ balancers, backends }: NetworkState, nodeId: string): readonly UsedPort[] {
+  const localServiceIds = new Set(
+    backends.filter((backend) => backend.nodeId === nodeId).map(({ serviceId }) => serviceId),
+  );
+  return balancers.flatMap(({ id, name, ports }) =>
+    ports
+      .filter(
+        ({ publishMode, publishedPort }) =>
+          publishedPort > 0 && (publishMode === 'ingress' || localServiceIds.has(id)),
+      )
+      .map(({ protocol, publishedPort }) => ({
+        protocol,
+        hostAddress: '',
+        hostPort: publishedPort,
+        holder: `service ${name}`,
+      })),
+  );
 }
