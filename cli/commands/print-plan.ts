@@ -5,7 +5,7 @@ import { startedCommands } from '../../lib/services/deploy-commands.ts';
 import type { PlanRequest, PlanResponse, RollBackServiceRequest } from '../../proto/messages.ts';
 import type { Context } from '../context.ts';
 import type { Flags } from '../flag-values.ts';
-import { formatPlan, type Plan, plannedTask } from '../format/plan.ts';
+import type { Plan } from '../format/plan.ts';
 import type { SkepCommand } from '../usage.ts';
 import { SERVICE_CALL } from './service/registry-flags.ts';
 
@@ -35,6 +35,8 @@ export async function printPlans(
   changes: readonly PlannedChange[],
   flags: Flags,
 ): Promise<void> {
+  // Loaded here, so that the other commands for nodes start without the table of settings.
+  const { formatPlan, plannedTask } = await import('../format/plan.ts');
   const { nodes } = await context.control().listNodes({});
   const names = new Map(nodes.map((node) => [node.id, nodeName(node)]));
   for (const { request, before, after, service } of changes) {

@@ -10,7 +10,6 @@ import type { Context } from '../../context.ts';
 import { inspected } from '../../format/inspection/docker-objects.ts';
 import { filterRows, formatInspection, formatList, isTable } from '../../format/list.ts';
 import { formatRevisions } from '../../format/service-list.ts';
-import { formatServicePretty } from '../../format/service-pretty.ts';
 import { arrangeTasks, cutReasons, RAW_TASK, taskColumns, taskFilters } from '../../format/task-list.ts';
 import type { SkepCommand } from '../../usage.ts';
 import { actOnEach, forEachReference, idsOfKnown } from '../each.ts';
@@ -76,6 +75,12 @@ async function serviceView(
   return (service) => inspected('service', service, serviceJson(service, byId));
 }
 
+async function prettyText(services: readonly Service[], nowMs: number): Promise<string> {
+  // Loaded here, so that `ps` starts without the table of settings.
+  const { formatServicePretty } = await import('../../format/service-pretty.ts');
+  return services.map((service) => formatServicePretty(service, nowMs)).join('\n');
+}
+
 async function inspect(
   context: Context,
   references: readonly string[],
@@ -86,7 +91,7 @@ async function inspect(
   );
   const text =
     options.pretty === true
-      ? services.map((service) => formatServicePretty(service, context.terminal.nowMs())).join('\n')
+      ? await prettyText(services, context.terminal.nowMs())
       : formatInspection(services, options.format, await serviceView(context, services, options));
   context.terminal.writeOut(text);
 }
