@@ -78,7 +78,7 @@ type Input<Spec> =
 
 /** One row of the table. */
 export interface Setting<Spec = ServiceSpec> extends Description {
-  /** The place in the specification, such as `ingress.rateLimit`. */
+  /** The place in the specification, such as `task.container.image`. */
   readonly path: string;
   /** How text changes the setting; absent if no text does so by itself. */
   readonly input?: Input<Spec>;
