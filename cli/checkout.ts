@@ -64,6 +64,6 @@ export async function requireInCheckout(checkout: string | undefined, path: stri
   const shown = `${path}/`.startsWith(`${dirname(checkout)}/`) ? relative(checkout, path) : path;
   const why = link === '' ? 'it is outside' : `the link ${fromByteString(link)} leads out of`;
   throw new SkepError('PERMISSION_DENIED', `cannot read ${shown}: ${why} the repository`, {
-    help: 'commit the file; for a secret or config, use skep secret create or skep config create, and "external: true"',
+    help: 'commit it; a secret or config can also come from skep secret create or skep config create, with "external: true"',
   });
 }

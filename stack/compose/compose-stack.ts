@@ -32,8 +32,6 @@ export interface ComposeRequest {
   /** The directory for `~`. */
   readonly home?: string;
   readonly environment: Readonly<Record<string, string | undefined>>;
-  /** The variables of a server that deploys a commit. Using one that no file sets is an error, not an empty text. */
-  readonly withheldVariables?: readonly string[];
   /** Files of variables; absent = `.env` next to the first file, if it exists. */
   readonly environmentFiles?: readonly string[];
   /** Active profiles; `*` means all. */
@@ -127,13 +125,7 @@ export function composeStack(
     folder,
     root: start,
     home,
-    lookUp(name: string, hasFallback = false) {
-      if (!hasFallback && request.withheldVariables?.includes(name) === true) {
-        const message = `cannot use the variable ${name} of the server in a deploy from git`;
-        findings.error(place, message, 'set it in the .env of the repository');
-      }
-      return ownEntry(environment, name);
-    },
+    lookUp: (name: string) => ownEntry(environment, name),
   };
   const variableFiles = request.environmentFiles?.map((name) => resolveFrom(start, home, name));
   const isOptional = variableFiles === undefined;
@@ -150,7 +142,9 @@ export function composeStack(
   if (document.kind !== 'mapping') return undefined;
   const services = document.entries.get('services');
   if (services?.value.kind !== 'mapping') {
-    findings.error(document.place, 'no services defined', 'add at least one service below "services:"');
+    // An included file that could not be read may have them.
+    if (findings.errorCount() === 0)
+      findings.error(document.place, 'no services defined', 'add at least one service below "services:"');
     return { content: document, project };
   }
   const entries = new Map(document.entries);
@@ -245,7 +239,7 @@ function withVariables(
   return { ...emptyMapping(inline ?? scalar(null, place)), entries };
 }
 
-/** Moves the content of variable and label files to `environment` and `labels`. */
+/** Moves the content of variable and label files to `environment` and `labels`, also for sidecars. */
 function withNamedFiles(service: Mapping, project: Project): Mapping {
   const entries = new Map(service.entries);
   const environmentFiles = itemsOf(valueAt(service, 'env_file')).map((file) => {
@@ -271,6 +265,14 @@ function withNamedFiles(service: Mapping, project: Project): Mapping {
       service.place,
     );
     entries.set('labels', { keyPlace: value.place, value });
+  }
+  const sidecars = entries.get('x-sidecars');
+  if (sidecars?.value.kind === 'mapping') {
+    const complete = [...sidecars.value.entries].map(([name, entry]): [string, Entry] => [
+      name,
+      entry.value.kind === 'mapping' ? { ...entry, value: withNamedFiles(entry.value, project) } : entry,
+    ]);
+    entries.set('x-sidecars', { ...sidecars, value: { ...sidecars.value, entries: new Map(complete) } });
   }
   entries.delete('env_file');
   entries.delete('label_file');

@@ -15,7 +15,6 @@ import {
 } from '../text/tree.ts';
 import { readEnvironmentText } from '../variables/environment-text.ts';
 import type { LookUp } from '../variables/substitute.ts';
-import { withFallback } from '../variables/substitute.ts';
 import { type OpenFile, openFile, type Project, readContextOf } from './open-file.ts';
 import { folderOf, resolveFrom, shownPath } from './paths.ts';
 import { boolean, filePath, keyValues, text } from './scalars.ts';
@@ -173,7 +172,7 @@ export function readVariableFiles(
   for (const path of paths) {
     const content = sources.text(path, place, { isOptional });
     if (content === undefined) continue;
-    const known = withFallback(lookUp, found);
+    const known: LookUp = (name) => lookUp(name) ?? found.get(name);
     for (const { name, value } of readEnvironmentText(shownPath(root, path), content, known, findings)) {
       if (value !== undefined) found.set(name, value);
     }
@@ -189,7 +188,7 @@ export function withVariableFiles(
   isOptional: boolean,
 ): LookUp {
   const found = readVariableFiles(paths, place, project, isOptional);
-  return withFallback(project.lookUp, found);
+  return (name) => project.lookUp(name) ?? found.get(name);
 }
 
 function loadIncluded(item: Value, path: string, project: Project, depth: number): Mapping | undefined {
@@ -199,7 +198,8 @@ function loadIncluded(item: Value, path: string, project: Project, depth: number
   const names = isText ? [textOf(item) ?? ''] : textListOf(valueAt(read, 'path'));
   const paths = names.map((name) => resolveFrom(project.folder, project.home, name));
   const [first] = paths;
-  if (first === undefined) return undefined;
+  // Without the file, its .env would only cause a second error.
+  if (first === undefined || project.sources.bytes(first, item.place) === undefined) return undefined;
   const folder = textOf(valueAt(read, 'project_directory')) ?? folderOf(first);
   const envFile = valueAt(read, 'env_file');
   const variables = envFile === undefined ? [`${folder}/.env`] : textListOf(envFile);

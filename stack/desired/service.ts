@@ -146,6 +146,9 @@ export function imageOf(scope: Scope, name: string, { value: service, keyPlace }
   );
 }
 
+/** Stands in for a profile that could not be read, so that this is its only error. It allows nothing. */
+const UNREAD_PROFILE = '{"defaultAction":"SCMP_ACT_ERRNO"}';
+
 /** Returns the inputs for the field parsers, including the seccomp profiles that the service refers to. */
 export function inputsOf(service: Value, scope: Scope): Inputs {
   const { sources, folder, home } = scope.project;
@@ -154,7 +157,8 @@ export function inputsOf(service: Value, scope: Scope): Inputs {
     const text = textOf(option) ?? '';
     if (!text.startsWith('seccomp')) continue;
     const [name] = attempt(option.place, 'security_opt', scope.findings, () => securityFiles([text])) ?? [];
-    if (name !== undefined) files[name] = sources.text(resolveFrom(folder, home, name), option.place) ?? '';
+    if (name !== undefined)
+      files[name] = sources.text(resolveFrom(folder, home, name), option.place) ?? UNREAD_PROFILE;
   }
   return { environment: {}, files, hashPassword };
 }

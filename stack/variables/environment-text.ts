@@ -1,7 +1,7 @@
 import { linesOf } from '../../lib/text/user-text.ts';
 import type { Findings } from '../text/findings.ts';
 import type { Position } from '../text/position.ts';
-import { type LookUp, SubstitutionError, substitute, withFallback } from './substitute.ts';
+import { type LookUp, SubstitutionError, substitute } from './substitute.ts';
 
 /** A variable with its position; without a value it comes from the environment. */
 export interface Variable {
@@ -105,7 +105,7 @@ export function readEnvironmentText(
   findings: Findings,
 ): readonly Variable[] {
   const fileVariables = new Map<string, string>();
-  const find = withFallback(lookUp, fileVariables);
+  const find: LookUp = (name) => lookUp(name) ?? fileVariables.get(name);
   return readStatements(file, text, findings).map(({ line, name, source, quote }) => {
     const place = { file, line, column: 1 };
     if (source === undefined) return { name, value: undefined, place };

@@ -1,14 +1,7 @@
 // biome-ignore-all lint/suspicious/noTemplateCurlyInString: variables of stack files look like those of templates.
 import { MAX_TEXT_LENGTH } from '../bounds.ts';
 
-/** Returns the value of a variable; undefined if it is not set. With `hasFallback`, the caller has another source. */
-export type LookUp = (name: string, hasFallback?: boolean) => string | undefined;
-
-/** Returns a lookup that tries `first`, and then `variables`. */
-export function withFallback(first: LookUp, variables: ReadonlyMap<string, string | undefined>): LookUp {
-  return (name, hasFallback = false) =>
-    first(name, hasFallback || variables.get(name) !== undefined) ?? variables.get(name);
-}
+export type LookUp = (name: string) => string | undefined;
 
 export class SubstitutionError extends Error {
   readonly help: string;

@@ -83,6 +83,11 @@ const REFUSED: readonly (readonly [string, Files, RegExp])[] = [
   ['a linked .env', { ...web('image: a'), '.env': '-> SERVER/variables' }, link('.env')],
   ['env_file', web('image: a, env_file: SERVER/variables'), OUTSIDE],
   ['a missing optional env_file', web('image: a, env_file: [{path: ../none, required: false}]'), OUTSIDE],
+  [
+    'env_file of a sidecar',
+    web('image: a, x-sidecars: {s: {image: a, env_file: SERVER/variables}}'),
+    OUTSIDE,
+  ],
   ['label_file', web('image: a, label_file: SERVER/variables'), OUTSIDE],
   ['include', { 'compose.yaml': 'include: [SERVER/compose.yaml]\n' }, OUTSIDE],
   ['extends', web('extends: {file: SERVER/compose.yaml, service: web}'), OUTSIDE],
@@ -107,9 +112,6 @@ const REFUSED: readonly (readonly [string, Files, RegExp])[] = [
     { ...web('build: .'), Dockerfile: 'FROM scratch', '.dockerignore': '-> SERVER/variables' },
     link('.dockerignore'),
   ],
-  ['a variable in a text', web('image: a, volumes: ["$HOME/data:/data"]'), /variable HOME of the server/],
-  ['a variable without a value', web('image: a, environment: [HOME]'), /variable HOME of the server/],
-  ['a variable in .env', { ...web('image: a'), '.env': 'HOME=$HOME/a' }, /variable HOME of the server/],
 ];
 
 describe('a deploy from git', () => {
@@ -162,7 +164,7 @@ describe('a deploy from git', () => {
       '.env': 'USER=shop',
     };
     return withRepository(files, async ({ push, deployed }) => {
-      const { exitCode, stderr } = await push({ USER: 'root', LANG: 'C' });
+      const { exitCode, stderr } = await push();
       assert.equal(exitCode, 0, stderr);
       const shown = deployed[0]?.services.map(({ spec: { task } }) => [
         task.container.user,
@@ -171,6 +173,31 @@ describe('a deploy from git', () => {
       assert.deepEqual(shown?.sort(), [['included'], ['shop', 'USER=shop']]);
     });
   });
+
+  it('has the variables and the home folder of the server, as in release 0.3.0', () =>
+    withRepository(
+      web('image: a, user: $OWNER, volumes: ["~/a:/a", "$HOME/b:/b"]'),
+      async ({ push, deployed, folder }) => {
+        await push({ OWNER: 'shop' });
+        const container = deployed[0]?.services[0]?.spec.task.container;
+        assert.deepEqual(
+          [container?.user, container?.mounts.map((mount) => 'source' in mount && mount.source)],
+          ['shop', [`${folder}/a`, `${folder}/b`]],
+        );
+      },
+    ));
+
+  for (const files of [
+    web('image: a, security_opt: ["seccomp=SERVER/variables"]'),
+    { 'compose.yaml': 'include: [SERVER/compose.yaml]' },
+  ]) {
+    it(`reports one error, at its place in the commit, for ${files['compose.yaml']?.trim()}`, () =>
+      withRepository(files, async ({ push }) => {
+        const errors = (await push()).stderr.split('\n').filter((line) => line.startsWith('Error'));
+        assert.equal(errors.length, 1, errors.join('\n'));
+        assert.match(errors.join(), /^Error: compose.yaml:1:\d+: cannot read/);
+      }));
+  }
 
   it('follows links with names that are not UTF-8, and ends at a loop', () =>
     withRepository({ loop: '-> loop', here: '-> .' }, async ({ work }) => {

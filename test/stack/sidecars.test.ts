@@ -22,6 +22,19 @@ function read(text: string) {
 }
 
 describe('the sidecars of a service', () => {
+  it('get variables and labels from files, and variables without a value from the environment', () => {
+    const sidecar = '{image: a, env_file: a.env, label_file: labels, environment: [B=inline, C]}';
+    const files = {
+      'stack.yml': `services: {web: {image: a, x-sidecars: {s: ${sidecar}}}}`,
+      'a.env': 'A=1\nB=2',
+      labels: 'team=blue',
+      '.env': 'C=3',
+    };
+    const container = desired(files).result?.services[0]?.spec.task.sidecars?.items[0]?.container;
+    assert.deepEqual([container?.env, container?.labels.team], [['A=1', 'B=inline', 'C=3'], 'blue']);
+    assert.match(read(files['stack.yml']).messages, /a.env: no such file/);
+  });
+
   it('appear in inspect --pretty with only the settings that they have', () => {
     const { result } = read('services: {web: {image: "web:1", x-sidecars: {proxy: {image: "envoy:1"}}}}');
     const spec = result?.services[0]?.spec;

@@ -1,5 +1,5 @@
 import { createReadStream } from 'node:fs';
-import { basename, resolve } from 'node:path';
+import { basename, relative, resolve } from 'node:path';
 import { type ErrorFields, errorFieldsOf, SkepError, systemCodeOf } from '../../../lib/errors.ts';
 import { pathExists } from '../../../platform/files.ts';
 import type { ComposeRequest } from '../../../stack/compose/compose-stack.ts';
@@ -108,17 +108,22 @@ export function stackFilesOf(flags: Flags): StackFiles {
   return { files, environmentFiles: listFlag(flags, 'envFile'), profiles: listFlag(flags, 'profile') };
 }
 
+/** Returns a relative path that does not read as standard input or as the home folder. */
+function nameInCheckout(checkout: string, path: string): string {
+  const name = relative(checkout, path);
+  return /^[-~]/.test(name) ? `./${name}` : name;
+}
+
 export function composeRequest(
   { terminal: { environment }, checkout }: Context,
   source: StackFiles,
 ): ComposeRequest {
   const { files, environmentFiles = [], profiles = [], refusesHostAddresses = false } = source;
   return {
-    files,
-    folder: resolve('.'),
-    ...(checkout === undefined
-      ? { environment }
-      : { environment: {}, withheldVariables: Object.keys(environment) }),
+    // Messages name the files of a commit as its authors know them.
+    files: checkout === undefined ? files : files.map((file) => nameInCheckout(checkout, file)),
+    folder: checkout ?? resolve('.'),
+    environment,
     ...(environment.HOME === undefined ? {} : { home: environment.HOME }),
     ...(environmentFiles.length === 0 ? {} : { environmentFiles }),
     ...(profiles.length === 0 ? {} : { profiles }),
