@@ -1,7 +1,7 @@
 import { nodeName } from '../../lib/cluster/nodes.ts';
 import type { Service } from '../../lib/domain/objects.ts';
-import { dataDifferences } from '../../lib/same-data.ts';
 import { startedCommands } from '../../lib/services/deploy-commands.ts';
+import { shownDifferences } from '../../lib/services/shown-differences.ts';
 import type { PlanRequest, PlanResponse, RollBackServiceRequest } from '../../proto/messages.ts';
 import type { Context } from '../context.ts';
 import type { Flags } from '../flag-values.ts';
@@ -48,7 +48,7 @@ export async function printPlans(
       context.terminal.writeError('Warning: the change takes hours; the plan covers only its beginning\n');
     }
     const plan: Plan = {
-      differences: dataDifferences(before, after(answer)),
+      differences: shownDifferences(before, after(answer)),
       tasks: answer.moves.map((move) => plannedTask(move, (id) => names.get(id) ?? id)),
       commands: answer.service === undefined ? [] : startedCommands(answer.service, service),
     };

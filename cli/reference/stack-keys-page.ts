@@ -26,7 +26,7 @@ const INTRODUCTION = `# Keys of stack files
 
 <!-- Written by \`npm run docs\`, from lib/settings/ and cli/reference/stack-key-notes.ts. -->
 
-This page lists the keys that \`skep stack deploy\` reads; [stacks.md](../run/stacks.md) explains how to use the files, and [compose.md](../run/compose.md) what differs on one node. A dot stands for a nested key. The flags are those of \`skep service create\` and \`skep service update\`.
+This page lists the keys that \`skep stack deploy\` reads; [stacks.md](../run/stacks.md) explains how to use the files, and [compose.md](../run/compose.md) what differs on one node. A dot stands for a nested key. The flags are those of \`skep service create\`; \`skep service update\` has most of them too, for lists with the endings \`-add\` and \`-rm\`. \`--image\` and \`--args\` are only flags of an update.
 
 Skep refuses a key that it does not know, and one of its own \`x-\` keys in the wrong place. It ignores the \`x-\` keys of other tools.
 `;
@@ -129,7 +129,7 @@ function flagsWithoutKeys(): string {
         flag !== undefined && key === undefined && !['name', 'task.forceUpdate'].includes(path),
     )
     .map(flagCell);
-  return `These settings have only a flag: ${flags.join(', ')}.\n`;
+  return `These settings have only a flag: ${flags.join(', ')}.\n\nA deploy resets them, except for those that [stacks.md](../run/stacks.md) names.\n`;
 }
 
 /** Returns the page docs/reference/stack-keys.md. Throws for a key of the schema that it would not explain. */

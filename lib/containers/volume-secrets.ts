@@ -41,9 +41,14 @@ function flatOptions(options: Labels): readonly (readonly [name: string, value: 
   return found;
 }
 
+/** Applies `change` to the value of each password. */
+export function changeSecrets(options: Labels, change: (name: string, value: string) => string): Labels {
+  return changeOptions(options, (name, value) => [name, isSecret(name) ? change(name, value) : value]);
+}
+
 /** Returns the options with passwords replaced by {@link HIDDEN}. */
 export function hideSecrets(options: Labels): Labels {
-  return changeOptions(options, (name, value) => [name, isSecret(name) ? HIDDEN : value]);
+  return changeSecrets(options, () => HIDDEN);
 }
 
 /** Replaces each {@link HIDDEN} value with the password in `original`. Throws if `original` lacks that password. */

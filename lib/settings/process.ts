@@ -187,6 +187,7 @@ export const DEVICES: Settings = [
     flag: '--device-cgroup-rule <rule>',
     help: 'rule to the cgroup allowed devices list (c 10:200 rwm)',
     key: 'device_cgroup_rules',
+    note: 'Rules that allow devices: `c 10:200 rwm`',
   }),
   deviceRate('read', 'bps'),
   deviceRate('write', 'bps'),

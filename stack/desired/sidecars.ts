@@ -50,6 +50,13 @@ const TASK_KEYS: Readonly<Record<string, string>> = {
   'x-after-deploy': 'set it on the main service',
 };
 
+/** Keys that only have a meaning for a sidecar that is a service of the file. */
+const SERVICE_KEYS: Readonly<Record<string, string>> = {
+  profiles: 'the sidecar always runs; make it a service with network_mode: service:NAME',
+  depends_on: 'set it on the main service',
+  restart: 'the restart policy of the main service applies to the whole task',
+};
+
 type BuildService = (scope: Scope, key: string, entry: Entry) => DesiredService | undefined;
 
 /** A sidecar with what it adds to the service. */
@@ -69,11 +76,14 @@ function buildSidecar(
 ): readonly BuiltSidecar[] {
   if (entry.value.kind !== 'mapping') return [];
   const { entries } = entry.value;
-  for (const [key, help] of Object.entries(TASK_KEYS)) {
+  for (const [key, help] of Object.entries({ ...TASK_KEYS, ...(!startsAfterService && SERVICE_KEYS) })) {
     const unused = entries.get(key);
     if (unused !== undefined) scope.findings.warn(unused.keyPlace, `${path}.${key} has no effect`, help);
   }
-  for (const key of ['x-canary', 'x-blue-green', 'x-autoscale']) {
+  const deployKeys = startsAfterService
+    ? ['x-canary', 'x-blue-green', 'x-autoscale']
+    : entriesOf(valueAt(entry.value, 'deploy')).flatMap(([key]) => (key === 'resources' ? [] : [key]));
+  for (const key of deployKeys) {
     const unused = valueAt(entry.value, 'deploy', key);
     if (unused !== undefined)
       scope.findings.warn(unused.place, `${path}.deploy.${key} has no effect`, 'set it on the main service');
@@ -85,7 +95,13 @@ function buildSidecar(
   const built = buildService(scope, name, { ...entry, value });
   if (built === undefined) return [];
   const { container, limits } = built.spec.task;
-  const { generic: _, ...reservations } = built.spec.task.reservations;
+  const { generic, ...reservations } = built.spec.task.reservations;
+  if (generic !== undefined)
+    scope.findings.warn(
+      entry.keyPlace,
+      `${path} gets no GPU or other generic resource`,
+      'reserve it for the main service',
+    );
   const sidecar = {
     name,
     container,

@@ -35,6 +35,16 @@ describe('the sidecars of a service', () => {
     assert.match(read(files['stack.yml']).messages, /a.env: no such file/);
   });
 
+  it('warn of keys that have no effect on them', () => {
+    const keys = 'profiles: [debug], depends_on: [db], restart: "no", deploy: {replicas: 2}, gpus: all';
+    const { messages } = read(
+      `services: {db: {image: a}, web: {image: a, x-sidecars: {s: {image: a, ${keys}}}}}`,
+    );
+    for (const key of ['profiles', 'depends_on', 'restart', 'deploy.replicas'])
+      assert.ok(messages.includes(`services.web.x-sidecars.s.${key} has no effect`), `${key}: ${messages}`);
+    assert.match(messages, /x-sidecars.s gets no GPU/);
+  });
+
   it('appear in inspect --pretty with only the settings that they have', () => {
     const { result } = read('services: {web: {image: "web:1", x-sidecars: {proxy: {image: "envoy:1"}}}}');
     const spec = result?.services[0]?.spec;

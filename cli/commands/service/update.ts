@@ -1,9 +1,10 @@
 import type { Service } from '../../../lib/domain/objects.ts';
 import { SkepError } from '../../../lib/errors.ts';
-import { dataDifferences, isSameData } from '../../../lib/same-data.ts';
+import { isSameData } from '../../../lib/same-data.ts';
 import { scheduleSentence } from '../../../lib/schedules/run-text.ts';
 import { forcedUpdateWarnings } from '../../../lib/schedules/schedule.ts';
 import { isReleasing, releaseText } from '../../../lib/services/release.ts';
+import { shownDifferences } from '../../../lib/services/shown-differences.ts';
 import { mainContainerOf } from '../../../lib/services/sidecars.ts';
 import { withMaintenance } from '../../../lib/settings/domains.ts';
 import { formatChoice } from '../../../lib/specification/autoscale-text.ts';
@@ -333,7 +334,7 @@ async function diff(
   }
   const read = (number: number) => context.control().getRevision({ reference, number });
   const [older, newer] = await Promise.all([read(before), read(after)]);
-  const differences = dataDifferences(older.spec, newer.spec);
+  const differences = shownDifferences(older.spec, newer.spec);
   context.terminal.writeOut(
     formatRevisionDifference({ before, after, differences }, textFlag(flags, 'format')),
   );

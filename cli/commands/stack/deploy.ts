@@ -1,7 +1,8 @@
 import { relative } from 'node:path';
 import type { FileReferences, ServiceSpec } from '../../../lib/domain/objects.ts';
 import { SkepError } from '../../../lib/errors.ts';
-import { type DataDifference, dataDifferences } from '../../../lib/same-data.ts';
+import type { DataDifference } from '../../../lib/same-data.ts';
+import { shownDifferences } from '../../../lib/services/shown-differences.ts';
 import { imagesOf, mainContainerOf, mountsOf } from '../../../lib/services/sidecars.ts';
 import type { CreateFileRequest, DeployStackRequest, StackPart } from '../../../proto/messages.ts';
 import { formatStack } from '../../../stack/compose/compose-stack.ts';
@@ -277,7 +278,7 @@ export async function compareStack(
     let differences: readonly DataDifference[] = [];
     if (after !== undefined) {
       differences =
-        before === undefined ? dataDifferences({}, mainProperties(after)) : dataDifferences(before, after);
+        before === undefined ? shownDifferences({}, mainProperties(after)) : shownDifferences(before, after);
     }
     return { kind, name: part, outcome, differences };
   });
