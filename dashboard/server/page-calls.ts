@@ -1,6 +1,7 @@
 import type { ServiceSpec } from '../../lib/domain/objects.ts';
 import { invalidArgument, SkepError, toSkepError, tryOr } from '../../lib/errors.ts';
 import type { Clock } from '../../lib/seams.ts';
+import { hasHiddenPasswords } from '../../lib/services/hidden-passwords.ts';
 import { createWakeup } from '../../lib/time/timing.ts';
 import { rejectWhenAborted } from '../../platform/system-clock.ts';
 import { createCall, hasPermission } from '../../proto/gate.ts';
@@ -10,7 +11,7 @@ import type { GuardedNode } from '../../proto/node-services.ts';
 import { endSource } from '../../proto/send-requests.ts';
 import { containerMethods, controlMethods, holdingsMethods } from '../../proto/services.ts';
 import type { ClientMessage } from '../protocol.ts';
-import { hasHiddenPasswords, withoutPasswords, withPasswords } from './core/hidden-secrets.ts';
+import { withoutPasswords, withPasswords } from './core/hidden-secrets.ts';
 import { messageText, readMessage } from './core/message-json.ts';
 
 /** The limit for concurrent calls and streams of a page. */
@@ -143,7 +144,13 @@ export function createPageCalls(options: PageCallsOptions): PageCalls {
       const complete = await restorePasswords(services.control, name, request, context);
       // Stop waiting as soon as the signal aborts, because the handler may take a while to notice.
       const value = await Promise.race([handler(complete, context), rejectWhenAborted(signal)]);
-      await send(messageText({ kind: 'answer', call, value: withoutPasswords(value) }));
+      await send(
+        messageText({
+          kind: 'answer',
+          call,
+          value: withoutPasswords(value, !hasPermission(caller, 'operate')),
+        }),
+      );
       return;
     }
     const isBidi = method.kind === 'bidi';

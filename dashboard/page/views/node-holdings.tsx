@@ -1,9 +1,9 @@
-import { mountsOf } from '../../../lib/services/sidecars.ts';
 import type { ComponentChildren } from 'preact';
 import { useState } from 'preact/hooks';
 import type { Node, NodeImage } from '../../../lib/domain/objects.ts';
 import { shortList } from '../../../lib/lists.ts';
 import { formatPorts } from '../../../lib/network/ports.ts';
+import { mountsOf } from '../../../lib/services/sidecars.ts';
 import { counted, formatByteSize } from '../../../lib/text/units.ts';
 import type { HeldContainer, HeldNetwork, HeldVolume } from '../../../proto/generated/skep.js';
 import type { NodeRow } from '../../protocol.ts';

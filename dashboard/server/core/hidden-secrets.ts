@@ -1,7 +1,7 @@
 import { HIDDEN, hideSecrets, restoreSecrets } from '../../../lib/containers/volume-secrets.ts';
 import type { ContainerSpec, Mount } from '../../../lib/domain/container-spec.ts';
 import type { ServiceSpec } from '../../../lib/domain/objects.ts';
-import { containerNamed, containersOf, mapContainers } from '../../../lib/services/sidecars.ts';
+import { containerNamed, mapContainers } from '../../../lib/services/sidecars.ts';
 
 type PlainObject = Readonly<Record<string, unknown>>;
 
@@ -18,30 +18,25 @@ function hideInMount(mount: Mount): Mount {
 
 /**
  * Returns a response for the dashboard with the passwords in volume options masked. Omits `writtenForm`, the
- * specification as a Docker client sent it, which would repeat them.
+ * specification as a Docker client sent it, which would repeat them. With `hidesHashes`, also masks the hashes of domain users,
+ * which only a user who can change the service has to send back.
  */
-export function withoutPasswords(value: unknown): unknown {
-  if (Array.isArray(value)) return value.map(withoutPasswords);
+export function withoutPasswords(value: unknown, hidesHashes = false): unknown {
+  if (Array.isArray(value)) return value.map((item) => withoutPasswords(item, hidesHashes));
   if (!isPlainObject(value)) return value;
   return Object.fromEntries(
     Object.entries(value).flatMap(([name, inner]) => {
       if (name === 'writtenForm') return [];
+      if (name === 'passwordHash' && hidesHashes) return [[name, HIDDEN]];
       const isMounts = name === 'mounts' && Array.isArray(inner);
-      return [[name, isMounts ? (inner as readonly Mount[]).map(hideInMount) : withoutPasswords(inner)]];
+      return [
+        [
+          name,
+          isMounts ? (inner as readonly Mount[]).map(hideInMount) : withoutPasswords(inner, hidesHashes),
+        ],
+      ];
     }),
   );
-}
-
-function hasHiddenMount({ mounts }: ContainerSpec): boolean {
-  return mounts.some(
-    (mount) =>
-      mount.kind === 'volume' &&
-      Object.values(mount.driver?.options ?? {}).some((text) => text.includes(HIDDEN)),
-  );
-}
-
-export function hasHiddenPasswords({ task }: ServiceSpec): boolean {
-  return containersOf(task).some(hasHiddenMount);
 }
 
 function restoreMounts(container: ContainerSpec, currentMounts: readonly Mount[] = []): ContainerSpec {

@@ -15,6 +15,7 @@ import { scheduleWarnings } from '../../../lib/schedules/schedule.ts';
 import { withReplicasOf } from '../../../lib/services/autoscale.ts';
 import { newDeployment, withDeployment } from '../../../lib/services/deploy-commands.ts';
 import { withCurrentContents } from '../../../lib/services/file-versions.ts';
+import { requireRealPasswords } from '../../../lib/services/hidden-passwords.ts';
 import { hiddenVolumeWarnings } from '../../../lib/services/hidden-volumes.ts';
 import { withoutStaleLookups } from '../../../lib/services/image-tracking.ts';
 import { replicasOf } from '../../../lib/services/service-mode.ts';
@@ -151,6 +152,7 @@ function resolveSpec(
   const completed = completeIngress(completeServiceSpec(requested), before?.spec);
   validateServiceSpec(completed);
   validateTemplates(completed, before?.spec);
+  requireRealPasswords(completed, before?.spec);
   if (before !== undefined) requireSameIdentity(before, completed);
   else requireFreeServiceName(view, completed.name);
   const networks = resolveNetworks(view, completed);
