@@ -1,8 +1,9 @@
 import { type ChangeBudget, emptyBudget, isBudgetSpent, putWithin } from '../../lib/cluster/change-budget.ts';
 import { nodeName } from '../../lib/cluster/nodes.ts';
-import type { Node, Task, TaskStatus } from '../../lib/domain/objects.ts';
+import type { Node, Task, TaskSpec, TaskStatus } from '../../lib/domain/objects.ts';
 import { taskName } from '../../lib/identifiers.ts';
 import { affinitiesOf } from '../../lib/placement/placement.ts';
+import { isSameData } from '../../lib/same-data.ts';
 import {
   createSiblingsOf,
   HELP_FOR_START_FIRST,
@@ -54,6 +55,8 @@ export interface SchedulingPass {
   readonly assigned: TaskStatus;
   /** A cache of groups by `groupKey`. It mainly helps global services, whose tasks are scheduled one by one. */
   readonly groups: Map<string, Group>;
+  /** The different specifications of the service that is being scheduled. */
+  readonly specs: TaskSpec[];
   /** The rules of all groups of the service that is being scheduled. */
   readonly rules: PlacementRule[];
   /** What the unplaced tasks wait for. */
@@ -67,7 +70,7 @@ export interface Group {
 }
 
 function groupOf(pass: SchedulingPass, task: Task): Group {
-  const key = groupKey(task);
+  const key = groupKey(pass, task);
   const cached = pass.groups.get(key);
   if (cached !== undefined) return cached;
   const { view, rows: table, budget, rules } = pass;
@@ -349,14 +352,19 @@ function adjustRefusals(
   return counts;
 }
 
-/** Tasks of a group have the same specification and host ports. */
-function groupKey(task: Task): string {
+/**
+ * Tasks of a group have the same specification and host ports. The version alone does not tell: tasks that get the
+ * previous specification have the number before the current one, which an abandoned update may have used too.
+ */
+function groupKey({ specs }: SchedulingPass, task: Task): string {
+  const known = specs.findIndex((spec) => isSameData(spec, task.spec));
+  const place = known >= 0 ? known : specs.push(task.spec) - 1;
   const role = task.standsInFor === undefined ? '' : '/stand-in';
-  return `${task.serviceId}/${task.specVersion}/${hostPortKeys(task.ports).join(',')}${role}`;
+  return `${task.serviceId}/${task.specVersion}/${place}/${hostPortKeys(task.ports).join(',')}${role}`;
 }
 
 /** Groups the tasks of a service that can be placed together. */
-function groupsOf(tasks: readonly Task[]): Iterable<readonly Task[]> {
+function groupsOf(pass: SchedulingPass, tasks: readonly Task[]): Iterable<readonly Task[]> {
   const groups = new Map<string, Task[]>();
   let last: Task | undefined;
   let group: Task[] = [];
@@ -364,10 +372,11 @@ function groupsOf(tasks: readonly Task[]): Iterable<readonly Task[]> {
     // Most tasks belong to the same group as the previous one, so their key is not needed.
     const isSame =
       last?.specVersion === task.specVersion &&
+      last.spec === task.spec &&
       last.ports === task.ports &&
       last.standsInFor === task.standsInFor;
     if (!isSame) {
-      const key = groupKey(task);
+      const key = groupKey(pass, task);
       group = groups.get(key) ?? [];
       groups.set(key, group);
       last = task;
@@ -380,6 +389,7 @@ function groupsOf(tasks: readonly Task[]): Iterable<readonly Task[]> {
 function scheduleService(pass: SchedulingPass, serviceId: string): void {
   const { rows } = pass;
   pass.rules.length = 0;
+  pass.specs.length = 0;
   countTasksOf(pass.view, rows, pass.siblingsOf, serviceId);
   const unplaced: Task[] = [];
   for (const task of pass.view.pendingTasks.of(serviceId)) {
@@ -392,7 +402,7 @@ function scheduleService(pass: SchedulingPass, serviceId: string): void {
     else if (task.nodeId === '') unplaced.push(task);
     else schedulePreassigned(pass, task);
   }
-  for (const tasks of groupsOf(unplaced)) {
+  for (const tasks of groupsOf(pass, unplaced)) {
     for (const row of rows.counted) updateLevel(rows.levels, row);
     if (!isBudgetSpent(pass.budget)) scheduleGroup(pass, tasks);
   }
@@ -438,6 +448,7 @@ export const decideScheduling: Decide = (view, context, focus) => {
       groups: new Map(),
       waitsFor: undefined,
       decided: createDecidedTasks(view, budget.changes),
+      specs: [],
       rules: [],
     };
     for (const serviceId of byPriority(services, rows)) {

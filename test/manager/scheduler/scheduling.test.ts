@@ -64,6 +64,16 @@ describe('the scheduler, for a pending task,', () => {
     assert.equal(statusAppliedAtMs, NOW_MS);
   });
 
+  it('follows its own specification, even if another task has the same version number', () => {
+    const ssd = node('n1', { spec: { labels: { disk: 'ssd' } } });
+    const [fitting, unfitting] = [constrained('node.labels.disk==ssd'), constrained('node.labels.disk==hdd')];
+    assert.equal(outcome(ssd, pending('t0', unfitting), pending('t1', { ...fitting, slot: 2 })), 'n1');
+    assert.match(
+      outcome(ssd, pending('t0', fitting), pending('t1', { ...unfitting, slot: 2 })),
+      /disk==hdd not satisfied/,
+    );
+  });
+
   it('does nothing if the task has to stop', () => {
     const view = schedule(node('n1'), pending('t1', { desiredState: 'SHUTDOWN' }));
     assert.equal(taskOf(view, 't1').status.state, 'PENDING');
