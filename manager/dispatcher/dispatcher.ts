@@ -33,6 +33,7 @@ import { createNetworkStates, type NetworkStates } from './core/network-state.ts
 import {
   describeNode,
   forgetNode,
+  recordContact,
   recordHeartbeat,
   registerNode,
   requireKnownNode,
@@ -343,6 +344,9 @@ async function* streamSession(
   const { nodeId, signal } = caller;
   const address = hostOfPeer(caller.address);
   const reports = request.updates.map((update) => ({ nodeId, ...update }));
+  // The session only opens once the node is stored as ready. A check in between must not find it silent.
+  const periodMs = heartbeatPeriodMs(options.store.view());
+  recordContact(sessions.table, nodeId, { seenAtMs: options.clock.nowMs(), periodMs });
   // In one transaction, so that a node that lost its containers never appears as ready with running tasks.
   await options.store.update((view) => [
     ...registerNode(view, nodeId, request.description, address),

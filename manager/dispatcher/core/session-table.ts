@@ -62,11 +62,16 @@ export function recordHeartbeat(
   heartbeat: Heartbeat,
 ): boolean {
   if (table.sessions.get(nodeId)?.id !== sessionId) return false;
+  recordContact(table, nodeId, heartbeat);
+  return true;
+}
+
+/** Records that the node is alive, whether or not it has a session. */
+export function recordContact(table: SessionTable, nodeId: string, heartbeat: Heartbeat): void {
   table.heartbeats.set(nodeId, {
     ...heartbeat,
     seenAtMs: Math.max(heartbeat.seenAtMs, table.checkedAtMs ?? 0),
   });
-  return true;
 }
 
 /**
