@@ -1,4 +1,3 @@
-import { isSilent } from '../cluster/nodes.ts';
 import { isWanted, type Node, type Service, type ServiceSpec, type Task } from '../domain/objects.ts';
 import { getsTraffic } from './release.ts';
 import { isPerNode } from './service-mode.ts';
@@ -76,12 +75,14 @@ function serves(task: Task, nodes: Nodes): boolean {
   // `failing` still counts as healthy: the last probe failed, but retries remain.
   const isHealthy = health === undefined || health === 'healthy' || health === 'failing';
   const node = nodes.get(task.nodeId);
-  return state === 'RUNNING' && isWanted(task) && isHealthy && node !== undefined && !isSilent(node);
+  return (
+    state === 'RUNNING' && isWanted(task) && isHealthy && node !== undefined && node.status.state !== 'down'
+  );
 }
 
 /**
- * Reports whether the task's node has reported to the current leader. Until it has, its tasks do not count as ready,
- * and stopping one of them does not lower the count.
+ * Reports whether the task's node is in contact with the current leader. While it is not, its tasks do not count as
+ * ready. They may still run, so they are only stopped if enough others are ready.
  */
 function hasReported({ nodeId }: Task, nodes: Nodes): boolean {
   return nodes.get(nodeId)?.status.state === 'ready';

@@ -79,6 +79,18 @@ describe('stopBudget allows stopping a task', () => {
     for (const each of tasks) assert(!mayStop(each, owner, tasks, unknown));
   });
 
+  it('on a disconnected node only if enough others are ready, or once the node is down', () => {
+    const mayStopAbsent = (minAvailable: string, state: 'disconnected' | 'down') => {
+      const owner = replicated(3, minAvailable);
+      const absent = task('t3', owner, { slot: 3, nodeId: 'n2' });
+      const silent = { ...node('n2'), status: { state, message: '', address: '', downSinceMs: 0 } };
+      return mayStop(absent, owner, [...running(owner, 2), absent], nodesById([node('n1'), silent]));
+    };
+    assert(mayStopAbsent('2', 'disconnected'));
+    assert(!mayStopAbsent('3', 'disconnected'));
+    assert(mayStopAbsent('3', 'down'));
+  });
+
   it('of a global service if all tasks on the remaining nodes are ready', () => {
     const owner = service({ mode: { kind: 'global' }, minAvailable: '100%' });
     const all = nodesById([node('n1', { availability: 'drain' }), node('n2'), node('n3')]);
