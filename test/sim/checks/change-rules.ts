@@ -1,8 +1,10 @@
 import assert from 'node:assert/strict';
+import { downSinceMs, isSilent } from '../../../lib/cluster/nodes.ts';
 import {
   hasReached,
   isTerminal,
   isWanted,
+  type Node,
   type ServiceSpec,
   type Task,
 } from '../../../lib/domain/objects.ts';
@@ -34,6 +36,14 @@ function isStopped(before: Task, task: Task): boolean {
   return isRunning(before) && task.desiredState === 'SHUTDOWN' && task.status.state === 'RUNNING';
 }
 
+/** Returns whether the service's tasks on the node count as failed. `--on-partition wait` may end before it is down. */
+function isLost({ onPartition }: ServiceSpec, node: Node, atMs: number): boolean {
+  if (node.status.state === 'down') return true;
+  return (
+    onPartition?.action === 'wait' && isSilent(node) && atMs >= downSinceMs(node) + (onPartition.waitMs ?? 0)
+  );
+}
+
 /** The managers only stop tasks if enough others stay ready for the disruption budget of the service. */
 function checkBudget(
   { services, nodes, tasksOfService }: Moment,
@@ -45,7 +55,7 @@ function checkBudget(
   // During a release, tasks of a version without traffic do not count.
   if (!isStopped(before, task) || !getsTraffic(service, task)) return;
   const node = nodes.get(task.nodeId);
-  if (node === undefined || node.status.state === 'down') return;
+  if (node === undefined || isLost(service.spec, node, task.updatedAtMs)) return;
   if (task.updatedAtMs >= (node.drainUntilMs ?? Number.POSITIVE_INFINITY)) return;
   // The task of a global service may not stay on this node, and cannot move to another one.
   const isLeft =
@@ -72,7 +82,7 @@ function checkPace({ services, nodes, tasksOfService }: Moment, before: Task | u
   if (before === undefined || service?.spec.mode.kind !== 'replicated' || !isPaced(service)) return;
   if (!isStopped(before, task) || task.madeRoomFor !== undefined) return;
   const node = nodes.get(task.nodeId);
-  if (node === undefined || node.status.state === 'down') return;
+  if (node === undefined || isLost(service.spec, node, task.updatedAtMs)) return;
   if (task.updatedAtMs >= (node.drainUntilMs ?? Number.POSITIVE_INFINITY)) return;
   const tasks = tasksOfService(service.id);
   const serving = new Set(tasks.filter(isRunning).map(({ slot }) => slot));
