@@ -1,6 +1,15 @@
-import { isTerminal, isWanted, type NodeState, type Task, type TaskState } from '../../lib/domain/objects.ts';
+import { nodeName } from '../../lib/cluster/nodes.ts';
+import {
+  isTerminal,
+  isWanted,
+  type Node,
+  type NodeState,
+  type Task,
+  type TaskState,
+} from '../../lib/domain/objects.ts';
 import { shortId } from '../../lib/identifiers.ts';
 import { imageWithoutDigest } from '../../lib/images/image-reference.ts';
+import { shortList } from '../../lib/lists.ts';
 import { formatPublished } from '../../lib/network/ports.ts';
 import { mainContainerOf } from '../../lib/services/sidecars.ts';
 import { imageProgress, taskReason } from '../../lib/services/task-reason.ts';
@@ -138,3 +147,16 @@ export const taskFilters: FilterTests<TaskRow> = {
   node: ({ task, nodeName }, value) => nodeName === value || task.nodeId.startsWith(value),
   'desired-state': ({ task }, value) => task.desiredState === value.toUpperCase(),
 };
+
+/** Returns what the web servers of the nodes have left out of the services of these tasks. */
+export function webProblemLines(nodes: readonly Node[], tasks: readonly Task[]): readonly string[] {
+  const services = new Map(tasks.map(({ serviceId, serviceName }) => [serviceId, serviceName]));
+  const places = new Map<string, readonly string[]>();
+  for (const node of nodes) {
+    for (const { serviceId, reason } of node.description?.webProblems ?? []) {
+      const text = `${services.get(serviceId)}: ${reason}`;
+      if (services.has(serviceId)) places.set(text, [...(places.get(text) ?? []), nodeName(node)]);
+    }
+  }
+  return [...places].map(([text, names]) => `Warning: ${text} (on ${shortList(names)})`);
+}

@@ -330,6 +330,7 @@ function describeNode(
   const encryptionKeys = engine.network.encryption()?.keys() ?? [];
   const generic = options.genericResources;
   const webServer = engine.ingress.webServer();
+  const webProblems = engine.ingress.problems();
   return {
     hostname: options.hostname,
     os: 'linux',
@@ -357,6 +358,7 @@ function describeNode(
     ...(encryptionKeys.length === 0 ? {} : { encryptionKeys }),
     ...(transferPort === undefined ? {} : { transferPort }),
     ...(webServer === undefined ? {} : { webServer }),
+    ...(webProblems.length === 0 ? {} : { webProblems }),
     ...(generic.length === 0 ? {} : { generic: { items: generic } }),
   };
 }

@@ -3,6 +3,7 @@ import { join } from 'node:path';
 import { type AccessLog, followAccessLog } from '../../agent/network/ingress/access-log.ts';
 import { createIngress, type Ingress } from '../../agent/network/ingress/ingress.ts';
 import type { IngressState } from '../../lib/domain/assignment.ts';
+import type { WebProblem } from '../../lib/domain/objects.ts';
 import { isUsableHaproxy } from '../../lib/host-check/check-host.ts';
 import { idInTaskName } from '../../lib/identifiers.ts';
 import { createListeners } from '../../lib/listeners.ts';
@@ -27,7 +28,9 @@ export interface NodeIngress {
   applied(): Promise<void>;
   /** Returns `HAProxy 2.6.12`; undefined when no usable version is installed. */
   webServer(): string | undefined;
-  /** Calls the listener when HAProxy was installed, upgraded or removed. */
+  /** Returns the routes and certificates that HAProxy refuses. */
+  problems(): readonly WebProblem[];
+  /** Calls the listener when these change, and when HAProxy was installed, upgraded or removed. */
   onChange(listener: () => void): () => void;
   facts(): Promise<readonly IngressFacts[]>;
   /**
@@ -91,7 +94,9 @@ export async function createNodeIngress(dependencies: NodeIngressOptions): Promi
     return `${keyPem.trim()}\n${certificatePem}`;
   };
   const neededServices = createListeners<[serviceId: string]>();
+  const listeners = createListeners<[]>();
   let version = firstVersion;
+  let problems: readonly WebProblem[] = [];
   const open = () =>
     createIngress({
       place,
@@ -99,12 +104,15 @@ export async function createNodeIngress(dependencies: NodeIngressOptions): Promi
       version: () => version ?? '',
       createNodeCertificate,
       onNeeded: neededServices.call,
+      onProblems(found) {
+        problems = found;
+        listeners.call();
+      },
       clock,
       log,
     });
   let ingress = open();
   let latest: IngressState | undefined;
-  const listeners = createListeners<[]>();
   const stopChecking = runPeriodically(clock, VERSION_PERIOD_MS, async () => {
     const before = version;
     version = await readVersion();
@@ -120,6 +128,7 @@ export async function createNodeIngress(dependencies: NodeIngressOptions): Promi
     },
     applied: () => ingress.applied(),
     webServer: () => (version === undefined ? undefined : `HAProxy ${version}`),
+    problems: () => problems,
     onChange: listeners.add,
     onNeeded: neededServices.add,
     async facts() {
@@ -136,6 +145,7 @@ export async function createNodeIngress(dependencies: NodeIngressOptions): Promi
       loadOf({ accessLog, ingress, clock }, version === undefined ? undefined : latest, serviceIds),
     async leave() {
       latest = undefined;
+      problems = [];
       const before = ingress;
       ingress = open();
       await before.end();

@@ -2,8 +2,9 @@ import type { IngressUser } from '../domain/objects.ts';
 import { parseAddress, parseAddress6, parseBlock, parseBlock6 } from '../network/ip-address.ts';
 import { invalid, quote } from '../text/requirements.ts';
 
-/** Text that begins like a hash: `$2y$05$…`, or `{SHA}…` of htpasswd. */
-const HASH_LIKE = /^(?:\$[a-z0-9]+\$|\{SHA\}.{28}$)/i;
+/** Text that begins like a hash of a known kind: `$2y$05$…`, or `{SHA}…` of htpasswd. */
+const HASH_LIKE =
+  /^(?:\$(?:[13567]|2[abxy]?|g?y|apr1|md5|sha1|scrypt|argon2\w*|pbkdf2[\w-]*)\$|\{SHA\}.{28}$)/i;
 /** The hash formats of crypt(5) in Debian 12. HAProxy uses crypt to check passwords. */
 const HASHES = [
   /^\$1\$[^$]{0,8}\$[./\w]{22}$/,

@@ -149,3 +149,8 @@ export function formatDomain(route: IngressRoute): string {
   const port = route.port === DEFAULT_PORT ? '' : `:${route.port}`;
   return `${addressOf(route)}${port}${route.stripPath === true ? ',strip-path' : ''}`;
 }
+
+/** Reports whether the text can be the name of a header or cookie (RFC 9110, 5.6.2). */
+export function isHttpToken(text: string): boolean {
+  return /^[!#$%&'*+.^_`|~\w-]{1,100}$/.test(text);
+}

@@ -28,9 +28,20 @@ export function ingressOf(spec: Pick<ServiceSpec, 'ingress' | 'labels'>): Ingres
   if (hasOwnDomains(spec)) return ingress;
   const labelled = labelledRoutes(labels).ingress;
   if (labelled === undefined || ingress === undefined) return labelled;
-  const { routes: _, redirects, ...settings } = ingress;
-  return { ...labelled, ...settings, ...(redirects.length === 0 ? {} : { redirects }) };
+  // A stored list is empty if it was never set, so only one with items replaces that of the labels.
+  const settings = Object.entries(ingress).filter(([, value]) => !Array.isArray(value) || value.length > 0);
+  const headers = [...(labelled.headers ?? []), ...(ingress.headers ?? [])];
+  return { ...labelled, ...Object.fromEntries(settings), ...(headers.length === 0 ? {} : { headers }) };
 }
+
+/** Returns the service with the routes and settings of its labels as its own, so that more domains can be added. */
+export function withOwnDomains(spec: ServiceSpec): ServiceSpec {
+  const ingress = ingressOf(spec);
+  return ingress === undefined ? spec : { ...spec, ingress };
+}
+
+/** HAProxy keeps this much room in each answer for the headers of a service. */
+export const MAX_ADDED_HEADER_BYTES = 6 * 1024;
 
 /** An ingress without domains or settings. Its lists are empty rather than absent, as in a decoded message. */
 export const BLANK_INGRESS: Ingress = { routes: [], redirects: [], users: [], allowed: [], headers: [] };

@@ -32,7 +32,12 @@ function listOf(text: string | undefined): readonly string[] {
 
 const allowList: Middleware = {
   options: ['sourcerange'],
-  read: (value) => ({ allowed: listOf(value('sourcerange')).map(parseClients) }),
+  read: (value) => {
+    const allowed = listOf(value('sourcerange')).map(parseClients);
+    // An unset variable makes an empty list. Traefik then serves nobody.
+    if (allowed.length === 0) throw invalidArgument('the allow list has no addresses');
+    return { allowed };
+  },
 };
 
 /** Converts a `redirectregex` to a function on hosts. Throws INVALID_ARGUMENT if it changes more than the host. */

@@ -1,6 +1,6 @@
 import type { Ingress, IngressHeader, IngressRoute, ServiceSpec } from '../domain/objects.ts';
 import { parseClients, requirePasswordHash } from '../ingress/access.ts';
-import { claimOf, parseHost, parsePath } from '../ingress/domain.ts';
+import { claimOf, isHttpToken, parseHost, parsePath } from '../ingress/domain.ts';
 import { ingressOf } from '../ingress/ingress.ts';
 import { isJob } from '../services/service-mode.ts';
 import { invalid, quote, requireDuration, requireInteger, requireShortList } from '../text/requirements.ts';
@@ -9,8 +9,6 @@ import { invalid, quote, requireDuration, requireInteger, requireShortList } fro
 const MAX_ROUTES = 200;
 const MAX_RATE = 1_000_000;
 const MAX_HEADER_LENGTH = 4_000;
-/** The name of a header or cookie (RFC 9110, 5.6.2). */
-const TOKEN = /^[!#$%&'*+.^_`|~\w-]{1,100}$/;
 const TOKEN_HELP = 'use up to 100 letters, digits, "-" and "_"';
 /** HAProxy sets these headers for each connection. */
 const CONNECTION_HEADERS = /^(?:connection|content-length|keep-alive|te|trailer|transfer-encoding|upgrade)$/i;
@@ -64,7 +62,7 @@ function validateRedirects(subject: string, ingress: Ingress, spec: ServiceSpec)
 function validateHeaders(subject: string, headers: readonly IngressHeader[]): void {
   requireShortList(subject, 'headers', headers);
   for (const { name, value } of headers) {
-    if (!TOKEN.test(name)) throw invalid(subject, `invalid header name ${quote(name)}`, TOKEN_HELP);
+    if (!isHttpToken(name)) throw invalid(subject, `invalid header name ${quote(name)}`, TOKEN_HELP);
     if (CONNECTION_HEADERS.test(name))
       throw invalid(subject, `the header ${name} cannot be set: the load balancer sets it`);
     // biome-ignore lint/suspicious/noControlCharactersInRegex: they would begin another header.
@@ -104,7 +102,7 @@ export function validateIngress(subject: string, spec: ServiceSpec): void {
   }
   if (rateLimit !== undefined && !(rateLimit > 0 && rateLimit <= MAX_RATE))
     throw invalid(subject, `the rate limit must be more than 0 and at most ${MAX_RATE} requests per second`);
-  if (stickyCookie !== undefined && !TOKEN.test(stickyCookie))
+  if (stickyCookie !== undefined && !isHttpToken(stickyCookie))
     throw invalid(subject, `invalid cookie name ${quote(stickyCookie)}`, TOKEN_HELP);
   if (responseTimeoutMs !== undefined) requireDuration(subject, 'domain-timeout', responseTimeoutMs, 1);
   validateHeaders(subject, headers ?? []);

@@ -1,6 +1,6 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { type FileHandle, mkdir, open, readFile, rm } from 'node:fs/promises';
+import { type FileHandle, mkdir, open, readFile, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { describeError, SkepError, tryOr } from '../../../lib/errors.ts';
@@ -98,7 +98,8 @@ export async function startHaproxy(place: HaproxyPaths): Promise<void> {
   await rm(pipePath, { force: true });
   await runProgram('mkfifo', ['-m', '600', pipePath], { timeoutMs: PROGRAM_TIMEOUT_MS });
   const pipe = await open(pipePath, 'r+');
-  const errors = await open(join(place.folder, ERROR_FILE), 'w', 0o600);
+  await clearErrors(place);
+  const errors = await open(join(place.folder, ERROR_FILE), 'a', 0o600);
   try {
     await startDetached('haproxy', ['-W', ...haproxyArgs(place)], place.folder, [
       'ignore',
@@ -110,6 +111,11 @@ export async function startHaproxy(place: HaproxyPaths): Promise<void> {
     await closeAll([pipe, errors]);
   }
   await untilReady(place);
+}
+
+/** Empties HAProxy's standard error, which gets a line for each change of a server. */
+export function clearErrors({ folder }: HaproxyPaths): Promise<void> {
+  return writeFile(join(folder, ERROR_FILE), '', { mode: 0o600 });
 }
 
 /** Starts the access log writer unless it is already running. The writer exits when HAProxy does. */
@@ -143,10 +149,12 @@ async function startFailure(place: HaproxyPaths): Promise<SkepError> {
 /** Checks the configuration, and returns the first error; empty when there is none. */
 export async function checkConfiguration({ folder }: HaproxyPaths): Promise<string> {
   const options = { cwd: folder, timeoutMs: PROGRAM_TIMEOUT_MS };
-  const end = await runUntilExit('haproxy', ['-c', '-q', '-f', CONFIGURATION_FILE], options);
-  return end.code === 0
-    ? ''
-    : (end.stderr.split('\n').find((line) => line.includes('[ALERT]')) ?? end.stderr);
+  const end = await runUntilExit('haproxy', ['-c', '-f', CONFIGURATION_FILE], options);
+  if (end.code === 0) return '';
+  // A check that was killed says nothing about the configuration.
+  if (end.signal !== null)
+    throw new SkepError('UNAVAILABLE', 'HAProxy did not finish checking its configuration');
+  return end.stderr.split('\n').find((line) => line.includes('[ALERT]')) ?? `exit code ${end.code}`;
 }
 
 /** Sends a signal; 0 only checks the process. Returns false when it has ended. */

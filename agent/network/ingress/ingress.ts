@@ -1,8 +1,10 @@
 import type { Server } from 'node:net';
 import { join } from 'node:path';
 import type { IngressState } from '../../../lib/domain/assignment.ts';
+import type { WebProblem } from '../../../lib/domain/objects.ts';
 import { describeError, SkepError } from '../../../lib/errors.ts';
 import { digestOf } from '../../../lib/images/digest.ts';
+import { isSameData } from '../../../lib/same-data.ts';
 import type { Clock, Log } from '../../../lib/seams.ts';
 import { nextPauseMs, type RetryPauses, runPeriodically } from '../../../lib/time/timing.ts';
 import { pause } from '../../../platform/system-clock.ts';
@@ -11,6 +13,7 @@ import { type IngressPlan, planIngress } from './core/ingress-plan.ts';
 import type { WorkerProcesses } from './core/worker-state.ts';
 import {
   checkConfiguration,
+  clearErrors,
   findHaproxy,
   type HaproxyPaths,
   masterSocketPath,
@@ -20,8 +23,9 @@ import {
   stopHaproxy,
 } from './haproxy-process.ts';
 import { type MarkedFrame, writeIngressFiles } from './ingress-files.ts';
+import { findRefusals, problemsOf, type Refusals, refusalsIn } from './refused-parts.ts';
 import { listenToHaproxy } from './runtime-socket.ts';
-import { connectWorkers, type Workers } from './workers.ts';
+import { connectWorkers, RefusedCommand, type Workers } from './workers.ts';
 
 /** Changes within this time cause only one reload. */
 const RELOAD_DEBOUNCE_MS = 10;
@@ -44,6 +48,8 @@ export interface IngressOptions {
   readonly createNodeCertificate: () => Promise<string>;
   /** Called repeatedly with the ID of a service while web requests wait for its first task. */
   readonly onNeeded: (serviceId: string) => void;
+  /** Called when HAProxy refuses other services or certificates than before. */
+  readonly onProblems: (problems: readonly WebProblem[]) => void;
   readonly clock: Clock;
   readonly log: Log;
 }
@@ -74,6 +80,8 @@ interface State {
   readonly options: IngressOptions;
   readonly workers: Workers;
   latest: IngressState | undefined;
+  refusals: Refusals;
+  problems: readonly WebProblem[];
   /** Increases with each new state or requested update; `done` is the latest generation that HAProxy has applied. */
   generation: number;
   done: number;
@@ -116,6 +124,8 @@ export function createIngress(options: IngressOptions): Ingress {
     options,
     workers: connectWorkers(masterSocketPath(place)),
     latest: undefined,
+    refusals: new Map(),
+    problems: [],
     generation: 0,
     done: 0,
     running: undefined,
@@ -152,6 +162,7 @@ export function createIngress(options: IngressOptions): Ingress {
             state.waiters = [...state.waiters, { generation: state.generation, resolve }];
           }),
     restart() {
+      state.refusals = new Map();
       state.sections = undefined;
       requestUpdate(state);
     },
@@ -202,7 +213,7 @@ async function applyLatest(state: State): Promise<void> {
   while (!state.isClosed && state.latest !== undefined && state.done !== state.generation) {
     const { generation, latest } = state;
     try {
-      await applyPlan(state, planIngress(latest));
+      await applyState(state, latest);
       state.done = generation;
       state.retryMs = 0;
       releaseWaiters(state);
@@ -229,6 +240,32 @@ function releaseWaiters(state: State): void {
   state.waiters = state.waiters.filter((waiter) => waiter.generation > state.done);
 }
 
+/** Applies a state without the services and certificates that HAProxy refuses. */
+async function applyState(state: State, latest: IngressState): Promise<void> {
+  const { options } = state;
+  state.refusals = refusalsIn(latest, state.refusals);
+  try {
+    await applyPlan(state, planIngress(latest, state.refusals));
+  } catch (thrown) {
+    // A reload uses the newest state, which may be later than `latest`.
+    const newest = state.latest ?? latest;
+    const found = await findRefusals(newest, state.refusals, async (candidate) => {
+      await writeFiles(state, planIngress(candidate));
+      return checkConfiguration(options.place);
+    });
+    if (found.size === 0) throw thrown;
+    state.refusals = refusalsIn(newest, new Map([...state.refusals, ...found]));
+    state.workers.forget();
+    await applyPlan(state, planIngress(newest, state.refusals));
+  }
+  const problems = problemsOf(state.latest ?? latest, state.refusals);
+  if (isSameData(problems, state.problems)) return;
+  state.problems = problems;
+  for (const problem of problems)
+    options.log('warn', 'HAProxy serves the other sites without a part that it refuses.', { ...problem });
+  options.onProblems(problems);
+}
+
 /** Applies a plan. Running workers are updated before any reload, so that ended tasks get no requests during it. */
 async function applyPlan(state: State, plan: IngressPlan): Promise<void> {
   const { workers, options } = state;
@@ -246,10 +283,15 @@ async function applyPlan(state: State, plan: IngressPlan): Promise<void> {
     const isSame = (await workers.mark(found.current)) === markedFrame(options, plan).mark;
     if (isSame) state.sections = plan.sections;
   }
-  await updateAll(state, plan, found);
-  if (hasAllSections(state.sections, plan)) return;
+  let mustReload = false;
+  await updateAll(state, plan, found).catch((thrown: unknown) => {
+    if (!(thrown instanceof RefusedCommand)) throw thrown;
+    // A reload may load what does not fit into a command, such as a large certificate, or else shows the culprit.
+    mustReload = true;
+  });
+  if (!mustReload && hasAllSections(state.sections, plan)) return;
   await pause(options.clock, RELOAD_DEBOUNCE_MS);
-  const newest = state.latest === undefined ? plan : planIngress(state.latest);
+  const newest = state.latest === undefined ? plan : planIngress(state.latest, state.refusals);
   const current = await reload(state, newest, found);
   await updateAll(state, newest, current);
 }
@@ -369,5 +411,5 @@ async function compare({ workers, options }: State): Promise<void> {
   for (const pid of [found.current ?? 0, ...found.old]) {
     if (pid > 0) await workers.clean(pid).catch(() => undefined);
   }
-  await startLogWriter(options.place);
+  await Promise.all([startLogWriter(options.place), clearErrors(options.place)]);
 }

@@ -30,7 +30,7 @@ export interface Workers {
   processes(): Promise<WorkerProcesses | undefined>;
   /** Returns the digest of the configuration that a worker has loaded. */
   mark(pid: number): Promise<string>;
-  /** Updates a worker to match the plan. Rejects with INTERNAL if it refuses a command. */
+  /** Updates a worker to match the plan. Rejects with a RefusedCommand if it refuses a command. */
   update(pid: number, plan: IngressPlan, role: WorkerRole): Promise<void>;
   /** Deletes the disabled servers. */
   clean(pid: number): Promise<void>;
@@ -40,6 +40,8 @@ export interface Workers {
   openRequestsByTask(services: ReadonlySet<string>): Promise<ReadonlyMap<string, number>>;
   reload(): Promise<void>;
 }
+
+export class RefusedCommand extends SkepError {}
 
 /** If more backends than this have changed, the state of all servers is read at once. */
 const MAX_CHANGED_BACKENDS = 20;
@@ -93,7 +95,7 @@ export function connectWorkers(socketPath: string): Workers {
     // HAProxy has refused a command if it is still needed afterwards.
     const [refused] = workerCommands(plan, after, role);
     if (refused !== undefined) {
-      throw new SkepError('INTERNAL', `HAProxy refused "${refused.split('\n')[0]}": ${answers.trim()}`);
+      throw new RefusedCommand('INTERNAL', `HAProxy refused "${refused.split('\n')[0]}": ${answers.trim()}`);
     }
     cachedStates.set(pid, after);
   }

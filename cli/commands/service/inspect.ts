@@ -10,7 +10,14 @@ import type { Context } from '../../context.ts';
 import { inspected } from '../../format/inspection/docker-objects.ts';
 import { filterRows, formatInspection, formatList, isTable } from '../../format/list.ts';
 import { formatRevisions } from '../../format/service-list.ts';
-import { arrangeTasks, cutReasons, RAW_TASK, taskColumns, taskFilters } from '../../format/task-list.ts';
+import {
+  arrangeTasks,
+  cutReasons,
+  RAW_TASK,
+  taskColumns,
+  taskFilters,
+  webProblemLines,
+} from '../../format/task-list.ts';
 import type { SkepCommand } from '../../usage.ts';
 import { actOnEach, forEachReference, idsOfKnown } from '../each.ts';
 import { addInspectOptions, addListOptions, type InspectOptions, type ListOptions } from '../options.ts';
@@ -41,8 +48,9 @@ export async function printTasks(
   const matching = filterRows(rows, options.filter ?? [], taskFilters);
   const columns = taskColumns(context.terminal.nowMs(), !options.trunc);
   context.terminal.writeOut(formatList(columns, matching, options, ({ task }) => task.id, RAW_TASK));
-  if (!options.trunc || !isTable(options) || options.quiet === true) return;
-  for (const line of cutReasons(matching)) context.terminal.writeError(`${line}\n`);
+  if (!isTable(options) || options.quiet === true) return;
+  const notes = [...(options.trunc ? cutReasons(matching) : []), ...webProblemLines(nodes, tasks)];
+  for (const line of notes) context.terminal.writeError(`${line}\n`);
 }
 
 /** Describes the last automatic change of the number of tasks. */

@@ -7,7 +7,9 @@ import {
   ingressOf,
   isBlankIngress,
   labelWarnings,
+  MAX_ADDED_HEADER_BYTES,
 } from '../../../lib/ingress/ingress.ts';
+import { protectionWarnings } from '../../../lib/ingress/protection.ts';
 import { counted } from '../../../lib/text/units.ts';
 import { hasWebServer } from '../../store/core/manager-formats.ts';
 import type { StoreView } from '../../store/store.ts';
@@ -101,9 +103,18 @@ export function requirePossibleDomains(view: StoreView, spec: ServiceSpec, befor
   requireOpenWebPorts(view, spec, before);
 }
 
-/** Returns warnings about domains that do not work yet, and about Traefik labels without effect. */
-export function ingressWarnings(view: StoreView, spec: ServiceSpec): readonly string[] {
-  const warnings = [...labelWarnings(spec)];
+function headerWarnings(spec: ServiceSpec): readonly string[] {
+  const text = (ingressOf(spec)?.headers ?? []).map(({ name, value }) => name + value).join('');
+  const bytes = new TextEncoder().encode(text).length;
+  if (bytes <= MAX_ADDED_HEADER_BYTES) return [];
+  return [
+    `its headers have ${bytes} bytes: with more than ${MAX_ADDED_HEADER_BYTES}, large pages can fail with status 500`,
+  ];
+}
+
+/** Returns warnings about domains that do not work yet or lose their protection, and about Traefik labels without effect. */
+export function ingressWarnings(view: StoreView, spec: ServiceSpec, before?: ServiceSpec): readonly string[] {
+  const warnings = [...protectionWarnings(spec, before), ...labelWarnings(spec), ...headerWarnings(spec)];
   if (ingressOf(spec) === undefined) return warnings;
   if (isOnHostNetwork(view, spec))
     return [...warnings, 'its Traefik labels make no route: tasks on the network "host" have no addresses'];
@@ -122,6 +133,8 @@ export function ingressWarnings(view: StoreView, spec: ServiceSpec): readonly st
     );
   }
   if (!hasWebServer(view))
-    warnings.push('no node can serve domains yet: install HAProxy on the nodes with apt-get install haproxy');
+    warnings.push(
+      'no node can serve domains yet: install HAProxy 2.6 or later on the nodes with apt-get install haproxy',
+    );
   return [...warnings, ...certificateWarnings(view, spec)];
 }

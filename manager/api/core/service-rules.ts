@@ -178,7 +178,7 @@ function resolveSpec(
       ...aliasWarnings(view, spec),
       ...budgetWarnings(view, spec),
       ...dependencyWarnings(view, spec),
-      ...ingressWarnings(view, spec),
+      ...ingressWarnings(view, spec, before?.spec),
       ...scheduleWarnings(spec),
       ...new Set(containersOf(spec.task).flatMap(version1Warnings)),
       ...hiddenVolumeWarnings(view.nodes.values(), spec.task),

@@ -63,6 +63,7 @@ const FOURTH_FIELDS: FieldPaths = {
   task: [['standsInFor']],
   node: [
     ['description', 'volumeDetails'],
+    ['description', 'webProblems'],
     ['description', 'images', 'volumes'],
   ],
   repository: [

@@ -1,3 +1,4 @@
+import { MAX_ADDED_HEADER_BYTES } from '../../../../lib/ingress/ingress.ts';
 import type { IngressPlan, MapFile, PlannedServer, PlannedServers } from './ingress-plan.ts';
 import { section } from './service-sections.ts';
 
@@ -20,8 +21,12 @@ export interface WebServerFacts {
   readonly usesProxyProtocol: boolean;
 }
 
+/** The headers of a request or an answer must fit into one buffer, beside the room for those that Skep adds. */
+const BUFFER_BYTES = 32 * 1024;
+const ADDED_BYTES = MAX_ADDED_HEADER_BYTES + 2 * 1024;
+const MAX_HEADERS = 500;
 /** The memory of one connection with TLS and both buffers. Connections may use a quarter of the node's memory. */
-const CONNECTION_BYTES = 64 * 1024;
+const CONNECTION_BYTES = 32 * 1024 + 2 * BUFFER_BYTES;
 const MIN_CONNECTIONS = 2_000;
 const MAX_CONNECTIONS = 50_000;
 
@@ -61,6 +66,9 @@ function globalSection(facts: WebServerFacts): string {
     'ssl-default-bind-options ssl-min-ver TLSv1.2',
     `ssl-default-bind-ciphers ${CIPHERS}`,
     'tune.h2.max-concurrent-streams 100',
+    `tune.bufsize ${BUFFER_BYTES}`,
+    `tune.maxrewrite ${ADDED_BYTES}`,
+    `tune.http.maxhdr ${MAX_HEADERS}`,
     // A small cache is enough, as clients resume with tickets. The default size costs a third of the reload time.
     'tune.ssl.cachesize 1000',
     // HAProxy sends no requests of its own, and would read all certificate authorities at each reload.
@@ -209,6 +217,10 @@ const VERSIONS = section('backend :versions', [
 const BACKEND_LINES = [
   'acl grpc req.hdr(content-type) -m beg application/grpc',
   'acl grpc_web req.hdr(content-type) -m beg application/grpc-web',
+  // Later versions end a stream whose client is silent. A longer timeout for all would also apply to TLS handshakes.
+  '.if version_atleast(2.9)',
+  'http-request set-timeout client 1h if HTTP_2.0 grpc !grpc_web',
+  '.endif',
   'use_backend %[var(txn.route)]:grpc if HTTP_2.0 grpc !grpc_web',
   'use_backend %[var(txn.route)]',
   'default_backend :unknown-host',

@@ -7,7 +7,13 @@ import type {
 } from '../../../../lib/domain/assignment.ts';
 import type { Ingress, IngressRoute } from '../../../../lib/domain/objects.ts';
 import { digestOf } from '../../../../lib/images/digest.ts';
-import { type BackendOptions, grpcName, redirectSection, serviceSections } from './service-sections.ts';
+import {
+  type BackendOptions,
+  grpcName,
+  redirectSection,
+  section,
+  serviceSections,
+} from './service-sections.ts';
 
 /** The map files: the tables in which HAProxy looks up requests. */
 export const MAP_FILES = ['routes', 'wildcard-routes', 'secure', 'wildcard-secure', 'challenges'] as const;
@@ -54,21 +60,28 @@ const MAX_PORT = 65_535;
 /** The default of `BackendItem.weight`. */
 const FULL_WEIGHT = 4;
 
-export function planIngress(state: IngressState): IngressPlan {
+/** Answers the requests of services that are left out, which must not reach another service. It has no servers. */
+const LEFT_OUT = ':left-out';
+
+/** `leftOut` has the services and certificates that HAProxy refuses. */
+export function planIngress(
+  state: IngressState,
+  leftOut: Pick<ReadonlySet<BalancerItem | CertificateItem>, 'has'> = new Set(),
+): IngressPlan {
   const sections = new Map<string, string>();
   const servers = new Map<string, PlannedServers>();
   const maps = emptyMaps();
   const tasks = tasksByService(state);
   for (const balancer of state.balancers) {
-    if (balancer.routing !== undefined) {
-      planService({ sections, servers, maps }, balancer, balancer.routing, tasks.get(balancer.id) ?? []);
-    }
+    if (balancer.routing === undefined) continue;
+    if (leftOut.has(balancer)) planLeftOut({ sections, servers, maps }, balancer.routing);
+    else planService({ sections, servers, maps }, balancer, balancer.routing, tasks.get(balancer.id) ?? []);
   }
-  for (const { names } of state.certificates)
-    for (const name of names) addHost(maps, 'secure', name, '', '1');
+  const certificates = state.certificates.filter((certificate) => !leftOut.has(certificate));
+  for (const { names } of certificates) for (const name of names) addHost(maps, 'secure', name, '', '1');
   for (const { id, answer } of state.challenges) maps.challenges.set(id, answer);
   const hasSplits = state.balancers.some(({ split }) => split !== undefined);
-  return { hasSplits, sections, servers, maps, certificates: state.certificates.map(plannedCertificate) };
+  return { hasSplits, sections, servers, maps, certificates: certificates.map(plannedCertificate) };
 }
 
 /** The length of the digest that identifies a certificate in names. */
@@ -170,8 +183,13 @@ function planService(
     const backend = backendName(name, port, stripped);
     backends.set(backend, { name: backend, port, stripped });
     if (split !== undefined) backends.set(newName(backend), { name: newName(backend), port, stripped });
-    const end = exactPath === true ? `${trimmed(path) || '/'}/#` : `${trimmed(path)}/`;
-    addHost(plan.maps, 'routes', host, end, isSplit ? splitRoute(backend, split, trimmed(path)) : backend);
+    addHost(
+      plan.maps,
+      'routes',
+      host,
+      keyOfPath(path, exactPath),
+      isSplit ? splitRoute(backend, split, trimmed(path)) : backend,
+    );
   }
   if (backends.size === 0) return;
   const sections =
@@ -189,11 +207,22 @@ function planService(
   planRedirects(plan, name, routing);
 }
 
+function keyOfPath(path: string, isExact = false): string {
+  return isExact ? `${trimmed(path) || '/'}/#` : `${trimmed(path)}/`;
+}
+
+function planLeftOut(plan: MutablePlan, { routes }: Ingress): void {
+  const head = `backend ${LEFT_OUT}`;
+  plan.sections.set(head, section(head, []));
+  for (const { host, path, exactPath } of routes.filter(isUsable))
+    addHost(plan.maps, 'routes', host, keyOfPath(path, exactPath), LEFT_OUT);
+}
+
 function planRedirects(plan: MutablePlan, service: string, routing: Ingress): void {
   const target = routing.routes[0]?.host.toLowerCase() ?? '';
   const hosts = routing.redirects.filter((host) => HOST.test(host.toLowerCase()));
   if (hosts.length === 0 || !HOST.test(target) || target.startsWith('*')) return;
-  const { backend, head, text } = redirectSection(service, target);
+  const { backend, head, text } = redirectSection(service, target, routing);
   plan.sections.set(head, text);
   for (const host of hosts) addHost(plan.maps, 'routes', host, '/', backend);
 }

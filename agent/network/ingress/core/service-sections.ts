@@ -1,5 +1,7 @@
 import type { Ingress, IngressHeader, IngressUser } from '../../../../lib/domain/objects.ts';
 import { isApacheHash } from '../../../../lib/ingress/access.ts';
+import { isHttpToken } from '../../../../lib/ingress/domain.ts';
+import { DEFAULT_COOKIE } from '../../../../lib/ingress/traefik-labels.ts';
 import { parseBlock, parseBlock6 } from '../../../../lib/network/ip-address.ts';
 
 /** Quotes a text as one word of a configuration. Line ends cannot be written, so they become spaces. */
@@ -20,8 +22,9 @@ export const MAINTENANCE_FILE = 'maintenance.html';
 
 /** The time in `Retry-After`. */
 const MAINTENANCE_RETRY_SECONDS = 300;
-/** Request rates are averages over this time, because browsers send many requests at once. */
-const RATE_SECONDS = 10;
+/** Request rates are averages over at least this time, because browsers send many requests at once. */
+const SHORTEST_RATE_SECONDS = 10;
+const LONGEST_RATE_SECONDS = 86_400;
 const RATE_CLIENTS = '100k';
 /** Checking a password takes milliseconds, so a correct one is remembered for this time after its last use. */
 const LOGIN_EXPIRY = '1m';
@@ -30,7 +33,6 @@ const LOGINS = '10k';
 const LARGEST_NUMBER = 2_000_000_000;
 /** HAProxy allows at most 64 words in a line. */
 const ADDRESSES_PER_LINE = 50;
-const TOKEN = /^[A-Za-z0-9!#$&*+.^_`|~-]+$/;
 
 export interface BackendOptions {
   readonly name: string;
@@ -70,9 +72,10 @@ function namedSection(head: string, lines: readonly string[]): Section {
 export function serviceSections(service: RoutedService): readonly Section[] {
   const { name, routing, backends } = service;
   const users = routing.users ?? [];
+  const rateLimit = rateLimitOf(routing);
   return [
     ...(users.length === 0 ? [] : [userList(name, users), loginSection(name)]),
-    ...(rateLimitOf(routing) === undefined ? [] : [clientSection(name)]),
+    ...(rateLimit === undefined ? [] : [clientSection(name, rateLimit)]),
     ...backends.flatMap((backend) => [
       namedSection(`backend ${backend.name}`, [...timeoutLines(routing), ...backendLines(service, backend)]),
       namedSection(`backend ${grpcName(backend.name)}`, [
@@ -102,9 +105,9 @@ function loginSection(service: string): Section {
   ]);
 }
 
-function clientSection(service: string): Section {
+function clientSection(service: string, { seconds }: RateLimit): Section {
   return namedSection(`backend ${clientsTable(service)}`, [
-    `stick-table type ipv6 size ${RATE_CLIENTS} expire ${RATE_SECONDS}s store http_req_rate(${RATE_SECONDS}s)`,
+    `stick-table type ipv6 size ${RATE_CLIENTS} expire ${2 * seconds}s store gpc0,gpc0_rate(${seconds}s)`,
   ]);
 }
 
@@ -132,9 +135,9 @@ function backendLines(
 }
 
 function headerLine({ name, value }: IngressHeader): readonly string[] {
-  return TOKEN.test(name) && value.trim() !== ''
-    ? [`http-after-response set-header ${quoted(name)} ${quotedFormat(value)}`]
-    : [];
+  if (!isHttpToken(name)) return [];
+  if (value.trim() === '') return [`http-after-response del-header ${quoted(name)}`];
+  return [`http-after-response set-header ${quoted(name)} ${quotedFormat(value)}`];
 }
 
 /**
@@ -159,17 +162,28 @@ function allowedLines(allowed: readonly string[]): readonly string[] {
   return [...lines, `http-request deny deny_status 403${condition}`];
 }
 
-function rateLimitOf({ rateLimit }: Ingress): number | undefined {
-  return rateLimit !== undefined && rateLimit > 0 && Number.isFinite(rateLimit) ? rateLimit : undefined;
+/** A client may send this many requests in this time. */
+interface RateLimit {
+  readonly requests: number;
+  readonly seconds: number;
 }
 
-function rateLines(service: string, rateLimit: number | undefined): readonly string[] {
-  if (rateLimit === undefined) return [];
-  const burst = Math.min(LARGEST_NUMBER, Math.ceil(rateLimit * RATE_SECONDS));
-  const answer = `status 429 content-type text/plain string 'Too many requests.' hdr Retry-After ${RATE_SECONDS}`;
+/** A rate that is no whole number in a second was given for a minute, and is counted over one. */
+function rateLimitOf({ rateLimit }: Ingress): RateLimit | undefined {
+  if (rateLimit === undefined || !(rateLimit > 0) || !Number.isFinite(rateLimit)) return undefined;
+  const forOneRequest = Math.min(LONGEST_RATE_SECONDS, Math.round(1 / rateLimit));
+  const seconds = Number.isInteger(rateLimit) ? SHORTEST_RATE_SECONDS : Math.max(60, forOneRequest);
+  return { seconds, requests: Math.min(LARGEST_NUMBER, Math.max(1, Math.round(rateLimit * seconds))) };
+}
+
+/** Counts only the requests that pass, so that a client above the limit still gets its share. */
+function rateLines(service: string, limit: RateLimit | undefined): readonly string[] {
+  if (limit === undefined) return [];
+  const answer = `status 429 content-type text/plain string 'Too many requests.' hdr Retry-After ${limit.seconds}`;
   return [
     `http-request track-sc0 src table ${clientsTable(service)}`,
-    `http-request return ${answer} if { sc0_http_req_rate(${clientsTable(service)}) gt ${burst} }`,
+    `http-request return ${answer} if { sc0_gpc0_rate(${clientsTable(service)}) ge ${limit.requests} }`,
+    'http-request sc-inc-gpc0(0)',
   ];
 }
 
@@ -185,10 +199,11 @@ function loginLines(service: string, users: readonly IngressUser[]): readonly st
     `http-request track-sc1 req.hdr(authorization),sha2(256) table ${table} if { req.hdr(authorization) -m found }`,
     ...users
       .filter(({ name, passwordHash }) => name !== '' && isApacheHash(passwordHash))
-      .map(({ name, passwordHash }) => {
-        const credentialsMatch = `{ http_auth_user -m str -- ${quoted(name)} } { ${quoted(`lua.apache_password(${passwordHash})`)} -m bool }`;
-        return `http-request set-var(txn.login) bool(true) if !${isLoggedIn} ${credentialsMatch}`;
-      }),
+      .flatMap(({ name, passwordHash }, index) => [
+        // A named ACL, because a user `}` would end one in braces, even in quotes.
+        `acl user${index} http_auth_user -m str -- ${quoted(name)}`,
+        `http-request set-var(txn.login) bool(true) if !${isLoggedIn} user${index} { ${quoted(`lua.apache_password(${passwordHash})`)} -m bool }`,
+      ]),
     `http-request auth realm ${quoted(service)} unless ${isLoggedIn} or { http_auth(${service}) } or { var(txn.login) -m found }`,
     'http-request sc-set-gpt0(1) 1',
   ];
@@ -202,12 +217,22 @@ function stripLines(stripped: string): readonly string[] {
   ];
 }
 
-/** HAProxy derives the cookie from the task's address and the service ID, so it is the same on all nodes. */
-function cookieLines(serviceId: string, { stickyCookie, plainHttp }: Ingress): readonly string[] {
-  if (stickyCookie === undefined || !TOKEN.test(stickyCookie)) return [];
+/** The number of characters of a service's ID in the name of its cookie. */
+const COOKIE_ID_LENGTH = 8;
+
+/**
+ * HAProxy derives the cookie from the task's address and the service ID, so it is the same on all nodes. A service with
+ * a path may share its host with others, so its default cookie gets a name of its own.
+ */
+function cookieLines(serviceId: string, { stickyCookie, plainHttp, routes }: Ingress): readonly string[] {
+  if (stickyCookie === undefined || !isHttpToken(stickyCookie)) return [];
+  const isShared =
+    stickyCookie === DEFAULT_COOKIE &&
+    routes.some(({ path, exactPath }) => path !== '' || exactPath === true);
+  const name = isShared ? `${stickyCookie}-${serviceId.slice(0, COOKIE_ID_LENGTH)}` : stickyCookie;
   const secure = plainHttp === true ? '' : ' secure';
   return [
-    `cookie ${quoted(stickyCookie)} insert indirect nocache httponly${secure} attr SameSite=Lax dynamic`,
+    `cookie ${quoted(name)} insert indirect nocache httponly${secure} attr SameSite=Lax dynamic`,
     `dynamic-cookie-key ${quoted(serviceId)}`,
   ];
 }
@@ -216,9 +241,11 @@ function cookieLines(serviceId: string, { stickyCookie, plainHttp }: Ingress): r
 export function redirectSection(
   service: string,
   target: string,
+  { headers = [] }: Ingress,
 ): { readonly backend: string; readonly head: string; readonly text: string } {
   const backend = `${service}:redirect`;
   const [head, text] = namedSection(`backend ${backend}`, [
+    ...headers.flatMap(headerLine),
     `http-request redirect code 308 location http://${target}%[pathq] if { var(txn.plain) -m found }`,
     `http-request redirect code 308 location https://${target}%[pathq]`,
   ]);

@@ -8,6 +8,7 @@ import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import * as grpc from '@grpc/grpc-js';
 import { createIngress } from '../../../../agent/network/ingress/ingress.ts';
+import type { WebProblem } from '../../../../lib/domain/objects.ts';
 import { createRootAuthority } from '../../../../manager/ca/root-authority.ts';
 import { projectRoot } from '../../../../platform/project.ts';
 import { systemClock, systemRandom } from '../../../../platform/system-clock.ts';
@@ -19,6 +20,7 @@ const messages: string[] = [];
 const needed: string[] = [];
 let onMessage = (): void => undefined;
 
+let problems: readonly WebProblem[] = [];
 let version = '2.6.12-1';
 
 const ingress = createIngress({
@@ -42,6 +44,9 @@ const ingress = createIngress({
   onNeeded: (serviceId) => {
     needed.push(serviceId);
     onMessage();
+  },
+  onProblems: (found) => {
+    problems = found;
   },
   clock: systemClock,
   log: (level, message, fields) => {
@@ -69,6 +74,8 @@ async function openRequests(service: string, host: string): Promise<ReadonlyMap<
 function serve(address: string, port: number): Promise<void> {
   const server = createServer(({ url, headers }, response) => {
     if (url === '/held') onHeldRequest();
+    else if (url === '/large') response.end('x'.repeat(200_000));
+    else if (url === '/cookies') response.setHeader('Set-Cookie', Array(150).fill('a=1')).end();
     else response.end(JSON.stringify({ address, url, headers }));
   });
   return new Promise((resolve) => server.listen(port, address, resolve));
@@ -184,6 +191,8 @@ async function execute(request: HostRequest): Promise<HostAnswer> {
       ingress.apply(request.state);
       await ingress.applied();
       return { messages: messages.splice(0) };
+    case 'problems':
+      return { problems };
     case 'upgrade':
       version = request.version;
       ingress.restart();

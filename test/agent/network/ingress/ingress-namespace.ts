@@ -3,6 +3,7 @@ import type { IncomingHttpHeaders } from 'node:http';
 import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
 import type { IngressState } from '../../../../lib/domain/assignment.ts';
+import type { WebProblem } from '../../../../lib/domain/objects.ts';
 
 export interface WebRequest {
   readonly scheme: 'http' | 'https';
@@ -30,6 +31,7 @@ export type HostRequest =
       readonly messages: readonly string[];
     }
   | { readonly kind: 'apply'; readonly state: IngressState }
+  | { readonly kind: 'problems' }
   | { readonly kind: 'upgrade'; readonly version: string }
   | { readonly kind: 'ask'; readonly request: WebRequest }
   | { readonly kind: 'wake'; readonly request: WebRequest; readonly state: IngressState }
@@ -41,6 +43,7 @@ export interface HostAnswer {
   readonly received?: string;
   readonly open?: readonly (readonly [task: string, count: number])[];
   readonly messages?: readonly string[];
+  readonly problems?: readonly WebProblem[];
   readonly error?: string;
 }
 
@@ -53,6 +56,7 @@ export interface IngressHost {
   callGrpc(host: string, certificatePem: string, messages: readonly string[]): Promise<readonly string[]>;
   /** Resolves with the logged errors after HAProxy has applied the state. */
   apply(state: IngressState): Promise<readonly string[]>;
+  problems(): Promise<readonly WebProblem[]>;
   /** Reports that this version of HAProxy is installed now. */
   upgrade(version: string): Promise<void>;
   ask(request: WebRequest): Promise<WebAnswer>;
@@ -92,6 +96,7 @@ export function startIngressHost(folder: string, ...options: readonly 'proxy-pro
     callGrpc: async (name, certificatePem, messages) =>
       (await sendRequest({ kind: 'grpc', host: name, certificatePem, messages })).messages ?? [],
     apply: async (state) => (await sendRequest({ kind: 'apply', state })).messages ?? [],
+    problems: async () => (await sendRequest({ kind: 'problems' })).problems ?? [],
     upgrade: async (version) => void (await sendRequest({ kind: 'upgrade', version })),
     ask: async (request) => {
       const { answer } = await sendRequest({ kind: 'ask', request });

@@ -5,64 +5,13 @@ import { existsSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
 import { masterSocketPath } from '../../../../agent/network/ingress/haproxy-process.ts';
+import { askHaproxy } from '../../../../agent/network/ingress/runtime-socket.ts';
 import { connectWorkers } from '../../../../agent/network/ingress/workers.ts';
-import type { BackendItem, CertificateItem, IngressState } from '../../../../lib/domain/assignment.ts';
-import type { Ingress } from '../../../../lib/domain/objects.ts';
+import type { IngressState } from '../../../../lib/domain/assignment.ts';
 import { eventually } from '../../../harness/eventually.ts';
 import { makeFolder } from '../../../harness/folder.ts';
 import { type IngressHost, startIngressHost, type WebRequest } from './ingress-namespace.ts';
-
-const skip = process.getuid?.() === 0 && existsSync('/usr/sbin/haproxy') ? false : 'needs root and HAProxy';
-const PORT = 8080;
-
-function task(service: string, slot: number, address: string): BackendItem {
-  return {
-    ...{ kind: 'backend', id: `${service}${slot}`, serviceId: service, nodeId: 'n', ready: true },
-    taskName: `${service}.${slot}.${address}`,
-    attachments: [{ networkId: 'ingress', address, aliases: [] }],
-  };
-}
-
-type Site = Partial<Ingress> & { readonly tasks?: readonly string[] };
-
-/** Returns the state of services by name. A service without routes has its name as host. */
-function stateOf(
-  sites: Readonly<Record<string, Site>>,
-  certificates: readonly CertificateItem[] = [],
-): IngressState {
-  return {
-    networkId: 'ingress',
-    balancers: Object.entries(sites).map(([id, { tasks: _, ...routing }]) => ({
-      ...{ kind: 'balancer', id, name: id, mode: 'vip', vips: [], ports: [] },
-      routing: { redirects: [], routes: [{ host: `${id}.example`, path: '', port: PORT }], ...routing },
-    })),
-    backends: Object.entries(sites).flatMap(([id, { tasks = ['127.0.0.2'] }]) =>
-      tasks.map((address, slot) => task(id, slot, address)),
-    ),
-    certificates,
-    challenges: [],
-  };
-}
-
-function certificateFor(id: string, host: string): CertificateItem {
-  const words = [
-    'req',
-    '-x509',
-    '-newkey',
-    'ec',
-    '-pkeyopt',
-    'ec_paramgen_curve:prime256v1',
-    '-nodes',
-    '-keyout',
-    '-',
-  ];
-  const names = ['-subj', `/CN=${id}`, '-addext', `subjectAltName=DNS:${host}`];
-  const pem = execFileSync('openssl', [...words, ...names], {
-    encoding: 'utf8',
-    stdio: ['ignore', 'pipe', 'ignore'],
-  });
-  return { kind: 'certificate', id, names: [host], pem };
-}
+import { certificateFor, PORT, skip, stateOf } from './sites.ts';
 
 describe('the ingress of a node', { skip }, () => {
   const folder = makeFolder();
@@ -167,7 +116,11 @@ describe('the ingress of a node', { skip }, () => {
 
   it('refuses addresses that are not allowed, and too many requests', async () => {
     await apply(
-      stateOf({ shop: { allowed: ['127.0.0.7/32'] }, slow: { rateLimit: 0.3 }, wrong: { allowed: ['x'] } }),
+      stateOf({
+        shop: { allowed: ['127.0.0.7/32'] },
+        slow: { rateLimit: 3 / 60 },
+        wrong: { allowed: ['x'] },
+      }),
     );
     assert.equal(await statusOf('shop.example'), 403);
     assert.equal(await statusOf('shop.example', { from: '127.0.0.7' }), 200);
@@ -202,6 +155,41 @@ describe('the ingress of a node', { skip }, () => {
     const none = await http('none.example');
     assert.equal(none.status, 503);
     assert.match(none.body, /No task of this service is ready/);
+  });
+
+  it('lets a whole minute of requests pass at once, and does not count those that it refuses', async () => {
+    await apply(stateOf({ minute: { rateLimit: 20 / 60 } }));
+    const statuses = [];
+    for (let count = 0; count < 30; count++) statuses.push(await statusOf('minute.example'));
+    assert.deepEqual(statuses.slice(0, 21), [...Array(20).fill(200), 429]);
+    const socket = masterSocketPath({ folder: join(folder, 'web'), accessLogPath: '', keeperBinaryPath: '' });
+    const table = await askHaproxy(socket, '@1 show table minute:clients;quit\n');
+    assert.match(table, new RegExp(` gpc0=${statuses.filter((status) => status === 200).length} `));
+  });
+
+  it('passes large pages with long headers, and answers with many headers', async () => {
+    const headers = ['A', 'B'].map((name) => ({ name, value: 'x'.repeat(3_000) }));
+    await apply(
+      stateOf({ shop: { headers: [...headers, { name: 'Date', value: '' }], redirects: ['www.example'] } }),
+    );
+    const large = await http('shop.example', { path: '/large' });
+    assert.deepEqual(
+      [large.status, large.body.length, large.headers.b?.length, large.headers.date],
+      [200, 200_000, 3_000, undefined],
+    );
+    assert.equal((await http('shop.example', { path: '/cookies' })).headers['set-cookie']?.length, 150);
+    assert.equal((await http('www.example')).headers.a?.length, 3_000);
+  });
+
+  it('gives sticky services on one host cookies with different names', async () => {
+    const at = (path: string) => ({
+      routes: [{ host: 'k.example', path, port: PORT }],
+      stickyCookie: 'skep',
+    });
+    await apply(stateOf({ site: at(''), api: at('/api') }));
+    const nameAt = async (path: string) =>
+      (await http('k.example', { path })).headers['set-cookie']?.[0]?.split('=')[0];
+    assert.deepEqual([await nameAt('/'), await nameAt('/api')], ['skep', 'skep-api']);
   });
 
   it('keeps sessions sticky for tasks that were added without a reload', async () => {
@@ -303,7 +291,7 @@ describe('the ingress of a node', { skip }, () => {
     const statusFor = async (text: string) => (await host.send(text)).split(' ')[1];
     assert.equal(await statusFor(`${start}Content-Length: 3\r\nContent-Length: 4\r\n\r\nabcd`), '400');
     assert.equal(await statusFor(`${start}Transfer-Encoding: chunked, x\r\n\r\n0\r\n\r\n`), '400');
-    assert.equal(await statusFor(`${start}X: ${'x'.repeat(20_000)}\r\n\r\n`), '400');
+    assert.equal(await statusFor(`${start}X: ${'x'.repeat(40_000)}\r\n\r\n`), '400');
     // If both lengths are given, the chunks count, and the rest of the connection is ignored.
     const both = `${start}Content-Length: 5\r\nTransfer-Encoding: chunked\r\n\r\n0\r\n\r\nGET /hidden HTTP/1.1\r\n\r\n`;
     assert.doesNotMatch(await host.send(both), /hidden/);
