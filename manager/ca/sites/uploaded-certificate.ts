@@ -1,5 +1,5 @@
 import { createPrivateKey, type KeyObject, X509Certificate } from 'node:crypto';
-import { rootCertificates } from 'node:tls';
+import { createSecureContext, rootCertificates } from 'node:tls';
 import type { SiteCertificate } from '../../../lib/domain/objects.ts';
 import { SkepError } from '../../../lib/errors.ts';
 import { renewalMs } from '../../../lib/ingress/site-certificates.ts';
@@ -111,6 +111,38 @@ function requireUsableKey(key: KeyObject): void {
     throw refuse(`the RSA key has only ${bits} bits`, `${MIN_RSA_BITS} is the minimum`);
 }
 
+/**
+ * Throws if OpenSSL refuses a certificate of the chain at security level 2, which HAProxy has on Debian. OpenSSL itself
+ * decides, as its rules have exceptions: for example, the signature of a self-signed certificate does not count.
+ */
+function requireStrongChain(chain: readonly X509Certificate[]): void {
+  for (const [index, certificate] of chain.entries()) {
+    try {
+      createSecureContext({ cert: certificate.toString(), ciphers: 'DEFAULT:@SECLEVEL=2' });
+    } catch (thrown) {
+      const name = `the ${index === 0 ? '' : 'intermediate '}certificate ${commonNameOf(certificate.subject)}`;
+      const remedy =
+        index === 0
+          ? 'ask its authority for a certificate with'
+          : 'remove it from the file if clients do not need it, or ask the authority for a chain with';
+      const { code } = thrown as NodeJS.ErrnoException;
+      if (code === 'ERR_SSL_CA_MD_TOO_WEAK') {
+        throw refuse(
+          `${name} is signed with a weak hash, such as SHA-1 or MD5, which HAProxy and browsers refuse`,
+          `${remedy} SHA-256 or better`,
+        );
+      }
+      if (code !== 'ERR_SSL_EE_KEY_TOO_SMALL') throw refuse(`OpenSSL refuses ${name}`, '', thrown);
+      const { modulusLength, namedCurve = 'unknown' } = certificate.publicKey.asymmetricKeyDetails ?? {};
+      const size = modulusLength === undefined ? `curve ${namedCurve}` : `${modulusLength} bits`;
+      throw refuse(
+        `${name} has a weak key (${size}), which HAProxy refuses`,
+        `${remedy} RSA of at least ${MIN_RSA_BITS} bits, or ECDSA with P-256`,
+      );
+    }
+  }
+}
+
 function chainWarnings(
   chain: readonly X509Certificate[],
   all: readonly X509Certificate[],
@@ -166,6 +198,7 @@ export function readUploadedCertificate(
       'use a renewed certificate',
     );
   }
+  requireStrongChain(chain);
   const validity = validityOf(leaf);
   const warnings = [...chainWarnings(chain, all)];
   if (validity.notBeforeMs > nowMs) {

@@ -1,5 +1,8 @@
 import assert from 'node:assert/strict';
+import { execFileSync } from 'node:child_process';
 import { generateKeyPairSync, type KeyObject, type webcrypto } from 'node:crypto';
+import { readFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { before, describe, it } from 'node:test';
 import { decodeUserText } from '../../../../lib/text/user-text.ts';
 import { certificatesIn } from '../../../../manager/ca/root-authority.ts';
@@ -12,6 +15,7 @@ import {
   SubjectAlternativeNameExtension,
   X509CertificateGenerator,
 } from '../../../../manager/ca/x509.ts';
+import { makeFolder } from '../../../harness/folder.ts';
 import { refusal } from '../../../harness/refusal.ts';
 
 const NOW = Date.UTC(2026, 11, 21);
@@ -121,6 +125,34 @@ describe('a certificate of a user', () => {
       ],
     ];
     for (const [act, reason] of cases) assert.throws(act, refusal('INVALID_ARGUMENT', reason));
+  });
+
+  const folder = makeFolder();
+  /** Lets OpenSSL create a certificate, because WebCrypto has no weak algorithms. */
+  function create(name: string, key: string, hash: string, signer?: string): string {
+    const signing = signer === undefined ? '' : ` -CA ${signer}.pem -CAkey ${signer}.key`;
+    const newKey = key.startsWith('rsa') ? key : `ec -pkeyopt ec_paramgen_curve:${key}`;
+    const words = `req -x509 -nodes -days 36500 -newkey ${newKey} -${hash} -subj /CN=${name} -keyout ${name}.key -out ${name}.pem -addext subjectAltName=DNS:${name}.example.com${signing}`;
+    execFileSync('openssl', words.split(' '), { cwd: folder, stdio: 'pipe' });
+    return ['pem', 'key'].map((ending) => readFileSync(join(folder, `${name}.${ending}`), 'utf8')).join('');
+  }
+
+  it('is refused if its chain has a weak signature or key, apart from the root, which is not sent', () => {
+    const top = create('top', 'rsa:1024', 'sha1');
+    const below = (name: string, key: string, hash: string) => {
+      const middle = create(name, key, hash, 'top');
+      return `${create('site', 'P-256', 'sha256', name)}${middle}${top}`;
+    };
+    const cases: readonly (readonly [string, RegExp])[] = [
+      [create('a', 'P-256', 'sha1', 'top'), /the certificate a is signed with a weak hash, such as SHA-1/],
+      [create('b', 'P-256', 'md5', 'top'), /the certificate b is signed with a weak hash/],
+      [create('c', 'P-192', 'sha256', 'top'), /the certificate c has a weak key \(curve prime192v1\)/],
+      [below('d', 'P-256', 'sha1'), /intermediate certificate d is signed with a weak hash/],
+      [below('e', 'rsa:1024', 'sha256'), /intermediate certificate e has a weak key \(1024 bits\)/],
+    ];
+    for (const [text, reason] of cases) assert.throws(() => read(text), refusal('INVALID_ARGUMENT', reason));
+    assert.equal(certificatesIn(read(below('f', 'P-256', 'sha256')).certificate.chainPem).length, 2);
+    assert.deepEqual(read(create('g', 'P-256', 'sha1')).certificate.names, ['g.example.com']);
   });
 
   it('causes warnings about problems that clients may have with it', async () => {
