@@ -151,7 +151,7 @@ export function renewCertificateRule(
 ): Outcome<SiteCertificate> {
   const certificate = findCertificate(view, reference);
   const name = nameOfCertificate(certificate);
-  const { source, order, server, issuedAtMs = 0, names } = certificate;
+  const { source, order, problem, server, issuedAtMs = 0, names } = certificate;
   const refuse = (reason: string, help: string) =>
     failedPrecondition(`the certificate ${name} cannot be renewed: it ${reason}`, { help });
   if (source === 'own') {
@@ -171,6 +171,7 @@ export function renewCertificateRule(
       'try again later: certificate authorities limit how often the same names can be ordered',
     );
   }
-  const next = { ...certificate, renewAtMs: nowMs };
+  // Without earlier attempts, the order goes to the first authority, and never to its staging server.
+  const next = { ...certificate, renewAtMs: nowMs, ...(problem && { problem: { ...problem, attempts: 0 } }) };
   return { changes: [{ kind: 'put', object: next }], result: next };
 }

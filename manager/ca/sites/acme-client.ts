@@ -22,6 +22,8 @@ const MAX_NONCE_TRIES = 12;
 const MAX_PAGES = 20;
 const MAX_RETRY_AFTER_MS = 7 * 24 * 3_600_000;
 const BAD_NONCE = 'urn:ietf:params:acme:error:badNonce';
+const RATE_LIMITED = 'urn:ietf:params:acme:error:rateLimited';
+const TOO_MANY_REQUESTS = 429;
 
 export interface AuthorityRequest {
   readonly method: 'GET' | 'HEAD' | 'POST';
@@ -44,6 +46,10 @@ export class AuthorityRefusal extends SkepError {
   readonly type: string;
   /** The pause that the authority requests before the next attempt; 0 for none. */
   readonly retryAfterMs: number;
+  /** True if the authority asks for fewer requests, whatever they contain. */
+  readonly isLimit: boolean;
+  /** True if the same request would be refused again later. */
+  readonly isFinal: boolean;
 
   constructor(url: string, status: number, problem: AuthorityProblem, retryAfterMs: number) {
     const { type = '', detail } = problem;
@@ -51,6 +57,8 @@ export class AuthorityRefusal extends SkepError {
     super(status >= 500 ? 'UNAVAILABLE' : 'FAILED_PRECONDITION', `${new URL(url).host}: ${reason}`);
     this.type = type;
     this.retryAfterMs = retryAfterMs;
+    this.isLimit = status === TOO_MANY_REQUESTS || type === RATE_LIMITED || retryAfterMs > 0;
+    this.isFinal = status < 500 && !this.isLimit && type !== BAD_NONCE;
   }
 }
 
@@ -110,12 +118,10 @@ export interface AcmeClient {
   download(url: string): Promise<string>;
   /** Returns the answer to a challenge (RFC 8555, section 8.1): the token with the hash of the account's key. */
   keyAuthorization(token: string): string;
-  /** Returns the authority's renewal information for a certificate; undefined if it does not support this. */
-  renewalInfo(certificateId: string): Promise<AcmeResponse<RenewalInfo> | undefined>;
 }
 
 /** RFC 9773, section 4.2. */
-export interface RenewalInfo {
+interface RenewalInfo {
   readonly suggestedWindow: { readonly start: string; readonly end: string };
 }
 
@@ -143,6 +149,24 @@ function problemIn({ text }: AuthorityAnswer): AuthorityProblem {
   return typeof body === 'object' && body !== null ? body : {};
 }
 
+function readAnswer<Body>(url: string, answer: AuthorityAnswer, nowMs: number): AcmeResponse<Body> {
+  const retryAfterMs = readRetryAfter(answer.header('retry-after'), nowMs);
+  if (answer.status >= 300) throw new AuthorityRefusal(url, answer.status, problemIn(answer), retryAfterMs);
+  return { body: parseJson(answer.text) as Body, location: answer.header('location') ?? '', retryAfterMs };
+}
+
+/** Returns the renewal information for a certificate, which needs no account; undefined if the authority has none. */
+export async function getRenewalInfo(
+  { server, ask, nowMs, signal }: Omit<AcmeClientOptions, 'account'>,
+  certificateId: string,
+): Promise<AcmeResponse<RenewalInfo> | undefined> {
+  const get = async <Body>(url: string) =>
+    readAnswer<Body>(url, await ask({ method: 'GET', url, headers: {} }, signal), nowMs());
+  const { renewalInfo } = (await get<Directory>(server)).body;
+  if (renewalInfo === undefined || certificateId === '') return undefined;
+  return get(`${renewalInfo.replace(/\/$/, '')}/${certificateId}`);
+}
+
 export interface AcmeClientOptions {
   /** The URL of the directory. */
   readonly server: string;
@@ -167,12 +191,7 @@ export function createAcmeClient({ server, account, ask, nowMs, signal }: AcmeCl
     nonce = answer.header('replay-nonce') ?? nonce;
     return answer;
   };
-  const read = <Body>(url: string, answer: AuthorityAnswer): AcmeResponse<Body> => {
-    const retryAfterMs = readRetryAfter(answer.header('retry-after'), nowMs());
-    if (answer.status >= 300) throw new AuthorityRefusal(url, answer.status, problemIn(answer), retryAfterMs);
-    const body = parseJson(answer.text) as Body;
-    return { body, location: answer.header('location') ?? '', retryAfterMs };
-  };
+  const read = <Body>(url: string, answer: AuthorityAnswer) => readAnswer<Body>(url, answer, nowMs());
   const directory = async (): Promise<Directory> => {
     cachedDirectory ??= read<Directory>(server, await send({ method: 'GET', url: server })).body;
     if (typeof cachedDirectory?.newOrder === 'string') return cachedDirectory;
@@ -241,12 +260,6 @@ export function createAcmeClient({ server, account, ask, nowMs, signal }: AcmeCl
       return answer.text;
     },
     keyAuthorization: (token) => `${token}.${thumbprint}`,
-    async renewalInfo(certificateId) {
-      const { renewalInfo } = await directory();
-      if (renewalInfo === undefined) return undefined;
-      const url = `${renewalInfo.replace(/\/$/, '')}/${certificateId}`;
-      return read(url, await send({ method: 'GET', url }));
-    },
   };
 }
 

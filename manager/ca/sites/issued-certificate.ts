@@ -12,6 +12,13 @@ import {
 } from '../x509.ts';
 import type { Issued } from './core/certificate-step.ts';
 
+/** The reason why an order can no longer succeed. */
+export class InvalidOrder extends SkepError {
+  constructor(reason: string) {
+    super('FAILED_PRECONDITION', reason);
+  }
+}
+
 /** Returns a request (PKCS #10, DER) to sign a certificate for the names. */
 export async function signingRequestFor(names: readonly string[], keyPem: string): Promise<Uint8Array> {
   const spki = createPublicKey(keyPem).export({ type: 'spki', format: 'der' });
@@ -27,15 +34,19 @@ export async function signingRequestFor(names: readonly string[], keyPem: string
   return new Uint8Array(request.rawData);
 }
 
-/** Reads the certificate that an authority sent. Throws when it does not belong to the key. */
-export function requireIssued(chainPem: string, keyPem: string): Issued {
+/** Reads the certificate that an authority sent. Throws when it does not belong to the key, or has expired. */
+export function requireIssued(chainPem: string, keyPem: string, nowMs: number): Issued {
   const chain = certificatesIn(chainPem).map((pem) => `${pem.trimEnd()}\n`);
   const [leafPem] = chain;
   const leaf = leafPem === undefined ? undefined : new ParsedCertificate(leafPem);
   if (leaf?.checkPrivateKey(createPrivateKey(keyPem)) !== true) {
-    throw new SkepError('FAILED_PRECONDITION', 'the authority sent a certificate for another key');
+    throw new InvalidOrder('the authority sent a certificate for another key');
   }
-  return { chainPem: chain.join(''), keyPem, ...validityOf(leaf) };
+  const validity = validityOf(leaf);
+  if (validity.notAfterMs <= nowMs) {
+    throw new InvalidOrder('the authority sent a certificate that has expired by the clock of the leader');
+  }
+  return { chainPem: chain.join(''), keyPem, ...validity };
 }
 
 export function validityOf(certificate: ParsedCertificate): Pick<Issued, 'notBeforeMs' | 'notAfterMs'> {

@@ -11,18 +11,20 @@ import { pause } from '../../../platform/system-clock.ts';
 import type { Store, StoreView } from '../../store/store.ts';
 import { type AcmeClient, type AskAuthority, AuthorityRefusal } from './acme-client.ts';
 import { forgetAccount, newKeyPem, openAccount } from './authority-account.ts';
-import { type Issued, withFailure, withIssued } from './core/certificate-step.ts';
+import { type Issued, withIssued } from './core/certificate-step.ts';
+import { type OrderFailure, unfinishedAt, withFailure } from './core/next-attempt.ts';
 import {
   type Authorization,
   isOpenOrderFor,
   nextOrderStep,
   type OpenChallenge,
+  type OrderStep,
   recordsOf,
 } from './core/order-step.ts';
 import type { ChangeRecord } from './dns-provider.ts';
-import { renewalIdOf, requireIssued, signingRequestFor } from './issued-certificate.ts';
+import { InvalidOrder, renewalIdOf, requireIssued, signingRequestFor } from './issued-certificate.ts';
 
-/** An order that takes longer has failed. */
+/** An attempt that takes longer has failed. */
 const ORDER_TIMEOUT_MS = 30 * 60_000;
 /** How long requests are repeated while the authority does not respond. */
 const RETRY_TIMEOUT_MS = 2 * 60_000;
@@ -31,6 +33,11 @@ const CONFIRM_TIMEOUT_MS = 60_000;
 const CHECK_AGAIN_MS = 100;
 const POLL_MS = 500;
 const MAX_POLL_MS = 60_000;
+/** The pause between two looks at an order is this part of the time for which nothing has happened. */
+const POLL_PART_OF_WAIT = 1 / 4;
+/** The pause before a failed check is repeated, if the authority allows that, and the checks of one attempt. */
+const RECHECK_AFTER_MS = 20_000;
+const MAX_CHECKS = 4;
 const UNKNOWN_ACCOUNT = 'urn:ietf:params:acme:error:accountDoesNotExist';
 
 export interface OrderOptions extends Seams {
@@ -46,10 +53,12 @@ export interface OrderOptions extends Seams {
 interface OrderRun extends OrderOptions {
   readonly id: string;
   readonly startedAtMs: number;
+  /** When this attempt fails. */
+  readonly untilMs: number;
   /** True until the first request to the authority about this order. */
   isNew: boolean;
-  /** The URLs of challenges that the authority was asked to check. */
-  readonly checked: Set<string>;
+  /** When the authority was asked to check a challenge, by its URL. */
+  readonly checksAtMs: Map<string, readonly number[]>;
   /** The values of DNS records that were created. */
   readonly records: Set<string>;
 }
@@ -82,13 +91,19 @@ async function updateCertificate(
 const updateOrder = (run: OrderRun, changes: Partial<CertificateOrder>): Promise<void> =>
   updateCertificate(run, ({ certificate, order }) => ({ ...certificate, order: { ...order, ...changes } }));
 
-/** Stores an order with the key of the new certificate, before the first request to the authority. */
+/** Stores the unfinished order or a new one with its key, before the first request to the authority. */
 export async function beginOrder(
   { store, clock }: Pick<OrderOptions, 'store' | 'clock'>,
-  { id }: SiteCertificate,
+  certificate: SiteCertificate,
   server: string,
 ): Promise<void> {
-  const order: CertificateOrder = { server, url: '', startedAtMs: clock.nowMs(), keyPem: await newKeyPem() };
+  const { id } = certificate;
+  const order: CertificateOrder = unfinishedAt(certificate, server) ?? {
+    server,
+    url: '',
+    startedAtMs: clock.nowMs(),
+    keyPem: await newKeyPem(),
+  };
   await store.update((view) => {
     const current = view.certificates.get(id);
     return current === undefined || current.order !== undefined
@@ -109,7 +124,15 @@ export async function runOrder(
   if (order === undefined) return;
   const { log, clock, random, signal } = options;
   const { startedAtMs, server } = order;
-  const run: OrderRun = { ...options, id, startedAtMs, isNew, checked: new Set(), records: new Set() };
+  const run: OrderRun = {
+    ...options,
+    id,
+    startedAtMs,
+    untilMs: clock.nowMs() + ORDER_TIMEOUT_MS,
+    isNew,
+    checksAtMs: new Map(),
+    records: new Set(),
+  };
   const [name = ''] = currentOrder(run).certificate.names;
   try {
     const issued = await retryWhileUnavailable(run, () => completeOrder(run));
@@ -120,15 +143,20 @@ export async function runOrder(
     log('info', 'An authority signed a certificate.', { name, server });
   } catch (thrown) {
     if (signal.aborted || hasCode(thrown, 'CANCELLED')) throw thrown;
-    const message = describeError(thrown);
+    const failure = failureOf(thrown);
     await removeRecords(run, currentOrder(run));
-    const retryAfterMs = thrown instanceof AuthorityRefusal ? thrown.retryAfterMs : 0;
     const fraction = random.fraction();
-    await updateCertificate(run, ({ certificate }) =>
-      withFailure(certificate, { message, retryAfterMs }, clock.nowMs(), fraction),
+    await updateCertificate(run, ({ certificate, acme }) =>
+      withFailure(certificate, failure, { acme, nowMs: clock.nowMs(), fraction }),
     );
-    log('warn', 'An order of a certificate failed.', { name, server, reason: message });
+    log('warn', 'An order of a certificate failed.', { name, server, reason: failure.message });
   }
+}
+
+function failureOf(thrown: unknown): OrderFailure {
+  const { retryAfterMs = 0, isFinal = thrown instanceof InvalidOrder } =
+    thrown instanceof AuthorityRefusal ? thrown : {};
+  return { message: describeError(thrown), retryAfterMs, isFinal };
 }
 
 /** Repeats the work while the authority does not respond or does not know the account, for a limited time. */
@@ -156,14 +184,38 @@ async function orderUrl(run: OrderRun, client: AcmeClient): Promise<string> {
   const { certificate, order } = currentOrder(run);
   if (order.url !== '') return order.url;
   const { names, server, chainPem } = certificate;
-  const existingUrl = run.isNew
-    ? undefined
-    : await client.findOrder((candidate) => isOpenOrderFor(candidate, names));
+  const existingUrl = run.isNew ? undefined : await findOpenOrder(client, names);
   run.isNew = false;
   const replaces = server === order.server ? renewalIdOf(chainPem) : '';
-  const url = existingUrl ?? (await client.newOrder(names, replaces));
+  const url = existingUrl ?? (await createOrder(client, names, replaces));
   await updateOrder(run, { url });
   return url;
+}
+
+/** The list of orders only saves an order, so it does not matter if the authority refuses to show it. */
+async function findOpenOrder(client: AcmeClient, names: readonly string[]): Promise<string | undefined> {
+  try {
+    return await client.findOrder((candidate) => isOpenOrderFor(candidate, names));
+  } catch (thrown) {
+    if (thrown instanceof AuthorityRefusal && thrown.isFinal) return undefined;
+    throw thrown;
+  }
+}
+
+/**
+ * Creates an order, as a replacement if possible. An authority refuses that if another order already replaces the
+ * certificate (RFC 9773, section 5), if another account ordered the certificate, or if it cannot find it.
+ */
+async function createOrder(client: AcmeClient, names: readonly string[], replaces: string): Promise<string> {
+  try {
+    return await client.newOrder(names, replaces);
+  } catch (refusal) {
+    if (replaces === '' || !(refusal instanceof AuthorityRefusal) || refusal.isLimit) throw refusal;
+    return client.newOrder(names, '').catch((thrown: unknown) => {
+      // A limit for ordinary orders must not delay a replacement that can succeed soon.
+      throw refusal.isFinal ? thrown : refusal;
+    });
+  }
 }
 
 /** Takes all steps of the order until the authority has signed the certificate. */
@@ -174,7 +226,8 @@ async function completeOrder(run: OrderRun): Promise<Issued> {
   const client = await openAccount({ store, acme, server, ask, nowMs: clock.nowMs, signal });
   const url = await orderUrl(run, client);
   const type = acme.dnsProvider === undefined ? 'http-01' : 'dns-01';
-  while (clock.nowMs() < run.startedAtMs + ORDER_TIMEOUT_MS) {
+  let actedAtMs = clock.nowMs();
+  while (clock.nowMs() < run.untilMs) {
     const { body, retryAfterMs } = await client.order(url);
     const isChecked = body.status === 'ready' || body.status === 'processing' || body.status === 'valid';
     const authorizations: Authorization[] = [];
@@ -182,21 +235,24 @@ async function completeOrder(run: OrderRun): Promise<Issued> {
       authorizations.push(await client.authorization(authorizationUrl));
     const { certificate, order } = currentOrder(run);
     const step = nextOrderStep(body, authorizations, type, order.challenges ?? []);
-    if (step.kind === 'fail') throw new SkepError('FAILED_PRECONDITION', step.reason);
-    if (step.kind === 'download') return requireIssued(await client.download(step.url), keyPem);
+    if (step.kind === 'fail') throw new InvalidOrder(step.reason);
+    if (step.kind === 'download')
+      return requireIssued(await client.download(step.url), keyPem, clock.nowMs());
     if (step.kind === 'publish') {
       await updateOrder(run, {
         challenges: step.challenges.map((challenge) => answerChallenge(challenge, client, type === 'dns-01')),
       });
       continue;
     }
-    if (step.kind === 'check') await requestChecks(run, client, step.urls);
+    if (step.kind === 'check' && (await requestChecks(run, client, step))) actedAtMs = clock.nowMs();
     if (step.kind === 'finalize') {
       const signingRequest = await signingRequestFor(certificate.names, keyPem);
       const isReady = async () => (await client.order(url)).body.status === 'ready';
       await requestOnce(() => client.finalize(body.finalize, signingRequest), isReady);
+      actedAtMs = clock.nowMs();
     }
-    await pause(clock, Math.min(retryAfterMs || POLL_MS, MAX_POLL_MS), signal);
+    const pollMs = Math.max(POLL_MS, retryAfterMs, (clock.nowMs() - actedAtMs) * POLL_PART_OF_WAIT);
+    await pause(clock, Math.min(pollMs, MAX_POLL_MS), signal);
     if (signal.aborted) throw new SkepError('CANCELLED', 'this manager is no longer the leader');
   }
   throw new SkepError('DEADLINE_EXCEEDED', `${new URL(server).host} did not finish the order in time`);
@@ -228,10 +284,25 @@ function answerChallenge(
   return { token, answer: digest, record: `_acme-challenge.${host}` };
 }
 
-/** Lets the authority check the challenges once all nodes or DNS servers return the answers. */
-async function requestChecks(run: OrderRun, client: AcmeClient, urls: readonly string[]): Promise<void> {
-  const open = urls.filter((url) => !run.checked.has(url));
-  if (open.length === 0) return;
+/**
+ * Lets the authority check the challenges once all nodes or DNS servers return the answers, and again some time after a
+ * check has failed. Returns false if nothing was due.
+ */
+async function requestChecks(
+  run: OrderRun,
+  client: AcmeClient,
+  { urls, failure }: Extract<OrderStep, { kind: 'check' }>,
+): Promise<boolean> {
+  const { clock, checksAtMs } = run;
+  const checksOf = (url: string) => checksAtMs.get(url) ?? [];
+  const open = urls.filter((url) => {
+    const lastMs = checksOf(url).at(-1);
+    return lastMs === undefined || (failure !== undefined && clock.nowMs() >= lastMs + RECHECK_AFTER_MS);
+  });
+  if (open.length === 0) return false;
+  if (failure !== undefined && open.some((url) => checksOf(url).length >= MAX_CHECKS)) {
+    throw new InvalidOrder(failure);
+  }
   const { order, acme } = currentOrder(run);
   if (acme.dnsProvider === undefined) await waitUntilAnswered(run, order);
   else await createRecords(run, acme.dnsProvider, order);
@@ -240,8 +311,9 @@ async function requestChecks(run: OrderRun, client: AcmeClient, urls: readonly s
       () => client.check(url),
       async () => (await client.challenge(url)).status === 'pending',
     );
-    run.checked.add(url);
+    checksAtMs.set(url, [...checksOf(url), clock.nowMs()]);
   }
+  return true;
 }
 
 async function waitUntilAnswered(

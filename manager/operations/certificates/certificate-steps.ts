@@ -1,14 +1,16 @@
 import { X509Certificate as ParsedCertificate } from 'node:crypto';
 import type { Cluster, SiteCertificate } from '../../../lib/domain/objects.ts';
-import { describeError } from '../../../lib/errors.ts';
+import { describeError, tryOr } from '../../../lib/errors.ts';
 import type { Random } from '../../../lib/seams.ts';
 import { DAY_MS } from '../../../lib/text/units.ts';
 import { certifyNewKey } from '../../ca/sign-certificate.ts';
-import { openAccount } from '../../ca/sites/authority-account.ts';
+import { getRenewalInfo } from '../../ca/sites/acme-client.ts';
 import {
+  askAgainInMs,
   type CertificateStep,
   type Issued,
   nextStep,
+  rankOf,
   renewalIn,
   withClusterSignature,
 } from '../../ca/sites/core/certificate-step.ts';
@@ -26,16 +28,21 @@ const MAX_COMMON_NAME_LENGTH = 64;
 /** The maximum number of certificates processed at once, because authorities limit the requests of an account. */
 const MAX_STEPS_AT_ONCE = 8;
 const RETRY_MS = 5_000;
-/** The interval between requests for a certificate's renewal time, unless the authority asks for a longer one. */
-const RENEWAL_INFO_EVERY_MS = 12 * 3_600_000;
-/** The delay before such a request is repeated after an error. */
+/** The delay before a request for a certificate's renewal time is repeated after an error. */
 const RENEWAL_INFO_RETRY_MS = 3_600_000;
 
 export type CertificateLoopOptions = Omit<OrderOptions, 'signal'>;
 
+/** What this leader remembers of its last request for the renewal time of a certificate. */
+interface RenewalQuestion {
+  readonly chainPem: string;
+  readonly renewalId: string;
+  readonly againAtMs: number;
+}
+
 interface StepContext extends OrderOptions {
-  /** When the authority may next be asked when to renew a certificate, by certificate ID. */
-  readonly askAtMs: Map<string, number>;
+  /** By certificate ID. */
+  readonly asked: Map<string, RenewalQuestion>;
 }
 
 /**
@@ -44,33 +51,42 @@ interface StepContext extends OrderOptions {
  * next leader can continue.
  */
 export function startCertificateLoop(options: CertificateLoopOptions): () => void {
-  const askAtMs = new Map<string, number>();
+  const asked = new Map<string, RenewalQuestion>();
   return startRunner(options, {
     failure: 'A step for a certificate failed; retrying.',
     kinds: ['certificate', 'cluster', 'node'],
     limit: MAX_STEPS_AT_ONCE,
     retryMs: RETRY_MS,
-    pending: (view) =>
-      [...view.certificates.values()].map((certificate) => {
-        const step = stepOf({ clock: options.clock, askAtMs }, certificate, view);
+    pending(view, nowMs) {
+      for (const id of asked.keys()) if (!view.certificates.has(id)) asked.delete(id);
+      const jobs = [...view.certificates.values()].map((certificate) => {
+        const step = stepOf({ clock: options.clock, asked }, certificate, view);
         return {
           id: certificate.id,
+          rank: rankOf(certificate, step, nowMs),
           ...(step.kind === 'wait' ? { dueAtMs: step.untilMs } : {}),
           fields: { name: certificate.names[0] ?? '' },
-          run: (signal) => takeStep({ ...options, signal, askAtMs }, certificate, step),
+          run: (signal: AbortSignal) => takeStep({ ...options, signal, asked }, certificate, step),
         };
-      }),
+      });
+      return jobs.sort((left, right) => left.rank - right.rank);
+    },
   }).close;
 }
 
+function lastQuestion({ asked }: Pick<StepContext, 'asked'>, { id, chainPem }: SiteCertificate) {
+  const question = asked.get(id);
+  return question?.chainPem === chainPem ? question : undefined;
+}
+
 function stepOf(
-  { clock, askAtMs }: Pick<StepContext, 'clock' | 'askAtMs'>,
+  context: Pick<StepContext, 'clock' | 'asked'>,
   certificate: SiteCertificate,
   view: StoreView,
 ): CertificateStep {
   return nextStep(certificate, requireCluster(view), {
-    nowMs: clock.nowMs(),
-    askAtMs: askAtMs.get(certificate.id) ?? 0,
+    nowMs: context.clock.nowMs(),
+    askAtMs: lastQuestion(context, certificate)?.againAtMs ?? 0,
     hasWebServer: hasWebServer(view),
   });
 }
@@ -151,19 +167,15 @@ async function abandonOrder(context: StepContext, { id, order }: SiteCertificate
 }
 
 /** Stores when the authority wants a certificate to be renewed. */
-async function askAboutRenewal(
-  context: StepContext,
-  { id, chainPem, server = '' }: SiteCertificate,
-): Promise<void> {
-  const { store, clock, random, ask, signal, askAtMs, log } = context;
-  const { acme } = requireCluster(store.view()).spec;
-  askAtMs.set(id, clock.nowMs() + RENEWAL_INFO_RETRY_MS);
-  if (acme === undefined) return;
+async function askAboutRenewal(context: StepContext, certificate: SiteCertificate): Promise<void> {
+  const { store, clock, random, ask, signal, asked, log } = context;
+  const { id, chainPem, server = '' } = certificate;
+  const renewalId = lastQuestion(context, certificate)?.renewalId ?? tryOr(() => renewalIdOf(chainPem), '');
+  const askAgainIn = (delayMs: number) =>
+    asked.set(id, { chainPem, renewalId, againAtMs: clock.nowMs() + delayMs });
   try {
-    const client = await openAccount({ store, acme, server, ask, nowMs: clock.nowMs, signal });
-    const answer = await client.renewalInfo(renewalIdOf(chainPem));
-    const delayMs = Math.min(DAY_MS, Math.max(RENEWAL_INFO_EVERY_MS, answer?.retryAfterMs ?? 0));
-    askAtMs.set(id, clock.nowMs() + delayMs);
+    const answer = await getRenewalInfo({ server, ask, nowMs: clock.nowMs, signal }, renewalId);
+    askAgainIn(askAgainInMs(answer?.retryAfterMs ?? 0));
     if (answer === undefined) return;
     const { start, end } = answer.body.suggestedWindow;
     const window = { startMs: Date.parse(start), endMs: Date.parse(end) };
@@ -171,13 +183,14 @@ async function askAboutRenewal(
     const fraction = random.fraction();
     await store.update((view) => {
       const current = view.certificates.get(id);
-      // The certificate was replaced during the request.
-      if (current?.chainPem !== chainPem) return [];
+      // The certificate was replaced during the request, or a user asked for its renewal.
+      if (current?.chainPem !== chainPem || current.renewAtMs !== certificate.renewAtMs) return [];
       const renewAtMs = renewalIn(current, window, fraction);
       return renewAtMs === current.renewAtMs ? [] : [{ kind: 'put', object: { ...current, renewAtMs } }];
     });
   } catch (thrown) {
     if (signal.aborted) throw thrown;
+    askAgainIn(RENEWAL_INFO_RETRY_MS);
     log('info', 'Cannot get the renewal time of a certificate.', { server, reason: describeError(thrown) });
   }
 }

@@ -61,6 +61,10 @@ const THIRD_FIELDS: FieldPaths = {
 const FOURTH_FIELDS: FieldPaths = {
   cluster: [['spec', 'replaceAfterMs']],
   task: [['standsInFor']],
+  certificate: [
+    ['problem', 'unfinished'],
+    ['problem', 'pauses'],
+  ],
   node: [
     ['description', 'volumeDetails'],
     ['description', 'webProblems'],

@@ -1,19 +1,16 @@
-import type {
-  AcmeSpec,
-  CertificateProblem,
-  Cluster,
-  SiteCertificate,
-} from '../../../../lib/domain/objects.ts';
-import { AUTHORITIES, isFromAuthority, renewalMs } from '../../../../lib/ingress/site-certificates.ts';
-import { HOUR_MS } from '../../../../lib/text/units.ts';
-import { pauseAfterMs, type RetryPauses } from '../../../../lib/time/timing.ts';
+import type { AcmeSpec, Cluster, SiteCertificate } from '../../../../lib/domain/objects.ts';
+import { isFromAuthority, renewalMs } from '../../../../lib/ingress/site-certificates.ts';
+import { DAY_MS, HOUR_MS, MINUTE_MS } from '../../../../lib/text/units.ts';
+import { isConfigured, serverFor, serversOf } from './next-attempt.ts';
 
 /** The minimum interval between orders. A bug in Skep must not exhaust the rate limit of an authority. */
 const MIN_BETWEEN_ORDERS_MS = HOUR_MS;
-/** The delays after failed orders. Authorities allow about five failed checks of a name in an hour. */
-const AFTER_FAILURE: RetryPauses = { firstMs: 120_000, longestMs: 6 * HOUR_MS };
-/** After this many failures, the next orders go to the other authority, if two are configured. */
-const FAILURES_BEFORE_SWITCH = 3;
+/** The same for certificates that would expire during that interval. Only private authorities issue them. */
+const MIN_BETWEEN_SHORT_ORDERS_MS = MINUTE_MS;
+/** The part of its lifetime that a certificate has left at the latest renewal, whatever the authority suggests. */
+const LAST_PART_OF_LIFE = 0.1;
+/** The interval between requests for the renewal time, if the authority names none (RFC 9773, section 4.3). */
+const ASK_EVERY_MS = 6 * HOUR_MS;
 
 /** What the leader does next with a certificate. */
 export type CertificateStep =
@@ -65,8 +62,10 @@ export function nextStep(
   if (order !== undefined) return { kind: 'continue' };
   const canValidate = hasWebServer || acme.dnsProvider !== undefined;
   const orderAtMs = canValidate ? nextOrderMs(certificate, acme) : Number.POSITIVE_INFINITY;
-  if (nowMs >= orderAtMs) return { kind: 'order', server: serverFor(acme, certificate.problem) };
-  if (!isTrusted) return { kind: 'wait', untilMs: Math.min(signAtMs, orderAtMs) };
+  if (nowMs >= orderAtMs) return { kind: 'order', server: serverFor(certificate, acme, nowMs) };
+  // After a failure the renewal is already due, and only the pause determines its time.
+  if (!isTrusted || certificate.problem !== undefined)
+    return { kind: 'wait', untilMs: Math.min(signAtMs, orderAtMs) };
   if (nowMs >= askAtMs) return { kind: 'ask' };
   return { kind: 'wait', untilMs: Math.min(signAtMs, orderAtMs, askAtMs) };
 }
@@ -78,31 +77,14 @@ function clusterRenewalMs(certificate: SiteCertificate, rootPem: string): number
 
 function nextOrderMs(certificate: SiteCertificate, acme: AcmeSpec): number {
   const { server, issuedAtMs = 0, renewAtMs, problem } = certificate;
-  const isFromConfigured = server === acme.server || (server !== undefined && server === acme.secondServer);
   // The certificate is not from a configured authority: order at once, or at the planned retry time after a failure.
-  if (!isFromConfigured) return problem === undefined ? 0 : (renewAtMs ?? 0);
-  return Math.max(renewAtMs ?? renewalMs(certificate), issuedAtMs + MIN_BETWEEN_ORDERS_MS);
-}
-
-/** Returns the staging authority, which makes the same checks but has separate limits for failures. */
-function stagingOf(server: string): string | undefined {
-  return server === AUTHORITIES.get('letsencrypt') ? AUTHORITIES.get('letsencrypt-staging') : undefined;
-}
-
-function serversOf({ server, secondServer }: AcmeSpec): readonly string[] {
-  const servers = secondServer === undefined ? [server] : [server, secondServer];
-  return servers.flatMap((url) => [url, stagingOf(url) ?? url]);
-}
-
-/**
- * Returns the authority for the next order. After a failure, an order must first succeed at the staging authority; after
- * several failures, the other authority is used.
- */
-function serverFor({ server, secondServer }: AcmeSpec, problem: CertificateProblem | undefined): string {
-  const { attempts, rehearsed } = problem ?? { attempts: 0 };
-  const isSecond = Math.floor(attempts / FAILURES_BEFORE_SWITCH) % 2 === 1;
-  const chosen = isSecond ? (secondServer ?? server) : server;
-  return attempts === 0 || rehearsed === true ? chosen : (stagingOf(chosen) ?? chosen);
+  if (!isConfigured(acme, server)) return problem === undefined ? 0 : (renewAtMs ?? 0);
+  const usualMs = renewalMs(certificate);
+  const earliestMs = Math.min(
+    issuedAtMs + MIN_BETWEEN_ORDERS_MS,
+    Math.max(usualMs, issuedAtMs + MIN_BETWEEN_SHORT_ORDERS_MS),
+  );
+  return Math.max(renewAtMs ?? usualMs, earliestMs);
 }
 
 /** A certificate that an authority or the cluster has signed, with its chain and key. */
@@ -124,12 +106,11 @@ export function withClusterSignature(
 export function withIssued(
   { order, problem, renewAtMs: _, ...certificate }: SiteCertificate,
   issued: Issued,
-  { server, secondServer }: AcmeSpec,
+  acme: AcmeSpec,
   nowMs: number,
 ): SiteCertificate {
-  const isRealOrder = order?.server === server || order?.server === secondServer;
-  if (!isRealOrder && problem !== undefined) {
-    return { ...certificate, problem: { ...problem, rehearsed: true }, renewAtMs: nowMs };
+  if (!isConfigured(acme, order?.server)) {
+    return { ...certificate, ...(problem && { problem: { ...problem, rehearsed: true } }), renewAtMs: nowMs };
   }
   return {
     ...certificate,
@@ -137,22 +118,6 @@ export function withIssued(
     ...(order && { server: order.server }),
     issuedAtMs: nowMs,
     renewAtMs: renewalMs(issued),
-  };
-}
-
-/** Returns the certificate after a failed order. `fraction` (0 to 1) adds jitter to the time of the next attempt. */
-export function withFailure(
-  { order: _, ...certificate }: SiteCertificate,
-  failure: { readonly message: string; readonly retryAfterMs: number },
-  nowMs: number,
-  fraction: number,
-): SiteCertificate {
-  const attempts = (certificate.problem?.attempts ?? 0) + 1;
-  const pauseMs = pauseAfterMs(AFTER_FAILURE, attempts) * (1 + fraction / 4);
-  return {
-    ...certificate,
-    problem: { message: failure.message, atMs: nowMs, attempts },
-    renewAtMs: nowMs + Math.max(pauseMs, failure.retryAfterMs),
   };
 }
 
@@ -164,10 +129,25 @@ export interface RenewalWindow {
 
 /** Returns when to renew: a random moment in the window, which stays the same as long as the window contains it. */
 export function renewalIn(
-  { renewAtMs = 0 }: SiteCertificate,
-  { startMs, endMs }: RenewalWindow,
+  { renewAtMs = 0, notBeforeMs, notAfterMs }: SiteCertificate,
+  window: RenewalWindow,
   fraction: number,
 ): number {
+  const endMs = Math.min(window.endMs, notAfterMs - (notAfterMs - notBeforeMs) * LAST_PART_OF_LIFE);
+  const startMs = Math.min(window.startMs, endMs);
   const isInWindow = renewAtMs >= startMs && renewAtMs <= endMs;
   return isInWindow ? renewAtMs : startMs + (endMs - startMs) * fraction;
+}
+
+/** Returns the delay until the next request for the renewal time. `retryAfterMs` is 0 if the authority names none. */
+export function askAgainInMs(retryAfterMs: number): number {
+  return retryAfterMs === 0 ? ASK_EVERY_MS : Math.min(DAY_MS, Math.max(MINUTE_MS, retryAfterMs));
+}
+
+/** Returns a number that is lower for steps that should run first: signatures, then what expires soonest. */
+export function rankOf(certificate: SiteCertificate, { kind }: CertificateStep, nowMs: number): number {
+  if (kind === 'sign') return 0;
+  return kind !== 'ask' && isFromAuthority(certificate, nowMs)
+    ? certificate.notAfterMs
+    : Number.MAX_SAFE_INTEGER;
 }

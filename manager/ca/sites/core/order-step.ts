@@ -43,8 +43,11 @@ export interface OpenChallenge {
 export type OrderStep =
   /** Store the answers to the challenges, so that the nodes or DNS servers can serve them. */
   | { readonly kind: 'publish'; readonly challenges: readonly OpenChallenge[] }
-  /** Wait until all nodes or DNS servers return the stored answers, then let the authority check them. */
-  | { readonly kind: 'check'; readonly urls: readonly string[] }
+  /**
+   * Wait until all nodes or DNS servers return the stored answers, then let the authority check them. `failure` is why
+   * an earlier check failed, if the authority allows another one (RFC 8555, section 8.2).
+   */
+  | { readonly kind: 'check'; readonly urls: readonly string[]; readonly failure?: string }
   | { readonly kind: 'finalize' }
   | { readonly kind: 'download'; readonly url: string }
   /** The authority is still working on the order. */
@@ -91,8 +94,12 @@ function challengeStep(
   if (challenges.some(({ token }) => !isStored(token))) {
     return { kind: 'publish', challenges: challenges.map(({ host, token }) => ({ host, token })) };
   }
-  const unchecked = challenges.filter(({ status }) => status === 'pending');
-  return unchecked.length === 0 ? { kind: 'wait' } : { kind: 'check', urls: unchecked.map(({ url }) => url) };
+  const urls = challenges
+    .filter(({ status, error }) => status === 'pending' || (status === 'processing' && error !== undefined))
+    .map(({ url }) => url);
+  if (urls.length === 0) return { kind: 'wait' };
+  const failure = failedChecksOf(open);
+  return { kind: 'check', urls, ...(failure !== '' && { failure }) };
 }
 
 const NO_REASON = 'the authority gave no reason';
@@ -103,14 +110,18 @@ export function describeProblem({ detail = '', subproblems = [] }: AuthorityProb
   return text.replace(/\s+/g, ' ').slice(0, 500) || NO_REASON;
 }
 
+function failedChecksOf(authorizations: readonly Authorization[]): string {
+  return authorizations
+    .flatMap(({ identifier, challenges }) =>
+      challenges.flatMap(({ error }) =>
+        error === undefined ? [] : `${identifier.value}: ${describeProblem(error)}`,
+      ),
+    )
+    .join('; ');
+}
+
 function reasonOf({ error }: AuthorityOrder, authorizations: readonly Authorization[]): string {
-  const failed = authorizations.flatMap(({ identifier, challenges }) =>
-    challenges.flatMap(({ error }) =>
-      error === undefined ? [] : `${identifier.value}: ${describeProblem(error)}`,
-    ),
-  );
-  if (failed.length > 0) return failed.join('; ');
-  return error === undefined ? NO_REASON : describeProblem(error);
+  return failedChecksOf(authorizations) || (error === undefined ? NO_REASON : describeProblem(error));
 }
 
 /** Reports whether the order is for exactly these names, and still waits for its signing request. */

@@ -5,12 +5,13 @@ import type { AcmeSpec, SiteCertificate } from '../../../../../lib/domain/object
 import { AUTHORITIES } from '../../../../../lib/ingress/site-certificates.ts';
 import { DAY_MS } from '../../../../../lib/text/units.ts';
 import {
+  askAgainInMs,
   nextStep,
   renewalIn,
   withClusterSignature,
-  withFailure,
   withIssued,
 } from '../../../../../manager/ca/sites/core/certificate-step.ts';
+import { withFailure } from '../../../../../manager/ca/sites/core/next-attempt.ts';
 import { clusterSample } from '../../../../samples/cluster.ts';
 
 const HOUR_MS = 3_600_000;
@@ -121,6 +122,22 @@ describe('the next step for a certificate', () => {
     const past = { startMs: NOW - 2 * DAY_MS, endMs: NOW - DAY_MS };
     assert.ok(renewalIn({ ...certificate, renewAtMs }, past, 0.9) < NOW);
   });
+
+  it('is to ask again when the authority says, between a minute and a day', () => {
+    assert.deepEqual([0, 1_000, 2 * HOUR_MS, 7 * DAY_MS].map(askAgainInMs), [
+      6 * HOUR_MS,
+      60_000,
+      2 * HOUR_MS,
+      DAY_MS,
+    ]);
+  });
+
+  it('is a real order after a trial at the staging authority, also if the problem was cleared meanwhile', () => {
+    const trial = { ...SIGNED_BY_CLUSTER, order: orderAt(STAGING) };
+    const certificate = withIssued(trial, ISSUED, ACME, NOW);
+    assert.equal(certificate.chainPem, SIGNED.chainPem);
+    assert.deepEqual(stepOf(certificate), { kind: 'order', server: LIVE });
+  });
 });
 
 describe('failed certificate orders', () => {
@@ -142,21 +159,38 @@ describe('failed certificate orders', () => {
         assert.ok(step.kind === 'order');
         asked.push({ server: step.server, afterMs: nowMs - NOW });
         const ordered = { ...certificate, order: orderAt(step.server) };
-        const failure = { message: 'no', retryAfterMs: 0 };
+        const failure = { message: 'no', retryAfterMs: 0, isFinal: true };
         certificate =
           step.server === STAGING && doesStagingSucceed
             ? withIssued(ordered, ISSUED, acme, nowMs)
-            : withFailure(ordered, failure, nowMs, 0);
+            : withFailure(ordered, failure, { acme, nowMs, fraction: 0 });
       }
     }
     return asked;
   }
 
-  it('are repeated first at the staging authority, and then at the second authority', () => {
-    const servers = (doesStagingSucceed: boolean) =>
-      attempts({ ...ACME, secondServer: OTHER }, 7, doesStagingSucceed).map(({ server }) => server);
-    assert.deepEqual(servers(false), [LIVE, STAGING, STAGING, OTHER, OTHER, OTHER, STAGING]);
-    assert.deepEqual(servers(true), [LIVE, STAGING, LIVE, STAGING, LIVE, OTHER, OTHER]);
+  const servers = (acme: AcmeSpec, count: number, doesStagingSucceed = false) =>
+    attempts(acme, count, doesStagingSucceed).map(({ server }) => server);
+
+  it('are repeated at the staging authority after a day, and at the real one daily or after a success there', () => {
+    assert.deepEqual(servers(ACME, 21), [
+      ...Array(13).fill(LIVE),
+      STAGING,
+      STAGING,
+      STAGING,
+      LIVE,
+      STAGING,
+      STAGING,
+      STAGING,
+      LIVE,
+    ]);
+    assert.deepEqual(servers(ACME, 17, true).slice(13), [STAGING, LIVE, STAGING, LIVE]);
+  });
+
+  it('are repeated at both authorities in turn after three failures', () => {
+    const asked = servers({ ...ACME, secondServer: OTHER }, 20);
+    assert.deepEqual(asked.slice(0, 6), [LIVE, LIVE, LIVE, OTHER, LIVE, OTHER]);
+    assert.deepEqual(asked.slice(14), [STAGING, OTHER, LIVE, OTHER, STAGING, OTHER]);
   });
 
   it('are repeated at most five times in the first hour, and later every six hours', () => {
@@ -166,7 +200,11 @@ describe('failed certificate orders', () => {
   });
 
   it('are repeated after the time that the authority specifies', () => {
-    const failed = withFailure(SIGNED_BY_CLUSTER, { message: 'limit', retryAfterMs: 2 * DAY_MS }, NOW, 0.5);
+    const failed = withFailure(
+      SIGNED_BY_CLUSTER,
+      { message: 'limit', retryAfterMs: 2 * DAY_MS, isFinal: false },
+      { acme: ACME, nowMs: NOW, fraction: 0.5 },
+    );
     assert.deepEqual(stepOf(failed), { kind: 'wait', untilMs: NOW + 2 * DAY_MS });
     // The current certificate is kept.
     assert.equal(failed.chainPem, SIGNED.chainPem);
