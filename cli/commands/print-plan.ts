@@ -11,7 +11,7 @@ import { SERVICE_CALL } from './service/registry-flags.ts';
 
 /** As in diff: 0 = no difference, 1 = differences, 2 = error. */
 export const CHANGES_EXIT_CODE = 1;
-const TROUBLE_EXIT_CODE = 2;
+export const TROUBLE_EXIT_CODE = 2;
 
 export interface PlannedChange {
   readonly request: PlanRequest | { readonly rollBackService: RollBackServiceRequest };

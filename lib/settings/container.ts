@@ -301,6 +301,7 @@ export const LOGGING: Settings = [
     flag: '--log-driver <driver>',
     help: 'Logging driver: json-file, none, syslog or tcp (default that of the node)',
     key: 'logging.driver',
+    note: '`json-file` (also as `local`), `none`, `syslog` or `tcp`. The default is that of the node',
     form: { example: 'from the node' },
   }),
   repeated('logDriver.options', logOptions, {

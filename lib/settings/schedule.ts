@@ -22,6 +22,7 @@ export const SCHEDULE: readonly Setting[] = [
     flag: '--schedule <cron>',
     help: 'Run the job at certain times: "0 3 * * *" is every night at three (none = no schedule)',
     key: 'x-schedule.cron',
+    note: 'Run the job at certain times: `0 3 * * *` is every night at three. With `none`, it is a job without a schedule, which runs when it is deployed',
     form: { example: '0 3 * * *', none: 'none' },
     pretty: { block, label: 'Times' },
     // `none` removes the other settings of the schedule too.

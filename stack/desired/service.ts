@@ -223,7 +223,8 @@ export const NOT_IN_SWARM: Readonly<Record<string, string>> = {
   attach: 'view the output with skep service logs',
   cgroup: 'every task has its own control group',
   cgroup_parent: 'limit the service under deploy.resources',
-  container_name: 'tasks are named after their service: skep ps and skep exec accept SERVICE.1',
+  container_name:
+    'tasks are named after their service: on a manager, skep logs and skep exec accept SERVICE.1',
   cpu_count: 'use deploy.resources.limits.cpus',
   cpu_percent: 'use deploy.resources.limits.cpus',
   cpu_rt_period: 'use deploy.resources.limits.cpus',

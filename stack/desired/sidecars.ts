@@ -112,7 +112,7 @@ function buildSidecar(
   return [{ sidecar, reservations, secrets: built.secrets, configs: built.configs }];
 }
 
-/** Adds references, except for those with a target that is already used. Warns if that has another content. */
+/** Adds references, except for those with a target that is already used. Warns if that has another content or owner. */
 function withFiles(
   { findings }: Scope,
   existing: readonly FileReference[],
@@ -124,6 +124,9 @@ function withFiles(
     if (used === undefined) files.push(file);
     else if (used.name !== file.name) {
       const message = `the sidecar gets ${used.name} instead of ${file.name} as ${file.target}, because all containers of a task have the same files`;
+      findings.warn(file.place, message, 'choose another target');
+    } else if (used.uid !== file.uid || used.gid !== file.gid || used.mode !== file.mode) {
+      const message = `${file.target} keeps the owner and mode that it has first, because all containers of a task have the same files`;
       findings.warn(file.place, message, 'choose another target');
     }
   }

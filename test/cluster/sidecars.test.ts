@@ -73,6 +73,28 @@ describe('a task with sidecars', { skip }, () => {
     );
   });
 
+  it('fails if a sidecar cannot be started, so that its update is rolled back', async () => {
+    const file = join(cluster.folder, 'typo.yml');
+    const deploy = async (command: string, ...flags: string[]) => {
+      const policy =
+        '{update_config: {failure_action: rollback, monitor: 1s}, rollback_config: {monitor: 1s}}';
+      const sidecar = `{image: hello-web:1, command: ${command}, stop_grace_period: 0s}`;
+      await writeFile(
+        file,
+        `services: {web: {image: hello-web:1, deploy: ${policy}, x-sidecars: {s: ${sidecar}}}}`,
+      );
+      await manage('stack', 'deploy', '--quiet', ...flags, '-c', file, 'typo');
+    };
+    await deploy('sleep 999');
+    await deploy('nosuchprogram', '--detach');
+    await eventually('the update is rolled back', async () => {
+      const state = await manage('service', 'inspect', '--format', '{{json .UpdateStatus}}', 'typo_web');
+      return state.includes('rollback_completed') ? '' : state;
+    });
+    assert.match(await manage('service', 'ps', '--no-trunc', 'typo_web'), /sidecar s: .*nosuchprogram/);
+    await manage('stack', 'rm', 'typo');
+  });
+
   it('ends its sidecars with the main program, also in a job', async () => {
     await eventually('the job is complete', async () => {
       const [job] = await tasksOf(cluster, 's_job');

@@ -154,7 +154,7 @@ describe('the service of a stack', () => {
 describe('a key that a swarm does not support', () => {
   it('causes a warning with its position and an alternative', () => {
     assert.deepEqual(findingsOf(web('    container_name: w\n    links: [db]\n')), [
-      'stack.yml:4:5: services.web.container_name is not supported in a swarm (tasks are named after their service: skep ps and skep exec accept SERVICE.1)',
+      'stack.yml:4:5: services.web.container_name is not supported in a swarm (tasks are named after their service: on a manager, skep logs and skep exec accept SERVICE.1)',
       'stack.yml:5:5: services.web.links is not supported in a swarm (services in the same network find each other by name)',
     ]);
   });

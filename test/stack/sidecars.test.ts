@@ -35,6 +35,14 @@ describe('the sidecars of a service', () => {
     assert.match(read(files['stack.yml']).messages, /a.env: no such file/);
   });
 
+  it('warn of another owner for a file of the task', () => {
+    const web = '{image: a, secrets: [s], x-sidecars: {p: {image: a, secrets: [{source: s, uid: "65534"}]}}}';
+    assert.match(
+      read(`services: {web: ${web}}\nsecrets: {s: {external: true}}`).messages,
+      /s keeps the owner and mode/,
+    );
+  });
+
   it('warn of keys that have no effect on them', () => {
     const keys = 'profiles: [debug], depends_on: [db], restart: "no", deploy: {replicas: 2}, gpus: all';
     const { messages } = read(

@@ -15,7 +15,7 @@ import type { SkepCommand } from '../../usage.ts';
 import { awaitDone } from '../await-done.ts';
 import { forEachReference } from '../each.ts';
 import { addListCommand, type ListOptions } from '../options.ts';
-import { CHANGES_EXIT_CODE } from '../print-plan.ts';
+import { CHANGES_EXIT_CODE, TROUBLE_EXIT_CODE } from '../print-plan.ts';
 import { waitForStack } from '../stack/wait.ts';
 
 const DEFAULT_INTERVAL_MS = 60_000;
@@ -104,6 +104,11 @@ async function diff(context: Context, name: string): Promise<void> {
       ? 'Warning: the repository is suspended, so later changes are missing here; skep stack diff shows them\n'
       : 'As of the last check; skep stack diff compares with the stack as it is now\n',
   );
+  // A check that fails compares nothing.
+  if (state === 'failed' && differences === '') {
+    context.terminal.writeError(`Error: cannot compare ${name} with its repository: ${message}\n`);
+    return context.exitWith(TROUBLE_EXIT_CODE);
+  }
   if (state === 'failed') context.terminal.writeError(`Warning: ${message}\n`);
   context.terminal.writeOut(differences === '' ? 'No changes.\n' : differences);
   if (differences !== '') context.exitWith(CHANGES_EXIT_CODE);

@@ -70,6 +70,20 @@ describe('skep gitops', () => {
     });
   }
 
+  it('does not claim that nothing changes if the last check failed', async () => {
+    const own = await openStore();
+    await skep(own, `gitops add --detach ${URL}`);
+    await own.update(({ repositories }) =>
+      [...repositories.values()].map((found) => ({
+        kind: 'put',
+        object: { ...found, status: { ...found.status, state: 'failed', message: 'no such file' } },
+      })),
+    );
+    const { exitCode, stdout, stderr } = await skep(own, 'gitops diff shop');
+    assert.deepEqual([exitCode, stdout], [2, '']);
+    assert.match(stderr, /cannot compare shop with its repository: no such file/);
+  });
+
   it('does not replace the repository of a stack by accident', async () => {
     const own = await openStore();
     await skep(own, `gitops add --detach ${URL}`);

@@ -218,9 +218,14 @@ export function progressOfSidecars(sidecars: readonly SidecarState[]): SidecarsP
   const missing = sidecars.find(({ startsAfter, status }) => !startsAfter && status.state !== 'RUNNING');
   const error = missing?.status.error ?? missing?.lastError;
   const reason = error === undefined ? '' : `: ${error}`;
+  const hasNeverRun =
+    missing?.status.state === 'FAILED' &&
+    missing.status.container === undefined &&
+    missing.status.lostWithNode !== true;
   return {
     rejection: rejected === undefined ? undefined : `sidecar ${rejected.name}: ${rejected.status.error}`,
     arePrepared: sidecars.every(({ status }) => hasReached(status.state, 'READY')),
+    startFailure: hasNeverRun ? `sidecar ${missing.name}${reason}` : undefined,
     waitReason: missing === undefined ? undefined : `waiting for sidecar ${missing.name}${reason}`,
     haveEnded: sidecars.every(({ isRunning }) => !isRunning),
     haveLateSidecarsEnded: sidecars.every(({ startsAfter, isRunning }) => !startsAfter || !isRunning),

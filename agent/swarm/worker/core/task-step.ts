@@ -19,6 +19,8 @@ export interface SidecarsProgress {
   /** Why a sidecar cannot be prepared, for example because its image does not exist. */
   readonly rejection: string | undefined;
   readonly arePrepared: boolean;
+  /** Why the container of a sidecar that the program waits for could not be created. */
+  readonly startFailure: string | undefined;
   /** Why the task's program cannot start yet, as a status message. */
   readonly waitReason: string | undefined;
   readonly haveEnded: boolean;
@@ -176,6 +178,8 @@ function stepStarting(observation: TaskObservation): TaskStep {
   if (container === undefined) {
     if (observation.startTried)
       return reportLoss(observation, 'task: the node restarted while the container was starting');
+    if (sidecars.startFailure !== undefined)
+      return report(observation, 'FAILED', 'starting', sidecars.startFailure);
     if (sidecars.waitReason === undefined) return stepVolumes(observation);
     if (status.message === sidecars.waitReason) return WAIT;
     const { status: newStatus } = report(observation, 'STARTING', sidecars.waitReason);

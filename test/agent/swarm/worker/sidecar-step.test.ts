@@ -121,6 +121,17 @@ describe('a task with sidecars', () => {
     assert.equal(stepOf(starting, sidecar('RUNNING'), sidecar('READY', { startsAfter: true })), 'start');
   });
 
+  it('fails if a sidecar cannot be started, but waits for one that ran and ended', () => {
+    const starting = { status: statusOf('STARTING') };
+    const status = { ...statusOf('FAILED'), error: 'no such program' };
+    assert.deepEqual(stepOf(starting, sidecar('FAILED', { status })), [
+      'FAILED',
+      'sidecar proxy: no such program',
+    ]);
+    const ended = { ...status, container: { containerId: 'a', pid: 0, exitCode: 1 } };
+    assert.equal(stepOf(starting, sidecar('FAILED', { status: ended }))[0], 'STARTING');
+  });
+
   it('stops after the sidecars that start later, and is stopped when the last sidecar is', () => {
     const running = { status: statusOf('RUNNING'), task: stopping, stop: beginStop(false, 0) };
     const later = sidecar('RUNNING', { startsAfter: true });
