@@ -28,6 +28,8 @@ export interface AuthorityOptions {
   readonly lifeMs: number;
   /** Returns why the domain does not show the answer; undefined if it does. */
   readonly validate: (name: string, type: string, token: string, answer: string) => string | undefined;
+  /** The limits of the staging server are too high to matter. */
+  readonly hasLimits: boolean;
   /** As step-ca: after a failed check, the challenge stays pending until the client asks again. */
   readonly allowsRechecks?: boolean;
 }
@@ -181,7 +183,7 @@ export class Authority {
       const isRenewal = this.certificates.some((each) => each.name === name);
       const ordersMs = isRenewal ? 0 : this.#waitMs('newOrders', '');
       const waitMs = Math.max(ordersMs, this.#waitMs('failedChecks', name), this.#waitMs('duplicates', name));
-      if (waitMs > 0) {
+      if (waitMs > 0 && this.#options.hasLimits) {
         this.counts.limited++;
         return problem(429, 'rateLimited', waitMs);
       }

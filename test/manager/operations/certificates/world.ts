@@ -77,7 +77,14 @@ export class World {
     this.store = createStore({ nowMs: this.nowMs, log: () => undefined, defer: queueMicrotask, proposer });
     this.store.watch(() => this.#observe());
     const authority = (server: string) =>
-      new Authority({ server, clock, lifeMs, allowsRechecks, validate: this.#validate.bind(this, server) });
+      new Authority({
+        server,
+        clock,
+        lifeMs,
+        allowsRechecks,
+        hasLimits: server !== STAGING,
+        validate: this.#validate.bind(this, server),
+      });
     this.live = authority(LIVE);
     this.staging = authority(STAGING);
     this.other = authority(OTHER);
