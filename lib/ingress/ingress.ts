@@ -31,7 +31,9 @@ export function ingressOf(spec: Pick<ServiceSpec, 'ingress' | 'labels'>): Ingres
   // A stored list is empty if it was never set, so only one with items replaces that of the labels.
   const settings = Object.entries(ingress).filter(([, value]) => !Array.isArray(value) || value.length > 0);
   const headers = [...(labelled.headers ?? []), ...(ingress.headers ?? [])];
-  return { ...labelled, ...Object.fromEntries(settings), ...(headers.length === 0 ? {} : { headers }) };
+  const { plainHttp: _, ...secure } = labelled;
+  const base = (ingress.users ?? []).length === 0 ? labelled : secure;
+  return { ...base, ...Object.fromEntries(settings), ...(headers.length === 0 ? {} : { headers }) };
 }
 
 /** Returns the service with the routes and settings of its labels as its own, so that more domains can be added. */

@@ -226,6 +226,11 @@ function readRouter(
 ): SupportedRouter | undefined {
   // Throws for services that the labels do not define, such as the dashboard of Traefik.
   requireLocalName(router.get('service')?.value ?? '');
+  const tlsOptions = router.get('tls.options')?.value ?? '';
+  if (!['', 'default'].includes(withoutProvider(tlsOptions)))
+    throw invalidArgument(
+      `its TLS options ${tlsOptions} may ask clients for a certificate, which Skep cannot do`,
+    );
   const effects = effectsOf(reader, router.get('middlewares')?.value, entryPoints);
   const isOnlyRedirect = effects.some(({ redirectsToHttps }) => redirectsToHttps === true);
   const usedEntryPoints = isOnlyRedirect
@@ -405,7 +410,8 @@ export function readLabels(labels: Labels): LabelledRoutes {
   const ingress: Ingress = {
     routes: [...new Set([...first, ...routes])].map(({ route }) => route),
     redirects: hosts,
-    ...(isPlain ? { plainHttp: true } : {}),
+    // Passwords are never requested over plain HTTP.
+    ...(isPlain && settings.users === undefined ? { plainHttp: true } : {}),
     ...settings,
     ...(cookie === undefined ? {} : { stickyCookie: cookie }),
   };

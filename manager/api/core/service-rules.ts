@@ -53,7 +53,7 @@ import {
   resolveNetworks,
 } from './service-checks.ts';
 import { completeServiceSpec, withOrderOf } from './service-completion.ts';
-import { requirePossibleSidecars } from './sidecar-checks.ts';
+import { lostFileWarnings, requirePossibleSidecars } from './sidecar-checks.ts';
 import { storeService } from './store-service.ts';
 import { requireSupportedSettings } from './supported-settings.ts';
 
@@ -264,6 +264,7 @@ function changeService(
   const chosen = chosenReplicas(service, resolved.spec, request);
   const { spec } = chosen;
   const warnings = [...resolved.warnings, ...chosen.warnings];
+  if (writtenForm !== undefined) warnings.push(...lostFileWarnings(service.spec, spec));
   if (isSameData(spec, service.spec)) {
     const next = withClearedStatus(view, service, writtenForm !== undefined);
     if (next === service && isSameForm) return { changes: [], result: { service, warnings } };

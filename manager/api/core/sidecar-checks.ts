@@ -1,7 +1,8 @@
 import type { ContainerSpec } from '../../../lib/domain/container-spec.ts';
 import type { ServiceSpec } from '../../../lib/domain/objects.ts';
 import { tryOr } from '../../../lib/errors.ts';
-import { containerNamed, sidecarsOf } from '../../../lib/services/sidecars.ts';
+import { shortList } from '../../../lib/lists.ts';
+import { containerNamed, mainContainerOf, sidecarsOf } from '../../../lib/services/sidecars.ts';
 import { templatedTexts, templateFault } from '../../../lib/services/task-template.ts';
 import { invalid, quote } from '../../../lib/text/requirements.ts';
 import { isNetworkSysctl } from '../../../lib/validation/process-options.ts';
@@ -51,4 +52,22 @@ export function requirePossibleSidecars(
     if (added !== undefined)
       throw invalid(`service ${quote(spec.name)}, sidecar ${quote(name)}`, added.message, added.help);
   }
+}
+
+/**
+ * Returns a warning if a Docker client removes secrets or configs from a service with sidecars. Such a client keeps the
+ * sidecars without knowing them, so it does not send their files.
+ */
+export function lostFileWarnings(before: ServiceSpec, spec: ServiceSpec): readonly string[] {
+  const filesOf = ({ task }: ServiceSpec) => {
+    const { secrets, configs } = mainContainerOf(task);
+    return [...(secrets?.items ?? []), ...(configs?.items ?? [])];
+  };
+  const kept = new Set(filesOf(spec).map(({ target }) => target));
+  const lost = filesOf(before).filter(({ target }) => !kept.has(target));
+  if (lost.length === 0 || sidecarsOf({ spec: spec.task }).length === 0) return [];
+  const names = shortList(lost.map(({ target }) => target));
+  return [
+    `the sidecars of service "${spec.name}" lose the files ${names} too: if they need them, deploy with skep stack deploy`,
+  ];
 }

@@ -72,6 +72,27 @@ describe('the password and the allow list of a site', () => {
     assert.match(warnings, /its last domain takes its password and allow list with it: .* is public/);
   });
 
+  it('are never asked for over plain HTTP because of labels', () => {
+    const plain = LABELS.filter((label) => !label.includes('tls'));
+    const urlOf = (flags: Flags) => urlsOf(specOfCreate('web:1', [], flags, INPUTS)).join();
+    assert.equal(urlOf({ label: plain.slice(0, 3) }), 'http://l.test');
+    assert.equal(urlOf({ label: plain }), 'https://l.test');
+    assert.equal(urlOf({ label: plain.slice(0, 3), domainAuth: [USER] }), 'https://l.test');
+  });
+
+  it('serve nobody if the labels may ask for client certificates', () => {
+    const urlsWith = (options: string) =>
+      urlsOf(
+        specOfCreate(
+          'web:1',
+          [],
+          { label: [...LABELS, `traefik.http.routers.r.tls.options=${options}`] },
+          INPUTS,
+        ),
+      );
+    assert.deepEqual([urlsWith('mtls@file'), urlsWith('default@file')], [[], ['https://l.test']]);
+  });
+
   it('serve nobody if the list in the labels is empty', () => {
     const labels = LABELS.map((label) => label.replace('192.0.2.0/24', ''));
     assert.equal(ingressOf(specOfCreate('web:1', [], { label: labels }, INPUTS)), undefined);
