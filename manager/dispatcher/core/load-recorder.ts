@@ -232,7 +232,10 @@ function takeSample(window: ServiceRecord, view: StoreView, serviceId: string, n
       requests += report.requestsPerSecond ?? 0;
       connections += report.open;
       sinceMs = Math.max(sinceMs, report.sinceMs);
-    } else if (!isSilent({ status })) {
+    } else if (isSilent({ status })) {
+      // After its return, the node gets the whole time for its first report.
+      window.missingSinceMs.delete(id);
+    } else {
       const missingSinceMs = window.missingSinceMs.get(id) ?? nowMs;
       window.missingSinceMs.set(id, missingSinceMs);
       isComplete = false;

@@ -80,6 +80,20 @@ describe('the reported load of a service', () => {
     assert.deepEqual(window().silentNodes, ['n2']);
   });
 
+  it('does not take a node that has just returned for one that cannot report', async () => {
+    const { store, note, window } = await startRecorder();
+    const setState = (state: 'ready' | 'down') =>
+      put(store, nodeObject('n2', { status: { state, message: '', address: '' } }));
+    note('n1', 11_000, {});
+    await setState('down');
+    note('n1', 30_000, {});
+    await setState('ready');
+    note('n1', 31_000, {});
+    assert.deepEqual(window().silentNodes, []);
+    note('n1', 46_000, {});
+    assert.deepEqual(window().silentNodes, ['n2']);
+  });
+
   it('is recorded every second from the latest reports of all nodes', async () => {
     const { note, window } = await startRecorder();
     const usage = (taskId: string, cpuTimeMs: number) => ({ taskId, usage: { cpuTimeMs, memoryBytes: 100 } });
