@@ -46,16 +46,21 @@ export const decideAutoscale: Decide = (view, context, focus) => {
       continue;
     }
     const window = context.loads?.get(service.id);
-    const next = scaled(withUnmeasured(service, window, nowMs), window, nowMs);
+    const next = scaled(withUnmeasured(service, window, nowMs), window && windowBefore(window, nowMs), nowMs);
     if (next !== service) put(pass, next);
     if (context.loads !== undefined) wakeAt(pass, nowMs + CHECK_MS);
   }
   return toDecision(pass);
 };
 
-/** Records the nodes that do not report the load. A sample that is newer than `nowMs` is left for the next check. */
+/** Leaves the samples from `nowMs` on for the next check, because one may still arrive in the same millisecond. */
+function windowBefore(window: LoadWindow, nowMs: number): LoadWindow {
+  return { ...window, samples: window.samples.filter(({ atMs }) => atMs < nowMs) };
+}
+
+/** Records the nodes that do not report the load, unless the last sample is left for the next check. */
 function withUnmeasured(service: Service, window: LoadWindow | undefined, nowMs: number): Service {
-  if (window === undefined || (window.samples.at(-1)?.atMs ?? nowMs) > nowMs) return service;
+  if (window === undefined || (window.samples.at(-1)?.atMs ?? 0) >= nowMs) return service;
   const { unmeasured, ...others } = service;
   const nodeIds = window.silentNodes;
   if (isSameData(unmeasured?.nodeIds ?? [], nodeIds)) return service;

@@ -2,7 +2,8 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { Autoscale, Service, TaskSpec } from '../../../lib/domain/objects.ts';
 import type { LoadSample } from '../../../lib/services/load-windows.ts';
-import { SCALE_DOWN_WINDOW_MS, scaled } from '../../../manager/orchestrator/autoscale.ts';
+import { decideAutoscale, SCALE_DOWN_WINDOW_MS, scaled } from '../../../manager/orchestrator/autoscale.ts';
+import { counter, viewOf } from '../api/cluster-samples.ts';
 import { sampleService } from '../store/store-samples.ts';
 
 const SECOND_MS = 1_000;
@@ -65,6 +66,15 @@ describe('autoscaling', () => {
         JSON.stringify([autoscale, load]),
       );
     }
+  });
+
+  it('leaves a sample for the next check if it arrives in the millisecond of a check', () => {
+    const view = viewOf(serviceWith(2, { requests: 50 }));
+    const sample = { ...IDLE, ready: 2, requests: 900, atMs: 10_000 };
+    const loads = new Map([['web', { ...windowOf([sample]), silentNodes: ['n2'] }]]);
+    const countChanges = (nowMs: number) =>
+      decideAutoscale(view, { nowMs, newId: counter('new'), loads }).changes.length;
+    assert.deepEqual([10_000, 10_499, 10_500].map(countChanges), [0, 0, 1]);
   });
 
   it('does not count the reservations of sidecars', () => {
