@@ -20,7 +20,7 @@ export type CallTable<Table extends MethodTable> = { readonly [Name in keyof Tab
 /** With this header, the daemon's own `skep` says for which repository it deploys. It gives no further rights. */
 export const REPOSITORY_HEADER = 'skep-repository';
 /** The variable from which `skep` takes this header. */
-export const REPOSITORY_VARIABLE = 'SKEP_REPOSITORY';
+export const REPOSITORY_VARIABLE = 'SKEP_DEPLOYING_FOR';
 
 /** The longest delay that setTimeout supports. */
 const MAX_TIMEOUT_MS = 2 ** 31 - 1;

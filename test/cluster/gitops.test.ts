@@ -101,6 +101,8 @@ describe('a stack that follows a Git repository', { skip }, () => {
     const commit = await push({ '.env': 'MODE=two\n' });
     await untilListed('{{.Commit}} {{.State}}', new RegExp(`^${commit} Synced$`, 'm'));
     assert.equal(await modeOf(), 'MODE=two');
+    const history = await requireSkep(cluster, 'h1', 'service', 'history', 'shop_web');
+    assert.match(history, new RegExp(`repository shop, commit ${commit.slice(0, 7)} on h\\d`));
     assert.match(
       await requireSkep(
         cluster,

@@ -46,6 +46,13 @@ describe("docker's command line with a remote swarm", { skip: whyNoDocker() }, (
     ['h2', 'skep context export second --address {h2} - > second.tar', /^$/],
     [CLIENT_HOST, 'docker context import second second.tar', /Successfully/],
     [CLIENT_HOST, "docker --context second info --format '{{.Name}}'", /^h2$/],
+    // The follower tells the leader for whom it calls.
+    [CLIENT_HOST, 'docker --context second service update -d --label-add a=b web', /^web$/m],
+    [
+      'h1',
+      "skep service history --format '{{.By}}' web | sort",
+      /^context hive on h1\ncontext second on h2$/,
+    ],
     [
       'h2',
       "skep context ls --format '{{.Name}} {{.DockerEndpoint}} {{.Expires}}'",
