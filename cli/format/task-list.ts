@@ -153,7 +153,7 @@ export function webProblemLines(nodes: readonly Node[], tasks: readonly Task[]):
   const services = new Map(tasks.map(({ serviceId, serviceName }) => [serviceId, serviceName]));
   const places = new Map<string, readonly string[]>();
   for (const node of nodes) {
-    for (const { serviceId, reason } of node.description?.webProblems ?? []) {
+    for (const { serviceId, reason } of node.description?.webProblems?.items ?? []) {
       const text = `${services.get(serviceId)}: ${reason}`;
       if (services.has(serviceId)) places.set(text, [...(places.get(text) ?? []), nodeName(node)]);
     }

@@ -358,7 +358,7 @@ function describeNode(
     ...(encryptionKeys.length === 0 ? {} : { encryptionKeys }),
     ...(transferPort === undefined ? {} : { transferPort }),
     ...(webServer === undefined ? {} : { webServer }),
-    ...(webProblems.length === 0 ? {} : { webProblems }),
+    ...(webProblems.length === 0 ? {} : { webProblems: { items: webProblems } }),
     ...(generic.length === 0 ? {} : { generic: { items: generic } }),
   };
 }
