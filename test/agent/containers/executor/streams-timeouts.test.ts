@@ -88,9 +88,9 @@ describe('the timeouts of streams', { skip: compilerSkipReason }, () => {
     socket.on('data', (chunk: Uint8Array) => {
       chunks.push(chunk);
       // The kernel requests more data only every third time.
-      if (pauses++ >= 6) return;
+      if (pauses++ >= 15) return;
       socket.pause();
-      setTimeout(() => socket.resume(), TIMEOUT_MS * 0.25);
+      setTimeout(() => socket.resume(), TIMEOUT_MS * 0.1);
     });
     socket.write(execFrame('steady', false, argv));
     await closed;
