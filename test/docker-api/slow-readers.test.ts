@@ -10,8 +10,8 @@ import { ask } from './docker-client.ts';
 
 const READERS = 10;
 const OUTPUT_MIB = 24;
-/** The daemon would need twenty times the output if it kept the data for each reader. */
-const MAX_GROWTH_MIB = 150;
+/** The daemon would need twenty times the output if it kept the data for each reader. Garbage takes up to seven. */
+const MAX_GROWTH_MIB = 10 * OUTPUT_MIB;
 const SETTLE_MS = 3_000;
 const skip = process.getuid?.() === 0 ? false : 'needs root';
 
