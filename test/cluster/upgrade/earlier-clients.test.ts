@@ -58,6 +58,11 @@ function untilMigrated(name: string): Promise<void> {
   });
 }
 
+/** Docker's client sends the variables in random order. */
+function sorted({ task, ...spec }: ServiceSpec): ServiceSpec {
+  return { ...spec, task: { ...task, container: { ...task.container, env: task.container.env.toSorted() } } };
+}
+
 async function changeEachService(
   client: Client,
   { scalesJobs }: { readonly scalesJobs: boolean },
@@ -75,7 +80,7 @@ async function changeEachService(
     }
     await client('service', 'update', '--detach', '--env-add', 'B=2', name);
     const container = { ...task.container, env: [...task.container.env, 'B=2'] };
-    assert.deepEqual(await specOf(name), { ...expected, task: { ...task, container } });
+    assert.deepEqual(sorted(await specOf(name)), sorted({ ...expected, task: { ...task, container } }));
     await untilMigrated(name);
     await client('service', 'rollback', '--detach', name);
     assert.deepEqual(await specOf(name), expected);

@@ -56,5 +56,5 @@ export const SWARM_LINES: readonly (Line | Restart)[] = [
   ['h2', 'until docker node ls -q; do sleep 0.2; done', /^\w{25}( \*)?$/m],
   ['h2', 'docker swarm leave --force', /^Node left the swarm\.$/],
   ['h2', 'docker swarm join --token $(cat token) $(cat manager)', /joined a swarm as a worker/],
-  ['h1', 'docker node ls', / h2 +Ready +Active/],
+  ['h1', "until docker node ls | grep ' h2 *Ready'; do sleep 0.2; done", / h2 +Ready +Active/],
 ];
