@@ -148,6 +148,7 @@ const ITEM_FIELDS: { readonly [Kind in AssignmentItemKind]: Readonly<Record<Sent
     vips: true,
     ports: true,
     routing: true,
+    web: true,
     split: true,
     sleeps: true,
   },

@@ -6,6 +6,7 @@ import type {
   Task,
   TaskAttachment,
   VirtualAddress,
+  WebRoutes,
 } from './objects.ts';
 
 /** The addresses of another node, on the underlying network and in the overlay. */
@@ -44,7 +45,9 @@ export interface BalancerItem {
   readonly vips: readonly VirtualAddress[];
   /** The service's ports, with their allocated published port numbers. */
   readonly ports: readonly PortConfig[];
-  /** How web requests are routed to the service; absent = it gets none. */
+  /** The service's web requests; absent = it gets none, or the leader is of 0.3.0. */
+  readonly web?: WebRoutes;
+  /** The web requests as 0.3.0 describes them. It only counts if `web` is absent. */
   readonly routing?: Ingress;
   /** Present when an update can divide the web requests between two versions. */
   readonly split?: TrafficSplit;

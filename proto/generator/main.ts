@@ -22,7 +22,8 @@ for (const module of (await readdir(domainFolder)).filter((name) => name.endsWit
   const source = await readFile(path.join(domainFolder, module), 'utf8');
   for (const name of exportedTypes(source)) handWritten.set(name, module);
 }
-const objects = parseContract([await readFile(path.join(protoFolder, 'objects.proto'), 'utf8')]);
+const sources = ['objects.proto', 'web.proto'].map((name) => readFile(path.join(protoFolder, name), 'utf8'));
+const objects = parseContract(await Promise.all(sources));
 const domainTypes = writeDomainTypes(objects, handWritten);
 await mkdir(path.join(domainFolder, 'generated'), { recursive: true });
 await writeFile(path.join(domainFolder, 'generated/objects.ts'), domainTypes);

@@ -59,7 +59,10 @@ const THIRD_FIELDS: FieldPaths = {
 };
 
 const FOURTH_FIELDS: FieldPaths = {
-  cluster: [['spec', 'replaceAfterMs']],
+  cluster: [
+    ['spec', 'replaceAfterMs'],
+    ['spec', 'ingress'],
+  ],
   task: [['standsInFor']],
   certificate: [
     ['problem', 'unfinished'],
