@@ -26,7 +26,7 @@ export function labelFindings(nodes: readonly Node[], services: readonly Service
   }
   if (sites.length > 0) {
     const text = `after the upgrade, Skep follows the labels of Traefik and serves ${shortList(sites)} on ports 80 and 443 of each node, unless a service publishes these`;
-    findings.push(warningFinding('domains', text, 'see docs/run/ingress.md#coming-from-traefik'));
+    findings.push(warningFinding('domains', text, 'see docs/run/traefik.md'));
   }
   return findings;
 }
