@@ -154,6 +154,7 @@ const ITEM_FIELDS: { readonly [Kind in AssignmentItemKind]: Readonly<Record<Sent
   },
   certificate: { kind: true, id: true, names: true, pem: true },
   challenge: { kind: true, id: true, answer: true },
+  ingress: { kind: true, id: true, trustedProxies: true, dashboard: true },
   backend: {
     kind: true,
     id: true,

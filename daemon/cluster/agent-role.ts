@@ -21,6 +21,7 @@ import { createWorker, type Worker } from '../../agent/swarm/worker/worker.ts';
 import { createVolumeCopies, type VolumeCopies } from '../../agent/volumes/backup/volume-copies.ts';
 import { createVolumeClaims, describeVolumes, type VolumeClaims } from '../../agent/volumes/volume-claims.ts';
 import { createVolumeMoves, type VolumeMoves } from '../../agent/volumes/volume-moves.ts';
+import { dashboardAddressOf } from '../../dashboard/server/tls-server.ts';
 import { DEFAULT_API_PORT } from '../../lib/defaults.ts';
 import { isTerminal, type NodeDescription, type Task } from '../../lib/domain/objects.ts';
 import { describeError, SkepError } from '../../lib/errors.ts';
@@ -358,6 +359,9 @@ function describeNode(
     ...(encryptionKeys.length === 0 ? {} : { encryptionKeys }),
     ...(transferPort === undefined ? {} : { transferPort }),
     ...(webServer === undefined ? {} : { webServer }),
+    ...(options.dashboard.address === ''
+      ? {}
+      : { dashboardAddress: dashboardAddressOf(options.dashboard, state.advertiseAddress) }),
     ...(webProblems.length === 0 ? {} : { webProblems: { items: webProblems } }),
     ...(generic.length === 0 ? {} : { generic: { items: generic } }),
   };

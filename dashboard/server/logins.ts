@@ -89,9 +89,9 @@ export function createGate(options: GateOptions): Gate {
       if (findVisitor(sessionToken(cookies)) !== undefined) return;
       throw new SkepError('UNAUTHENTICATED', 'Log in to see the dashboard.', { help });
     },
-    receive(socket: WebSocket, { headers, socket: { remoteAddress = '' } }) {
-      const token = sessionToken(headers.cookie);
-      pageConnections.receive(socket, remoteAddress, () => findVisitor(token));
+    receive(socket: WebSocket, cookies, address) {
+      const token = sessionToken(cookies);
+      pageConnections.receive(socket, address, () => findVisitor(token));
     },
   };
 }

@@ -1,4 +1,4 @@
-import { createHash } from 'node:crypto';
+import { createHash, timingSafeEqual } from 'node:crypto';
 import { readdir, readFile } from 'node:fs/promises';
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
 import { createServer as createSecureServer, type Server as SecureServer } from 'node:https';
@@ -8,6 +8,7 @@ import { promisify } from 'node:util';
 import { brotliCompress, constants, gzip } from 'node:zlib';
 import { type WebSocket, WebSocketServer } from 'ws';
 import { describeError, type ErrorCode, SkepError, toSkepError } from '../../lib/errors.ts';
+import { PROXY_KEY_HEADER } from '../../lib/ingress/swarm-settings.ts';
 import type { Log } from '../../lib/seams.ts';
 import { findRoute, type PageAddress, type RequestHead } from './core/request-rules.ts';
 
@@ -54,7 +55,7 @@ export interface Gate {
   /** Throws UNAUTHENTICATED without a valid session, and UNAVAILABLE without a manager. */
   requireVisitor(cookies: string | undefined): void;
   /** Receives the socket of an authenticated page. */
-  receive(socket: WebSocket, request: IncomingMessage): void;
+  receive(socket: WebSocket, cookies: string | undefined, address: string): void;
 }
 
 export interface PageServerOptions {
@@ -64,6 +65,22 @@ export interface PageServerOptions {
   readonly log: Log;
   /** Receives webhooks; absent = none are accepted. */
   readonly onHook?: (repositoryId: string, peerAddress: string) => Promise<void>;
+  /** Returns the key that nodes send with the requests for the dashboard's domain; undefined = there is none. */
+  readonly proxyKey?: () => string | undefined;
+}
+
+const digestOf = (text: string): Buffer => createHash('sha256').update(text).digest();
+
+/**
+ * Returns the address of the client. Only the key shows that a node reports it, because containers connect from the
+ * address of their node too.
+ */
+function clientOf({ proxyKey }: PageServerOptions, { headers, socket }: IncomingMessage): string {
+  const key = proxyKey?.();
+  const { [PROXY_KEY_HEADER]: sent, 'x-real-ip': reported } = headers;
+  const isFromNode =
+    key !== undefined && typeof sent === 'string' && timingSafeEqual(digestOf(sent), digestOf(key));
+  return isFromNode && typeof reported === 'string' ? reported : (socket.remoteAddress ?? '');
 }
 
 function headOf({ method = '', url = '', headers }: IncomingMessage, isUpgrade: boolean): RequestHead {
@@ -129,10 +146,11 @@ async function readForm(request: IncomingMessage): Promise<URLSearchParams> {
 const HOME = { Location: '/' };
 
 async function answer(
-  { pageAddress, gate, files, onHook }: PageServerOptions,
+  options: PageServerOptions,
   request: IncomingMessage,
   response: ServerResponse,
 ): Promise<void> {
+  const { pageAddress, gate, files, onHook } = options;
   const route = findRoute(headOf(request, false), pageAddress);
   const { cookie } = request.headers;
   switch (route.kind) {
@@ -144,7 +162,7 @@ async function answer(
     case 'login': {
       if (gate.logIn === undefined) throw new SkepError('NOT_FOUND', 'this dashboard has no login');
       const form = await readForm(request);
-      const address = request.socket.remoteAddress ?? '';
+      const address = clientOf(options, request);
       const newCookie = await gate.logIn(form.get('name') ?? '', form.get('password') ?? '', address);
       sendPlain(response, 303, '', { ...HOME, 'Set-Cookie': newCookie });
       return;
@@ -154,7 +172,7 @@ async function answer(
       return;
     case 'hook':
       if (onHook === undefined) throw new SkepError('NOT_FOUND', 'no such page');
-      await onHook(route.repositoryId, request.socket.remoteAddress ?? '');
+      await onHook(route.repositoryId, clientOf(options, request));
       sendPlain(response, 202, '');
       return;
     case 'live':
@@ -209,7 +227,9 @@ function serveOn(server: Server | SecureServer, options: PageServerOptions): voi
     try {
       findRoute(headOf(request, true), pageAddress);
       gate.requireVisitor(request.headers.cookie);
-      sockets.handleUpgrade(request, socket, head, (opened) => gate.receive(opened, request));
+      sockets.handleUpgrade(request, socket, head, (opened) =>
+        gate.receive(opened, request.headers.cookie, clientOf(options, request)),
+      );
     } catch (thrown) {
       refuseUpgrade(socket, thrown);
     }

@@ -45,6 +45,12 @@ export interface TlsServerOptions extends Seams {
   readonly files: ReadonlyMap<string, PageFile>;
 }
 
+/** Returns `host:port` of the TLS server, with the advertised address of the node if it listens on all of them. */
+export function dashboardAddressOf({ address }: DashboardSettings, advertiseAddress: string): string {
+  const { host, port } = splitHostPort(address, DEFAULT_PORT);
+  return `${host === ALL_ADDRESSES ? splitHostPort(advertiseAddress || host, port).host : host}:${port}`;
+}
+
 /** Serves the user's certificate. `check` reloads changed files; `knows` reports whether it covers a host name. */
 function createFileCertifier(server: Server, { certificateFile, keyFile }: DashboardSettings) {
   let loaded = '';
@@ -72,13 +78,11 @@ function certificateOf(server: Server, options: TlsServerOptions) {
   const certify = createCertifier(server, options);
   const check = async (): Promise<void> => {
     const manager = currentManager();
-    const { host } = splitHostPort(settings.address, DEFAULT_PORT);
-    const advertisedHost = splitHostPort(manager?.advertiseAddress ?? ALL_ADDRESSES, DEFAULT_PORT).host;
-    const cluster = manager?.store.view().cluster;
-    await certify(cluster?.dashboardAccess?.authority, [
-      host === ALL_ADDRESSES ? advertisedHost : host,
-      ...hostNames,
-    ]);
+    const { host } = splitHostPort(
+      dashboardAddressOf(settings, manager?.advertiseAddress ?? ''),
+      DEFAULT_PORT,
+    );
+    await certify(manager?.store.view().cluster?.dashboardAccess?.authority, [host, ...hostNames]);
   };
   return { check, knows: (name: string) => hostNames.includes(name) };
 }
@@ -89,7 +93,8 @@ function certificateOf(server: Server, options: TlsServerOptions) {
  */
 export async function openTlsServer(options: TlsServerOptions): Promise<{ close(): void }> {
   const { settings, currentManager, pageConnections, files, clock, random, log } = options;
-  const access = () => currentManager()?.store.view().cluster?.dashboardAccess;
+  const cluster = () => currentManager()?.store.view().cluster;
+  const access = () => cluster()?.dashboardAccess;
   const gate = createGate({
     sessions: noSessions(),
     cookie: { name: () => '__Host-skep', isSecure: true },
@@ -100,14 +105,17 @@ export async function openTlsServer(options: TlsServerOptions): Promise<{ close(
     clock,
     random,
   });
-  const pageAddress = { scheme: 'https', isKnownName: (name: string) => certificate.knows(name) } as const;
+  const isKnownName = (name: string) =>
+    name === cluster()?.spec.ingress?.dashboardDomain || certificate.knows(name);
+  const pageAddress = { scheme: 'https', isKnownName } as const;
+  const proxyKey = () => cluster()?.dashboardProxyKey;
   const onHook = async (reference: string, peerAddress: string): Promise<void> => {
     const signal = AbortSignal.timeout(HOOK_TIMEOUT_MS);
     const caller: Caller = { kind: 'webhook', name: '', nodeId: currentManager()?.nodeId ?? '' };
     const call = createCall(caller, { peerCertificate: null, peerAddress, signal, header: () => undefined });
     await options.control.checkRepository({ reference }, call);
   };
-  const server = createSecurePageServer({ pageAddress, gate, files, log, onHook });
+  const server = createSecurePageServer({ pageAddress, gate, files, log, onHook, proxyKey });
   const certificate = certificateOf(server, options);
   await certificate.check().catch((cause: unknown) => {
     throw new SkepError('FAILED_PRECONDITION', 'cannot load the certificate of the dashboard', {

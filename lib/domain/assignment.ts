@@ -81,6 +81,24 @@ export interface ChallengeItem {
   readonly answer: string;
 }
 
+/** The domain of the dashboard, and the managers that serve it over TLS. */
+export interface DashboardSite {
+  readonly host: string;
+  /** In the order of preference, because a session is only valid on one manager. */
+  readonly addresses: readonly string[];
+  readonly port: number;
+  /** Proves to the dashboard that a node reports the address of the client. */
+  readonly proxyKey: string;
+}
+
+/** The settings of the swarm that nodes apply to web requests. */
+export interface IngressItem {
+  readonly kind: 'ingress';
+  readonly id: string;
+  readonly trustedProxies: readonly string[];
+  readonly dashboard?: DashboardSite;
+}
+
 /**
  * A task with addresses. Nodes keep routes to it while this item exists, and send it new connections while `ready`. A
  * standalone container that joined a network is also a backend, without a service.
@@ -129,7 +147,8 @@ export type AssignmentItem =
   | BalancerItem
   | BackendItem
   | CertificateItem
-  | ChallengeItem;
+  | ChallengeItem
+  | IngressItem;
 export type AssignmentItemKind = AssignmentItem['kind'];
 
 export interface AssignmentKey {

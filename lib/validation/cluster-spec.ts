@@ -2,6 +2,7 @@ import type { AcmeSpec, ClusterSpec } from '../domain/objects.ts';
 import { blocksOverlap } from '../network/ip-address.ts';
 import { requireName } from '../text/names.ts';
 import { invalid, quote, requireDuration, requireInteger } from '../text/requirements.ts';
+import { validateIngressSpec } from './ingress-spec.ts';
 import { LONGEST_SUBNET_PREFIX, requireSubnet, requireSubnet6 } from './network-spec.ts';
 
 /** Certificates with a shorter lifetime would be renewed all the time. Docker has the same limit. */
@@ -100,6 +101,7 @@ export function validateClusterSpec(spec: ClusterSpec): void {
     throw invalid(subject, `autolock must be true or false, not ${String(spec.autolockManagers)}`);
   }
   if (spec.acme !== undefined) validateAcme(subject, spec.acme);
+  if (spec.ingress !== undefined) validateIngressSpec(subject, spec.ingress);
   validateAddressPools(subject, spec);
   if (spec.defaultAddressPool6 !== undefined) {
     requireSubnet6(subject, spec.defaultAddressPool6, LONGEST_POOL_PREFIX_6);

@@ -55,6 +55,7 @@ import {
 import { listServices } from './core/service-status.ts';
 import { deployStackSteps, removeStackRule } from './core/stack-rules.ts';
 import { filesOfStack, type StackAnswers } from './core/stack-services.ts';
+import { ingressSpecWarnings } from './core/swarm-ingress-rules.ts';
 import type { Outcome, Rule, RuleContext, SteppedOutcome, Steps } from './rule.ts';
 
 export interface ControlApiDependencies {
@@ -207,12 +208,16 @@ export function createControlApi(dependencies: ControlApiDependencies) {
     },
     getCluster: async () => showCluster(requireCluster(store.view())),
     updateCluster: async (request) => {
-      const cluster = await commit(store, (view) =>
-        updateClusterRule(view, { newJoinToken, newUnlockKey }, request),
-      );
+      const { cluster, warnings } = await commit(store, (view) => {
+        const { changes, result } = updateClusterRule(view, { newJoinToken, newUnlockKey, newId }, request);
+        return { changes, result: { cluster: result, warnings: ingressSpecWarnings(view, result.spec) } };
+      });
       const { rotateWorkerToken, rotateManagerToken, rotateUnlockKey } = request;
       log('info', 'Updated the cluster.', { rotateWorkerToken, rotateManagerToken, rotateUnlockKey });
-      return showCluster(store.view().cluster ?? cluster);
+      return {
+        ...showCluster(store.view().cluster ?? cluster),
+        ...(warnings.length === 0 ? {} : { warnings }),
+      };
     },
     getUnlockKey: async () => ({ unlockKey: requireCluster(store.view()).unlockKey }),
   } satisfies Partial<Handlers<typeof controlMethods>>;

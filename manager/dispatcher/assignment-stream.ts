@@ -105,8 +105,9 @@ export async function* streamAssignments(
         throw new SkepError('CONFLICT', `node ${nodeId} opened another stream of assignments`);
       }
       const view = store.view();
-      if (view.nodes.get(nodeId)?.description?.webServer !== node?.description?.webServer)
-        throw webServerChanged(nodeId);
+      const { webServer, logFormat } = view.nodes.get(nodeId)?.description ?? {};
+      const isUpgraded = webServer !== undefined && logFormat !== node?.description?.logFormat;
+      if (isUpgraded || webServer !== node?.description?.webServer) throw webServerChanged(nodeId);
       drains.update(view);
       networkStates.update(view);
       const network = networkStates.deltaFrom(version);
@@ -129,9 +130,9 @@ export async function* streamAssignments(
   }
 }
 
-/** Only nodes with HAProxy get certificates, so installing or removing it requires a new set of assignments. */
+/** Only nodes with HAProxy get certificates, so installing or removing it requires a new set of assignments, as does an upgrade. */
 function webServerChanged(nodeId: string): SkepError {
-  return new SkepError('UNAVAILABLE', `node ${nodeId} reported that HAProxy was installed or removed`, {
+  return new SkepError('UNAVAILABLE', `node ${nodeId} reported another version of HAProxy or Skep`, {
     help: 'the agent opens another stream automatically',
   });
 }

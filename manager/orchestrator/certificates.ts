@@ -19,8 +19,8 @@ const KEEP_UNUSED_MS = 14 * DAY_MS;
 const MAX_UNUSED = 100;
 
 /**
- * Creates a certificate for each domain of a service, unless an uploaded certificate or a wildcard covers it. Removes
- * certificates that nothing needs. manager/ca/sites signs and orders them.
+ * Creates a certificate for each domain of a service or the dashboard, unless an uploaded certificate or a wildcard
+ * covers it. Removes certificates that nothing needs. manager/ca/sites signs and orders them.
  */
 export const decideCertificates: Decide = (view, { nowMs, newId }) => {
   const pass = createPass();
@@ -70,12 +70,13 @@ function wantedHosts(
 ): Map<string, ManagedSource> {
   const acme = cluster?.spec.acme;
   const hosts = new Map<string, ManagedSource>();
-  for (const { spec } of services.values()) {
-    for (const host of hostsOf(spec)) {
-      if (!hosts.has(host) && !uploadedNames.some((name) => isNameFor(name, host)))
-        hosts.set(host, sourceFor(host, acme));
-    }
-  }
+  const want = (host: string): void => {
+    if (!hosts.has(host) && !uploadedNames.some((name) => isNameFor(name, host)))
+      hosts.set(host, sourceFor(host, acme));
+  };
+  for (const { spec } of services.values()) for (const host of hostsOf(spec)) want(host);
+  const dashboardDomain = cluster?.spec.ingress?.dashboardDomain;
+  if (dashboardDomain !== undefined) want(dashboardDomain);
   const wildcards = [...hosts].filter(([host]) => host.startsWith('*.'));
   for (const [host, source] of hosts) {
     // A host keeps its certificate from an authority until the wildcard has one too.

@@ -11,6 +11,7 @@ import { createLiveDisplay } from '../../terminal.ts';
 import { INTERRUPTED_EXIT_CODE, type SkepCommand, UsageError } from '../../usage.ts';
 import { readNamedFile } from '../../user-file.ts';
 import { addRefusedOption } from '../options.ts';
+import { addIngressOptions, applyIngressFlags, requireStoredIngress } from './ingress-flags.ts';
 import {
   addClusterOptions,
   addInit,
@@ -72,7 +73,8 @@ async function update(context: Context, flags: Flags): Promise<void> {
     throw new UsageError('nothing to update', 'see skep swarm update --help');
   }
   const cluster = await context.control().getCluster({});
-  const spec = applyClusterFlags(cluster.spec, flags);
+  const ingress = applyIngressFlags(cluster.spec.ingress, flags);
+  const spec = { ...applyClusterFlags(cluster.spec, flags), ...(ingress === undefined ? {} : { ingress }) };
   const acmeBinding = await readAcmeBinding(flags);
   const updated = await context.control().updateCluster({
     version: cluster.version,
@@ -91,6 +93,8 @@ async function update(context: Context, flags: Flags): Promise<void> {
       },
     );
   }
+  if (ingress !== undefined) requireStoredIngress(ingress, updated);
+  for (const warning of updated.warnings ?? []) context.terminal.writeError(`Warning: ${warning}\n`);
   context.terminal.writeOut('Swarm updated.\n');
   if (spec.autolockManagers && !cluster.spec.autolockManagers) {
     context.terminal.writeOut(`\n${unlockInstructions(await fetchUnlockKey(context))}`);
@@ -130,6 +134,7 @@ export function addSwarm(program: SkepCommand, context: Context): void {
 
   const updateCommand = swarm.command('update').description('Update the swarm');
   addClusterOptions(updateCommand);
+  addIngressOptions(updateCommand);
   updateCommand
     .option(
       '--acme-key-id <id>',

@@ -5,11 +5,12 @@ import { clusterJson, swarmInfoJson } from '../../../docker-api/swarm/swarm-json
 import { infoJson } from '../../../docker-api/system/info-json.ts';
 import { versionJson } from '../../../docker-api/system/version-json.ts';
 import { managerCountWarning, replaceAfterMs } from '../../../lib/cluster/nodes.ts';
-import type { Event } from '../../../lib/domain/objects.ts';
+import type { Event, IngressSpec } from '../../../lib/domain/objects.ts';
 import { describeError, SkepError } from '../../../lib/errors.ts';
 import { EVENT_FILTERS, eventFilter } from '../../../lib/events/event-filter.ts';
 import type { TemplateObject } from '../../../lib/go-template/values.ts';
 import { firewallFindings, otherProgramFindings } from '../../../lib/host-check/firewall-check.ts';
+import { BLANK_INGRESS_SPEC, middlewareNames } from '../../../lib/ingress/swarm-settings.ts';
 import { DEFAULT_PORTS } from '../../../lib/network/ports.ts';
 import { formatDuration } from '../../../lib/text/units.ts';
 import { planUpgrade, type UpgradePlan } from '../../../lib/upgrade/upgrade-plan.ts';
@@ -64,6 +65,20 @@ async function version(context: Context, format: string | undefined): Promise<vo
   write(info);
 }
 
+function ingressLines(ingress: IngressSpec = BLANK_INGRESS_SPEC): readonly string[] {
+  const lists = {
+    'Trusted Proxies': ingress.trustedProxies,
+    'Entry Points': Object.entries(ingress.entryPoints)
+      .map(([name, kind]) => `${name}=${kind}`)
+      .sort(),
+    Middlewares: middlewareNames(ingress.middlewares),
+    'Dashboard Domain': ingress.dashboardDomain === undefined ? [] : [ingress.dashboardDomain],
+  };
+  return Object.entries(lists).flatMap(([title, items]) =>
+    items.length === 0 ? [] : [`  ${title}: ${items.join(', ')}`],
+  );
+}
+
 /** Returns the cluster lines of `skep info`. When the managers fail to answer, the cluster ID is still shown. */
 async function managerLines(context: Context, { clusterId, quorum }: NodeInfo): Promise<readonly string[]> {
   const settings = quorum?.leaderId === '' ? { timeoutMs: LEADERLESS_TIMEOUT_MS } : {};
@@ -81,6 +96,7 @@ async function managerLines(context: Context, { clusterId, quorum }: NodeInfo): 
       `  Task History Retention Limit: ${cluster.spec.taskHistoryLimit}`,
       `  Heartbeat Period: ${formatDuration(cluster.spec.heartbeatPeriodMs)}`,
       `  Replace After: ${formatDuration(replaceAfterMs(cluster.spec))}`,
+      ...ingressLines(cluster.spec.ingress),
     ];
   } catch (thrown) {
     // Without a leader, the lines about the quorum explain the problem better.

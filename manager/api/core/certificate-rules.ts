@@ -133,9 +133,11 @@ export function addCertificateRule(
 export function removeCertificateRule(view: StoreView, reference: string): Outcome<SiteCertificate> {
   const certificate = findCertificate(view, reference);
   if (certificate.source !== 'own' && certificate.unusedSinceMs === undefined) {
-    const users = shortList(servicesOf(view, certificate));
+    const services = servicesOf(view, certificate);
+    const isOfDashboard = services.length === 0 && view.cluster?.spec.ingress?.dashboardDomain !== undefined;
+    const users = isOfDashboard ? 'the dashboard' : `service ${shortList(services)}`;
     throw failedPrecondition(
-      `the certificate ${nameOfCertificate(certificate)} cannot be removed: service ${users} needs it`,
+      `the certificate ${nameOfCertificate(certificate)} cannot be removed: ${users} needs it`,
       { help: 'the cluster removes the certificate when no service has this domain' },
     );
   }

@@ -8,6 +8,7 @@ import { requireFormat } from '../../store/core/manager-formats.ts';
 import { requireCluster, type StoreView } from '../../store/store.ts';
 import type { Outcome } from '../rule.ts';
 import { requireVersion } from './references.ts';
+import { completeIngressSpec, requirePossibleIngress } from './swarm-ingress-rules.ts';
 
 /** Settings that can only be set when the cluster is created, with their option. */
 const FIXED_FIELDS = [
@@ -34,6 +35,7 @@ export function showCluster(cluster: Cluster): ClusterResponse {
 export interface NewSecrets {
   readonly newJoinToken: (rootCertificatePem: string) => string;
   readonly newUnlockKey: () => string;
+  readonly newId: () => string;
 }
 
 /** Returns the new unlock key: created when autolock is enabled, replaced on rotation, otherwise kept. */
@@ -48,14 +50,17 @@ function nextUnlockKey(cluster: Cluster, spec: ClusterSpec, rotate: boolean, new
 /** Stores settings, join tokens and the unlock key. Running managers adopt a new unlock key automatically. */
 export function updateClusterRule(
   view: StoreView,
-  { newJoinToken, newUnlockKey }: NewSecrets,
+  { newJoinToken, newUnlockKey, newId }: NewSecrets,
   request: UpdateClusterRequest,
 ): Outcome<Cluster> {
   const cluster = requireCluster(view);
   requireVersion('cluster', request.version, cluster.version);
   const { replaceAfterMs } = cluster.spec;
   // Earlier clients do not know this setting.
-  const spec = { ...(replaceAfterMs !== undefined && { replaceAfterMs }), ...(request.spec ?? cluster.spec) };
+  const spec = completeIngressSpec(cluster.spec, {
+    ...(replaceAfterMs !== undefined && { replaceAfterMs }),
+    ...(request.spec ?? cluster.spec),
+  });
   validateClusterSpec(spec);
   for (const [field, option] of FIXED_FIELDS) {
     if (isSameData(spec[field], cluster.spec[field])) continue;
@@ -66,6 +71,7 @@ export function updateClusterRule(
   if (!isSameData(spec.acme, cluster.spec.acme))
     requireFormat(view, 'certificates of web sites', THIRD_FORMAT);
   if (spec.replaceAfterMs !== replaceAfterMs) requireFormat(view, '--replace-after', FOURTH_FORMAT);
+  requirePossibleIngress(view, spec.ingress);
   const { certificatePem } = cluster.rootAuthority;
   const joinTokens = {
     worker: request.rotateWorkerToken ? newJoinToken(certificatePem) : cluster.joinTokens.worker,
@@ -73,7 +79,10 @@ export function updateClusterRule(
   };
   const unlockKey = nextUnlockKey(cluster, spec, request.rotateUnlockKey, newUnlockKey);
   const accounts = request.acmeBinding === undefined ? {} : boundAccounts(cluster, spec, request.acmeBinding);
-  const next: Cluster = { ...cluster, spec, joinTokens, unlockKey, ...accounts };
+  const { dashboardProxyKey, ...others } = cluster;
+  const proxyKey =
+    spec.ingress?.dashboardDomain === undefined ? {} : { dashboardProxyKey: dashboardProxyKey ?? newId() };
+  const next: Cluster = { ...others, spec, joinTokens, unlockKey, ...accounts, ...proxyKey };
   if (isSameData(next, cluster)) return { changes: [], result: cluster };
   const isSameAuthority = isSameData(spec.acme, cluster.spec.acme) && request.acmeBinding === undefined;
   const retries = isSameAuthority ? [] : retryFailedOrders(view);

@@ -14,6 +14,7 @@ import { counted } from '../../../lib/text/units.ts';
 import { hasWebServer } from '../../store/core/manager-formats.ts';
 import type { StoreView } from '../../store/store.ts';
 import { certificateWarnings } from './certificate-rules.ts';
+import { requireNoDashboardDomain } from './swarm-ingress-rules.ts';
 
 const WEB_PORTS: readonly number[] = [80, 443];
 
@@ -61,6 +62,7 @@ export function requireFreeDomains(
   before?: Service,
   hintFor?: (holder: Service) => string | undefined,
 ): void {
+  requireNoDashboardDomain(view, spec);
   const current = new Set(before === undefined ? [] : claimedAddresses(before.spec));
   for (const address of claimedAddresses(spec)) {
     if (current.has(address)) continue;

@@ -7,6 +7,7 @@ import type {
   BalancerItem,
   CertificateItem,
   ChallengeItem,
+  IngressItem,
   NetworkItem,
   PeerItem,
   TaskItem,
@@ -23,6 +24,7 @@ import {
 } from '../../../lib/domain/objects.ts';
 import { taskName } from '../../../lib/identifiers.ts';
 import { ingressOf } from '../../../lib/ingress/ingress.ts';
+import { dashboardServers } from '../../../lib/ingress/swarm-settings.ts';
 import { isSameData } from '../../../lib/same-data.ts';
 import { isReleasing } from '../../../lib/services/release.ts';
 import {
@@ -32,7 +34,9 @@ import {
 } from '../../../lib/services/sibling-tasks.ts';
 import { mainContainerOf } from '../../../lib/services/sidecars.ts';
 import { expandTemplate } from '../../../lib/services/task-template.ts';
+import { FOURTH_FORMAT } from '../../../proto/log-format.ts';
 import type { Changed } from '../../store/core/journal.ts';
+import { formatOfNode } from '../../store/core/manager-formats.ts';
 import type { StoreView } from '../../store/store.ts';
 import { createTrafficShares, splitOf, type TrafficShare } from './traffic-shares.ts';
 
@@ -40,15 +44,16 @@ import { createTrafficShares, splitOf, type TrafficShare } from './traffic-share
 export type AssignmentSet = ReadonlyMap<string, AssignmentItem>;
 
 /**
- * Returns the items that the node needs. Only nodes with HAProxy get certificates and ACME challenges; earlier releases
- * of Skep do not know these kinds of items.
+ * Returns the items that the node needs. Only nodes with HAProxy get certificates, ACME challenges and the ingress
+ * settings. A node ends its stream at a kind of item that its release does not know.
  */
 export function itemsForNode<Item extends AssignmentKey>(
   items: readonly Item[],
   node: Node | undefined,
 ): readonly Item[] {
-  if (node?.description?.webServer !== undefined) return items;
-  return items.filter(({ kind }) => kind !== 'certificate' && kind !== 'challenge');
+  if (node?.description?.webServer === undefined)
+    return items.filter(({ kind }) => kind !== 'certificate' && kind !== 'challenge' && kind !== 'ingress');
+  return formatOfNode(node) < FOURTH_FORMAT ? items.filter(({ kind }) => kind !== 'ingress') : items;
 }
 
 export function itemKey(item: { readonly kind: string; readonly id: string }): string {
@@ -64,6 +69,7 @@ export function networkItems(view: StoreView): AssignmentSet {
   for (const node of view.nodes.values()) add(peerItem(node));
   for (const network of view.networks.values()) add(networkItem(network));
   for (const service of view.services.values()) add(balancerItem(service));
+  add(ingressItem(view));
   for (const item of containerItems(view)) add(item);
   for (const certificate of view.certificates.values())
     for (const item of certificateItems(certificate)) add(item);
@@ -93,6 +99,7 @@ export function changedItems(
   if (changed.isOtherChanged) return undefined;
   const items = new Map<string, AssignmentItem | undefined>();
   const tasks = new Map<string, Task>();
+  if (changed.isClusterChanged || changed.nodes.size > 0) items.set(itemKey(INGRESS_KEY), ingressItem(view));
   for (const id of changed.nodes) {
     const node = view.nodes.get(id);
     items.set(itemKey({ kind: 'peer', id }), node === undefined ? undefined : peerItem(node));
@@ -198,6 +205,18 @@ function balancerItem(service: Service): BalancerItem | undefined {
     ...(split === undefined ? {} : { split }),
     ...(routing !== undefined && service.spec.autoscale?.minReplicas === 0 ? { sleeps: true } : {}),
   };
+}
+
+const INGRESS_KEY = { kind: 'ingress', id: 'swarm' } as const;
+
+function ingressItem({ cluster, nodes }: StoreView): IngressItem | undefined {
+  if (cluster?.spec.ingress === undefined) return undefined;
+  const { trustedProxies, dashboardDomain: host } = cluster.spec.ingress;
+  if (host === undefined) return { ...INGRESS_KEY, trustedProxies };
+  // Without a manager that serves it, the domain still must not fall to a wildcard of a service.
+  const servers = dashboardServers(nodes.values()) ?? { addresses: [], port: 443 };
+  const dashboard = { host, ...servers, proxyKey: cluster.dashboardProxyKey ?? '' };
+  return { ...INGRESS_KEY, trustedProxies, dashboard };
 }
 
 /** Returns the certificate, and the answers to the ACME challenges that nodes must serve while it is being ordered. */

@@ -59,10 +59,7 @@ const THIRD_FIELDS: FieldPaths = {
 };
 
 const FOURTH_FIELDS: FieldPaths = {
-  cluster: [
-    ['spec', 'replaceAfterMs'],
-    ['spec', 'ingress'],
-  ],
+  cluster: [['spec', 'replaceAfterMs'], ['spec', 'ingress'], ['dashboardProxyKey']],
   task: [['standsInFor']],
   certificate: [
     ['problem', 'unfinished'],
@@ -71,6 +68,7 @@ const FOURTH_FIELDS: FieldPaths = {
   node: [
     ['description', 'volumeDetails'],
     ['description', 'webProblems'],
+    ['description', 'dashboardAddress'],
     ['description', 'images', 'volumes'],
   ],
   repository: [

@@ -255,7 +255,7 @@ describe('certificates of an authority', { skip: skipWithoutPebble }, () => {
     );
     assert.match(message, /requires the credentials of a customer account.*--acme-key-id/);
     const tokens = { rotateWorkerToken: false, rotateManagerToken: false, rotateUnlockKey: false };
-    const secrets = { newJoinToken: () => '', newUnlockKey: () => '' };
+    const secrets = { newJoinToken: () => '', newUnlockKey: () => '', newId: () => '' };
     const request = { version: 0, ...tokens, acmeBinding: { keyId: 'customer-7', key } };
     await store.update((view) => updateClusterRule(view, secrets, request).changes);
     await eventually(
