@@ -14,6 +14,7 @@ import { localTimeText, scheduleSummary } from '../../lib/schedules/run-text.ts'
 import { scheduleOf } from '../../lib/schedules/schedule.ts';
 import { formatGenericResource } from '../../lib/services/generic-resource.ts';
 import { failureText, isReleasing, successRateOf } from '../../lib/services/release.ts';
+import { describeRoute } from '../../lib/settings/route-text.ts';
 import { prettyLines } from '../../lib/settings/table.ts';
 import { formatAutoscale, formatScaling } from '../../lib/specification/autoscale-text.ts';
 import { filesText } from '../../lib/specification/files-text.ts';
@@ -180,8 +181,13 @@ function domainLines(spec: ServiceSpec): readonly string[] {
     ...block(
       'Domains:',
       ingress.routes.map((route) => [
-        urlOf(ingress, route),
-        `port ${route.port}${route.stripPath ? ', path stripped' : ''}${route.exactPath ? ', only this path' : ''}`,
+        urlOf({ ...ingress, ...route.settings }, route),
+        [
+          `port ${route.port}${route.portSource === 'image' ? ' (exposed by the image)' : ''}`,
+          ...(route.stripPath ? ['path stripped'] : []),
+          ...(route.exactPath ? ['only this path'] : []),
+          ...describeRoute(route),
+        ].join(', '),
       ]),
     ),
     ...block('Domain settings:', [

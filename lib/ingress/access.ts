@@ -64,3 +64,14 @@ export function parseClients(text: string): string {
     'for example 10.0.0.0/8',
   );
 }
+
+/** Parses the URL of a login service, and returns it in its normal form. Throws INVALID_ARGUMENT. */
+export function parseLogin(text: string): string {
+  const url = /^\s*https?:\/\/\S{1,2000}\s*$/i.test(text) && URL.canParse(text) ? new URL(text) : undefined;
+  if (url !== undefined && url.username + url.password + url.hash === '') return url.href;
+  throw invalid(
+    'domain login',
+    'expected a URL with the name and port of a service, without a password or "#"',
+    'for example http://authelia:9091/api/verify',
+  );
+}

@@ -108,18 +108,27 @@ function parseField(text: string, part: string): Parts {
   throw invalidDomain(text, `unknown field ${quote(part.trim())}`, help);
 }
 
-/**
- * Parses `shop.example.com`, `https://Shop.example.com/api:8080`, `host=shop.example.com,path=/api,port=8080,strip-path`.
- * Throws INVALID_ARGUMENT.
- */
-export function parseDomain(text: string): IngressRoute {
+function partsOf(text: string): Parts {
   const [first = '', ...others] = text.split(',');
   const isLong = /^\s*(?:host|path|port|strip-path)\s*(?:=|$)/i.test(first);
   const parts: Parts[] = [
     isLong ? parseField(text, first) : parseShortForm(text, first),
     ...others.map((part) => parseField(text, part)),
   ];
-  const { host, path = '', port, stripPath = false }: Parts = Object.assign({}, ...parts);
+  return Object.assign({}, ...parts);
+}
+
+/** Reports whether the text for {@link parseDomain} has a port. */
+export function namesPort(text: string): boolean {
+  return partsOf(text).port !== undefined;
+}
+
+/**
+ * Parses `shop.example.com`, `https://Shop.example.com/api:8080`, `host=shop.example.com,path=/api,port=8080,strip-path`.
+ * Throws INVALID_ARGUMENT.
+ */
+export function parseDomain(text: string): IngressRoute {
+  const { host, path = '', port, stripPath = false } = partsOf(text);
   if (host === undefined) throw invalidDomain(text, 'the field "host" is missing');
   const route = {
     host: parseHost(host.replace(/^\s*https?:\/\//i, '').replace(/\/$/, '')),

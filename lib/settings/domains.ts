@@ -1,9 +1,9 @@
 import type { Ingress, IngressHeader, IngressRoute, IngressUser, ServiceSpec } from '../domain/objects.ts';
-import { looksHashed, parseClients, parseUser, splitUser } from '../ingress/access.ts';
-import { addressOf, formatDomain, parseDomain, parseHost } from '../ingress/domain.ts';
-import { isBlankIngress } from '../ingress/ingress.ts';
-import { DEFAULT_COOKIE } from '../ingress/traefik-labels.ts';
+import { looksHashed, parseClients, parseUser } from '../ingress/access.ts';
+import { addressOf, parseHost } from '../ingress/domain.ts';
+import { hasOwnDomains, ingressOf, isBlankIngress } from '../ingress/ingress.ts';
 import {
+  type Field,
   inside,
   type Lens,
   type ListField,
@@ -11,10 +11,21 @@ import {
   listField,
   withoutEmpty,
 } from '../specification/field.ts';
-import { invalid, quote } from '../text/requirements.ts';
-import { parseBoolean } from '../text/units.ts';
-import { boolean, duration, type Kind, rate } from './kinds.ts';
-import { list, type Setting, settingsOf, shown } from './setting.ts';
+import {
+  clients,
+  cookie,
+  header,
+  login,
+  name,
+  protocol,
+  type Rate,
+  rate,
+  readUser,
+  type UserInput,
+} from './domain-kinds.ts';
+import { boolean, duration, type Kind, wrapped } from './kinds.ts';
+import { formatRoute, readAddress, readRoute, withProtectionOf } from './route-text.ts';
+import { type Description, list, repeated, type Setting, settingsOf, shown, value } from './setting.ts';
 
 const ofIngress = lensesOf<Ingress>();
 
@@ -27,41 +38,83 @@ function inIngress<Value>(inner: Lens<Ingress, Value>): Lens<ServiceSpec, Value>
 
 const ingress = settingsOf<Ingress>('ingress', inIngress);
 
-const domain: Kind<IngressRoute> = {
-  read: (text) => parseDomain(text),
-  format: formatDomain,
-  yaml: 'domains',
-};
 const host: Kind<string> = { read: (text) => parseHost(text), format: String, yaml: 'strings' };
-const clients: Kind<string> = { read: (text) => parseClients(text), format: String, yaml: 'strings' };
 
-const header: Kind<IngressHeader> = {
-  read: (text, refuse) => {
-    const [, name, value = ''] = /^\s*([^\s:]+)\s*:\s*(.*?)\s*$/s.exec(text) ?? [];
-    if (name === undefined) throw refuse('expected "Name: value"');
-    return { name, value };
+const plainRoutes = listField(
+  inIngress(ofIngress('routes')),
+  (text, _refuse, inputs) => [readRoute(text, inputs)],
+  {
+    keyOf: addressOf,
+    named: (text) => {
+      const wanted = readAddress(text);
+      return (route) => addressOf(route) === wanted;
+    },
   },
-  format: ({ name, value }) => `${name}: ${value}`,
-  yaml: 'headers',
+);
+
+/** A domain that replaces another one keeps its protection. */
+const routes: ListField<ServiceSpec, IngressRoute> = {
+  ...plainRoutes,
+  add: (spec, added, inputs) => {
+    const known = new Map(spec.ingress?.routes.map((route) => [addressOf(route), route]));
+    const items = added.map((requested) => {
+      const address = addressOf(requested);
+      const { route, kept } = withProtectionOf(known.get(address), requested);
+      known.set(address, route);
+      if (kept.length > 0)
+        inputs.warn?.(
+          `domain ${address} keeps its ${kept.join(' and ')}; for a new start, add --domain-rm ${address}`,
+        );
+      return route;
+    });
+    return plainRoutes.add(spec, items, inputs);
+  },
 };
 
-/** The name of a cookie; `true` is the default name, and `false` means no cookie. */
-const cookie: Kind<string> = {
-  read: (text) => {
-    const isWanted = parseBoolean(text);
-    if (isWanted === undefined) return text.trim() === '' ? undefined : text.trim();
-    return isWanted ? DEFAULT_COOKIE : undefined;
-  },
-  format: String,
-  yaml: 'boolean or string',
+const takenRoutes: ListField<ServiceSpec, IngressRoute> = {
+  ...routes,
+  read: (text, _refuse, inputs) => [{ ...readRoute(text, inputs), move: { fromServiceId: '', untilMs: 0 } }],
 };
 
-const MAX_PASSWORD_LENGTH = 200;
+const rateField: Field<ServiceSpec, Rate | undefined> = {
+  read: rate.read,
+  set: (spec, limit) =>
+    inIngress(ofIngress('rateLimit')).put(
+      inIngress(ofIngress('ratePeriodMs')).put(spec, limit?.ratePeriodMs),
+      limit?.rateLimit,
+    ),
+};
 
-/** A user with a password, or with its hash as htpasswd writes it. */
-interface UserInput {
-  readonly name: string;
-  readonly password: string;
+/** Returns the row of a list that is stored in a message of its own. Its items are told apart by their names. */
+function namedList<Item>(
+  key: 'requestHeaders' | 'loginHeaders' | 'middlewares',
+  kind: Kind<Item>,
+  nameOf: (item: Item) => string,
+  description: Description,
+): Setting {
+  const { get, put } = inIngress(ofIngress(key)) as unknown as Lens<ServiceSpec, { items: readonly Item[] }>;
+  const keyOf = (text: string) => (key === 'middlewares' ? text : text.toLowerCase()).trim();
+  const field = listField<ServiceSpec, Item>(
+    {
+      get: (spec) => get(spec)?.items,
+      put: (spec, items) => put(spec, items?.length ? { items } : undefined),
+    },
+    (text, refuse, inputs) => [kind.read(text, refuse, inputs) as Item],
+    {
+      keyOf: (item) => keyOf(nameOf(item)),
+      named: (text) => (item) => keyOf(nameOf(item)) === keyOf(text.split(':', 1)[0] ?? ''),
+    },
+  );
+  const { format, yaml } = kind;
+  return list(`ingress.${key}`, field, {
+    holds: 'items',
+    since: 8,
+    items: wrapped<Item>,
+    format,
+    yaml,
+    nameOf,
+    ...description,
+  });
 }
 
 const storedUsers = inIngress(
@@ -81,16 +134,7 @@ const hashes = new WeakMap<UserInput, IngressUser>();
 
 /** Hashes passwords before they enter a specification. Error messages never contain a password. */
 const users: ListField<ServiceSpec, UserInput> = {
-  read: (text, _refuse, { hashPassword }) => {
-    const [name, password] = splitUser(text);
-    const subject = `domain user ${quote(name)}`;
-    if (looksHashed(password)) return [{ name, password: parseUser(text).passwordHash }];
-    if (password.length > MAX_PASSWORD_LENGTH)
-      throw invalid(subject, `the password is longer than ${MAX_PASSWORD_LENGTH} characters`);
-    if (hashPassword === undefined)
-      throw invalid(subject, 'only hashed passwords are accepted here', 'create one with htpasswd -nB NAME');
-    return [{ name, password }];
-  },
+  read: (text, _refuse, inputs) => [readUser(text, inputs)],
   add: (spec, userInputs, inputs) => {
     const items = userInputs.map((user) => {
       const { name, password } = user;
@@ -119,22 +163,58 @@ const maintenance = inIngress(ofIngress('maintenance'));
 
 export const withMaintenance = maintenance.put;
 
+/** Domains win over labels. If an update adds the first one, the sites of the labels stay. */
+export function withKeptLabels(before: ServiceSpec, spec: ServiceSpec): ServiceSpec {
+  const isFirst = !hasOwnDomains(before) && hasOwnDomains(spec);
+  const hasSites = [before, spec].every(({ labels }) => ingressOf({ labels }) !== undefined);
+  const isKept = hasOwnDomains(spec) && (isFirst ? hasSites : spec.ingress?.keepsLabels === true);
+  return spec.ingress === undefined
+    ? spec
+    : inIngress(ofIngress('keepsLabels')).put(spec, isKept || undefined);
+}
+
 export const DOMAINS: readonly Setting[] = [
   shown('ingress', { title: 'Domains', since: 7, feature: 'domains' }),
-  ingress.list('routes', {
-    kind: domain,
+  list('ingress.routes', routes, {
     title: 'Domains',
     flag: '--domain <host[/path][:port]>',
-    help: 'domain for web requests: shop.example.com/api:8080, optionally with strip-path',
+    help: 'domain for web requests: shop.example.com/api:8080, optionally with settings: ,strip-path,auth=ann:PASSWORD',
     key: 'x-ingress.domains',
-    note: 'Domains for web requests: `shop.example.com/api:8080`, or a mapping with `host`, `path`, `port` and `strip_path`',
+    note: 'Domains for web requests: `shop.example.com/api:8080`, or a mapping with `host`, `path`, `port`, `strip_path`, `rewrite`, `priority`, and the other keys of `x-ingress` except `redirect` and `maintenance`',
+    yaml: 'domains',
     form: { example: 'shop.example.com:8080' },
     holds: 'host path port stripPath exactPath',
+    format: formatRoute,
     nameOf: addressOf,
-    named: (text) => {
-      const wanted = addressOf(parseDomain(text));
-      return (route) => addressOf(route) === wanted;
-    },
+  }),
+  repeated('ingress.routes.move', takenRoutes, {
+    title: 'Moving domains',
+    flag: '--domain-take <host[/path][:port]>',
+    help: 'Take a domain from another service, which serves it until this one is ready',
+    holds: 'fromServiceId untilMs',
+    since: 8,
+  }),
+  shown('ingress.routes.priority', {
+    title: 'Priorities of domains',
+    since: 8,
+    feature: 'priorities of domains',
+  }),
+  shown('ingress.routes.portSource', { title: 'Default ports of domains', since: 8, feature: null }),
+  shown('ingress.routes.rewrite', { title: 'Rewritten paths', since: 8, feature: 'rewritten paths' }),
+  shown('ingress.routes.settings', {
+    title: 'Settings of single domains',
+    holds: [
+      'users.name users.passwordHash allowed headers.name headers.value plainHttp rateLimit ratePeriodMs stickyCookie',
+      'responseTimeoutMs requestHeaders.items.name requestHeaders.items.value login loginHeaders.items',
+      'middlewares.items compress protocol',
+    ].join(' '),
+    since: 8,
+    feature: 'settings of single domains',
+  }),
+  shown('ingress.keepsLabels', {
+    title: 'Traefik labels besides domains',
+    since: 8,
+    feature: 'domains besides Traefik labels',
   }),
   ingress.list('redirects', {
     kind: host,
@@ -191,14 +271,55 @@ export const DOMAINS: readonly Setting[] = [
     pretty: { block, label: 'Allowed' },
     named: sameAs(parseClients),
   }),
-  ingress.value('rateLimit', {
-    kind: rate,
+  ingress.value('login', {
+    kind: login,
+    title: 'Login service',
+    flag: '--domain-login <url>',
+    help: 'Ask a service whether each request is allowed: http://authelia:9091/api/verify (none = no login)',
+    key: 'x-ingress.login',
+    form: { example: 'http://authelia:9091/api/verify', none: 'none' },
+    pretty: { block, label: 'Login' },
+    since: 8,
+    set: (spec, url) => {
+      const next = inIngress(ofIngress('login')).put(spec, url);
+      return url === undefined ? inIngress(ofIngress('loginHeaders')).put(next, undefined) : next;
+    },
+  }),
+  namedList('loginHeaders', name, String, {
+    title: 'Headers from the login',
+    flag: '--domain-login-header <name>',
+    help: 'header of the login service that the tasks get',
+    key: 'x-ingress.login_headers',
+    form: { example: 'Remote-User' },
+    pretty: { block, label: 'Login headers' },
+  }),
+  namedList('middlewares', name, String, {
+    title: 'Middlewares',
+    flag: '--domain-middleware <name>',
+    help: 'middleware of the swarm, or from the labels of a service',
+    key: 'x-ingress.middlewares',
+    form: { example: 'office-only' },
+    pretty: { block, label: 'Middlewares' },
+  }),
+  value('ingress.rateLimit', rateField, {
+    items: (rateLimit: number, spec) => {
+      const ratePeriodMs = spec?.ingress?.ratePeriodMs;
+      return [ratePeriodMs === undefined ? { rateLimit } : { rateLimit, ratePeriodMs }];
+    },
+    format: rate.format,
+    yaml: rate.yaml,
     title: 'Requests per client',
     flag: '--domain-rate <rate>',
     help: 'Maximum requests of one client address: 100/s or 30/m (0 = unlimited)',
     key: 'x-ingress.rate',
     form: { example: 'unlimited, or 100/s', none: '0' },
     pretty: { block, label: 'Rate limit' },
+  }),
+  shown('ingress.ratePeriodMs', {
+    title: 'Requests are counted over',
+    format: duration.format,
+    since: 8,
+    feature: null,
   }),
   ingress.value('stickyCookie', {
     kind: cookie,
@@ -235,6 +356,37 @@ export const DOMAINS: readonly Setting[] = [
       const [wanted = ''] = text.toLowerCase().split(':', 1);
       return ({ name }) => name.toLowerCase() === wanted.trim();
     },
+  }),
+  namedList('requestHeaders', header, (item: IngressHeader) => item.name, {
+    title: 'Request headers',
+    flag: '--domain-request-header <name:value>',
+    help: 'header for all requests: "Name: value"',
+    key: 'x-ingress.request_headers',
+    form: { example: 'X-Forwarded-Proto: https' },
+    pretty: { block, label: 'Request headers' },
+    holds: 'items.name items.value',
+  }),
+  ingress.value('compress', {
+    kind: boolean,
+    unset: false,
+    title: 'Compression',
+    flag: '--domain-compress',
+    help: 'Compress text in responses with gzip',
+    key: 'x-ingress.compress',
+    form: { words: ['', 'true'], example: 'false', none: 'false' },
+    pretty: { block, label: 'Compression', text: (spec) => (spec.ingress?.compress ? 'gzip' : undefined) },
+    since: 8,
+  }),
+  ingress.value('protocol', {
+    kind: protocol,
+    unset: 'http',
+    title: 'Protocol of the tasks',
+    flag: '--domain-protocol <protocol>',
+    help: 'What the tasks speak on the ports of the domains: http (default), https or h2c',
+    key: 'x-ingress.protocol',
+    form: { words: ['', 'https', 'h2c'], example: 'http', none: 'http' },
+    pretty: { block, label: 'Protocol' },
+    since: 8,
   }),
   ingress.value('maintenance', {
     kind: boolean,

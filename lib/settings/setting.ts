@@ -85,7 +85,7 @@ export interface Setting<Spec = ServiceSpec> extends Description {
   /** The type of the key in stack files; absent for Compose's own keys, whose schema is written by hand. */
   readonly yaml?: YamlType;
   /** Splits the stored value into the items that a user types. A single value is one item. */
-  readonly items: (stored: unknown) => readonly unknown[];
+  readonly items: (stored: unknown, spec?: ServiceSpec) => readonly unknown[];
   /** Formats an item as the flag accepts it. */
   readonly format: (item: unknown, networks: NetworkNames) => string;
   /** Formats an item for diffs, if these say more than the flag. */
@@ -101,7 +101,7 @@ interface Shown<Item> extends Description {
   readonly format?: Format<Item>;
   readonly describe?: (item: Item) => string;
   /** By default, the items of a list, or the value alone. */
-  readonly items?: (stored: never) => readonly Item[];
+  readonly items?: (stored: never, spec?: ServiceSpec) => readonly Item[];
   readonly applies?: (spec: ServiceSpec) => boolean;
   readonly yaml?: YamlType;
 }
@@ -254,5 +254,5 @@ export function itemsIn(spec: ServiceSpec, { path, items, applies }: Setting): r
   const stored = path
     .split('.')
     .reduce<unknown>((outer, name) => (isRecord(outer) ? ownEntry(outer, name) : undefined), spec);
-  return stored === undefined || applies?.(spec) === false ? [] : items(stored);
+  return stored === undefined || applies?.(spec) === false ? [] : items(stored, spec);
 }

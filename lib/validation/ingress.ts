@@ -1,7 +1,8 @@
 import type { Ingress, IngressHeader, IngressRoute, ServiceSpec } from '../domain/objects.ts';
-import { parseClients, requirePasswordHash } from '../ingress/access.ts';
+import { parseClients, parseLogin, requirePasswordHash } from '../ingress/access.ts';
 import { claimOf, isHttpToken, parseHost, parsePath } from '../ingress/domain.ts';
 import { ingressOf } from '../ingress/ingress.ts';
+import type { WebSettings } from '../ingress/own-routes.ts';
 import { isJob } from '../services/service-mode.ts';
 import { invalid, quote, requireDuration, requireInteger, requireShortList } from '../text/requirements.ts';
 
@@ -16,6 +17,23 @@ const CONNECTION_HEADERS = /^(?:connection|content-length|keep-alive|te|trailer|
 function requireHost(subject: string, host: string): void {
   const parsed = parseHost(host);
   if (parsed !== host) throw invalid(subject, `the domain ${quote(host)} must be written as ${parsed}`);
+}
+
+function validateRouteOptions(
+  subject: string,
+  { priority, rewrite, stripPath, settings }: IngressRoute,
+): void {
+  if (priority !== undefined)
+    requireInteger(subject, 'priority', priority, { min: 1, max: Number.MAX_SAFE_INTEGER });
+  if (rewrite !== undefined && stripPath === true)
+    throw invalid(subject, 'it cannot have both strip-path and rewrite');
+  if (rewrite !== undefined && (rewrite === '' || parsePath(rewrite) !== rewrite || rewrite.includes('$')))
+    throw invalid(
+      subject,
+      `invalid path ${quote(rewrite)} for rewrite`,
+      'use a path such as /v2, and %24 for "$"',
+    );
+  if (settings !== undefined) validateSettings(subject, settings);
 }
 
 function validateRoutes(subject: string, routes: readonly IngressRoute[]): void {
@@ -33,6 +51,7 @@ function validateRoutes(subject: string, routes: readonly IngressRoute[]): void 
     requireInteger(subject, `port of the domain ${host}`, port, { min: 1, max: 65_535 });
     if (stripPath === true && path === '')
       throw invalid(subject, `the domain ${host} has strip-path, but no path`);
+    validateRouteOptions(`${subject}: domain ${claimOf(route)}`, route);
     if (seen.has(claimOf(route))) throw invalid(subject, `the domain ${claimOf(route)} is given twice`);
     seen.add(claimOf(route));
   }
@@ -80,11 +99,44 @@ export function validateIngress(subject: string, spec: ServiceSpec): void {
   const { ingress, mode } = spec;
   if (ingress === undefined) return;
   if (isJob(mode)) throw invalid(subject, 'a job cannot have domains');
-  const { routes, users = [], allowed = [], rateLimit, stickyCookie, responseTimeoutMs, headers } = ingress;
-  validateRoutes(subject, routes);
+  validateRoutes(subject, ingress.routes);
   if (ingressOf(spec) === undefined)
     throw invalid(subject, 'the service has no domain', 'add one with --domain shop.example.com:8080');
   validateRedirects(subject, ingress, spec);
+  validateSettings(subject, ingress);
+}
+
+function validateLogin(subject: string, { login, loginHeaders, middlewares }: WebSettings): void {
+  if (login !== undefined && parseLogin(login) !== login)
+    throw invalid(subject, `the login ${quote(login)} must be written as ${parseLogin(login)}`);
+  if (login === undefined && loginHeaders !== undefined)
+    throw invalid(subject, 'it has headers from a login, but no login', 'add the URL of the login service');
+  validateHeaders(
+    subject,
+    (loginHeaders?.items ?? []).map((name) => ({ name, value: '' })),
+  );
+  requireShortList(subject, 'middlewares', middlewares?.items ?? []);
+  for (const name of middlewares?.items ?? []) {
+    if (!/^[\w.-]{1,200}(?:@\w{1,30})?$/.test(name))
+      throw invalid(
+        subject,
+        `invalid middleware ${quote(name)}`,
+        'give each name by itself, with letters, digits, "-" and "_"',
+      );
+  }
+}
+
+function validateSettings(subject: string, settings: WebSettings): void {
+  const {
+    users = [],
+    allowed = [],
+    rateLimit,
+    ratePeriodMs,
+    stickyCookie,
+    responseTimeoutMs,
+    headers,
+    protocol,
+  } = settings;
   requireShortList(subject, 'domain users', users);
   for (const { name, passwordHash } of users) {
     if (!/^[!#-&(-9;-[\]-~]{1,64}$/.test(name))
@@ -105,5 +157,11 @@ export function validateIngress(subject: string, spec: ServiceSpec): void {
   if (stickyCookie !== undefined && !isHttpToken(stickyCookie))
     throw invalid(subject, `invalid cookie name ${quote(stickyCookie)}`, TOKEN_HELP);
   if (responseTimeoutMs !== undefined) requireDuration(subject, 'domain-timeout', responseTimeoutMs, 1);
+  if (ratePeriodMs !== undefined && ![60_000, 3_600_000].includes(ratePeriodMs))
+    throw invalid(subject, 'the period of the rate limit must be a minute or an hour');
+  if (protocol !== undefined && !['http', 'https', 'h2c'].includes(protocol))
+    throw invalid(subject, `unknown protocol ${quote(protocol)}`, 'use http, https or h2c');
   validateHeaders(subject, headers ?? []);
+  validateHeaders(subject, settings.requestHeaders?.items ?? []);
+  validateLogin(subject, settings);
 }

@@ -1,5 +1,6 @@
 import { SkepError } from '../../lib/errors.ts';
 import type { YamlType } from '../../lib/settings/kinds.ts';
+import { routeField } from '../../lib/settings/route-text.ts';
 import { settingsBelow } from '../../lib/settings/table.ts';
 import { readCommand } from '../../lib/specification/field.ts';
 import { entriesOf, itemsOf, list, mapping, scalar, textOf, type Value } from '../text/tree.ts';
@@ -15,23 +16,6 @@ import {
   word,
 } from './scalars.ts';
 import { fields, listOf, type ReadContext, reportWrongType, type Schema, schema } from './schema.ts';
-
-const domainFields = fields(
-  { host: text, path: text, port: integer(1), strip_path: boolean },
-  { required: ['host'] },
-);
-
-/** A list of domains: each is `HOST/PATH:PORT`, or a mapping, which is converted to the syntax of `--domain`. */
-const domains: Schema = listOf(
-  (item, path, context) => {
-    if (item.kind !== 'mapping') return readTextItem(item, path, context);
-    const read = domainFields.read(item, path, context);
-    if (read === undefined) return undefined;
-    const parts = entriesOf(read).map(([key, value]) => `${key.replace('_', '-')}=${textOf(value) ?? ''}`);
-    return scalar(parts.join(), item.place);
-  },
-  { single: true, keyOf: sameText },
-);
 
 /** A list of strings such as `NAME:PASSWORD`, or a mapping such as `NAME: PASSWORD`. */
 function pairs(separator: string): Schema {
@@ -83,6 +67,34 @@ const percentages: Schema = schema((value, path, context) => {
   return read === undefined ? undefined : scalar(itemsOf(read).map(sameText).join(), value.place);
 });
 
+const names = texts({ single: true, keyOf: sameText });
+
+const domainFields = fields(
+  {
+    ...{ host: text, path: text, port: integer(1), strip_path: boolean, rewrite: text, priority: integer(1) },
+    ...{ auth: pairs(':'), allow: names, login: text, login_headers: names, middlewares: names },
+    ...{ headers: pairs(': '), request_headers: pairs(': '), rate: textOrNumber, timeout: duration },
+    ...{ http: boolean, sticky, compress: boolean, protocol: word },
+  },
+  { required: ['host'] },
+);
+
+/** A list of domains: each is `HOST/PATH:PORT`, or a mapping, which is converted to the syntax of `--domain`. */
+const domains: Schema = listOf(
+  (item, path, context) => {
+    if (item.kind !== 'mapping') return readTextItem(item, path, context);
+    const read = domainFields.read(item, path, context);
+    if (read === undefined) return undefined;
+    const parts = entriesOf(read).flatMap(([key, value]) => {
+      const field = key.replace('_', '-').replace(/(?<=header|middleware)s$/, '');
+      const items = value.kind === 'list' ? itemsOf(value) : [value];
+      return items.map((one) => routeField(field, textOf(one) ?? ''));
+    });
+    return scalar(parts.join(), item.place);
+  },
+  { single: true, keyOf: sameText },
+);
+
 const SCHEMAS: Readonly<Record<YamlType, Schema>> = {
   string: text,
   word,
@@ -92,7 +104,7 @@ const SCHEMAS: Readonly<Record<YamlType, Schema>> = {
   'positive count': integer(1),
   'string or number': textOrNumber,
   'boolean or string': sticky,
-  strings: texts({ single: true, keyOf: sameText }),
+  strings: names,
   percentages,
   command,
   domains,

@@ -133,7 +133,10 @@ export function listHandler<Parsed>(
     }
     const items: Item[] = texts.flatMap(([text, place]) => {
       const read = attempt(place, path, scope.findings, () =>
-        field.read(normalize(text), refusal(path, text), inputs),
+        field.read(normalize(text), refusal(path, text), {
+          ...inputs,
+          warn: (sentence) => scope.findings.warn(place, `${path}: ${sentence}`, ''),
+        }),
       );
       return (read ?? []).map((parsed) => ({ place, value: parsed }));
     });

@@ -9,6 +9,16 @@ import type {
 import { hashPassword } from '../../lib/ingress/password-hash.ts';
 import { blankServiceSpec, blankTaskSpec } from '../../lib/services/blank-service.ts';
 
+const WEB_SETTINGS = {
+  ratePeriodMs: 60_000,
+  requestHeaders: { items: [{ name: 'X-Hive', value: 'north' }] },
+  login: 'http://guard:9091/verify',
+  loginHeaders: { items: ['Remote-User'] },
+  middlewares: { items: ['office'] },
+  compress: true,
+  protocol: 'h2c',
+} as const;
+
 const MIB = 1024 ** 2;
 const RATES = [{ path: '/dev/sda', rate: 100 }];
 const POLICY: UpdatePolicy = {
@@ -158,8 +168,19 @@ function webService(container: ContainerSpec): ServiceSpec {
         routes: [
           { host: 'web.test', path: '/api', port: 80, stripPath: true },
           { host: 'web.test', path: '/health', port: 80, exactPath: true },
+          {
+            ...{ host: 'web.test', path: '/admin', port: 81, priority: 7, rewrite: '/v2' },
+            settings: {
+              ...WEB_SETTINGS,
+              ...{ plainHttp: true, allowed: ['10.1.0.0/16'], rateLimit: 2, stickyCookie: 'admin' },
+              responseTimeoutMs: 9_000,
+              users: [{ name: 'queen', passwordHash: hashPassword('queen', 'jelly') }],
+              headers: [{ name: 'Cache-Control', value: 'private, no-store' }],
+            },
+          },
         ],
         ...{ redirects: ['www.web.test'], plainHttp: true, allowed: ['10.0.0.0/8'], rateLimit: 10 },
+        ...WEB_SETTINGS,
         ...{ stickyCookie: 'task', responseTimeoutMs: 5_000, maintenance: true },
         users: [{ name: 'bee', passwordHash: hashPassword('bee', 'honey') }],
         headers: [{ name: 'X-Frame-Options', value: 'DENY' }],

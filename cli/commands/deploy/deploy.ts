@@ -2,9 +2,9 @@ import { readdir, writeFile } from 'node:fs/promises';
 import { basename, join, resolve } from 'node:path';
 import type { Service } from '../../../lib/domain/objects.ts';
 import { SkepError, systemCodeOf } from '../../../lib/errors.ts';
-import { parseDomain } from '../../../lib/ingress/domain.ts';
 import { ingressOf, urlOf } from '../../../lib/ingress/ingress.ts';
 import { mainContainerOf } from '../../../lib/services/sidecars.ts';
+import { hasPort } from '../../../lib/settings/route-text.ts';
 import { stackOf } from '../../../lib/text/labels.ts';
 import { pathExists } from '../../../platform/files.ts';
 import type { Context } from '../../context.ts';
@@ -131,8 +131,7 @@ async function withImagePorts(context: Context, image: string, flags: Flags): Pr
   const exposed = (await context.local().inspectImage({ reference: image })).config.exposedPorts;
   const [port] = (exposed[0] ?? '').split('/');
   if (domains.length > 0 && exposed.length === 1) {
-    const withPort = domains.map((text) => (/:\d+(?:,|$)|port=/.test(text) ? text : `${text}:${port}`));
-    for (const text of withPort) parseDomain(text);
+    const withPort = domains.map((text) => (hasPort(text) ? text : `${text},port=${port}`));
     return { ...flags, domain: withPort };
   }
   return domains.length + published.length > 0 ? flags : { ...flags, publish: exposed };

@@ -1,3 +1,4 @@
+import { withKeptLabels } from '../../../lib/settings/domains.ts';
 import { flagNameOf, itemsIn, type Setting } from '../../../lib/settings/setting.ts';
 import { SETTINGS, SECTIONS as TABLE } from '../../../lib/settings/table.ts';
 import { fieldOf, NO_INPUTS, refuse, type ServiceField } from './service-field.ts';
@@ -37,7 +38,19 @@ function logOptionsField(setting: Setting): ServiceField {
   };
 }
 
+function domainsField(setting: Setting): ServiceField {
+  const field = fieldOf(setting);
+  return {
+    ...field,
+    edit: (before, lines, networks) => {
+      const { spec, flags } = field.edit(before, lines, networks);
+      return { spec: withKeptLabels(before, spec), flags };
+    },
+  };
+}
+
 const SPECIAL_FIELDS = new Map([
+  ['domain', domainsField],
   ['env', variablesField],
   ['log-opt', logOptionsField],
 ]);

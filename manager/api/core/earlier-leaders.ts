@@ -20,6 +20,7 @@ export function requireKnownRequest(view: StoreView, kind: MethodRule['spec'], r
   } else if (kind === 'backup') {
     requireSupportedBackup(view, request as BackUpVolumeRequest);
   } else if (kind === 'stack') {
+    for (const { spec } of (request as DeployStackRequest).services) requireSupportedSettings(view, spec);
     for (const spec of (request as DeployStackRequest).backups?.items ?? [])
       requireSupportedBackup(view, { spec });
   }

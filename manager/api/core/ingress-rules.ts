@@ -2,7 +2,6 @@ import type { Ingress, PortConfig, Service, ServiceSpec } from '../../../lib/dom
 import { failedPrecondition, invalidArgument } from '../../../lib/errors.ts';
 import {
   BLANK_INGRESS,
-  claimedAddresses,
   hasOwnDomains,
   ingressOf,
   isBlankIngress,
@@ -14,6 +13,7 @@ import { counted } from '../../../lib/text/units.ts';
 import { hasWebServer } from '../../store/core/manager-formats.ts';
 import type { StoreView } from '../../store/store.ts';
 import { certificateWarnings } from './certificate-rules.ts';
+import { requireFreeDomains } from './domain-claims.ts';
 import { requireNoDashboardDomain } from './swarm-ingress-rules.ts';
 
 const WEB_PORTS: readonly number[] = [80, 443];
@@ -52,33 +52,6 @@ function requireReachable(view: StoreView, spec: ServiceSpec): void {
   );
 }
 
-/**
- * Throws FAILED_PRECONDITION when another service has one of the domains. Domains that the service already has are
- * not checked. `hintFor` may return a hint about the service that has the domain.
- */
-export function requireFreeDomains(
-  view: StoreView,
-  spec: ServiceSpec,
-  before?: Service,
-  hintFor?: (holder: Service) => string | undefined,
-): void {
-  requireNoDashboardDomain(view, spec);
-  const current = new Set(before === undefined ? [] : claimedAddresses(before.spec));
-  for (const address of claimedAddresses(spec)) {
-    if (current.has(address)) continue;
-    const other = view.servicesBy.onDomain(address).find(({ id }) => id !== before?.id);
-    if (other === undefined) continue;
-    throw failedPrecondition(
-      `service "${spec.name}": ${address} is already a domain of service "${other.spec.name}"`,
-      {
-        help:
-          hintFor?.(other) ??
-          'use another domain or path, or first remove the domain from that service with --domain-rm',
-      },
-    );
-  }
-}
-
 /** Throws FAILED_PRECONDITION when the service newly publishes a port that the domains of services need. */
 export function requireOpenWebPorts({ servicesBy }: StoreView, spec: ServiceSpec, before?: Service): void {
   const publishedBefore =
@@ -101,6 +74,7 @@ export function requireOpenWebPorts({ servicesBy }: StoreView, spec: ServiceSpec
 /** Throws if the domains or web ports of a service conflict with the cluster. `spec` must contain network IDs. */
 export function requirePossibleDomains(view: StoreView, spec: ServiceSpec, before?: Service): void {
   requireReachable(view, spec);
+  requireNoDashboardDomain(view, spec);
   requireFreeDomains(view, spec, before);
   requireOpenWebPorts(view, spec, before);
 }

@@ -1,14 +1,30 @@
+import { nodeName } from '../../../lib/cluster/nodes.ts';
 import type { NodeSpec, ServiceSpec } from '../../../lib/domain/objects.ts';
+import { failedPrecondition } from '../../../lib/errors.ts';
 import { flagNameOf } from '../../../lib/settings/setting.ts';
 import { SETTINGS } from '../../../lib/settings/table.ts';
 import { THIRD_FORMAT } from '../../../proto/log-format.ts';
-import { requireFormat } from '../../store/core/manager-formats.ts';
+import { formatOfNode, requireFormat } from '../../store/core/manager-formats.ts';
 import type { StoreView } from '../../store/store.ts';
 import { hasField } from './later-settings.ts';
 
 const CHECKED = SETTINGS.filter(({ since, feature }) => since !== undefined && feature !== null).sort(
   (left, right) => (left.since ?? 0) - (right.since ?? 0),
 );
+
+/** Every node serves web requests, and one with an earlier version would ignore a password, for example. */
+function requireOnAllNodes({ nodes }: Pick<StoreView, 'nodes'>, feature: string, format: number): void {
+  const earlier = [...nodes.values()].find(
+    (node) => node.description !== undefined && formatOfNode(node) < format,
+  );
+  if (earlier === undefined) return;
+  throw failedPrecondition(
+    `node "${nodeName(earlier)}" runs an earlier version of Skep without support for ${feature}`,
+    {
+      help: 'upgrade all nodes first, or do not use this feature until then',
+    },
+  );
+}
 
 /** Throws FAILED_PRECONDITION if the service uses a setting that a manager with an earlier version would drop. */
 export function requireSupportedSettings(view: Pick<StoreView, 'nodes'>, spec: ServiceSpec): void {
@@ -17,6 +33,7 @@ export function requireSupportedSettings(view: Pick<StoreView, 'nodes'>, spec: S
     if (!hasField(spec, path.split('.'))) continue;
     const name = typeof feature === 'function' ? feature(spec) : feature;
     requireFormat(view, name ?? (flagNameOf(setting) || setting.title), since);
+    if (path.startsWith('ingress.')) requireOnAllNodes(view, name ?? flagNameOf(setting), since ?? 0);
   }
 }
 

@@ -70,6 +70,7 @@ const FOURTH_FIELDS: FieldPaths = {
     ['description', 'webProblems'],
     ['description', 'dashboardAddress'],
     ['description', 'images', 'volumes'],
+    ['description', 'images', 'exposedPorts'],
   ],
   repository: [
     ['status', 'attempt'],
@@ -81,6 +82,7 @@ const FOURTH_FIELDS: FieldPaths = {
     ['previousOutcome'],
     ['origin'],
     ['sidecarTracking'],
+    ['prunedUntilMs'],
   ],
   volume: [['identity'], ['lineage'], ['removedNodeName']],
   backup: [

@@ -36,6 +36,13 @@ export const PRESENT_CLUSTER: readonly StoreObject[] = CLUSTER.map((object) =>
     : object,
 );
 
+/** The same cluster with all nodes of the current version. */
+export const UPGRADED_CLUSTER: readonly StoreObject[] = CLUSTER.map((object) =>
+  object.kind === 'node' && object.description !== undefined
+    ? { ...object, description: { ...object.description, logFormat: LOG_FORMAT } }
+    : object,
+);
+
 /** Returns the control API with a store that commits each entry at once. */
 export async function openApi(
   ...objects: readonly StoreObject[]

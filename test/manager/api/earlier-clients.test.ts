@@ -104,6 +104,9 @@ describe('the list of later settings', () => {
       'FileReference.version',
       'FileReference.fixed',
       'GenericResource.name',
+      // These depend on other services, images and labels.
+      ...['IngressRoute.portSource', 'IngressRoute.move', 'DomainMove.fromServiceId', 'DomainMove.untilMs'],
+      'Ingress.keepsLabels',
       ...['ControlGroupSettings.deviceWeights', 'DeviceWeights.items'],
     ];
     const missing = allFields('ServiceSpec').filter((field) => !seen.has(field) && !others.includes(field));

@@ -5,7 +5,7 @@ import { applyUpdateFlags, specOfCreate } from '../../../cli/commands/service/co
 import type { Flags } from '../../../cli/flag-values.ts';
 import type { ServiceSpec } from '../../../lib/domain/objects.ts';
 import { ingressOf, urlsOf } from '../../../lib/ingress/ingress.ts';
-import { openApi, PRESENT_CLUSTER } from './api-store.ts';
+import { openApi, UPGRADED_CLUSTER } from './api-store.ts';
 
 const USER = 'admin:{SHA}W6ph5Mm5Pz8GgiULbPgzG37mj9g=';
 const INPUTS = { environment: {}, files: {} };
@@ -23,7 +23,7 @@ const OWN = { domain: ['old.test:8080'], domainAuth: [USER], domainAllow: ['192.
 
 /** Creates a service, and returns a function that updates it as `skep service update` does. */
 async function create(flags: Flags) {
-  const { api } = await openApi(...PRESENT_CLUSTER);
+  const { api } = await openApi(...UPGRADED_CLUSTER);
   let { service } = await api.createService(specOfCreate('web:1', [], { name: 'web', ...flags }, INPUTS));
   return async (change: Flags) => {
     const before = service.spec;
@@ -56,15 +56,10 @@ describe('the password and the allow list of a site', () => {
     });
   }
 
-  it('apply to a domain that is added to those of the labels', async () => {
-    const { spec } = await (await create({ label: LABELS }))({ domainAdd: ['second.test:8080'] });
-    assert.deepEqual(
-      [urlsOf(spec), protectionOf(spec)],
-      [
-        ['https://l.test', 'https://second.test'],
-        [true, true],
-      ],
-    );
+  it('stay with the labels when a domain is added, until that domain is removed', async () => {
+    const update = await create({ label: LABELS });
+    assert.equal((await update({ domainAdd: ['second.test:8080'] })).spec.ingress?.keepsLabels, true);
+    assert.equal((await update({ domainRm: ['second.test'] })).spec.ingress, undefined);
   });
 
   it('end with the last domain, which a warning says', async () => {

@@ -1,7 +1,7 @@
 import type { ServiceMode, ServiceSpec } from '../../../../lib/domain/objects.ts';
-import { withOwnDomains } from '../../../../lib/ingress/ingress.ts';
 import { withScheduledRestart } from '../../../../lib/schedules/schedule.ts';
 import { blankServiceSpec } from '../../../../lib/services/blank-service.ts';
+import { withKeptLabels } from '../../../../lib/settings/domains.ts';
 import { flagNameOf, type Setting } from '../../../../lib/settings/setting.ts';
 import { SETTINGS } from '../../../../lib/settings/table.ts';
 import type { Inputs } from '../../../../lib/specification/inputs.ts';
@@ -147,8 +147,6 @@ export function specOfCreate(
 export function applyUpdateFlags(existing: ServiceSpec, flags: Flags, inputs: Inputs): ServiceSpec {
   checkContainerFlags(existing.task.container, flags);
   checkJoinedNamespaces(flags);
-  // Domains win over labels, so the site of the labels would end with the first added domain.
-  const start = flags.domainAdd === undefined ? existing : withOwnDomains(existing);
-  const spec = applyFlags(start, UPDATE_FLAGS, flags, inputs);
+  const spec = withKeptLabels(existing, applyFlags(existing, UPDATE_FLAGS, flags, inputs));
   return flags.restartCondition === undefined ? withScheduledRestart(existing, spec) : spec;
 }
