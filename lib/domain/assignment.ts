@@ -180,10 +180,18 @@ export interface NetworkState {
 export interface IngressState {
   /** The network in which nodes reach the tasks of `backends`; empty = there is none. */
   readonly networkId: string;
-  /** The balancers with `routing`. */
+  /** The balancers with `web` or `routing`. */
   readonly balancers: readonly BalancerItem[];
-  /** The tasks of these services. */
+  /** The tasks of these services, and of those that their login steps ask. */
   readonly backends: readonly BackendItem[];
   readonly certificates: readonly CertificateItem[];
   readonly challenges: readonly ChallengeItem[];
+  /** The networks of the swarm's trusted proxies, in addition to those of the daemon. */
+  readonly trustedProxies?: readonly string[];
+  /** The domain of the dashboard, and the IP addresses at which it speaks HTTPS. */
+  readonly dashboard?: {
+    readonly host: string;
+    readonly addresses: readonly string[];
+    readonly port: number;
+  };
 }

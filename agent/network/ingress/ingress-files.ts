@@ -8,13 +8,10 @@ import {
   errorFile,
   mapFileName,
   NODE_CERTIFICATE_FILE,
-  PASSWORD_SCRIPT,
-  PASSWORD_SCRIPT_FILE,
-  WAITING_SCRIPT,
-  WAITING_SCRIPT_FILE,
 } from './core/configuration.ts';
 import { CERTIFICATE_FOLDER, type IngressPlan, MAP_FILES } from './core/ingress-plan.ts';
-import { MAINTENANCE_FILE } from './core/service-sections.ts';
+import { SCRIPTS } from './core/scripts.ts';
+import { MAINTENANCE_FILE, NOT_FOUND_FILE } from './core/step-lines.ts';
 import { CONFIGURATION_FILE } from './haproxy-process.ts';
 
 /** `frame` holds the sections that all services share. `mark` is a digest that identifies the configuration. */
@@ -94,9 +91,8 @@ function errorResponse(status: string, title: string, text: string): string {
 
 /** The files that are the same on all nodes, by name: the pages that HAProxy answers itself, and its scripts. */
 export const FIXED_FILES: ReadonlyMap<string, string> = new Map([
-  [PASSWORD_SCRIPT_FILE, PASSWORD_SCRIPT],
-  [WAITING_SCRIPT_FILE, WAITING_SCRIPT],
-  ['unknown-host.html', page('Not found', 'No service of this cluster has this domain and path.')],
+  ...SCRIPTS,
+  [NOT_FOUND_FILE, page('Not found', 'No service of this cluster has this domain and path.')],
   [
     MAINTENANCE_FILE,
     page('Maintenance', 'This site is being maintained. Please try again in a few minutes.'),

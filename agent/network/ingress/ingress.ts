@@ -8,8 +8,9 @@ import { isSameData } from '../../../lib/same-data.ts';
 import type { Clock, Log } from '../../../lib/seams.ts';
 import { nextPauseMs, type RetryPauses, runPeriodically } from '../../../lib/time/timing.ts';
 import { pause } from '../../../platform/system-clock.ts';
-import { EMPTY_FOLDER, sharedSections, WAITING_SOCKET, type WebServerFacts } from './core/configuration.ts';
-import { type IngressPlan, planIngress } from './core/ingress-plan.ts';
+import { EMPTY_FOLDER, sharedSections, type WebServerFacts } from './core/configuration.ts';
+import { type IngressPlan, planIngress, type Refusals } from './core/ingress-plan.ts';
+import { WAITING_SOCKET } from './core/scripts.ts';
 import type { WorkerProcesses } from './core/worker-state.ts';
 import {
   checkConfiguration,
@@ -23,7 +24,7 @@ import {
   stopHaproxy,
 } from './haproxy-process.ts';
 import { type MarkedFrame, writeIngressFiles } from './ingress-files.ts';
-import { findRefusals, problemsOf, type Refusals, refusalsIn } from './refused-parts.ts';
+import { findRefusals, problemsOf, refusalsIn } from './refused-parts.ts';
 import { listenToHaproxy } from './runtime-socket.ts';
 import { connectWorkers, RefusedCommand, type Workers } from './workers.ts';
 
@@ -87,8 +88,8 @@ interface State {
   done: number;
   running: Promise<void> | undefined;
   waiters: readonly Waiter[];
-  /** The sections of the current worker; undefined = unknown. */
-  sections: IngressPlan['sections'] | undefined;
+  /** The plan with which the current worker started; undefined = unknown. */
+  loaded: IngressPlan | undefined;
   /** Receives the messages of HAProxy's scripts. */
   listener: Server | undefined;
   /** The master process; undefined while HAProxy should not run. */
@@ -106,16 +107,24 @@ function isNeeded({ sections, maps }: IngressPlan): boolean {
 
 /** Returns the sections that all services share, and a digest of the whole configuration and the HAProxy version. */
 function markedFrame({ facts, version }: IngressOptions, plan: IngressPlan): MarkedFrame {
-  const frame = sharedSections(facts, plan.hasSplits);
+  const frame = sharedSections(facts, plan);
   return {
     frame,
     mark: digestOf(new TextEncoder().encode([version(), frame, ...plan.sections.values()].join('\n'))),
   };
 }
 
-function hasAllSections(loaded: IngressPlan['sections'] | undefined, { sections }: IngressPlan): boolean {
-  return loaded !== undefined && [...sections].every(([head, text]) => loaded.get(head) === text);
+/** Reports whether a worker that started with `loaded` can serve a plan without a reload. */
+function hasAllSections(loaded: IngressPlan | undefined, plan: IngressPlan): boolean {
+  return (
+    loaded !== undefined &&
+    isSameData([loaded.rules, loaded.trustedProxies], [plan.rules, plan.trustedProxies]) &&
+    [...plan.sections].every(([head, text]) => loaded.sections.get(head) === text)
+  );
 }
+
+/** HAProxy did not start or reload, and its check names an error in the configuration. */
+class RefusedConfiguration extends SkepError {}
 
 /** Creates the ingress, which does nothing until the first call of `apply`. */
 export function createIngress(options: IngressOptions): Ingress {
@@ -130,7 +139,7 @@ export function createIngress(options: IngressOptions): Ingress {
     done: 0,
     running: undefined,
     waiters: [],
-    sections: undefined,
+    loaded: undefined,
     listener: undefined,
     master: undefined,
     unneededSinceMs: undefined,
@@ -163,7 +172,7 @@ export function createIngress(options: IngressOptions): Ingress {
           }),
     restart() {
       state.refusals = new Map();
-      state.sections = undefined;
+      state.loaded = undefined;
       requestUpdate(state);
     },
     openRequests: () =>
@@ -183,6 +192,8 @@ function isSameState(before: IngressState, after: IngressState): boolean {
   const lists = ['balancers', 'backends', 'certificates', 'challenges'] as const;
   return (
     before.networkId === after.networkId &&
+    isSameData(before.trustedProxies, after.trustedProxies) &&
+    isSameData(before.dashboard, after.dashboard) &&
     lists.every(
       (name) =>
         before[name].length === after[name].length &&
@@ -247,10 +258,11 @@ async function applyState(state: State, latest: IngressState): Promise<void> {
   try {
     await applyPlan(state, planIngress(latest, state.refusals));
   } catch (thrown) {
+    if (!(thrown instanceof RefusedConfiguration)) throw thrown;
     // A reload uses the newest state, which may be later than `latest`.
     const newest = state.latest ?? latest;
-    const found = await findRefusals(newest, state.refusals, async (candidate) => {
-      await writeFiles(state, planIngress(candidate));
+    const found = await findRefusals(newest, state.refusals, async (candidate, refusals) => {
+      await writeFiles(state, planIngress(candidate, refusals));
       return checkConfiguration(options.place);
     });
     if (found.size === 0) throw thrown;
@@ -279,9 +291,9 @@ async function applyPlan(state: State, plan: IngressPlan): Promise<void> {
   }
   if (state.master !== found.master) await Promise.all([startLogWriter(options.place), listen(state)]);
   state.master = found.master;
-  if (state.sections === undefined && found.current !== undefined) {
+  if (state.loaded === undefined && found.current !== undefined) {
     const isSame = (await workers.mark(found.current)) === markedFrame(options, plan).mark;
-    if (isSame) state.sections = plan.sections;
+    if (isSame) state.loaded = plan;
   }
   let mustReload = false;
   await updateAll(state, plan, found).catch((thrown: unknown) => {
@@ -289,7 +301,7 @@ async function applyPlan(state: State, plan: IngressPlan): Promise<void> {
     // A reload may load what does not fit into a command, such as a large certificate, or else shows the culprit.
     mustReload = true;
   });
-  if (!mustReload && hasAllSections(state.sections, plan)) return;
+  if (!mustReload && hasAllSections(state.loaded, plan)) return;
   await pause(options.clock, RELOAD_DEBOUNCE_MS);
   const newest = state.latest === undefined ? plan : planIngress(state.latest, state.refusals);
   const current = await reload(state, newest, found);
@@ -308,7 +320,7 @@ async function processesOf(state: State): Promise<WorkerProcesses | undefined> {
 }
 
 async function updateAll(state: State, plan: IngressPlan, { current, old }: WorkerProcesses): Promise<void> {
-  const hasSections = hasAllSections(state.sections, plan);
+  const hasSections = hasAllSections(state.loaded, plan);
   if (current !== undefined) await state.workers.update(current, plan, { isCurrent: true, hasSections });
   // Old workers still get requests from connections that were idle at the reload.
   for (const pid of old) {
@@ -327,9 +339,14 @@ async function start(state: State, plan: IngressPlan): Promise<void> {
   await stopHaproxy(options.place);
   await writeFiles(state, plan);
   await listen(state);
-  await startHaproxy(options.place);
+  await startHaproxy(options.place).catch(async (thrown: unknown) => {
+    const reason = await checkConfiguration(options.place);
+    throw reason === ''
+      ? thrown
+      : new RefusedConfiguration('UNAVAILABLE', `HAProxy failed to start: ${reason}`);
+  });
   state.master = (await workers.processes())?.master;
-  state.sections = plan.sections;
+  state.loaded = plan;
   options.log('info', 'HAProxy serves web requests.', { pid: state.master });
 }
 
@@ -351,13 +368,14 @@ async function reload(state: State, plan: IngressPlan, before: WorkerProcesses):
     if (processes === undefined) throw new SkepError('UNAVAILABLE', 'HAProxy ended during a reload');
     if (processes.reloads !== before.reloads && processes.hasFailed) break;
     if (processes.reloads !== before.reloads && processes.current !== undefined) {
-      state.sections = plan.sections;
+      state.loaded = plan;
       return processes;
     }
     await pause(options.clock, POLL_MS);
   }
   const reason = await checkConfiguration(options.place);
-  throw new SkepError('INTERNAL', `HAProxy failed to reload and keeps its previous configuration: ${reason}`);
+  const Failure = reason === '' ? SkepError : RefusedConfiguration;
+  throw new Failure('INTERNAL', `HAProxy failed to reload and keeps its previous configuration: ${reason}`);
 }
 
 /** Restarts HAProxy if it has exited, stops it if it is no longer needed, and periodically starts a full comparison. */
@@ -368,7 +386,7 @@ async function check(state: State): Promise<void> {
   if (!signalProcess(master, 0)) {
     options.log('error', 'HAProxy has ended; restarting it.', {});
     state.master = undefined;
-    state.sections = undefined;
+    state.loaded = undefined;
     return requestUpdate(state);
   }
   if (unneededSinceMs !== undefined && (await isIdle(workers, nowMs - unneededSinceMs)))
@@ -392,7 +410,7 @@ async function isIdle(workers: Workers, unneededForMs: number): Promise<boolean>
 function endUnneeded(state: State): void {
   if (state.running !== undefined || state.unneededSinceMs === undefined) return;
   state.master = undefined;
-  state.sections = undefined;
+  state.loaded = undefined;
   state.unneededSinceMs = undefined;
   state.running = stopHaproxy(state.options.place)
     .catch((thrown: unknown) => {

@@ -2,14 +2,14 @@
 
 import type { BalancerItem, CertificateItem, IngressState } from '../../../lib/domain/assignment.ts';
 import type { WebProblem } from '../../../lib/domain/objects.ts';
+import { routesOfBalancer } from '../../../lib/ingress/balancer-routes.ts';
 import { isHostOf } from '../../../lib/ingress/traefik-rule.ts';
+import type { Refusal, Refusals } from './core/ingress-plan.ts';
 
 export type IngressPart = BalancerItem | CertificateItem;
-/** Why HAProxy refuses a part. A part that changes is another object, and is tried again. */
-export type Refusals = ReadonlyMap<IngressPart, string>;
 
 /** Returns the first error of the configuration for a state; empty if HAProxy accepts it. */
-type CheckState = (state: IngressState) => Promise<string>;
+type CheckState = (state: IngressState, refusals?: Refusals) => Promise<string>;
 
 const MAX_PROBLEMS = 100;
 const MAX_REASON_LENGTH = 300;
@@ -31,23 +31,24 @@ export async function findRefusals(
   known: Refusals,
   check: CheckState,
 ): Promise<Refusals> {
-  const found = new Map<IngressPart, string>();
+  const found = new Map<IngressPart, Refusal>();
   const accepted: IngressPart[] = [];
   const search = async (parts: readonly IngressPart[]): Promise<void> => {
     const [first] = parts;
     if (first === undefined) return;
     const reason = await check(withOnly(state, [...accepted, ...parts]));
     if (reason === '') accepted.push(...parts);
-    else if (parts.length === 1) found.set(first, reason);
-    else {
+    else if (parts.length === 1) {
+      const asLeftOut = await check(withOnly(state, parts), new Map([[first, { reason }]]));
+      found.set(first, { reason, hasBadConditions: asLeftOut !== '' });
+    } else {
       const half = Math.ceil(parts.length / 2);
       await search(parts.slice(0, half));
       await search(parts.slice(half));
     }
   };
   if ((await check(withOnly(state, []))) !== '') return found;
-  const routed = state.balancers.filter(({ routing }) => routing !== undefined);
-  await search([...routed, ...state.certificates].filter((part) => !known.has(part)));
+  await search([...state.balancers, ...state.certificates].filter((part) => !known.has(part)));
   return found;
 }
 
@@ -62,8 +63,8 @@ export function refusalsIn({ balancers, certificates }: IngressState, refusals: 
 
 /** Returns what users see of the refusals. That of a certificate belongs to each service with one of its names. */
 export function problemsOf({ balancers }: IngressState, refusals: Refusals): readonly WebProblem[] {
-  const problems = [...refusals].flatMap(([part, error]): readonly WebProblem[] => {
-    const why = error
+  const problems = [...refusals].flatMap(([part, { reason }]): readonly WebProblem[] => {
+    const why = reason
       .replace(/^\[ALERT\][^:]*:\s*/, '')
       .trim()
       .slice(0, MAX_REASON_LENGTH);
@@ -74,12 +75,12 @@ export function problemsOf({ balancers }: IngressState, refusals: Refusals): rea
           reason: `its domains are not served, because HAProxy refuses their settings: ${why}`,
         },
       ];
-    return balancers.flatMap(({ id, routing }) => {
-      const hosts = [...(routing?.routes.map(({ host }) => host) ?? []), ...(routing?.redirects ?? [])];
+    return balancers.flatMap((balancer) => {
+      const hosts = routesOfBalancer(balancer).flatMap(({ matches }) => matches.map(({ host }) => host));
       const host = hosts.find((candidate) => part.names.some((name) => isHostOf(candidate, name)));
       return host === undefined
         ? []
-        : [{ serviceId: id, reason: `HAProxy refuses the certificate of ${host}: ${why}` }];
+        : [{ serviceId: balancer.id, reason: `HAProxy refuses the certificate of ${host}: ${why}` }];
     });
   });
   return problems.slice(0, MAX_PROBLEMS);

@@ -65,7 +65,7 @@ interface TaskRecord {
 
 function countTask({ tasks }: CountersByTask, { task, status, error, waitedMs }: TaskRecord): void {
   // Skip requests that HAProxy answered itself, for example with a redirect.
-  if (task === NO_TASK && error !== 'no_task') return;
+  if (task.startsWith('<') && error !== 'no_task') return;
   const id = task === NO_TASK ? '' : idInTaskName(task);
   const counters = tasks.get(id) ?? {
     requests: 0,

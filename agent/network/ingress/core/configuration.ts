@@ -1,6 +1,19 @@
 import { MAX_ADDED_HEADER_BYTES } from '../../../../lib/ingress/ingress.ts';
-import type { IngressPlan, MapFile, PlannedServer, PlannedServers } from './ingress-plan.ts';
-import { section } from './service-sections.ts';
+import { addressAcls } from './access-steps.ts';
+import type {
+  IngressPlan,
+  MapFile,
+  PlannedFrontends,
+  PlannedServer,
+  PlannedServers,
+} from './ingress-plan.ts';
+import { LOGIN_FRONTEND_LINES, LOGIN_SOCKET } from './login-step.ts';
+import { NORMAL_PATH_LINES } from './paths.ts';
+import { LOOKUP_LINES, PARENT_DOMAIN } from './route-lookup.ts';
+import { SCRIPTS } from './scripts.ts';
+import { GRPC_SUFFIX, poolOf } from './service-sections.ts';
+import { NOT_FOUND_LINE } from './step-lines.ts';
+import { isSet, section } from './syntax.ts';
 
 /** The certificate of the node, for host names that have none. */
 export const NODE_CERTIFICATE_FILE = 'node.pem';
@@ -57,8 +70,7 @@ function globalSection(facts: WebServerFacts): string {
     `maxconn ${maxConnections(facts)}`,
     ...(facts.hasOwnUser ? ['user haproxy', 'group haproxy'] : []),
     `chroot ${EMPTY_FOLDER}`,
-    `lua-load ${PASSWORD_SCRIPT_FILE}`,
-    `lua-load ${WAITING_SCRIPT_FILE}`,
+    ...[...SCRIPTS.keys()].map((file) => `lua-load ${file}`),
     // An old worker that still has connections, such as WebSockets, is stopped after this many reloads.
     `mworker-max-reloads ${MAX_RELOADS}`,
     // With SO_REUSEPORT, another program could listen on the same ports and get some of the connections.
@@ -138,13 +150,20 @@ function bindLines({ hasIpv6 }: WebServerFacts, port: number, words: string): re
 /** A request may pass several trusted load balancers; each one adds the address from which it got the request. */
 const MAX_PROXIES = 3;
 
+function proxyProtocolLines(facts: WebServerFacts, trusted: readonly string[]): readonly string[] {
+  if (!facts.usesProxyProtocol) return [];
+  // The proxies of the swarm, such as Cloudflare, may be in front of the node's own, and not speak its protocol.
+  const senders = facts.trustedProxies.length > 0 ? facts.trustedProxies : trusted;
+  return [...addressAcls('sender', senders), 'tcp-request connection expect-proxy layer4 if sender'];
+}
+
 /** Returns the rules that take the client address from trusted proxies. They must precede any use of that address. */
-function proxyLines({ trustedProxies, usesProxyProtocol }: WebServerFacts): readonly string[] {
-  if (trustedProxies.length === 0) return [];
+function proxyLines(trusted: readonly string[]): readonly string[] {
+  if (trusted.length === 0) return [];
   return [
-    ...trustedProxies.map((network) => `acl trusted src ${network}`),
-    ...(usesProxyProtocol ? ['tcp-request connection expect-proxy layer4 if trusted'] : []),
-    'http-request set-var(txn.proxied) bool(true) if trusted { req.hdr(x-forwarded-proto) -i https }',
+    ...addressAcls('trusted', trusted),
+    'http-request set-var(txn.proxied) bool(true) if trusted',
+    'http-request set-var(txn.scheme) str(https) if trusted { req.hdr(x-forwarded-proto) -i -m str https wss }',
     ...Array.from(
       { length: MAX_PROXIES },
       (_, index) => `http-request set-src req.hdr_ip(x-forwarded-for,-${index + 1}) if trusted`,
@@ -152,29 +171,47 @@ function proxyLines({ trustedProxies, usesProxyProtocol }: WebServerFacts): read
   ];
 }
 
-function lookup(file: MapFile, kind: 'beg' | 'str'): string {
-  return `map_${kind}(${mapFileName(file)})`;
+function lookup(file: MapFile): string {
+  return `map_str(${mapFileName(file)})`;
 }
 
-/** Removes the first label of a host name, to look up wildcards. */
-const PARENT_DOMAIN = 'field(2,.,0)';
-
-/** Selects the route of a request, and replaces headers about the connection that a client could forge. */
+/** Finds the host and path of a request. A slash in the host would pass for the beginning of the path. */
 const REQUEST_LINES = [
-  'http-request set-var(txn.host) req.hdr(host),host_only,lower,rtrim(.)',
+  'http-request set-var(txn.host) req.fhdr(host),host_only,lower,rtrim(.)',
   'http-request set-var(txn.path) path',
-  // Exact routes end with `#`, which the path of a request cannot contain.
-  `http-request set-var(txn.route) 'var(txn.host),concat(,txn.path,/#),${lookup('routes', 'beg')}'`,
-  `http-request set-var(txn.route) 'var(txn.host),${PARENT_DOMAIN},concat(,txn.path,/#),${lookup('wildcard-routes', 'beg')}' unless { var(txn.route) -m found }`,
-  'http-request del-header x-forwarded- -m beg',
-  'http-request del-header forwarded',
-  'http-request del-header x-real-ip',
-  // Formats the address only once, because this takes longer than adding a header.
-  'http-request set-var-fmt(txn.client) %[src]',
-  'http-request add-header X-Forwarded-For %[var(txn.client)]',
-  'http-request add-header X-Real-IP %[var(txn.client)]',
-  'http-request add-header X-Forwarded-Host %[req.hdr(host)]',
+  `http-request set-var(txn.host) str() unless ${isSet('txn.host')}`,
+  'http-request deny deny_status 400 if { var(txn.host) -m sub / } || !{ url -m beg / https:// http:// }',
+  ...NORMAL_PATH_LINES,
+  'http-request set-var(txn.normal) path',
 ];
+
+/** Many programs read `_` in the name of a header as `-`. */
+const FORGEABLE = '^(x[-_]forwarded[-_]|x[-_]real[-_]ip$|forwarded$)';
+/** Trusted proxies may send the others, such as `X-Forwarded-User`. */
+const REPLACED =
+  '^(x.forwarded.(for|host|port|proto|scheme|ssl|server|prefix|uri|method|tls.*)|x.real.ip|forwarded)$';
+
+/** Replaces the headers about the connection, which a client could forge. */
+function forwardedLines(scheme: 'http' | 'https', hasProxies: boolean): readonly string[] {
+  const remove = (pattern: string) => `http-request del-header '${pattern}' -m reg`;
+  const isProxied = isSet('txn.proxied');
+  return [
+    ...(hasProxies
+      ? [`${remove(FORGEABLE)} unless ${isProxied}`, `${remove(REPLACED)} if ${isProxied}`]
+      : [remove(FORGEABLE)]),
+    // Formats the address only once, because this takes longer than adding a header.
+    'http-request set-var-fmt(txn.client) %[src]',
+    'http-request add-header X-Forwarded-For %[var(txn.client)]',
+    'http-request add-header X-Real-IP %[var(txn.client)]',
+    'http-request add-header X-Forwarded-Host %[req.fhdr(host)]',
+    'http-request add-header X-Forwarded-Proto %[var(txn.scheme)]',
+    `http-request add-header X-Forwarded-Port ${scheme === 'http' ? 80 : 443}`,
+    ...(hasProxies && scheme === 'http'
+      ? ['http-request set-header X-Forwarded-Port 443 if { var(txn.scheme) -m str https }']
+      : []),
+    'http-request set-header X-Forwarded-Port %[req.fhdr(host),port_only] if { req.fhdr(host),port_only gt 0 }',
+  ];
+}
 
 /** The cookie that pins a visitor to one version of a service. */
 const VERSION_COOKIE = 'skep-version';
@@ -226,65 +263,66 @@ const BACKEND_LINES = [
   'default_backend :unknown-host',
 ];
 
-function schemeLines(scheme: 'http' | 'https', port: number, condition = ''): readonly string[] {
-  return [
-    `http-request add-header X-Forwarded-Proto ${scheme}${condition}`,
-    `http-request add-header X-Forwarded-Port ${port}${condition}`,
-  ];
-}
+const CHALLENGE = `path,field(4,/),${lookup('challenges')}`;
 
-const CHALLENGE = `path,field(4,/),${lookup('challenges', 'str')}`;
+/** Answers ACME challenges before the rules of services apply, because a certificate authority cannot log in. */
+const CHALLENGE_LINE = `http-request return status 200 content-type text/plain lf-string %[${CHALLENGE}] if { path_beg /.well-known/acme-challenge/ } { ${CHALLENGE} -m found }`;
 
-/** `txn.plain` is set for unencrypted requests, and `txn.certified` if their host has a certificate. */
-function httpFrontend(facts: WebServerFacts, hasSplits: boolean): string {
-  const isPlain = '{ var(txn.plain) -m found }';
-  return section('frontend :http', [
-    ...bindLines(facts, 80, ''),
-    ...LOG_LINES,
-    ...proxyLines(facts),
-    // Answer ACME challenges before the rules of services apply, because a certificate authority cannot log in.
-    `http-request return status 200 content-type text/plain lf-string %[${CHALLENGE}] if { path_beg /.well-known/acme-challenge/ } { ${CHALLENGE} -m found }`,
-    'http-request set-var(txn.plain) bool(true) unless { var(txn.proxied) -m found }',
-    ...REQUEST_LINES,
-    `http-request set-var(txn.certified) var(txn.host),${lookup('secure', 'str')} if ${isPlain}`,
-    `http-request set-var(txn.certified) var(txn.host),${PARENT_DOMAIN},${lookup('wildcard-secure', 'str')} if ${isPlain} !{ var(txn.certified) -m found }`,
-    ...(facts.trustedProxies.length === 0
-      ? schemeLines('http', 80)
-      : [...schemeLines('http', 80, ` if ${isPlain}`), ...schemeLines('https', 443, ` unless ${isPlain}`)]),
-    ...(hasSplits ? splitLines() : []),
-    ...BACKEND_LINES,
-  ]);
-}
+const IS_PLAIN = '{ var(txn.scheme) -m str http }';
 
-function httpsFrontend(facts: WebServerFacts, hasSplits: boolean): string {
+/** Sets `txn.certified` for unencrypted requests whose host has a certificate. */
+const CERTIFIED_LINES = [
+  `http-request set-var(txn.certified) var(txn.host),${lookup('secure')} if ${IS_PLAIN}`,
+  `http-request set-var(txn.certified) var(txn.host),${PARENT_DOMAIN},${lookup('wildcard-secure')} if ${IS_PLAIN} !${isSet('txn.certified')}`,
+];
+
+function frontend(scheme: 'http' | 'https', facts: WebServerFacts, plan: PlannedFrontends): string {
   const tls = ` ssl crt ${NODE_CERTIFICATE_FILE} crt-list ${CERTIFICATE_LIST_FILE} alpn h2,http/1.1`;
-  return section('frontend :https', [
-    ...bindLines(facts, 443, tls),
+  const trusted = [...facts.trustedProxies, ...plan.trustedProxies];
+  return section(`frontend :${scheme}`, [
+    ...(scheme === 'http' ? bindLines(facts, 80, '') : bindLines(facts, 443, tls)),
     ...LOG_LINES,
-    ...proxyLines(facts),
+    ...proxyProtocolLines(facts, trusted),
+    `http-request set-var(txn.scheme) str(${scheme})`,
+    ...proxyLines(trusted),
+    ...(scheme === 'http' ? [CHALLENGE_LINE] : []),
     ...REQUEST_LINES,
-    ...schemeLines('https', 443),
-    ...(hasSplits ? splitLines() : []),
+    ...(scheme === 'http' ? CERTIFIED_LINES : []),
+    ...forwardedLines(scheme, trusted.length > 0),
+    ...LOOKUP_LINES,
+    ...plan.rules,
+    ...(plan.hasSplits ? splitLines() : []),
     ...BACKEND_LINES,
   ]);
 }
 
-const UNKNOWN_HOST = section('backend :unknown-host', [
-  `http-request return status 404 content-type 'text/html; charset=utf-8' file unknown-host.html`,
-]);
+function loginFrontend({ hasOwnUser }: WebServerFacts): string {
+  const bind = `bind unix@${EMPTY_FOLDER}/${LOGIN_SOCKET} mode 600${hasOwnUser ? ' user haproxy' : ''}`;
+  return section('frontend :login', [bind, ...LOGIN_FRONTEND_LINES]);
+}
 
 /** Returns the sections that all services share. */
-export function sharedSections(facts: WebServerFacts, hasSplits: boolean): string {
-  const frontends = [httpFrontend(facts, hasSplits), httpsFrontend(facts, hasSplits)];
-  const tables = hasSplits ? [VERSIONS] : [];
-  return [globalSection(facts), DEFAULTS, ...frontends, UNKNOWN_HOST, ...tables].join('\n');
+export function sharedSections(facts: WebServerFacts, plan: PlannedFrontends): string {
+  return [
+    ...[globalSection(facts), DEFAULTS, frontend('http', facts, plan), frontend('https', facts, plan)],
+    section('backend :unknown-host', [NOT_FOUND_LINE]),
+    ...(plan.hasLogins ? [loginFrontend(facts)] : []),
+    ...(plan.hasSplits ? [VERSIONS] : []),
+  ].join('\n');
+}
+
+function protocolWords(backend: string, { protocol }: PlannedServer): string {
+  const isGrpc = backend.endsWith(GRPC_SUFFIX);
+  if (protocol === 'https') return ` ssl verify none${isGrpc ? ' alpn h2 proto h2' : ''}`;
+  if (isGrpc) return ' proto h2';
+  return protocol === 'h2c' ? ' proto h2 ws h1' : '';
 }
 
 /** Returns the parameters of a server, for a configuration and for `add server`. */
-export function serverOptions(backend: string, { address, port, weight }: PlannedServer): string {
-  const protocol = backend.endsWith(':grpc') ? ' proto h2' : '';
+export function serverOptions(backend: string, server: PlannedServer): string {
+  const { address, port, weight } = server;
   // Many web servers close idle connections after 5 s, and a request might arrive at that moment.
-  return `${address}:${port} weight ${weight} pool-purge-delay 1s${protocol}`;
+  return `${address}:${port} weight ${weight} pool-purge-delay 1s${protocolWords(backend, server)}`;
 }
 
 function serverLines(backend: string, servers: PlannedServers): string {
@@ -300,105 +338,7 @@ function serverLines(backend: string, servers: PlannedServers): string {
 export function configurationText(frame: string, plan: IngressPlan, mark: string): string {
   const services = [...plan.sections].map(([head, text]) => {
     const backend = head.replace(/^backend /, '');
-    return `${text}${serverLines(backend, plan.servers.get(backend) ?? new Map())}`;
+    return `${text}${serverLines(backend, plan.servers.get(poolOf(backend)) ?? new Map())}`;
   });
   return [section('global', [`description ${mark}`]), frame, ...services].join('\n');
 }
-
-export const PASSWORD_SCRIPT_FILE = 'passwords.lua';
-
-/**
- * HAProxy checks passwords with crypt(3), which does not know the hashes of Apache. The script adds the test
- * `lua.apache_password(HASH)` for `$apr1$…` and `{SHA}…`.
- */
-export const PASSWORD_SCRIPT = String.raw`local ALPHABET = './0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz'
-
-local function apr1(md5, password, salt)
-  local inner = md5(password .. salt .. password)
-  local parts = { password, '$apr1$', salt, inner:rep(#password // 16 + 1):sub(1, #password) }
-  local rest = #password
-  while rest > 0 do
-    parts[#parts + 1] = rest & 1 == 1 and '\0' or password:sub(1, 1)
-    rest = rest >> 1
-  end
-  local digest = md5(table.concat(parts))
-  for round = 0, 999 do
-    local isOdd = round & 1 == 1
-    digest = md5((isOdd and password or digest) .. (round % 3 == 0 and '' or salt)
-      .. (round % 7 == 0 and '' or password) .. (isOdd and digest or password))
-  end
-  local text = {}
-  local function write(value, count)
-    for _ = 1, count do
-      text[#text + 1] = ALPHABET:sub((value & 63) + 1, (value & 63) + 1)
-      value = value >> 6
-    end
-  end
-  local function byte(place) return digest:byte(place + 1) end
-  for place = 0, 4 do
-    write(byte(place) << 16 | byte(place + 6) << 8 | byte(place == 4 and 5 or place + 12), 4)
-  end
-  write(byte(11), 2)
-  return '$apr1$' .. salt .. '$' .. table.concat(text)
-end
-
-core.register_fetches('apache_password', function(txn, hash)
-  local password = txn.sf:http_auth_pass()
-  if password == nil then return false end
-  local salt = hash:match('^%$apr1%$([^$]*)%$')
-  if salt == nil then return '{SHA}' .. txn.c:base64(txn.c:digest(password, 'sha1')) == hash end
-  return apr1(function(text) return txn.c:digest(text, 'md5') end, password, salt) == hash
-end)
-`;
-
-export const WAITING_SCRIPT_FILE = 'waiting.lua';
-/** The agent's socket, inside the workers' chroot. */
-export const WAITING_SOCKET = 'waiting.sock';
-
-/** How long a request waits for a task to start, which may include pulling its image. */
-const MAX_WAIT_SECONDS = 30;
-/** The maximum number of waiting requests; further requests are refused at once. */
-const MAX_WAITING = 1_000;
-/** The interval of messages to the agent. They are repeated, because the agent or the leader may restart. */
-const MESSAGE_INTERVAL_SECONDS = 1;
-
-/**
- * The action `lua.wait_for_task SERVICE` holds a request while its backend has no server, and tells the agent which
- * service is needed. If there is still no server after the wait, the request gets the 503 page.
- *
- * The script is not notified when a client disconnects, so waiting requests are recounted every second.
- */
-export const WAITING_SCRIPT = String.raw`local second, before, waiting = 0, 0, 0
-local notifiedAt = {}
-
-local function count()
-  local now = core.now().sec
-  if now ~= second then
-    before = now == second + 1 and waiting or 0
-    second, waiting = now, 0
-  end
-  waiting = waiting + 1
-  return now
-end
-
-local function notify(service, now)
-  if now - (notifiedAt[service] or 0) < ${MESSAGE_INTERVAL_SECONDS} then return end
-  notifiedAt[service] = now
-  local socket = core.tcp()
-  socket:settimeout(1)
-  if socket:connect('unix@/${WAITING_SOCKET}') then socket:send(service .. '\n') end
-  socket:close()
-end
-
-core.register_action('wait_for_task', { 'http-req' }, function(txn, service)
-  local backend = txn.f:be_name()
-  local now = count()
-  if math.max(before, waiting) > ${MAX_WAITING} then return end
-  local last = now + ${MAX_WAIT_SECONDS}
-  while txn.f:nbsrv(backend) == 0 and now <= last do
-    notify(service, now)
-    core.msleep(10 + math.max(before, waiting) // 10)
-    if core.now().sec ~= now then now = count() end
-  end
-end, 1)
-`;

@@ -5,18 +5,18 @@ import type {
   IngressState,
   TrafficSplit,
 } from '../../../../lib/domain/assignment.ts';
-import type { Ingress, IngressRoute } from '../../../../lib/domain/objects.ts';
+import type { WebMatch, WebTarget } from '../../../../lib/domain/objects.ts';
 import { digestOf } from '../../../../lib/images/digest.ts';
-import {
-  type BackendOptions,
-  grpcName,
-  redirectSection,
-  section,
-  serviceSections,
-} from './service-sections.ts';
+import { routesOfBalancer } from '../../../../lib/ingress/balancer-routes.ts';
+import { namedSection } from './access-steps.ts';
+import { isAddressBlock, needsPattern } from './conditions.ts';
+import { dashboardBalancer } from './dashboard-route.ts';
+import { loginBackend } from './login-step.ts';
+import { type Claim, planLookup, usableMatch } from './route-lookup.ts';
+import { GRPC_SUFFIX, isUsableTarget, NEW_SUFFIX, poolOf, serviceSections } from './service-sections.ts';
 
 /** The map files: the tables in which HAProxy looks up requests. */
-export const MAP_FILES = ['routes', 'wildcard-routes', 'secure', 'wildcard-secure', 'challenges'] as const;
+export const MAP_FILES = ['routes', 'secure', 'wildcard-secure', 'challenges'] as const;
 export type MapFile = (typeof MAP_FILES)[number];
 export type MapContent = ReadonlyMap<string, string>;
 
@@ -28,18 +28,30 @@ export interface PlannedServer {
   readonly weight: number;
   /** True when a cookie keeps each client with one server. */
   readonly isSticky?: true;
+  /** Absent = `http`. */
+  readonly protocol?: WebTarget['protocol'];
 }
 
 /** The servers of a backend, by the name of their task. */
 export type PlannedServers = ReadonlyMap<string, PlannedServer>;
 
-/** The desired state of HAProxy. Only new or changed sections need a reload. */
-export interface IngressPlan {
+/** What the frontends depend on. */
+export interface PlannedFrontends {
   /** True when a service can divide its requests between two versions. */
   readonly hasSplits: boolean;
+  /** True when a route asks another service about its requests. */
+  readonly hasLogins: boolean;
+  /** The lines for matches with conditions. */
+  readonly rules: readonly string[];
+  /** Those of the swarm. */
+  readonly trustedProxies: readonly string[];
+}
+
+/** The desired state of HAProxy. Only new sections, other rules and other proxies need a reload. */
+export interface IngressPlan extends PlannedFrontends {
   /** The sections of services by their first line, without the servers. */
   readonly sections: ReadonlyMap<string, string>;
-  /** By the name of the backend. */
+  /** By the result of `poolOf` for the name of the backend. */
   readonly servers: ReadonlyMap<string, PlannedServers>;
   readonly maps: Readonly<Record<MapFile, MapContent>>;
   readonly certificates: readonly PlannedCertificate[];
@@ -54,34 +66,57 @@ export interface PlannedCertificate {
 
 export const CERTIFICATE_FOLDER = 'certificates';
 
-const HOST = /^(?:\*\.)?[a-z0-9](?:[a-z0-9.-]*[a-z0-9])?$/;
-const PATH = /^(?:\/[!-~]*[!-.0-~])?$/;
-const MAX_PORT = 65_535;
 /** The default of `BackendItem.weight`. */
 const FULL_WEIGHT = 4;
 
 /** Answers the requests of services that are left out, which must not reach another service. It has no servers. */
 const LEFT_OUT = ':left-out';
 
-/** `leftOut` has the services and certificates that HAProxy refuses. */
-export function planIngress(
-  state: IngressState,
-  leftOut: Pick<ReadonlySet<BalancerItem | CertificateItem>, 'has'> = new Set(),
-): IngressPlan {
-  const sections = new Map<string, string>();
-  const servers = new Map<string, PlannedServers>();
-  const maps = emptyMaps();
+export interface Refusal {
+  readonly reason: string;
+  /** True if HAProxy even refuses the conditions of the service's matches. */
+  readonly hasBadConditions?: boolean;
+}
+
+/** The parts that HAProxy refuses. A part that changes is another object, and is tried again. */
+export type Refusals = ReadonlyMap<BalancerItem | CertificateItem, Refusal>;
+
+export function planIngress(state: IngressState, refusals: Refusals = new Map()): IngressPlan {
+  const plan: MutablePlan = { sections: new Map(), servers: new Map(), claims: [] };
   const tasks = tasksByService(state);
   for (const balancer of state.balancers) {
-    if (balancer.routing === undefined) continue;
-    if (leftOut.has(balancer)) planLeftOut({ sections, servers, maps }, balancer.routing);
-    else planService({ sections, servers, maps }, balancer, balancer.routing, tasks.get(balancer.id) ?? []);
+    const refusal = refusals.get(balancer);
+    if (refusal !== undefined) planLeftOut(plan, balancer, refusal);
+    else planService(plan, balancer, tasks.get(balancer.id) ?? []);
   }
-  const certificates = state.certificates.filter((certificate) => !leftOut.has(certificate));
-  for (const { names } of certificates) for (const name of names) addHost(maps, 'secure', name, '', '1');
+  if (state.dashboard !== undefined) {
+    const managers = state.dashboard.addresses
+      .filter(isAddressBlock)
+      .map((address) => ({ name: address, address, weight: FULL_WEIGHT, isNew: false }));
+    planService(plan, dashboardBalancer(state.dashboard), managers);
+  }
+  const logins = state.balancers
+    .flatMap(({ web }) => web?.routes ?? [])
+    .flatMap(({ steps }) => steps.flatMap(({ login }) => login ?? []));
+  for (const login of logins.filter(({ target }) => isUsableTarget(target))) {
+    const { port, protocol } = login.target;
+    plan.servers.set(loginBackend(login), serversFor(tasks.get(login.serviceId) ?? [], { port, protocol }));
+  }
+  const { map: routes, rules } = planLookup(plan.claims);
+  const maps = { ...emptyMaps(), routes };
+  const certificates = state.certificates.filter((certificate) => !refusals.has(certificate));
+  for (const name of certificates.flatMap(({ names }) => names)) {
+    const host = name.toLowerCase();
+    maps[host.startsWith('*.') ? 'wildcard-secure' : 'secure'].set(host.replace(/^\*\./, ''), '1');
+  }
   for (const { id, answer } of state.challenges) maps.challenges.set(id, answer);
-  const hasSplits = state.balancers.some(({ split }) => split !== undefined);
-  return { hasSplits, sections, servers, maps, certificates: certificates.map(plannedCertificate) };
+  return {
+    ...{ sections: plan.sections, servers: plan.servers, maps, rules },
+    hasSplits: state.balancers.some(({ split }) => split !== undefined),
+    hasLogins: logins.length > 0,
+    trustedProxies: state.trustedProxies ?? [],
+    certificates: certificates.map(plannedCertificate),
+  };
 }
 
 /** The length of the digest that identifies a certificate in names. */
@@ -97,13 +132,12 @@ function plannedCertificate({ id, pem }: CertificateItem): PlannedCertificate {
 interface MutablePlan {
   readonly sections: Map<string, string>;
   readonly servers: Map<string, PlannedServers>;
-  readonly maps: Record<MapFile, Map<string, string>>;
+  readonly claims: Claim[];
 }
 
 export function emptyMaps(): Record<MapFile, Map<string, string>> {
   return {
     routes: new Map(),
-    'wildcard-routes': new Map(),
     secure: new Map(),
     'wildcard-secure': new Map(),
     challenges: new Map(),
@@ -139,7 +173,10 @@ function readyTask(
   return { name: taskName, address: attachment.address, weight, isNew };
 }
 
-function serversFor(tasks: readonly ReadyTask[], port: number, isSticky: boolean): PlannedServers {
+function serversFor(
+  tasks: readonly ReadyTask[],
+  { port, protocol, stickyCookie }: WebTarget,
+): PlannedServers {
   const largest = tasks.reduce((max, { weight }) => Math.max(max, weight), FULL_WEIGHT);
   return new Map(
     tasks.map(({ name, address, weight }) => [
@@ -148,119 +185,67 @@ function serversFor(tasks: readonly ReadyTask[], port: number, isSticky: boolean
         address,
         port,
         weight: Math.max(1, Math.round((weight / largest) * 100)),
-        ...(isSticky && { isSticky }),
+        ...(stickyCookie !== undefined && { isSticky: true }),
+        ...(protocol !== 'http' && { protocol }),
       },
     ]),
   );
 }
 
-function isUsable({ host, path, port }: IngressRoute): boolean {
-  return HOST.test(host.toLowerCase()) && PATH.test(trimmed(path)) && port > 0 && port <= MAX_PORT;
-}
-
-function trimmed(path: string): string {
-  return path.replace(/\/+$/, '');
-}
-
-/** Caches the sections of each service. The item of an unchanged service is the same object in every state. */
-const SECTION_CACHE = new WeakMap<BalancerItem, ReturnType<typeof serviceSections>>();
-
-function planService(
-  plan: MutablePlan,
-  balancer: BalancerItem,
-  routing: Ingress,
-  tasks: readonly ReadyTask[],
-): void {
-  const { id, name, split, sleeps = false } = balancer;
+function planService(plan: MutablePlan, balancer: BalancerItem, tasks: readonly ReadyTask[]): void {
+  const { id, name: service, split, web } = balancer;
   const newTasks = tasks.filter(({ isNew }) => isNew);
   const oldTasks = tasks.filter(({ isNew }) => !isNew);
   // Requests are split only while both versions have ready tasks.
   const isSplit = split !== undefined && split.release !== '' && newTasks.length > 0 && oldTasks.length > 0;
-  const routes = routing.routes.filter(isUsable);
-  const backends = new Map<string, BackendOptions>();
-  for (const { host, path, port, stripPath, exactPath } of routes) {
-    const stripped = stripPath === true ? trimmed(path) : '';
-    const backend = backendName(name, port, stripped);
-    backends.set(backend, { name: backend, port, stripped });
-    if (split !== undefined) backends.set(newName(backend), { name: newName(backend), port, stripped });
-    addHost(
-      plan.maps,
-      'routes',
-      host,
-      keyOfPath(path, exactPath),
-      isSplit ? splitRoute(backend, split, trimmed(path)) : backend,
-    );
-  }
-  if (backends.size === 0) return;
-  const sections =
-    SECTION_CACHE.get(balancer) ??
-    serviceSections({ id, name, sleeps, routing, backends: [...backends.values()] });
-  SECTION_CACHE.set(balancer, sections);
+  const { backends, sections } = serviceSections(balancer);
   for (const [head, text] of sections) plan.sections.set(head, text);
-  for (const { name: backend, port } of backends.values()) {
+  for (const { name: backend, matches, target } of backends) {
+    for (const match of matches) {
+      const value = isSplit && target !== undefined ? splitRoute(backend, split, match) : backend;
+      plan.claims.push({ match, serviceId: id, createdAtMs: web?.createdAtMs ?? 0, backend, value });
+    }
+    if (target === undefined) continue;
+    // The second name is that of 0.3.0, whose workers still run during an upgrade.
+    const pools = [poolOf(backend), ...(target.protocol === 'http' ? [`${service}:${target.port}`] : [])];
     // Without a split, both backends get all tasks, so no request fails while servers and routes are being updated.
-    const oneVersion = backend.endsWith(NEW_SUFFIX) ? newTasks : oldTasks;
-    const servers = serversFor(isSplit ? oneVersion : tasks, port, routing.stickyCookie !== undefined);
-    plan.servers.set(backend, servers);
-    plan.servers.set(grpcName(backend), servers);
+    planServers(plan, pools, serversFor(isSplit ? oldTasks : tasks, target));
+    if (split === undefined) continue;
+    const newPools = pools.map((pool) => `${pool}${NEW_SUFFIX}`);
+    planServers(plan, newPools, serversFor(isSplit ? newTasks : tasks, target));
   }
-  planRedirects(plan, name, routing);
 }
 
-function keyOfPath(path: string, isExact = false): string {
-  return isExact ? `${trimmed(path) || '/'}/#` : `${trimmed(path)}/`;
+function planServers(plan: MutablePlan, pools: readonly string[], servers: PlannedServers): void {
+  for (const pool of pools) plan.servers.set(pool, servers).set(`${pool}${GRPC_SUFFIX}`, servers);
 }
 
-function planLeftOut(plan: MutablePlan, { routes }: Ingress): void {
-  const head = `backend ${LEFT_OUT}`;
-  plan.sections.set(head, section(head, []));
-  for (const { host, path, exactPath } of routes.filter(isUsable))
-    addHost(plan.maps, 'routes', host, keyOfPath(path, exactPath), LEFT_OUT);
+/** Returns a match that claims at least the same requests. One for any host must not take those of all sites. */
+function withoutPatterns(match: WebMatch): WebMatch {
+  const conditions = match.conditions
+    .filter((condition) => !needsPattern(condition))
+    .slice(0, SAFE_CONDITIONS);
+  const isUnbounded = match.host === '' && conditions.length < match.conditions.length;
+  return { ...match, conditions, priority: isUnbounded ? -Infinity : match.priority };
 }
 
-function planRedirects(plan: MutablePlan, service: string, routing: Ingress): void {
-  const target = routing.routes[0]?.host.toLowerCase() ?? '';
-  const hosts = routing.redirects.filter((host) => HOST.test(host.toLowerCase()));
-  if (hosts.length === 0 || !HOST.test(target) || target.startsWith('*')) return;
-  const { backend, head, text } = redirectSection(service, target, routing);
-  plan.sections.set(head, text);
-  for (const host of hosts) addHost(plan.maps, 'routes', host, '/', backend);
-}
+/** So many conditions fit into a line of the configuration. */
+const SAFE_CONDITIONS = 20;
 
-const NEW_SUFFIX = ':new';
-
-function newName(backend: string): string {
-  return `${backend}${NEW_SUFFIX}`;
+function planLeftOut(plan: MutablePlan, balancer: BalancerItem, { hasBadConditions }: Refusal): void {
+  for (const name of [LEFT_OUT, `${LEFT_OUT}${GRPC_SUFFIX}`])
+    plan.sections.set(...namedSection(`backend ${name}`, []));
+  const owner = { serviceId: balancer.id, createdAtMs: balancer.web?.createdAtMs ?? 0 };
+  for (const usable of routesOfBalancer(balancer).flatMap(({ matches }) => matches.flatMap(usableMatch))) {
+    const match = hasBadConditions === true ? withoutPatterns(usable) : usable;
+    plan.claims.push({ ...owner, match, backend: LEFT_OUT, value: LEFT_OUT });
+  }
 }
 
 /** Paths that are safe in the attribute of a cookie. */
 const COOKIE_PATH = /^[\w/.-]+$/;
 
 /** Returns the value of a route with two versions, which `splitLines` in `configuration.ts` reads. */
-function splitRoute(backend: string, { release, share }: TrafficSplit, path: string): string {
+function splitRoute(backend: string, { release, share }: TrafficSplit, { path }: WebMatch): string {
   return [backend, release, share, COOKIE_PATH.test(path) ? path : '/'].join('~');
-}
-
-/** Returns `service:port[:path]`. The path is escaped, because HAProxy allows no slashes in names. */
-function backendName(service: string, port: number, stripped: string): string {
-  const path = stripped.replaceAll(
-    /[^A-Za-z0-9.-]/g,
-    (character) => `_${character.charCodeAt(0).toString(16)}`,
-  );
-  return path === '' ? `${service}:${port}` : `${service}:${port}:${path}`;
-}
-
-/** Adds a host to a map. If several services claim the same host and path, the first one wins. */
-function addHost(
-  maps: MutablePlan['maps'],
-  file: 'routes' | 'secure',
-  host: string,
-  path: string,
-  value: string,
-): void {
-  const lower = host.toLowerCase();
-  const isWildcard = lower.startsWith('*.');
-  const map = maps[isWildcard ? (`wildcard-${file}` as const) : file];
-  const key = `${isWildcard ? lower.slice('*.'.length) : lower}${path}`;
-  if (!map.has(key)) map.set(key, value);
 }

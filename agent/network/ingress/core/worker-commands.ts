@@ -7,6 +7,8 @@ import {
   type PlannedServer,
   type PlannedServers,
 } from './ingress-plan.ts';
+import { bySpecificity } from './route-lookup.ts';
+import { poolOf } from './service-sections.ts';
 import type { ActualServer, WorkerState } from './worker-state.ts';
 
 const NO_SERVERS: PlannedServers = new Map();
@@ -16,16 +18,16 @@ const ENABLE_COOKIES = 'enable dynamic-cookie backend';
 export interface WorkerRole {
   /** True when the worker accepts connections. */
   readonly isCurrent: boolean;
-  /** True when its configuration has all sections of the plan. */
+  /** True when its configuration has all sections of the plan, and the same rules. */
   readonly hasSections: boolean;
 }
 
 export function workerCommands(plan: IngressPlan, worker: WorkerState, role: WorkerRole): readonly string[] {
   const servers = [...worker.servers].flatMap(([backend, actual]) =>
-    serverCommands(backend, plan.servers.get(backend) ?? NO_SERVERS, actual),
+    serverCommands(backend, plan.servers.get(poolOf(backend)) ?? NO_SERVERS, actual),
   );
   if (!role.isCurrent) return servers;
-  const maps = MAP_FILES.filter((file) => role.hasSections || !file.endsWith('routes')).flatMap((file) =>
+  const maps = MAP_FILES.filter((file) => role.hasSections || file !== 'routes').flatMap((file) =>
     mapCommands(file, plan.maps[file], worker.maps[file]),
   );
   // Certificates come before the redirects that need them.
@@ -92,15 +94,26 @@ function escapeWord(text: string): string {
   return text.replaceAll(/[\\; ]/g, '\\$&');
 }
 
+/**
+ * Narrow keys are written first and deleted last. So at any moment, a request finds the value that it had before or the
+ * one that it has afterwards.
+ */
 function mapCommands(file: MapFile, planned: MapContent, actual: MapContent): readonly string[] {
   const name = mapFileName(file);
-  const added = [...planned].flatMap(([key, value]) => {
-    const before = actual.get(key);
-    if (before === value) return [];
-    return [`${before === undefined ? 'add' : 'set'} map ${name} ${escapeWord(key)} ${escapeWord(value)}`];
-  });
+  const changed = [...planned].filter(([key, value]) => actual.get(key) !== value);
   const removed = [...actual.keys()].filter((key) => !planned.has(key));
-  return [...added, ...removed.map((key) => `del map ${name} ${escapeWord(key)}`)];
+  return [
+    ...changed
+      .sort(([one], [other]) => bySpecificity(one, other))
+      .map(
+        ([key, value]) =>
+          `${actual.has(key) ? 'set' : 'add'} map ${name} ${escapeWord(key)} ${escapeWord(value)}`,
+      ),
+    ...removed
+      .sort(bySpecificity)
+      .reverse()
+      .map((key) => `del map ${name} ${escapeWord(key)}`),
+  ];
 }
 
 function certificateCommands({ certificates }: IngressPlan, actual: ReadonlySet<string>): readonly string[] {

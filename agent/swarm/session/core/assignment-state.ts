@@ -7,6 +7,7 @@ import type {
   TaskItem,
 } from '../../../../lib/domain/assignment.ts';
 import type { Task } from '../../../../lib/domain/objects.ts';
+import { routesOfBalancer } from '../../../../lib/ingress/balancer-routes.ts';
 
 /** The node's assignments, as the managers last sent them. */
 export interface AssignmentState {
@@ -62,11 +63,12 @@ export function webPortsOf(
   state: AssignmentState,
   { balancers }: Pick<IngressState, 'balancers'>,
 ): ReadonlyMap<string, readonly number[]> {
-  const routings = new Map(balancers.map(({ id, routing }) => [id, routing]));
+  const byId = new Map(balancers.map((balancer) => [balancer.id, balancer]));
   const ports = new Map<string, readonly number[]>();
   for (const { id, task } of state.tasks.values()) {
-    const routing = routings.get(task.serviceId);
-    if (routing !== undefined) ports.set(id, [...new Set(routing.routes.map(({ port }) => port))]);
+    const balancer = byId.get(task.serviceId);
+    if (balancer === undefined) continue;
+    ports.set(id, [...new Set(routesOfBalancer(balancer).flatMap(({ target }) => target?.port ?? []))]);
   }
   return ports;
 }
@@ -82,8 +84,12 @@ export function touchesNetwork(message: AssignmentMessage): boolean {
 export function ingressStateOf(state: AssignmentState): IngressState {
   const items = [...state.network.values()];
   const { networks, balancers, backends } = networkStateOf(state);
-  const routed = balancers.filter(({ routing }) => routing !== undefined);
-  const services = new Set(routed.map(({ id }) => id));
+  const routed = balancers.filter(({ web, routing }) => web !== undefined || routing !== undefined);
+  const steps = routed.flatMap(({ web }) => web?.routes ?? []).flatMap((route) => route.steps);
+  const services = new Set([
+    ...routed.map(({ id }) => id),
+    ...steps.flatMap(({ login }) => login?.serviceId ?? []),
+  ]);
   return {
     networkId: networks.find(({ ingress }) => ingress)?.id ?? '',
     balancers: routed,

@@ -163,7 +163,8 @@ describe('the ingress of a node', { skip }, () => {
     for (let count = 0; count < 30; count++) statuses.push(await statusOf('minute.example'));
     assert.deepEqual(statuses.slice(0, 21), [...Array(20).fill(200), 429]);
     const socket = masterSocketPath({ folder: join(folder, 'web'), accessLogPath: '', keeperBinaryPath: '' });
-    const table = await askHaproxy(socket, '@1 show table minute:clients;quit\n');
+    const name = /minute:clients:\w+/.exec(await askHaproxy(socket, '@1 show table;quit\n'))?.[0];
+    const table = await askHaproxy(socket, `@1 show table ${name};quit\n`);
     assert.match(table, new RegExp(` gpc0=${statuses.filter((status) => status === 200).length} `));
   });
 

@@ -85,7 +85,7 @@ describe('the configuration of HAProxy', { skip }, () => {
         }
         writeFileSync(
           join(folder, 'haproxy.cfg'),
-          configurationText(sharedSections(facts, plan.hasSplits), plan, 'mark'),
+          configurationText(sharedSections(facts, plan), plan, 'mark'),
         );
         const { status, stderr } = spawnSync('haproxy', ['-c', '-f', 'haproxy.cfg'], {
           cwd: folder,

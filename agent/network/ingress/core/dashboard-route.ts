@@ -1,0 +1,17 @@
+import type { BalancerItem, IngressState } from '../../../../lib/domain/assignment.ts';
+import { LONGEST_STREAM_MS } from './service-sections.ts';
+
+/** Returns the dashboard as a service. It has no name, so its requests count for no service. */
+export function dashboardBalancer({ host, port }: NonNullable<IngressState['dashboard']>): BalancerItem {
+  const match = { host, path: '', pathKind: 'below', conditions: [], priority: Infinity } as const;
+  const route = {
+    name: host,
+    matches: (['http', 'https'] as const).map((scheme) => ({ ...match, scheme })),
+    steps: [{ https: { status: 308, needsCertificate: false } }],
+    target: { port, protocol: 'https', responseTimeoutMs: LONGEST_STREAM_MS },
+  } as const;
+  return {
+    ...{ kind: 'balancer', id: 'dashboard', name: '', mode: 'vip', vips: [], ports: [] },
+    web: { routes: [route], createdAtMs: -1 },
+  };
+}

@@ -1,0 +1,81 @@
+// Routes and tasks see paths in one normal form, so that `//admin` or `/%61dmin` cannot avoid the route of `/admin`.
+
+import { hexOf, quoted } from './syntax.ts';
+
+/** Returns the path of a route or step with the escapes and slashes of a normal path. */
+export function normalPath(path: string): string {
+  return path
+    .replaceAll(/%([0-9a-f]{2})|[^\w/.~!$&'()*+,;=:@[\]-]/giu, (text, digits: string | undefined) => {
+      if (digits === undefined) return hexOf(text, '%');
+      const character = String.fromCharCode(Number.parseInt(digits, 16));
+      return /[\w.~-]/.test(character) ? character : text.toUpperCase();
+    })
+    .replaceAll(/\/+/g, '/');
+}
+
+/** Fits the paths that are not normal. Only these need the script, which is slower. */
+const UNUSUAL = [
+  String.raw`^(?!/)|//|/\.\.?(?:/|$)`,
+  '%(?![0-9A-F]{2})|%(?:2[DE]|3[0-9]|[46][1-9A-F]|5[0-9AF]|7[0-9AE])',
+  String.raw`[^\w/.~!$&'()*+,;=:@\[\]%-]`,
+].join('|');
+
+function isUnusual(sample: string): string {
+  return `{ ${sample} -m reg ${quoted(UNUSUAL)} }`;
+}
+
+/** Makes the path of the request normal, and refuses it if it has an invalid escape. */
+export const NORMAL_PATH_LINES = [
+  `http-request set-var(txn.odd) path if ${isUnusual('path')}`,
+  'http-request deny deny_status 400 if { var(txn.odd) -m found } !{ var(txn.odd),lua.normal_path -m beg / }',
+  'http-request set-path %[var(txn.odd),lua.normal_path] if { var(txn.odd) -m found }',
+];
+
+/** Returns the lines that make a format string the path of the request, in normal form. */
+export function setPathLines(format: string, condition: string): readonly string[] {
+  return [
+    `http-request set-var-fmt(txn.next) ${format} if ${condition}`,
+    `http-request set-var(txn.next) var(txn.next),lua.normal_path if ${condition} ${isUnusual('var(txn.next)')}`,
+    `http-request deny deny_status 400 if ${condition} !{ var(txn.next) -m beg / }`,
+    `http-request set-path %[var(txn.next)] if ${condition}`,
+  ];
+}
+
+/** The path as patterns see it, like in Traefik: only reserved and control characters are still escaped. */
+export const READABLE_PATH = "path,regsub('%(?=[01]|2[13-9ABCF]|3[ABDF]|40|5[BD])','%25',g),url_dec";
+
+export const PATH_SCRIPT = String.raw`local function escape(character)
+  return string.format('%%%02X', character:byte())
+end
+
+local function unescape(digits)
+  return string.char(tonumber(digits, 16))
+end
+
+core.register_converters('normal_path', function(path)
+  if path:gsub('%%%x%x', ''):find('%', 1, true) then return 'invalid' end
+  path = path:gsub('%%(%x%x)', function(digits)
+    return unescape(digits):match('[%w_.~-]') or '%' .. digits:upper()
+  end):gsub("[^%w_/.~!$&'()*+,;=:@%[%]%%-]", escape)
+  local segments = {}
+  for segment in path:gmatch('[^/]+') do
+    if segment == '..' then segments[math.max(1, #segments)] = nil
+    elseif segment ~= '.' then segments[#segments + 1] = segment end
+  end
+  return '/' .. table.concat(segments, '/') .. (#segments > 0 and path:sub(-1) == '/' and '/' or '')
+end)
+
+local function decode(text)
+  return (text:gsub('%+', ' '):gsub('%%(%x%x)', unescape))
+end
+
+-- Returns the values of a parameter, whose name is given in hex, with a line end before and after each.
+core.register_fetches('query_values', function(txn, digits)
+  local wanted, values = digits:sub(2):gsub('..', unescape), { '' }
+  for pair in txn.sf:query():gmatch('[^&;]+') do
+    local name, value = pair:match('^([^=]*)=?(.*)$')
+    if decode(name) == wanted then values[#values + 1] = decode(value):gsub('[\0\n]', ' ') end
+  end
+  return table.concat(values, '\n') .. '\n'
+end)
+`;

@@ -1,0 +1,188 @@
+// Finds the route of a request. Matches with only a host and a path are keys of one map, whose winners are computed
+// here. Matches with conditions are rules of the frontends, and each value of the map says how many of them outrank it.
+
+import type { WebMatch } from '../../../../lib/domain/objects.ts';
+import { testOf } from './conditions.ts';
+import { normalPath } from './paths.ts';
+import { hexOf, isSet, textAcl } from './syntax.ts';
+
+export const ROUTES_MAP = 'routes.map';
+
+/** Removes the first label of a host name, to look up wildcards. */
+export const PARENT_DOMAIN = 'field(2,.,0)';
+
+const HOST = /^(?:(?:\*\.)?[a-z0-9_[:][a-z0-9_.:\]-]*)?$/;
+
+/** A match, and where its requests go. */
+export interface Claim {
+  readonly match: WebMatch;
+  readonly serviceId: string;
+  readonly createdAtMs: number;
+  readonly backend: string;
+  /** The backend, with the shares of two versions if it has them. */
+  readonly value: string;
+}
+
+export interface RouteLookup {
+  readonly map: ReadonlyMap<string, string>;
+  /** The lines of the frontends for matches with conditions. */
+  readonly rules: readonly string[];
+}
+
+/** Returns a match with its host and path as requests have them; nothing if no request can fit. */
+export function usableMatch(match: WebMatch): readonly WebMatch[] {
+  const host = match.host.toLowerCase().replace(/\.$/, '');
+  const path = normalPath(match.path);
+  const isUsable = HOST.test(host) && /^(?:\/|$)/.test(path) && /^https?$/.test(match.scheme);
+  return isUsable ? [{ ...match, host, path }] : [];
+}
+
+/** A request fits if its path with a final `#`, which no path contains, begins with one of these. */
+function pathKeys({ path, pathKind }: WebMatch): readonly string[] {
+  if (path === '') return ['/'];
+  if (pathKind === 'exact') return [`${path}#`];
+  return pathKind === 'prefix' || path.endsWith('/') ? [path] : [`${path}#`, `${path}/`];
+}
+
+/** Returns `shop.example/https` for a name, `example/*https` for a wildcard, and `/https` for any host. */
+function siteKey(host: string, scheme: string): string {
+  return host.startsWith('*.') ? `${host.slice('*.'.length)}/*${scheme}` : `${host}/${scheme}`;
+}
+
+/** Returns the keys of the sites whose matches also apply to a host. */
+function widerSites({ host, scheme }: WebMatch): readonly string[] {
+  const parent = host.startsWith('*.') ? undefined : /\.(.+)/.exec(host)?.[1];
+  return [...(parent === undefined ? [] : [`*.${parent}`]), ...(host === '' ? [] : [''])].map((wider) =>
+    siteKey(wider, scheme),
+  );
+}
+
+/** Sorts keys in the order in which a request tries them: names, wildcards, any host, and long paths first. */
+export function bySpecificity(one: string, other: string): number {
+  const level = (key: string) => (key.startsWith('/') ? 2 : Number(key[key.indexOf('/') + 1] === '*'));
+  return level(one) - level(other) || other.length - one.length;
+}
+
+function byPrecedence(one: Claim, other: Claim): number {
+  return (
+    other.match.priority - one.match.priority ||
+    one.createdAtMs - other.createdAtMs ||
+    Number(one.serviceId > other.serviceId) - Number(one.serviceId < other.serviceId)
+  );
+}
+
+interface Entry {
+  /** 0 = the claim that beats all others. */
+  readonly place: number;
+  readonly value: string;
+}
+
+/** The best claim for each key of a path. */
+type Paths = Map<string, Entry>;
+
+function bestFor(path: string, sites: readonly Paths[]): Entry | undefined {
+  let best: Entry | undefined;
+  for (let length = 1; length <= path.length; length++) {
+    for (const paths of sites) {
+      const entry = paths.get(path.slice(0, length));
+      if (entry !== undefined && entry.place < (best?.place ?? Infinity)) best = entry;
+    }
+  }
+  return best;
+}
+
+/** The claims of one service must be in the order of its routes. */
+export function planLookup(claims: readonly Claim[]): RouteLookup {
+  const sorted = claims.toSorted(byPrecedence);
+  const hasRules = sorted.some(({ match }) => match.conditions.length > 0);
+  const ruled: Claim[] = [];
+  const sites = new Map<string, { readonly paths: Paths; readonly wider: readonly string[] }>();
+  for (const [place, claim] of sorted.entries()) {
+    const { match } = claim;
+    if (match.conditions.length > 0) {
+      ruled.push(claim);
+      continue;
+    }
+    const key = siteKey(match.host, match.scheme);
+    const site = sites.get(key) ?? { paths: new Map(), wider: widerSites(match) };
+    sites.set(key, site);
+    const value = hasRules ? `${ruled.length}|${claim.value}` : claim.value;
+    for (const path of pathKeys(match)) if (!site.paths.has(path)) site.paths.set(path, { place, value });
+  }
+  const map = new Map(ruled.map(({ value }, index) => [ruleKey(index), value]));
+  for (const [key, { paths, wider }] of sites) {
+    const all = [paths, ...wider.flatMap((name) => sites.get(name)?.paths ?? [])];
+    for (const path of new Set(all.flatMap((some) => [...some.keys()]))) {
+      // A request that fits no key of its own site goes on to the wider ones.
+      const best = bestFor(path, [paths]) && bestFor(path, all);
+      if (best !== undefined) map.set(`${key}${path}`, best.value);
+    }
+  }
+  return { map, rules: hasRules ? ruleLines(ruled) : [] };
+}
+
+/** The value of a rule is in the map, so that the shares of versions change without a reload. */
+function ruleKey(index: number): string {
+  return `rule-${index}#`;
+}
+
+function placeAcls(name: string, match: WebMatch): readonly string[] {
+  const { host } = match;
+  const isWildcard = host.startsWith('*.');
+  const sample = isWildcard ? `var(txn.host),${PARENT_DOMAIN}` : 'var(txn.host)';
+  return [
+    textAcl(`${name}_host`, sample, host === '' ? 'prefix' : 'equals', host.slice(isWildcard ? 2 : 0)),
+    `acl ${name}_path 'path,concat(#),hex' -m beg ${pathKeys(match)
+      .map((key) => hexOf(key))
+      .join(' ')}`,
+  ];
+}
+
+function ruleLines(ruled: readonly Claim[]): readonly string[] {
+  const rules = ruled.flatMap(({ match, backend }, index) => {
+    const name = `rule${index}`;
+    const tests = match.conditions.map((condition, place) => testOf(`${name}_${place}`, condition));
+    const patterns = tests.filter(({ mayHold }) => mayHold !== undefined);
+    const applies = [
+      `${name}_host !ruled { var(txn.rank) -m int gt ${index} } { var(txn.scheme) -m str ${match.scheme} } ${name}_path`,
+      ...tests.filter((test) => !patterns.includes(test)).map(({ holds }) => holds),
+    ].join(' ');
+    const condition = [applies, ...patterns.map(({ holds }) => holds)].join(' ');
+    const undecided = [applies, ...patterns.map(({ mayHold }) => mayHold)].join(' ');
+    return [
+      // With the backend in the text, a rule gets another one only by a reload, together with the map.
+      `# ${backend.replaceAll(/\s/g, '')}`,
+      ...placeAcls(name, match),
+      ...tests.flatMap(({ acls }) => acls),
+      `http-request set-var(txn.rule) 'str(${ruleKey(index)})' if ${condition}`,
+      ...(patterns.length === 0 ? [] : [`http-request deny deny_status 400 if ${undecided}`]),
+    ];
+  });
+  return [
+    'acl ruled var(txn.rule) -m found',
+    `http-request set-var(txn.rank) int(${ruled.length})`,
+    'http-request set-var(txn.rank) var(txn.route),field(1,|),add(0)',
+    'http-request set-var(txn.route) var(txn.route),field(2,|)',
+    ...rules,
+    'http-request unset-var(txn.route) if ruled',
+    `http-request set-var(txn.route) var(txn.rule),map_beg(${ROUTES_MAP}) if ruled`,
+  ];
+}
+
+function lookupLine(site: string, condition: string): string {
+  return `http-request set-var(txn.route) '${site},concat(,txn.normal,#),map_beg(${ROUTES_MAP})'${condition}`;
+}
+
+const BY_NAME = 'var(txn.host),concat(/,txn.scheme)';
+const BY_WILDCARD = `var(txn.host),${PARENT_DOMAIN},concat(/*,txn.scheme)`;
+
+/** Sets `txn.route` from the map. */
+export const LOOKUP_LINES = [
+  lookupLine(BY_NAME, ''),
+  `http-request set-var(txn.missed) bool(true) unless ${isSet('txn.route')}`,
+  lookupLine(BY_WILDCARD, ` if ${isSet('txn.missed')}`),
+  lookupLine('str(/),concat(,txn.scheme)', ` unless ${isSet('txn.route')}`),
+  // The map may have changed between the lookups, and a narrower key may now protect the request.
+  lookupLine(BY_WILDCARD, ` if ${isSet('txn.missed')}`),
+  lookupLine(BY_NAME, ` if ${isSet('txn.missed')}`),
+];
