@@ -81,10 +81,10 @@ export interface ChallengeItem {
   readonly answer: string;
 }
 
-/** The domain of the dashboard, and the managers that serve it over TLS. */
+/** The domain of the dashboard, and the manager that serves it over TLS. */
 export interface DashboardSite {
   readonly host: string;
-  /** In the order of preference, because a session is only valid on one manager. */
+  /** At most one, because a session is only valid on one manager. */
   readonly addresses: readonly string[];
   readonly port: number;
   /** Proves to the dashboard that a node reports the address of the client. */

@@ -1,7 +1,8 @@
 // The settings for the web requests of all services (`IngressSpec`).
 
 import type { IngressSpec, Labels, Node } from '../domain/objects.ts';
-import { splitHostPort } from '../network/host-port.ts';
+import { isSilent } from '../cluster/nodes.ts';
+import type { HostPort } from '../network/host-port.ts';
 import { formatBlock, formatBlock6, parseAddress, parseSubnet } from '../network/ip-address.ts';
 import { invalid, quote } from '../text/requirements.ts';
 
@@ -40,28 +41,22 @@ export function withoutMiddlewares(middlewares: Labels, names: readonly string[]
 /** The request header with `DashboardSite.proxyKey`, in lowercase. */
 export const PROXY_KEY_HEADER = 'skep-proxy-key';
 
-export interface DashboardServers {
-  readonly addresses: readonly string[];
-  readonly port: number;
-}
-
 /**
- * Returns where all nodes can reach the dashboard; undefined if no manager serves it there. The managers keep their
- * order, because a session is only valid on one of them. Those with another port than the first are left out.
+ * Returns where all nodes reach the dashboard; undefined if no manager serves it to them. All nodes use the oldest
+ * manager that answers, because a session is only valid on one.
  */
-export function dashboardServers(nodes: Iterable<Node>): DashboardServers | undefined {
-  const servers = [...nodes]
+export function dashboardServer(nodes: Iterable<Node>): HostPort | undefined {
+  return [...nodes]
     .filter(({ spec }) => spec.role === 'manager')
-    .sort((left, right) => left.createdAtMs - right.createdAtMs || left.id.localeCompare(right.id))
-    .flatMap(({ description, status }) => {
-      if (description?.dashboardAddress === undefined) return [];
-      const { host: address, port } = splitHostPort(description.dashboardAddress, 0);
-      const isReachable = parseAddress(address) !== undefined && !address.startsWith('127.');
-      return isReachable ? [{ address, port, isDown: status.state === 'down' }] : [];
-    });
-  const alive = servers.filter(({ isDown }) => !isDown);
-  const chosen = alive.length > 0 ? alive : servers;
-  const port = chosen[0]?.port;
-  if (port === undefined) return undefined;
-  return { addresses: chosen.filter((server) => server.port === port).map(({ address }) => address), port };
+    .sort(
+      (left, right) =>
+        Number(isSilent(left)) - Number(isSilent(right)) ||
+        left.createdAtMs - right.createdAtMs ||
+        left.id.localeCompare(right.id),
+    )
+    .map(({ description }) => {
+      const [, host = '', port] = /^(.*):(\d{1,5})$/.exec(description?.dashboardAddress ?? '') ?? [];
+      return { host, port: Number(port) };
+    })
+    .find(({ host }) => parseAddress(host) !== undefined && !/^(?:127|0)\./.test(host));
 }

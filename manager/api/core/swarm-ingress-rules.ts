@@ -3,7 +3,7 @@ import type { ClusterSpec, IngressSpec, ServiceSpec } from '../../../lib/domain/
 import { failedPrecondition } from '../../../lib/errors.ts';
 import { routeTable } from '../../../lib/ingress/route-table.ts';
 import { adviceFor, hostsOf, isNameFor } from '../../../lib/ingress/site-certificates.ts';
-import { BLANK_INGRESS_SPEC, dashboardServers } from '../../../lib/ingress/swarm-settings.ts';
+import { BLANK_INGRESS_SPEC, dashboardServer } from '../../../lib/ingress/swarm-settings.ts';
 import { shortList } from '../../../lib/lists.ts';
 import { parseSubnet, subnetsOverlap } from '../../../lib/network/ip-address.ts';
 import { isSameData } from '../../../lib/same-data.ts';
@@ -38,7 +38,7 @@ function requireDashboardFor(view: StoreView, domain: string): void {
   const holder = [...view.services.values()].find(({ spec }) => hostsOf(spec).includes(domain));
   if (holder !== undefined)
     throw refuse(`it is a domain of service "${holder.spec.name}"`, 'use a host name of its own');
-  if (dashboardServers(view.nodes.values()) === undefined) {
+  if (dashboardServer(view.nodes.values()) === undefined) {
     const manager = [...view.nodes.values()].find(
       ({ spec, description }) => spec.role === 'manager' && description?.dashboardAddress !== undefined,
     );

@@ -24,7 +24,7 @@ import {
 } from '../../../lib/domain/objects.ts';
 import { taskName } from '../../../lib/identifiers.ts';
 import { ingressOf } from '../../../lib/ingress/ingress.ts';
-import { dashboardServers } from '../../../lib/ingress/swarm-settings.ts';
+import { dashboardServer } from '../../../lib/ingress/swarm-settings.ts';
 import { isSameData } from '../../../lib/same-data.ts';
 import { isReleasing } from '../../../lib/services/release.ts';
 import {
@@ -214,8 +214,9 @@ function ingressItem({ cluster, nodes }: StoreView): IngressItem | undefined {
   const { trustedProxies, dashboardDomain: host } = cluster.spec.ingress;
   if (host === undefined) return { ...INGRESS_KEY, trustedProxies };
   // Without a manager that serves it, the domain still must not fall to a wildcard of a service.
-  const servers = dashboardServers(nodes.values()) ?? { addresses: [], port: 443 };
-  const dashboard = { host, ...servers, proxyKey: cluster.dashboardProxyKey ?? '' };
+  const server = dashboardServer(nodes.values());
+  const addresses = server === undefined ? [] : [server.host];
+  const dashboard = { host, addresses, port: server?.port ?? 443, proxyKey: cluster.dashboardProxyKey ?? '' };
   return { ...INGRESS_KEY, trustedProxies, dashboard };
 }
 
