@@ -188,10 +188,5 @@ export interface IngressState {
   readonly challenges: readonly ChallengeItem[];
   /** The networks of the swarm's trusted proxies, in addition to those of the daemon. */
   readonly trustedProxies?: readonly string[];
-  /** The domain of the dashboard, and the IP addresses at which it speaks HTTPS. */
-  readonly dashboard?: {
-    readonly host: string;
-    readonly addresses: readonly string[];
-    readonly port: number;
-  };
+  readonly dashboard?: DashboardSite;
 }

@@ -1,7 +1,7 @@
 // The settings for the web requests of all services (`IngressSpec`).
 
-import type { IngressSpec, Labels, Node } from '../domain/objects.ts';
 import { isSilent } from '../cluster/nodes.ts';
+import type { IngressSpec, Labels, Node } from '../domain/objects.ts';
 import type { HostPort } from '../network/host-port.ts';
 import { formatBlock, formatBlock6, parseAddress, parseSubnet } from '../network/ip-address.ts';
 import { invalid, quote } from '../text/requirements.ts';

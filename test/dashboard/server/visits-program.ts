@@ -51,6 +51,8 @@ function openPage({ url, headers = {}, ca, calls = [] }: Visit): Promise<Seen> {
     const socket = new WebSocket(url.replace(/^http/, 'ws'), {
       headers,
       ...(ca === undefined ? {} : { ca }),
+      // Like `request`, which takes the name for TLS from this header.
+      ...(headers.host === undefined ? {} : { servername: headers.host.replace(/:\d+$/, '') }),
     });
     const received: ServerMessage[] = [];
     socket.on('unexpected-response', async (_, response) => {

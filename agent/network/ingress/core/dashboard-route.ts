@@ -1,13 +1,17 @@
-import type { BalancerItem, IngressState } from '../../../../lib/domain/assignment.ts';
+import type { BalancerItem, DashboardSite } from '../../../../lib/domain/assignment.ts';
+import { PROXY_KEY_HEADER } from '../../../../lib/ingress/swarm-settings.ts';
 import { LONGEST_STREAM_MS } from './service-sections.ts';
 
 /** Returns the dashboard as a service. It has no name, so its requests count for no service. */
-export function dashboardBalancer({ host, port }: NonNullable<IngressState['dashboard']>): BalancerItem {
+export function dashboardBalancer({ host, port, proxyKey }: DashboardSite): BalancerItem {
   const match = { host, path: '', pathKind: 'below', conditions: [], priority: Infinity } as const;
   const route = {
     name: host,
     matches: (['http', 'https'] as const).map((scheme) => ({ ...match, scheme })),
-    steps: [{ https: { status: 308, needsCertificate: false } }],
+    steps: [
+      { https: { status: 308, needsCertificate: false } },
+      { requestHeaders: { headers: [{ name: PROXY_KEY_HEADER, value: proxyKey }] } },
+    ],
     target: { port, protocol: 'https', responseTimeoutMs: LONGEST_STREAM_MS },
   } as const;
   return {

@@ -90,12 +90,15 @@ export function ingressStateOf(state: AssignmentState): IngressState {
     ...routed.map(({ id }) => id),
     ...steps.flatMap(({ login }) => login?.serviceId ?? []),
   ]);
+  const settings = items.find((item) => item.kind === 'ingress');
   return {
     networkId: networks.find(({ ingress }) => ingress)?.id ?? '',
     balancers: routed,
     backends: backends.filter(({ serviceId }) => services.has(serviceId)),
     certificates: items.filter((item) => item.kind === 'certificate'),
     challenges: items.filter((item) => item.kind === 'challenge'),
+    ...(settings === undefined ? {} : { trustedProxies: settings.trustedProxies }),
+    ...(settings?.dashboard === undefined ? {} : { dashboard: settings.dashboard }),
   };
 }
 
