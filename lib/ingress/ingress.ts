@@ -1,45 +1,71 @@
+// The domains of one service, as far as its specification tells them. route-table.ts decides what nodes serve.
+
 import type { Ingress, IngressRoute, Labels, ServiceSpec } from '../domain/objects.ts';
 import { isSameData } from '../same-data.ts';
 import { addressOf, claimOf } from './domain.ts';
-import { type LabelledRoutes, readLabels } from './traefik-labels.ts';
+import { flatRoutes } from './flat-routes.ts';
+import { type Options, type TraefikLabels, traefikLabelsOf } from './traefik-labels.ts';
+import { ANY_SWARM } from './traefik-middlewares.ts';
+import { labelledRoutes, type RouterContext } from './traefik-routers.ts';
 
-const NO_ROUTES: LabelledRoutes = { ingress: undefined, ignored: [] };
-
-/** A cache, because the managers need the routes of all services in every pass. Labels are never changed in place. */
-const routesByLabels = new WeakMap<Labels, LabelledRoutes>();
-
-function labelledRoutes(labels: Labels): LabelledRoutes {
-  const cached = routesByLabels.get(labels);
-  if (cached !== undefined) return cached;
-  const isRouted = Object.keys(labels).some((label) => /^traefik\./i.test(label));
-  const parsed = isRouted ? readLabels(labels) : NO_ROUTES;
-  routesByLabels.set(labels, parsed);
-  return parsed;
+function optionsOf(option: string, value: string): Options {
+  return new Map([[option, { label: option, value }]]);
 }
 
-/** Reports whether the service specifies domains directly. Its Traefik labels are then ignored. */
+/** Assumes that the swarm defines whatever the labels refer to. */
+const WILLING_SWARM: RouterContext = {
+  ...ANY_SWARM,
+  entryPoints: {},
+  otherEntryPoints: 'https',
+  middleware: (name) =>
+    /redirect|https/i.test(name) ? optionsOf('redirectscheme.scheme', 'https') : new Map(),
+  service: () => ({ id: '', options: optionsOf('loadbalancer.server.port', '80') }),
+};
+
+/** A cache, because the managers need the domains of all services in every pass. */
+const summaries = new WeakMap<TraefikLabels, Ingress>();
+
+/** A service with a port but no router has no domains. Routers and logins of other services can still lead to it. */
+function summaryOf(all: Labels): Ingress | undefined {
+  const labels = traefikLabelsOf(all);
+  if (labels?.isEnabled !== true) return undefined;
+  const summary = summaries.get(labels) ?? flatRoutes(labelledRoutes(labels, WILLING_SWARM).routes);
+  summaries.set(labels, summary);
+  const hasPort = [...labels.services.values()].some((options) => options.has('loadbalancer.server.port'));
+  return hasPort ? summary : undefined;
+}
+
+/** Reports whether the service specifies domains directly. */
 export function hasOwnDomains({ ingress }: Pick<ServiceSpec, 'ingress'>): boolean {
   return ingress !== undefined && ingress.routes.length > 0;
 }
 
-/** Returns the routes and web settings of a service, from its specification or its labels; undefined without routes. */
-export function ingressOf(spec: Pick<ServiceSpec, 'ingress' | 'labels'>): Ingress | undefined {
-  const { ingress, labels } = spec;
-  if (hasOwnDomains(spec)) return ingress;
-  const labelled = labelledRoutes(labels).ingress;
-  if (labelled === undefined || ingress === undefined) return labelled;
-  // A stored list is empty if it was never set, so only one with items replaces that of the labels.
-  const settings = Object.entries(ingress).filter(([, value]) => !Array.isArray(value) || value.length > 0);
-  const headers = [...(labelled.headers ?? []), ...(ingress.headers ?? [])];
-  const { plainHttp: _, ...secure } = labelled;
-  const base = (ingress.users ?? []).length === 0 ? labelled : secure;
-  return { ...base, ...Object.fromEntries(settings), ...(headers.length === 0 ? {} : { headers }) };
+/** Reports whether the service has domains or Traefik labels. */
+export function isWebService(spec: Pick<ServiceSpec, 'ingress' | 'labels'>): boolean {
+  return hasOwnDomains(spec) || traefikLabelsOf(spec.labels) !== undefined;
 }
 
-/** Returns the service with the routes and settings of its labels as its own, so that more domains can be added. */
-export function withOwnDomains(spec: ServiceSpec): ServiceSpec {
-  const ingress = ingressOf(spec);
-  return ingress === undefined ? spec : { ...spec, ingress };
+/** Reports whether the routers in the labels of the service count. Its own domains usually replace them. */
+export function usesLabels(spec: Pick<ServiceSpec, 'ingress'>): boolean {
+  return !hasOwnDomains(spec) || spec.ingress?.keepsLabels === true;
+}
+
+/**
+ * Returns the domains of a service with the settings that all of them have, from its specification and its labels;
+ * undefined if it gets no web requests.
+ */
+export function ingressOf(spec: Pick<ServiceSpec, 'ingress' | 'labels'>): Ingress | undefined {
+  const { ingress, labels } = spec;
+  const labelled = usesLabels(spec) ? summaryOf(labels) : undefined;
+  if (labelled === undefined) return hasOwnDomains(spec) ? ingress : undefined;
+  if (ingress === undefined) return labelled;
+  const { plainHttp: _, ...secure } = labelled;
+  const base = (ingress.users ?? []).length === 0 && !hasOwnDomains(spec) ? labelled : secure;
+  const lists = (['routes', 'redirects', 'users', 'allowed', 'headers'] as const).map((name) => [
+    name,
+    [...(labelled[name] ?? []), ...(ingress[name] ?? [])],
+  ]);
+  return { ...base, ...ingress, ...Object.fromEntries(lists) };
 }
 
 /** HAProxy keeps this much room in each answer for the headers of a service. */
@@ -77,15 +103,3 @@ export function claimedAddresses(spec: Pick<ServiceSpec, 'ingress' | 'labels'>):
   const ingress = ingressOf(spec);
   return ingress === undefined ? [] : [...ingress.routes.map(claimOf), ...ingress.redirects];
 }
-
-/** Returns warnings about the Traefik labels that have no effect. */
-export function labelWarnings(spec: Pick<ServiceSpec, 'ingress' | 'labels'>): readonly string[] {
-  if (hasOwnDomains(spec)) return [];
-  return labelledRoutes(spec.labels).ignored.map(({ labels, reason }) => {
-    const more = labels.length > MAX_SHOWN ? ` and ${labels.length - MAX_SHOWN} more` : '';
-    const shown = `${labels.slice(0, MAX_SHOWN).join(', ')}${more}`;
-    return `no effect of ${labels.length === 1 ? 'the label' : 'the labels'} ${shown}: ${reason}`;
-  });
-}
-
-const MAX_SHOWN = 10;

@@ -1,26 +1,203 @@
+import { isWebService } from './ingress.ts';
 // The routes of all services. They depend on each other, because a router can use the middlewares of another service.
 
-import type { IngressSpec, Service, WebRoutes } from '../domain/objects.ts';
-import { ingressOf } from './ingress.ts';
-import { ownRoutes } from './own-routes.ts';
-import type { IgnoredLabels } from './traefik-labels.ts';
+import type { IngressSpec, ServiceSpec, WebMatch, WebRoute, WebRoutes, WebStep } from '../domain/objects.ts';
+import { shortList } from '../lists.ts';
+import { isSameData } from '../same-data.ts';
+import { claimOf } from './domain.ts';
+import { hasOwnDomains, usesLabels } from './ingress.ts';
+import { ownRoutes, redirectRoutes, type StepResolver, withOwnSettings } from './own-routes.ts';
+import { type RankedRoute, rankAmong } from './priorities.ts';
+import { createContexts, type WebService } from './references.ts';
+import { type IgnoredLabels, traefikLabelsOf } from './traefik-labels.ts';
+import {
+  type LabelledRoute,
+  labelledRoutes,
+  type RouterContext,
+  stepsOfMiddlewares,
+} from './traefik-routers.ts';
 
-export type WebService = Pick<Service, 'id' | 'createdAtMs' | 'spec'>;
+export type { WebService };
 
 export interface ServiceRoutes {
+  readonly name: string;
   readonly web: WebRoutes;
+  /** The rules of the routes that come from labels, by the name of the route. */
+  readonly rules: ReadonlyMap<string, string>;
   readonly ignored: readonly IgnoredLabels[];
 }
 
 /** By the ID of the service. */
 export type RouteTable = ReadonlyMap<string, ServiceRoutes>;
 
-export function routeTable(services: Iterable<WebService>, _settings: IngressSpec | undefined): RouteTable {
+type DraftRoute = RankedRoute & Partial<Pick<LabelledRoute, 'rule' | 'serviceId'>>;
+
+/** The routes that a service defines, before they are ranked among all others. */
+interface Draft {
+  readonly routes: readonly DraftRoute[];
+  readonly ignored: readonly IgnoredLabels[];
+}
+
+function resolverOf({ labels }: ServiceSpec, context: RouterContext): StepResolver {
+  return {
+    middleware: (name) => stepsOfMiddlewares([name], traefikLabelsOf(labels), context),
+    login: ({ address, responseHeaders }) => ({
+      login: { ...context.loginAt(address), requestHeaders: [], responseHeaders, cookies: [] },
+    }),
+  };
+}
+
+function withFlags(route: DraftRoute, spec: ServiceSpec, context: RouterContext): DraftRoute {
+  const { ingress, name } = spec;
+  if (ingress === undefined) return route;
+  const { target: _, ...others } = route;
+  return { ...others, ...withOwnSettings(route, name, ingress, resolverOf(spec, context)) };
+}
+
+const GUARDS = ['allow', 'password', 'login'] as const;
+
+function guardsOf({ steps }: WebRoute): readonly WebStep[] {
+  return steps.filter((step) => GUARDS.some((kind) => step[kind] !== undefined));
+}
+
+/** Gives a domain that was added to those of the labels their protection, because it leads to the same pages. */
+function guardedLike(labelled: readonly DraftRoute[], route: DraftRoute): DraftRoute {
+  if (route.target === undefined) return route;
+  const refuse = (refusal: string) => ({ name: route.name, matches: route.matches, steps: [], refusal });
+  const refused = labelled.find(({ refusal }) => refusal !== undefined);
+  if (refused !== undefined)
+    return refuse(`it would lack the protection of the router ${refused.name}, which is not served`);
+  const lacked = GUARDS.filter((kind) => route.steps.every((step) => step[kind] === undefined));
+  const served = labelled.filter(({ target }) => target !== undefined);
+  const [first = [], ...others] = served.map((other) =>
+    guardsOf(other).filter((step) => lacked.some((kind) => step[kind] !== undefined)),
+  );
+  if (others.some((guards) => !isSameData(guards, first)))
+    return refuse(
+      `the routers ${shortList(served.map(({ name }) => name))} protect the service in different ways: add the domain to their rules instead`,
+    );
+  const https = first.some(({ allow }) => allow === undefined)
+    ? [{ https: { status: 308, needsCertificate: false } }]
+    : [];
+  return { ...route, steps: [...https, ...first, ...route.steps] };
+}
+
+function ownDrafts(spec: ServiceSpec, context: RouterContext): readonly DraftRoute[] {
+  const { name, ingress } = spec;
+  if (ingress === undefined || !hasOwnDomains(spec)) return [];
+  const ranked = new Set(
+    ingress.routes.filter(({ priority, move }) => priority !== undefined || move !== undefined).map(claimOf),
+  );
+  return ownRoutes(name, ingress, resolverOf(spec, context)).map((route) => ({
+    ...route,
+    matches: route.matches.map((match) => ({
+      ...match,
+      isOwn: true,
+      ...(ranked.has(route.name) ? {} : { isDefault: true }),
+    })),
+  }));
+}
+
+function draftOf(spec: ServiceSpec, context: RouterContext): Draft {
+  const own = ownDrafts(spec, context);
+  const labels = usesLabels(spec) ? traefikLabelsOf(spec.labels) : undefined;
+  if (labels === undefined) return { routes: own, ignored: [] };
+  const { routes, ignored } = labelledRoutes(labels, context);
+  const labelled = routes.map((route) => withFlags(route, spec, context));
+  const firstHost = labelled.find(({ target }) => target !== undefined)?.matches[0]?.host || undefined;
+  const redirects =
+    own.length > 0 || spec.ingress === undefined ? [] : redirectRoutes(spec.ingress, firstHost);
+  return {
+    routes: [...own.map((route) => guardedLike(labelled, route)), ...labelled, ...redirects],
+    ignored,
+  };
+}
+
+/** The drafts that depend on no other service. Specifications and settings are never changed in place. */
+const drafts = new WeakMap<
+  ServiceSpec,
+  { readonly settings: IngressSpec | undefined; readonly draft: Draft }
+>();
+
+function draftsOf(services: readonly WebService[], settings: IngressSpec | undefined): Map<string, Draft> {
+  const contextOf = createContexts(services, settings);
+  const byId = new Map<string, Draft>();
+  for (const service of services) {
+    const cached = drafts.get(service.spec);
+    let isAlone = true;
+    const context = () =>
+      contextOf(service, () => {
+        isAlone = false;
+      });
+    const draft =
+      cached !== undefined && cached.settings === settings ? cached.draft : draftOf(service.spec, context());
+    if (isAlone) drafts.set(service.spec, { settings, draft });
+    byId.set(service.id, draft);
+  }
+  // A route belongs to the service whose tasks get its requests.
+  for (const { id, spec } of services) {
+    for (const route of byId.get(id)?.routes ?? []) {
+      const owner =
+        route.serviceId === undefined ? undefined : services.find((other) => other.id === route.serviceId);
+      if (owner === undefined || owner.id === id) continue;
+      const moved = withFlags(
+        { ...route, name: `${route.name}@${spec.name}` },
+        owner.spec,
+        contextOf(owner, () => undefined),
+      );
+      const edit = (of: string, change: (routes: Draft['routes']) => Draft['routes']) =>
+        byId.set(of, { ignored: byId.get(of)?.ignored ?? [], routes: change(byId.get(of)?.routes ?? []) });
+      edit(id, (routes) => routes.filter((other) => other !== route));
+      edit(owner.id, (routes) => [...routes, moved]);
+    }
+  }
+  return byId;
+}
+
+/** The last entry for each specification. An unchanged entry stays the same object, which saves comparisons. */
+const entries = new WeakMap<ServiceSpec, { readonly draft: Draft; readonly entry: ServiceRoutes }>();
+
+function entryOf(
+  { spec, createdAtMs }: WebService,
+  draft: Draft,
+  rank: ReturnType<typeof rankAmong>,
+): ServiceRoutes {
+  const last = entries.get(spec);
+  const isCurrent =
+    last?.draft === draft &&
+    last.entry.web.createdAtMs === createdAtMs &&
+    draft.routes.every((route, at) =>
+      route.matches.every(
+        (match, index) => last.entry.web.routes[at]?.matches[index]?.priority === rank(route, match),
+      ),
+    );
+  if (isCurrent) return last.entry;
+  const routes = draft.routes.map((route): WebRoute => {
+    const { rule: _rule, serviceId: _serviceId, ...fields } = route;
+    const matches = route.matches.map((match): WebMatch => {
+      const { scheme, host, path, pathKind, conditions } = match;
+      return { scheme, host, path, pathKind, conditions, priority: rank(route, match) };
+    });
+    return { ...fields, matches };
+  });
+  const rules = new Map(
+    draft.routes.flatMap(({ name, rule }) => (rule === undefined ? [] : [[name, rule] as const])),
+  );
+  const web = { routes, createdAtMs };
+  const kept = last !== undefined && isSameData(last.entry.web, web) ? last.entry.web : web;
+  const entry = { name: spec.name, web: kept, rules, ignored: draft.ignored };
+  entries.set(spec, { draft, entry });
+  return entry;
+}
+
+export function routeTable(all: Iterable<WebService>, settings: IngressSpec | undefined): RouteTable {
+  const services = [...all].filter(({ spec }) => isWebService(spec));
+  const byId = draftsOf(services, settings);
+  const rank = rankAmong([...byId.values()].flatMap(({ routes }) => routes));
   const table = new Map<string, ServiceRoutes>();
-  for (const { id, createdAtMs, spec } of services) {
-    const ingress = ingressOf(spec);
-    if (ingress === undefined) continue;
-    table.set(id, { web: { routes: ownRoutes(spec.name, ingress), createdAtMs }, ignored: [] });
+  for (const service of services) {
+    const draft = byId.get(service.id);
+    if (draft !== undefined) table.set(service.id, entryOf(service, draft, rank));
   }
   return table;
 }

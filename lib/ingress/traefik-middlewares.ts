@@ -1,67 +1,166 @@
-import { RE2JS, RE2JSException } from 're2js';
-import type { IngressHeader, IngressUser } from '../domain/objects.ts';
-import { invalidArgument } from '../errors.ts';
+// Turns a middleware of Traefik into the steps of a route.
+
+import type { CorsStep, IngressHeader, Labels, LoginStep, WebStep } from '../domain/objects.ts';
+import { invalidArgument, SkepError } from '../errors.ts';
+import { quote } from '../text/requirements.ts';
 import { parseBoolean, parseDurationMs } from '../text/units.ts';
 import { parseClients, parseUser } from './access.ts';
-import { parseHost, parsePath } from './domain.ts';
+import { isHttpToken } from './domain.ts';
+import { listOf, middlewaresOf, type Options } from './traefik-labels.ts';
+import { encodedPath, requirePattern } from './traefik-rule.ts';
 
-/** The labels of one router, service or middleware, by the lowercase end of their key: `basicauth.users`. */
-export type Options = ReadonlyMap<string, { readonly label: string; readonly value: string }>;
-
-/** What the middlewares of a router do with its requests. */
-export interface Effects {
-  readonly users?: readonly IngressUser[];
-  readonly allowed?: readonly string[];
-  readonly rateLimit?: number;
-  readonly headers?: readonly IngressHeader[];
-  /** Paths that are stripped from the requests. */
-  readonly strip?: readonly string[];
-  readonly redirectsToHttps?: boolean;
-  /** Returns the host to which requests for `host` are redirected; undefined if they are not redirected. */
-  readonly redirect?: (host: string) => string | undefined;
+/** What a middleware needs from the rest of the swarm. The functions throw INVALID_ARGUMENT. */
+export interface MiddlewareContext {
+  /** Returns the steps of another middleware, for chains. */
+  readonly stepsOf: (reference: string) => readonly WebStep[];
+  readonly loginAt: (address: string) => Pick<LoginStep, 'serviceId' | 'target' | 'host' | 'path'>;
+  readonly hasTrustedProxies: boolean;
+  /** Called for each label without effect. */
+  readonly ignore: (label: string) => void;
 }
 
-interface Middleware {
-  readonly options: readonly string[];
-  readonly read: (value: (option: string) => string | undefined) => Effects;
+/** The options of one kind of middleware. It records which ones were read. */
+class OptionReader {
+  readonly #options: Options;
+  readonly #kind: string;
+  readonly #read = new Set<string>();
+
+  constructor(options: Options, kind: string) {
+    this.#options = options;
+    this.#kind = kind;
+  }
+
+  text(option: string): string | undefined {
+    this.#read.add(`${this.#kind}.${option}`);
+    return this.#options.get(`${this.#kind}.${option}`)?.value || undefined;
+  }
+
+  isOn(option: string): boolean {
+    return parseBoolean(this.text(option) ?? '') === true;
+  }
+
+  number(option: string): number {
+    const number = Number(this.text(option) ?? '0');
+    if (number >= 0 && Number.isFinite(number)) return number;
+    throw invalidArgument(`${this.#kind}.${option} is not a number`);
+  }
+
+  list(option: string): readonly string[] {
+    this.#read.add(`${this.#kind}.${option}`);
+    return listOf(this.#options, `${this.#kind}.${option}`);
+  }
+
+  /** Returns the options below one, by their names in the original spelling. */
+  below(option: string): readonly IngressHeader[] {
+    const prefix = `${this.#kind}.${option}.`;
+    return [...this.#options].flatMap(([key, { label, value }]) => {
+      if (!key.startsWith(prefix)) return [];
+      this.#read.add(key);
+      return [{ name: label.slice(prefix.length - key.length), value }];
+    });
+  }
+
+  /** Marks options as read that need nothing in Skep. */
+  skip(...options: readonly string[]): void {
+    for (const option of options) {
+      this.text(option);
+      this.below(option);
+    }
+  }
+
+  /** Returns the value of the label without an option, as in `compress=true`. */
+  get own(): string | undefined {
+    this.#read.add(this.#kind);
+    return this.#options.get(this.#kind)?.value;
+  }
+
+  get unread(): readonly string[] {
+    return [...this.#options].flatMap(([key, { label }]) =>
+      kindOf(key) === this.#kind && !this.#read.has(key.replace(/\[\d+\]$/, '')) ? [label] : [],
+    );
+  }
 }
 
-function listOf(text: string | undefined): readonly string[] {
-  return (text ?? '').split(',').flatMap((item) => (item.trim() === '' ? [] : [item.trim()]));
+function kindOf(option: string): string {
+  return option.split('.', 1)[0] ?? '';
 }
 
-const allowList: Middleware = {
-  options: ['sourcerange'],
-  read: (value) => {
-    const allowed = listOf(value('sourcerange')).map(parseClients);
-    // An unset variable makes an empty list. Traefik then serves nobody.
-    if (allowed.length === 0) throw invalidArgument('the allow list has no addresses');
-    return { allowed };
-  },
+type Middleware = (options: OptionReader, context: MiddlewareContext) => readonly WebStep[];
+
+/** Stack files double the dollar sign, and people copy that to the command line. */
+function withSingleDollars(text: string): string {
+  return text.replaceAll('$$', '$');
+}
+
+function patternOf(options: OptionReader): { readonly pattern: string; readonly replacement: string } {
+  const pattern = requirePattern(withSingleDollars(options.text('regex') ?? ''));
+  return { pattern, replacement: withSingleDollars(options.text('replacement') ?? '') };
+}
+
+function requireHeaderName(name: string): string {
+  if (isHttpToken(name)) return name;
+  throw invalidArgument(`${quote(name)} is not the name of a header`);
+}
+
+const allowList: Middleware = (options, { hasTrustedProxies }) => {
+  const blocks = options.list('sourcerange').map(parseClients);
+  // An unset variable makes an empty list. Traefik then serves nobody.
+  if (blocks.length === 0) throw invalidArgument('the allow list has no addresses');
+  const isBehindProxy =
+    options.number('ipstrategy.depth') + options.list('ipstrategy.excludedips').length > 0;
+  if (isBehindProxy && !hasTrustedProxies)
+    throw invalidArgument(
+      'the allow list is for clients behind a proxy (ipstrategy), but the swarm has no trusted proxies',
+    );
+  return [{ allow: { blocks } }];
 };
 
-/** Converts a `redirectregex` to a function on hosts. Throws INVALID_ARGUMENT if it changes more than the host. */
-function hostRedirect(regex: string, replacement: string): (host: string) => string | undefined {
-  let pattern: RE2JS;
-  try {
-    pattern = RE2JS.compile(regex.replaceAll('$$', '$'));
-  } catch (thrown) {
-    if (thrown instanceof RE2JSException) throw invalidArgument('redirectregex has an invalid pattern');
-    throw thrown;
-  }
-  const text = replacement.replaceAll('$$', '$').replaceAll(/\$\{(\d+)\}/g, '$$$1');
-  return (host) => {
-    const target = (scheme: string): string | undefined => {
-      const matcher = pattern.matcher(`${scheme}://${host}/path`);
-      return matcher.find() ? matcher.replaceFirst(text) : undefined;
-    };
-    const url = target('https') ?? target('http');
-    if (url === undefined) return undefined;
-    const [, next = ''] = /^https?:\/\/([^/]+)\/path$/.exec(url) ?? [];
-    if (next === '') throw invalidArgument('only redirects to another host with the same path are supported');
-    return parseHost(next) === host ? undefined : parseHost(next);
+const basicAuth: Middleware = (options) => {
+  const users = options.list('users').map((user) => parseUser(withSingleDollars(user)));
+  if (users.length === 0)
+    throw invalidArgument(
+      options.text('usersfile') === undefined
+        ? 'basicauth has no users'
+        : 'Skep cannot read basicauth.usersfile; put its lines into basicauth.users',
+    );
+  const userHeader = options.text('headerfield');
+  const password = {
+    users,
+    realm: options.text('realm') ?? 'traefik',
+    ...(options.isOn('removeheader') ? { removesHeader: true } : {}),
+    ...(userHeader === undefined ? {} : { userHeader: requireHeaderName(userHeader) }),
   };
-}
+  return [{ password }];
+};
+
+const forwardAuth: Middleware = (options, { loginAt }) => {
+  // The nodes set the forwarded headers themselves, and limit the answer.
+  options.skip('trustforwardheader', 'tls.insecureskipverify', 'maxresponsebodysize');
+  if (options.isOn('forwardbody') || options.isOn('preserverequestmethod'))
+    throw invalidArgument('forwardauth only sends GET requests without a body');
+  const pattern = options.text('authresponseheadersregex');
+  const login = {
+    ...loginAt(options.text('address') ?? ''),
+    requestHeaders: options.list('authrequestheaders').map(requireHeaderName),
+    responseHeaders: options.list('authresponseheaders').map(requireHeaderName),
+    ...(pattern === undefined ? {} : { responseHeaderPattern: requirePattern(pattern) }),
+    cookies: options.list('addauthcookiestoresponse'),
+  };
+  return [{ login }];
+};
+
+const rateLimit: Middleware = (options) => {
+  const average = options.number('average');
+  const burst = Math.round(options.number('burst'));
+  const period = options.text('period') ?? '1s';
+  const periodMs = /^\d+$/.test(period) ? Number(period) * 1_000 : parseDurationMs(period);
+  if (!periodMs) throw invalidArgument('ratelimit.period is not a duration');
+  options.skip('sourcecriterion.ipstrategy');
+  if (average === 0) return [];
+  return [
+    { rate: { perSecond: (average * 1_000) / periodMs, ...(burst > 0 ? { burst } : {}), counter: '' } },
+  ];
+};
 
 /** The options of the `headers` middleware that set a well-known header, with the value if it is fixed. */
 const SECURITY_HEADERS: Readonly<Record<string, readonly [name: string, value?: string]>> = {
@@ -69,109 +168,148 @@ const SECURITY_HEADERS: Readonly<Record<string, readonly [name: string, value?: 
   customframeoptionsvalue: ['X-Frame-Options'],
   contenttypenosniff: ['X-Content-Type-Options', 'nosniff'],
   browserxssfilter: ['X-XSS-Protection', '1; mode=block'],
+  custombrowserxssvalue: ['X-XSS-Protection'],
   contentsecuritypolicy: ['Content-Security-Policy'],
+  contentsecuritypolicyreportonly: ['Content-Security-Policy-Report-Only'],
   referrerpolicy: ['Referrer-Policy'],
   permissionspolicy: ['Permissions-Policy'],
+  featurepolicy: ['Feature-Policy'],
 };
 
-function securityHeaders(value: (option: string) => string | undefined): readonly IngressHeader[] {
+function securityHeaders(options: OptionReader): readonly IngressHeader[] {
   const headers = Object.entries(SECURITY_HEADERS).flatMap(([option, [name, fixed]]) => {
-    const text = value(option);
+    const text = options.text(option);
     if (text === undefined || (fixed !== undefined && parseBoolean(text) !== true)) return [];
     return [{ name, value: fixed ?? text }];
   });
-  const seconds = value('stsseconds');
-  if (seconds === undefined || seconds === '0') return headers;
-  const isOn = (option: string) => parseBoolean(value(option) ?? '') === true;
+  const seconds = options.number('stsseconds');
   const words = [
     `max-age=${seconds}`,
-    ...(isOn('stsincludesubdomains') ? ['includeSubDomains'] : []),
-    ...(isOn('stspreload') ? ['preload'] : []),
+    ...(options.isOn('stsincludesubdomains') ? ['includeSubDomains'] : []),
+    ...(options.isOn('stspreload') ? ['preload'] : []),
   ];
-  return [...headers, { name: 'Strict-Transport-Security', value: words.join('; ') }];
+  return seconds === 0
+    ? headers
+    : [...headers, { name: 'Strict-Transport-Security', value: words.join('; ') }];
 }
 
+function corsOf(options: OptionReader): CorsStep | undefined {
+  const cors = {
+    origins: options.list('accesscontrolalloworiginlist'),
+    originPatterns: options.list('accesscontrolalloworiginlistregex').map(requirePattern),
+    methods: options.list('accesscontrolallowmethods'),
+    headers: options.list('accesscontrolallowheaders'),
+    exposedHeaders: options.list('accesscontrolexposeheaders'),
+    allowsCredentials: options.isOn('accesscontrolallowcredentials'),
+    maxAgeSeconds: Math.min(2 ** 31, Math.round(options.number('accesscontrolmaxage'))),
+    addsVary: options.isOn('addvaryheader'),
+  };
+  const isSet = Object.values(cors).some((value) => (Array.isArray(value) ? value.length > 0 : value));
+  return isSet ? cors : undefined;
+}
+
+/** HAProxy sets these headers for each connection. It passes on the upgrade to a WebSocket without them. */
+const CONNECTION_HEADERS = /^(?:connection|content-length|keep-alive|te|trailer|transfer-encoding|upgrade)$/i;
+
+/** Keeps the last header of each name. */
+function usableHeaders(headers: readonly IngressHeader[]): readonly IngressHeader[] {
+  const usable = headers.filter(({ name }) => !CONNECTION_HEADERS.test(requireHeaderName(name)));
+  return [...new Map(usable.map((header) => [header.name.toLowerCase(), header])).values()];
+}
+
+const headers: Middleware = (options) => {
+  options.skip('sslproxyheaders', 'hostsproxyheaders', 'forcestsheader');
+  const request = usableHeaders(options.below('customrequestheaders'));
+  const response = usableHeaders([...securityHeaders(options), ...options.below('customresponseheaders')]);
+  const cors = corsOf(options);
+  const status = options.isOn('ssltemporaryredirect') ? 302 : 301;
+  return [
+    ...(options.isOn('sslredirect') || status === 302
+      ? [{ https: { status, needsCertificate: false } }]
+      : []),
+    ...(cors === undefined ? [] : [{ cors }]),
+    ...(request.length === 0 ? [] : [{ requestHeaders: { headers: request } }]),
+    ...(response.length === 0 ? [] : [{ responseHeaders: { headers: response } }]),
+  ];
+};
+
+const redirectScheme: Middleware = (options) => {
+  if (options.text('scheme')?.toLowerCase() !== 'https')
+    throw invalidArgument('only redirects to https are supported');
+  const port = options.number('port');
+  if (port > 65_535 || !Number.isInteger(port)) throw invalidArgument('redirectscheme.port is not a port');
+  const status = options.isOn('permanent') ? 301 : 302;
+  return [{ https: { status, needsCertificate: false, ...(port === 0 || port === 443 ? {} : { port }) } }];
+};
+
 const MIDDLEWARES: Readonly<Record<string, Middleware>> = {
-  redirectscheme: {
-    options: ['scheme', 'permanent', 'port'],
-    read: (value) => {
-      if (value('scheme')?.toLowerCase() === 'https') return { redirectsToHttps: true };
-      throw invalidArgument('only redirects to https are supported');
-    },
-  },
-  redirectregex: {
-    options: ['regex', 'replacement', 'permanent'],
-    read: (value) => ({ redirect: hostRedirect(value('regex') ?? '', value('replacement') ?? '') }),
-  },
-  stripprefix: {
-    options: ['prefixes', 'forceslash'],
-    read: (value) => ({ strip: listOf(value('prefixes')).map(parsePath) }),
-  },
-  basicauth: {
-    options: ['users', 'realm', 'removeheader'],
-    read: (value) => {
-      const users = listOf(value('users')).map((user) => parseUser(user.replaceAll('$$', '$')));
-      if (users.length === 0) throw invalidArgument('basicauth has no users');
-      return { users };
-    },
-  },
+  basicauth: basicAuth,
+  forwardauth: forwardAuth,
   ipallowlist: allowList,
   ipwhitelist: allowList,
-  ratelimit: {
-    options: ['average', 'period'],
-    read: (value) => {
-      const average = Number(value('average') ?? '0');
-      const period = value('period') ?? '1s';
-      const periodMs = /^\d+$/.test(period) ? Number(period) * 1_000 : parseDurationMs(period);
-      if (!(average >= 0) || !periodMs) throw invalidArgument('ratelimit has an invalid number');
-      return average === 0 ? {} : { rateLimit: (average * 1_000) / periodMs };
-    },
+  ratelimit: rateLimit,
+  headers,
+  redirectscheme: redirectScheme,
+  redirectregex: (options) => [
+    { redirect: { ...patternOf(options), status: options.isOn('permanent') ? 301 : 302 } },
+  ],
+  stripprefix: (options) => {
+    options.skip('forceslash');
+    return [{ strip: { prefixes: options.list('prefixes').map(encodedPath), patterns: [] } }];
   },
-  headers: {
-    options: [...Object.keys(SECURITY_HEADERS), 'stsseconds', 'stsincludesubdomains', 'stspreload'],
-    read: (value) => ({ headers: securityHeaders(value) }),
+  stripprefixregex: (options) => [
+    { strip: { prefixes: [], patterns: options.list('regex').map(requirePattern) } },
+  ],
+  addprefix: (options) => {
+    const prefix = options.text('prefix');
+    if (prefix === undefined) throw invalidArgument('addprefix has no prefix');
+    return [{ addPrefix: encodedPath(prefix) }];
   },
+  replacepath: (options) => [{ rewrite: { replacement: encodedPath(options.text('path') ?? '') } }],
+  replacepathregex: (options) => [{ rewrite: patternOf(options) }],
+  compress: (options) => (parseBoolean(options.own ?? '') === false ? [] : [{ compress: true }]),
+  buffering: (options) => {
+    options.skip('memrequestbodybytes', 'memresponsebodybytes');
+    const maxBodyBytes = options.number('maxrequestbodybytes');
+    return maxBodyBytes === 0 ? [] : [{ maxBodyBytes }];
+  },
+  chain: (options, { stepsOf }) => options.list('middlewares').flatMap(stepsOf),
 };
 
 /** Middlewares that can be ignored: without them, each request still reaches the right tasks. */
 const IGNORED: readonly string[] =
-  'buffering circuitbreaker compress contenttype errors grpcweb inflightreq passtlsclientcert retry'.split(
-    ' ',
-  );
+  'circuitbreaker contenttype errors grpcweb inflightreq passtlsclientcert retry'.split(' ');
 
-const RESPONSE_HEADER = /^headers\.customresponseheaders\.(.+)$/i;
-/** HAProxy sets this header for every request. */
-const AUTOMATIC_HEADER = /^headers\.customrequestheaders\.x-forwarded-proto$/;
-
-/** Returns the headers that are set by name, in their original spelling. */
-function customHeaders(options: Options): readonly IngressHeader[] {
-  return [...options.values()].flatMap(({ label, value }) => {
-    const [, name] = RESPONSE_HEADER.exec(label.split('.').slice(4).join('.')) ?? [];
-    return name === undefined || value === '' ? [] : [{ name, value }];
-  });
-}
-
-/**
- * Returns the effects of a middleware, and calls `ignore` for labels without effect. Throws INVALID_ARGUMENT for an
- * unsupported middleware that cannot be ignored safely.
- */
-export function readMiddleware(options: Options, ignore: (label: string) => void): Effects {
-  const kinds = new Set([...options.keys()].map((key) => key.split('.', 1)[0] ?? ''));
-  const effects: Effects[] = [];
-  for (const kind of kinds) {
+/** Throws INVALID_ARGUMENT for a middleware that is not supported, and cannot be ignored safely. */
+export function readMiddleware(options: Options, context: MiddlewareContext): readonly WebStep[] {
+  return [...new Set([...options.keys()].map(kindOf))].flatMap((kind) => {
     const middleware = Object.hasOwn(MIDDLEWARES, kind) ? MIDDLEWARES[kind] : undefined;
     if (middleware === undefined && !IGNORED.includes(kind))
       throw invalidArgument(`${kind} is not supported`);
-    for (const [key, { label, value }] of options) {
-      if (key !== kind && !key.startsWith(`${kind}.`)) continue;
-      const option = key.slice(kind.length + 1);
-      const isHeader = RESPONSE_HEADER.test(key) && value !== '';
-      if (!isHeader && !AUTOMATIC_HEADER.test(key) && middleware?.options.includes(option) !== true)
-        ignore(label);
+    const reader = new OptionReader(options, kind);
+    const steps = middleware?.(reader, context) ?? [];
+    for (const label of reader.unread) context.ignore(label);
+    return steps;
+  });
+}
+
+/** A context in which all references are valid. */
+export const ANY_SWARM: MiddlewareContext = {
+  stepsOf: () => [],
+  loginAt: () => ({ serviceId: '', target: { port: 80, protocol: 'http' }, host: '', path: '/' }),
+  hasTrustedProxies: true,
+  ignore: () => undefined,
+};
+
+/** Returns the middlewares of the swarm with which no route can be served. */
+export function middlewareProblems(middlewares: Labels): readonly { name: string; reason: string }[] {
+  return [...middlewaresOf(middlewares)].flatMap(([name, options]) => {
+    try {
+      readMiddleware(options, ANY_SWARM);
+      return [];
+    } catch (thrown) {
+      if (!(thrown instanceof SkepError)) throw thrown;
+      return [{ name, reason: thrown.message }];
     }
-    if (middleware !== undefined)
-      effects.push(middleware.read((option) => options.get(`${kind}.${option}`)?.value));
-  }
-  const headers = [...effects.flatMap((effect) => effect.headers ?? []), ...customHeaders(options)];
-  return { ...Object.assign({}, ...effects), ...(headers.length === 0 ? {} : { headers }) };
+  });
 }

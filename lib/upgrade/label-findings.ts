@@ -1,22 +1,53 @@
 import type { Node, Service } from '../domain/objects.ts';
 import { type Finding, warningFinding } from '../host-check/finding.ts';
-import { readLabels } from '../ingress/traefik-labels.ts';
+import { hasOwnDomains, urlsOf } from '../ingress/ingress.ts';
+import { routeTable } from '../ingress/route-table.ts';
+import { traefikLabelsOf } from '../ingress/traefik-labels.ts';
+import { redirectsUnnamedHttp } from '../ingress/traefik-routers.ts';
 import { shortList } from '../lists.ts';
 import { scheduleOf } from '../schedules/schedule.ts';
 
 /** Managers follow the labels of Traefik and swarm-cronjob from this format on (proto/log-format.ts). */
 const FORMAT_WITH_LABELS = 7;
+const FORMAT_WITH_ROUTES = 8;
+
+function hasManagerBefore(format: number, nodes: readonly Node[]): boolean {
+  return nodes.some(
+    ({ manager, description }) => manager !== undefined && (description?.logFormat ?? 0) < format,
+  );
+}
+
+/** Warns of the routers that 0.3.0 may have served, and that later versions refuse or redirect. */
+function routerFindings(services: readonly Service[]): readonly Finding[] {
+  const refused = [...routeTable(services, undefined).values()].flatMap(({ name, web }) =>
+    web.routes.some(({ refusal }) => refusal !== undefined) ? [name] : [],
+  );
+  const redirected = services.flatMap(({ spec }) => {
+    const routers = hasOwnDomains(spec) ? [] : [...(traefikLabelsOf(spec.labels)?.routers.values() ?? [])];
+    return routers.some(redirectsUnnamedHttp) ? [spec.name] : [];
+  });
+  const findings = [
+    [refused, 'some Traefik routers of these services are not served', 'skep ingress ls shows the reasons'],
+    [
+      redirected,
+      'plain HTTP is redirected to HTTPS for these services, whose Traefik routers name no entry point or both',
+      'to keep it, set their entrypoints to web, or run skep swarm update --entry-point-add web=http afterwards',
+    ],
+  ] as const;
+  return findings.flatMap(([names, text, help]) =>
+    names.length === 0
+      ? []
+      : [warningFinding('domains', `after the upgrade, ${text}: ${shortList(names)}`, help)],
+  );
+}
 
 /** Warns of labels for other programs that the managers ignore now, and follow after the upgrade. */
 export function labelFindings(nodes: readonly Node[], services: readonly Service[]): readonly Finding[] {
-  const isEarlier = ({ manager, description }: Node) =>
-    manager !== undefined && (description?.logFormat ?? 0) < FORMAT_WITH_LABELS;
-  if (!nodes.some(isEarlier)) return [];
+  if (!hasManagerBefore(FORMAT_WITH_LABELS, nodes))
+    return hasManagerBefore(FORMAT_WITH_ROUTES, nodes) ? routerFindings(services) : [];
   const specs = services.map(({ spec }) => spec);
   const jobs = specs.filter((spec) => scheduleOf(spec) !== undefined).map(({ name }) => name);
-  const sites = specs
-    .filter(({ labels }) => readLabels(labels).ingress !== undefined)
-    .map(({ name }) => name);
+  const sites = specs.filter(({ labels }) => urlsOf({ labels }).length > 0).map(({ name }) => name);
   const findings: Finding[] = [];
   if (jobs.length > 0) {
     const text = `after the upgrade, Skep follows the labels of swarm-cronjob and starts ${shortList(jobs)}`;

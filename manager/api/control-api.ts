@@ -43,6 +43,7 @@ import { findNetwork, findNode, findService, findTask } from './core/references.
 import { loginsOf, refreshLoginsRule, replacedLoginWarnings, withoutLogin } from './core/registry-logins.ts';
 import { abortServiceRule, promoteServiceRule } from './core/release-rules.ts';
 import { getRevision, listRevisions, rollBackServiceRule } from './core/revision-rules.ts';
+import { siteWarnings } from './core/route-warnings.ts';
 import { runServiceRule, suspendServiceRule } from './core/run-rules.ts';
 import { progressOfServices } from './core/service-progress.ts';
 import {
@@ -138,9 +139,14 @@ export function createControlApi(dependencies: ControlApiDependencies) {
   const calls = {
     ...taskCalls(dependencies, context, asStored),
     removeService: async ({ reference }) => {
-      const service = await commit(store, (view) => removeServiceRule(view, reference));
+      const { service, warnings } = await commit(store, (view) => {
+        const { changes, result } = removeServiceRule(view, reference);
+        return { changes, result: { service: result, warnings: siteWarnings(view, changes) } };
+      });
       log('info', 'Removed a service.', { serviceId: service.id, name: service.spec.name });
-      return {};
+      // Docker's API has no place for these.
+      for (const warning of warnings) log('warn', 'The removal of a service changed a site.', { warning });
+      return warnings.length === 0 ? {} : { warnings };
     },
     getService: async ({ reference }) => withoutLogin(findService(store.view(), reference)),
     listServices: async () => listServices(store.view()),

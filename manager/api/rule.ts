@@ -24,6 +24,8 @@ export interface RuleContext {
   readonly newId: () => string;
   /** The name of the node that sent the request, if known. */
   readonly author?: string;
+  /** True for one of the services of a stack, whose sites are compared after the last one. */
+  readonly isInStack?: boolean;
 }
 
 /** Runs `decide` for the object `name`. An error gets `name` as its subject, unless it already has a subject. */

@@ -1,7 +1,7 @@
 import { newObject } from '../../lib/domain/new-object.ts';
 import type { SiteCertificate } from '../../lib/domain/objects.ts';
+import { routeTable } from '../../lib/ingress/route-table.ts';
 import {
-  hostsOf,
   isFromAuthority,
   isNameFor,
   type ManagedSource,
@@ -74,7 +74,13 @@ function wantedHosts(
     if (!hosts.has(host) && !uploadedNames.some((name) => isNameFor(name, host)))
       hosts.set(host, sourceFor(host, acme));
   };
-  for (const { spec } of services.values()) for (const host of hostsOf(spec)) want(host);
+  for (const { web } of routeTable(services.values(), cluster?.spec.ingress).values()) {
+    for (const { matches, refusal } of web.routes) {
+      // A route that is not served may be internal, so no authority hears of its host.
+      for (const { host } of matches)
+        if (host !== '' && (refusal === undefined || issuedNames.has(host))) want(host);
+    }
+  }
   const dashboardDomain = cluster?.spec.ingress?.dashboardDomain;
   if (dashboardDomain !== undefined) want(dashboardDomain);
   const wildcards = [...hosts].filter(([host]) => host.startsWith('*.'));

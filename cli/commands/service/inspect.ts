@@ -145,9 +145,10 @@ export function addReadCommands(parent: SkepCommand, context: Context): void {
   );
 
   const removeCommand = parent.command('rm').alias('remove').description('Remove services');
-  actOnEach(removeCommand.argument('<service...>'), context, (reference) =>
-    context.control().removeService({ reference }),
-  );
+  actOnEach(removeCommand.argument('<service...>'), context, async (reference) => {
+    const { warnings = [] } = await context.control().removeService({ reference });
+    for (const warning of warnings) context.terminal.writeError(`Warning: ${warning}\n`);
+  });
 }
 
 export function addHistory(parent: SkepCommand, context: Context): void {

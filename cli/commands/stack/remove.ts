@@ -11,7 +11,9 @@ import { addWaitOptions, deadlineOf, waitTimeoutMsOf } from './wait.ts';
 /** Starts the removal of a stack. A missing stack only causes a warning, so that scripts can repeat the command. */
 async function startRemoval(context: Context, name: string): Promise<string | undefined> {
   try {
-    printParts(context, (await context.control().removeStack({ reference: name })).parts);
+    const { parts, warnings } = await context.control().removeStack({ reference: name });
+    printParts(context, parts);
+    for (const warning of warnings) context.terminal.writeError(`Warning: ${warning}\n`);
     return name;
   } catch (thrown) {
     if (!hasCode(thrown, 'NOT_FOUND')) throw thrown;

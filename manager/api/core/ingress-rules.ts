@@ -5,10 +5,10 @@ import {
   hasOwnDomains,
   ingressOf,
   isBlankIngress,
-  labelWarnings,
+  isWebService,
   MAX_ADDED_HEADER_BYTES,
 } from '../../../lib/ingress/ingress.ts';
-import { protectionWarnings } from '../../../lib/ingress/protection.ts';
+import { unusedProtections } from '../../../lib/ingress/protection.ts';
 import { counted } from '../../../lib/text/units.ts';
 import { hasWebServer } from '../../store/core/manager-formats.ts';
 import type { StoreView } from '../../store/store.ts';
@@ -33,7 +33,7 @@ export function completeIngress(spec: ServiceSpec, before: ServiceSpec | undefin
   if (ingress === undefined) return spec;
   const { maintenance, ...settings } = ingress;
   const next: Ingress = { ...BLANK_INGRESS, ...settings, ...(maintenance === true ? { maintenance } : {}) };
-  const isRemoved = before !== undefined && ingressOf(before) !== undefined && ingressOf(spec) === undefined;
+  const isRemoved = before !== undefined && isWebService(before) && !isWebService(spec);
   return isBlankIngress(next) || isRemoved ? others : { ...others, ingress: next };
 }
 
@@ -88,9 +88,9 @@ function headerWarnings(spec: ServiceSpec): readonly string[] {
   ];
 }
 
-/** Returns warnings about domains that do not work yet or lose their protection, and about Traefik labels without effect. */
+/** Returns warnings about domains that do not work yet, and about protections that nothing uses. */
 export function ingressWarnings(view: StoreView, spec: ServiceSpec, before?: ServiceSpec): readonly string[] {
-  const warnings = [...protectionWarnings(spec, before), ...labelWarnings(spec), ...headerWarnings(spec)];
+  const warnings = [...unusedProtections(spec, before), ...headerWarnings(spec)];
   if (ingressOf(spec) === undefined) return warnings;
   if (isOnHostNetwork(view, spec))
     return [...warnings, 'its Traefik labels make no route: tasks on the network "host" have no addresses'];

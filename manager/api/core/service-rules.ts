@@ -43,6 +43,7 @@ import { encryptionWarnings } from './network-rules.ts';
 import { findService, requireServiceVersion } from './references.ts';
 import { withLogin } from './registry-logins.ts';
 import { rollBack } from './rollback-rules.ts';
+import { siteWarnings } from './route-warnings.ts';
 import {
   aliasWarnings,
   constraintWarnings,
@@ -267,7 +268,10 @@ function changeService(
   if (writtenForm !== undefined) warnings.push(...lostFileWarnings(service.spec, spec));
   if (isSameData(spec, service.spec)) {
     const next = withClearedStatus(view, service, writtenForm !== undefined);
-    if (next === service && isSameForm) return { changes: [], result: { service, warnings } };
+    if (next === service && isSameForm) {
+      const ofSites = context.isInStack ? [] : siteWarnings(view, [], [service]);
+      return { changes: [], result: { service, warnings: [...ofSites, ...warnings] } };
+    }
     return storeService(view, context, service, { service: next, warnings });
   }
   const next = replaceSpec(withoutStaleLookups(service, spec), spec);

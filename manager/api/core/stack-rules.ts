@@ -21,6 +21,7 @@ import type { StoreView } from '../../store/store.ts';
 import { decideAbout, type Outcome, type RuleContext, type SteppedOutcome, type Steps } from '../rule.ts';
 import { stackBackupsRule } from './backup-rules.ts';
 import { createNetworkRule } from './network-rules.ts';
+import { siteWarnings } from './route-warnings.ts';
 import { removeServiceRule } from './service-rules.ts';
 import {
   deployFiles,
@@ -222,11 +223,13 @@ export function* deployStackSteps(
     leavingNetworks: leavingNetworks.filter((id) => !wanted.has(id)),
   };
   draft.add(stackChanges(before, context, next));
+  const deployed = parts.flatMap(({ id }) => draft.view.services.get(id) ?? []);
+  const ofSites = siteWarnings(view, draft.changes, deployed, ({ spec }, text) => `${spec.name}: ${text}`);
   return {
     changes: fitInOneEntry(draft.changes),
     result: {
       parts: [...networks, ...files, ...parts, ...remaining, ...remainingFiles],
-      warnings: [...warnings, ...backups.result.warnings, ...keyWarnings],
+      warnings: [...ofSites, ...warnings, ...backups.result.warnings, ...keyWarnings],
     },
     isCurrent: (current) => draft.isCurrent(current),
   };
@@ -254,5 +257,5 @@ export function removeStackRule(view: StoreView, context: RuleContext, name: str
     ...stackChanges(before, context, next),
   ];
   const parts = [...services, ...others].map((part) => partOf(part, 'removed'));
-  return { changes, result: { parts, warnings: [] } };
+  return { changes, result: { parts, warnings: siteWarnings(view, changes) } };
 }

@@ -273,7 +273,7 @@ export function* deployServices(
     const { changes, result, outcome } = decideAbout(spec.name, () => {
       requireFreePorts(draft.view, spec, before?.id, hintFor);
       requireFreeDomains(draft.view, spec, before, hintFor);
-      return deployService(draft, context, { ...service, spec }, deployment);
+      return deployService(draft, { ...context, isInStack: true }, { ...service, spec }, deployment);
     });
     const { service: next } = result;
     const hasNewContent = changedFiles.some(({ kind, name }) => usesFile(next.spec, kind, name));

@@ -5,6 +5,7 @@ import type { StoreView } from '../../store/store.ts';
 import type { Outcome, RuleContext } from '../rule.ts';
 import { volumesOfNewMounts, volumeWarnings, withSeparateVolumes } from './mount-rules.ts';
 import { requirePossibleRelease, trialWarnings } from './release-rules.ts';
+import { siteWarnings } from './route-warnings.ts';
 
 /** Stores the service, and a revision if the specification changed. */
 export function storeService(
@@ -20,15 +21,13 @@ export function storeService(
   const service = withSeparateVolumes(withVolumes, requested, before);
   const revisions = revisionChanges(view, before, service, { nowMs, author });
   requirePossibleRelease(withVolumes, service.spec);
+  const put: Change = { kind: 'put', object: service };
   return {
-    changes: [
-      { kind: 'put', object: service },
-      ...revisions,
-      ...volumes.map((object): Change => ({ kind: 'put', object })),
-    ],
+    changes: [put, ...revisions, ...volumes.map((object): Change => ({ kind: 'put', object }))],
     result: {
       service,
       warnings: [
+        ...(context.isInStack ? [] : siteWarnings(view, [put], [service])),
         ...warnings,
         ...trialWarnings(service),
         ...volumeWarnings(withVolumes, service, before, volumes),

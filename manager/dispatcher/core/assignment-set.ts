@@ -23,7 +23,8 @@ import {
   type TaskAttachment,
 } from '../../../lib/domain/objects.ts';
 import { taskName } from '../../../lib/identifiers.ts';
-import { ingressOf } from '../../../lib/ingress/ingress.ts';
+import { earlierRouting } from '../../../lib/ingress/flat-routes.ts';
+import type { RouteTable } from '../../../lib/ingress/route-table.ts';
 import { dashboardServer } from '../../../lib/ingress/swarm-settings.ts';
 import { isSameData } from '../../../lib/same-data.ts';
 import { isReleasing } from '../../../lib/services/release.ts';
@@ -37,6 +38,7 @@ import { expandTemplate } from '../../../lib/services/task-template.ts';
 import { FOURTH_FORMAT } from '../../../proto/log-format.ts';
 import type { Changed } from '../../store/core/journal.ts';
 import { formatOfNode } from '../../store/core/manager-formats.ts';
+import { routesOf } from '../../store/core/web-routes.ts';
 import type { StoreView } from '../../store/store.ts';
 import { createTrafficShares, splitOf, type TrafficShare } from './traffic-shares.ts';
 
@@ -68,7 +70,8 @@ export function networkItems(view: StoreView): AssignmentSet {
   };
   for (const node of view.nodes.values()) add(peerItem(node));
   for (const network of view.networks.values()) add(networkItem(network));
-  for (const service of view.services.values()) add(balancerItem(service));
+  const routes = routesOf(view);
+  for (const service of view.services.values()) add(balancerItem(service, routes));
   add(ingressItem(view));
   for (const item of containerItems(view)) add(item);
   for (const certificate of view.certificates.values())
@@ -105,10 +108,8 @@ export function changedItems(
     items.set(itemKey({ kind: 'peer', id }), node === undefined ? undefined : peerItem(node));
     for (const task of view.tasksOfNode(id)) tasks.set(task.id, task);
   }
-  for (const id of changed.services) {
-    const service = view.services.get(id);
-    items.set(itemKey({ kind: 'balancer', id }), service === undefined ? undefined : balancerItem(service));
-  }
+  for (const [id, item] of changedBalancers(view, changed))
+    items.set(itemKey({ kind: 'balancer', id }), item);
   for (const id of changed.tasks) {
     const task = view.tasks.get(id);
     if (task === undefined) items.set(itemKey({ kind: 'backend', id }), undefined);
@@ -137,6 +138,19 @@ export function changedItems(
     items.set(itemKey({ kind: 'backend', id: task.id }), backendOf(view, task, shareOf, siblingsOf));
   }
   return items;
+}
+
+/** The routes of a service can depend on the settings of the swarm, and on any other service. */
+function changedBalancers(
+  view: StoreView,
+  changed: Changed,
+): readonly (readonly [string, BalancerItem | undefined])[] {
+  if (changed.services.size === 0 && !changed.isClusterChanged) return [];
+  const routes = routesOf(view);
+  return [...new Set([...changed.services, ...routes.keys()])].map((id) => {
+    const service = view.services.get(id);
+    return [id, service && balancerItem(service, routes)];
+  });
 }
 
 /** Returns the tasks on nodes that are late for a new leader. They get traffic only if no other task is ready. */
@@ -189,22 +203,32 @@ function networkItem(network: Network): NetworkItem | undefined {
   };
 }
 
-function balancerItem(service: Service): BalancerItem | undefined {
+/** Unchanged items stay the same objects, because those of all web services are compared after each change. */
+const balancers = new WeakMap<Service, BalancerItem>();
+
+function balancerItem(service: Service, routes: RouteTable): BalancerItem | undefined {
   if (service.endpoint === undefined) return undefined;
+  const { web: all } = routes.get(service.id) ?? {};
+  const web = all?.routes.some(({ matches }) => matches.length > 0) ? all : undefined;
+  const known = balancers.get(service);
+  if (known !== undefined && known.web === web) return known;
   const { mode, vips, ports } = service.endpoint;
-  const routing = ingressOf(service.spec);
+  const routing = web && earlierRouting(web.routes);
   const split = splitOf(service);
-  return {
+  const item: BalancerItem = {
     kind: 'balancer',
     id: service.id,
     name: service.spec.name,
     mode,
     vips,
     ports,
+    ...(web === undefined ? {} : { web }),
     ...(routing === undefined ? {} : { routing }),
     ...(split === undefined ? {} : { split }),
-    ...(routing !== undefined && service.spec.autoscale?.minReplicas === 0 ? { sleeps: true } : {}),
+    ...(web !== undefined && service.spec.autoscale?.minReplicas === 0 ? { sleeps: true } : {}),
   };
+  balancers.set(service, item);
+  return item;
 }
 
 const INGRESS_KEY = { kind: 'ingress', id: 'swarm' } as const;

@@ -7,15 +7,17 @@ import {
   type UpdateStatus,
 } from '../../../lib/domain/objects.ts';
 import { taskPlace } from '../../../lib/identifiers.ts';
+import { lostProtections } from '../../../lib/ingress/protection.ts';
 import { jobOf } from '../../../lib/schedules/schedule.ts';
 import { stopBudget } from '../../../lib/services/disruption-budget.ts';
-import { canFallBack, takeBack } from '../../../lib/services/previous-version.ts';
+import { canFallBack, specBefore, takeBack } from '../../../lib/services/previous-version.ts';
 import { replicasOf } from '../../../lib/services/service-mode.ts';
 import { waitsForPredecessor } from '../../../lib/services/sibling-tasks.ts';
 import { hostPortKeys } from '../../store/core/node-use.ts';
 import { createOutdatedCheck, type OutdatedCheck } from '../../store/core/outdated.ts';
 import { createPlacementCheck, type PlacementCheck } from '../../store/core/placement-check.ts';
 import { revisionChanges } from '../../store/core/service-revisions.ts';
+import { routesOf } from '../../store/core/web-routes.ts';
 import type { Decide, StoreView } from '../../store/store.ts';
 import { createDependencyCheck, type DependencyCheck, withDependents } from '../dependents.ts';
 import { needsGlobalTask } from '../global.ts';
@@ -226,7 +228,9 @@ function stopOnFailures(
     const problem = 'no earlier version of the service ran, so it cannot roll back';
     pause(pass, service, `update paused: ${cause}; ${problem}`);
   } else {
-    const next = takeBack(service, `update rolled back: ${cause}`, context.nowMs);
+    const restored = routesOf(view, [{ kind: 'put', object: { ...service, spec: specBefore(service) } }]);
+    const reasons = [`update rolled back: ${cause}`, ...lostProtections(routesOf(view), restored)];
+    const next = takeBack(service, reasons.join('; '), context.nowMs);
     put(pass, next);
     const authorship = { nowMs: context.nowMs, author: 'automatic rollback' };
     addChanges(pass, revisionChanges(view, service, next, authorship, 'failed'));

@@ -8,7 +8,7 @@ import {
   type Task,
   type TaskState,
 } from '../../../lib/domain/objects.ts';
-import { claimedAddresses, hasOwnDomains } from '../../../lib/ingress/ingress.ts';
+import { claimedAddresses, hasOwnDomains, isWebService } from '../../../lib/ingress/ingress.ts';
 import { formatOfKind, SECOND_FORMAT } from '../../../proto/log-format.ts';
 
 /** The table of each kind of object, in the order of snapshots and backups. The cluster is stored separately. */
@@ -146,6 +146,8 @@ export interface ServiceLookup {
   onDomain(address: string): readonly Service[];
   /** Returns the services with domains in their ingress settings, not only in Traefik labels. */
   withDomains(): readonly Service[];
+  /** Returns the services with domains or Traefik labels. */
+  onWeb(): readonly Service[];
 }
 
 export interface ServiceIndex extends ServiceLookup {
@@ -159,6 +161,7 @@ const portKey = ({ publishedPort, protocol }: Pick<PortConfig, 'publishedPort' |
   `port ${publishedPort}/${protocol}`;
 const domainKey = (address: string): string => `domain ${address}`;
 const ANY_DOMAIN = 'domains';
+const ON_WEB = 'web';
 
 function keysOf({ spec, endpoint }: Service): ReadonlySet<string> {
   const keys = new Set([nameKey(spec.name)]);
@@ -167,6 +170,7 @@ function keysOf({ spec, endpoint }: Service): ReadonlySet<string> {
   for (const { aliases } of spec.task.networks) for (const alias of aliases) keys.add(aliasKey(alias));
   for (const address of claimedAddresses(spec)) keys.add(domainKey(address));
   if (hasOwnDomains(spec)) keys.add(ANY_DOMAIN);
+  if (isWebService(spec)) keys.add(ON_WEB);
   return keys;
 }
 
@@ -195,6 +199,7 @@ export function createServiceIndex(services: ReadonlyMap<string, Service>): Serv
     withAlias: (alias) => find(aliasKey(alias)),
     onDomain: (address) => find(domainKey(address)),
     withDomains: () => find(ANY_DOMAIN),
+    onWeb: () => find(ON_WEB),
     update(previous, next) {
       if (previous !== undefined) drop(previous);
       if (next !== undefined) add(next);

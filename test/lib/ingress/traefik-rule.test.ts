@@ -3,9 +3,13 @@ import { describe, it } from 'node:test';
 import fc from 'fast-check';
 import { type Match, parseRule } from '../../../lib/ingress/traefik-rule.ts';
 
-/** Formats a match as `a.test/api`, with `*` for all hosts, and `=` after an exact path. */
-function shown({ host = '*', path, isExact }: Match): string {
-  return `${host}${path}${isExact ? '=' : ''}`;
+/** Formats a match as `a.test/api`, with `*` for all hosts, `=` after an exact path, and then its conditions. */
+function shown({ host, path, pathKind, conditions }: Match): string {
+  const words = conditions.map(
+    ({ subject, name, test, value, isNegated }) =>
+      `${isNegated ? '!' : ''}${subject}${name && `.${name}`}${{ equals: '=', prefix: '^', pattern: '~' }[test]}${value}`,
+  );
+  return [`${host || '*'}${path}${pathKind === 'exact' ? '=' : ''}`, ...words].join(' ');
 }
 
 describe('a Traefik rule', () => {
@@ -13,7 +17,9 @@ describe('a Traefik rule', () => {
     ['Host(`a.test`)', ['a.test']],
     ['Host(`A.test`, `b.test`)', ['a.test', 'b.test']],
     ['Host("a.test") || Host(`b.test`)', ['a.test', 'b.test']],
-    ['Host(`a.test`) && PathPrefix(`/api/`)', ['a.test/api']],
+    ['Host(`a.test`) && PathPrefix(`/api/`)', ['a.test/api/']],
+    ['Host(`a.test`) && Path(`/foo/`)', ['a.test/foo/=']],
+    ['Host(`a.test`) && PathPrefix(`/é b`, `/%c3%a9`)', ['a.test/%C3%A9%20b', 'a.test/%C3%A9']],
     ['host(`a.test`)&&pathprefix(`/`)', ['a.test']],
     [
       '(Host(`a.test`) || Host(`b.test`)) && (PathPrefix(`/x`) || Path(`/y`))',
@@ -23,12 +29,29 @@ describe('a Traefik rule', () => {
     ['PathPrefix(`/x`)', ['*/x']],
     ['PathPrefix(`/x`) && PathPrefix(`/x/y`) && Host(`a.test`)', ['a.test/x/y']],
     ['Host(`a.test`) && Host(`b.test`) || Host(`c.test`)', ['c.test']],
+    ['Host(`192.0.2.1`)', ['* host~^192\\.0\\.2\\.1$']],
     ['HostRegexp(`{sub:[a-z0-9-]+}.a.test`)', ['*.a.test']],
     ['HostRegexp(`^[^.]+\\.a\\.test$`)', ['*.a.test']],
+    ['HostRegexp(`^.+\\.a\\.test$`)', ['*.a.test', '* host~^.+\\.a\\.test$']],
     ['HostRegexp(`^[a-zA-Z0-9-]+\\.a\\.test$`) && Host(`x.a.test`)', ['x.a.test']],
+    ['HostRegexp(`{host:.+}`) || HostRegexp(`.*`)', ['*', '*']],
+    ['Path(`/{id:[0-9]{2}}.json`)', ['* path~^/[0-9]{2}\\.json$']],
+    ['PathPrefix(`/{lang:de|en}`)', ['* path~^/(?:de|en)']],
+    ['Host(`a.test`) && Method(`get`, `HEAD`)', ['a.test method=GET', 'a.test method=HEAD']],
+    [
+      'Host(`a.test`) && !(PathPrefix(`/x`) || ClientIP(`10.0.0.1`))',
+      ['a.test !path^/x !client=10.0.0.1/32'],
+    ],
+    ['Host(`a.test`) && !(Path(`/x`) && !Header(`A`, `1`))', ['a.test !path=/x', 'a.test header.A=1']],
+    ['!Host(`*.a.test`)', ['* !host~^[^.]+\\.a\\.test$']],
+    [
+      'Query(`a=1`, `b=2`) || Query(`c`) || QueryRegexp(`d`, "^\\\\d")',
+      ['* query.a=1 query.b=2', '* query.c=', '* query.d~^\\d'],
+    ],
+    [`${'!'.repeat(50_000)}Host(\`a.test\`)`, ['a.test']],
   ] as const;
   for (const [rule, expected] of rules) {
-    it(`is supported: ${rule}`, () => {
+    it(`is supported: ${rule.slice(0, 80)}`, () => {
       const { matches, problem } = parseRule(rule);
       assert.equal(problem, undefined);
       assert.deepEqual(matches.map(shown), expected);
@@ -41,12 +64,9 @@ describe('a Traefik rule', () => {
     ['Host(a.test)', /syntax/],
     ['Host(`a.test`) Host(`b.test`)', /syntax/],
     ['Host:a.test', /syntax/],
-    ['Host(`a.test`) && Method(`GET`)', /Method is not supported/],
-    ['!Host(`a.test`)', /"!" is not supported/],
-    [`${'!'.repeat(50_000)}Host(\`a.test\`)`, /"!" is not supported/],
-    ['HostRegexp(`a{any:.*}`)', /only patterns/],
-    ['HostRegexp(`^.+\\.a\\.test$`)', /only patterns/],
-    ['Path(`/{id:[0-9]+}`)', /patterns in paths/],
+    ['Host(`a.test`) && Moon(`full`)', /Moon is not supported/],
+    ['PathRegexp(`(?=a)`)', /not a valid pattern/],
+    ['Header(`A`)', /needs a name and a value/],
     ['Host(`a b`)', /not a host name/],
     ['Host(`a.test`) && Host(`b.test`)', /no request matches/],
     [`${'('.repeat(50)}Host(\`a.test\`)${')'.repeat(50)}`, /parentheses/],
@@ -57,24 +77,18 @@ describe('a Traefik rule', () => {
   }
 
   it('that is not supported matches more requests, never fewer', () => {
-    assert.deepEqual(parseRule('Host(`a.test`) && Method(`GET`)').matches.map(shown), ['a.test']);
-    assert.deepEqual(parseRule('Host(`a.test`) || Method(`GET`)').matches.map(shown), ['a.test', '*']);
+    const matches = (rule: string) => parseRule(rule).matches.map(shown);
+    assert.deepEqual(matches('Host(`a.test`) && !Moon(`full`)'), ['a.test']);
+    assert.deepEqual(matches('Host(`a.test`) || Moon(`full`)'), ['a.test', '*']);
+    assert.deepEqual(matches('Host(`a.test`) && PathPrefix(`/admin`'), ['a.test/admin']);
   });
 
   it('is parsed without an exception for any text', () => {
-    const word = fc.constantFrom(
-      'Host',
-      'Path',
-      '(',
-      ')',
-      '&&',
-      '||',
-      '!',
-      ',',
-      '`a.test`',
-      '`/x`',
-      ' ',
-      '`',
+    const word = fc.oneof(
+      fc.constantFrom(
+        ...'Host Path PathRegexp HostRegexp Query ( ) && || ! , `a.test` `/x` `{a:(}` `'.split(' '),
+      ),
+      fc.string({ unit: 'binary', maxLength: 3 }),
     );
     fc.assert(
       fc.property(fc.array(word, { maxLength: 30 }), (words) => {

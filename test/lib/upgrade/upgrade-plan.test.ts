@@ -67,7 +67,12 @@ describe('planUpgrade', () => {
     assert.match(found('schedules')?.text ?? '', /swarm-cronjob and starts job$/);
     assert.match(found('domains')?.text ?? '', /Traefik and serves site on ports 80 and 443/);
     const later = planOf([nodeOf('h1', '0.3.0', 7, true)], { services });
-    assert.deepEqual([later.found('schedules'), later.found('domains')], [undefined, undefined]);
+    assert.equal(later.found('schedules'), undefined);
+    assert.match(later.found('domains')?.text ?? '', /plain HTTP is redirected to HTTPS .*: site$/);
+    const hidden = [sampleService({ name: 'hidden', label: traefik.slice(1) })];
+    const refused = planOf([nodeOf('h1', '0.3.0', 7, true)], { services: hidden }).found('domains');
+    assert.match(refused?.text ?? '', /are not served: hidden$/);
+    assert.equal(planOf([nodeOf('h1', '0.4.0', 8, true)], { services }).found('domains'), undefined);
   });
 
   it('fails if a node has a later version than the target', () => {

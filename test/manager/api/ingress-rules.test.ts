@@ -29,6 +29,7 @@ const withLabels = (name: string, host: string): ServiceSpec =>
   serviceSpec({
     name,
     labels: {
+      'traefik.enable': 'true',
       'traefik.http.routers.r.rule': `Host(\`${host}\`)`,
       'traefik.http.services.s.loadbalancer.server.port': '80',
     },

@@ -68,11 +68,11 @@ describe('the password and the allow list of a site', () => {
   });
 
   it('are never asked for over plain HTTP because of labels', () => {
-    const plain = LABELS.filter((label) => !label.includes('tls'));
+    const plain = LABELS.map((label) => label.replace('tls=true', 'entrypoints=web'));
     const urlOf = (flags: Flags) => urlsOf(specOfCreate('web:1', [], flags, INPUTS)).join();
-    assert.equal(urlOf({ label: plain.slice(0, 3) }), 'http://l.test');
+    assert.equal(urlOf({ label: plain.slice(0, 4) }), 'http://l.test');
     assert.equal(urlOf({ label: plain }), 'https://l.test');
-    assert.equal(urlOf({ label: plain.slice(0, 3), domainAuth: [USER] }), 'https://l.test');
+    assert.equal(urlOf({ label: plain.slice(0, 4), domainAuth: [USER] }), 'https://l.test');
   });
 
   it('serve nobody if the labels may ask for client certificates', () => {
@@ -90,7 +90,7 @@ describe('the password and the allow list of a site', () => {
 
   it('serve nobody if the list in the labels is empty', () => {
     const labels = LABELS.map((label) => label.replace('192.0.2.0/24', ''));
-    assert.equal(ingressOf(specOfCreate('web:1', [], { label: labels }, INPUTS)), undefined);
+    assert.deepEqual(urlsOf(specOfCreate('web:1', [], { label: labels }, INPUTS)), []);
   });
 
   it('never end without a warning that names the site, in any sequence of updates', () => {
@@ -126,7 +126,7 @@ describe('the password and the allow list of a site', () => {
           if (done === undefined || site === undefined) continue;
           const now = protectionOf(done.spec);
           if (protectionOf(done.before).some((had, index) => had && !now[index]))
-            assert.match(done.warnings, new RegExp(`can open ${site.host}`));
+            assert.match(done.warnings, new RegExp(`can open .*${site.host}`));
         }
       },
     );
