@@ -157,6 +157,7 @@ export const COMMAND_GROUPS: readonly CommandPart[] = [
     names: ['dashboard'],
     load: async () => (await import('./commands/dashboard/dashboard.ts')).addDashboard,
   },
+  { names: ['ingress'], load: async () => (await import('./commands/ingress/ingress.ts')).addIngress },
   {
     names: ['certificate'],
     load: async () => (await import('./commands/certificate/certificate.ts')).addCertificate,
@@ -199,7 +200,18 @@ const HELP_SECTIONS: readonly (readonly [title: string, names: readonly string[]
   ],
   [
     'Swarm Commands:',
-    ['cluster', 'machine', 'swarm', 'task', 'secret', 'config', 'certificate', 'dashboard', 'context'],
+    [
+      'cluster',
+      'machine',
+      'swarm',
+      'task',
+      'secret',
+      'config',
+      'ingress',
+      'certificate',
+      'dashboard',
+      'context',
+    ],
   ],
   [
     'Management Commands:',

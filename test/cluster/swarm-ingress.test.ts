@@ -53,6 +53,10 @@ describe('a swarm behind a proxy', { skip }, () => {
     // A client can send the header too, and the proxy appends the real address.
     assert.equal((await send(forwarded('shop.test', `${OFFICE}, 198.51.100.1`))).status, 403);
     assert.match(await skep('info'), new RegExp(`Trusted Proxies: ${addressOf(CLIENT_HOST)}/32`));
+    assert.match(
+      await skep('ingress', 'ls'),
+      /https:\/\/shop.test +shop +allow list +issued by this cluster +served/,
+    );
     await skep('swarm', 'update', '--trusted-proxy-rm', addressOf(CLIENT_HOST));
     await awaitStatus(308, forwarded('shop.test', OFFICE));
     assert.equal(

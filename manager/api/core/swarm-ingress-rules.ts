@@ -1,9 +1,15 @@
 import { nodeName } from '../../../lib/cluster/nodes.ts';
 import type { ClusterSpec, IngressSpec, ServiceSpec } from '../../../lib/domain/objects.ts';
 import { failedPrecondition } from '../../../lib/errors.ts';
+import { tableChangeWarnings } from '../../../lib/ingress/protection.ts';
 import { routeTable } from '../../../lib/ingress/route-table.ts';
 import { adviceFor, hostsOf, isNameFor } from '../../../lib/ingress/site-certificates.ts';
-import { BLANK_INGRESS_SPEC, dashboardServer } from '../../../lib/ingress/swarm-settings.ts';
+import {
+  BLANK_INGRESS_SPEC,
+  dashboardServer,
+  middlewareNameOf,
+} from '../../../lib/ingress/swarm-settings.ts';
+import { middlewareProblems } from '../../../lib/ingress/traefik-middlewares.ts';
 import { shortList } from '../../../lib/lists.ts';
 import { parseSubnet, subnetsOverlap } from '../../../lib/network/ip-address.ts';
 import { isSameData } from '../../../lib/same-data.ts';
@@ -104,6 +110,17 @@ function proxyWarnings(view: StoreView, before: IngressSpec, after: IngressSpec)
   ];
 }
 
+function middlewareWarnings(before: IngressSpec, after: IngressSpec): readonly string[] {
+  const changed = Object.keys(after.middlewares).filter(
+    (key) => after.middlewares[key] !== before.middlewares[key],
+  );
+  const names = new Set(changed.map(middlewareNameOf));
+  const known = new Set(middlewareProblems(before.middlewares).map(({ name }) => name));
+  return middlewareProblems(after.middlewares)
+    .filter(({ name }) => names.has(name.toLowerCase()) || !known.has(name))
+    .map(({ name, reason }) => `routes with the middleware ${name} will not be served: ${reason}`);
+}
+
 function dashboardWarnings(view: StoreView, { acme }: ClusterSpec, domain: string): readonly string[] {
   const isUploaded = [...view.certificates.values()].some(
     ({ source, names }) => source === 'own' && names.some((name) => isNameFor(name, domain)),
@@ -131,7 +148,10 @@ export function ingressSpecWarnings(view: StoreView, spec: ClusterSpec): readonl
   const after = spec.ingress ?? BLANK_INGRESS_SPEC;
   if (isSameData(before, after)) return [];
   const domain = after.dashboardDomain;
+  const tableWith = (settings: IngressSpec) => routeTable(view.services.values(), settings);
   return [
+    ...middlewareWarnings(before, after),
+    ...tableChangeWarnings(tableWith(before), tableWith(after)),
     ...proxyWarnings(view, before, after),
     ...(domain === undefined || domain === before.dashboardDomain
       ? []

@@ -1,0 +1,117 @@
+import { nodeName } from '../../../lib/cluster/nodes.ts';
+import type { Node } from '../../../lib/domain/objects.ts';
+import { type ListedRoute, listRoutes } from '../../../lib/ingress/route-list.ts';
+import { isNameFor } from '../../../lib/ingress/site-certificates.ts';
+import { shortList } from '../../../lib/lists.ts';
+import { FOURTH_FORMAT, THIRD_FORMAT } from '../../../proto/log-format.ts';
+import type { CertificateSummary } from '../../../proto/messages.ts';
+import type { Context } from '../../context.ts';
+import { type Column, type FilterTests, filterRows, formatList, isTable } from '../../format/list.ts';
+import type { SkepCommand } from '../../usage.ts';
+import { addListCommand, type ListOptions } from '../options.ts';
+import { addMiddleware } from './middlewares.ts';
+
+interface Row extends ListedRoute {
+  readonly certificate: CertificateSummary | undefined;
+}
+
+/** Returns the certificate that nodes show for the route. They prefer a name to a wildcard. */
+function certificateOf(all: readonly CertificateSummary[], { scheme, host }: ListedRoute) {
+  if (scheme === 'http' || host === '') return undefined;
+  const used = all.filter(({ state }) => state !== 'unused');
+  return (
+    used.find(({ names }) => names.includes(host)) ??
+    used.find(({ names }) => names.some((name) => isNameFor(name, host)))
+  );
+}
+
+function certificateText({ certificate, scheme, state }: Row): string {
+  if (certificate === undefined) return scheme === 'http' || state === 'not-served' ? '' : 'none';
+  const isUntrusted = certificate.signedByCluster && certificate.state === 'issued';
+  return isUntrusted ? 'issued by this cluster' : certificate.state;
+}
+
+function urlOf({ scheme, address, hasRequests }: Row): string {
+  return hasRequests ? `${scheme}://${address}` : address;
+}
+
+function protectionText({ protection, state }: Row): string {
+  return protection.join(', ') || (state === 'not-served' ? '' : 'none');
+}
+
+function statusText({ state, reason, note }: Row): string {
+  if (state === 'served') return note === '' ? state : `${state}: ${note}`;
+  return state === 'waiting' ? `waiting: ${reason}${note && `; then ${note}`}` : `NOT SERVED: ${reason}`;
+}
+
+const COLUMNS: readonly Column<Row>[] = [
+  { title: 'ADDRESS', field: 'Address', cell: urlOf },
+  {
+    title: 'SERVICE',
+    field: 'Service',
+    cell: ({ service }) => service || '(dashboard)',
+    value: ({ service }) => service,
+  },
+  { title: 'PROTECTION', field: 'Protection', cell: protectionText },
+  { title: 'CERTIFICATE', field: 'Certificate', cell: certificateText },
+  { title: 'STATUS', field: 'Status', cell: statusText },
+];
+
+const FIELDS: readonly Column<Row>[] = [
+  ...COLUMNS,
+  { title: 'HOST', field: 'Host', cell: ({ host }) => host },
+  { title: 'ROUTE', field: 'Route', cell: ({ route }) => route },
+  { title: 'STATE', field: 'State', cell: ({ state }) => state },
+  { title: 'REASON', field: 'Reason', cell: ({ reason }) => reason },
+];
+
+const FILTERS: FilterTests<Row> = {
+  host: ({ host, address, hasRequests }, value) =>
+    (hasRequests ? host : address).includes(value.toLowerCase()),
+  service: ({ service }, value) => service === value,
+  protection: (row, value) => protectionText(row).includes(value.replace('-', ' ')),
+  state: ({ state }, value) => state === value.toLowerCase().replace(' ', '-'),
+};
+
+const formatOf = ({ description }: Node): number => description?.logFormat ?? 0;
+
+function versionWarnings(nodes: readonly Node[]): readonly string[] {
+  const earlier = nodes
+    .filter(({ spec, description }) => spec.role === 'manager' || description?.webServer !== undefined)
+    .filter((node) => node.description !== undefined && formatOf(node) < FOURTH_FORMAT);
+  if (earlier.length === 0) return [];
+  return [
+    `an earlier version of Skep on ${shortList(earlier.map(nodeName))} serves fewer routes, and some differently: this list applies once all nodes are upgraded`,
+  ];
+}
+
+async function list(context: Context, options: ListOptions): Promise<void> {
+  const control = context.control();
+  const [{ services }, { nodes }, { networks }, { spec }] = await Promise.all([
+    control.listServices({}),
+    control.listNodes({}),
+    control.listNetworks({}),
+    control.getCluster({}),
+  ]);
+  const hasCertificates = nodes.every(
+    (node) => node.spec.role !== 'manager' || formatOf(node) >= THIRD_FORMAT,
+  );
+  const { certificates } = hasCertificates ? await control.listCertificates({}) : { certificates: [] };
+  const { routes, warnings } = listRoutes({ services, nodes, networks, settings: spec.ingress });
+  const all = routes.map((route) => ({ ...route, certificate: certificateOf(certificates, route) }));
+  const rows = filterRows(all, options.filter ?? [], FILTERS);
+  context.terminal.writeOut(formatList(isTable(options) ? COLUMNS : FIELDS, rows, options, urlOf));
+  const isWhole = isTable(options) && options.quiet !== true && options.filter === undefined;
+  for (const warning of [...(isWhole ? warnings : []), ...versionWarnings(nodes)])
+    context.terminal.writeError(`Warning: ${warning}\n`);
+}
+
+export function addIngress(program: SkepCommand, context: Context): void {
+  const parent = program.command('ingress').description('Manage the routes of web requests');
+  addListCommand(
+    parent,
+    'List the hosts and paths of all services, also those that are not served',
+    (options) => list(context, options),
+  );
+  addMiddleware(parent, context);
+}

@@ -1,0 +1,265 @@
+// What happens to the requests for each host and path, for people to read.
+
+import { nodeName } from '../cluster/nodes.ts';
+import type {
+  IngressSpec,
+  Network,
+  Node,
+  WebCondition,
+  WebMatch,
+  WebRoute,
+  WebStep,
+} from '../domain/objects.ts';
+import { groupBy, shortList } from '../lists.ts';
+import { isSameData } from '../same-data.ts';
+import { routeTable, type WebService } from './route-table.ts';
+import { isNameFor } from './site-certificates.ts';
+import { dashboardServer } from './swarm-settings.ts';
+
+export interface ListedRoute {
+  /** `https` if plain HTTP is redirected or gets no answer, `http(s)` if both are served. */
+  readonly scheme: 'http' | 'https' | 'http(s)';
+  /** Empty for any host. */
+  readonly host: string;
+  /** The host, the path and further conditions; the rule of a router that matches no request. */
+  readonly address: string;
+  /** Empty for the dashboard. */
+  readonly service: string;
+  /** The name of the router or domain; empty for the dashboard. */
+  readonly route: string;
+  readonly protection: readonly string[];
+  /** `waiting`: Skep will serve the route as soon as its requests reach HAProxy. */
+  readonly state: 'served' | 'waiting' | 'not-served';
+  readonly reason: string;
+  /** What the route does other than passing requests to tasks, such as a redirect. */
+  readonly note: string;
+  /** False if the route matches no request, so that it has no URL. */
+  readonly hasRequests: boolean;
+}
+
+export interface RouteList {
+  readonly routes: readonly ListedRoute[];
+  /** About labels without effect. */
+  readonly warnings: readonly string[];
+}
+
+export interface RouteFacts {
+  readonly services: readonly WebService[];
+  readonly settings: IngressSpec | undefined;
+  readonly nodes: readonly Node[];
+  readonly networks: readonly Network[];
+}
+
+/** One match with its route. */
+interface Claim {
+  readonly service: WebService;
+  readonly route: WebRoute;
+  readonly match: WebMatch;
+}
+
+function coversPath(wide: WebMatch, narrow: WebMatch): boolean {
+  if (wide.path === '' || (wide.path === '/' && wide.pathKind !== 'exact')) return true;
+  if (wide.pathKind === 'prefix') return narrow.path.startsWith(wide.path);
+  if (wide.pathKind === 'exact') return narrow.pathKind === 'exact' && narrow.path === wide.path;
+  const isSame = narrow.path === wide.path && narrow.pathKind !== 'prefix';
+  return isSame || narrow.path.startsWith(`${wide.path}/`);
+}
+
+/** Reports whether `wide` fits all requests that `narrow` fits. Conditions only count if both have them. */
+function covers(wide: WebMatch, narrow: WebMatch): boolean {
+  return (
+    wide.scheme === narrow.scheme &&
+    (wide.host === '' || isNameFor(wide.host, narrow.host)) &&
+    coversPath(wide, narrow) &&
+    wide.conditions.every((condition) => narrow.conditions.some((other) => isSameData(condition, other)))
+  );
+}
+
+/** Returns, for each claim that gets no request, the one that takes them. */
+function findWinners(claims: readonly Claim[]): ReadonlyMap<Claim, Claim> {
+  const ranked = claims.toSorted(
+    (left, right) =>
+      right.match.priority - left.match.priority || left.service.createdAtMs - right.service.createdAtMs,
+  );
+  const earlier = new Map<string, Claim[]>();
+  const winners = new Map<Claim, Claim>();
+  for (const claim of ranked) {
+    const { host } = claim.match;
+    const winner = [...new Set([host, host.replace(/^[^.]*/, '*'), ''])]
+      .flatMap((name) => earlier.get(name)?.find(({ match }) => covers(match, claim.match)) ?? [])
+      .at(0);
+    if (winner !== undefined) winners.set(claim, winner);
+    else if (earlier.get(host)?.push(claim) === undefined) earlier.set(host, [claim]);
+  }
+  return winners;
+}
+
+function conditionText({ subject, name, test, value, isNegated }: WebCondition): string {
+  const sign = { prefix: '^=', pattern: '~' }[test as string] ?? '=';
+  return `${isNegated ? 'not ' : ''}${subject}${name === '' ? '' : ` ${name}`}${sign}${value}`;
+}
+
+function addressOf({ host, path, pathKind, conditions }: WebMatch): string {
+  const isAnyPath = path === '' || (path === '/' && pathKind !== 'exact');
+  const shownPath = isAnyPath ? '' : `${path}${pathKind === 'prefix' ? '*' : ''}`;
+  const limits = [...(pathKind === 'exact' ? ['only this path'] : []), ...conditions.map(conditionText)];
+  return `${host || '*'}${shownPath}${limits.length === 0 ? '' : ` (${limits.join(', ')})`}`;
+}
+
+function protectionOf(steps: readonly WebStep[], services: readonly WebService[]): readonly string[] {
+  const names = steps.flatMap(({ password, allow, login }) => {
+    if (login === undefined) return password ? ['password'] : allow ? ['allow list'] : [];
+    return [`login at ${services.find(({ id }) => id === login.serviceId)?.spec.name ?? login.host}`];
+  });
+  return [...new Set(names)];
+}
+
+function isUpgraded({ match, route }: Claim): boolean {
+  return match.scheme === 'http' && route.steps.some(({ https }) => https !== undefined);
+}
+
+function noteOf(claim: Claim): string {
+  const { steps, target } = claim.route;
+  const otherHost = steps.find((step) => step.otherHost !== undefined)?.otherHost;
+  if (otherHost !== undefined) return `redirects to ${otherHost}`;
+  if (isUpgraded(claim)) return 'redirects to HTTPS';
+  if (steps.some(({ maintenance }) => maintenance === true)) return 'maintenance page';
+  if (target !== undefined) return '';
+  return steps.some(({ redirect }) => redirect !== undefined) ? 'only redirects' : 'answers with 404';
+}
+
+/** Returns why requests with these schemes do not reach HAProxy; empty if they do. */
+function waitingReason({ services, nodes }: RouteFacts, scheme: ListedRoute['scheme']): string {
+  if (!nodes.some(({ description }) => description?.webServer !== undefined)) return 'no node has HAProxy';
+  const wanted = scheme === 'http' ? [80] : scheme === 'https' ? [443] : [443, 80];
+  for (const port of wanted) {
+    const publisher = services.find(({ spec }) =>
+      spec.endpoint.ports.some(({ protocol, publishedPort }) => protocol === 'tcp' && publishedPort === port),
+    );
+    if (publisher !== undefined) return `service ${publisher.spec.name} publishes port ${port}`;
+  }
+  return '';
+}
+
+function nodeProblem(nodes: readonly Node[], serviceId: string): string {
+  const problems = nodes.flatMap((node) =>
+    (node.status.state === 'down' ? [] : (node.description?.webProblems?.items ?? []))
+      .filter((problem) => problem.serviceId === serviceId)
+      .map(({ reason }) => ({ name: nodeName(node), reason })),
+  );
+  const names = [...new Set(problems.map(({ name }) => name))];
+  return problems[0] === undefined ? '' : `on ${shortList(names)}: ${problems[0].reason}`;
+}
+
+function lossReason(claim: Claim, { service, route, match }: Claim): string {
+  const owner = service === claim.service ? '' : ` of service ${service.spec.name}`;
+  const cause = match.priority > claim.match.priority ? 'has a higher priority' : 'is older';
+  return `the route ${route.name}${owner} ${cause} and takes all its requests`;
+}
+
+/** A lost match is left out if its route gets the address with the other scheme, or if the winner does the same. */
+function isWorthListing(
+  claims: readonly Claim[],
+  winners: ReadonlyMap<Claim, Claim>,
+): (claim: Claim) => boolean {
+  const keyOf = ({ service, route, match }: Claim) => `${service.id} ${route.name} ${addressOf(match)}`;
+  const reached = new Set(claims.filter((claim) => !winners.has(claim) && !isUpgraded(claim)).map(keyOf));
+  return (claim) => {
+    const winner = winners.get(claim);
+    if (winner === undefined) return true;
+    return (
+      winner.route !== claim.route && !reached.has(keyOf(claim)) && !(isUpgraded(claim) && isUpgraded(winner))
+    );
+  };
+}
+
+type Line = Omit<ListedRoute, 'state'>;
+
+function lineOf(facts: RouteFacts, claim: Claim, winner: Claim | undefined): Line {
+  const { service, route, match } = claim;
+  const isOfDashboard = match.host === facts.settings?.dashboardDomain;
+  const isOnHost = service.spec.task.networks.some(({ target }) =>
+    facts.networks.some(({ id, spec }) => id === target && spec.driver === 'host'),
+  );
+  const reason =
+    route.refusal ??
+    (isOnHost && route.target !== undefined ? 'tasks on the network "host" have no addresses' : undefined) ??
+    (isOfDashboard ? 'the dashboard has this domain' : undefined) ??
+    (winner === undefined ? nodeProblem(facts.nodes, service.id) : lossReason(claim, winner));
+  return {
+    scheme: match.scheme === 'http' ? 'http' : 'https',
+    host: match.host,
+    address: addressOf(match),
+    service: service.spec.name,
+    route: route.name,
+    protection: protectionOf(route.steps, facts.services),
+    reason,
+    note: reason === '' ? noteOf(claim) : '',
+    hasRequests: true,
+  };
+}
+
+/** Joins the lines for both schemes of one address, unless they differ in more than a redirect to HTTPS. */
+function joinSchemes(lines: readonly Line[]): readonly Line[] {
+  const secure = lines.filter(({ scheme }) => scheme === 'https');
+  const isTwin = (left: Line, right: Line) =>
+    isSameData({ ...left, scheme: '', route: '' }, { ...right, scheme: '', route: '' });
+  const plain = lines.filter(({ scheme }) => scheme === 'http');
+  const isImplied = (line: Line) => secure.length > 0 && line.note === 'redirects to HTTPS';
+  return [
+    ...secure.map(
+      (line): Line => (plain.some((other) => isTwin(line, other)) ? { ...line, scheme: 'http(s)' } : line),
+    ),
+    ...plain.filter((line) => !isImplied(line) && !secure.some((other) => isTwin(line, other))),
+  ];
+}
+
+function dashboardLines({ settings, nodes }: RouteFacts): readonly Line[] {
+  const host = settings?.dashboardDomain;
+  if (host === undefined) return [];
+  const reason = dashboardServer(nodes) === undefined ? 'no manager serves the dashboard to other nodes' : '';
+  const names = { service: '', route: '', protection: ['login'] };
+  return [{ scheme: 'https', host, address: host, ...names, reason, note: '', hasRequests: true }];
+}
+
+export function listRoutes(facts: RouteFacts): RouteList {
+  const table = routeTable(facts.services, facts.settings);
+  const claims: Claim[] = [];
+  const unmatched: Line[] = [];
+  const warnings: string[] = [];
+  for (const service of facts.services.toSorted((left, right) =>
+    left.spec.name.localeCompare(right.spec.name),
+  )) {
+    const routes = table.get(service.id);
+    for (const route of routes?.web.routes ?? []) {
+      claims.push(...route.matches.map((match) => ({ service, route, match })));
+      if (route.matches.length > 0) continue;
+      unmatched.push({
+        ...{ scheme: 'http(s)', host: '', service: service.spec.name, route: route.name, protection: [] },
+        address: routes?.rules.get(route.name) || `router ${route.name}`,
+        ...{ reason: route.refusal ?? 'its rule matches no request', note: '', hasRequests: false },
+      });
+    }
+    for (const { labels, reason } of routes?.ignored ?? [])
+      warnings.push(`service ${service.spec.name}: no effect of ${shortList(labels)}: ${reason}`);
+  }
+  const winners = findWinners(claims);
+  const lines = claims
+    .filter(isWorthListing(claims, winners))
+    .map((claim) => lineOf(facts, claim, winners.get(claim)));
+  const joined = [...groupBy(lines, ({ service, address }) => `${service} ${address}`).values()].flatMap(
+    joinSchemes,
+  );
+  const sorted = [...joined, ...dashboardLines(facts)].sort(
+    (left, right) => left.host.localeCompare(right.host) || left.address.localeCompare(right.address),
+  );
+  const waits = new Map(
+    (['http', 'https', 'http(s)'] as const).map((each) => [each, waitingReason(facts, each)]),
+  );
+  const routes = [...sorted, ...unmatched].map((line): ListedRoute => {
+    if (line.reason !== '') return { ...line, state: 'not-served' };
+    const reason = waits.get(line.scheme) ?? '';
+    return { ...line, reason, state: reason === '' ? 'served' : 'waiting' };
+  });
+  return { routes, warnings };
+}
