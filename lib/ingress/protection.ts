@@ -190,6 +190,7 @@ function refusalOf({ rules }: ServiceRoutes, { name, matches, refusal }: WebRout
 const MAX_SHOWN = 10;
 
 function ignoredText({ labels, reason }: IgnoredLabels): string {
+  if (labels.length === 0) return reason;
   const more = labels.length > MAX_SHOWN ? ` and ${labels.length - MAX_SHOWN} more` : '';
   const shown = `${labels.slice(0, MAX_SHOWN).join(', ')}${more}`;
   return `no effect of ${labels.length === 1 ? 'the label' : 'the labels'} ${shown}: ${reason}`;

@@ -6,7 +6,7 @@ import { parseBoolean } from '../text/units.ts';
 /** The name of the cookie for sticky sessions if the user specifies no name. */
 export const DEFAULT_COOKIE = 'skep';
 
-/** Labels without effect, and why. */
+/** Labels without effect, and why. Without labels, it is another difference to Traefik. */
 export interface IgnoredLabels {
   readonly labels: readonly string[];
   readonly reason: string;

@@ -266,6 +266,8 @@ function servedRoute(
       steps: hasPassword ? [TO_HTTPS] : own.slice(0, redirectAt + 1),
     };
   const isRedirected = schemes.http !== 'served' || hasPassword;
+  if (schemes.http === 'served' && hasPassword && own[0]?.https === undefined)
+    ignore('', `the router ${name} asks for a password, so plain HTTP is redirected to HTTPS`);
   const { target, serviceId } = destinationOf(labels, router, context);
   // A redirect of the router itself keeps its status.
   const needsStep = isRedirected && (own[0]?.https === undefined || schemes.http === 'absent');
@@ -370,5 +372,5 @@ export function labelledRoutes(labels: TraefikLabels, context: RouterContext): L
     }
   }
   const routes = [...labels.routers].map((router) => routeOf(labels, router, context, ignore));
-  return { routes, ignored: [...reasons].map(([reason, names]) => ({ labels: [...names], reason })) };
+  return { routes, ignored: [...reasons].map(([reason, names]) => ({ labels: [...names].filter((name) => name !== ''), reason })) };
 }
