@@ -7,6 +7,7 @@ import { decideAllocation } from './allocator/allocation.ts';
 import { decideAutoscale } from './orchestrator/autoscale.ts';
 import { decideCertificates } from './orchestrator/certificates.ts';
 import { decideConstraints } from './orchestrator/constraint-enforcer.ts';
+import { decideDomains } from './orchestrator/domains.ts';
 import { decideFutureTimes } from './orchestrator/future-times.ts';
 import { decideGlobal } from './orchestrator/global.ts';
 import { decideJobs } from './orchestrator/jobs.ts';
@@ -56,6 +57,7 @@ export const CONTROLLERS: readonly Controller[] = [
   { name: 'deploy-commands', decide: decideDeployCommands },
   { name: 'releases', decide: decideReleases },
   { name: 'update', decide: decideUpdate },
+  { name: 'domains', decide: decideDomains },
   { name: 'autoscale', decide: decideAutoscale },
   { name: 'rebalance', decide: rebalanceBy(planRebalance) },
   { name: 'stand-ins', decide: decideStandIns },

@@ -7,6 +7,7 @@ import type {
   Mount,
 } from '../../lib/domain/container-spec.ts';
 import type { Resources, Service, ServiceMode, ServiceSpec, UpdatePolicy } from '../../lib/domain/objects.ts';
+import { moveText } from '../../lib/ingress/domain-moves.ts';
 import { hasOwnDomains, ingressOf, urlOf } from '../../lib/ingress/ingress.ts';
 import { portRanges, shownNumbers } from '../../lib/network/ports.ts';
 import { formatPreferences } from '../../lib/placement/placement.ts';
@@ -174,7 +175,7 @@ function headLines({ id, spec, updateStatus }: Service): readonly string[] {
 }
 
 /** Returns the domains of a service and their settings, whether they come from its spec or from Traefik labels. */
-function domainLines(spec: ServiceSpec): readonly string[] {
+function domainLines({ spec, prunedUntilMs }: Service): readonly string[] {
   const ingress = ingressOf(spec);
   if (ingress === undefined) return [];
   return [
@@ -187,11 +188,24 @@ function domainLines(spec: ServiceSpec): readonly string[] {
           ...(route.stripPath ? ['path stripped'] : []),
           ...(route.exactPath ? ['only this path'] : []),
           ...describeRoute(route),
+          ...(route.move === undefined
+            ? []
+            : [
+                route.move.isLeaving
+                  ? 'moved to another service'
+                  : `still with another service: ${moveText(route.move.untilMs)}`,
+              ]),
         ].join(', '),
       ]),
     ),
     ...block('Domain settings:', [
       ['Source', hasOwnDomains(spec) ? undefined : 'Traefik labels'],
+      [
+        'Pruned',
+        prunedUntilMs === undefined
+          ? undefined
+          : `ends when its domains have moved: ${moveText(prunedUntilMs)}`,
+      ],
       ...prettyLines('Domain settings', { ...spec, ingress }),
     ]),
   ];
@@ -292,7 +306,7 @@ export function formatServicePretty(service: Service, nowMs: number): string {
       `  PublishMode = ${range.first.publishMode}`,
       ...(range.first.policy === undefined ? [] : [`  Policy = ${range.first.policy}`]),
     ]),
-    ...domainLines(spec),
+    ...domainLines(service),
   ];
   return `${lines.join('\n')}\n`;
 }

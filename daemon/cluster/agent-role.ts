@@ -26,6 +26,7 @@ import { DEFAULT_API_PORT } from '../../lib/defaults.ts';
 import { isTerminal, type NodeDescription, type Task } from '../../lib/domain/objects.ts';
 import { describeError, SkepError } from '../../lib/errors.ts';
 import { normalArchitecture } from '../../lib/images/platform.ts';
+import { reportedPorts } from '../../lib/ingress/default-port.ts';
 import { createListeners } from '../../lib/listeners.ts';
 import { splitHostPort } from '../../lib/network/host-port.ts';
 import { nodePorts } from '../../lib/network/ports.ts';
@@ -351,6 +352,7 @@ function describeNode(
         localNamedAtMs,
         sizeBytes,
         ...(config.volumes.length === 0 ? {} : { volumes: config.volumes.slice(0, MAX_IMAGE_VOLUMES) }),
+        exposedPorts: { items: reportedPorts(config.exposedPorts) },
       })),
     dataPathAddress: state.dataPathAddress,
     hostRoutes,

@@ -5,7 +5,7 @@ import { isHostname } from '../text/names.ts';
 import { invalid, quote } from '../text/requirements.ts';
 
 /** The port of the tasks when a domain specifies no port. */
-const DEFAULT_PORT = 80;
+export const DEFAULT_PORT = 80;
 const MAX_PATH_LENGTH = 1_000;
 
 function invalidDomain(text: string, reason: string, help = ''): SkepError {

@@ -15,7 +15,7 @@ import { claimOf } from './domain.ts';
 
 const SCHEMES = ['http', 'https'] as const;
 /** A match with this priority only gets the requests that no other route wants. */
-const LOWEST_PRIORITY = Number.MIN_SAFE_INTEGER;
+export const LOWEST_PRIORITY = Number.MIN_SAFE_INTEGER;
 
 /** Finds the steps that depend on other services. Both methods throw a SkepError that says why there are none. */
 export interface StepResolver {
@@ -52,7 +52,10 @@ function matchesOf(route: Omit<IngressRoute, 'port'>): readonly WebMatch[] {
     path: isExact ? route.path || '/' : route.path,
     pathKind: isExact ? 'exact' : 'below',
     conditions: [],
-    priority: route.move === undefined ? (route.priority ?? defaultPriority(route)) : LOWEST_PRIORITY,
+    priority:
+      route.move === undefined
+        ? (route.priority ?? defaultPriority(route))
+        : LOWEST_PRIORITY + route.path.length,
   }));
 }
 

@@ -24,7 +24,7 @@ function hiddenPaths(mounts: readonly Mount[], volumes: readonly string[]): read
 }
 
 /** Returns a test for the image that a container runs: by its pinned ID or digest, or else by its name. */
-function imageTest({ image, imageId }: ContainerSpec): (candidate: NodeImage) => boolean {
+export function imageTest({ image, imageId }: ContainerSpec): (candidate: NodeImage) => boolean {
   if (imageId !== undefined) return (candidate) => candidate.imageId === imageId;
   const digest = image.split('@')[1];
   if (digest !== undefined) return ({ digests }) => digests.some((text) => text.endsWith(`@${digest}`));

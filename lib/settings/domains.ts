@@ -191,7 +191,7 @@ export const DOMAINS: readonly Setting[] = [
     title: 'Moving domains',
     flag: '--domain-take <host[/path][:port]>',
     help: 'Take a domain from another service, which serves it until this one is ready',
-    holds: 'fromServiceId untilMs',
+    holds: 'fromServiceId untilMs isLeaving',
     since: 8,
   }),
   shown('ingress.routes.priority', {

@@ -1,7 +1,12 @@
 import { setTimeout as pause } from 'node:timers/promises';
 import type { NodeInfo } from '../../../proto/messages.ts';
 import type { Context } from '../../context.ts';
-import { MISSING_SCRIPT, missingProgramsWarning } from './core/recommended.ts';
+import {
+  HAPROXY_SCRIPT,
+  MISSING_SCRIPT,
+  missingProgramsWarning,
+  oldHaproxyWarning,
+} from './core/recommended.ts';
 import { findPackage } from './package-file.ts';
 import type { Server } from './servers.ts';
 
@@ -50,8 +55,9 @@ export async function installOn(
 }
 
 export async function warnOfMissingPrograms({ terminal }: Context, server: Server): Promise<void> {
-  const warning = missingProgramsWarning(await server.run(MISSING_SCRIPT));
-  if (warning !== undefined) terminal.writeError(`Warning: ${server.name} ${warning}\n`);
+  const output = await server.run(`${MISSING_SCRIPT}\n${HAPROXY_SCRIPT}`);
+  for (const warning of [missingProgramsWarning(output), oldHaproxyWarning(output)])
+    if (warning !== undefined) terminal.writeError(`Warning: ${server.name} ${warning}\n`);
 }
 
 export async function awaitDaemon({ node }: Server): Promise<NodeInfo> {

@@ -7,6 +7,7 @@ import { warnAboutHiddenVolumes } from '../hidden-volumes.ts';
 import { readInputs } from '../read-inputs.ts';
 import { awaitConvergence } from './convergence.ts';
 import { addCreateOptions, specOfCreate } from './core/service-flags.ts';
+import { reportDefaultPorts } from './default-ports.ts';
 import { registryOptions, SERVICE_CALL, withRegistryNotice } from './registry-flags.ts';
 
 /** Returns the specification of a `service create` command, after reading its inputs. Throws UsageError. */
@@ -46,6 +47,7 @@ export async function createService(
     quiet: isQuiet,
   });
   await warnAboutHiddenVolumes(context, [service], warnings);
+  await reportDefaultPorts(context, [service.spec], warnings);
 }
 
 const EXAMPLES = `

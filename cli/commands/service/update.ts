@@ -22,6 +22,7 @@ import { CHANGES_EXIT_CODE, planWith } from '../print-plan.ts';
 import { readInputs } from '../read-inputs.ts';
 import { awaitConvergence } from './convergence.ts';
 import { addUpdateOptions, applyUpdateFlags } from './core/service-flags.ts';
+import { reportDefaultPorts } from './default-ports.ts';
 import { registryOptions, SERVICE_CALL, withRegistryNotice } from './registry-flags.ts';
 
 interface WaitOptions {
@@ -129,6 +130,7 @@ export async function updateService(context: Context, reference: string, flags: 
   context.terminal.writeOut(`${reference}\n`);
   await awaitUpdate(context, before, request.rollback ? 'rollback' : 'update', waitOptions(flags), service);
   if (isImageChanged) await warnAboutHiddenVolumes(context, [service], warnings);
+  if (isImageChanged) await reportDefaultPorts(context, [service.spec], warnings);
 }
 
 interface Scale {

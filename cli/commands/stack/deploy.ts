@@ -20,6 +20,7 @@ import { formatDifferences } from '../../format/plan.ts';
 import type { SkepCommand } from '../../usage.ts';
 import { warnAboutHiddenVolumesOf } from '../hidden-volumes.ts';
 import { CHANGES_EXIT_CODE, planWith } from '../print-plan.ts';
+import { reportDefaultPorts } from '../service/default-ports.ts';
 import { type LoginContext, loginOfService, loginsFor, SERVICE_CALL } from '../service/registry-flags.ts';
 import { type StackBuildOptions, withBuiltImages, withLastImages } from './build-images.ts';
 import {
@@ -141,6 +142,12 @@ export async function deployStack(
   if (options.isDetached === true) return;
   await awaitStack(context, name, parts, { checkTime, isQuiet: options.isQuiet === true });
   await warnAboutHiddenVolumesOf(context, ({ id }) => parts.some((part) => part.id === id), warnings);
+  const created = new Set(parts.flatMap((part) => (part.outcome === 'created' ? part.name : [])));
+  await reportDefaultPorts(
+    context,
+    stack.services.flatMap(({ spec }) => (created.has(spec.name) ? spec : [])),
+    warnings,
+  );
 }
 
 export function addDeploy(parent: SkepCommand, context: Context): void {

@@ -44,7 +44,7 @@ function orderingProblem(view: StoreView, { source }: SiteCertificate): string {
   const acme = view.cluster?.spec.acme;
   if (source !== 'acme' || acme === undefined || acme.dnsProvider !== undefined || hasWebServer(view))
     return '';
-  return 'no node has HAProxy, which the authority needs to check the domain: apt-get install haproxy';
+  return 'no node has HAProxy 2.6 or later, which the authority needs to check the domain: apt-get install haproxy';
 }
 
 /** Returns a certificate as users see it, without its key. `issuer` is the name of the authority that signed it. */

@@ -8,7 +8,9 @@ import {
   type UpdateStatus,
 } from '../../../lib/domain/objects.ts';
 import { taskName } from '../../../lib/identifiers.ts';
-import { groupBy } from '../../../lib/lists.ts';
+import { claimOf } from '../../../lib/ingress/domain.ts';
+import { GIVEN_UP, movingRoutes } from '../../../lib/ingress/domain-moves.ts';
+import { groupBy, shortList } from '../../../lib/lists.ts';
 import { nodeMatches, parseConstraints } from '../../../lib/placement/placement.ts';
 import { scheduleOf } from '../../../lib/schedules/schedule.ts';
 import { canFallBack } from '../../../lib/services/previous-version.ts';
@@ -186,6 +188,9 @@ function noteOf(observation: Observation, status: UpdateStatus | undefined, wait
   if (status?.state === 'rollback_started' && observation.question.operation !== 'rollback') {
     return status.message || 'rolling back';
   }
+  const moving = movingRoutes(observation.service.spec).map(claimOf);
+  if (moving.length > 0 && !waitsForTasks)
+    return `another service serves ${shortList(moving)} until this one is ready`;
   return waitsForTasks ? withMessage('waiting for new tasks', noNodeReason(observation)) : '';
 }
 
@@ -241,6 +246,12 @@ function verdictOf(
 ): Verdict {
   const failure = failureOf(observation, status);
   if (failure !== undefined) return failure;
+  const moving = movingRoutes(observation.service.spec);
+  const stuck = moving.find(({ move }) => move?.untilMs === GIVEN_UP);
+  if (stuck !== undefined) {
+    const message = `${claimOf(stuck)} stays with its service, because this one did not become ready in time`;
+    return { outcome: 'failed', message, help: 'the next update tries again; --domain-rm ends the move' };
+  }
   // The update only continues when the user promotes the new version.
   if (isWaitingForUser(observation.service)) return { outcome: 'settled', message: '', help: '' };
   const isUpdating = status?.state === 'updating' || status?.state === 'rollback_started';
@@ -254,7 +265,7 @@ function verdictOf(
   const paused = isComplete || status !== undefined ? undefined : failureOf(observation, updateStatus);
   if (paused !== undefined && slots.some(({ reason }) => reason !== '')) return paused;
   return {
-    outcome: isComplete && !isUpdating && !isDeploying ? 'settled' : 'waiting',
+    outcome: isComplete && !isUpdating && !isDeploying && moving.length === 0 ? 'settled' : 'waiting',
     message: '',
     help: '',
   };

@@ -36,6 +36,9 @@ import type { StoreView } from '../../store/store.ts';
 import { affinityWarnings, budgetWarnings, strategyWarnings } from '../placement-checks.ts';
 import type { Outcome, RuleContext } from '../rule.ts';
 import { dependencyWarnings, requireAcyclicDependencies } from './dependency-rules.ts';
+import { sharedDomainWarnings } from './domain-claims.ts';
+import { withDefaultPorts, withoutIdleFields } from './domain-defaults.ts';
+import { moveWarnings, withMoves } from './domain-moves.ts';
 import { resolveFiles } from './file-rules.ts';
 import { pinContainer, type RegistryAnswer, referenceToResolve } from './image-pinning.ts';
 import { completeIngress, ingressWarnings, requirePossibleDomains } from './ingress-rules.ts';
@@ -146,11 +149,12 @@ function pinImages(
 /** Validates a specification against the cluster and returns the version to store. */
 function resolveSpec(
   view: StoreView,
+  { nowMs }: RuleContext,
   requested: ServiceSpec,
   answers: ImageAnswers,
   before?: Service,
 ): { readonly spec: ServiceSpec; readonly warnings: readonly string[] } {
-  const completed = completeIngress(completeServiceSpec(requested), before?.spec);
+  const completed = completeIngress(withoutIdleFields(view, completeServiceSpec(requested)), before?.spec);
   validateServiceSpec(completed);
   validateTemplates(completed, before?.spec);
   requireRealPasswords(completed, before?.spec);
@@ -162,7 +166,12 @@ function resolveSpec(
   requireAcyclicDependencies(view, completed);
   const pinned = pinImages(view, completed, answers, before);
   const container = resolveFiles(view, `service "${completed.name}"`, mainContainerOf(pinned.task));
-  const resolved = { ...completed, task: { ...pinned.task, container, networks } };
+  const ported = withDefaultPorts(
+    view,
+    { ...completed, task: { ...pinned.task, container, networks } },
+    before?.spec,
+  );
+  const resolved = withMoves(view, ported.spec, before, nowMs);
   const spec = before === undefined ? resolved : withOrderOf(before.spec, resolved);
   requirePossibleReservation(view, spec);
   requirePossibleDomains(view, spec, before);
@@ -180,6 +189,9 @@ function resolveSpec(
       ...budgetWarnings(view, spec),
       ...dependencyWarnings(view, spec),
       ...ingressWarnings(view, spec, before?.spec),
+      ...ported.warnings,
+      ...sharedDomainWarnings(view, spec, before),
+      ...moveWarnings(view, spec, before),
       ...scheduleWarnings(spec),
       ...new Set(containersOf(spec.task).flatMap(version1Warnings)),
       ...hiddenVolumeWarnings(view.nodes.values(), spec.task),
@@ -216,7 +228,7 @@ export function createServiceRule(
 ): Outcome<ServiceResponse> {
   const named =
     requested.name === '' ? { ...requested, name: freeServiceName(view, context.newId) } : requested;
-  const { spec, warnings } = resolveSpec(view, named, answers);
+  const { spec, warnings } = resolveSpec(view, context, named, answers);
   const deployment = newDeployment(spec.deployCommands);
   const service: Service = {
     kind: 'service',
@@ -261,7 +273,7 @@ function changeService(
     throw invalidArgument(`service "${name}": the new specification is missing`);
   }
   const requested = withCurrentContents(request.spec, readSpec, service.spec);
-  const resolved = resolveSpec(view, requested, answers, service);
+  const resolved = resolveSpec(view, context, requested, answers, service);
   const chosen = chosenReplicas(service, resolved.spec, request);
   const { spec } = chosen;
   const warnings = [...resolved.warnings, ...chosen.warnings];

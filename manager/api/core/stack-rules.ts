@@ -10,6 +10,7 @@ import type {
   Stack,
 } from '../../../lib/domain/objects.ts';
 import { failedPrecondition, invalidArgument, notFound, SkepError } from '../../../lib/errors.ts';
+import { renewedLimitMs } from '../../../lib/ingress/domain-moves.ts';
 import { isSameData } from '../../../lib/same-data.ts';
 import { STACK_LABEL, stackOf } from '../../../lib/text/labels.ts';
 import { requireName } from '../../../lib/text/names.ts';
@@ -23,12 +24,14 @@ import { stackBackupsRule } from './backup-rules.ts';
 import { createNetworkRule } from './network-rules.ts';
 import { siteWarnings } from './route-warnings.ts';
 import { removeServiceRule } from './service-rules.ts';
+import { outlastsPrune, stackMoveWarnings } from './stack-domains.ts';
 import {
   deployFiles,
   deployServices,
   filesOfStack,
   leftoverFiles,
   type StackAnswers,
+  servicesOfStack,
 } from './stack-services.ts';
 
 function partsOf<Part extends Service | Network>(
@@ -121,9 +124,13 @@ function deployNetwork(draft: Draft, context: RuleContext, stack: string, reques
 
 /**
  * Returns the services and networks of the stack that the request no longer contains. With `prune`, such services are
- * removed now, and such networks once they are unused.
+ * removed now or when their domains have moved, and such networks once they are unused.
  */
-function leftoverParts(draft: Draft, { name, services, networks, prune }: DeployStackRequest): StackPart[] {
+function leftoverParts(
+  draft: Draft,
+  { nowMs }: RuleContext,
+  { name, services, networks, prune }: DeployStackRequest,
+): StackPart[] {
   const outcome = prune ? 'removed' : 'left';
   const requestedServices = new Set(services.map(({ spec }) => spec.name.toLowerCase()));
   const requestedNetworks = new Set(networks.map((spec) => spec.name.toLowerCase()));
@@ -132,8 +139,16 @@ function leftoverParts(draft: Draft, { name, services, networks, prune }: Deploy
     ...partsOf(view.services, name).filter(({ spec }) => !requestedServices.has(spec.name.toLowerCase())),
     ...partsOf(view.networks, name).filter(({ spec }) => !requestedNetworks.has(spec.name.toLowerCase())),
   ];
-  for (const { kind, id } of remaining) {
-    if (prune && kind === 'service') draft.add(removeServiceRule(view, id).changes);
+  const specs = services.map(({ spec }) => spec);
+  for (const service of partsOf(view.services, name)) {
+    const { prunedUntilMs, leavesAtMs: _, ...kept } = service;
+    if (requestedServices.has(service.spec.name.toLowerCase())) {
+      if (prunedUntilMs !== undefined) draft.add([{ kind: 'put', object: kept }]);
+    } else if (prune && outlastsPrune(view, service, specs)) {
+      draft.add([
+        { kind: 'put', object: { ...service, prunedUntilMs: renewedLimitMs(prunedUntilMs, nowMs) } },
+      ]);
+    } else if (prune) draft.add(removeServiceRule(view, service.id).changes);
   }
   return remaining.map((part) => partOf(part, outcome));
 }
@@ -199,7 +214,7 @@ export function* deployStackSteps(
   }
   const draft = createDraft(view);
   // Prune first, so that new services can use the names and ports of the removed ones.
-  const remaining = leftoverParts(draft, request);
+  const remaining = leftoverParts(draft, context, request);
   const networks = request.networks.map((spec) =>
     decideAbout(spec.name, () => deployNetwork(draft, context, name, spec)),
   );
@@ -229,7 +244,13 @@ export function* deployStackSteps(
     changes: fitInOneEntry(draft.changes),
     result: {
       parts: [...networks, ...files, ...parts, ...remaining, ...remainingFiles],
-      warnings: [...ofSites, ...warnings, ...backups.result.warnings, ...keyWarnings],
+      warnings: [
+        ...ofSites,
+        ...warnings,
+        ...stackMoveWarnings(view, servicesOfStack(view, name), draft.view),
+        ...backups.result.warnings,
+        ...keyWarnings,
+      ],
     },
     isCurrent: (current) => draft.isCurrent(current),
   };

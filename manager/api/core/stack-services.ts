@@ -32,6 +32,7 @@ import { changesWithOrigin } from './repository-deploy.ts';
 import { requireFreePorts } from './service-checks.ts';
 import { completeServiceSpec } from './service-completion.ts';
 import { createServiceRule, imageToLookUp, updateServiceRule } from './service-rules.ts';
+import { withStackMoves } from './stack-domains.ts';
 
 /** The registries' responses for images, by {@link answerKey}. */
 export type StackAnswers = ReadonlyMap<string, RegistryAnswer>;
@@ -246,10 +247,16 @@ function usesFile({ task }: ServiceSpec, kind: StackPart['kind'], name: string):
 export function* deployServices(
   draft: Draft,
   context: RuleContext,
-  { name, services, resolveImage, repository }: DeployStackRequest,
+  { name, services: written, resolveImage, repository }: DeployStackRequest,
   { answers, files }: { readonly answers: StackAnswers; readonly files: readonly StackPart[] },
 ): Steps<{ readonly parts: readonly StackPart[]; readonly warnings: readonly string[] }> {
   const existing = servicesOfStack(draft.view, name);
+  const specs = withStackMoves(
+    draft.view,
+    existing,
+    written.map(({ spec }) => spec),
+  );
+  const services = written.map((service, index) => ({ ...service, spec: specs[index] ?? service.spec }));
   const withIds = nameToIds(draft.view);
   const requested = new Set(services.map(({ spec }) => spec.name.toLowerCase()));
   const hintFor = ({ spec }: Service): string | undefined => {

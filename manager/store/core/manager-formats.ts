@@ -60,7 +60,7 @@ const THIRD_FIELDS: FieldPaths = {
 
 const FOURTH_FIELDS: FieldPaths = {
   cluster: [['spec', 'replaceAfterMs'], ['spec', 'ingress'], ['dashboardProxyKey']],
-  task: [['standsInFor']],
+  task: [['standsInFor'], ['status', 'hasClosedPorts']],
   certificate: [
     ['problem', 'unfinished'],
     ['problem', 'pauses'],
@@ -83,6 +83,7 @@ const FOURTH_FIELDS: FieldPaths = {
     ['origin'],
     ['sidecarTracking'],
     ['prunedUntilMs'],
+    ['leavesAtMs'],
   ],
   volume: [['identity'], ['lineage'], ['removedNodeName']],
   backup: [

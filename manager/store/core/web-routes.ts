@@ -1,6 +1,37 @@
 import type { Change, Service } from '../../../lib/domain/objects.ts';
-import { type RouteTable, routeTable } from '../../../lib/ingress/route-table.ts';
+import { claimOf } from '../../../lib/ingress/domain.ts';
+import { holds, mapRoutes, movingRoutes, withoutMove } from '../../../lib/ingress/domain-moves.ts';
+import { LOWEST_PRIORITY } from '../../../lib/ingress/own-routes.ts';
+import { type RouteTable, routeTable, type ServiceRoutes } from '../../../lib/ingress/route-table.ts';
 import type { StoreView } from '../store.ts';
+
+/** The routes of a pruned service whose successors are ready stay on the nodes, but lose against all others. */
+function outranked(entry: ServiceRoutes): ServiceRoutes {
+  const priorities = entry.web.routes.flatMap(({ matches }) => matches.map(({ priority }) => priority));
+  const ranks = [...new Set(priorities)].sort((left, right) => left - right);
+  const routes = entry.web.routes.map((route) => ({
+    ...route,
+    matches: route.matches.map((match) => ({
+      ...match,
+      priority: LOWEST_PRIORITY + ranks.indexOf(match.priority),
+    })),
+  }));
+  return { ...entry, web: { ...entry.web, routes } };
+}
+
+/** A route stops waiting as soon as its domain is free, or a shorter path would get its requests in between. */
+function withoutEndedMoves(service: Service, services: ReadonlyMap<string, Service>): Service {
+  if (movingRoutes(service.spec).length === 0) return service;
+  const spec = mapRoutes(service.spec, (route) => {
+    const { move } = route;
+    const isOver =
+      move !== undefined &&
+      move.isLeaving !== true &&
+      !holds(services.get(move.fromServiceId), claimOf(route));
+    return isOver ? withoutMove(route) : route;
+  });
+  return { ...service, spec };
+}
 
 /** Returns the routes of all services, as they are after `changes`. */
 export function routesOf(
@@ -12,5 +43,15 @@ export function routesOf(
     if (change.kind === 'remove') services.delete(change.id);
     else if (change.object.kind === 'service') services.set(change.object.id, change.object);
   }
-  return routeTable(services.values(), cluster?.spec.ingress);
+  const table = routeTable(
+    [...services.values()].map((service) => withoutEndedMoves(service, services)),
+    cluster?.spec.ingress,
+  );
+  if (![...services.values()].some(({ leavesAtMs }) => leavesAtMs !== undefined)) return table;
+  return new Map(
+    [...table].map(([id, entry]) => [
+      id,
+      services.get(id)?.leavesAtMs === undefined ? entry : outranked(entry),
+    ]),
+  );
 }

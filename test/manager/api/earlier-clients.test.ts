@@ -106,7 +106,7 @@ describe('the list of later settings', () => {
       'GenericResource.name',
       // These depend on other services, images and labels.
       ...['IngressRoute.portSource', 'IngressRoute.move', 'DomainMove.fromServiceId', 'DomainMove.untilMs'],
-      'Ingress.keepsLabels',
+      ...['DomainMove.isLeaving', 'Ingress.keepsLabels'],
       ...['ControlGroupSettings.deviceWeights', 'DeviceWeights.items'],
     ];
     const missing = allFields('ServiceSpec').filter((field) => !seen.has(field) && !others.includes(field));

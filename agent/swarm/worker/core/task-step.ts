@@ -203,11 +203,9 @@ function stepListening(observation: TaskObservation, { startedAtMs }: ContainerS
   const step = nextListenStep({ ...observation, startedAtMs });
   if (step.kind === 'checkPorts') return step;
   if (step.kind === 'ready') {
-    return report(
-      observation,
-      'RUNNING',
-      step.problem === undefined ? 'started' : `started, but ${step.problem}`,
-    );
+    if (step.problem === undefined) return report(observation, 'RUNNING', 'started');
+    const { status } = report(observation, 'RUNNING', `started, but ${step.problem}`);
+    return { kind: 'report', status: { ...status, hasClosedPorts: true } };
   }
   if (step.problem === undefined || observation.status.message === step.problem) {
     return { kind: 'wait', untilMs: step.untilMs };

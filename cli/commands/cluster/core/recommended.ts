@@ -1,3 +1,4 @@
+import { isUsableHaproxy } from '../../../../lib/host-check/check-host.ts';
 import { markedLines } from './server-facts.ts';
 
 /** The features that need a recommended package, by its name. packaging/install.sh has the same list. */
@@ -19,4 +20,15 @@ export function missingProgramsWarning(output: string): string | undefined {
   if (missing === undefined) return undefined;
   const needs = missing.map((name) => `${name} (for ${FEATURES[name]})`).join(', ');
   return `lacks ${needs}; run there: apt-get update && apt-get install ${missing.join(' ')}`;
+}
+
+/** A shell script that prints the version of HAProxy, if the server has it. */
+export const HAPROXY_SCRIPT = `PATH=$PATH:/usr/sbin haproxy -v 2>/dev/null |
+  sed -n '1s/^HA-*Proxy version \\([0-9.]*\\).*/skep:haproxy=\\1/p'`;
+
+/** Describes the output of {@link HAPROXY_SCRIPT}; undefined unless HAProxy is too old. */
+export function oldHaproxyWarning(output: string): string | undefined {
+  const [version] = markedLines(output).get('haproxy') ?? [];
+  if (version === undefined || isUsableHaproxy(version)) return undefined;
+  return `has HAProxy ${version} and does not serve domains; they need 2.6 or later, as in Debian 12 and Ubuntu 24.04`;
 }

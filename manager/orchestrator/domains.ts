@@ -1,0 +1,161 @@
+import type { IngressRoute, Service, ServiceSpec } from '../../lib/domain/objects.ts';
+import { withExposedPort } from '../../lib/ingress/default-port.ts';
+import { claimOf } from '../../lib/ingress/domain.ts';
+import {
+  GIVEN_UP,
+  heldAddresses,
+  holds,
+  LINGER_MS,
+  leavingRoutes,
+  mapRoutes,
+  movingRoutes,
+  withoutDomain,
+  withoutMove,
+} from '../../lib/ingress/domain-moves.ts';
+import { exposedPortsOf } from '../../lib/services/exposed-ports.ts';
+import { stackOf } from '../../lib/text/labels.ts';
+import { revisionChanges } from '../store/core/service-revisions.ts';
+import { isReadyForDomains } from '../store/core/web-readiness.ts';
+import type { Decide, StoreView } from '../store/store.ts';
+import {
+  addChanges,
+  createPass,
+  isFull,
+  put,
+  remove,
+  type ServicePass,
+  toDecision,
+  waitsUntil,
+} from './pass.ts';
+
+const AUTHOR = 'domain moved, or got the port of the image';
+
+/**
+ * Finishes the moves of domains, removes pruned services whose domains have moved, and gives domains without a port
+ * the one that the image exposes. A move also depends on the other service, so every pass looks at all of them.
+ */
+export const decideDomains: Decide = (view, context, focus) => {
+  const pass = createPass();
+  for (const service of view.services.values()) {
+    const hasDefaultPort = service.spec.ingress?.routes.some(({ portSource }) => portSource === 'default');
+    const isMoving =
+      service.prunedUntilMs !== undefined ||
+      service.spec.ingress?.routes.some(({ move }) => move !== undefined);
+    if (
+      !isMoving &&
+      !(hasDefaultPort === true && (focus?.isWide !== false || focus.services.has(service.id)))
+    )
+      continue;
+    // Two moves can concern the same service, so a pass ends with its first change.
+    if (pass.budget.changes.length > 0 || isFull(pass)) {
+      pass.unfinished.push(service.id);
+      continue;
+    }
+    pass.currentId = service.id;
+    const servicePass = { pass, view, context, service };
+    if (removeLeftRoutes(servicePass)) continue;
+    if (service.prunedUntilMs !== undefined) decidePruned(servicePass, service.prunedUntilMs);
+    else if (!choosePorts(servicePass))
+      movingRoutes(service.spec).some((route) => decideMove(servicePass, route));
+  }
+  return toDecision(pass);
+};
+
+/** Changes the previous specification too, so that a rollback does not take the change back. */
+function changeSpecs(
+  { pass, view, context }: ServicePass,
+  service: Service,
+  change: (spec: ServiceSpec) => ServiceSpec,
+): void {
+  const { spec, previousSpec } = service;
+  const next = {
+    ...service,
+    spec: change(spec),
+    ...(previousSpec && { previousSpec: change(previousSpec) }),
+  };
+  put(pass, next);
+  addChanges(pass, revisionChanges(view, service, next, { nowMs: context.nowMs, author: AUTHOR }));
+}
+
+/** Reports whether the nodes had time to switch. A time that is too far away comes from a clock that was set back. */
+function hasLingered(servicePass: ServicePass, untilMs: number): boolean {
+  return untilMs > servicePass.context.nowMs + 2 * LINGER_MS || !waitsUntil(servicePass, untilMs);
+}
+
+function removeLeftRoutes(servicePass: ServicePass): boolean {
+  const { service } = servicePass;
+  const left = leavingRoutes(service.spec).filter(({ move }) => hasLingered(servicePass, move?.untilMs ?? 0));
+  if (left.length === 0) return false;
+  changeSpecs(servicePass, service, (spec) => left.map(claimOf).reduce(withoutDomain, spec));
+  return true;
+}
+
+function choosePorts(servicePass: ServicePass): boolean {
+  const { view, service } = servicePass;
+  const change = (spec: ServiceSpec) =>
+    mapRoutes(spec, (route) =>
+      route.portSource === 'default'
+        ? withExposedPort(route, exposedPortsOf(view.nodes.values(), spec.task))
+        : route,
+    );
+  if (change(service.spec) === service.spec) return false;
+  changeSpecs(servicePass, service, change);
+  return true;
+}
+
+/** Returns true if it changed something. */
+function decideMove(servicePass: ServicePass, route: IngressRoute): boolean {
+  const { view, service } = servicePass;
+  const { fromServiceId = '', untilMs = GIVEN_UP } = route.move ?? {};
+  const address = claimOf(route);
+  const changeRoute = (change: (route: IngressRoute) => IngressRoute) =>
+    changeSpecs(servicePass, service, (spec) =>
+      mapRoutes(spec, (other) =>
+        other.move !== undefined && claimOf(other) === address ? change(other) : other,
+      ),
+    );
+  const holder = view.services.get(fromServiceId);
+  if (holder === undefined || !holds(holder, address)) {
+    changeRoute(withoutMove);
+    return true;
+  }
+  if (untilMs === GIVEN_UP) return false;
+  // A site from labels only ends with its pruned service.
+  const isOwn = holder.spec.ingress?.routes.some((other) => claimOf(other) === address) === true;
+  if (isOwn && isReadyForDomains(view, service)) {
+    const move = { fromServiceId, untilMs: servicePass.context.nowMs + LINGER_MS, isLeaving: true };
+    changeSpecs(servicePass, holder, (spec) =>
+      mapRoutes(spec, (other) => (claimOf(other) === address ? { ...other, move } : other)),
+    );
+    changeRoute(withoutMove);
+    return true;
+  }
+  if (waitsUntil(servicePass, untilMs)) return false;
+  changeRoute((other) => ({ ...other, move: { fromServiceId, untilMs: GIVEN_UP } }));
+  return true;
+}
+
+function successorsOf({ servicesBy }: StoreView, service: Service): readonly Service[] {
+  return heldAddresses(service.spec)
+    .flatMap((address) => servicesBy.onDomain(address))
+    .filter((other) => other.prunedUntilMs === undefined && stackOf(other) === stackOf(service));
+}
+
+function takesFrom({ spec }: Service, { id }: Service): boolean {
+  return movingRoutes(spec).some(({ move }) => move?.fromServiceId === id && move.untilMs !== GIVEN_UP);
+}
+
+function decidePruned(servicePass: ServicePass, untilMs: number): void {
+  const { pass, view, service } = servicePass;
+  if (service.leavesAtMs !== undefined) {
+    if (hasLingered(servicePass, service.leavesAtMs)) remove(pass, service);
+    return;
+  }
+  const isWaiting = untilMs !== GIVEN_UP;
+  // After the time limit, only a successor whose own move was started again ends the service.
+  const isDone = (other: Service) =>
+    isReadyForDomains(view, other) && (isWaiting || takesFrom(other, service));
+  if (successorsOf(view, service).every(isDone))
+    put(pass, { ...service, leavesAtMs: servicePass.context.nowMs + LINGER_MS });
+  else if (isWaiting && !waitsUntil(servicePass, untilMs)) put(pass, { ...service, prunedUntilMs: GIVEN_UP });
+}
