@@ -182,7 +182,7 @@ export interface IngressState {
   readonly networkId: string;
   /** The balancers with `web` or `routing`. */
   readonly balancers: readonly BalancerItem[];
-  /** The tasks of these services, and of those that their login steps ask. */
+  /** The tasks of these services, and others in that network: of login services, and of those that lost a route. */
   readonly backends: readonly BackendItem[];
   readonly certificates: readonly CertificateItem[];
   readonly challenges: readonly ChallengeItem[];

@@ -139,7 +139,10 @@ export function bodyLimitLines(maxBytes: number): StepLines {
     request: [
       `http-request deny deny_status 413 if { req.hdr_val(content-length) gt ${limit} }`,
       `filter lua.body_limit ${limit}`,
+      // The filter can only end a request with the status 400, whose page would be wrong.
+      'http-error status 400',
     ],
+    response: [['set-status 413', isSet('txn.too_large')]],
   };
 }
 
@@ -172,18 +175,23 @@ function BodyLimit:new()
 end
 
 function BodyLimit:http_headers(txn, message)
-  if not message:is_resp() and txn.f:req_fhdr_cnt('content-length') == 0 and txn.f:req_fhdr_cnt('upgrade') == 0
-    or not message:is_resp() and txn.f:req_fhdr_cnt('transfer-encoding') > 0 then
+  if message:is_resp() then return end
+  local function has(name) return txn.f:req_fhdr_cnt(name) > 0 end
+  if has('transfer-encoding') or txn.sf:req_ver() ~= '1.1' and not has('content-length') and not has('upgrade') then
     filter.register_data_filter(self, message.channel)
   end
 end
 
 function BodyLimit:http_payload(txn, message)
   self.left = self.left - #(message:body() or '')
-  if self.left < 0 then txn:done({ status = 413 }) end
+  if self.left >= 0 then return end
+  -- With txn:done, HAProxy 2.6 would close the connection without an answer.
+  txn:set_var('txn.too_large', true)
+  error('the body is too large')
 end
 
-core.register_filter('body_limit', BodyLimit, function(class, words)
-  return setmetatable({ id = class.id, flags = class.flags, new = class.new, limit = tonumber(words[1]) }, class)
+core.register_filter('body_limit', BodyLimit, function(copy, words)
+  copy.limit = tonumber(words[1])
+  return copy
 end)
 `;

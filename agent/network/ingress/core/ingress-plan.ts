@@ -53,6 +53,8 @@ export interface IngressPlan extends PlannedFrontends {
   readonly sections: ReadonlyMap<string, string>;
   /** By the result of `poolOf` for the name of the backend. */
   readonly servers: ReadonlyMap<string, PlannedServers>;
+  /** The names of all ready tasks, also of services without routes. */
+  readonly readyTasks: ReadonlySet<string>;
   readonly maps: Readonly<Record<MapFile, MapContent>>;
   readonly certificates: readonly PlannedCertificate[];
 }
@@ -113,6 +115,7 @@ export function planIngress(state: IngressState, refusals: Refusals = new Map())
   return {
     ...{ sections: plan.sections, servers: plan.servers, maps, rules },
     hasSplits: state.balancers.some(({ split }) => split !== undefined),
+    readyTasks: new Set([...tasks.values()].flat().map(({ name }) => name)),
     hasLogins: logins.length > 0,
     trustedProxies: state.trustedProxies ?? [],
     certificates: certificates.map(plannedCertificate),

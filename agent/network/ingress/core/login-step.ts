@@ -13,7 +13,8 @@ const BACKEND_HEADER = 'x-skep-login';
 const DEFAULT_TIMEOUT_MS = 30_000;
 /** The time for connection attempts, in addition to that for the answer. */
 const CONNECT_SECONDS = 15;
-const MAX_ANSWER_BYTES = 1024 * 1024;
+/** A socket of Lua stalls once HAProxy has filled its buffer, so a larger answer loses its body. */
+const MAX_ANSWER_BYTES = 23_000;
 
 export const LOGIN_FRONTEND_LINES = [
   `http-request set-var(txn.route) req.fhdr(${BACKEND_HEADER})`,
@@ -116,10 +117,11 @@ end
 
 local function readHead(socket)
   local status = tonumber((socket:receive('*l') or ''):match('^HTTP/%S+ (%d+)') or '')
-  local answer = { status = status, headers = {} }
+  local answer = { status = status, headers = {}, room = ${MAX_ANSWER_BYTES} }
   while status do
     local line = socket:receive('*l')
     if line == nil then return nil end
+    answer.room = answer.room - #line - 2
     if line == '' then return status < 200 and readHead(socket) or answer end
     local name, value = line:match('^([^:]+):%s*(.*)$')
     name = name:lower()
@@ -129,17 +131,21 @@ local function readHead(socket)
   end
 end
 
+-- Returns nil for a body that is too large or incomplete.
 local function readBody(socket, answer)
-  if answer.length == 0 or answer.status == 304 then return '' end
-  if answer.length then return answer.length <= ${MAX_ANSWER_BYTES} and socket:receive(answer.length) or nil end
-  local pieces, total = {}, 0
-  while total <= ${MAX_ANSWER_BYTES} do
-    local size = 4096
-    if answer.isChunked then size = tonumber((socket:receive('*l') or ''):match('^%x+') or '', 16) end
-    if size == nil or size > ${MAX_ANSWER_BYTES} then return nil end
+  if answer.length == 0 or answer.status == 204 or answer.status == 304 then return '' end
+  if answer.length then return answer.length <= answer.room and socket:receive(answer.length) or nil end
+  local pieces, room = {}, answer.room
+  while true do
+    -- Without chunks, the body ends with the connection, and a longer read would lose its end.
+    local size = 1
+    if answer.isChunked then
+      size, room = tonumber((socket:receive('*l') or ''):match('^%x+') or '', 16), room - 8
+    end
+    if size == nil or size > room then return nil end
     local piece = size > 0 and socket:receive(size)
     if not piece then return table.concat(pieces) end
-    pieces[#pieces + 1], total = piece, total + size
+    pieces[#pieces + 1], room = piece, room - size
     if answer.isChunked then socket:receive('*l') end
   end
 end
@@ -174,7 +180,7 @@ core.register_action('ask_login', { 'http-req' }, function(txn, ...)
   if answer.status >= 200 and answer.status < 300 then
     adopt(txn, variable, headers, answer, setOf(listed), yes, no, setOf(cookies))
     txn:set_var(variable, 'passed')
-  elseif answer.body then
+  else
     txn:set_priv(answer)
     txn:set_var(variable, 'refused')
   end
@@ -183,9 +189,11 @@ end, 10)
 core.register_service('login_answer', 'http', function(applet)
   local answer = applet:get_priv()
   applet:set_status(answer.status)
-  for _, header in ipairs(answer.headers) do applet:add_header(header[1], header[2]) end
-  applet:add_header('content-length', tostring(#answer.body))
+  for _, header in ipairs(answer.headers) do
+    if answer.body or header[1] ~= 'content-encoding' then applet:add_header(header[1], header[2]) end
+  end
+  applet:add_header('content-length', tostring(#(answer.body or '')))
   applet:start_response()
-  applet:send(answer.body)
+  applet:send(answer.body or '')
 end)
 `;

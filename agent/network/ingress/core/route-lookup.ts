@@ -121,9 +121,9 @@ export function planLookup(claims: readonly Claim[]): RouteLookup {
   return { map, rules: hasRules ? ruleLines(ruled) : [] };
 }
 
-/** The value of a rule is in the map, so that the shares of versions change without a reload. */
+/** The value of a rule is in the map, so that the shares of versions change without a reload. No request has its key. */
 function ruleKey(index: number): string {
-  return `rule-${index}#`;
+  return `/rule/${index}#`;
 }
 
 function placeAcls(name: string, match: WebMatch): readonly string[] {

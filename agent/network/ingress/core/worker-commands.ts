@@ -11,7 +11,6 @@ import { bySpecificity } from './route-lookup.ts';
 import { poolOf } from './service-sections.ts';
 import type { ActualServer, WorkerState } from './worker-state.ts';
 
-const NO_SERVERS: PlannedServers = new Map();
 const ENABLE_COOKIES = 'enable dynamic-cookie backend';
 
 /** Decides whether an HAProxy worker gets route updates: it must be current, and have all sections of the plan. */
@@ -24,7 +23,7 @@ export interface WorkerRole {
 
 export function workerCommands(plan: IngressPlan, worker: WorkerState, role: WorkerRole): readonly string[] {
   const servers = [...worker.servers].flatMap(([backend, actual]) =>
-    serverCommands(backend, plan.servers.get(poolOf(backend)) ?? NO_SERVERS, actual),
+    serverCommands(backend, plan.servers.get(poolOf(backend)) ?? stillReady(plan, actual), actual),
   );
   if (!role.isCurrent) return servers;
   const maps = MAP_FILES.filter((file) => role.hasSections || file !== 'routes').flatMap((file) =>
@@ -32,6 +31,11 @@ export function workerCommands(plan: IngressPlan, worker: WorkerState, role: Wor
   );
   // Certificates come before the redirects that need them.
   return [...servers, ...certificateCommands(plan, worker.certificates), ...maps];
+}
+
+/** A backend that the plan no longer has keeps its tasks, because workers use it until they have the new routes. */
+function stillReady({ readyTasks }: IngressPlan, actual: ReadonlyMap<string, ActualServer>): PlannedServers {
+  return new Map([...actual].filter(([name, { isOpen }]) => isOpen && readyTasks.has(name)));
 }
 
 function serverCommands(

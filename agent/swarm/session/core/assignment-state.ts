@@ -2,6 +2,7 @@ import type {
   AssignmentItem,
   AssignmentKey,
   AssignmentMessage,
+  BackendItem,
   IngressState,
   NetworkState,
   TaskItem,
@@ -85,16 +86,15 @@ export function ingressStateOf(state: AssignmentState): IngressState {
   const items = [...state.network.values()];
   const { networks, balancers, backends } = networkStateOf(state);
   const routed = balancers.filter(({ web, routing }) => web !== undefined || routing !== undefined);
-  const steps = routed.flatMap(({ web }) => web?.routes ?? []).flatMap((route) => route.steps);
-  const services = new Set([
-    ...routed.map(({ id }) => id),
-    ...steps.flatMap(({ login }) => login?.serviceId ?? []),
-  ]);
+  const services = new Set(routed.map(({ id }) => id));
   const settings = items.find((item) => item.kind === 'ingress');
+  const networkId = networks.find(({ ingress }) => ingress)?.id ?? '';
+  const isReachable = ({ attachments }: BackendItem) =>
+    routed.length > 0 && attachments.some((attachment) => attachment.networkId === networkId);
   return {
-    networkId: networks.find(({ ingress }) => ingress)?.id ?? '',
+    networkId,
     balancers: routed,
-    backends: backends.filter(({ serviceId }) => services.has(serviceId)),
+    backends: backends.filter((backend) => services.has(backend.serviceId) || isReachable(backend)),
     certificates: items.filter((item) => item.kind === 'certificate'),
     challenges: items.filter((item) => item.kind === 'challenge'),
     ...(settings === undefined ? {} : { trustedProxies: settings.trustedProxies }),

@@ -7,7 +7,10 @@ import {
   type PlannedServer,
   planIngress,
 } from '../../../../../agent/network/ingress/core/ingress-plan.ts';
-import { workerCommands } from '../../../../../agent/network/ingress/core/worker-commands.ts';
+import {
+  changedBackends,
+  workerCommands,
+} from '../../../../../agent/network/ingress/core/worker-commands.ts';
 import {
   type ActualServer,
   parseMap,
@@ -15,6 +18,7 @@ import {
   parseServers,
   type WorkerState,
 } from '../../../../../agent/network/ingress/core/worker-state.ts';
+import { stateOf } from '../sites.ts';
 
 const NOTHING = planIngress({ networkId: '', balancers: [], backends: [], certificates: [], challenges: [] });
 const CURRENT = { isCurrent: true, hasSections: true };
@@ -87,6 +91,72 @@ describe('the commands for an HAProxy worker', () => {
         assert.deepEqual(workerCommands(plan, after, CURRENT), []);
       }),
     );
+  });
+
+  it('give each request its old or its new route at any moment', () => {
+    const keys = [
+      'a.b/http/x/y',
+      'a.b/http/x',
+      'a.b/http/',
+      'b/*http/x/y/z',
+      'b/*http/',
+      '/http/x/y',
+      '/http/',
+    ];
+    const maps = (value: string) =>
+      fc.shuffledSubarray(keys).map((some) => new Map(some.map((key) => [key, `${value}${key}`])));
+    const routeIn = (map: ReadonlyMap<string, string>) => map.get(keys.find((key) => map.has(key)) ?? '');
+    fc.assert(
+      fc.property(maps('old'), maps('new'), (old, wanted) => {
+        const before = {
+          servers: new Map(),
+          maps: { ...emptyMaps(), routes: old },
+          certificates: new Set<string>(),
+        };
+        const commands = workerCommands(
+          { ...NOTHING, maps: { ...NOTHING.maps, routes: wanted } },
+          before,
+          CURRENT,
+        );
+        for (let count = 0; count <= commands.length; count++) {
+          const route = routeIn(execute(before, commands.slice(0, count)).maps.routes);
+          assert.ok([routeIn(old), routeIn(wanted)].includes(route));
+        }
+      }),
+    );
+  });
+
+  it('keep the tasks in the backends of earlier steps and of 0.3.0, but not in those of another service', () => {
+    const backends = [
+      'shop:8080',
+      'shop:8080:_2fapi:grpc',
+      'shop:8080:http-shop:steps-0',
+      'shop:8080:http-gone:steps-0',
+    ];
+    const old = {
+      servers: new Map(backends.map((name) => [name, new Map()])),
+      maps: emptyMaps(),
+      certificates: new Set<string>(),
+    };
+    const commands = workerCommands(planIngress(stateOf({ shop: {} })), old, {
+      isCurrent: false,
+      hasSections: false,
+    });
+    assert.deepEqual([...(changedBackends(commands) ?? [])], backends.slice(0, -1));
+  });
+
+  it('keep the ready tasks of a service whose domain has moved to another one', () => {
+    const server = { address: '127.0.0.2', port: 8080, weight: 100, isOpen: true };
+    const backend = 'old:8080:http-old:steps-0';
+    const servers = new Map([
+      [backend, new Map(['old.0.127.0.0.2', 'old.1.ended'].map((name) => [name, server]))],
+    ]);
+    const { backends } = stateOf({ old: {}, new: {} });
+    const plan = planIngress({ ...stateOf({ new: {} }), backends });
+    const worker = { servers, maps: emptyMaps(), certificates: new Set<string>() };
+    assert.deepEqual(workerCommands(plan, worker, { isCurrent: true, hasSections: false }), [
+      `set server ${backend}/old.1.ended state maint`,
+    ]);
   });
 
   it('change only the tasks of a worker from before a reload', () => {
