@@ -1,8 +1,9 @@
 // Runs in a network namespace: the ingress of a node, and its tasks, which are web servers on loopback addresses.
 // Usage: ingress-host FOLDER [proxy-protocol]. Each input line is a JSON request and gets one line as response. The
 // program exits at the end of its input.
-import { createServer, request as requestHttp } from 'node:http';
-import { request as requestHttps } from 'node:https';
+import { createServer, type IncomingMessage, request as requestHttp, type ServerResponse } from 'node:http';
+import { createServer as createH2cServer } from 'node:http2';
+import { createServer as createHttpsServer, request as requestHttps } from 'node:https';
 import { connect } from 'node:net';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
@@ -12,7 +13,7 @@ import type { WebProblem } from '../../../../lib/domain/objects.ts';
 import { createRootAuthority } from '../../../../manager/ca/root-authority.ts';
 import { projectRoot } from '../../../../platform/project.ts';
 import { systemClock, systemRandom } from '../../../../platform/system-clock.ts';
-import type { HostAnswer, HostRequest, WebAnswer, WebRequest } from './ingress-namespace.ts';
+import type { HostAnswer, HostRequest, TaskProtocol, WebAnswer, WebRequest } from './ingress-namespace.ts';
 
 const [folder = '', protocol] = process.argv.slice(2);
 const usesProxyProtocol = protocol === 'proxy-protocol';
@@ -22,6 +23,13 @@ let onMessage = (): void => undefined;
 
 let problems: readonly WebProblem[] = [];
 let version = '2.6.12-1';
+
+async function createCertificate(): Promise<string> {
+  const { keyPem, certificatePem } = await createRootAuthority({
+    ...{ nowMs: Date.now(), random: systemRandom, commonName: 'node' },
+  });
+  return `${keyPem.trim()}\n${certificatePem}`;
+}
 
 const ingress = createIngress({
   version: () => version,
@@ -35,12 +43,7 @@ const ingress = createIngress({
     trustedProxies: [usesProxyProtocol ? '127.0.0.1/32' : '127.0.0.9/32'],
     usesProxyProtocol,
   },
-  createNodeCertificate: async () => {
-    const { keyPem, certificatePem } = await createRootAuthority({
-      ...{ nowMs: Date.now(), random: systemRandom, commonName: 'node' },
-    });
-    return `${keyPem.trim()}\n${certificatePem}`;
-  },
+  createNodeCertificate: createCertificate,
   onNeeded: (serviceId) => {
     needed.push(serviceId);
     onMessage();
@@ -70,15 +73,35 @@ async function openRequests(service: string, host: string): Promise<ReadonlyMap<
   return open;
 }
 
-/** Responds with the request. */
-function serve(address: string, port: number): Promise<void> {
-  const server = createServer(({ url, headers }, response) => {
+/** Answers like a login service: the cookie `user` names who is logged in. */
+function verify(address: string, { url, headers }: IncomingMessage, response: ServerResponse): void {
+  const user = /user=(\w+)/.exec(headers.cookie ?? '')?.[1];
+  if (user === undefined) {
+    response.writeHead(302, { location: 'https://login.example/', 'set-cookie': ['a=1', 'b=2'] });
+    response.end(JSON.stringify({ address, url, headers, page: 'x'.repeat(Number(headers.size ?? 20_000)) }));
+    return;
+  }
+  const cookies = ['session=new; Path=/', 'other=1'];
+  response.writeHead(200, { 'remote-user': user, 'x-auth-by': address, secret: '1', 'set-cookie': cookies });
+  response.end();
+}
+
+/** Responds with the request, after it has read its body. */
+async function serve(address: string, port: number, protocol: TaskProtocol): Promise<void> {
+  const answer = (request: IncomingMessage, response: ServerResponse): void => {
+    const { url, headers, httpVersion } = request;
     if (url === '/held') onHeldRequest();
-    else if (url === '/large') response.end('x'.repeat(200_000));
+    else if (url === '/large') response.setHeader('Content-Type', 'text/plain').end('x'.repeat(200_000));
     else if (url === '/cookies') response.setHeader('Set-Cookie', Array(150).fill('a=1')).end();
-    else response.end(JSON.stringify({ address, url, headers }));
-  });
-  return new Promise((resolve) => server.listen(port, address, resolve));
+    else if (url?.startsWith('/verify')) verify(address, request, response);
+    else
+      request.resume().on('end', () => response.end(JSON.stringify({ address, url, headers, httpVersion })));
+  };
+  const pem = protocol === 'https' ? await createCertificate() : '';
+  const plain = protocol === 'h2c' ? createH2cServer() : createServer();
+  const server = protocol === 'https' ? createHttpsServer({ key: pem, cert: pem }) : plain;
+  server.on('request', answer);
+  await new Promise<void>((resolve) => server.listen(port, address, resolve));
 }
 
 const identity = (bytes: Buffer): Buffer => bytes;
@@ -142,11 +165,12 @@ function callGrpc(host: string, certificatePem: string, messages: readonly strin
   });
 }
 
-function ask({ scheme, host, path = '/', headers = {}, from = '127.0.0.1' }: WebRequest): Promise<WebAnswer> {
+function ask(request: WebRequest): Promise<WebAnswer> {
+  const { scheme, host, path = '/', method = 'GET', headers = {}, from = '127.0.0.1' } = request;
   return new Promise((resolve, reject) => {
     const options = {
       ...{ host: '127.0.0.1', port: scheme === 'http' ? 80 : 443, path, agent: false, localAddress: from },
-      ...{ headers: { host, ...headers }, servername: host, rejectUnauthorized: false },
+      ...{ headers: { host, ...headers }, method, servername: host, rejectUnauthorized: false },
     };
     const call = (scheme === 'http' ? requestHttp : requestHttps)(options, (response) => {
       let body = '';
@@ -159,7 +183,7 @@ function ask({ scheme, host, path = '/', headers = {}, from = '127.0.0.1' }: Web
       );
     });
     call.on('error', reject);
-    call.end();
+    call.end(request.body);
   });
 }
 
@@ -183,7 +207,11 @@ function certificateNames(socket: object): string {
 async function execute(request: HostRequest): Promise<HostAnswer> {
   switch (request.kind) {
     case 'serve':
-      await (request.isGrpc ? serveGrpc : serve)(request.address, request.port);
+      await (request.protocol === 'grpc' ? serveGrpc : serve)(
+        request.address,
+        request.port,
+        request.protocol,
+      );
       return {};
     case 'grpc':
       return { messages: await callGrpc(request.host, request.certificatePem, request.messages) };

@@ -9,6 +9,8 @@ export interface WebRequest {
   readonly scheme: 'http' | 'https';
   readonly host: string;
   readonly path?: string;
+  readonly method?: string;
+  readonly body?: string;
   readonly headers?: Readonly<Record<string, string>>;
   /** The address of the client. */
   readonly from?: string;
@@ -22,8 +24,15 @@ export interface WebAnswer {
   readonly certificate: string;
 }
 
+export type TaskProtocol = 'http' | 'https' | 'h2c' | 'grpc';
+
 export type HostRequest =
-  | { readonly kind: 'serve'; readonly address: string; readonly port: number; readonly isGrpc: boolean }
+  | {
+      readonly kind: 'serve';
+      readonly address: string;
+      readonly port: number;
+      readonly protocol: TaskProtocol;
+    }
   | {
       readonly kind: 'grpc';
       readonly host: string;
@@ -51,7 +60,7 @@ export interface HostAnswer {
 export interface IngressHost {
   readonly pid: number;
   /** Starts the web server of a task. */
-  serve(address: string, port: number, isGrpc?: boolean): Promise<void>;
+  serve(address: string, port: number, protocol?: TaskProtocol): Promise<void>;
   /** Sends messages to a gRPC service over HTTPS, and resolves with the responses and the status. */
   callGrpc(host: string, certificatePem: string, messages: readonly string[]): Promise<readonly string[]>;
   /** Resolves with the logged errors after HAProxy has applied the state. */
@@ -91,8 +100,8 @@ export function startIngressHost(folder: string, ...options: readonly 'proxy-pro
   };
   return {
     pid: child.pid ?? 0,
-    serve: async (address, port, isGrpc = false) =>
-      void (await sendRequest({ kind: 'serve', address, port, isGrpc })),
+    serve: async (address, port, protocol = 'http') =>
+      void (await sendRequest({ kind: 'serve', address, port, protocol })),
     callGrpc: async (name, certificatePem, messages) =>
       (await sendRequest({ kind: 'grpc', host: name, certificatePem, messages })).messages ?? [],
     apply: async (state) => (await sendRequest({ kind: 'apply', state })).messages ?? [],

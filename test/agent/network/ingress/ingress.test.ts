@@ -237,14 +237,14 @@ describe('the ingress of a node', { skip }, () => {
   });
 
   it('forwards gRPC streams with their messages and status', async () => {
-    await host.serve('127.0.0.4', PORT, true);
+    await host.serve('127.0.0.4', PORT, 'grpc');
     const certificate = certificateFor('rpc', 'rpc.example');
     await apply(stateOf({ rpc: { tasks: ['127.0.0.4'] } }, [certificate]));
     const call = (...messages: readonly string[]) => host.callGrpc('rpc.example', certificate.pem, messages);
     assert.deepEqual(await call('one', 'two'), ['one', 'two', 'OK OK']);
     assert.deepEqual(await call('one', 'abort'), ['one', 'ABORTED as asked']);
     // As in an update, the next task is added without a reload.
-    await host.serve('127.0.0.14', PORT, true);
+    await host.serve('127.0.0.14', PORT, 'grpc');
     await apply(stateOf({ rpc: { tasks: ['127.0.0.14'] } }, [certificate]));
     assert.deepEqual(await call('three'), ['three', 'OK OK']);
   });

@@ -2,13 +2,26 @@ import assert from 'node:assert/strict';
 import { createHash } from 'node:crypto';
 import { after, before, describe, it } from 'node:test';
 import fc from 'fast-check';
+import { patternFor } from '../../../../agent/network/ingress/core/patterns.ts';
 import type { IngressState } from '../../../../lib/domain/assignment.ts';
+import type { WebStep } from '../../../../lib/domain/objects.ts';
 import { tryOr } from '../../../../lib/errors.ts';
 import { validateIngress } from '../../../../lib/validation/ingress.ts';
 import { makeFolder } from '../../../harness/folder.ts';
 import { serviceSpec } from '../../../manager/api/cluster-samples.ts';
 import { type IngressHost, startIngressHost } from './ingress-namespace.ts';
-import { certificateFor, PORT, type Site, skip, stateOf } from './sites.ts';
+import {
+  certificateFor,
+  condition,
+  match,
+  outcomeOf,
+  PORT,
+  receivedIn,
+  routedState,
+  type Site,
+  skip,
+  stateOf,
+} from './sites.ts';
 
 const HASH = `{SHA}${createHash('sha1').update('password').digest('base64')}`;
 
@@ -68,6 +81,121 @@ describe('the sites beside one that HAProxy refuses', { skip }, () => {
     assert.ok(large.pem.length > 32 * 1024);
     await apply(stateOf({ shop: {}, blog: {} }, [large]));
     assert.deepEqual([(await https('shop.example')).certificate, await problems()], ['large', []]);
+  });
+
+  it('get none of its requests if it is a condition, and keep their own', async () => {
+    const huge = condition('path', 'pattern', `^/(?:${'[a-c]/'.repeat(10)}){1000}`);
+    const post = condition('method', 'equals', 'POST');
+    await apply(
+      routedState({
+        shop: [{}],
+        admin: [{ matches: [match('shop.example', { path: '/admin', conditions: [huge], priority: 9 })] }],
+        all: [{ matches: [match('', { conditions: [huge], priority: 9 })] }],
+        steps: [
+          {
+            matches: [match('', { conditions: [post, condition('path', 'pattern', 'z$')], priority: 9 })],
+            steps: [{ rewrite: { pattern: '(', replacement: '' } }],
+          },
+        ],
+      }),
+    );
+    const outcome = async (name: string, path: string, method = 'GET') =>
+      outcomeOf(await host.ask({ scheme: 'http', host: name, path, method }));
+    assert.deepEqual(
+      [
+        await outcome('shop.example', '/z'),
+        await outcome('shop.example', '/admin'),
+        await outcome('other', '/'),
+      ],
+      ['shop/0', 503, 503],
+    );
+    assert.deepEqual(
+      [await outcome('shop.example', '/z', 'POST'), await outcome('shop.example', '/y', 'POST')],
+      [503, 'shop/0'],
+    );
+    assert.deepEqual((await host.problems()).map(({ serviceId }) => serviceId).sort(), [
+      'admin',
+      'all',
+      'steps',
+    ]);
+  });
+
+  it('are not needed for any text in steps and conditions, which stays text', async () => {
+    const unit = fc.constantFrom(
+      ...'{}()[]!#$%&\'"*+,-./;<=>?@\\^_`|~aZ0 é\n',
+      '%[src]',
+      '$1',
+      ' if ',
+      '\\1',
+    );
+    const texts = fc.sample(fc.string({ unit, minLength: 1, maxLength: 6 }), { seed: 1, numRuns: 60 });
+    const target = { port: PORT, protocol: 'http' } as const;
+    const everywhere = (text: string): readonly WebStep[] => {
+      const [list, pattern] = [[text], patternFor(text)];
+      const headers = { requestHeaders: list, responseHeaders: list, responseHeaderPattern: pattern };
+      return [
+        { otherHost: text },
+        { redirect: { pattern, replacement: text, status: 302 } },
+        { allow: { blocks: list } },
+        { rate: { perSecond: 1, burst: 1, counter: text } },
+        { password: { users: [{ name: text, passwordHash: HASH }], realm: text, userHeader: text } },
+        { login: { serviceId: text, target, host: text, path: text, cookies: list, ...headers } },
+        {
+          cors: {
+            ...{
+              origins: list,
+              originPatterns: [pattern],
+              methods: list,
+              headers: list,
+              exposedHeaders: list,
+            },
+            ...{ allowsCredentials: true, maxAgeSeconds: 0, addsVary: true },
+          },
+        },
+        { strip: { prefixes: list, patterns: [pattern] } },
+        { addPrefix: text },
+        { rewrite: { replacement: text } },
+      ];
+    };
+    const routesFor = (text: string, index: number) => {
+      const tests = (['equals', 'prefix', 'pattern'] as const).map(
+        (test) => [test, test === 'pattern' ? patternFor(text) : text] as const,
+      );
+      const subjects = ['host', 'path', 'method', 'header', 'client'] as const;
+      const others = subjects.flatMap((subject) => tests.map((test) => condition(subject, ...test, text)));
+      const inQuery = tests.map((test) => condition('query', ...test, text));
+      return [
+        {
+          matches: [match(`s${index}.example`, { conditions: text.includes('\n') ? [] : inQuery })],
+          steps: [
+            { requestHeaders: { headers: [{ name: 'X-Text', value: `<${text}>` }] } },
+            {
+              redirect: {
+                pattern: '^.*/go.*',
+                replacement: `<${text.replaceAll('$', '$$$$')}>`,
+                status: 302,
+              },
+            },
+          ],
+        },
+        {
+          matches: [match('never.example', { path: `/${text}`, conditions: others })],
+          steps: everywhere(text),
+        },
+      ];
+    };
+    await apply(
+      routedState(Object.fromEntries(texts.map((text, index) => [`s${index}`, routesFor(text, index)]))),
+    );
+    assert.deepEqual(await problems(), []);
+    for (const [index, text] of texts.entries()) {
+      const query = new URLSearchParams([[text, text]]);
+      const ask = (path: string) =>
+        host.ask({ scheme: 'http', host: `s${index}.example`, path: `${path}?${query}` });
+      const expected = Buffer.from(`<${text.replaceAll('\n', ' ')}>`).toString('latin1');
+      const found = [receivedIn(await ask('/')).headers['x-text'], (await ask('/go')).headers.location];
+      assert.deepEqual(found, [expected, expected]);
+    }
   });
 
   it('are not needed for any text that the validation accepts, which has its effect', async () => {
