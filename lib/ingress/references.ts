@@ -1,7 +1,7 @@
 // Finds what a route names outside of its own service: middlewares, services of Traefik, and login services.
 
 import type { IngressSpec, LoginStep, Service } from '../domain/objects.ts';
-import { invalidArgument } from '../errors.ts';
+import { invalidArgument, SkepError } from '../errors.ts';
 import { shortList } from '../lists.ts';
 import { isSameData } from '../same-data.ts';
 import { quote } from '../text/requirements.ts';
@@ -64,11 +64,11 @@ function middlewareIn(
   throw invalidArgument(`the middleware ${name} has different definitions in ${services}`);
 }
 
-/** Returns the services that DNS gives this name to. Those that share a network with `user` come first. */
+/** Returns the services that DNS gives this name to. Those in one of `networks` come first. */
 function servicesNamed(
   services: readonly WebService[],
   name: string,
-  user: WebService,
+  networks: readonly string[],
 ): readonly WebService[] {
   const exact = services.filter(({ spec }) => spec.name.toLowerCase() === name);
   if (exact.length > 0) return exact;
@@ -78,7 +78,7 @@ function servicesNamed(
         ({ target, aliases }) => isNear(target) && aliases.some((alias) => alias.toLowerCase() === name),
       ),
     );
-  const near = withAlias((network) => user.spec.task.networks.some(({ target }) => target === network));
+  const near = withAlias((network) => networks.includes(network));
   return near.length > 0 ? near : withAlias(() => true);
 }
 
@@ -102,67 +102,120 @@ function loginAtDomain(
   return { serviceId: best.service.id, target: { port: best.route.port, protocol } };
 }
 
-function loginService(services: readonly WebService[], url: URL, user: WebService): LoginService {
-  const reachable = services.filter(({ spec }) => ingressOf(spec) !== undefined);
-  const [named, ...others] = servicesNamed(reachable, url.hostname.replace(/^tasks\./, ''), user);
+function loginService(reachable: readonly WebService[], url: URL, networks: readonly string[]): LoginService {
+  const [named, ...others] = servicesNamed(reachable, url.hostname.replace(/^tasks\./, ''), networks);
   if (named !== undefined && others.length > 0)
     throw invalidArgument(
       `the login service ${url.hostname} can be ${namesOf([named, ...others])}: use its full name`,
     );
   const protocol = url.protocol === 'https:' ? 'https' : 'http';
   const port = Number(url.port || (protocol === 'https' ? 443 : 80));
-  const found =
-    named === undefined
-      ? loginAtDomain(reachable, url)
-      : ({ serviceId: named.id, target: { port, protocol } } as const);
+  if (named !== undefined) return { serviceId: named.id, target: { port, protocol } };
+  const found = loginAtDomain(reachable, url);
   if (found !== undefined) return found;
   throw invalidArgument(
     `the login at ${url.hostname} must be a service of this swarm that has a domain, or Traefik's labels with a port`,
   );
 }
 
-/**
- * Returns the context for the routes of each service. `onUse` is called when the result depends on other services.
- */
+/** Returns `find` with a cache for its results and refusals. */
+function remembering<Result>(find: (key: string) => Result): (key: string) => Result {
+  const known = new Map<string, { readonly result: Result } | { readonly refusal: unknown }>();
+  return (key) => {
+    let outcome = known.get(key);
+    if (outcome === undefined) {
+      try {
+        outcome = { result: find(key) };
+      } catch (refusal) {
+        outcome = { refusal };
+      }
+      known.set(key, outcome);
+    }
+    if ('refusal' in outcome) throw outcome.refusal;
+    return outcome.result;
+  };
+}
+
+/** Returns the context for the routes of each service. All services together look each name up once. */
 export function createContexts(
   services: readonly WebService[],
   settings: IngressSpec | undefined,
-): (user: WebService, onUse: () => void) => RouterContext {
-  const found: Partial<Record<Part, ReturnType<typeof definitionsOf>>> = {};
-  const definitions = (part: Part, name: string) => {
-    found[part] ??= definitionsOf(services, part);
-    return found[part].get(name) ?? [];
-  };
-  const middlewares = new Map<string, Options | undefined>();
-  return (user, onUse) => ({
+): (user: WebService) => RouterContext {
+  const parts = remembering((part) => definitionsOf(services, part as Part));
+  const definitions = (part: Part, name: string) => parts(part).get(name) ?? [];
+  const middleware = remembering((reference) => {
+    const { name, provider } = referenceOf(reference);
+    const ofSwarm = settings === undefined ? undefined : middlewaresOf(settings.middlewares).get(name);
+    return provider === '' ? middlewareIn(definitions('middlewares', name), name, ofSwarm) : ofSwarm;
+  });
+  const service = remembering((name) => {
+    const owners = definitions('services', name).filter(isEnabled);
+    const [only] = owners;
+    if (only !== undefined && owners.length === 1) return { id: only.service.id, options: only.options };
+    throw invalidArgument(
+      only === undefined
+        ? `the label traefik.http.services.${name}.loadbalancer.server.port is missing`
+        : `the service ${name} is defined by ${namesOf(owners.map((owner) => owner.service))}`,
+    );
+  });
+  const logins = remembering((address) => {
+    if (!/^https?:\/\//i.test(address) || !URL.canParse(address))
+      throw invalidArgument(`the address of the login, ${quote(address)}, is not a URL`);
+    const url = new URL(address);
+    const reachable = services.filter(({ spec }) => ingressOf(spec) !== undefined);
+    const candidates = servicesNamed(reachable, url.hostname.replace(/^tasks\./, ''), []);
+    const from = remembering((networks) => ({
+      ...loginService(candidates.length > 1 ? candidates : reachable, url, networks.split(' ')),
+      host: url.host,
+      path: `${url.pathname}${url.search}`,
+    }));
+    // The networks of the user only matter if several services have the alias.
+    return ({ spec }: WebService) =>
+      from(candidates.length > 1 ? spec.task.networks.map(({ target }) => target).join(' ') : '');
+  });
+  return (user) => ({
     entryPoints: settings?.entryPoints ?? {},
     hasTrustedProxies: (settings?.trustedProxies.length ?? 0) > 0,
-    middleware(reference) {
-      onUse();
-      const { name, provider } = referenceOf(reference);
-      const ofSwarm = settings === undefined ? undefined : middlewaresOf(settings.middlewares).get(name);
-      if (provider !== '') return ofSwarm;
-      if (!middlewares.has(name))
-        middlewares.set(name, middlewareIn(definitions('middlewares', name), name, ofSwarm));
-      return middlewares.get(name);
-    },
-    service(name) {
-      onUse();
-      const owners = definitions('services', name).filter(isEnabled);
-      const [only] = owners;
-      if (only !== undefined && owners.length === 1) return { id: only.service.id, options: only.options };
-      throw invalidArgument(
-        only === undefined
-          ? `the label traefik.http.services.${name}.loadbalancer.server.port is missing`
-          : `the service ${name} is defined by ${namesOf(owners.map(({ service }) => service))}`,
-      );
-    },
-    loginAt(address) {
-      onUse();
-      if (!/^https?:\/\//i.test(address) || !URL.canParse(address))
-        throw invalidArgument(`the address of the login, ${quote(address)}, is not a URL`);
-      const url = new URL(address);
-      return { ...loginService(services, url, user), host: url.host, path: `${url.pathname}${url.search}` };
-    },
+    middleware,
+    service,
+    loginAt: (address) => logins(address)(user),
   });
+}
+
+/** Reports whether a context gives the same answer as an earlier one. */
+export type Lookup = (context: RouterContext) => boolean;
+
+function outcomeOf(find: () => unknown): unknown {
+  try {
+    return find();
+  } catch (thrown) {
+    if (!(thrown instanceof SkepError)) throw thrown;
+    return thrown.message;
+  }
+}
+
+/** Returns a context that adds each question about other services to `lookups`. */
+export function recording(context: RouterContext, lookups: Lookup[]): RouterContext {
+  const record =
+    <Result>(
+      select: (from: RouterContext) => (key: string) => Result,
+      isSame: (left: unknown, right: unknown) => boolean,
+    ) =>
+    (key: string): Result => {
+      const outcome = outcomeOf(() => select(context)(key));
+      lookups.push((later) =>
+        isSame(
+          outcome,
+          outcomeOf(() => select(later)(key)),
+        ),
+      );
+      return select(context)(key);
+    };
+  return {
+    ...context,
+    middleware: record(({ middleware }) => middleware, Object.is),
+    // These answers are new objects for each table, so their users are read again.
+    service: record(({ service }) => service, Object.is),
+    loginAt: record(({ loginAt }) => loginAt, isSameData),
+  };
 }

@@ -8,7 +8,7 @@ import { claimOf } from './domain.ts';
 import { hasOwnDomains, usesLabels } from './ingress.ts';
 import { ownRoutes, redirectRoutes, type StepResolver, withOwnSettings } from './own-routes.ts';
 import { type RankedRoute, rankAmong } from './priorities.ts';
-import { createContexts, type WebService } from './references.ts';
+import { createContexts, type Lookup, recording, type WebService } from './references.ts';
 import { type IgnoredLabels, traefikLabelsOf } from './traefik-labels.ts';
 import {
   type LabelledRoute,
@@ -113,26 +113,31 @@ function draftOf(spec: ServiceSpec, context: RouterContext): Draft {
   };
 }
 
-/** The drafts that depend on no other service. Specifications and settings are never changed in place. */
-const drafts = new WeakMap<
-  ServiceSpec,
-  { readonly settings: IngressSpec | undefined; readonly draft: Draft }
->();
+interface KnownDraft {
+  readonly settings: IngressSpec | undefined;
+  readonly lookups: readonly Lookup[];
+  readonly draft: Draft;
+}
+
+/** A cache, because the leader needs the table after each change. Specifications are never changed in place. */
+const drafts = new WeakMap<ServiceSpec, KnownDraft>();
 
 function draftsOf(services: readonly WebService[], settings: IngressSpec | undefined): Map<string, Draft> {
   const contextOf = createContexts(services, settings);
   const byId = new Map<string, Draft>();
   for (const service of services) {
-    const cached = drafts.get(service.spec);
-    let isAlone = true;
-    const context = () =>
-      contextOf(service, () => {
-        isAlone = false;
-      });
-    const draft =
-      cached !== undefined && cached.settings === settings ? cached.draft : draftOf(service.spec, context());
-    if (isAlone) drafts.set(service.spec, { settings, draft });
-    byId.set(service.id, draft);
+    const context = contextOf(service);
+    let known = drafts.get(service.spec);
+    if (
+      known === undefined ||
+      known.settings !== settings ||
+      !known.lookups.every((isSame) => isSame(context))
+    ) {
+      const lookups: Lookup[] = [];
+      known = { settings, lookups, draft: draftOf(service.spec, recording(context, lookups)) };
+      drafts.set(service.spec, known);
+    }
+    byId.set(service.id, known.draft);
   }
   // A route belongs to the service whose tasks get its requests.
   for (const { id, spec } of services) {
@@ -140,11 +145,7 @@ function draftsOf(services: readonly WebService[], settings: IngressSpec | undef
       const owner =
         route.serviceId === undefined ? undefined : services.find((other) => other.id === route.serviceId);
       if (owner === undefined || owner.id === id) continue;
-      const moved = withFlags(
-        { ...route, name: `${route.name}@${spec.name}` },
-        owner.spec,
-        contextOf(owner, () => undefined),
-      );
+      const moved = withFlags({ ...route, name: `${route.name}@${spec.name}` }, owner.spec, contextOf(owner));
       const edit = (of: string, change: (routes: Draft['routes']) => Draft['routes']) =>
         byId.set(of, { ignored: byId.get(of)?.ignored ?? [], routes: change(byId.get(of)?.routes ?? []) });
       edit(id, (routes) => routes.filter((other) => other !== route));
@@ -162,16 +163,16 @@ function entryOf(
   draft: Draft,
   rank: ReturnType<typeof rankAmong>,
 ): ServiceRoutes {
-  const last = entries.get(spec);
+  const known = entries.get(spec);
   const isCurrent =
-    last?.draft === draft &&
-    last.entry.web.createdAtMs === createdAtMs &&
+    known?.draft === draft &&
+    known.entry.web.createdAtMs === createdAtMs &&
     draft.routes.every((route, at) =>
       route.matches.every(
-        (match, index) => last.entry.web.routes[at]?.matches[index]?.priority === rank(route, match),
+        (match, index) => known.entry.web.routes[at]?.matches[index]?.priority === rank(route, match),
       ),
     );
-  if (isCurrent) return last.entry;
+  if (isCurrent) return known.entry;
   const routes = draft.routes.map((route): WebRoute => {
     const { rule: _rule, serviceId: _serviceId, ...fields } = route;
     const matches = route.matches.map((match): WebMatch => {
@@ -184,14 +185,31 @@ function entryOf(
     draft.routes.flatMap(({ name, rule }) => (rule === undefined ? [] : [[name, rule] as const])),
   );
   const web = { routes, createdAtMs };
-  const kept = last !== undefined && isSameData(last.entry.web, web) ? last.entry.web : web;
+  const kept = known !== undefined && isSameData(known.entry.web, web) ? known.entry.web : web;
   const entry = { name: spec.name, web: kept, rules, ignored: draft.ignored };
   entries.set(spec, { draft, entry });
   return entry;
 }
 
+/** Most changes of services, such as the progress of an update, leave the table as it is. */
+let last:
+  | {
+      readonly services: readonly WebService[];
+      readonly settings: IngressSpec | undefined;
+      readonly table: RouteTable;
+    }
+  | undefined;
+
+function isSameService(left: WebService, right: WebService | undefined): boolean {
+  return left.id === right?.id && left.spec === right.spec && left.createdAtMs === right.createdAtMs;
+}
+
 export function routeTable(all: Iterable<WebService>, settings: IngressSpec | undefined): RouteTable {
-  const services = [...all].filter(({ spec }) => isWebService(spec));
+  const services = [...all].filter(({ spec }) => isWebService(spec)).sort((a, b) => (a.id < b.id ? -1 : 1));
+  const isUnchanged =
+    last?.services.length === services.length &&
+    services.every((service, at) => isSameService(service, last?.services[at]));
+  if (last !== undefined && last.settings === settings && isUnchanged) return last.table;
   const byId = draftsOf(services, settings);
   const rank = rankAmong([...byId.values()].flatMap(({ routes }) => routes));
   const table = new Map<string, ServiceRoutes>();
@@ -199,5 +217,6 @@ export function routeTable(all: Iterable<WebService>, settings: IngressSpec | un
     const draft = byId.get(service.id);
     if (draft !== undefined) table.set(service.id, entryOf(service, draft, rank));
   }
+  last = { services, settings, table };
   return table;
 }

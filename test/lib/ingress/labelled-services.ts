@@ -17,7 +17,7 @@ export function router(name: string, rule: string, ...options: readonly string[]
 /** Labels get `traefik.http.` in front, unless they begin with `traefik.`. */
 export type Described = readonly string[] | (Flags & { readonly labels?: readonly string[] });
 
-function serviceOf(name: string, described: Described, createdAtMs: number): WebService {
+export function serviceOf(name: string, described: Described, createdAtMs: number): WebService {
   const { labels, ...flags } = 'length' in described ? { labels: described as readonly string[] } : described;
   const label = labels && [
     'traefik.enable=true',
@@ -62,7 +62,8 @@ export function routeFor(
         .map(({ priority }) => ({ priority, route: { ...route, service } })),
     ),
   );
-  return found.sort((left, right) => right.priority - left.priority)[0]?.route;
+  const ageOf = ({ route }: (typeof found)[number]) => table.get(route.service)?.web.createdAtMs ?? 0;
+  return found.sort((left, right) => right.priority - left.priority || ageOf(left) - ageOf(right))[0]?.route;
 }
 
 /** Describes what a request meets: `password shop:8080`, `redirect`, `refused` or `none`. */

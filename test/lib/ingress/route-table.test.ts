@@ -3,8 +3,8 @@ import { describe, it } from 'node:test';
 import fc from 'fast-check';
 import { earlierRouting } from '../../../lib/ingress/flat-routes.ts';
 import { routeWarnings } from '../../../lib/ingress/protection.ts';
-import type { RouteTable } from '../../../lib/ingress/route-table.ts';
-import { fateOf, HASH, PASSWORD, PORT, routeFor, router, tableOf } from './labelled-services.ts';
+import { type RouteTable, routeTable } from '../../../lib/ingress/route-table.ts';
+import { fateOf, HASH, PASSWORD, PORT, routeFor, router, serviceOf, tableOf } from './labelled-services.ts';
 
 const HOST = 'Host(`a.test`)';
 const ADMIN = `${HOST} && PathPrefix(\`/admin\`)`;
@@ -148,6 +148,20 @@ describe('the routers of several services', () => {
     assert.equal(fate('auth', { one: [PASSWORD], two: [PASSWORD] }), 'password shop:8080');
     assert.equal(fate('auth', { one: [PASSWORD], two: ['middlewares.auth.compress=true'] }), 'refused');
     assert.equal(fate('auth', { traefik: [PASSWORD, 'traefik.enable=false'] }), 'refused');
+  });
+
+  it('follow each change of the services that they refer to', () => {
+    const shop = serviceOf('shop', [...SITE, 'routers.web.middlewares=auth'], 0);
+    const definer = (line: string) => serviceOf('traefik', [line], 1);
+    const login = definer('middlewares.auth.forwardauth.address=http://portal');
+    const portal = serviceOf('portal', [PORT], 2);
+    const others = [[], [definer(PASSWORD)], [login], [login, portal], [login], [definer(PASSWORD)], []];
+    assert.deepEqual(
+      others.map(
+        (services) => fateOf(routeTable([shop, ...services], undefined), 'https://a.test').split(' ')[0],
+      ),
+      ['refused', 'password', 'refused', 'login', 'refused', 'password', 'refused'],
+    );
   });
 
   it('can lead to the tasks of another service, with the password of its flags', () => {
