@@ -5,6 +5,7 @@ import type {
   IngressSpec,
   Network,
   Node,
+  Task,
   WebCondition,
   WebMatch,
   WebRoute,
@@ -48,6 +49,8 @@ export interface RouteFacts {
   readonly settings: IngressSpec | undefined;
   readonly nodes: readonly Node[];
   readonly networks: readonly Network[];
+  /** The IDs of the services that {@link unreachableServices} returns. */
+  readonly unreachable: ReadonlySet<string>;
 }
 
 /** One match with its route. */
@@ -173,6 +176,20 @@ function isWorthListing(
   };
 }
 
+/** Returns the services whose running tasks all lack an address in the ingress network, as after an upgrade. */
+export function unreachableServices(
+  tasks: readonly Task[],
+  networks: readonly Network[],
+): ReadonlySet<string> {
+  const ingressId = networks.find(({ spec }) => spec.ingress)?.id;
+  const running = groupBy(
+    tasks.filter(({ status }) => status.state === 'RUNNING'),
+    ({ serviceId }) => serviceId,
+  );
+  const isReachable = ({ attachments }: Task) => attachments.some(({ networkId }) => networkId === ingressId);
+  return new Set([...running].flatMap(([serviceId, all]) => (all.some(isReachable) ? [] : [serviceId])));
+}
+
 type Line = Omit<ListedRoute, 'state'>;
 
 function lineOf(facts: RouteFacts, claim: Claim, winner: Claim | undefined): Line {
@@ -181,9 +198,13 @@ function lineOf(facts: RouteFacts, claim: Claim, winner: Claim | undefined): Lin
   const isOnHost = service.spec.task.networks.some(({ target }) =>
     facts.networks.some(({ id, spec }) => id === target && spec.driver === 'host'),
   );
+  const isUnreachable = route.target !== undefined && facts.unreachable.has(service.id);
   const reason =
     route.refusal ??
     (isOnHost && route.target !== undefined ? 'tasks on the network "host" have no addresses' : undefined) ??
+    (isUnreachable
+      ? `its tasks have no address for web requests: run skep service update --force ${service.spec.name}`
+      : undefined) ??
     (isOfDashboard ? 'the dashboard has this domain' : undefined) ??
     (winner === undefined ? nodeProblem(facts.nodes, service.id) : lossReason(claim, winner));
   return {
@@ -241,7 +262,9 @@ export function listRoutes(facts: RouteFacts): RouteList {
       });
     }
     for (const { labels, reason } of routes?.ignored ?? [])
-      warnings.push(`service ${service.spec.name}: no effect of ${shortList(labels)}: ${reason}`);
+      warnings.push(
+        `service ${service.spec.name}: ${labels.length === 0 ? '' : `no effect of ${shortList(labels)}: `}${reason}`,
+      );
   }
   const winners = findWinners(claims);
   const lines = claims

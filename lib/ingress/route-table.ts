@@ -74,7 +74,7 @@ function guardedLike(labelled: readonly DraftRoute[], route: DraftRoute): DraftR
   );
   if (others.some((guards) => !isSameData(guards, first)))
     return refuse(
-      `the routers ${shortList(served.map(({ name }) => name))} protect the service in different ways: add the domain to their rules instead`,
+      `the routers ${shortList(served.map(({ name }) => name))} protect the service in different ways`,
     );
   const https = first.some(({ allow }) => allow === undefined)
     ? [{ https: { status: 308, needsCertificate: false } }]

@@ -1,6 +1,6 @@
 import { nodeName } from '../../../lib/cluster/nodes.ts';
 import type { Node } from '../../../lib/domain/objects.ts';
-import { type ListedRoute, listRoutes } from '../../../lib/ingress/route-list.ts';
+import { type ListedRoute, listRoutes, unreachableServices } from '../../../lib/ingress/route-list.ts';
 import { isNameFor } from '../../../lib/ingress/site-certificates.ts';
 import { shortList } from '../../../lib/lists.ts';
 import { FOURTH_FORMAT, THIRD_FORMAT } from '../../../proto/log-format.ts';
@@ -87,17 +87,19 @@ function versionWarnings(nodes: readonly Node[]): readonly string[] {
 
 async function list(context: Context, options: ListOptions): Promise<void> {
   const control = context.control();
-  const [{ services }, { nodes }, { networks }, { spec }] = await Promise.all([
+  const [{ services }, { nodes }, { networks }, { spec }, { tasks }] = await Promise.all([
     control.listServices({}),
     control.listNodes({}),
     control.listNetworks({}),
     control.getCluster({}),
+    control.listTasks({ serviceReferences: [], nodeReferences: [], desiredRunning: true }),
   ]);
   const hasCertificates = nodes.every(
     (node) => node.spec.role !== 'manager' || formatOf(node) >= THIRD_FORMAT,
   );
   const { certificates } = hasCertificates ? await control.listCertificates({}) : { certificates: [] };
-  const { routes, warnings } = listRoutes({ services, nodes, networks, settings: spec.ingress });
+  const unreachable = unreachableServices(tasks, networks);
+  const { routes, warnings } = listRoutes({ services, nodes, networks, unreachable, settings: spec.ingress });
   const all = routes.map((route) => ({ ...route, certificate: certificateOf(certificates, route) }));
   const rows = filterRows(all, options.filter ?? [], FILTERS);
   context.terminal.writeOut(formatList(isTable(options) ? COLUMNS : FIELDS, rows, options, urlOf));

@@ -1,5 +1,6 @@
 import type { Ingress, PortConfig, Service, ServiceSpec } from '../../../lib/domain/objects.ts';
 import { failedPrecondition, invalidArgument } from '../../../lib/errors.ts';
+import { claimOf } from '../../../lib/ingress/domain.ts';
 import {
   BLANK_INGRESS,
   hasOwnDomains,
@@ -11,6 +12,7 @@ import {
 import { unusedProtections } from '../../../lib/ingress/protection.ts';
 import { counted } from '../../../lib/text/units.ts';
 import { hasWebServer } from '../../store/core/manager-formats.ts';
+import { routesOf } from '../../store/core/web-routes.ts';
 import type { StoreView } from '../../store/store.ts';
 import { certificateWarnings } from './certificate-rules.ts';
 import { requireFreeDomains } from './domain-claims.ts';
@@ -71,11 +73,27 @@ export function requireOpenWebPorts({ servicesBy }: StoreView, spec: ServiceSpec
   );
 }
 
+/** Throws FAILED_PRECONDITION if a domain that is added to those of the labels cannot get their protection. */
+function requireProtectedAdditions(view: StoreView, spec: ServiceSpec, before: Service | undefined): void {
+  if (spec.ingress?.keepsLabels !== true || before === undefined) return;
+  const known = new Set(before.spec.ingress?.routes.map(claimOf));
+  const added = new Set(spec.ingress.routes.map(claimOf).filter((claim) => !known.has(claim)));
+  if (added.size === 0) return;
+  const { routes = [] } =
+    routesOf(view, [{ kind: 'put', object: { ...before, spec } }]).get(before.id)?.web ?? {};
+  const refused = routes.find(({ name, refusal }) => added.has(name) && refusal !== undefined);
+  if (refused === undefined) return;
+  throw failedPrecondition(`service "${spec.name}": ${refused.name} cannot be added: ${refused.refusal}`, {
+    help: 'add the domain to the rules in the labels instead',
+  });
+}
+
 /** Throws if the domains or web ports of a service conflict with the cluster. `spec` must contain network IDs. */
 export function requirePossibleDomains(view: StoreView, spec: ServiceSpec, before?: Service): void {
   requireReachable(view, spec);
   requireNoDashboardDomain(view, spec);
   requireFreeDomains(view, spec, before);
+  requireProtectedAdditions(view, spec, before);
   requireOpenWebPorts(view, spec, before);
 }
 

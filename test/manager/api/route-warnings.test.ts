@@ -1,0 +1,55 @@
+import assert from 'node:assert/strict';
+import { describe, it } from 'node:test';
+import { labelFlags, USER, type WebSwarm, withWebSwarm } from '../../cli/commands/ingress/web-swarm.ts';
+import { PORT, router } from '../../lib/ingress/labelled-services.ts';
+
+const HOST = 'Host(`a.test`)';
+const SITE = labelFlags('enable=true', PORT, ...router('web', HOST));
+const ADMIN = labelFlags(
+  ...router('admin', `${HOST} && PathPrefix(\`/admin\`)`, 'middlewares=auth'),
+  `middlewares.auth.basicauth.users=${USER}`,
+);
+
+const update = (swarm: WebSwarm, ...flags: readonly string[]) =>
+  swarm.skep('service', 'update', '--detach', ...flags, 'web');
+
+describe('a site that becomes public', () => {
+  it('is named by a rollback', () =>
+    withWebSwarm({}, async (swarm) => {
+      await swarm.create('web', '--domain', 'a.test');
+      assert.equal(await update(swarm, '--domain-auth-add', USER), '');
+      const warnings = await swarm.skep('service', 'rollback', '--detach', 'web');
+      assert.match(warnings, /service "web" loses its password: everybody can open a\.test\n/);
+    }));
+
+  it('is named in advance if an update may roll back by itself', () =>
+    withWebSwarm({}, async (swarm) => {
+      await swarm.create('web', '--domain', 'a.test', '--update-failure-action', 'rollback');
+      const warnings = await update(swarm, '--domain-auth-add', USER, '--env-add', 'A=1');
+      assert.match(warnings, /if this update fails and is rolled back, .*: everybody can open a\.test\n/);
+    }));
+
+  it('is named by the removal of the service that protected it', () =>
+    withWebSwarm({}, async (swarm) => {
+      await swarm.create('web', ...SITE);
+      await swarm.create('admin', ...labelFlags('enable=true', PORT), ...ADMIN);
+      assert.match(await swarm.skep('service', 'rm', 'admin'), /everybody can open a\.test\/admin\n/);
+    }));
+
+  it('is refused as a further domain of routers with different protections', () =>
+    withWebSwarm({}, async (swarm) => {
+      await swarm.create('web', ...SITE, ...ADMIN);
+      const error = await swarm.refused(
+        'service',
+        'update',
+        '--detach',
+        '--domain-add',
+        'b.test:8080',
+        'web',
+      );
+      assert.match(
+        error,
+        /b\.test cannot be added: the routers admin, web protect the service in different ways/,
+      );
+    }));
+});
