@@ -164,6 +164,22 @@ describe('a domain', { skip, concurrency: true }, () => {
     );
   });
 
+  it('uses the login and the middleware of another service, and closes without them', async () => {
+    const label = 'traefik.http.middlewares.office.ipallowlist.sourcerange=192.0.2.0/24';
+    await create('guard', '--domain', 'guard.test:8080', '--label', 'traefik.enable=true', '--label', label);
+    const domains = [
+      'l.test:8080,login=http://guard:8080/',
+      'l.test/office:8080,middleware=office',
+      'l.test/x:8080,rewrite=/',
+    ];
+    await create('site', ...domains.flatMap((domain) => ['--domain', domain]));
+    await awaitAnswer('site', 'l.test');
+    await awaitAnswer('403', 'l.test', '/office');
+    await run('service', 'rm', 'guard');
+    await awaitAnswer('404', 'l.test');
+    await awaitAnswer('site', 'l.test', '/x');
+  });
+
   it('gets the port of the image, and a password for one path', async () => {
     await writeFile(join(folder, 'Dockerfile'), 'FROM hello-web:1\nEXPOSE 8080\n');
     await run('build', '--tag', 'exposing:1', folder);

@@ -21,6 +21,7 @@ import type { SkepCommand } from '../../usage.ts';
 import { warnAboutHiddenVolumesOf } from '../hidden-volumes.ts';
 import { CHANGES_EXIT_CODE, planWith } from '../print-plan.ts';
 import { reportDefaultPorts } from '../service/default-ports.ts';
+import { requireKnownDomains } from '../service/earlier-nodes.ts';
 import { type LoginContext, loginOfService, loginsFor, SERVICE_CALL } from '../service/registry-flags.ts';
 import { type StackBuildOptions, withBuiltImages, withLastImages } from './build-images.ts';
 import {
@@ -87,6 +88,10 @@ async function sendStack<Answer>(
   stack: DesiredStack,
   send: (request: DeployStackRequest) => Promise<Answer>,
 ): Promise<Answer> {
+  await requireKnownDomains(
+    context,
+    stack.services.map(({ spec }) => spec),
+  );
   const request = await stackRequest(context, options, stack);
   try {
     return await send(request);

@@ -10,7 +10,7 @@ import { validateServiceSpec } from '../../../lib/validation/service-spec.ts';
 import type { UpdateServiceRequest } from '../../../proto/messages.ts';
 import { refusal, usageError } from '../../harness/refusal.ts';
 import { withDaemon } from '../daemon-double.ts';
-import { sampleService } from '../sample-objects.ts';
+import { sampleNode, sampleService } from '../sample-objects.ts';
 
 const INPUTS = { environment: {}, files: {}, hashPassword };
 const DOMAIN = { domain: ['shop.example.com:8080'] };
@@ -98,6 +98,18 @@ describe('the flags for domains', () => {
     const text = formatServicePretty({ ...sampleService({}), spec: create(flags) }, 0);
     assert.match(text, /^Domains:\n https:\/\/shop\.example\.com:\tport 8080\nDomain settings:\n/m);
     assert.match(text, /Redirected:\twww\.example\.com\n Users:\tann\n Rate limit:\t90\/m/);
+  });
+});
+
+describe('a daemon of an earlier version', () => {
+  it('gets no setting that it would drop', async () => {
+    const control = { listNodes: async () => ({ nodes: [sampleNode('n1', 'old', true)] }) };
+    await withDaemon({ control }, async ({ run }) => {
+      for (const flag of ['--domain=a.test/admin,auth=ann:x', '--domain-login=http://guard/']) {
+        const { stderr } = await run(['service', 'create', '--domain', 'a.test', flag, 'shop:1']);
+        assert.match(stderr, /node "old" runs an earlier version of Skep without support for/);
+      }
+    });
   });
 });
 

@@ -1,0 +1,37 @@
+import { nodeName } from '../../../lib/cluster/nodes.ts';
+import type { ServiceSpec } from '../../../lib/domain/objects.ts';
+import { failedPrecondition } from '../../../lib/errors.ts';
+import { DOMAINS } from '../../../lib/settings/domains.ts';
+import { flagNameOf, itemsIn, type Setting } from '../../../lib/settings/setting.ts';
+import { FOURTH_FORMAT } from '../../../proto/log-format.ts';
+import type { Context } from '../../context.ts';
+
+const OF_ROUTES = 'ingress.routes.';
+
+function isUsedBy(spec: ServiceSpec, setting: Setting): boolean {
+  if (!setting.path.startsWith(OF_ROUTES)) return itemsIn(spec, setting).length > 0;
+  return spec.ingress?.routes.some((route) => setting.path.slice(OF_ROUTES.length) in route) === true;
+}
+
+/**
+ * Throws FAILED_PRECONDITION if a node does not know a setting of the domains. The managers check this too, but a
+ * daemon that is older than this program would drop a password before they see it.
+ */
+export async function requireKnownDomains(context: Context, specs: readonly ServiceSpec[]): Promise<void> {
+  const setting = DOMAINS.find(
+    (row) => row.since === FOURTH_FORMAT && row.feature !== null && specs.some((spec) => isUsedBy(spec, row)),
+  );
+  if (setting === undefined) return;
+  const { nodes } = await context.control().listNodes({});
+  const earlier = nodes.find(
+    ({ description }) => description && (description.logFormat ?? 0) < FOURTH_FORMAT,
+  );
+  if (earlier === undefined) return;
+  const feature = typeof setting.feature === 'string' ? setting.feature : flagNameOf(setting);
+  throw failedPrecondition(
+    `node "${nodeName(earlier)}" runs an earlier version of Skep without support for ${feature}`,
+    {
+      help: 'upgrade all nodes first, or do not use this feature until then',
+    },
+  );
+}
