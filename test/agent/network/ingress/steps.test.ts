@@ -120,10 +120,10 @@ describe('the steps and targets of a route', { skip }, () => {
     const start = 'POST / HTTP/1.1\r\nHost: shop.example\r\nConnection: close\r\n';
     const statusFor = async (text: string) => (await host.send(`${start}${text}`)).split(' ')[1];
     const chunks = (size: number) =>
-      `Transfer-Encoding: chunked\r\n\r\n${size.toString(16)}\r\n${'x'.repeat(size)}`;
+      `Transfer-Encoding: chunked\r\n\r\n${size.toString(16)}\r\n${'x'.repeat(size)}\r\n0\r\n\r\n`;
     assert.equal((await ask('/', { method: 'POST', body: 'x'.repeat(50_000) })).status, 200);
-    assert.equal(await statusFor('Content-Length: 50001\r\n\r\n'), '413');
-    assert.equal(await statusFor(`${chunks(50_000)}\r\n0\r\n\r\n`), '200');
+    assert.equal((await ask('/', { host: 'tiny.example', method: 'POST', body: 'xx' })).status, 413);
+    assert.equal(await statusFor(chunks(50_000)), '200');
     assert.equal(await statusFor(chunks(50_001)), '413');
   });
 
