@@ -73,7 +73,7 @@ describe('the domains of services', { skip }, () => {
   it('can move from published port 80 to Traefik labels without failed requests', async () => {
     await skep('service', 'create', '--name', 'proxy', '--publish', '80:8080', 'hello-web:1');
     const labels = [
-      ...['--label', 'traefik.enable=true'],
+      ...['--label', 'traefik.enable=true', '--label', 'traefik.http.routers.blog.entrypoints=web'],
       ...['--label', 'traefik.http.routers.blog.rule=Host(`blog.test`) && (Path(`/`) || PathPrefix(`/a`))'],
       ...['--label', 'traefik.http.services.blog.loadbalancer.server.port=8080'],
     ];

@@ -277,6 +277,19 @@ describe('an update with a failed task', () => {
     assert.deepEqual(status(store), ['completed', 'update completed']);
   });
 
+  it('names the site whose protection the rollback takes back', () => {
+    const store = updated({ failureAction: 'rollback' });
+    const web = webOf(store);
+    const open = { routes: [{ host: 'a.test', path: '', port: 80 }], redirects: [] };
+    const spec = { ...web.spec, ingress: { ...open, allowed: ['10.0.0.0/8'] } };
+    setObject(store, { ...web, spec, previousSpec: { ...(web.previousSpec ?? spec), ingress: open } });
+    report(store, newest(store, 1), 'FAILED', 'exit 1');
+    assert.match(
+      status(store)[1] ?? '',
+      /exit 1; service "web" loses its allow list: everybody can open a\.test$/,
+    );
+  });
+
   it('returns to the previous specification with failure action "rollback"', () => {
     const store = updated({ failureAction: 'rollback' });
     const next = newest(store, 1);
