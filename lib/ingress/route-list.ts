@@ -13,6 +13,7 @@ import type {
 } from '../domain/objects.ts';
 import { groupBy, shortList } from '../lists.ts';
 import { isSameData } from '../same-data.ts';
+import { hostsCovering } from './priorities.ts';
 import { routeTable, type WebService } from './route-table.ts';
 import { isNameFor } from './site-certificates.ts';
 import { dashboardServer } from './swarm-settings.ts';
@@ -82,13 +83,16 @@ function covers(wide: WebMatch, narrow: WebMatch): boolean {
 function findWinners(claims: readonly Claim[]): ReadonlyMap<Claim, Claim> {
   const ranked = claims.toSorted(
     (left, right) =>
-      right.match.priority - left.match.priority || left.service.createdAtMs - right.service.createdAtMs,
+      right.match.priority - left.match.priority ||
+      left.service.createdAtMs - right.service.createdAtMs ||
+      // The services of one deploy have the same age.
+      Number(left.service.id > right.service.id) - Number(left.service.id < right.service.id),
   );
   const earlier = new Map<string, Claim[]>();
   const winners = new Map<Claim, Claim>();
   for (const claim of ranked) {
     const { host } = claim.match;
-    const winner = [...new Set([host, host.replace(/^[^.]*/, '*'), ''])]
+    const winner = hostsCovering(host)
       .flatMap((name) => earlier.get(name)?.find(({ match }) => covers(match, claim.match)) ?? [])
       .at(0);
     if (winner !== undefined) winners.set(claim, winner);
@@ -156,7 +160,8 @@ function nodeProblem(nodes: readonly Node[], serviceId: string): string {
 
 function lossReason(claim: Claim, { service, route, match }: Claim): string {
   const owner = service === claim.service ? '' : ` of service ${service.spec.name}`;
-  const cause = match.priority > claim.match.priority ? 'has a higher priority' : 'is older';
+  const cause =
+    match.priority > claim.match.priority ? 'has a higher priority' : 'comes first at equal priority';
   return `the route ${route.name}${owner} ${cause} and takes all its requests`;
 }
 
@@ -170,9 +175,9 @@ function isWorthListing(
   return (claim) => {
     const winner = winners.get(claim);
     if (winner === undefined) return true;
-    return (
-      winner.route !== claim.route && !reached.has(keyOf(claim)) && !(isUpgraded(claim) && isUpgraded(winner))
-    );
+    if (winner.route === claim.route || reached.has(keyOf(claim))) return false;
+    const isAlsoSecure = claim.route.matches.some(({ scheme }) => scheme === 'https');
+    return !isUpgraded(claim) || !(isAlsoSecure || isUpgraded(winner));
   };
 }
 
@@ -235,6 +240,11 @@ function joinSchemes(lines: readonly Line[]): readonly Line[] {
   ];
 }
 
+function unmatchedLine({ spec }: WebService, route: string, address: string, reason: string): Line {
+  const unknown = { scheme: 'http(s)', host: '', protection: [], note: '', hasRequests: false } as const;
+  return { ...unknown, service: spec.name, route, address, reason };
+}
+
 function dashboardLines({ settings, nodes }: RouteFacts): readonly Line[] {
   const host = settings?.dashboardDomain;
   if (host === undefined) return [];
@@ -255,11 +265,16 @@ export function listRoutes(facts: RouteFacts): RouteList {
     for (const route of routes?.web.routes ?? []) {
       claims.push(...route.matches.map((match) => ({ service, route, match })));
       if (route.matches.length > 0) continue;
-      unmatched.push({
-        ...{ scheme: 'http(s)', host: '', service: service.spec.name, route: route.name, protection: [] },
-        address: routes?.rules.get(route.name) || `router ${route.name}`,
-        ...{ reason: route.refusal ?? 'its rule matches no request', note: '', hasRequests: false },
-      });
+      const rule = routes?.rules.get(route.name) || `router ${route.name}`;
+      unmatched.push(
+        unmatchedLine(service, route.name, rule, route.refusal ?? 'its rule matches no request'),
+      );
+    }
+    // Sites with the labels of Traefik 1 have no route at all.
+    for (const label of routes?.ignored.flatMap(({ labels }) => labels) ?? []) {
+      if (!/frontend\.rule$/i.test(label) || routes?.web.routes.length !== 0) continue;
+      const rule = service.spec.labels[label] ?? label;
+      unmatched.push(unmatchedLine(service, '', rule, 'Skep does not read the labels of Traefik 1'));
     }
     for (const { labels, reason } of routes?.ignored ?? [])
       warnings.push(

@@ -3,7 +3,7 @@
 import type { Labels } from '../../../../lib/domain/objects.ts';
 import { SkepError } from '../../../../lib/errors.ts';
 import { invalid, quote } from '../../../../lib/text/requirements.ts';
-import { linesOf } from '../../../../lib/text/user-text.ts';
+import { linesOf, withLineFeeds } from '../../../../lib/text/user-text.ts';
 import { requireMiddlewareName } from '../../../../lib/validation/ingress-spec.ts';
 import { createFindings, formatFinding } from '../../../../stack/text/findings.ts';
 import { readYaml } from '../../../../stack/text/node-reader.ts';
@@ -118,9 +118,10 @@ function pick(file: string, parent: unknown, key: string, title: string) {
 /** `parseToml` throws for a text that is not TOML. Throws INVALID_ARGUMENT. */
 export function readMiddlewareFile(
   file: string,
-  text: string,
+  content: string,
   parseToml: (text: string) => unknown,
 ): MiddlewareFile {
+  const text = withLineFeeds(content);
   refuseTemplates(file, text);
   const skipped: string[] = [];
   const definitions: (readonly [string, unknown])[] = [];

@@ -71,6 +71,14 @@ describe('skep ingress ls', () => {
       ]);
     }));
 
+  it('agrees with the nodes about services of the same age and priority', () =>
+    withWebSwarm({}, async (swarm) => {
+      for (const name of ['z', 'a']) await swarm.create(name, ...routed(...router(name, SHOP, 'tls=true')));
+      assert.deepEqual(await lines(swarm, '--filter', 'state=served'), [
+        'https://shop.test | z | none | served',
+      ]);
+    }));
+
   it('says why a route is not served', () =>
     withWebSwarm({}, async (swarm) => {
       await swarm.create('shop', ...routed(...router('shop', SHOP, 'tls=true', 'priority=1000')));
@@ -90,8 +98,10 @@ describe('skep ingress ls', () => {
         'host',
         ...routed(...router('node', 'Host(`node.test`)', 'tls=true')),
       );
+      await swarm.create('old', '--label', 'traefik.frontend.rule=Host:old.test');
       const found = await lines(swarm, '--filter', 'state=not-served');
       const reasons = [
+        /^Host:old.test \| old .*NOT SERVED: .*Traefik 1/,
         /node.test \| node .*NOT SERVED: tasks on the network "host"/,
         /shop.test\/api \(only this path\) \| api .* the route shop of service shop has a higher priority/,
         /wiki.test \| wiki .*NOT SERVED: .*sso@file/,

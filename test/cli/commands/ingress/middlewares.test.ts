@@ -75,6 +75,7 @@ describe('the middlewares of the swarm', () => {
     const windows = `\ufeff${text.replaceAll('\n', '\r\n')}`;
     const files = [
       [`clean.${format}`, text],
+      [`mac.${format}`, text.replaceAll('\n', '\r')],
       [`WINDOWS.${format.toUpperCase()}`, windows],
       [`notepad.${format}.txt`, Buffer.from(windows, 'utf16le')],
     ] as const;
