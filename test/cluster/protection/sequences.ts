@@ -1,0 +1,256 @@
+// Checks that a protection only ends on request. The command line, the API and the controllers of a manager, and HAProxy
+// are real; the tasks are one web server in the network namespace of HAProxy.
+
+import assert from 'node:assert/strict';
+import { once } from 'node:events';
+import { ingressStateOf } from '../../../agent/swarm/session/core/assignment-state.ts';
+import type { IngressState } from '../../../lib/domain/assignment.ts';
+import {
+  type Change,
+  hasReached,
+  isTerminal,
+  type WebCondition,
+  type WebMatch,
+} from '../../../lib/domain/objects.ts';
+import { listRoutes } from '../../../lib/ingress/route-list.ts';
+import { isNameFor } from '../../../lib/ingress/site-certificates.ts';
+import { isSameData } from '../../../lib/same-data.ts';
+import { CONTROLLERS } from '../../../manager/control-loop.ts';
+import { networkItems } from '../../../manager/dispatcher/core/assignment-set.ts';
+import type { StoreView } from '../../../manager/store/store.ts';
+import { type IngressHost, startIngressHost } from '../../agent/network/ingress/ingress-namespace.ts';
+import { type WebSwarm, withWebSwarm } from '../../cli/commands/ingress/web-swarm.ts';
+import { counter, NOW_MS } from '../../manager/api/cluster-samples.ts';
+import { randomNumbers } from '../random-numbers.ts';
+import {
+  type Command,
+  FIRST_COMMANDS,
+  HOSTS,
+  LOGIN_PORT,
+  randomCommand,
+  TASK_PORT,
+} from './random-changes.ts';
+
+interface Address {
+  readonly scheme: 'http' | 'https';
+  readonly host: string;
+  readonly path: string;
+}
+
+const ADDRESSES: readonly Address[] = HOSTS.flatMap((host) =>
+  ['/', '/admin', '/admin/users', '/adminer'].flatMap((path) =>
+    (['http', 'https'] as const).map((scheme) => ({ scheme, host, path })),
+  ),
+);
+
+const LOGIN_SERVER = `require('node:http').createServer((_, answer) => answer.writeHead(401).end()).listen(${LOGIN_PORT}, () => console.log('listening'));
+process.stdin.on('end', () => process.exit()).resume();`;
+
+/** Starts HAProxy, with tasks at all addresses of the swarm. */
+export async function startWebHost(folder: string): Promise<IngressHost> {
+  const host = startIngressHost(folder);
+  // The answer shows that the namespace exists.
+  await host.serve('0.0.0.0', TASK_PORT);
+  const [code] = await once(host.run('ip', 'route', 'add', 'local', '10.0.0.0/8', 'dev', 'lo'), 'exit');
+  const login = host.run(process.execPath, '--input-type=commonjs', '-e', LOGIN_SERVER);
+  const close = async () => {
+    login.stdin?.end();
+    await host.close();
+  };
+  const started = await Promise.race([
+    once(login.stdout ?? login, 'data'),
+    once(login, 'exit').then(() => undefined),
+  ]);
+  if (code === 0 && started !== undefined) return { ...host, close };
+  await close();
+  throw new Error('cannot start the tasks');
+}
+
+/** Starts and stops tasks as their nodes would. */
+function reportsOfNodes({ tasks }: StoreView): readonly Change[] {
+  return [...tasks.values()].flatMap((task): readonly Change[] => {
+    const { status, desiredState } = task;
+    if (!hasReached(status.state, 'ASSIGNED') || isTerminal(status.state)) return [];
+    const state = isTerminal(desiredState) || desiredState === 'REMOVE' ? 'SHUTDOWN' : desiredState;
+    if (hasReached(status.state, state)) return [];
+    return [{ kind: 'put', object: { ...task, status: { ...status, state }, runningSinceMs: NOW_MS } }];
+  });
+}
+
+async function runControllers({ store }: WebSwarm, newId: () => string, withNodes: boolean): Promise<void> {
+  for (let passes = 0, index = -1; index !== store.view().index; passes++) {
+    assert.ok(passes < 100, 'the controllers do not stop making changes');
+    index = store.view().index;
+    for (const { decide } of CONTROLLERS)
+      await store.update((view) => decide(view, { nowMs: NOW_MS, newId }).changes);
+    if (withNodes) await store.update(reportsOfNodes);
+  }
+}
+
+function meets({ subject, test, value, isNegated }: WebCondition, address: Address): boolean {
+  const text = subject === 'host' || subject === 'path' ? address[subject] : 'GET';
+  const isMet =
+    test === 'pattern'
+      ? new RegExp(value.replace('(?i)', '')).test(text)
+      : test === 'prefix'
+        ? text.startsWith(value)
+        : text === value;
+  return isMet !== isNegated;
+}
+
+function fits({ scheme, host, path, pathKind, conditions }: WebMatch, address: Address): boolean {
+  const hasPath = {
+    exact: address.path === path,
+    prefix: address.path.startsWith(path),
+    below: `${address.path}/`.startsWith(`${path}/`),
+  }[pathKind];
+  const hasHost = host === '' || isNameFor(host, address.host);
+  return (
+    scheme === address.scheme &&
+    hasHost &&
+    (path === '' || hasPath) &&
+    conditions.every((each) => meets(each, address))
+  );
+}
+
+/** Returns the route that the requests belong to according to proto/web.proto. */
+function ownerOf({ balancers }: IngressState, address: Address) {
+  const candidates = balancers.flatMap(({ id, name, web }) =>
+    (web?.routes ?? []).flatMap(({ matches, refusal }) =>
+      matches
+        .filter((match) => fits(match, address))
+        .map(({ priority }) => ({ id, name, refusal, priority, age: web?.createdAtMs ?? 0 })),
+    ),
+  );
+  return candidates.sort(
+    (left, right) =>
+      right.priority - left.priority ||
+      left.age - right.age ||
+      Number(left.id > right.id) - Number(left.id < right.id),
+  )[0];
+}
+
+/** Reports whether the text, such as `*.example.com/admin`, stands for the address. */
+function namesAddress(site: string, { host, path }: Address): boolean {
+  const [, name = '', prefix = ''] = /^(?:https?:\/\/)?([^/\s]*)([^*\s]*)/.exec(site) ?? [];
+  return (name === '*' || isNameFor(name, host)) && path.startsWith(prefix);
+}
+
+function isAnnounced(warnings: string, address: Address): boolean {
+  const sites = [...warnings.matchAll(/can open (.*)/g)].flatMap(([, list = '']) => list.split(/[,:;]? /));
+  return sites.some((site) => namesAddress(site, address));
+}
+
+function isListedAsOpen(view: StoreView, address: Address): boolean {
+  const facts = {
+    services: [...view.services.values()],
+    nodes: [...view.nodes.values()],
+    networks: [...view.networks.values()],
+    unreachable: new Set<string>(),
+    settings: view.cluster?.spec.ingress,
+  };
+  return listRoutes(facts).routes.some(
+    ({ state, protection, address: site }) =>
+      state === 'served' && protection.length === 0 && namesAddress(site, address),
+  );
+}
+
+export interface Tally {
+  commands: number;
+  refusedCommands: number;
+  requests: number;
+  /** The requests of refused routes. */
+  refused: number;
+  /** The addresses that became public with a warning or on request. */
+  opened: number;
+}
+
+export const newTally = (): Tally => ({
+  commands: 0,
+  refusedCommands: 0,
+  requests: 0,
+  refused: 0,
+  opened: 0,
+});
+
+interface Trial {
+  readonly host: IngressHost;
+  readonly swarm: WebSwarm;
+  readonly tally: Tally;
+  /** The addresses that keep strangers out, with their service. They stay while their route is refused or has no task. */
+  readonly guarded: Map<Address, string>;
+  applied?: IngressState;
+}
+
+/** Sends a stranger's request to each address, and returns the faults. */
+async function visitAll(trial: Trial, { opens }: Command, warnings: string): Promise<readonly string[]> {
+  const { host, swarm, tally, guarded } = trial;
+  const state = ingressStateOf({ sequence: '', tasks: new Map(), network: networkItems(swarm.store.view()) });
+  if (isSameData(state, trial.applied)) return [];
+  trial.applied = state;
+  const faults = [...(await host.apply(state))];
+  for (const address of ADDRESSES) {
+    const { status, headers } = await host.ask(address);
+    const hasMoved = headers.location !== undefined && new URL(headers.location).hostname !== address.host;
+    const owner = ownerOf(state, address);
+    const url = `${address.scheme}://${address.host}${address.path}`;
+    tally.requests++;
+    if (owner?.refusal !== undefined) tally.refused++;
+    if (owner?.refusal !== undefined && status !== 404)
+      faults.push(`${url} answers with ${status}, but its route is refused: ${owner.refusal}`);
+    if (status === 200 && !isListedAsOpen(swarm.store.view(), address))
+      faults.push(`${url} is public, which skep ingress ls does not show`);
+    const isRequested =
+      (opens !== undefined && guarded.get(address) === opens) || isAnnounced(warnings, address);
+    if (status === 200 && guarded.has(address)) {
+      if (isRequested) tally.opened++;
+      else faults.push(`${url} of ${guarded.get(address)} became public at ${owner?.name} without a warning`);
+    }
+    if (status === 401 || status === 403) guarded.set(address, owner?.name ?? '');
+    else if (status === 200 || owner === undefined || hasMoved || isRequested) guarded.delete(address);
+  }
+  return faults;
+}
+
+/** Returns the first faults with the commands before them; empty if there are none. */
+export async function trySequence(
+  host: IngressHost,
+  seed: number,
+  length: number,
+  tally: Tally,
+): Promise<string> {
+  const random = randomNumbers(seed);
+  const newId = counter('made');
+  const log: string[] = [];
+  let faults: readonly string[] = [];
+  await withWebSwarm({}, async (swarm) => {
+    const trial: Trial = { host, swarm, tally, guarded: new Map() };
+    for (const { words } of FIRST_COMMANDS) await swarm.skep(...words);
+    await runControllers(swarm, newId, true);
+    for (let step = 0, accepted = 0; accepted < length && step < 3 * length && faults.length === 0; step++) {
+      const services = [...swarm.store.view().services.values()];
+      const command = randomCommand(
+        random,
+        new Map(services.map(({ spec }) => [spec.name, Object.keys(spec.labels).sort()])),
+      );
+      const { exitCode, stderr } = await swarm.run(command.words, { input: command.input ?? '' });
+      const words = command.words.map((word) => (/^[\w./:=,@-]+$/.test(word) ? word : `'${word}'`));
+      log.push(
+        `skep ${words.join(' ')}${command.input === undefined ? '' : ` <<< '${command.input}'`}`,
+        ...stderr
+          .split('\n')
+          .filter(Boolean)
+          .map((line) => `    ${line}`),
+      );
+      tally.commands++;
+      if (exitCode === 0) accepted++;
+      else tally.refusedCommands++;
+      // First while new tasks are still starting, then after they are ready.
+      for (const withNodes of [false, true]) {
+        await runControllers(swarm, newId, withNodes);
+        faults = [...faults, ...(await visitAll(trial, command, exitCode === 0 ? stderr : ''))];
+      }
+    }
+  });
+  return faults.length === 0 ? '' : [`seed ${seed}:`, ...log, ...faults].join('\n');
+}
