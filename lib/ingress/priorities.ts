@@ -17,6 +17,22 @@ export interface RankedRoute extends WebRoute {
   readonly matches: readonly RankedMatch[];
 }
 
+/** A match with its service. */
+export interface Claim {
+  readonly serviceId: string;
+  readonly createdAtMs: number;
+  readonly match: WebMatch;
+}
+
+/** Sorts the claim that gets a request first. A stable sort then leaves the earlier route of a service in front. */
+export function byPrecedence(one: Claim, other: Claim): number {
+  return (
+    other.match.priority - one.match.priority ||
+    one.createdAtMs - other.createdAtMs ||
+    Number(one.serviceId > other.serviceId) - Number(one.serviceId < other.serviceId)
+  );
+}
+
 /** Lower than the priorities that people use, and small enough to keep fractions. */
 const YIELDING = -(2 ** 36);
 

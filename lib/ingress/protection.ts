@@ -4,25 +4,24 @@ import { isWebService } from './ingress.ts';
 import type { ServiceSpec, WebMatch, WebRoute } from '../domain/objects.ts';
 import { shortList } from '../lists.ts';
 import { ingressOf, usesLabels } from './ingress.ts';
-import { hostsCovering } from './priorities.ts';
+import { byPrecedence, type Claim, hostsCovering } from './priorities.ts';
 import type { RouteTable, ServiceRoutes } from './route-table.ts';
 import type { IgnoredLabels } from './traefik-labels.ts';
 
-interface Candidate {
+interface Candidate extends Claim {
   readonly service: ServiceRoutes;
   readonly route: WebRoute;
-  readonly match: WebMatch;
 }
 
 type CandidatesByHost = ReadonlyMap<string, readonly Candidate[]>;
 
 function candidatesOf(table: RouteTable): CandidatesByHost {
   const byHost = new Map<string, Candidate[]>();
-  for (const service of table.values()) {
+  for (const [serviceId, service] of table) {
     for (const route of service.web.routes) {
       for (const match of route.matches) {
         const found = byHost.get(match.host) ?? [];
-        found.push({ service, route, match });
+        found.push({ serviceId, createdAtMs: service.web.createdAtMs, service, route, match });
         byHost.set(match.host, found);
       }
     }
@@ -47,16 +46,11 @@ function winnerOf(
     condition.isNegated
       ? !met.has(JSON.stringify({ ...condition, isNegated: false }))
       : met.has(JSON.stringify(condition));
-  let best: Candidate | undefined;
-  for (const candidate of hostsCovering(host).flatMap((outer) => candidates.get(outer) ?? [])) {
-    const { match, service } = candidate;
-    if (match.scheme !== scheme || !hasPath(match, path) || !match.conditions.every(isMet)) continue;
-    const lead =
-      best &&
-      (match.priority - best.match.priority || best.service.web.createdAtMs - service.web.createdAtMs);
-    if (lead === undefined || lead > 0) best = candidate;
-  }
-  return best;
+  const indexOf = ({ service, route }: Candidate) => service.web.routes.indexOf(route);
+  return hostsCovering(host)
+    .flatMap((outer) => candidates.get(outer) ?? [])
+    .filter(({ match }) => match.scheme === scheme && hasPath(match, path) && match.conditions.every(isMet))
+    .sort((one, other) => byPrecedence(one, other) || indexOf(one) - indexOf(other))[0];
 }
 
 /** Returns the route that answers in the end, after a redirect to HTTPS. */

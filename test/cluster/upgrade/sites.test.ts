@@ -1,0 +1,90 @@
+import assert from 'node:assert/strict';
+import { describe, it } from 'node:test';
+import { execInHost } from '../../../playground/playground.ts';
+import { labelFlags, USER } from '../../cli/commands/ingress/web-swarm.ts';
+import { PORT, router } from '../../lib/ingress/labelled-services.ts';
+import { eventually, skip } from '../test-cluster.ts';
+import { bringUpRelease, type MixedCluster } from './mixed-cluster.ts';
+import { buildRelease, isInHistory, PRESENT, THIRD_RELEASE } from './release.ts';
+
+const noHistory = (await isInHistory(THIRD_RELEASE))
+  ? false
+  : 'the release is not in the history of this checkout';
+
+const LOGIN = `middlewares.auth.basicauth.users=${USER}`;
+const SITES = {
+  own: ['--domain', 'own.test:8080', '--domain-auth', USER, '--domain-redirect', 'www.own.test'],
+  labelled: labelFlags(
+    'enable=true',
+    PORT,
+    LOGIN,
+    ...router('labelled', 'Host(`labelled.test`)', 'middlewares=auth'),
+  ),
+  // 0.3.0 does not serve this service, because another one defines its middleware.
+  mixed: labelFlags(
+    ...['enable=true', PORT, ...router('open', 'Host(`mixed.test`)')],
+    ...router('admin', 'Host(`mixed.test`) && PathPrefix(`/admin`)', 'middlewares=auth'),
+  ),
+};
+
+/** Waits until a node answers with these statuses. The protected sites must never be open meanwhile. */
+async function awaitStatuses(cluster: MixedCluster, host: string, mixed: string): Promise<void> {
+  const statusOf = async (url: string, ...flags: readonly string[]) => {
+    const words = [
+      'curl',
+      '-sk',
+      '-m',
+      '10',
+      '-o',
+      '/dev/null',
+      '-w',
+      '%{http_code}',
+      '--noproxy',
+      '*',
+      '--connect-to',
+      '::127.0.0.1:',
+    ];
+    return (await execInHost(cluster.name, host, [...words, ...flags, `https://${url}`])).stdout;
+  };
+  await eventually(`${host} serves the sites`, async () => {
+    const closed = await Promise.all(
+      ['own.test', 'labelled.test', 'mixed.test/admin'].map((url) => statusOf(url)),
+    );
+    assert.ok(!closed.includes('200'), closed.join());
+    const open = await Promise.all(
+      ['own.test', 'labelled.test', 'www.own.test', 'mixed.test'].map((url) =>
+        statusOf(url, '-u', 'admin:password'),
+      ),
+    );
+    const found = `${closed.slice(0, 2)} ${open.slice(0, 3)} ${open[3]},${closed[2]}`;
+    return found === `401,401 200,200,308 ${mixed}` ? '' : found;
+  });
+}
+
+describe('the sites of a swarm of 0.3.0', { skip: skip || noHistory }, () => {
+  it('keep their passwords on each node during the upgrade', async () => {
+    const cluster = await bringUpRelease(
+      'sites',
+      { managers: 1, workers: 2 },
+      await buildRelease(THIRD_RELEASE),
+    );
+    try {
+      for (const [name, flags] of Object.entries(SITES))
+        await cluster.run('h1', 'service', 'create', '--name', name, ...flags, 'hello-web:1');
+      await cluster.install('h2', PRESENT);
+      for (const host of cluster.hosts) await awaitStatuses(cluster, host, '404,404');
+      await cluster.install('h1', PRESENT);
+      await eventually('the list asks for new tasks', async () => {
+        const list = await cluster.runPresent('h1', 'ingress', 'ls').catch(String);
+        return list.includes('skep service update --force mixed') ? '' : list;
+      });
+      await cluster.runPresent('h1', 'service', 'update', '--force', 'mixed');
+      for (const host of ['h1', 'h2']) await awaitStatuses(cluster, host, '200,401');
+      await awaitStatuses(cluster, 'h3', '503,503');
+      await cluster.install('h3', PRESENT);
+      await awaitStatuses(cluster, 'h3', '200,401');
+    } finally {
+      await cluster.close();
+    }
+  });
+});
