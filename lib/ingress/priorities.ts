@@ -17,15 +17,14 @@ export interface RankedRoute extends WebRoute {
   readonly matches: readonly RankedMatch[];
 }
 
-/** A match with its service. */
-export interface Claim {
+export interface ServiceMatch {
   readonly serviceId: string;
   readonly createdAtMs: number;
   readonly match: WebMatch;
 }
 
-/** Sorts the claim that gets a request first. A stable sort then leaves the earlier route of a service in front. */
-export function byPrecedence(one: Claim, other: Claim): number {
+/** Sorts the match that gets a request first. A stable sort then leaves the earlier route of a service in front. */
+export function byPrecedence(one: ServiceMatch, other: ServiceMatch): number {
   return (
     other.match.priority - one.match.priority ||
     one.createdAtMs - other.createdAtMs ||

@@ -4,11 +4,11 @@ import { isWebService } from './ingress.ts';
 import type { ServiceSpec, WebMatch, WebRoute } from '../domain/objects.ts';
 import { shortList } from '../lists.ts';
 import { ingressOf, usesLabels } from './ingress.ts';
-import { byPrecedence, type Claim, hostsCovering } from './priorities.ts';
+import { byPrecedence, hostsCovering, type ServiceMatch } from './priorities.ts';
 import type { RouteTable, ServiceRoutes } from './route-table.ts';
 import type { IgnoredLabels } from './traefik-labels.ts';
 
-interface Candidate extends Claim {
+interface Candidate extends ServiceMatch {
   readonly service: ServiceRoutes;
   readonly route: WebRoute;
 }

@@ -82,7 +82,7 @@ export async function bringUpRelease(
         return program.includes(`${next.root}/`) ? '' : program.replaceAll('\0', ' ') || 'no daemon';
       });
       await awaitAnswer(name, host);
-      await awaitReady(name, host === 'h1' ? 'h2' : 'h1', hosts);
+      await awaitReady(name, host === 'h1' && shape.managers > 1 ? 'h2' : 'h1', hosts);
     };
     const inside = state.hosts.filter(({ host }) => host !== CLIENT_HOST).map(({ host }) => host);
     return { name, state, hosts: inside, folder, close, run, runPresent, install };

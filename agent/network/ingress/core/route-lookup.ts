@@ -1,3 +1,4 @@
+import { byPrecedence, type ServiceMatch } from '../../../../lib/ingress/priorities.ts';
 // Finds the route of a request. Matches with only a host and a path are keys of one map, whose winners are computed
 // here. Matches with conditions are rules of the frontends, and each value of the map says how many of them outrank it.
 
@@ -14,10 +15,7 @@ export const PARENT_DOMAIN = 'field(2,.,0)';
 const HOST = /^(?:(?:\*\.)?[a-z0-9_[:][a-z0-9_.:\]-]*)?$/;
 
 /** A match, and where its requests go. */
-export interface Claim {
-  readonly match: WebMatch;
-  readonly serviceId: string;
-  readonly createdAtMs: number;
+export interface Claim extends ServiceMatch {
   readonly backend: string;
   /** The backend, with the shares of two versions if it has them. */
   readonly value: string;
@@ -61,14 +59,6 @@ function widerSites({ host, scheme }: WebMatch): readonly string[] {
 export function bySpecificity(one: string, other: string): number {
   const level = (key: string) => (key.startsWith('/') ? 2 : Number(key[key.indexOf('/') + 1] === '*'));
   return level(one) - level(other) || other.length - one.length;
-}
-
-function byPrecedence(one: Claim, other: Claim): number {
-  return (
-    other.match.priority - one.match.priority ||
-    one.createdAtMs - other.createdAtMs ||
-    Number(one.serviceId > other.serviceId) - Number(one.serviceId < other.serviceId)
-  );
 }
 
 interface Entry {
