@@ -163,3 +163,8 @@ export function formatDomain(route: IngressRoute): string {
 export function isHttpToken(text: string): boolean {
   return /^[!#$%&'*+.^_`|~\w-]{1,100}$/.test(text);
 }
+
+/** Returns a pattern of RE2 for exactly this text. */
+export function patternFor(text: string): string {
+  return text.replaceAll(/[\\^$.*+?()[\]{}|]/g, '\\$&');
+}

@@ -1,3 +1,4 @@
+import { patternFor } from './domain.ts';
 // Turns the domains of a service (`--domain`, `x-ingress`) into routes.
 
 import type {
@@ -98,7 +99,7 @@ function pathSteps({ path, stripPath, rewrite }: IngressRoute): readonly WebStep
   if (stripPath === true) return [{ strip: { prefixes: [path], patterns: [] } }];
   if (rewrite === undefined) return [];
   if (path === '') return [{ addPrefix: rewrite }];
-  const pattern = `^${path.replaceAll(/[$()*+.?[\\\]^{|}]/g, '\\$&')}(.*)$`;
+  const pattern = `^${patternFor(path)}(.*)$`;
   return [{ rewrite: { pattern, replacement: `${rewrite}\${1}` } }];
 }
 

@@ -1,3 +1,4 @@
+import { patternFor } from './domain.ts';
 // Reads the rule of a Traefik router, in the syntax of version 2 or 3.
 
 import { RE2JS, RE2JSException } from 're2js';
@@ -60,10 +61,6 @@ function condition(subject: WebCondition['subject'], test: WebCondition['test'],
   return { subject, name, test, value: test === 'pattern' ? requirePattern(value) : value, isNegated: false };
 }
 
-function escaped(text: string): string {
-  return text.replaceAll(/[$()*+.?[\\\]^{|}]/g, '\\$&');
-}
-
 /** A variable of Traefik 2: `{id}` or `{id:[0-9]{2}}`. */
 const VARIABLE = /\{[a-z_][\w-]*(?::((?:[^{}]|\{[^{}]*\})*))?\}/gi;
 
@@ -72,10 +69,10 @@ function patternOfTemplate(text: string, anything: string): string | undefined {
   let pattern = '';
   let end = 0;
   for (const { 0: whole, 1: inner = anything, index } of text.matchAll(VARIABLE)) {
-    pattern += `${escaped(text.slice(end, index))}${/^[^|]*$/.test(inner) ? inner : `(?:${inner})`}`;
+    pattern += `${patternFor(text.slice(end, index))}${/^[^|]*$/.test(inner) ? inner : `(?:${inner})`}`;
     end = index + whole.length;
   }
-  return end === 0 ? undefined : `^${pattern}${escaped(text.slice(end))}`;
+  return end === 0 ? undefined : `^${pattern}${patternFor(text.slice(end))}`;
 }
 
 /** The usual patterns for the names below a domain. */
@@ -97,7 +94,7 @@ function hostPattern(text: string): Alternatives {
 function hostName(text: string): Alternatives {
   if (text === '*') return ALWAYS;
   // An address has no certificate, so it is a condition and not the host of a match.
-  if (/^\d+(?:\.\d+){3}$/.test(text)) return [[condition('host', 'pattern', `^${escaped(text)}$`)]];
+  if (/^\d+(?:\.\d+){3}$/.test(text)) return [[condition('host', 'pattern', `^${patternFor(text)}$`)]];
   return [[condition('host', 'equals', parseHost(text))]];
 }
 
@@ -271,7 +268,7 @@ function matchOf(all: readonly WebCondition[]): readonly Match[] {
     .filter((one) => !hosts.includes(one) && !paths.includes(one))
     .map((one): WebCondition => {
       if (one.subject !== 'host' || one.test !== 'equals' || !one.value.startsWith('*.')) return one;
-      return { ...one, test: 'pattern', value: `^[^.]+${escaped(one.value.slice(1))}$` };
+      return { ...one, test: 'pattern', value: `^[^.]+${patternFor(one.value.slice(1))}$` };
     });
   const pathKind = path?.test === 'equals' ? 'exact' : 'prefix';
   return [{ host: host?.value ?? '', path: path?.value ?? '', pathKind, conditions }];

@@ -1,8 +1,8 @@
 import type { WebCondition } from '../../../../lib/domain/objects.ts';
-import { isHttpToken } from '../../../../lib/ingress/domain.ts';
+import { isHttpToken, patternFor } from '../../../../lib/ingress/domain.ts';
 import { parseAddress, parseAddress6, parseBlock, parseBlock6 } from '../../../../lib/network/ip-address.ts';
 import { normalPath, READABLE_PATH } from './paths.ts';
-import { decisionAcls, decisionOf, patternFor } from './patterns.ts';
+import { decisionAcls, decisionOf } from './patterns.ts';
 import { hexOf, quoted, textAcl } from './syntax.ts';
 
 /** A condition in the words of HAProxy. */

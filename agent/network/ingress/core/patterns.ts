@@ -166,8 +166,3 @@ export function substitutionOf(pattern: string, replacement: string): Substituti
     feasible: `${LIMIT}^(?:${translate(pattern, {})}?+(?s:.)?)*+`,
   };
 }
-
-/** Returns a pattern of RE2 for exactly this text. */
-export function patternFor(text: string): string {
-  return text.replaceAll(/[\\^$.*+?()[\]{}|]/g, '\\$&');
-}
