@@ -1,65 +1,11 @@
-import { isWebService } from './ingress.ts';
 // Compares the routes before and after a change. A protection only ends with a warning that names the site.
 
 import type { ServiceSpec, WebMatch, WebRoute } from '../domain/objects.ts';
 import { shortList } from '../lists.ts';
-import { ingressOf, usesLabels } from './ingress.ts';
-import { byPrecedence, hostsCovering, type ServiceMatch } from './priorities.ts';
+import { type Handover, handoversOf } from './changed-requests.ts';
+import { ingressOf, isWebService, usesLabels } from './ingress.ts';
 import type { RouteTable, ServiceRoutes } from './route-table.ts';
 import type { IgnoredLabels } from './traefik-labels.ts';
-
-interface Candidate extends ServiceMatch {
-  readonly service: ServiceRoutes;
-  readonly route: WebRoute;
-}
-
-type CandidatesByHost = ReadonlyMap<string, readonly Candidate[]>;
-
-function candidatesOf(table: RouteTable): CandidatesByHost {
-  const byHost = new Map<string, Candidate[]>();
-  for (const [serviceId, service] of table) {
-    for (const route of service.web.routes) {
-      for (const match of route.matches) {
-        const found = byHost.get(match.host) ?? [];
-        found.push({ serviceId, createdAtMs: service.web.createdAtMs, service, route, match });
-        byHost.set(match.host, found);
-      }
-    }
-  }
-  return byHost;
-}
-
-function hasPath({ path, pathKind }: WebMatch, asked: string): boolean {
-  if (pathKind === 'exact') return asked === path;
-  return pathKind === 'prefix' ? asked.startsWith(path) : `${asked}/`.startsWith(`${path}/`);
-}
-
-/** Stands for the requests that meet these conditions, and no others. */
-type Sample = Pick<WebMatch, 'scheme' | 'host' | 'path' | 'conditions'>;
-
-function winnerOf(
-  candidates: CandidatesByHost,
-  { scheme, host, path, conditions }: Sample,
-): Candidate | undefined {
-  const met = new Set(conditions.map((condition) => JSON.stringify(condition)));
-  const isMet = (condition: WebMatch['conditions'][number]) =>
-    condition.isNegated
-      ? !met.has(JSON.stringify({ ...condition, isNegated: false }))
-      : met.has(JSON.stringify(condition));
-  const indexOf = ({ service, route }: Candidate) => service.web.routes.indexOf(route);
-  return hostsCovering(host)
-    .flatMap((outer) => candidates.get(outer) ?? [])
-    .filter(({ match }) => match.scheme === scheme && hasPath(match, path) && match.conditions.every(isMet))
-    .sort((one, other) => byPrecedence(one, other) || indexOf(one) - indexOf(other))[0];
-}
-
-/** Returns the route that answers in the end, after a redirect to HTTPS. */
-function answererOf(candidates: CandidatesByHost, sample: Sample): Candidate | undefined {
-  const winner = winnerOf(candidates, sample);
-  const isRedirected =
-    sample.scheme === 'http' && winner?.route.steps.some(({ https }) => https?.needsCertificate === false);
-  return isRedirected ? winnerOf(candidates, { ...sample, scheme: 'https' }) : winner;
-}
 
 function protectionsOf({ steps }: WebRoute, match?: WebMatch): readonly string[] {
   const limitsClients = match?.conditions.some(
@@ -76,9 +22,9 @@ function siteOf({ host, path }: Pick<WebMatch, 'host' | 'path'>): string {
   return `${host || '*'}${path.replace(/\/$/, '')}`;
 }
 
-/** Returns what the loss is for a sample; undefined if there is none. */
-function lossOf(before: Candidate | undefined, after: Candidate | undefined): string | undefined {
-  if (before === undefined || after?.route.target === undefined) return undefined;
+/** Describes the protection that the requests lose; undefined if they lose none. */
+function lossOf({ before, after }: Handover): string | undefined {
+  if (after.route.target === undefined) return undefined;
   const kept = protectionsOf(after.route, after.match);
   const who = `${kept.length === 0 ? 'everybody' : 'more clients'} can open`;
   const isOther = before.service.name !== after.service.name;
@@ -93,35 +39,6 @@ function lossOf(before: Candidate | undefined, after: Candidate | undefined): st
   return isOther
     ? `service "${after.service.name}" now gets requests of service "${before.service.name}", without its ${lost.join(' and ')}: ${who}`
     : `service "${after.service.name}" loses its ${lost.join(' and ')}: ${who}`;
-}
-
-/** Limits the work for a change of a rule for all hosts. */
-const MAX_SAMPLES = 20_000;
-
-/** Returns requests for which the changed matches may decide. */
-function* samplesOf(
-  changed: readonly WebMatch[],
-  tables: readonly CandidatesByHost[],
-): Iterable<readonly [Sample, site: string]> {
-  const hosts = new Set(changed.map(({ host }) => host));
-  const all = new Set(tables.flatMap((table) => [...table.keys()]));
-  for (const host of all) {
-    const covering = hostsCovering(host);
-    if (!covering.some((outer) => hosts.has(outer))) continue;
-    const matches = tables
-      .flatMap((table) => covering.flatMap((outer) => table.get(outer) ?? []))
-      .map(({ match }) => match);
-    const conditions = new Map(
-      [[], ...matches.map((match) => match.conditions)].map((list) => [JSON.stringify(list), list]),
-    );
-    for (const path of new Set(matches.map((match) => match.path))) {
-      // The path itself, one that begins with it, and one below it, which no rule can name.
-      for (const asked of new Set([path || '/', `${path || '/'}#`, `${path}/#`]))
-        for (const list of conditions.values())
-          for (const scheme of ['https', 'http'] as const)
-            yield [{ scheme, host, path: asked, conditions: list }, siteOf({ host, path })];
-    }
-  }
 }
 
 /** A service whose sites change their names at the same time has no request in common with before. */
@@ -153,26 +70,19 @@ export function lostProtections(before: RouteTable, after: RouteTable): readonly
   const changed = ids.flatMap((id) =>
     [before, after].flatMap((table) => table.get(id)?.web.routes.flatMap(({ matches }) => matches) ?? []),
   );
-  const [earlier, later] = [candidatesOf(before), candidatesOf(after)];
+  const { handovers, isWhole } = handoversOf(before, after, changed);
   const sites = new Map<string, Set<string>>();
   const add = (loss: string | undefined, site: string) =>
     loss && sites.set(loss, (sites.get(loss) ?? new Set()).add(site));
-  let count = 0;
-  for (const [sample, site] of samplesOf(changed, [earlier, later])) {
-    if (++count > MAX_SAMPLES) {
-      add(
-        'there are too many routes to compare their protection: check with skep ingress ls who can open',
-        site,
-      );
-      break;
-    }
-    add(lossOf(answererOf(earlier, sample), answererOf(later, sample)), site);
-  }
+  for (const handover of handovers) add(lossOf(handover), siteOf(handover));
   for (const id of ids) {
     const entry = after.get(id);
     for (const [loss, site] of entry === undefined ? [] : renamedLoss(before.get(id), entry)) add(loss, site);
   }
-  return [...sites].map(([loss, names]) => `${loss} ${shortList([...names])}`);
+  const more = isWhole
+    ? []
+    : ['there are too many routes to compare: skep ingress ls shows which sites are public'];
+  return [...[...sites].map(([loss, names]) => `${loss} ${shortList([...names])}`), ...more];
 }
 
 function refusalOf({ rules }: ServiceRoutes, { name, matches, refusal }: WebRoute): string {

@@ -75,6 +75,30 @@ describe('a change of routes', () => {
       'service "shop" loses its password: everybody can open a.test',
     ],
   ];
+  const POSTS = [...GUARDED, `routers.admin.rule=${HOST} && Method(\`POST\`)`];
+  const PATTERN = [PORT, ...router('web', `${HOST} && PathRegexp(\`^/adm\`)`)];
+  const HANDED_OVER = /^service "shop" now gets requests of service "adm", .* can open a\.test/;
+
+  it('names a site whose old and new routes have different conditions', () => {
+    assert.match(warnings({ adm: POSTS }, { adm: POSTS, shop: PATTERN }).join(), HANDED_OVER);
+    const negated = [...GUARDED, `routers.admin.rule=${HOST} && !PathPrefix(\`/admin\`)`];
+    const shop = [...PATTERN, 'routers.web.priority=1'];
+    assert.match(warnings({ adm: GUARDED, shop }, { adm: negated, shop }).join(), HANDED_OVER);
+  });
+
+  it('says nothing about conditions that cannot meet', () => {
+    for (const rule of [
+      `${HOST} && PathRegexp(\`^/shop\`)`,
+      'HostRegexp(`^b.*`)',
+      `${HOST} && !Method(\`POST\`) && !PathPrefix(\`/a\`)`,
+    ]) {
+      const shop = [PORT, ...router('web', rule, 'priority=999')];
+      assert.deepEqual(warnings({ adm: GUARDED }, { adm: GUARDED, shop }), []);
+    }
+    const others = [PORT, ...router('web', `${HOST} && !Method(\`POST\`)`)];
+    assert.deepEqual(warnings({ adm: POSTS }, { adm: POSTS, shop: others }), []);
+  });
+
   for (const [name, before, after, expected] of opened)
     it(`names the site that becomes public if it ${name}`, () =>
       assert.deepEqual(warnings(before, after), [expected]));
