@@ -92,9 +92,15 @@ function withSingleDollars(text: string): string {
   return text.replaceAll('$$', '$');
 }
 
+/** HAProxy knows `\1` to `\9`. */
+const MAX_GROUPS = 9;
+
 function patternOf(options: OptionReader): { readonly pattern: string; readonly replacement: string } {
   const pattern = requirePattern(withSingleDollars(options.text('regex') ?? ''));
-  return { pattern, replacement: withSingleDollars(options.text('replacement') ?? '') };
+  const replacement = withSingleDollars(options.text('replacement') ?? '');
+  if (new Set([...replacement.matchAll(/\$\{?(\w+)/g)].map(([, group]) => group)).size > MAX_GROUPS)
+    throw invalidArgument(`a replacement can use at most ${MAX_GROUPS} groups`);
+  return { pattern, replacement };
 }
 
 function requireHeaderName(name: string): string {

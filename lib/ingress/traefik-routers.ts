@@ -319,8 +319,14 @@ function onOwnHosts(matches: readonly Match[], { routers }: TraefikLabels): read
 
 const rules = new WeakMap<Options, ReturnType<typeof parseRule>>();
 
+/** A rule in a misspelled label counts too, so that its router keeps its requests. */
+function ruleTextOf(router: Options): string {
+  const values = [...router].flatMap(([option, { value }]) => (ROUTER_OPTION.test(option) ? [] : [value]));
+  return router.get('rule')?.value ?? values.find((value) => /\b(?:host|path)\w*\(/i.test(value)) ?? '';
+}
+
 function ruleOf(router: Options): ReturnType<typeof parseRule> {
-  const text = router.get('rule')?.value ?? '';
+  const text = ruleTextOf(router);
   const rule = rules.get(router) ?? (text === '' ? { matches: [] } : parseRule(text));
   rules.set(router, rule);
   return rule;
@@ -332,7 +338,7 @@ function routeOf(
   context: RouterContext,
   ignore: Ignore,
 ): LabelledRoute {
-  const rule = router.get('rule')?.value ?? '';
+  const rule = ruleTextOf(router);
   const { matches: parsed, problem } = ruleOf(router);
   const priority = priorityOf(router, rule);
   const matches = (problem === undefined ? parsed : onOwnHosts(parsed, labels)).map((match) => ({
@@ -372,5 +378,11 @@ export function labelledRoutes(labels: TraefikLabels, context: RouterContext): L
     }
   }
   const routes = [...labels.routers].map((router) => routeOf(labels, router, context, ignore));
-  return { routes, ignored: [...reasons].map(([reason, names]) => ({ labels: [...names].filter((name) => name !== ''), reason })) };
+  return {
+    routes,
+    ignored: [...reasons].map(([reason, names]) => ({
+      labels: [...names].filter((name) => name !== ''),
+      reason,
+    })),
+  };
 }

@@ -215,6 +215,7 @@ describe('a router that Skep cannot serve', () => {
       /no trusted proxies/,
     ],
     [middleware('chain.middlewares=m'), /cycle/],
+    [middleware('replacepathregex.replacement=$1$2$3$4$5$6$7$8$9$10'), /at most 9 groups/],
     [
       [
         ...middleware(`chain.middlewares=${Array(20).fill('b')}`),
@@ -236,6 +237,14 @@ describe('a router that Skep cannot serve', () => {
       assert.match(warningsOf(table, 'admin'), reason);
     });
   }
+
+  it('keeps its requests if the label of its rule is misspelled', () => {
+    const table = tableOf({
+      shop: [...SITE, PASSWORD, `routers.admin.rules=${ADMIN}`, 'routers.admin.middlewares=auth'],
+    });
+    assert.deepEqual(fates(table, 'https://a.test', 'https://a.test/admin'), ['shop:8080', 'refused']);
+    assert.match(warningsOf(table), /a\.test\/admin will not be served .*admin\.rules is unknown/);
+  });
 
   it('takes no other hosts if its rule is unreadable, or if it is the dashboard of Traefik', () => {
     for (const lines of [
