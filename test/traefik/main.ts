@@ -9,15 +9,23 @@ import { isDeepStrictEqual } from 'node:util';
 import { createIngress } from '../../agent/network/ingress/ingress.ts';
 import { specOfCreate } from '../../cli/commands/service/core/service-flags.ts';
 import type { IngressState } from '../../lib/domain/assignment.ts';
-import { routeWarnings } from '../../lib/ingress/protection.ts';
+import { listRoutes, type RouteFacts, type RouteList } from '../../lib/ingress/route-list.ts';
 import { type RouteTable, routeTable } from '../../lib/ingress/route-table.ts';
 import { BLANK_INGRESS_SPEC } from '../../lib/ingress/swarm-settings.ts';
 import { projectRoot } from '../../platform/project.ts';
 import { systemClock } from '../../platform/system-clock.ts';
 import { certificateFor, task } from '../agent/network/ingress/sites.ts';
-import { startTraefik, TRAEFIK_PORTS } from './real-traefik.ts';
+import { type RouterLog, startTraefik, TRAEFIK_PORTS } from './real-traefik.ts';
 import { type Answer, ask, type Question, questionsFor, startTasks } from './requests.ts';
-import { entryPointsOf, type LabelledStack, sharedStacks, stackInFile } from './stacks.ts';
+import {
+  entryPointsOf,
+  type LabelledService,
+  type LabelledStack,
+  routersOf,
+  sharedStacks,
+  stackInFile,
+  valuesOf,
+} from './stacks.ts';
 
 const [program = '', ...files] = process.argv.slice(2);
 const SKEP_PORTS = { http: 80, https: 443 };
@@ -36,7 +44,7 @@ if (process.env.SKEP_IN_NAMESPACE === undefined) {
 }
 
 /** The swarm declares the entry points that Traefik gets as options. */
-function tableOf(stack: LabelledStack): RouteTable {
+function factsOf(stack: LabelledStack): RouteFacts {
   const { plain, secure, others } = entryPointsOf(stack);
   const kinds = [[plain, 'http'], [secure, 'https'], ...others.map((name) => [name, 'none'])];
   const entryPoints = Object.fromEntries(kinds.map(([name = '', kind = '']) => [name.toLowerCase(), kind]));
@@ -45,7 +53,8 @@ function tableOf(stack: LabelledStack): RouteTable {
     createdAtMs,
     spec: { ...specOfCreate('web:1', [], { name }, { environment: {}, files: {} }), labels },
   }));
-  return routeTable(services, { ...BLANK_INGRESS_SPEC, entryPoints });
+  const settings = { ...BLANK_INGRESS_SPEC, entryPoints };
+  return { services, settings, nodes: [], networks: [], unreachable: new Set() };
 }
 
 function stateOf({ services }: LabelledStack, table: RouteTable, pem: string): IngressState {
@@ -73,10 +82,11 @@ type Verdict = 'same' | 'not served' | 'also over HTTPS' | 'different' | 'more o
 
 /** Where Traefik has no router, Skep may redirect to HTTPS, or serve over HTTPS what Traefik serves over HTTP. */
 async function verdictOf(question: Question, traefik: Answer, skep: Answer): Promise<Verdict> {
-  if (traefik.status !== 404 && isDeepStrictEqual(traefik, skep)) return 'same';
-  if (skep.task === '') return traefik.status === 404 ? 'not served' : 'different';
+  const hasRouter = traefik.status !== 404 || traefik.task !== '';
+  if (hasRouter && isDeepStrictEqual(traefik, skep)) return 'same';
+  if (skep.task === '') return hasRouter ? 'different' : 'not served';
   if (traefik.task !== '') return traefik.task === skep.task ? 'different' : 'more open';
-  if (traefik.status !== 404 || question.scheme === 'http') return 'more open';
+  if (hasRouter || question.scheme === 'http') return 'more open';
   const plain = await ask(TRAEFIK_PORTS, { ...question, scheme: 'http' });
   return plain.task === skep.task ? 'also over HTTPS' : 'more open';
 }
@@ -96,11 +106,23 @@ const hostsFile = join(folder, 'hosts');
 writeFileSync(hostsFile, '');
 execFileSync('mount', ['--bind', hostsFile, '/etc/hosts']);
 const { pem } = certificateFor('all', 'all.test');
-const counts = { shapes: 0, served: 0, same: 0, unexplained: 0, moreOpen: 0, alsoOverHttps: 0, requests: 0 };
+const counts = {
+  shapes: 0,
+  served: 0,
+  same: 0,
+  partly: 0,
+  partlySame: 0,
+  unreached: 0,
+  unexplained: 0,
+  moreOpen: 0,
+  alsoOverHttps: 0,
+  requests: 0,
+};
 
 async function compare(stack: LabelledStack): Promise<void> {
   writeFileSync(hostsFile, stack.services.map(({ name, address }) => `${address} ${name}\n`).join(''));
-  const table = tableOf(stack);
+  const facts = factsOf(stack);
+  const table = routeTable(facts.services, facts.settings);
   const ingress = createIngress({
     ...{ version: () => '', createNodeCertificate: async () => pem, clock: systemClock },
     place: {
@@ -123,41 +145,83 @@ async function compare(stack: LabelledStack): Promise<void> {
   const stopTasks = await startTasks(stack, pem);
   ingress.apply(stateOf(stack, table, pem));
   const [stopTraefik] = await Promise.all([startTraefik(program, stack), ingress.applied()]);
-  for (const service of stack.services) {
-    const found = new Map<Verdict, string>();
-    let isServed = false;
+  const shapes = new Map<LabelledService, readonly Outcome[]>();
+  for (const service of stack.services.filter((each) => routersOf(each).length > 0)) {
+    const outcomes: Outcome[] = [];
     for (const question of questionsFor(service, stack)) {
       const [traefik, skep] = await Promise.all([ask(TRAEFIK_PORTS, question), ask(SKEP_PORTS, question)]);
-      const verdict = await verdictOf(question, traefik, skep);
-      const { method = 'GET', scheme, host, path } = question;
-      const lines = [`${method} ${scheme}://${host}${path}`, ...differences(traefik, skep).slice(0, 6)];
-      if (!found.has(verdict)) found.set(verdict, lines.join('\n      '));
-      isServed ||= traefik.status !== 404;
-      counts.requests++;
+      outcomes.push({ question, traefik, skep, verdict: await verdictOf(question, traefik, skep) });
     }
-    if (found.size > 0)
-      report(`${stack.name} ${service.name}`, found, isServed, routeWarnings(table.get(service.name)));
+    shapes.set(service, outcomes);
   }
-  await Promise.all([stopTraefik(), ingress.end()]);
+  const [log] = await Promise.all([stopTraefik(), ingress.end()]);
   stopTasks();
+  for (const [service, outcomes] of shapes) report(stack, service, outcomes, log, listRoutes(facts));
+}
+
+interface Outcome {
+  readonly question: Question;
+  readonly traefik: Answer;
+  readonly skep: Answer;
+  readonly verdict: Verdict;
+}
+
+/** The warnings that can explain each kind of difference. Others, such as those about health checks, explain none. */
+function topicOf({ traefik, skep }: Outcome): RegExp {
+  if (skep.status === 308) return /asks for a password/;
+  if (traefik.responseHeaders['content-encoding'] !== skep.responseHeaders['content-encoding'])
+    return /compress/;
+  if (traefik.task !== skep.task) return /error pages/;
+  if (traefik.requestHeaders.host !== skep.requestHeaders.host) return /passhostheader/i;
+  return /traefik\.http\.middlewares\.|\.sticky\./i;
+}
+
+/** Returns what `skep ingress ls` says about a difference. */
+function explanationOf(outcome: Outcome, name: string, { routes, warnings }: RouteList): string | undefined {
+  const { question, skep } = outcome;
+  if (skep.status !== 404 || skep.task !== '')
+    return warnings.find((text) => text.startsWith(`service ${name}:`) && topicOf(outcome).test(text));
+  return routes.find(
+    ({ state, host, service }) =>
+      state === 'not-served' && (host === '' ? service === name : host === question.host.toLowerCase()),
+  )?.reason;
 }
 
 function report(
-  shape: string,
-  found: ReadonlyMap<Verdict, string>,
-  isServed: boolean,
-  warnings: readonly string[],
+  stack: LabelledStack,
+  service: LabelledService,
+  outcomes: readonly Outcome[],
+  { reached, rejected }: RouterLog,
+  list: RouteList,
 ): void {
-  const faults = [...found].filter(([verdict]) => verdict === 'different' || verdict === 'more open');
+  const has = (wanted: Verdict) => outcomes.some(({ verdict }) => verdict === wanted);
+  const faults = outcomes
+    .filter(({ verdict }) => verdict === 'different' || verdict === 'more open')
+    .map((outcome) => ({ ...outcome, says: explanationOf(outcome, service.name, list) }));
+  const routers = routersOf(service);
+  const isEnabled = valuesOf(service.labels, /^traefik\.enable$/i).some((value) => /^true$/i.test(value));
+  const refused = routers.filter((name) => (!isEnabled || rejected.has(name)) && !reached.has(name));
+  const unreached = routers.filter((name) => !refused.includes(name) && !reached.has(name));
+  const isServed = routers.some((name) => reached.has(name));
+  const [all, same] =
+    refused.length === 0 ? (['served', 'same'] as const) : (['partly', 'partlySame'] as const);
   counts.shapes++;
-  counts.served += Number(isServed);
-  counts.same += Number(isServed && faults.length === 0);
-  counts.unexplained += Number(faults.length > 0 && warnings.length === 0);
-  counts.moreOpen += Number(found.has('more open'));
-  counts.alsoOverHttps += Number(found.has('also over HTTPS'));
-  if (faults.length > 0 || !isServed) console.log(`${shape}${isServed ? '' : ': Traefik serves nothing'}`);
-  for (const [verdict, example] of faults) console.log(`  ${verdict}: ${example}`);
-  if (faults.length > 0) for (const warning of warnings) console.log(`  Skep says: ${warning}`);
+  counts.requests += outcomes.length;
+  counts[all] += Number(isServed);
+  counts[same] += Number(isServed && faults.length === 0);
+  counts.unreached += unreached.length;
+  counts.unexplained += Number(faults.some(({ says }) => says === undefined));
+  counts.moreOpen += Number(has('more open'));
+  counts.alsoOverHttps += Number(has('also over HTTPS'));
+  if (faults.length + refused.length + unreached.length > 0) console.log(`${stack.name} ${service.name}`);
+  if (refused.length > 0) console.log(`  Traefik rejects: ${refused.join(', ')}`);
+  if (unreached.length > 0) console.log(`  no request reached: ${unreached.join(', ')}`);
+  const examples = new Map(faults.toReversed().map((fault) => [`${fault.verdict} ${fault.says}`, fault]));
+  for (const { question, traefik, skep, verdict, says = 'nothing' } of examples.values()) {
+    const { method = 'GET', scheme, host, path } = question;
+    const lines = [`${method} ${scheme}://${host}${path}`, ...differences(traefik, skep).slice(0, 6)];
+    console.log(`  ${verdict}: ${[...lines, `Skep says: ${says}`].join('\n      ')}`);
+  }
 }
 
 try {
@@ -167,6 +231,9 @@ try {
 }
 console.log(
   `${counts.shapes} shapes, ${counts.requests} requests to each proxy. Traefik serves ${counts.served} shapes, and Skep ${counts.same} of them alike.`,
+);
+console.log(
+  `Of ${counts.partly} more it rejects some routers, and ${counts.partlySame} of these are alike. No request reached ${counts.unreached} routers.`,
 );
 console.log(
   `${counts.unexplained} differ without a warning, ${counts.moreOpen} are more open, and ${counts.alsoOverHttps} for HTTP are served over HTTPS too.`,

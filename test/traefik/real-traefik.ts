@@ -4,6 +4,7 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
+import { createInterface } from 'node:readline';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { ask } from './requests.ts';
 import { entryPointsOf, type LabelledService, type LabelledStack, valuesOf } from './stacks.ts';
@@ -54,8 +55,29 @@ function dockerAnswer(services: readonly LabelledService[], url: string): unknow
 const SYNTAX_OF_VERSION_2 =
   /\{[a-z]\w*[:}]|(?:Host|Path|PathPrefix|Method)\([^)]*`\s*,|Headers|HostHeader|Query\(`[^`]*=/;
 
+/** The names of routers in Traefik's logs. */
+export interface RouterLog {
+  readonly reached: ReadonlySet<string>;
+  /** Those with an error, such as a middleware of a file. */
+  readonly rejected: ReadonlySet<string>;
+}
+
+function readLog(output: NodeJS.ReadableStream, secure: string): RouterLog {
+  const log = { reached: new Set<string>(), rejected: new Set<string>() };
+  createInterface(output).on('line', (line) => {
+    const { RouterName, routerName, level } = line.endsWith('}') ? JSON.parse(line) : Object();
+    // Traefik copies a router with several entry points for the one with TLS.
+    const nameIn = (text: string) => text.replace(new RegExp(`^${secure}-(?=.*@)|@.*`, 'g'), '');
+    if (RouterName !== undefined) log.reached.add(nameIn(RouterName));
+    else if (process.env.SKEP_TRAEFIK_LOG === '1') console.log(line);
+    if (level === 'error' && routerName !== undefined && !line.includes('certificate resolver'))
+      log.rejected.add(nameIn(routerName));
+  });
+  return log;
+}
+
 /** Starts Traefik, without a redirect of its own, and returns the function that stops it. */
-export async function startTraefik(program: string, stack: LabelledStack): Promise<() => Promise<void>> {
+export async function startTraefik(program: string, stack: LabelledStack): Promise<() => Promise<RouterLog>> {
   const api = createServer(({ url = '' }, response) => {
     response.writeHead(200, { 'content-type': 'application/json', 'api-version': '1.47' });
     response.end(JSON.stringify(dockerAnswer([...stack.services, MARKER], url)));
@@ -65,6 +87,7 @@ export async function startTraefik(program: string, stack: LabelledStack): Promi
   const rules = stack.services.flatMap(({ labels }) => valuesOf(labels, /\.rule$/i));
   const words = [
     ...['--global.checknewversion=false', '--global.sendanonymoususage=false'],
+    ...['--log.format=json', '--accesslog.format=json', '--accesslog.addinternals=true'],
     `--providers.swarm.endpoint=tcp://127.0.0.1:${(api.address() as AddressInfo).port}`,
     ...['--providers.swarm.exposedbydefault=false', '--serverstransport.insecureskipverify=true'],
     `--entrypoints.${plain}.address=127.0.0.1:${TRAEFIK_PORTS.http}`,
@@ -73,13 +96,15 @@ export async function startTraefik(program: string, stack: LabelledStack): Promi
     ...others.map((name, index) => `--entrypoints.${name}.address=127.0.0.1:${10_500 + index}`),
     ...(rules.some((rule) => SYNTAX_OF_VERSION_2.test(rule)) ? ['--core.defaultrulesyntax=v2'] : []),
   ];
-  const child = spawn(program, words, { stdio: process.env.SKEP_TRAEFIK_LOG === '1' ? 'inherit' : 'ignore' });
+  const child = spawn(program, words, { stdio: ['ignore', 'pipe', 'ignore'] });
+  const log = readLog(child.stdout, secure);
   const closed = once(child, 'close');
   const stop = async () => {
     child.kill('SIGKILL');
     await closed;
     api.closeAllConnections();
     api.close();
+    return log;
   };
   for (let attempt = 0; attempt < 600; attempt++) {
     const { status } = await ask(TRAEFIK_PORTS, { scheme: 'https', host: 'marker.invalid', path: '/' });

@@ -7,7 +7,7 @@ import { createServer as createH2cServer } from 'node:http2';
 import { createServer as createHttpsServer, request as requestHttps } from 'node:https';
 import type { Server, Socket } from 'node:net';
 import { gunzipSync } from 'node:zlib';
-import { CREDENTIALS, type LabelledService, type LabelledStack, valuesOf } from './stacks.ts';
+import { CREDENTIALS, type LabelledService, type LabelledStack, routersOf, valuesOf } from './stacks.ts';
 
 export interface Question {
   readonly scheme: 'http' | 'https';
@@ -37,8 +37,17 @@ function compared(headers: Readonly<Record<string, unknown>>, others = /^$/): An
   const entries = Object.entries(headers).filter(
     ([name]) => !UNCOMPARED.test(name) && !others.test(name) && name[0] !== ':',
   );
-  return Object.fromEntries(
-    entries.sort().map(([name, value]) => [name, name === 'set-cookie' ? 'a cookie' : value]),
+  return Object.fromEntries(entries.sort().map(([name, value]) => [name, comparedValue(name, value)]));
+}
+
+/** Leaves out the case of hosts, the values and default names of cookies, and the attributes that Skep always adds. */
+function comparedValue(name: string, value: unknown): unknown {
+  if (name === 'location') return String(value).replace(/^\w+:\/\/[^/]*/, (start) => start.toLowerCase());
+  if (name !== 'set-cookie') return value;
+  const [pair = '', ...attributes] = String(value).toLowerCase().split('; ');
+  const others = attributes.filter((text) => !/^(?:httponly|secure|samesite=lax)$/.test(text));
+  return [pair.replace(/=.*/, '').replace(/^(?:_[0-9a-f]{5}|skep.*)$/, 'default'), ...others.sort()].join(
+    '; ',
   );
 }
 
@@ -84,30 +93,36 @@ export function ask(ports: Record<Question['scheme'], number>, question: Questio
   });
 }
 
+/** Tasks answer it with the status 404. */
+const MISSING = '/missing';
+
 /** Answers the questions of a login with 200 for the cookie `user`, and all other requests with what they contain. */
-function respond(task: string, { url, headers, method }: IncomingMessage, response: ServerResponse): void {
+function respond(
+  task: string,
+  userHeaders: readonly string[],
+  { url = '', headers, method }: IncomingMessage,
+  response: ServerResponse,
+): void {
   if (headers['x-forwarded-uri'] === undefined) {
     const host = headers.host ?? headers[':authority'];
-    response.writeHead(200, { 'content-type': 'application/json', server: 'task', 'x-powered-by': 'task' });
+    response.writeHead(url.endsWith(MISSING) ? 404 : 200, {
+      'content-type': 'application/json',
+      server: 'task',
+      'x-powered-by': 'task',
+    });
     response.end(
       JSON.stringify({ task, url, headers: { ...headers, host, method }, filler: 'x'.repeat(3_000) }),
     );
     return;
   }
-  const asked = ['method', 'proto', 'host', 'uri', 'for']
-    .map((name) => headers[`x-forwarded-${name}`])
-    .join(' ');
+  const asked = `${task} ${method} ${url} ${JSON.stringify(compared(headers))}`;
   if (headers.cookie !== 'user=ann') {
-    response.writeHead(302, { location: 'https://login.test/', 'x-asked': `${task} ${url} ${asked}` }).end();
+    // oauth2-proxy leaves the redirect to an error page.
+    const status = url.startsWith('/oauth2/auth') ? 401 : 302;
+    response.writeHead(status, { location: 'https://login.test/', 'x-asked': asked }).end();
     return;
   }
-  const names = [
-    'remote-user',
-    'x-forwarded-user',
-    'x-auth-request-user',
-    'x-authentik-username',
-    'x-secret',
-  ];
+  const names = [...userHeaders, 'remote-user', 'x-secret'];
   response.writeHead(200, Object.fromEntries(names.map((name) => [name, 'ann']))).end();
 }
 
@@ -116,6 +131,9 @@ export async function startTasks({ services }: LabelledStack, pem: string): Prom
   const logins = services
     .flatMap(({ labels }) => valuesOf(labels, /forwardauth\.address$/i))
     .flatMap((address) => (URL.canParse(address) ? [new URL(address)] : []));
+  const userHeaders = services
+    .flatMap(({ labels }) => valuesOf(labels, /authresponseheaders$/i))
+    .flatMap((list) => list.toLowerCase().match(/[\w-]+/g) ?? []);
   const servers: Server[] = [];
   const sockets: Socket[] = [];
   for (const { name, address, labels } of services) {
@@ -128,7 +146,7 @@ export async function startTasks({ services }: LabelledStack, pem: string): Prom
       if (!(Number(port) > 0 && Number(port) < 65_536)) continue;
       const plain = scheme === 'h2c' ? createH2cServer() : createServer();
       const server: Server = scheme === 'https' ? createHttpsServer({ key: pem, cert: pem }) : plain;
-      server.on('request', (request, response) => respond(`${name}:${port}`, request, response));
+      server.on('request', (request, response) => respond(`${name}:${port}`, userHeaders, request, response));
       server.on('connection', (socket) => sockets.push(socket));
       await once(server.listen(Number(port), address), 'listening');
       servers.push(server);
@@ -160,14 +178,15 @@ function argumentsOf(rules: readonly string[], matcher: string): readonly (reado
 }
 
 /** Returns the requests for the routers of a service. */
-export function questionsFor({ labels }: LabelledService, { services }: LabelledStack): readonly Question[] {
+export function questionsFor(service: LabelledService, stack: LabelledStack): readonly Question[] {
+  const { labels, name } = service;
   const rules = valuesOf(labels, /http\.routers\.[^.]+\.rule$/i);
-  const ofStack = (pattern: RegExp) => services.flatMap((service) => valuesOf(service.labels, pattern));
-  const allRules = ofStack(/http\.routers\.[^.]+\.rule$/i);
+  const ofStack = (pattern: RegExp) => valuesIn(stack, pattern);
   const named = argumentsOf(rules, 'Host|HostRegexp|HostHeader').flat().map(sampleOf);
-  const hosts = [...new Set(named.length === 0 ? ['any.test'] : named)].filter((host) =>
-    /^[\w.-]+$/.test(host),
-  );
+  const unnamed = rules.some((rule) => !/host/i.test(rule)) ? ['any.test'] : [];
+  // Traefik gives a router without a rule the name of its service as the host.
+  const implied = routersOf(service).length > rules.length ? [name.replaceAll('_', '-')] : [];
+  const hosts = [...new Set([...named, ...unnamed, ...implied])].filter((host) => /^[\w.-]+$/.test(host));
   const prefixes = [
     ...argumentsOf(rules, 'Path|PathPrefix|PathRegexp').flat(),
     ...ofStack(/stripprefix\.prefixes$/i).flatMap((list) => list.split(',')),
@@ -178,6 +197,8 @@ export function questionsFor({ labels }: LabelledService, { services }: Labelled
   const paths = new Set([
     '/',
     '/page?a=1&b=%20',
+    MISSING,
+    ...argumentsOf(rules, 'Query').map((pair) => `/?${pair.join('=')}`),
     ...prefixes.flatMap((path) => [
       path,
       `${path}x`,
@@ -185,6 +206,23 @@ export function questionsFor({ labels }: LabelledService, { services }: Labelled
       `${path.replace(/\/$/, '')}/deep/er?q=1`,
     ]),
   ]);
+  const clients = clientsFor(rules, stack);
+  return hosts.flatMap((host) =>
+    [...paths].flatMap((path) =>
+      (['http', 'https'] as const).flatMap((scheme) =>
+        clients.map((client) => ({ scheme, host, path, ...client })),
+      ),
+    ),
+  );
+}
+
+function valuesIn({ services }: LabelledStack, pattern: RegExp): readonly string[] {
+  return services.flatMap(({ labels }) => valuesOf(labels, pattern));
+}
+
+function clientsFor(rules: readonly string[], stack: LabelledStack): readonly Partial<Question>[] {
+  const ofStack = (pattern: RegExp) => valuesIn(stack, pattern);
+  const allRules = ofStack(/http\.routers\.[^.]+\.rule$/i);
   const [block] = [...ofStack(/sourcerange$/i), ...argumentsOf(allRules, 'ClientIP').flat()].flatMap(
     (list) => /\d+\.\d+\.\d+\.\d+(\/\d+)?/.exec(list)?.[0] ?? [],
   );
@@ -197,18 +235,15 @@ export function questionsFor({ labels }: LabelledService, { services }: Labelled
     argumentsOf(rules, 'Headers?|Headers?Regexp').map(([name = '', value = '']) => [name, sampleOf(value)]),
   );
   const member = { authorization: CREDENTIALS, cookie: 'user=ann', 'accept-encoding': 'gzip', origin };
-  const clients: readonly Partial<Question>[] = [
+  const methods = argumentsOf(rules, 'Method')
+    .flat()
+    .filter((method) => !/^(?:GET|POST|OPTIONS)$/.test(method));
+  return [
+    ...(from === undefined ? [] : [{ headers: member }, { from }]),
+    ...methods.map((method) => ({ method, headers: member })),
     { headers: { 'x-forwarded-for': '10.0.0.1', 'x-forwarded-proto': 'https' } },
     { headers: { ...member, 'remote-user': 'root' }, ...(from && { from }) },
     { method: 'POST', headers: { ...member, ...wanted }, ...(from && { from }) },
     { method: 'OPTIONS', headers: { origin, 'access-control-request-method': 'PUT' } },
   ];
-  if (rules.length === 0) return [];
-  return hosts.flatMap((host) =>
-    [...paths].flatMap((path) =>
-      (['http', 'https'] as const).flatMap((scheme) =>
-        clients.map((client) => ({ scheme, host, path, ...client })),
-      ),
-    ),
-  );
 }

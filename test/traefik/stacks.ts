@@ -54,6 +54,13 @@ export function valuesOf(labels: Labels, pattern: RegExp): readonly string[] {
   return Object.entries(labels).flatMap(([label, value]) => (pattern.test(label) ? [value] : []));
 }
 
+export function routersOf({ labels }: LabelledService): readonly string[] {
+  const names = Object.keys(labels).flatMap(
+    (label) => /^traefik\.http\.routers\.([^.]+)/i.exec(label)?.[1] ?? [],
+  );
+  return [...new Set(names)];
+}
+
 /** Returns the stacks in the folder next to the repository, with the labels that Docker's client sent for them. */
 export function sharedStacks(): readonly LabelledStack[] {
   const folder = resolve(repositoryRoot(), '..', 'shared', 'stacks', 'api');
@@ -105,7 +112,22 @@ export function entryPointsOf({ services }: LabelledStack): EntryPoints {
   const names = [...new Set(lists.flatMap((list) => list.split(',').map((name) => name.trim())))].filter(
     Boolean,
   );
-  const secure = names.find((name) => /https|(?<!in|un)secure|ssl|tls|443/i.test(name)) ?? 'websecure';
-  const plain = names.find((name) => name !== secure && /http|web|insecure|80/i.test(name)) ?? 'web';
+  // An entry point with another name is that for HTTPS if all its routers ask for TLS.
+  const hasOnlyTls = (name: string) =>
+    services.every(({ labels }) =>
+      Object.entries(labels).every(
+        ([label, list]) =>
+          !/\.entrypoints$/i.test(label) ||
+          !list.includes(name) ||
+          valuesOf(labels, new RegExp(`^${label.replace(/entrypoints$/i, 'tls')}`, 'i')).length > 0,
+      ),
+    );
+  const secure =
+    names.find((name) => /https|(?<!in|un)secure|ssl|tls|443/i.test(name)) ??
+    names.find(hasOnlyTls) ??
+    'websecure';
+  const plain =
+    names.find((name) => name !== secure && /http|web|insecure|80/i.test(name)) ??
+    (secure === 'web' ? 'http' : 'web');
   return { plain, secure, others: names.filter((name) => name !== plain && name !== secure) };
 }
