@@ -41,7 +41,7 @@ export interface ListedRoute {
 
 export interface RouteList {
   readonly routes: readonly ListedRoute[];
-  /** About labels without effect. */
+  /** About labels without effect, and other differences to Traefik. */
   readonly warnings: readonly string[];
 }
 
@@ -276,6 +276,12 @@ export function listRoutes(facts: RouteFacts): RouteList {
       const rule = service.spec.labels[label] ?? label;
       unmatched.push(unmatchedLine(service, '', rule, 'Skep does not read the labels of Traefik 1'));
     }
+    if (
+      routes?.web.routes.some(
+        ({ name, steps }) => routes.rules.has(name) && steps.some(({ compress }) => compress),
+      )
+    )
+      warnings.push(`service ${service.spec.name}: only answers with the statuses 200 to 203 are compressed`);
     for (const { labels, reason } of routes?.ignored ?? [])
       warnings.push(
         `service ${service.spec.name}: ${labels.length === 0 ? '' : `no effect of ${shortList(labels)}: `}${reason}`,

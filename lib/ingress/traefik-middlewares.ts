@@ -1,6 +1,13 @@
 // Turns a middleware of Traefik into the steps of a route.
 
-import type { CorsStep, IngressHeader, Labels, LoginStep, WebStep } from '../domain/objects.ts';
+import type {
+  CorsStep,
+  ErrorPageStep,
+  IngressHeader,
+  Labels,
+  LoginStep,
+  WebStep,
+} from '../domain/objects.ts';
 import { invalidArgument, SkepError } from '../errors.ts';
 import { quote } from '../text/requirements.ts';
 import { parseBoolean, parseDurationMs } from '../text/units.ts';
@@ -15,8 +22,10 @@ export interface MiddlewareContext {
   readonly stepsOf: (reference: string) => readonly WebStep[];
   readonly loginAt: (address: string) => Pick<LoginStep, 'serviceId' | 'target' | 'host' | 'path'>;
   readonly hasTrustedProxies: boolean;
-  /** Called for each label without effect. */
-  readonly ignore: (label: string) => void;
+  /** Returns a service of Traefik; undefined if no labels define it. */
+  readonly serviceAt: (reference: string) => Pick<ErrorPageStep, 'serviceId' | 'target'> | undefined;
+  /** Called for each label without effect, and with an empty label for other differences to Traefik. */
+  readonly ignore: (label: string, reason?: string) => void;
 }
 
 /** The options of one kind of middleware. It records which ones were read. */
@@ -155,6 +164,46 @@ const forwardAuth: Middleware = (options, { loginAt }) => {
   return [{ login }];
 };
 
+function statusRange(text: string): { readonly first: number; readonly last: number } | undefined {
+  const [, first, last = first] = /^([2-5]\d\d)(?:-([2-5]\d\d))?$/.exec(text) ?? [];
+  return Number(first) <= Number(last) ? { first: Number(first), last: Number(last) } : undefined;
+}
+
+const MAX_STATUS_RANGES = 20;
+
+/** Pages protect nothing, so the router is served without those that Skep cannot show. */
+const errorPages: Middleware = (options, { serviceAt, ignore }) => {
+  const [reference, path] = [options.text('service') ?? '', options.text('query') ?? '/'];
+  const ranges = options.list('status').map(statusRange);
+  const rewrites = options.below('statusrewrites').map(({ name, value }) => {
+    const range = statusRange(name);
+    return range && /^[2-5]\d\d$/.test(value) ? { ...range, replacement: Number(value) } : undefined;
+  });
+  const all = [...ranges, ...rewrites];
+  const service = serviceAt(reference);
+  if (service === undefined || all.includes(undefined) || all.length > MAX_STATUS_RANGES) {
+    const cause = service ? 'their statuses are invalid or too many' : 'no labels define that service';
+    ignore('', `the error pages of ${quote(reference)} are not shown: ${cause}`);
+    return [];
+  }
+  const caught = ranges.flatMap((range) => range ?? []);
+  const rewritten = rewrites
+    .flatMap((rewrite) => rewrite ?? [])
+    .flatMap(({ first, last, replacement }) =>
+      caught.map((range) => ({
+        first: Math.max(first, range.first),
+        last: Math.min(last, range.last),
+        replacement,
+      })),
+    )
+    .filter(({ first, last }) => first <= last);
+  ignore(
+    '',
+    `the error pages of ${quote(reference)} only replace answers of tasks and logins, and only if they are smaller than 23 kB`,
+  );
+  return [{ errorPage: { ...service, statuses: [...rewritten, ...caught], path } }];
+};
+
 const rateLimit: Middleware = (options) => {
   const average = options.number('average');
   const burst = Math.round(options.number('burst'));
@@ -183,20 +232,23 @@ const SECURITY_HEADERS: Readonly<Record<string, readonly [name: string, value?: 
 };
 
 function securityHeaders(options: OptionReader): readonly IngressHeader[] {
-  const headers = Object.entries(SECURITY_HEADERS).flatMap(([option, [name, fixed]]) => {
+  return Object.entries(SECURITY_HEADERS).flatMap(([option, [name, fixed]]) => {
     const text = options.text(option);
     if (text === undefined || (fixed !== undefined && parseBoolean(text) !== true)) return [];
     return [{ name, value: fixed ?? text }];
   });
+}
+
+function transportSecurity(options: OptionReader): readonly WebStep[] {
   const seconds = options.number('stsseconds');
   const words = [
     `max-age=${seconds}`,
     ...(options.isOn('stsincludesubdomains') ? ['includeSubDomains'] : []),
     ...(options.isOn('stspreload') ? ['preload'] : []),
   ];
-  return seconds === 0
-    ? headers
-    : [...headers, { name: 'Strict-Transport-Security', value: words.join('; ') }];
+  const headers = [{ name: 'Strict-Transport-Security', value: words.join('; ') }];
+  const needsHttps = !options.isOn('forcestsheader');
+  return seconds === 0 ? [] : [{ responseHeaders: { headers, needsHttps } }];
 }
 
 function corsOf(options: OptionReader): CorsStep | undefined {
@@ -224,7 +276,7 @@ function usableHeaders(headers: readonly IngressHeader[]): readonly IngressHeade
 }
 
 const headers: Middleware = (options) => {
-  options.skip('sslproxyheaders', 'hostsproxyheaders', 'forcestsheader');
+  options.skip('sslproxyheaders', 'hostsproxyheaders');
   const request = usableHeaders(options.below('customrequestheaders'));
   const response = usableHeaders([...securityHeaders(options), ...options.below('customresponseheaders')]);
   const cors = corsOf(options);
@@ -236,6 +288,7 @@ const headers: Middleware = (options) => {
     ...(cors === undefined ? [] : [{ cors }]),
     ...(request.length === 0 ? [] : [{ requestHeaders: { headers: request } }]),
     ...(response.length === 0 ? [] : [{ responseHeaders: { headers: response } }]),
+    ...transportSecurity(options),
   ];
 };
 
@@ -255,6 +308,7 @@ const MIDDLEWARES: Readonly<Record<string, Middleware>> = {
   ipwhitelist: allowList,
   ratelimit: rateLimit,
   headers,
+  errors: errorPages,
   redirectscheme: redirectScheme,
   redirectregex: (options) => [
     { redirect: { ...patternOf(options), status: options.isOn('permanent') ? 301 : 302 } },
@@ -284,7 +338,7 @@ const MIDDLEWARES: Readonly<Record<string, Middleware>> = {
 
 /** Middlewares that can be ignored: without them, each request still reaches the right tasks. */
 const IGNORED: readonly string[] =
-  'circuitbreaker contenttype errors grpcweb inflightreq passtlsclientcert retry'.split(' ');
+  'circuitbreaker contenttype grpcweb inflightreq passtlsclientcert retry'.split(' ');
 
 /** Throws INVALID_ARGUMENT for a middleware that is not supported, and cannot be ignored safely. */
 export function readMiddleware(options: Options, context: MiddlewareContext): readonly WebStep[] {
@@ -303,6 +357,7 @@ export function readMiddleware(options: Options, context: MiddlewareContext): re
 export const ANY_SWARM: MiddlewareContext = {
   stepsOf: () => [],
   loginAt: () => ({ serviceId: '', target: { port: 80, protocol: 'http' }, host: '', path: '/' }),
+  serviceAt: () => undefined,
   hasTrustedProxies: true,
   ignore: () => undefined,
 };

@@ -58,7 +58,7 @@ const USUAL_ENTRY_POINTS: Readonly<Record<string, EntryPoint>> = {
 const ROUTER_OPTION =
   /^(?:rule|rulesyntax|priority|service|(?:entrypoints|middlewares)(?:\[\d+\])?|tls|tls\.(?:certresolver|options|domains\b.*)|observability\..*)$/;
 const SERVICE_OPTION =
-  /^loadbalancer\.(?:server\.(?:port|scheme)|passhostheader|sticky|sticky\.cookie(?:\.(?:name|secure|httponly))?)$/;
+  /^loadbalancer\.(?:server\.(?:port|scheme)|passhostheader|sticky|sticky\.cookie(?:\.(?:name|secure|httponly|samesite))?)$/;
 
 const MAX_CHAIN = 5;
 /** Nested chains multiply, so a few short labels could name millions of middlewares. */
@@ -118,10 +118,14 @@ function targetOf(service: Options | undefined): WebTarget {
   if (!isSticky) return { port, protocol };
   const stickyCookie = value('sticky.cookie.name') || DEFAULT_COOKIE;
   if (!isHttpToken(stickyCookie)) throw invalidArgument(`${quote(stickyCookie)} is not the name of a cookie`);
+  const cookieSameSite = (['Strict', 'None'] as const).find(
+    (word) => word.toLowerCase() === value('sticky.cookie.samesite')?.toLowerCase(),
+  );
   return {
     port,
     protocol,
     stickyCookie,
+    ...(cookieSameSite === undefined ? {} : { cookieSameSite }),
     isCookieSecure: parseBoolean(value('sticky.cookie.secure') ?? '') === true,
   };
 }
@@ -143,12 +147,28 @@ function destinationOf(
   return { target: targetOf(options), serviceId: id };
 }
 
+function pageServiceOf(
+  reference: string,
+  context: RouterContext,
+): ReturnType<MiddlewareContext['serviceAt']> {
+  const { name, provider } = referenceOf(reference);
+  if (provider !== '') return undefined;
+  try {
+    const { id, options } = context.service(name);
+    const { port, protocol } = targetOf(options);
+    return { serviceId: id, target: { port, protocol } };
+  } catch (thrown) {
+    if (!(thrown instanceof SkepError)) throw thrown;
+    return undefined;
+  }
+}
+
 /** Returns the steps of middlewares, by their references. `own` has those of the service. Throws a SkepError. */
 export function stepsOfMiddlewares(
   references: readonly string[],
   own: TraefikLabels | undefined,
   context: RouterContext,
-  ignore: (label: string) => void = () => undefined,
+  ignore: Ignore = () => undefined,
 ): readonly WebStep[] {
   let count = 0;
   const stepsOf = (reference: string, depth: number): readonly WebStep[] => {
@@ -163,7 +183,12 @@ export function stepsOfMiddlewares(
       throw invalidArgument(
         `the middleware ${reference} is not defined: add it to the swarm with skep ingress middleware add`,
       );
-    return readMiddleware(options, { ...context, ignore, stepsOf: (inner) => stepsOf(inner, depth + 1) });
+    return readMiddleware(options, {
+      ...context,
+      ignore,
+      serviceAt: (name) => pageServiceOf(name, context),
+      stepsOf: (inner) => stepsOf(inner, depth + 1),
+    });
   };
   return references.flatMap((reference) => stepsOf(reference, 0));
 }
@@ -271,9 +296,10 @@ function servedRoute(
   const { target, serviceId } = destinationOf(labels, router, context);
   // A redirect of the router itself keeps its status.
   const needsStep = isRedirected && (own[0]?.https === undefined || schemes.http === 'absent');
-  const https = {
-    https: { status: 308, needsCertificate: !hasPassword && own.every(({ login }) => login === undefined) },
-  };
+  // Hosts that a rule does not name never get a certificate, so they would stay on plain HTTP.
+  const hasUnnamedHosts = schemes.http === 'absent' && matches.some(({ host }) => host === '');
+  const needsCertificate = !hasPassword && !hasUnnamedHosts && own.every(({ login }) => login === undefined);
+  const https = { https: { status: 308, needsCertificate } };
   const isCookieSecure = target?.stickyCookie !== undefined && isRedirected;
   return {
     matches: withSchemes(matches, schemes),
@@ -372,9 +398,13 @@ export function labelledRoutes(labels: TraefikLabels, context: RouterContext): L
   for (const { labels: names, reason } of labels.ignored) for (const name of names) ignore(name, reason);
   for (const service of labels.services.values()) {
     for (const [option, { label, value }] of service) {
-      // Skep always passes the Host header on to the tasks.
       const changesHost = option === 'loadbalancer.passhostheader' && parseBoolean(value) === false;
-      if (changesHost || !SERVICE_OPTION.test(option)) ignore(label);
+      if (changesHost)
+        ignore(
+          label,
+          'the tasks get the Host of the request; headers.customrequestheaders.Host sets another',
+        );
+      if (!SERVICE_OPTION.test(option)) ignore(label);
     }
   }
   const routes = [...labels.routers].map((router) => routeOf(labels, router, context, ignore));

@@ -24,6 +24,49 @@ function stepsWith(...options: readonly string[]) {
   return routeFor(table, 'https://a.test')?.steps.slice(1);
 }
 
+describe('the error pages of a router', () => {
+  const withPages = (...options: readonly string[]) =>
+    tableOf({
+      sso: ['services.proxy.loadbalancer.server.port=4180'],
+      shop: [
+        ...[...SITE, 'routers.web.middlewares=m'],
+        ...['status=401-403,500', 'service=proxy@docker', 'query=/in?rd={url}', ...options].map(
+          (option) => `middlewares.m.errors.${option}`,
+        ),
+      ],
+    });
+
+  it('come from another service, with other statuses only for those that are caught', () => {
+    const table = withPages('statusRewrites.400-401=302', 'statusRewrites.404=200');
+    assert.deepEqual(routeFor(table, 'https://a.test')?.steps[1]?.errorPage, {
+      ...{ serviceId: 'sso', target: { port: 4180, protocol: 'http' }, path: '/in?rd={url}' },
+      statuses: [
+        { first: 401, last: 401, replacement: 302 },
+        { first: 401, last: 403 },
+        { first: 500, last: 500 },
+      ],
+    });
+    assert.match(warningsOf(table), /only replace answers of tasks and logins/);
+  });
+
+  it('are left out with a warning if Skep cannot show them', () => {
+    for (const option of ['service=proxy@file', 'service=other', 'status=4xx', 'statusRewrites.401=x']) {
+      assert.equal(fateOf(withPages(option), 'https://a.test'), 'shop:8080');
+      assert.match(warningsOf(withPages(option)), /are not shown/);
+    }
+  });
+});
+
+describe('the cookie of a router', () => {
+  it('has the SameSite of the labels', () => {
+    const table = tableOf({ shop: [...SITE, 'services.web.loadbalancer.sticky.cookie.sameSite=none'] });
+    assert.deepEqual(
+      [routeFor(table, 'https://a.test')?.target?.cookieSameSite, warningsOf(table)],
+      ['None', ''],
+    );
+  });
+});
+
 describe('the schemes of a router', () => {
   const withOptions = (options: readonly string[], entryPoints = {}) =>
     bothSchemes(
@@ -56,6 +99,14 @@ describe('the schemes of a router', () => {
     assert.deepEqual(withOptions(['entrypoints=Public'], { public: 'https' }), ['redirect', 'shop:8080']);
     assert.deepEqual(withOptions(['entrypoints=websecure'], { websecure: 'none' }), ['none', 'none']);
     assert.deepEqual(withOptions(['entrypoints=public']), ['none', 'none']);
+  });
+
+  it('never include plain HTTP for the hosts of a router for HTTPS that get no certificate', () => {
+    const waitsForCertificate = (rule: string) =>
+      tableOf({ shop: [PORT, ...router('web', rule)] }).get('shop')?.web.routes[0]?.steps[0]?.https
+        ?.needsCertificate;
+    const rules = [HOST, 'PathPrefix(`/a`)', 'HostRegexp(`.+`)', `${HOST} || Path(\`/a\`)`];
+    assert.deepEqual(rules.map(waitsForCertificate), [true, false, false, false]);
   });
 
   it('never ask for a password over plain HTTP', () => {
@@ -298,9 +349,14 @@ describe('the middlewares of Traefik', () => {
           responseHeaders: {
             headers: [
               { name: 'X-Frame-Options', value: 'DENY' },
-              { name: 'Strict-Transport-Security', value: 'max-age=600' },
               { name: 'Server', value: '' },
             ],
+          },
+        },
+        {
+          responseHeaders: {
+            headers: [{ name: 'Strict-Transport-Security', value: 'max-age=600' }],
+            needsHttps: true,
           },
         },
       ],

@@ -14,6 +14,8 @@ export interface StepLines {
   readonly request: readonly string[];
   /** Rules for the answer, which apply to the requests that have reached the step. */
   readonly response?: readonly ResponseRule[];
+  /** Rules that can replace the answer of a task or a login. */
+  readonly replacements?: readonly string[];
   readonly sections?: readonly Section[];
 }
 

@@ -99,7 +99,7 @@ export function planIngress(state: IngressState, refusals: Refusals = new Map())
   }
   const logins = state.balancers
     .flatMap(({ web }) => web?.routes ?? [])
-    .flatMap(({ steps }) => steps.flatMap(({ login }) => login ?? []));
+    .flatMap(({ steps }) => steps.flatMap(({ login, errorPage }) => login ?? errorPage ?? []));
   for (const login of logins.filter(({ target }) => isUsableTarget(target))) {
     const { port, protocol } = login.target;
     plan.servers.set(loginBackend(login), serversFor(tasks.get(login.serviceId) ?? [], { port, protocol }));

@@ -1,9 +1,9 @@
-// Asks another service whether a request may pass. A script sends the question to a frontend of the same HAProxy, which
+// Asks another service whether a request may pass, or for an error page. A script sends the question to a frontend of the same HAProxy, which
 // balances it over the tasks of that service.
 
-import type { LoginStep } from '../../../../lib/domain/objects.ts';
+import type { ErrorPageStep, LoginStep } from '../../../../lib/domain/objects.ts';
 import { isHttpToken } from '../../../../lib/ingress/domain.ts';
-import { namedSection, type StepLines, type StepPlace } from './access-steps.ts';
+import { namedSection, type Section, type StepLines, type StepPlace } from './access-steps.ts';
 import { decisionOf } from './patterns.ts';
 import { hexOf, isSet, quoted, wholeNumber } from './syntax.ts';
 
@@ -22,16 +22,18 @@ export const LOGIN_FRONTEND_LINES = [
   'use_backend :login:%[var(txn.route)]',
 ];
 
-function timeoutMsOf({ target }: LoginStep): number {
+type AskedService = Pick<LoginStep, 'serviceId' | 'target'>;
+
+function timeoutMsOf({ target }: AskedService): number {
   return wholeNumber(target.responseTimeoutMs ?? DEFAULT_TIMEOUT_MS);
 }
 
-function backendKey(step: LoginStep): string {
+function backendKey(step: AskedService): string {
   const { serviceId, target } = step;
   return [serviceId, target.port, target.protocol, timeoutMsOf(step)].join('-').replaceAll(/[^\w-]/g, '_');
 }
 
-export function loginBackend(step: LoginStep): string {
+export function loginBackend(step: AskedService): string {
   return `:login:${backendKey(step)}`;
 }
 
@@ -44,22 +46,32 @@ function headerList(names: readonly string[]): string {
   return names.map((name) => (isHttpToken(name) ? name.toLowerCase() : '?')).join();
 }
 
-export function loginLines(step: LoginStep, { name }: StepPlace): StepLines {
-  const { responseHeaderPattern: pattern = '' } = step;
-  const { yes, no } = pattern === '' ? { yes: '', no: '' } : decisionOf(pattern, { ignoresCase: true });
-  const printable = (text: string) => text.replaceAll(/[^!-~]/gu, (character) => hexOf(character, '%'));
-  const cookies = step.cookies.filter(isHttpToken);
-  const words = [
-    ...[`txn.${name}`, backendKey(step), String(Math.ceil(timeoutMsOf(step) / 1_000) + CONNECT_SECONDS)],
-    ...[printable(step.host), printable(step.path.replace(/^\/?/, '/'))],
-    ...[headerList(step.requestHeaders), headerList(step.responseHeaders), yes, no, cookies.join()],
-  ];
-  const backend = [
+function printable(text: string): string {
+  return text.replaceAll(/[^!-~]/gu, (character) => hexOf(character, '%'));
+}
+
+function secondsOf(step: AskedService): string {
+  return String(Math.ceil(timeoutMsOf(step) / 1_000) + CONNECT_SECONDS);
+}
+
+function backendSection(step: AskedService): Section {
+  return namedSection(`backend ${loginBackend(step)}`, [
     `timeout server ${timeoutMsOf(step)}ms`,
     // Each question has its own connection to the frontend, and can be repeated.
     'http-reuse always',
     'retry-on conn-failure empty-response',
     ...[502, 504].map((status) => `errorfile ${status} 503.http`),
+  ]);
+}
+
+export function loginLines(step: LoginStep, { name }: StepPlace): StepLines {
+  const { responseHeaderPattern: pattern = '' } = step;
+  const { yes, no } = pattern === '' ? { yes: '', no: '' } : decisionOf(pattern, { ignoresCase: true });
+  const cookies = step.cookies.filter(isHttpToken);
+  const words = [
+    ...[`txn.${name}`, backendKey(step), secondsOf(step)],
+    ...[printable(step.host), printable(step.path.replace(/^\/?/, '/'))],
+    ...[headerList(step.requestHeaders), headerList(step.responseHeaders), yes, no, cookies.join()],
   ];
   return {
     request: [
@@ -73,7 +85,24 @@ export function loginLines(step: LoginStep, { name }: StepPlace): StepLines {
       const variable = `txn.${name}_${index + 1}`;
       return [`add-header Set-Cookie %[var(${variable})]`, isSet(variable)];
     }),
-    sections: [namedSection(`backend ${loginBackend(step)}`, backend)],
+    sections: [backendSection(step)],
+  };
+}
+
+export function errorPageLines(step: ErrorPageStep, { name }: StepPlace): StepLines {
+  const [url, headers] = [`txn.${name}_url`, `txn.${name}_headers`];
+  const ruleFor = ({ first, last, replacement }: ErrorPageStep['statuses'][number]) => {
+    const path = printable(step.path.replace(/^\/?/, '/'));
+    const words = [`txn.${name}`, backendKey(step), secondsOf(step), path, String(replacement ?? '')];
+    return `http-response lua.error_page ${words.map(argument).join(' ')} if { status ${first}:${last} } ${isSet(url)}`;
+  };
+  return {
+    request: [
+      `http-request set-var-fmt(${url}) %[var(txn.scheme)]://%[req.fhdr(host)]%[pathq]`,
+      `http-request set-var(${headers}) req.hdrs`,
+    ],
+    replacements: step.statuses.map(ruleFor),
+    sections: [backendSection(step)],
   };
 }
 
@@ -165,17 +194,49 @@ local function adopt(txn, variable, headers, answer, listed, yes, no, cookies)
   end
 end
 
-core.register_action('ask_login', { 'http-req' }, function(txn, ...)
+local function argumentsOf(...)
   local words = { ... }
   for index, word in ipairs(words) do words[index] = word:sub(2) end
-  local variable, backend, seconds, host, path, wanted, listed, yes, no, cookies = table.unpack(words)
-  local headers = txn.http:req_get_headers()
-  local text = question(txn, headers, backend, host, path, setOf(wanted))
+  return table.unpack(words)
+end
+
+local function ask(text, seconds)
   local socket = core.tcp()
   socket:settimeout(math.min(tonumber(seconds), 2000000))
   local answer = socket:connect('unix@/${LOGIN_SOCKET}') and socket:send(text) and readHead(socket)
   if answer then answer.body = readBody(socket, answer) end
   socket:close()
+  return answer
+end
+
+core.register_action('error_page', { 'http-res' }, function(txn, ...)
+  local variable, backend, seconds, path, replacement = argumentsOf(...)
+  local url, original = txn:get_var(variable .. '_url'), txn.sf:status()
+  txn:unset_var(variable .. '_url')
+  local status = replacement == '' and original or replacement
+  local escaped = url:gsub('[^%w_.~-]', function(character) return string.format('%%%02X', character:byte()) end)
+  local lines = {
+    'GET ' .. path:gsub('{(%a+)}', { status = status, originalStatus = original, url = escaped }) .. ' HTTP/1.1',
+    'host: ' .. url:match('//([^/]*)'),
+    'connection: close',
+    '${BACKEND_HEADER}: ' .. backend,
+  }
+  for line, name in (txn:get_var(variable .. '_headers') or ''):gmatch('(([^:\r\n]+):[^\r\n]*)') do
+    -- As with Traefik, the client is only in X-Real-Ip.
+    if not OWN[name] and name ~= '${BACKEND_HEADER}' and name ~= 'x-forwarded-for' then lines[#lines + 1] = line end
+  end
+  local page = ask(table.concat(lines, '\r\n') .. '\r\n\r\n', seconds)
+  -- The status 503 is what HAProxy answers for a service without tasks.
+  if not page or not page.body or page.status == 503 and status ~= '503' then return end
+  local reply = txn:reply({ status = tonumber(status), body = page.body })
+  for _, header in ipairs(page.headers) do reply:add_header(header[1], header[2]) end
+  txn:done(reply)
+end, 5)
+
+core.register_action('ask_login', { 'http-req' }, function(txn, ...)
+  local variable, backend, seconds, host, path, wanted, listed, yes, no, cookies = argumentsOf(...)
+  local headers = txn.http:req_get_headers()
+  local answer = ask(question(txn, headers, backend, host, path, setOf(wanted)), seconds)
   if not answer then return end
   if answer.status >= 200 and answer.status < 300 then
     adopt(txn, variable, headers, answer, setOf(listed), yes, no, setOf(cookies))

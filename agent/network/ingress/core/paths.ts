@@ -31,11 +31,15 @@ export const NORMAL_PATH_LINES = [
   'http-request set-path %[var(txn.odd),lua.normal_path] if { var(txn.odd) -m found }',
 ];
 
-/** Returns the lines that make a format string the path of the request, in normal form. */
-export function setPathLines(format: string, condition: string): readonly string[] {
+/** Returns the lines that make a format string the path of the request, in normal form but for `kept` double slashes. */
+export function setPathLines(
+  format: string,
+  condition: string,
+  slashes: 'merged' | 'kept' = 'merged',
+): readonly string[] {
   return [
     `http-request set-var-fmt(txn.next) ${format} if ${condition}`,
-    `http-request set-var(txn.next) var(txn.next),lua.normal_path if ${condition} ${isUnusual('var(txn.next)')}`,
+    `http-request set-var(txn.next) var(txn.next),lua.normal_path(${slashes}) if ${condition} ${isUnusual('var(txn.next)')}`,
     `http-request deny deny_status 400 if ${condition} !{ var(txn.next) -m beg / }`,
     `http-request set-path %[var(txn.next)] if ${condition}`,
   ];
@@ -52,13 +56,13 @@ local function unescape(digits)
   return string.char(tonumber(digits, 16))
 end
 
-core.register_converters('normal_path', function(path)
+core.register_converters('normal_path', function(path, slashes)
   if path:gsub('%%%x%x', ''):find('%', 1, true) then return 'invalid' end
   path = path:gsub('%%(%x%x)', function(digits)
     return unescape(digits):match('[%w_.~-]') or '%' .. digits:upper()
   end):gsub("[^%w_/.~!$&'()*+,;=:@%[%]%%-]", escape)
   local segments = {}
-  for segment in path:gmatch('[^/]+') do
+  for segment in path:gsub('/$', ''):gmatch(slashes == 'kept' and '/([^/]*)' or '[^/]+') do
     if segment == '..' then segments[math.max(1, #segments)] = nil
     elseif segment ~= '.' then segments[#segments + 1] = segment end
   end

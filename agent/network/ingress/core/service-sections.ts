@@ -108,13 +108,13 @@ const COOKIE_ID_LENGTH = 8;
  * cookie of a service that may share its host with others gets a name of its own.
  */
 function cookieLines(serviceId: string, target: WebTarget, sharesHost: boolean): readonly string[] {
-  const { stickyCookie, isCookieSecure } = target;
+  const { stickyCookie, isCookieSecure, cookieSameSite = 'Lax' } = target;
   if (stickyCookie === undefined || !isHttpToken(stickyCookie)) return [];
   const isShared = stickyCookie === DEFAULT_COOKIE && sharesHost;
   const name = isShared ? `${stickyCookie}-${serviceId.slice(0, COOKIE_ID_LENGTH)}` : stickyCookie;
   const secure = isCookieSecure === true ? ' secure' : '';
   return [
-    `cookie ${quoted(name)} insert indirect nocache httponly${secure} attr SameSite=Lax dynamic`,
+    `cookie ${quoted(name)} insert indirect nocache httponly${secure} attr ${quoted(`SameSite=${cookieSameSite}`)} dynamic`,
     `dynamic-cookie-key ${quoted(serviceId)}`,
   ];
 }

@@ -20,7 +20,7 @@ import {
   type StepLines,
   type StepPlace,
 } from './access-steps.ts';
-import { loginLines } from './login-step.ts';
+import { errorPageLines, loginLines } from './login-step.ts';
 import { normalPath, READABLE_PATH, setPathLines } from './paths.ts';
 import { decisionAcls, decisionOf, substitutionOf } from './patterns.ts';
 import { isSet, quoted, quotedFormat, textAcl } from './syntax.ts';
@@ -103,7 +103,7 @@ function rewriteLines({ pattern, replacement }: RewriteStep, name: string): read
   return [
     ...replaceLines(name, READABLE_PATH, pattern, replacement),
     `${report} if ${hasMatched}`,
-    ...setPathLines(`/%[var(txn.${name}),ltrim(/)]`, hasMatched),
+    ...setPathLines(`/%[var(txn.${name}),ltrim(/)]`, hasMatched, 'kept'),
   ];
 }
 
@@ -210,10 +210,16 @@ function linesOf(step: WebStep, place: StepPlace, earlier: readonly WebStep[]): 
   if (step.password !== undefined)
     return passwordLines(step.password, place, !earlier.some(({ password }) => password !== undefined));
   if (step.login !== undefined) return loginLines(step.login, place);
+  if (step.errorPage !== undefined) return errorPageLines(step.errorPage, place);
   if (step.maxBodyBytes !== undefined) return bodyLimitLines(step.maxBodyBytes);
   if (step.cors !== undefined) return corsLines(step.cors, place.name);
-  if (step.responseHeaders !== undefined)
-    return { request: [], response: headerActions(step.responseHeaders).map((action) => [action]) };
+  if (step.responseHeaders !== undefined) {
+    const condition = step.responseHeaders.needsHttps === true ? '{ var(txn.scheme) -m str https }' : '';
+    return {
+      request: [],
+      response: headerActions(step.responseHeaders).map((action) => [action, condition]),
+    };
+  }
   // A step of a later version may be a protection.
   return { request: requestLines(step, place.name) ?? [NOT_FOUND_LINE] };
 }
@@ -227,10 +233,16 @@ export interface RouteLines {
 export function routeLines(service: string, steps: readonly WebStep[]): RouteLines {
   const parts = steps.map((step, index) => {
     const name = `step${index}`;
-    const { request, response = [], sections = [] } = linesOf(step, { service, name }, steps.slice(0, index));
+    const {
+      request,
+      response = [],
+      replacements = [],
+      sections = [],
+    } = linesOf(step, { service, name }, steps.slice(0, index));
     const reached = index === 0 || response.length === 0 ? [] : [`txn.${name}_reached`];
     return {
       sections,
+      replacements,
       request: [...reached.map((variable) => `http-request set-var(${variable}) bool(true)`), ...request],
       response: response.map(([action, condition = '']) => {
         const all = [...reached.map(isSet), condition].join(' ').trim();
@@ -241,6 +253,7 @@ export function routeLines(service: string, steps: readonly WebStep[]): RouteLin
   return {
     lines: [
       ...parts.flatMap(({ request }) => request),
+      ...parts.toReversed().flatMap(({ replacements }) => replacements),
       ...parts.toReversed().flatMap(({ response }) => response),
       ...(steps.some(({ compress }) => compress === true) ? COMPRESSION_LINES : []),
     ],

@@ -66,6 +66,9 @@ describe('the steps and targets of a route', { skip }, () => {
     await use({ rewrite: { pattern: '^/old/(.*)', replacement: '/n?w/$1' } }, { addPrefix: '/v 1' });
     assert.equal(await seen('/old/a%20%25?q', 'x-replaced-path'), '/v%201/n%3Fw/a%20%25?q /old/a%20%25');
     assert.equal(await seen('/other', 'x-replaced-path'), '/v%201/other undefined');
+    await use({ rewrite: { pattern: '^/old', replacement: '/a/./b/../dav/' } });
+    assert.equal(await seen('/old//x/', 'x-replaced-path'), '/a/dav//x/ /old/x/');
+    assert.equal(await seen('/old/', 'x-replaced-path'), '/a/dav// /old/');
     await use({ rewrite: { replacement: '/$1' } });
     assert.equal(await seen('/a?q', 'x-replaced-path'), '/$1?q /a');
   });
@@ -207,6 +210,51 @@ describe('the steps and targets of a route', { skip }, () => {
     assert.equal((await ask('/', { headers })).status, 503);
     await useLogin({ ...LOGIN, path: '/held', target: { ...LOGIN.target, responseTimeoutMs: 50 } });
     assert.equal((await ask('/', { headers })).status, 503);
+  });
+
+  it('replace the answers of tasks and logins with error pages, unless there is none', async () => {
+    const usePages = (path: string, steps: readonly WebStep[], serviceId = 'sso') => {
+      const statuses = [
+        { first: 302, last: 302, replacement: 401 },
+        { first: 200, last: 399 },
+      ];
+      const errorPage = { serviceId, target: LOGIN.target, statuses, path };
+      const state = routedState({
+        shop: [{ steps: [{ responseHeaders: header('A', '1') }, { errorPage }, ...steps] }],
+      });
+      return apply({ ...state, backends: [...state.backends, task('sso', 0, '127.0.0.3')] });
+    };
+    await usePages('/{status}/{originalStatus}?rd={url}', [{ login: LOGIN }]);
+    const page = await ask('/a?b=%20', { method: 'POST', body: 'text', headers: { accept: 'a' } });
+    const { url, headers } = receivedIn(page);
+    assert.deepEqual(
+      [page.status, page.headers.a, url, headers.host, headers.accept],
+      [401, '1', '/401/302?rd=http%3A%2F%2Fshop.example%2Fa%3Fb%3D%2520', 'shop.example', 'a'],
+    );
+    await usePages('/verify?{status}', []);
+    const large = await ask();
+    assert.deepEqual([large.status, receivedIn(large).url], [200, '/verify?200']);
+    assert.equal((await ask('/', { method: 'HEAD' })).body, '');
+    assert.equal(receivedIn(await ask('/own', { headers: { size: '100000' } })).url, '/own');
+    await usePages('/', [{ login: LOGIN }], 'gone');
+    assert.equal((await ask()).status, 302);
+  });
+
+  it('set some headers only for HTTPS', async () => {
+    const matches = [match('shop.example'), match('shop.example', { scheme: 'https' })];
+    const steps = [{ responseHeaders: { ...header('A', '1'), needsHttps: true } }];
+    await apply(routedState({ shop: [{ matches, steps }] }));
+    assert.deepEqual(
+      [(await ask()).headers.a, (await ask('/', { scheme: 'https' })).headers.a],
+      [undefined, '1'],
+    );
+  });
+
+  it('give the cookie of a task its SameSite', async () => {
+    await apply(
+      routedState({ shop: [{ target: { ...LOGIN.target, stickyCookie: 'c', cookieSameSite: 'Strict' } }] }),
+    );
+    assert.match(String((await ask()).headers['set-cookie']), /; SameSite=Strict$/);
   });
 
   it('reach tasks over HTTPS and h2c, also those added without a reload', async () => {

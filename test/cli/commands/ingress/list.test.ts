@@ -79,6 +79,15 @@ describe('skep ingress ls', () => {
       ]);
     }));
 
+  it('names the answers that Traefik would compress too', () =>
+    withWebSwarm({ m1: {} }, async ({ create, run }) => {
+      await create(
+        'shop',
+        ...routed(...router('shop', SHOP, 'middlewares=z'), 'middlewares.z.compress=true'),
+      );
+      assert.match((await run(['ingress', 'ls'])).stderr, /service shop: only answers with the statuses 200/);
+    }));
+
   it('says why a route is not served', () =>
     withWebSwarm({}, async (swarm) => {
       await swarm.create('shop', ...routed(...router('shop', SHOP, 'tls=true', 'priority=1000')));
