@@ -41,7 +41,39 @@ export function splitUser(text: string): readonly [name: string, password: strin
 export function parseUser(text: string): IngressUser {
   const [name, passwordHash] = splitUser(text);
   requirePasswordHash(name, passwordHash);
+  requireQuickHashes([{ name, passwordHash }]);
   return { name, passwordHash };
+}
+
+/** A check holds up other sites, and HAProxy ends itself if one takes about two seconds. */
+const MAX_CHECK_MS = 600;
+/** HAProxy tries the hash of each user at each reload. */
+const MAX_LOAD_MS = 10_000;
+
+/** Estimates how long a server needs to check a password. */
+function checkMs(hash: string): number {
+  const [, kind = '', cost = ''] = hash.split('$');
+  if (kind.startsWith('2')) return 2 ** Number(cost) / 16;
+  if (kind === '5' || kind === '6') return Number(/^rounds=(\d+)$/.exec(cost)?.[1] ?? 5_000) / 2_000;
+  // Up to 128 MB, with the parameters that libxcrypt writes.
+  if (kind === 'y' || kind === 'gy')
+    return /^j[./\d][5T]$/.test(cost) ? 25 : /^j[A-C]T$/.test(cost) ? 200 : Infinity;
+  if (kind === '7') return /^[./\dA-D][./\dA-U]\.{4}\/\.{4}/.test(cost) ? 400 : Infinity;
+  return 0;
+}
+
+/** Throws INVALID_ARGUMENT if checking the passwords would harm the other sites of a node. */
+export function requireQuickHashes(users: readonly IngressUser[]): void {
+  const slow = users.find(({ passwordHash }) => checkMs(passwordHash) > MAX_CHECK_MS);
+  const totalMs = users.reduce((sum, { passwordHash }) => sum + checkMs(passwordHash), 0);
+  const advice = 'use a lower cost, as with htpasswd -nB -C 10';
+  if (slow !== undefined)
+    throw invalid(`domain user ${quote(slow.name)}`, `checking this hash would hold up all sites; ${advice}`);
+  if (totalMs > MAX_LOAD_MS)
+    throw invalid(
+      'domain users',
+      `loading their ${users.length} hashes would hold up the changes of all sites; ${advice}`,
+    );
 }
 
 /** Throws INVALID_ARGUMENT unless HAProxy can check the hash. */

@@ -125,6 +125,14 @@ function pathsOf(host: string, tables: readonly CandidatesByHost[]): ReadonlySet
   );
 }
 
+/** `sampled` may be the path of a third route, which keeps its requests. */
+function handoverOf(host: string, sampled: string, before: Candidate, after: Candidate): Handover {
+  const matches = [before.match, after.match];
+  const isNamed = matches.some(({ conditions }) => conditions.some(({ value }) => value === sampled));
+  const longer = before.match.path.length > after.match.path.length ? before : after;
+  return { host, path: isNamed ? sampled : longer.match.path, before, after };
+}
+
 /** Limits the work for routes with many conditions, and for a change of a rule for all hosts. */
 const MAX_PAIRS = 100_000;
 
@@ -156,7 +164,7 @@ export function handoversOf(
         for (const one of from)
           for (const other of to)
             if (areCompatible(one, other))
-              handovers.push({ host, path, before: one.candidate, after: other.candidate });
+              handovers.push(handoverOf(host, path, one.candidate, other.candidate));
       }
     }
   }

@@ -1,3 +1,4 @@
+import { requireQuickHashes } from './access.ts';
 import { patternFor } from './domain.ts';
 // Turns the domains of a service (`--domain`, `x-ingress`) into routes.
 
@@ -80,6 +81,7 @@ function rateSteps({ rateLimit, ratePeriodMs }: WebSettings, counter: string): r
 }
 
 function passwordSteps({ users = [] }: WebSettings, realm: string): readonly WebStep[] {
+  requireQuickHashes(users);
   return users.length === 0 ? [] : [{ password: { users, realm } }];
 }
 
@@ -195,6 +197,7 @@ function withOwnAccess(step: WebStep, { users = [], allowed = [] }: WebSettings)
   if (allow !== undefined) return { allow: { blocks: [...new Set([...allow.blocks, ...allowed])] } };
   if (password === undefined) return step;
   const others = password.users.filter(({ name }) => !users.some((user) => user.name === name));
+  requireQuickHashes([...others, ...users]);
   return { password: { ...password, users: [...others, ...users] } };
 }
 

@@ -82,7 +82,18 @@ function servicesNamed(
   return near.length > 0 ? near : withAlias(() => true);
 }
 
-type LoginService = Pick<LoginStep, 'serviceId' | 'target'>;
+type LoginService = Pick<LoginStep, 'serviceId' | 'target' | 'sleeps'>;
+
+function loginAt({ id, spec }: WebService, target: LoginStep['target']): LoginService {
+  return { serviceId: id, target, ...(spec.autoscale?.minReplicas === 0 ? { sleeps: true } : {}) };
+}
+
+/** Without a port in the URL, the tasks have the only port of the service's domains, or the usual one. */
+function portOf({ spec }: WebService, { port, protocol }: URL): number {
+  const [only, ...others] = new Set(ingressOf(spec)?.routes.map((route) => route.port));
+  if (port !== '') return Number(port);
+  return protocol === 'https:' ? 443 : others.length === 0 && only !== undefined ? only : 80;
+}
 
 /** Returns the service that has the URL as a domain: the one with the longest path, and then the older one. */
 function loginAtDomain(
@@ -99,7 +110,7 @@ function loginAtDomain(
   );
   if (best === undefined) return undefined;
   const protocol = best.route.settings?.protocol ?? ingressOf(best.service.spec)?.protocol ?? 'http';
-  return { serviceId: best.service.id, target: { port: best.route.port, protocol } };
+  return loginAt(best.service, { port: best.route.port, protocol });
 }
 
 function loginService(reachable: readonly WebService[], url: URL, networks: readonly string[]): LoginService {
@@ -109,8 +120,7 @@ function loginService(reachable: readonly WebService[], url: URL, networks: read
       `the login service ${url.hostname} can be ${namesOf([named, ...others])}: use its full name`,
     );
   const protocol = url.protocol === 'https:' ? 'https' : 'http';
-  const port = Number(url.port || (protocol === 'https' ? 443 : 80));
-  if (named !== undefined) return { serviceId: named.id, target: { port, protocol } };
+  if (named !== undefined) return loginAt(named, { port: portOf(named, url), protocol });
   const found = loginAtDomain(reachable, url);
   if (found !== undefined) return found;
   throw invalidArgument(

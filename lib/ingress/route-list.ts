@@ -13,6 +13,8 @@ import type {
 } from '../domain/objects.ts';
 import { groupBy, shortList } from '../lists.ts';
 import { isSameData } from '../same-data.ts';
+import { claimOf } from './domain.ts';
+import { GIVEN_UP } from './domain-moves.ts';
 import { hostsCovering } from './priorities.ts';
 import { routeTable, type WebService } from './route-table.ts';
 import { isNameFor } from './site-certificates.ts';
@@ -195,7 +197,18 @@ export function unreachableServices(
   return new Set([...running].flatMap(([serviceId, all]) => (all.some(isReachable) ? [] : [serviceId])));
 }
 
-type Line = Omit<ListedRoute, 'state'>;
+type Line = Omit<ListedRoute, 'state'> & { readonly isMoving?: true };
+
+/** Describes a domain that gets no requests because of its move; undefined for others. */
+function moveReason({ service, route }: Claim, winner: Claim | undefined): string | undefined {
+  const { move } = service.spec.ingress?.routes.find((own) => claimOf(own) === route.name) ?? {};
+  if (move === undefined || winner === undefined) return undefined;
+  const other = `service ${winner.service.spec.name}`;
+  if (move.isLeaving === true) return `it has moved to ${other}`;
+  return move.untilMs === GIVEN_UP
+    ? `its move from ${other} was given up; the next update tries again`
+    : `it moves from ${other} when this one is ready`;
+}
 
 function lineOf(facts: RouteFacts, claim: Claim, winner: Claim | undefined): Line {
   const { service, route, match } = claim;
@@ -204,6 +217,7 @@ function lineOf(facts: RouteFacts, claim: Claim, winner: Claim | undefined): Lin
     facts.networks.some(({ id, spec }) => id === target && spec.driver === 'host'),
   );
   const isUnreachable = route.target !== undefined && facts.unreachable.has(service.id);
+  const moving = moveReason(claim, winner);
   const reason =
     route.refusal ??
     (isOnHost && route.target !== undefined ? 'tasks on the network "host" have no addresses' : undefined) ??
@@ -211,6 +225,7 @@ function lineOf(facts: RouteFacts, claim: Claim, winner: Claim | undefined): Lin
       ? `its tasks have no address for web requests: run skep service update --force ${service.spec.name}`
       : undefined) ??
     (isOfDashboard ? 'the dashboard has this domain' : undefined) ??
+    moving ??
     (winner === undefined ? nodeProblem(facts.nodes, service.id) : lossReason(claim, winner));
   return {
     scheme: match.scheme === 'http' ? 'http' : 'https',
@@ -222,6 +237,7 @@ function lineOf(facts: RouteFacts, claim: Claim, winner: Claim | undefined): Lin
     reason,
     note: reason === '' ? noteOf(claim) : '',
     hasRequests: true,
+    ...(reason === moving ? { isMoving: true } : {}),
   };
 }
 
@@ -300,8 +316,8 @@ export function listRoutes(facts: RouteFacts): RouteList {
   const waits = new Map(
     (['http', 'https', 'http(s)'] as const).map((each) => [each, waitingReason(facts, each)]),
   );
-  const routes = [...sorted, ...unmatched].map((line): ListedRoute => {
-    if (line.reason !== '') return { ...line, state: 'not-served' };
+  const routes = [...sorted, ...unmatched].map(({ isMoving, ...line }): ListedRoute => {
+    if (line.reason !== '') return { ...line, state: isMoving ? 'waiting' : 'not-served' };
     const reason = waits.get(line.scheme) ?? '';
     return { ...line, reason, state: reason === '' ? 'served' : 'waiting' };
   });

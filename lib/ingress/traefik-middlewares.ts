@@ -1,3 +1,4 @@
+import { requireQuickHashes } from './access.ts';
 // Turns a middleware of Traefik into the steps of a route.
 
 import type {
@@ -20,7 +21,7 @@ import { encodedPath, requirePattern } from './traefik-rule.ts';
 export interface MiddlewareContext {
   /** Returns the steps of another middleware, for chains. */
   readonly stepsOf: (reference: string) => readonly WebStep[];
-  readonly loginAt: (address: string) => Pick<LoginStep, 'serviceId' | 'target' | 'host' | 'path'>;
+  readonly loginAt: (address: string) => Pick<LoginStep, 'serviceId' | 'target' | 'host' | 'path' | 'sleeps'>;
   readonly hasTrustedProxies: boolean;
   /** Returns a service of Traefik; undefined if no labels define it. */
   readonly serviceAt: (reference: string) => Pick<ErrorPageStep, 'serviceId' | 'target'> | undefined;
@@ -138,6 +139,7 @@ const basicAuth: Middleware = (options) => {
         ? 'basicauth has no users'
         : 'Skep cannot read basicauth.usersfile; put its lines into basicauth.users',
     );
+  requireQuickHashes(users);
   const userHeader = options.text('headerfield');
   const password = {
     users,

@@ -27,7 +27,11 @@ function routerFindings(services: readonly Service[]): readonly Finding[] {
     return routers.some(redirectsUnnamedHttp) ? [spec.name] : [];
   });
   const findings = [
-    [refused, 'some Traefik routers of these services are not served', 'skep ingress ls shows the reasons'],
+    [
+      refused,
+      'some domains or Traefik routers of these services are not served',
+      'skep ingress ls shows the reasons',
+    ],
     [
       redirected,
       'plain HTTP is redirected to HTTPS for these services, whose Traefik routers name no entry point or both',

@@ -103,6 +103,14 @@ describe('a change of routes', () => {
     it(`names the site that becomes public if it ${name}`, () =>
       assert.deepEqual(warnings(before, after), [expected]));
 
+  it('does not call a path public that keeps its password', () => {
+    const domain = ['a.test', `a.test/admin,auth=ann:${HASH}`];
+    assert.deepEqual(warnings({ shop: { domain, domainAllow: ['10.0.0.0/8'] } }, { shop: { domain } }), [
+      'service "shop" loses its allow list: everybody can open a.test',
+      'service "shop" loses its allow list: more clients can open a.test/admin',
+    ]);
+  });
+
   it('names the sites that needed the middleware of a removed service', () => {
     const shop = [...SITE, 'routers.web.middlewares=auth'];
     assert.match(

@@ -235,7 +235,7 @@ describe('the routers of several services', () => {
       return route?.refusal ?? [serviceId, target?.port, host, path].join(' ');
     };
     assert.equal(login('http://auth_portal:81/verify?rd=x'), 'auth_portal 81 auth_portal:81 /verify?rd=x');
-    assert.equal(login('http://portal'), 'auth_portal 80 portal /');
+    assert.equal(login('http://portal'), 'auth_portal 9091 portal /');
     assert.equal(login('https://auth.test/verify'), 'auth_portal 9091 auth.test /verify');
     assert.match(login('https://elsewhere.test/'), /must be a service of this swarm/);
     assert.match(login('portal:81'), /is not a URL/);

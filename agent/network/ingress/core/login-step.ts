@@ -57,6 +57,9 @@ function secondsOf(step: AskedService): string {
 function backendSection(step: AskedService): Section {
   return namedSection(`backend ${loginBackend(step)}`, [
     `timeout server ${timeoutMsOf(step)}ms`,
+    ...(step.sleeps === true
+      ? [`http-request lua.wait_for_task ${quoted(step.serviceId)} if { nbsrv eq 0 }`]
+      : []),
     // Each question has its own connection to the frontend, and can be repeated.
     'http-reuse always',
     'retry-on conn-failure empty-response',

@@ -257,6 +257,18 @@ describe('the steps and targets of a route', { skip }, () => {
     assert.match(String((await ask()).headers['set-cookie']), /; SameSite=Strict$/);
   });
 
+  it('wake a login service that has scaled to zero', async () => {
+    const login = { ...LOGIN, sleeps: true };
+    await useLogin(login, []);
+    const state = routedState({ shop: [{ steps: [{ responseHeaders: header('A', '1') }, { login }] }] });
+    const awake = { ...state, backends: [...state.backends, task('sso', 0, '127.0.0.2')] };
+    const [needed, answer] = await host.wake(
+      { scheme: 'http', host: 'shop.example', headers: { cookie: 'user=ann' } },
+      awake,
+    );
+    assert.deepEqual([needed, answer?.status], ['sso', 200]);
+  });
+
   it('reach tasks over HTTPS and h2c, also those added without a reload', async () => {
     const state = routedState({
       tls: [{ target: { port: HTTPS_PORT, protocol: 'https' } }],

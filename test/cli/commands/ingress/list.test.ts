@@ -88,6 +88,13 @@ describe('skep ingress ls', () => {
       assert.match((await run(['ingress', 'ls'])).stderr, /service shop: only answers with the statuses 200/);
     }));
 
+  it('says that a moving domain waits', () =>
+    withWebSwarm({}, async (swarm) => {
+      await swarm.create('old', '--domain', 'shop.test');
+      await swarm.create('new', '--domain-take', 'shop.test');
+      assert.match((await lines(swarm)).join('\n'), /new \| none \| waiting: it moves from service old when/);
+    }));
+
   it('says why a route is not served', () =>
     withWebSwarm({}, async (swarm) => {
       await swarm.create('shop', ...routed(...router('shop', SHOP, 'tls=true', 'priority=1000')));
