@@ -73,6 +73,14 @@ function keyOf({ subject, name, test, value, isNegated }: WebCondition): string 
   return `${isNegated ? '!' : ''}${JSON.stringify([subject, name, test, value])}`;
 }
 
+/** Reports whether all plain requests go to HTTPS, before any check can refuse them. */
+function onlyRedirects({ steps }: WebRoute): boolean {
+  const first = steps.find(
+    ({ https, allow, password, login }) => https?.needsCertificate === false || (allow ?? password ?? login),
+  );
+  return first?.https !== undefined;
+}
+
 /** A route that always redirects to HTTPS is replaced by those that answer there. */
 function answerersOf(candidates: CandidatesByHost, sample: Sample): readonly Answerer[] {
   const indexOf = ({ service, route }: Candidate) => service.web.routes.indexOf(route);
@@ -85,9 +93,7 @@ function answerersOf(candidates: CandidatesByHost, sample: Sample): readonly Ans
   let rivals: Answerer['rivals'] = [];
   for (const candidate of ranked) {
     const needs = candidate.match.conditions.filter((one) => resultOf(one, sample) === undefined).map(keyOf);
-    const isRedirected =
-      sample.scheme === 'http' &&
-      candidate.route.steps.some(({ https }) => https?.needsCertificate === false);
+    const isRedirected = sample.scheme === 'http' && onlyRedirects(candidate.route);
     const ends = isRedirected
       ? answerersOf(candidates, { ...sample, scheme: 'https' })
       : [{ candidate, needs: [], rivals: [] }];

@@ -69,10 +69,13 @@ const percentages: Schema = schema((value, path, context) => {
 
 const names = texts({ single: true, keyOf: sameText });
 
+/** Keeps an empty text, which may come from an unset variable, so that it is refused and not taken for no login. */
+const login = schema(readTextItem);
+
 const domainFields = fields(
   {
     ...{ host: text, path: text, port: integer(1), strip_path: boolean, rewrite: text, priority: integer(1) },
-    ...{ auth: pairs(':'), allow: names, login: text, login_headers: names, middlewares: names },
+    ...{ auth: pairs(':'), allow: names, login, login_headers: names, middlewares: names },
     ...{ headers: pairs(': '), request_headers: pairs(': '), rate: textOrNumber, timeout: duration },
     ...{ http: boolean, sticky, compress: boolean, protocol: word },
   },
@@ -114,7 +117,9 @@ const SCHEMAS: Readonly<Record<YamlType, Schema>> = {
 
 /** Returns the schema of one of Skep's extensions, with the keys that the table of settings has below it. */
 function extension(key: string, required: readonly string[] = []): Schema {
-  const keys = settingsBelow(key).map(([name, { yaml = 'string' }]) => [name, SCHEMAS[yaml]] as const);
+  const keys = settingsBelow(key).map(
+    ([name, { yaml = 'string' }]) => [name, name === 'login' ? login : SCHEMAS[yaml]] as const,
+  );
   return fields(Object.fromEntries(keys), { required });
 }
 

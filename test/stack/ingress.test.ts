@@ -85,6 +85,12 @@ describe('x-ingress of a service', () => {
     [['domains: [{path: /api}]'], /needs "host"/],
     [['domains: a.test', 'rate: fast'], /stack\.yml:6:13.*100\/s/],
     [['domains: a.test', 'auth: [ann]'], /the name or the password is missing/],
+    [['domains: a.test', 'login: ""'], /stack\.yml:6:14.*login/],
+    [['domains: [{host: a.test, login: ""}]'], /login/],
+    [['domains: a.test', 'middlewares: ""'], /middleware/],
+    [['domains: [{host: a.test, middlewares: ""}]'], /middleware/],
+    [['domains: [{host: a.test, allow: ""}]'], /allow/],
+    [['domains: [{host: a.test, auth: ""}]'], /auth/],
     [['rate: 5'], /the service has no domain/],
     [['domains: a.test', 'sticky: [a]'], /a boolean or the name of a cookie, not a list/],
   ];

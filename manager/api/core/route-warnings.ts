@@ -1,11 +1,13 @@
-import { isWebService } from '../../../lib/ingress/ingress.ts';
 // What a change of services means for web sites, also for those of other services.
 
-import type { Change, Service } from '../../../lib/domain/objects.ts';
+import type { Change, Service, ServiceSpec } from '../../../lib/domain/objects.ts';
+import { claimOf } from '../../../lib/ingress/domain.ts';
+import { mapRoutes, movingRoutes, withoutDomain, withoutMove } from '../../../lib/ingress/domain-moves.ts';
+import { isWebService } from '../../../lib/ingress/ingress.ts';
 import { lostProtections, routeWarnings, tableChangeWarnings } from '../../../lib/ingress/protection.ts';
 import { isSameData } from '../../../lib/same-data.ts';
 import { canFallBack, specBefore } from '../../../lib/services/previous-version.ts';
-import { routesOf } from '../../store/core/web-routes.ts';
+import { routesOf, webServicesAfter } from '../../store/core/web-routes.ts';
 import type { StoreView } from '../../store/store.ts';
 
 /** Nobody may be watching when an update fails, so its user hears now what the rollback would take away. */
@@ -23,6 +25,37 @@ function rollbackWarnings(view: StoreView, changes: readonly Change[], service: 
   );
 }
 
+/** Returns what sites lose when the moves that are under way in `view` end, with `changes` before that. */
+function lossesOfMoves(view: StoreView, changes: readonly Change[]): readonly string[] {
+  const services = webServicesAfter(view, changes);
+  const ends: Change[] = [];
+  const change = (id: string, edit: (spec: ServiceSpec) => ServiceSpec) => {
+    const service = services.get(id);
+    if (service === undefined) return;
+    const next = { ...service, spec: edit(service.spec) };
+    services.set(id, next);
+    ends.push({ kind: 'put', object: next });
+  };
+  const stored = view.servicesBy.onWeb();
+  for (const { id, spec } of stored) {
+    for (const address of movingRoutes(spec).map(claimOf)) {
+      const { move } =
+        movingRoutes(services.get(id)?.spec ?? {}).find((route) => claimOf(route) === address) ?? {};
+      if (move === undefined) continue;
+      change(id, (taker) =>
+        mapRoutes(taker, (route) => (claimOf(route) === address ? withoutMove(route) : route)),
+      );
+      change(move.fromServiceId, (holder) => withoutDomain(holder, address));
+    }
+  }
+  for (const { id, prunedUntilMs } of stored)
+    if (prunedUntilMs !== undefined && services.get(id)?.prunedUntilMs !== undefined)
+      ends.push({ kind: 'remove', objectKind: 'service', id });
+  return ends.length === 0
+    ? []
+    : lostProtections(routesOf(view, changes), routesOf(view, [...changes, ...ends]));
+}
+
 /**
  * Returns warnings about the sites that `changes` open or take away, and about what is not served of `services`, which
  * the user has just sent. `about` adds the service to a warning that does not name it.
@@ -37,8 +70,11 @@ export function siteWarnings(
   const involved = [...services, ...ids.flatMap((id) => view.services.get(id) ?? [])];
   if (!involved.some(({ spec }) => isWebService(spec))) return [];
   const [before, after] = [routesOf(view), routesOf(view, changes)];
+  const announced = lossesOfMoves(view, []);
+  const coming = lossesOfMoves(view, changes).filter((warning) => !announced.includes(warning));
   return [
     ...tableChangeWarnings(before, after, new Set(services.map(({ id }) => id))),
+    ...coming.map((warning) => `when the move of its domain ends, ${warning}`),
     ...services.flatMap((service) => [
       ...routeWarnings(after.get(service.id)).map((warning) => about(service, warning)),
       ...rollbackWarnings(view, changes, service),

@@ -33,16 +33,25 @@ function withoutEndedMoves(service: Service, services: ReadonlyMap<string, Servi
   return { ...service, spec };
 }
 
-/** Returns the routes of all services, as they are after `changes`. */
-export function routesOf(
-  { servicesBy, cluster }: Pick<StoreView, 'servicesBy' | 'cluster'>,
-  changes: readonly Change[] = [],
-): RouteTable {
+/** Returns the services that may have routes after `changes`, by their IDs. */
+export function webServicesAfter(
+  { servicesBy }: Pick<StoreView, 'servicesBy'>,
+  changes: readonly Change[],
+): Map<string, Service> {
   const services = new Map<string, Service>(servicesBy.onWeb().map((service) => [service.id, service]));
   for (const change of changes) {
     if (change.kind === 'remove') services.delete(change.id);
     else if (change.object.kind === 'service') services.set(change.object.id, change.object);
   }
+  return services;
+}
+
+/** Returns the routes of all services, as they are after `changes`. */
+export function routesOf(
+  { servicesBy, cluster }: Pick<StoreView, 'servicesBy' | 'cluster'>,
+  changes: readonly Change[] = [],
+): RouteTable {
+  const services = webServicesAfter({ servicesBy }, changes);
   const table = routeTable(
     [...services.values()].map((service) => withoutEndedMoves(service, services)),
     cluster?.spec.ingress,

@@ -12,6 +12,7 @@ import {
   type WebCondition,
   type WebMatch,
 } from '../../../lib/domain/objects.ts';
+import { movingRoutes } from '../../../lib/ingress/domain-moves.ts';
 import { listRoutes } from '../../../lib/ingress/route-list.ts';
 import { isNameFor } from '../../../lib/ingress/site-certificates.ts';
 import { isSameData } from '../../../lib/same-data.ts';
@@ -180,11 +181,18 @@ interface Trial {
   /** The addresses that keep strangers out, with their service. They stay while their route is refused or has no task. */
   readonly guarded: Map<Address, string>;
   applied?: IngressState;
+  /** The warnings about moves, which can end some commands later. */
+  ofMoves: string;
 }
 
 /** Sends a stranger's request to each address, and returns the faults. */
 async function visitAll(trial: Trial, { opens }: Command, warnings: string): Promise<readonly string[]> {
   const { host, swarm, tally, guarded } = trial;
+  const isMoving = [...swarm.store.view().services.values()].some(
+    ({ spec }) => movingRoutes(spec).length > 0,
+  );
+  const announced = `${warnings}\n${trial.ofMoves}`;
+  trial.ofMoves = isMoving ? (announced.match(/(?:will not move|when the move).*/g) ?? []).join('\n') : '';
   const state = ingressStateOf({ sequence: '', tasks: new Map(), network: networkItems(swarm.store.view()) });
   if (isSameData(state, trial.applied)) return [];
   trial.applied = state;
@@ -201,7 +209,7 @@ async function visitAll(trial: Trial, { opens }: Command, warnings: string): Pro
     if (status === 200 && !isListedAsOpen(swarm.store.view(), address))
       faults.push(`${url} is public, which skep ingress ls does not show`);
     const isRequested =
-      (opens !== undefined && guarded.get(address) === opens) || isAnnounced(warnings, address);
+      (opens !== undefined && guarded.get(address) === opens) || isAnnounced(announced, address);
     if (status === 200 && guarded.has(address)) {
       if (isRequested) tally.opened++;
       else faults.push(`${url} of ${guarded.get(address)} became public at ${owner?.name} without a warning`);
@@ -224,7 +232,7 @@ export async function trySequence(
   const log: string[] = [];
   let faults: readonly string[] = [];
   await withWebSwarm({}, async (swarm) => {
-    const trial: Trial = { host, swarm, tally, guarded: new Map() };
+    const trial: Trial = { host, swarm, tally, guarded: new Map(), ofMoves: '' };
     for (const { words } of FIRST_COMMANDS) await swarm.skep(...words);
     await runControllers(swarm, newId, true);
     for (let step = 0, accepted = 0; accepted < length && step < 3 * length && faults.length === 0; step++) {

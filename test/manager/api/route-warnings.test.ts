@@ -36,6 +36,18 @@ describe('a site that becomes public', () => {
       assert.match(await swarm.skep('service', 'rm', 'admin'), /everybody can open a\.test\/admin\n/);
     }));
 
+  it('is named if it gets a protection while its domain is moving away', () =>
+    withWebSwarm({}, async (swarm) => {
+      await swarm.create('web', '--domain', 'a.test');
+      await swarm.create('next', '--domain-take', 'a.test');
+      const warnings = await update(swarm, '--domain-auth-add', USER);
+      assert.match(
+        warnings,
+        /when the move of its domain ends, service "next" .*: everybody can open a\.test\n/,
+      );
+      assert.doesNotMatch(await update(swarm, '--domain-timeout', '5m'), /can open/);
+    }));
+
   it('is refused as a further domain of routers with different protections', () =>
     withWebSwarm({}, async (swarm) => {
       await swarm.create('web', ...SITE, ...ADMIN);

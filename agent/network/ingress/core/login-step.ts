@@ -22,7 +22,7 @@ export const LOGIN_FRONTEND_LINES = [
   'use_backend :login:%[var(txn.route)]',
 ];
 
-type AskedService = Pick<LoginStep, 'serviceId' | 'target'>;
+type AskedService = Pick<LoginStep, 'serviceId' | 'target' | 'sleeps'>;
 
 function timeoutMsOf({ target }: AskedService): number {
   return wholeNumber(target.responseTimeoutMs ?? DEFAULT_TIMEOUT_MS);
@@ -30,7 +30,9 @@ function timeoutMsOf({ target }: AskedService): number {
 
 function backendKey(step: AskedService): string {
   const { serviceId, target } = step;
-  return [serviceId, target.port, target.protocol, timeoutMsOf(step)].join('-').replaceAll(/[^\w-]/g, '_');
+  return [serviceId, target.port, target.protocol, timeoutMsOf(step), ...(step.sleeps ? ['sleeps'] : [])]
+    .join('-')
+    .replaceAll(/[^\w-]/g, '_');
 }
 
 export function loginBackend(step: AskedService): string {
