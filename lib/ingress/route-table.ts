@@ -79,7 +79,11 @@ function guardedLike(labelled: readonly DraftRoute[], route: DraftRoute): DraftR
   const https = first.some(({ allow }) => allow === undefined)
     ? [{ https: { status: 308, needsCertificate: false } }]
     : [];
-  return { ...route, steps: [...https, ...first, ...route.steps] };
+  // The page of some logins is an error page.
+  const pages = first.some(({ login }) => login)
+    ? (served[0]?.steps.filter(({ errorPage }) => errorPage) ?? [])
+    : [];
+  return { ...route, steps: [...https, ...pages, ...first, ...route.steps] };
 }
 
 function ownDrafts(spec: ServiceSpec, context: RouterContext): readonly DraftRoute[] {

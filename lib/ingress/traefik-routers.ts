@@ -296,9 +296,9 @@ function servedRoute(
   const { target, serviceId } = destinationOf(labels, router, context);
   // A redirect of the router itself keeps its status.
   const needsStep = isRedirected && (own[0]?.https === undefined || schemes.http === 'absent');
-  // Hosts that a rule does not name never get a certificate, so they would stay on plain HTTP.
-  const hasUnnamedHosts = schemes.http === 'absent' && matches.some(({ host }) => host === '');
-  const needsCertificate = !hasPassword && !hasUnnamedHosts && own.every(({ login }) => login === undefined);
+  // What Traefik never served over plain HTTP is not served there while the certificate is missing either.
+  const needsCertificate =
+    schemes.http !== 'absent' && !hasPassword && own.every(({ login }) => login === undefined);
   const https = { https: { status: 308, needsCertificate } };
   const isCookieSecure = target?.stickyCookie !== undefined && isRedirected;
   return {

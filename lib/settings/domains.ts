@@ -1,6 +1,7 @@
 import type { Ingress, IngressHeader, IngressRoute, IngressUser, ServiceSpec } from '../domain/objects.ts';
 import { looksHashed, parseClients, parseUser } from '../ingress/access.ts';
 import { addressOf, parseHost } from '../ingress/domain.ts';
+import { GIVEN_UP } from '../ingress/domain-moves.ts';
 import { hasOwnDomains, ingressOf, isBlankIngress } from '../ingress/ingress.ts';
 import {
   type Field,
@@ -173,6 +174,14 @@ export function withKeptLabels(before: ServiceSpec, spec: ServiceSpec): ServiceS
     : inIngress(ofIngress('keepsLabels')).put(spec, isKept || undefined);
 }
 
+function routeInDiffs(route: IngressRoute): string {
+  const { move } = route;
+  if (move === undefined) return formatRoute(route);
+  const state =
+    move.isLeaving === true ? 'moved away' : move.untilMs === GIVEN_UP ? 'move given up' : 'moving here';
+  return `${formatRoute(route)} (${state})`;
+}
+
 export const DOMAINS: readonly Setting[] = [
   shown('ingress', { title: 'Domains', since: 7, feature: 'domains' }),
   list('ingress.routes', routes, {
@@ -185,6 +194,7 @@ export const DOMAINS: readonly Setting[] = [
     form: { example: 'shop.example.com:8080' },
     holds: 'host path port stripPath exactPath',
     format: formatRoute,
+    describe: routeInDiffs,
     nameOf: addressOf,
   }),
   repeated('ingress.routes.move', takenRoutes, {

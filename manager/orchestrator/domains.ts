@@ -28,8 +28,6 @@ import {
   waitsUntil,
 } from './pass.ts';
 
-const AUTHOR = 'domain moved, or got the port of the image';
-
 /**
  * Finishes the moves of domains, removes pruned services whose domains have moved, and gives domains without a port
  * the one that the image exposes. A move also depends on the other service, so every pass looks at all of them.
@@ -66,6 +64,7 @@ function changeSpecs(
   { pass, view, context }: ServicePass,
   service: Service,
   change: (spec: ServiceSpec) => ServiceSpec,
+  author = 'move of a domain',
 ): void {
   const { spec, previousSpec } = service;
   const next = {
@@ -74,7 +73,7 @@ function changeSpecs(
     ...(previousSpec && { previousSpec: change(previousSpec) }),
   };
   put(pass, next);
-  addChanges(pass, revisionChanges(view, service, next, { nowMs: context.nowMs, author: AUTHOR }));
+  addChanges(pass, revisionChanges(view, service, next, { nowMs: context.nowMs, author }));
 }
 
 /** Reports whether the nodes had time to switch. A time that is too far away comes from a clock that was set back. */
@@ -82,8 +81,18 @@ function hasLingered(servicePass: ServicePass, untilMs: number): boolean {
   return untilMs > servicePass.context.nowMs + 2 * LINGER_MS || !waitsUntil(servicePass, untilMs);
 }
 
+/** Ends the routes whose domain has moved. One stays if the other service has given the domain up meanwhile. */
 function removeLeftRoutes(servicePass: ServicePass): boolean {
-  const { service } = servicePass;
+  const { view, service } = servicePass;
+  const returning = leavingRoutes(service.spec)
+    .map(claimOf)
+    .filter((address) => !view.servicesBy.onDomain(address).some((other) => holds(other, address)));
+  if (returning.length > 0) {
+    const restore = (route: IngressRoute) =>
+      returning.includes(claimOf(route)) ? withoutMove(route) : route;
+    changeSpecs(servicePass, service, (spec) => mapRoutes(spec, restore));
+    return true;
+  }
   const left = leavingRoutes(service.spec).filter(({ move }) => hasLingered(servicePass, move?.untilMs ?? 0));
   if (left.length === 0) return false;
   changeSpecs(servicePass, service, (spec) => left.map(claimOf).reduce(withoutDomain, spec));
@@ -99,7 +108,7 @@ function choosePorts(servicePass: ServicePass): boolean {
         : route,
     );
   if (change(service.spec) === service.spec) return false;
-  changeSpecs(servicePass, service, change);
+  changeSpecs(servicePass, service, change, 'port of the image');
   return true;
 }
 

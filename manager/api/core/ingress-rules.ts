@@ -10,6 +10,7 @@ import {
   MAX_ADDED_HEADER_BYTES,
 } from '../../../lib/ingress/ingress.ts';
 import { unusedProtections } from '../../../lib/ingress/protection.ts';
+import { isSameData } from '../../../lib/same-data.ts';
 import { counted } from '../../../lib/text/units.ts';
 import { hasWebServer } from '../../store/core/manager-formats.ts';
 import { routesOf } from '../../store/core/web-routes.ts';
@@ -97,6 +98,18 @@ export function requirePossibleDomains(view: StoreView, spec: ServiceSpec, befor
   requireOpenWebPorts(view, spec, before);
 }
 
+/** Domains apply to both versions of a release at once. */
+function portWarnings(spec: ServiceSpec, before: ServiceSpec | undefined): readonly string[] {
+  if (spec.release === undefined || before === undefined || isSameData(before.task, spec.task)) return [];
+  const ports = new Map(ingressOf(before)?.routes.map((route) => [claimOf(route), route.port]));
+  return (ingressOf(spec)?.routes ?? []).flatMap((route) => {
+    const old = ports.get(claimOf(route)) ?? route.port;
+    return old === route.port
+      ? []
+      : `${claimOf(route)} uses port ${route.port} at once: if the running version only listens on ${old}, its requests get the status 503 until the new one is promoted`;
+  });
+}
+
 function headerWarnings(spec: ServiceSpec): readonly string[] {
   const text = (ingressOf(spec)?.headers ?? []).map(({ name, value }) => name + value).join('');
   const bytes = new TextEncoder().encode(text).length;
@@ -108,7 +121,11 @@ function headerWarnings(spec: ServiceSpec): readonly string[] {
 
 /** Returns warnings about domains that do not work yet, and about protections that nothing uses. */
 export function ingressWarnings(view: StoreView, spec: ServiceSpec, before?: ServiceSpec): readonly string[] {
-  const warnings = [...unusedProtections(spec, before), ...headerWarnings(spec)];
+  const warnings = [
+    ...unusedProtections(spec, before),
+    ...headerWarnings(spec),
+    ...portWarnings(spec, before),
+  ];
   if (ingressOf(spec) === undefined) return warnings;
   if (isOnHostNetwork(view, spec))
     return [...warnings, 'its Traefik labels make no route: tasks on the network "host" have no addresses'];

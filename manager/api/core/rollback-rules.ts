@@ -1,5 +1,8 @@
 import type { Service, ServiceSpec, TaskSpec, UpdateStatus } from '../../../lib/domain/objects.ts';
 import { failedPrecondition } from '../../../lib/errors.ts';
+import { heldAddresses } from '../../../lib/ingress/domain-moves.ts';
+import { claimedAddresses } from '../../../lib/ingress/ingress.ts';
+import { shortList } from '../../../lib/lists.ts';
 import { isSameData } from '../../../lib/same-data.ts';
 import { withStateOf } from '../../../lib/services/autoscale.ts';
 import { withoutCommands } from '../../../lib/services/deploy-commands.ts';
@@ -107,6 +110,14 @@ function restoredSpec(view: StoreView, service: Service, earlier: ServiceSpec): 
   return { ...spec, task: { ...task, container } };
 }
 
+function endedDomainWarnings(current: ServiceSpec, restored: ServiceSpec): readonly string[] {
+  const kept = claimedAddresses(restored);
+  const ended = [...new Set(heldAddresses(current))].filter((address) => !kept.includes(address));
+  return ended.length === 0
+    ? []
+    : [`service "${current.name}" no longer serves ${shortList(ended)}: its earlier version did not`];
+}
+
 function stoppedCommandWarnings({ spec: { name }, deployment }: Service): readonly string[] {
   if (deployment?.jobVersion === undefined) return [];
   const command = `the command ${deployment.phase} the deploy`;
@@ -132,6 +143,7 @@ export function rollBackTo(
     ...constraintWarnings(view, spec),
     ...contentWarnings(service.spec, spec),
     ...stoppedCommandWarnings(service),
+    ...endedDomainWarnings(service.spec, spec),
   ];
   // A revision counts as a new version. If it fails, a rollback returns to the last version that ran.
   const next = isPrevious && outcome === 'ran' ? swapSpecs(view, service, spec) : replaceSpec(service, spec);

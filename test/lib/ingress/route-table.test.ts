@@ -101,12 +101,12 @@ describe('the schemes of a router', () => {
     assert.deepEqual(withOptions(['entrypoints=public']), ['none', 'none']);
   });
 
-  it('never include plain HTTP for the hosts of a router for HTTPS that get no certificate', () => {
+  it('never include plain HTTP for a router for HTTPS, even without a certificate', () => {
     const waitsForCertificate = (rule: string) =>
       tableOf({ shop: [PORT, ...router('web', rule)] }).get('shop')?.web.routes[0]?.steps[0]?.https
         ?.needsCertificate;
     const rules = [HOST, 'PathPrefix(`/a`)', 'HostRegexp(`.+`)', `${HOST} || Path(\`/a\`)`];
-    assert.deepEqual(rules.map(waitsForCertificate), [true, false, false, false]);
+    assert.deepEqual(rules.map(waitsForCertificate), [false, false, false, false]);
   });
 
   it('never ask for a password over plain HTTP', () => {

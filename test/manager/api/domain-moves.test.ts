@@ -84,6 +84,19 @@ describe('a domain that is taken', () => {
     assert.equal(get('new').spec.ingress?.routes[0]?.move, undefined);
   });
 
+  it('returns to its service if the other one gives it up just after the switch', async () => {
+    const { create, update, start, settle, put, get, view } = await open();
+    await create('old', SITE);
+    await create('new', TAKE);
+    await start('new');
+    for (const change of decideDomains(view(), { nowMs: NOW_MS, newId: counter('revision') }).changes)
+      if (change.kind === 'put') await put(change.object);
+    assert.equal(get('old').spec.ingress?.routes[0]?.move?.isLeaving, true);
+    await update('new', { domainRm: ['m.test'] });
+    assert.deepEqual(await settle(), { old: 'm.test', new: '' });
+    assert.equal(get('old').spec.ingress?.routes[0]?.move, undefined);
+  });
+
   it('stays with its service after the time limit, until the next update', async () => {
     const { create, update, start, settle, get, view } = await open();
     await create('old', SITE);

@@ -13,6 +13,22 @@ const ADMIN = labelFlags(
 const update = (swarm: WebSwarm, ...flags: readonly string[]) =>
   swarm.skep('service', 'update', '--detach', ...flags, 'web');
 
+describe('a site that stops answering', () => {
+  it('is named by a rollback', () =>
+    withWebSwarm({}, async (swarm) => {
+      await swarm.create('web', '--domain', 'a.test');
+      await update(swarm, '--domain-add', 'b.test');
+      assert.match(await swarm.skep('service', 'rollback', '--detach', 'web'), /no longer serves b\.test:/);
+    }));
+
+  it('is named by a release that changes its port', () =>
+    withWebSwarm({}, async (swarm) => {
+      await swarm.create('web', '--domain', 'a.test:8080', '--blue-green');
+      const warnings = await update(swarm, '--domain-add', 'a.test:9000', '--env-add', 'PORT=9000');
+      assert.match(warnings, /a\.test uses port 9000 at once: .* only listens on 8080/);
+    }));
+});
+
 describe('a site that becomes public', () => {
   it('is named by a rollback', () =>
     withWebSwarm({}, async (swarm) => {

@@ -157,6 +157,20 @@ function proxyProtocolLines(facts: WebServerFacts, trusted: readonly string[]): 
   return [...addressAcls('sender', senders), 'tcp-request connection expect-proxy layer4 if sender'];
 }
 
+/**
+ * Takes an entry of X-Forwarded-For, counted from the right. One that is no address becomes 0.0.0.0, because the next
+ * one may come from the client, and the proxy's own address may be in an allow list.
+ */
+function hopLines(place: number): readonly string[] {
+  return [
+    'http-request unset-var(txn.hop)',
+    `http-request set-var(txn.hop) req.hdr(x-forwarded-for,-${place}) if trusted`,
+    `http-request set-src ipv4(0.0.0.0) if ${isSet('txn.hop')}`,
+    `http-request set-src req.hdr_ip(x-forwarded-for,-${place}) if ${isSet('txn.hop')}`,
+    "http-request set-src 'var(txn.hop),field(2,[),field(1,])' if { var(txn.hop) -m beg [ }",
+  ];
+}
+
 /** Returns the rules that take the client address from trusted proxies. They must precede any use of that address. */
 function proxyLines(trusted: readonly string[]): readonly string[] {
   if (trusted.length === 0) return [];
@@ -164,10 +178,7 @@ function proxyLines(trusted: readonly string[]): readonly string[] {
     ...addressAcls('trusted', trusted),
     'http-request set-var(txn.proxied) bool(true) if trusted',
     'http-request set-var(txn.scheme) str(https) if trusted { req.hdr(x-forwarded-proto) -i -m str https wss }',
-    ...Array.from(
-      { length: MAX_PROXIES },
-      (_, index) => `http-request set-src req.hdr_ip(x-forwarded-for,-${index + 1}) if trusted`,
-    ),
+    ...Array.from({ length: MAX_PROXIES }, (_, index) => hopLines(index + 1)).flat(),
   ];
 }
 

@@ -69,6 +69,21 @@ describe('the ingress of a node', { skip }, () => {
     assert.equal(trusted['x-forwarded-proto'], 'https');
   });
 
+  it('never goes past the last entry of X-Forwarded-For that is not a trusted proxy', async () => {
+    await apply(stateOf({ shop: {} }));
+    for (const [last, client] of [
+      ['8.8.8.8:55', '8.8.8.8'],
+      ['8.8.8.8, 127.0.0.9', '8.8.8.8'],
+      ['2001:db8::1', '2001:db8::1'],
+      ['[2001:db8::1]:55', '2001:db8::1'],
+      ['unknown', '0.0.0.0'],
+      ['[hidden]', '0.0.0.0'],
+    ]) {
+      const request = { headers: { 'x-forwarded-for': `10.1.1.1, ${last}` }, from: '127.0.0.9' };
+      assert.equal(requestIn((await http('shop.example', request)).body).headers['x-real-ip'], client);
+    }
+  });
+
   it('redirects to HTTPS if the host has a certificate, and uses a renewed one', async () => {
     assert.equal(await statusOf('shop.example'), 200);
     const first = certificateFor('first', 'shop.example');
