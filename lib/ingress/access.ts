@@ -1,4 +1,4 @@
-import type { IngressUser } from '../domain/objects.ts';
+import type { AllowStep, IngressUser } from '../domain/objects.ts';
 import { parseAddress, parseAddress6, parseBlock, parseBlock6 } from '../network/ip-address.ts';
 import { invalid, quote } from '../text/requirements.ts';
 
@@ -106,4 +106,9 @@ export function parseLogin(text: string): string {
     'expected a URL with the name and port of a service, without a password or "#"',
     'for example http://authelia:9091/api/verify',
   );
+}
+
+/** Reports whether an allow list keeps anybody out who comes by IPv4, as most clients can. */
+export function limitsClients(allow: AllowStep | undefined): boolean {
+  return allow !== undefined && !allow.blocks.includes('0.0.0.0/0');
 }

@@ -2,24 +2,34 @@
 
 import type { ServiceSpec, WebMatch, WebRoute } from '../domain/objects.ts';
 import { shortList } from '../lists.ts';
+import { limitsClients } from './access.ts';
 import { type Handover, handoversOf } from './changed-requests.ts';
 import { ingressOf, isWebService, usesLabels } from './ingress.ts';
 import type { RouteTable, ServiceRoutes } from './route-table.ts';
 import type { IgnoredLabels } from './traefik-labels.ts';
 
 function protectionsOf({ steps }: WebRoute, match?: WebMatch): readonly string[] {
-  const limitsClients = match?.conditions.some(
+  const hasClientCondition = match?.conditions.some(
     ({ subject, isNegated }) => subject === 'client' && !isNegated,
   );
   return [
     ...(steps.some(({ password }) => password) ? ['password'] : []),
-    ...(steps.some(({ allow }) => allow) || limitsClients ? ['allow list'] : []),
+    ...(steps.some(({ allow }) => limitsClients(allow)) || hasClientCondition ? ['allow list'] : []),
     ...(steps.some(({ login }) => login) ? ['login'] : []),
   ];
 }
 
 function siteOf({ host, path }: Pick<WebMatch, 'host' | 'path'>): string {
   return `${host || '*'}${path.replace(/\/$/, '')}`;
+}
+
+/** Reports whether the same address of a login leads to another service. */
+function hasOtherLogin(before: WebRoute, after: WebRoute): boolean {
+  return before.steps.some(({ login: old }) =>
+    after.steps.some(
+      ({ login }) => old !== undefined && login?.host === old.host && login.serviceId !== old.serviceId,
+    ),
+  );
 }
 
 /** Describes the protection that the requests lose; undefined if they lose none. */
@@ -35,7 +45,10 @@ function lossOf({ before, after }: Handover): string | undefined {
       : `service "${after.service.name}" now gets requests that were refused: ${who}`;
   }
   const lost = protectionsOf(before.route, before.match).filter((name) => !kept.includes(name));
-  if (lost.length === 0) return undefined;
+  if (lost.length === 0)
+    return hasOtherLogin(before.route, after.route)
+      ? `another service now checks the logins of service "${after.service.name}": other users can open`
+      : undefined;
   return isOther
     ? `service "${after.service.name}" now gets requests of service "${before.service.name}", without its ${lost.join(' and ')}: ${who}`
     : `service "${after.service.name}" loses its ${lost.join(' and ')}: ${who}`;

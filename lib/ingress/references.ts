@@ -4,6 +4,7 @@ import type { IngressSpec, LoginStep, Service } from '../domain/objects.ts';
 import { invalidArgument, SkepError } from '../errors.ts';
 import { shortList } from '../lists.ts';
 import { isSameData } from '../same-data.ts';
+import { STACK_LABEL } from '../text/labels.ts';
 import { quote } from '../text/requirements.ts';
 import { ingressOf } from './ingress.ts';
 import { middlewaresOf, type Options, referenceOf, traefikLabelsOf } from './traefik-labels.ts';
@@ -64,22 +65,33 @@ function middlewareIn(
   throw invalidArgument(`the middleware ${name} has different definitions in ${services}`);
 }
 
-/** Returns the services that DNS gives this name to. Those in one of `networks` come first. */
+function hasAlias({ spec }: WebService, name: string, isNear: (network: string) => boolean): boolean {
+  return spec.task.networks.some(
+    ({ target, aliases }) => isNear(target) && aliases.some((alias) => alias.toLowerCase() === name),
+  );
+}
+
+/**
+ * Returns the services that a name stands for where `writer` wrote it; without one, it is in the swarm's settings. A
+ * service of the same stack comes first, then the full name. An alias only counts in a network of the writer, because
+ * many stacks have a service such as `auth`, and the wrong one may let everybody in.
+ */
 function servicesNamed(
-  services: readonly WebService[],
+  candidates: readonly WebService[],
   name: string,
-  networks: readonly string[],
+  writer: WebService | undefined,
 ): readonly WebService[] {
-  const exact = services.filter(({ spec }) => spec.name.toLowerCase() === name);
-  if (exact.length > 0) return exact;
-  const withAlias = (isNear: (network: string) => boolean) =>
-    services.filter(({ spec }) =>
-      spec.task.networks.some(
-        ({ target, aliases }) => isNear(target) && aliases.some((alias) => alias.toLowerCase() === name),
-      ),
-    );
-  const near = withAlias((network) => networks.includes(network));
-  return near.length > 0 ? near : withAlias(() => true);
+  const stack = writer?.spec.labels[STACK_LABEL];
+  const named = (full: string) =>
+    candidates.filter(({ spec }) => spec.name.toLowerCase() === full.toLowerCase());
+  const isNear = (network: string) =>
+    writer?.spec.task.networks.some(({ target }) => target === network) ?? true;
+  const choices = [
+    stack === undefined ? [] : named(`${stack}_${name}`),
+    named(name),
+    candidates.filter((service) => hasAlias(service, name, isNear)),
+  ];
+  return choices.find(({ length }) => length > 0) ?? [];
 }
 
 type LoginService = Pick<LoginStep, 'serviceId' | 'target' | 'sleeps'>;
@@ -113,19 +125,30 @@ function loginAtDomain(
   return loginAt(best.service, { port: best.route.port, protocol });
 }
 
-function loginService(reachable: readonly WebService[], url: URL, networks: readonly string[]): LoginService {
-  const [named, ...others] = servicesNamed(reachable, url.hostname.replace(/^tasks\./, ''), networks);
-  if (named !== undefined && others.length > 0)
-    throw invalidArgument(
-      `the login service ${url.hostname} can be ${namesOf([named, ...others])}: use its full name`,
-    );
-  const protocol = url.protocol === 'https:' ? 'https' : 'http';
-  if (named !== undefined) return loginAt(named, { port: portOf(named, url), protocol });
-  const found = loginAtDomain(reachable, url);
-  if (found !== undefined) return found;
-  throw invalidArgument(
-    `the login at ${url.hostname} must be a service of this swarm that has a domain, or Traefik's labels with a port`,
+/** Returns the function that finds the service of a login for each writer. Both throw INVALID_ARGUMENT. */
+function loginFinder(services: readonly WebService[], address: string) {
+  if (!/^https?:\/\//i.test(address) || !URL.canParse(address))
+    throw invalidArgument(`the address of the login, ${quote(address)}, is not a URL`);
+  const url = new URL(address);
+  const name = url.hostname.replace(/^tasks\./, '');
+  const reachable = services.filter(({ spec }) => ingressOf(spec) !== undefined);
+  const candidates = reachable.filter(
+    (service) =>
+      `_${service.spec.name.toLowerCase()}`.endsWith(`_${name}`) || hasAlias(service, name, () => true),
   );
+  const atDomain = loginAtDomain(reachable, url);
+  const protocol = url.protocol === 'https:' ? 'https' : 'http';
+  return (writer: WebService | undefined) => {
+    const [named, ...others] = servicesNamed(candidates, name, writer);
+    const found = named === undefined ? atDomain : loginAt(named, { port: portOf(named, url), protocol });
+    if (found !== undefined && others.length === 0)
+      return { ...found, host: url.host, path: `${url.pathname}${url.search}` };
+    throw invalidArgument(
+      candidates.length > 0
+        ? `the login service ${url.hostname} could be ${namesOf(candidates)}: use its full name`
+        : `the login at ${url.hostname} must be a service of this swarm that has a domain, or Traefik's labels with a port`,
+    );
+  };
 }
 
 /** Returns `find` with a cache for its results and refusals. */
@@ -168,27 +191,20 @@ export function createContexts(
         : `the service ${name} is defined by ${namesOf(owners.map((owner) => owner.service))}`,
     );
   });
-  const logins = remembering((address) => {
-    if (!/^https?:\/\//i.test(address) || !URL.canParse(address))
-      throw invalidArgument(`the address of the login, ${quote(address)}, is not a URL`);
-    const url = new URL(address);
-    const reachable = services.filter(({ spec }) => ingressOf(spec) !== undefined);
-    const candidates = servicesNamed(reachable, url.hostname.replace(/^tasks\./, ''), []);
-    const from = remembering((networks) => ({
-      ...loginService(candidates.length > 1 ? candidates : reachable, url, networks.split(' ')),
-      host: url.host,
-      path: `${url.pathname}${url.search}`,
-    }));
-    // The networks of the user only matter if several services have the alias.
-    return ({ spec }: WebService) =>
-      from(candidates.length > 1 ? spec.task.networks.map(({ target }) => target).join(' ') : '');
-  });
+  const logins = remembering((address) => loginFinder(services, address));
+  let writers: ReadonlyMap<Options, WebService> | undefined;
+  const writerOf = (definition: Options) => {
+    writers ??= new Map(
+      [...parts('middlewares').values()].flat().map(({ options, service }) => [options, service]),
+    );
+    return writers.get(definition);
+  };
   return (user) => ({
     entryPoints: settings?.entryPoints ?? {},
     hasTrustedProxies: (settings?.trustedProxies.length ?? 0) > 0,
     middleware,
     service,
-    loginAt: (address) => logins(address)(user),
+    loginAt: (address, definition) => logins(address)(definition === undefined ? user : writerOf(definition)),
   });
 }
 
@@ -207,19 +223,19 @@ function outcomeOf(find: () => unknown): unknown {
 /** Returns a context that adds each question about other services to `lookups`. */
 export function recording(context: RouterContext, lookups: Lookup[]): RouterContext {
   const record =
-    <Result>(
-      select: (from: RouterContext) => (key: string) => Result,
+    <Key extends readonly unknown[], Result>(
+      select: (from: RouterContext) => (...key: Key) => Result,
       isSame: (left: unknown, right: unknown) => boolean,
     ) =>
-    (key: string): Result => {
-      const outcome = outcomeOf(() => select(context)(key));
+    (...key: Key): Result => {
+      const outcome = outcomeOf(() => select(context)(...key));
       lookups.push((later) =>
         isSame(
           outcome,
-          outcomeOf(() => select(later)(key)),
+          outcomeOf(() => select(later)(...key)),
         ),
       );
-      return select(context)(key);
+      return select(context)(...key);
     };
   return {
     ...context,

@@ -13,6 +13,7 @@ import type {
 } from '../domain/objects.ts';
 import { groupBy, shortList } from '../lists.ts';
 import { isSameData } from '../same-data.ts';
+import { limitsClients } from './access.ts';
 import { claimOf } from './domain.ts';
 import { GIVEN_UP } from './domain-moves.ts';
 import { hostsCovering } from './priorities.ts';
@@ -117,7 +118,7 @@ function addressOf({ host, path, pathKind, conditions }: WebMatch): string {
 
 function protectionOf(steps: readonly WebStep[], services: readonly WebService[]): readonly string[] {
   const names = steps.flatMap(({ password, allow, login }) => {
-    if (login === undefined) return password ? ['password'] : allow ? ['allow list'] : [];
+    if (login === undefined) return password ? ['password'] : limitsClients(allow) ? ['allow list'] : [];
     return [`login at ${services.find(({ id }) => id === login.serviceId)?.spec.name ?? login.host}`];
   });
   return [...new Set(names)];

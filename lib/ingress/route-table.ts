@@ -1,11 +1,10 @@
-import { isWebService } from './ingress.ts';
 // The routes of all services. They depend on each other, because a router can use the middlewares of another service.
 
 import type { IngressSpec, ServiceSpec, WebMatch, WebRoute, WebRoutes, WebStep } from '../domain/objects.ts';
 import { shortList } from '../lists.ts';
 import { isSameData } from '../same-data.ts';
 import { claimOf } from './domain.ts';
-import { hasOwnDomains, usesLabels } from './ingress.ts';
+import { hasOwnDomains, isWebService, usesLabels } from './ingress.ts';
 import { ownRoutes, redirectRoutes, type StepResolver, withOwnSettings } from './own-routes.ts';
 import { type RankedRoute, rankAmong } from './priorities.ts';
 import { createContexts, type Lookup, recording, type WebService } from './references.ts';
@@ -15,6 +14,7 @@ import {
   labelledRoutes,
   type RouterContext,
   stepsOfMiddlewares,
+  swarmFirst,
 } from './traefik-routers.ts';
 
 export type { WebService };
@@ -40,7 +40,7 @@ interface Draft {
 
 function resolverOf({ labels }: ServiceSpec, context: RouterContext): StepResolver {
   return {
-    middleware: (name) => stepsOfMiddlewares([name], traefikLabelsOf(labels), context),
+    middleware: (name) => stepsOfMiddlewares([swarmFirst(name, context)], traefikLabelsOf(labels), context),
     login: ({ address, responseHeaders }) => ({
       login: { ...context.loginAt(address), requestHeaders: [], responseHeaders, cookies: [] },
     }),

@@ -20,7 +20,9 @@ import { type MiddlewareContext, readMiddleware } from './traefik-middlewares.ts
 import { type Match, parseRule } from './traefik-rule.ts';
 
 /** What routers need from the rest of the swarm. The functions throw a SkepError that says why they cannot answer. */
-export interface RouterContext extends Pick<MiddlewareContext, 'loginAt' | 'hasTrustedProxies'> {
+export interface RouterContext extends Pick<MiddlewareContext, 'hasTrustedProxies'> {
+  /** `definition` is the middleware that contains the address; without it, the service's own settings do. */
+  readonly loginAt: (address: string, definition?: Options) => ReturnType<MiddlewareContext['loginAt']>;
   /** As in `IngressSpec`. */
   readonly entryPoints: Labels;
   /** What an entry point stands for that has no usual name and is not declared; undefined = it is refused. */
@@ -183,14 +185,23 @@ export function stepsOfMiddlewares(
       throw invalidArgument(
         `the middleware ${reference} is not defined: add it to the swarm with skep ingress middleware add`,
       );
+    const isOfSwarm = options === context.middleware(`${referenceOf(reference).name}@file`);
     return readMiddleware(options, {
       ...context,
       ignore,
       serviceAt: (name) => pageServiceOf(name, context),
-      stepsOf: (inner) => stepsOf(inner, depth + 1),
+      loginAt: (address) => context.loginAt(address, options),
+      stepsOf: (inner) => stepsOf(isOfSwarm ? swarmFirst(inner, context) : inner, depth + 1),
     });
   };
   return references.flatMap((reference) => stepsOf(reference, 0));
+}
+
+/** Makes a name without a provider stand for the swarm's middleware if there is one, so that no label can replace it. */
+export function swarmFirst(reference: string, { middleware }: RouterContext): string {
+  return reference.includes('@') || middleware(`${reference}@file`) === undefined
+    ? reference
+    : `${reference}@file`;
 }
 
 function ownMiddleware(own: TraefikLabels | undefined, reference: string): Options | undefined {

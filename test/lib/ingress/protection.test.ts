@@ -103,6 +103,18 @@ describe('a change of routes', () => {
     it(`names the site that becomes public if it ${name}`, () =>
       assert.deepEqual(warnings(before, after), [expected]));
 
+  it('names a site whose login another service takes over, or whose allow list admits everybody', () => {
+    const shop = { domain: ['a.test'], network: ['net'], domainLogin: 'http://sso/verify' };
+    const portal = { domain: ['portal.test'], network: ['name=net,alias=sso'] };
+    const [switched] = warnings({ shop, portal }, { shop, portal, sso: { domain: ['sso.test'] } });
+    assert.match(switched ?? '', /^another service now checks the logins of service "shop": .* a\.test$/);
+    const allowing = (block: string) => ({ shop: { domain: ['a.test'], domainAllow: [block] } });
+    assert.match(
+      warnings(allowing('10.0.0.0/8'), allowing('0.0.0.0/0')).join(),
+      /everybody can open a\.test/,
+    );
+  });
+
   it('does not call a path public that keeps its password', () => {
     const domain = ['a.test', `a.test/admin,auth=ann:${HASH}`];
     assert.deepEqual(warnings({ shop: { domain, domainAllow: ['10.0.0.0/8'] } }, { shop: { domain } }), [

@@ -4,7 +4,17 @@ import fc from 'fast-check';
 import { earlierRouting } from '../../../lib/ingress/flat-routes.ts';
 import { routeWarnings } from '../../../lib/ingress/protection.ts';
 import { type RouteTable, routeTable } from '../../../lib/ingress/route-table.ts';
-import { fateOf, HASH, PASSWORD, PORT, routeFor, router, serviceOf, tableOf } from './labelled-services.ts';
+import {
+  type Described,
+  fateOf,
+  HASH,
+  PASSWORD,
+  PORT,
+  routeFor,
+  router,
+  serviceOf,
+  tableOf,
+} from './labelled-services.ts';
 
 const HOST = 'Host(`a.test`)';
 const ADMIN = `${HOST} && PathPrefix(\`/admin\`)`;
@@ -223,11 +233,50 @@ describe('the routers of several services', () => {
     assert.equal(fateOf(table, 'https://a.test'), 'password api:81');
   });
 
+  it('never take the login service of another stack', () => {
+    const member = (stack: string, host: string, more = {}) => ({
+      ...{
+        domain: [host],
+        label: [`com.docker.stack.namespace=${stack}`],
+        network: [`name=${stack}_net,alias=auth`],
+      },
+      ...more,
+    });
+    const prod_web = member('prod', 'a.test', { network: ['prod_net'], domainLogin: 'http://auth/verify' });
+    const loginOf = (others: Readonly<Record<string, Described>>) => {
+      const route = routeFor(tableOf({ prod_web, ...others }), 'https://a.test');
+      return route?.refusal ?? route?.steps.at(-1)?.login?.serviceId;
+    };
+    const stag_auth = member('stag', 'stag.test');
+    assert.equal(
+      loginOf({ auth: { domain: ['b.test'] }, stag_auth, prod_auth: member('prod', 'prod.test') }),
+      'prod_auth',
+    );
+    assert.match(loginOf({ stag_auth }) ?? '', /could be stag_auth: use its full name/);
+    const definer = [PORT, 'middlewares.sso.forwardauth.address=http://auth/verify'];
+    const shared = member('prod', 'a.test', { domainMiddleware: ['sso'] });
+    assert.equal(
+      loginOf({ prod_web: shared, prod_auth: member('prod', 'prod.test'), auth: definer }),
+      'auth',
+    );
+  });
+
+  it('cannot replace the middlewares of the swarm that own domains and its chains name', () => {
+    const middlewares = { 'auth.basicauth.users': `ann:${HASH}`, 'all.chain.middlewares': 'auth' };
+    for (const name of ['auth', 'all']) {
+      const services = {
+        shop: { domain: ['a.test'], domainMiddleware: [name] },
+        other: ['middlewares.auth.compress=true'],
+      };
+      assert.equal(fateOf(tableOf(services, { middlewares }), 'https://a.test'), 'password shop:80');
+    }
+  });
+
   it('find a login service by its name, its alias or its domain', () => {
     const login = (address: string, flags = {}) => {
       const shop = [...SITE, 'routers.web.middlewares=sso', `middlewares.sso.forwardauth.address=${address}`];
       const table = tableOf({
-        shop,
+        shop: { labels: shop, network: ['net'] },
         auth_portal: { domain: ['auth.test:9091'], network: ['name=net,alias=portal'], ...flags },
       });
       const route = routeFor(table, 'https://a.test');
