@@ -11,7 +11,8 @@ import { updateNodeRule } from '../api/core/node-rules.ts';
 import { findNetwork, findService } from '../api/core/references.ts';
 import { withoutLogin } from '../api/core/registry-logins.ts';
 import { rollBackServiceRule } from '../api/core/revision-rules.ts';
-import { createServiceRule, updateServiceRule } from '../api/core/service-rules.ts';
+import { siteWarnings } from '../api/core/route-warnings.ts';
+import { createServiceRule, removeServiceRule, updateServiceRule } from '../api/core/service-rules.ts';
 import type { Outcome } from '../api/rule.ts';
 import { backupOf } from '../backup/backup-decoder.ts';
 import type { RootControl } from '../ca/rotate-root.ts';
@@ -94,7 +95,9 @@ export function controlHandlers(options: ControlHandlersOptions): Control {
         signal,
       ),
     planChange: async (request, { signal }) =>
-      planRule(store, await ruleOf(store, resolve, request, signal), signal),
+      request.removeService === undefined
+        ? planRule(store, await ruleOf(store, resolve, request, signal), signal)
+        : planRemoval(store.view(), request.removeService.reference),
     explainTask: async ({ reference }) => {
       const view = store.view();
       return explainTask(view, findTaskOfSlot(view, reference), Date.now());
@@ -206,4 +209,12 @@ async function ruleOf(
     });
   }
   throw new SkepError('INVALID_ARGUMENT', 'the request has no change to plan');
+}
+
+function planRemoval(view: StoreView, reference: string): PlanResponse {
+  return {
+    warnings: siteWarnings(view, removeServiceRule(view, reference).changes),
+    moves: [],
+    cutShort: false,
+  };
 }

@@ -205,6 +205,21 @@ describe('the dashboard in a browser', { skip }, () => {
     });
   });
 
+  it('names the site that the removal of a service opens', async () => {
+    const site = (...flags: readonly string[]) => [...flags, '--replicas', '0', 'hello-web:1'];
+    const create = (name: string, ...flags: readonly string[]) =>
+      requireSkep(cluster, 'h1', 'service', 'create', '--detach', '--name', name, ...site(...flags));
+    await create('site', '--domain', 'a.test:8080');
+    try {
+      await create('admin', '--domain', 'a.test/admin:8080', '--domain-allow', '10.0.0.0/8');
+      await open('#/services/admin');
+      await button('Remove …').click();
+      await shows('everybody can open a.test/admin');
+    } finally {
+      await requireSkep(cluster, 'h1', 'service', 'rm', 'site', 'admin');
+    }
+  });
+
   it('creates and removes a volume on another node', async () => {
     const { page } = browser;
     await open('#/volumes');

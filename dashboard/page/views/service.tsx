@@ -385,6 +385,8 @@ function RollBack({ service, number, onClose }: ActionProps & { readonly number:
 function Remove({ service, onClose }: ActionProps) {
   const { name } = service.spec;
   const running = useLive().cluster.services.get(service.id)?.running ?? 0;
+  const removeService = { reference: service.id };
+  const plan = useAnswer((connection) => connection.call('planChange', { removeService }), service.id);
   return (
     <CallDialog
       title={`Remove ${name}`}
@@ -392,7 +394,7 @@ function Remove({ service, onClose }: ActionProps) {
       isDangerous
       command={commandLine('skep', 'service', 'rm', name)}
       act={async (connection) => {
-        await connection.call('removeService', { reference: service.id });
+        await connection.call('removeService', removeService);
         location.hash = hrefOf('services');
       }}
       onClose={onClose}
@@ -401,6 +403,11 @@ function Remove({ service, onClose }: ActionProps) {
         {running > 0 && `${counted(running, 'running task')} will stop. `}The service and all its revisions
         are deleted. Volumes are kept.
       </p>
+      {plan.answer?.warnings.map((warning) => (
+        <p key={warning} class="warning">
+          {warning}
+        </p>
+      ))}
     </CallDialog>
   );
 }
