@@ -58,19 +58,20 @@ export function rankAmong(
   routes: readonly RankedRoute[],
 ): (route: RankedRoute, match: RankedMatch) => number {
   const secureHosts = new Set<string>();
-  const ownHosts = new Set<string>();
+  const ownPaths = new Map<string, string[]>();
   /** The highest default priority of labels for each host. */
   const longestRules = new Map<string, number>();
   for (const { matches } of routes) {
-    for (const { scheme, host, priority, isDefault, isOwn, isImplied } of matches) {
+    for (const { scheme, host, path, priority, isDefault, isOwn, isImplied } of matches) {
       if (scheme === 'https' && !isImplied) secureHosts.add(host);
-      if (isDefault && isOwn) ownHosts.add(host);
+      if (isDefault && isOwn) ownPaths.set(host, [...(ownPaths.get(host) ?? []), path]);
       else if (isDefault) longestRules.set(host, Math.max(priority, longestRules.get(host) ?? 0));
     }
   }
   const named = ({ host, path, pathKind, conditions, priority, isDefault }: RankedMatch): number => {
-    if (!isDefault || host.startsWith('*.') || !ownHosts.has(host)) return priority;
-    // On a host with an own domain, the longest path wins among the routes without a priority.
+    if (!isDefault || host.startsWith('*.') || !ownPaths.get(host)?.some((own) => path.startsWith(own)))
+      return priority;
+    // At and below an own domain, the longest path wins among the routes without a priority.
     const longest = Math.max(...hostsCovering(host).map((outer) => longestRules.get(outer) ?? 0));
     if (longest === 0) return priority;
     return (

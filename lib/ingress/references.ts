@@ -10,7 +10,7 @@ import { ingressOf } from './ingress.ts';
 import { middlewaresOf, type Options, referenceOf, traefikLabelsOf } from './traefik-labels.ts';
 import type { RouterContext } from './traefik-routers.ts';
 
-export type WebService = Pick<Service, 'id' | 'createdAtMs' | 'spec'>;
+export type WebService = Pick<Service, 'id' | 'createdAtMs' | 'spec' | 'leavesAtMs'>;
 
 interface Definition {
   readonly service: WebService;
@@ -107,7 +107,7 @@ function portOf({ spec }: WebService, { port, protocol }: URL): number {
   return protocol === 'https:' ? 443 : others.length === 0 && only !== undefined ? only : 80;
 }
 
-/** Returns the service that has the URL as a domain: the one with the longest path, and then the older one. */
+/** Returns the service that has the URL as a domain: that with the longest path, then the holder in a move, then the older. */
 function loginAtDomain(
   services: readonly WebService[],
   { hostname, pathname }: URL,
@@ -117,8 +117,13 @@ function loginAtDomain(
       .filter(({ host, path }) => host === hostname && `${pathname}/`.startsWith(`${path}/`))
       .map((route) => ({ service, route })),
   );
+  const yields = ({ service, route }: (typeof candidates)[number]) =>
+    Number((route.move ?? service.leavesAtMs) !== undefined);
   const [best] = candidates.sort(
-    (a, b) => b.route.path.length - a.route.path.length || a.service.createdAtMs - b.service.createdAtMs,
+    (a, b) =>
+      b.route.path.length - a.route.path.length ||
+      yields(a) - yields(b) ||
+      a.service.createdAtMs - b.service.createdAtMs,
   );
   if (best === undefined) return undefined;
   const protocol = best.route.settings?.protocol ?? ingressOf(best.service.spec)?.protocol ?? 'http';

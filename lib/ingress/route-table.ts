@@ -205,7 +205,12 @@ let last:
   | undefined;
 
 function isSameService(left: WebService, right: WebService | undefined): boolean {
-  return left.id === right?.id && left.spec === right.spec && left.createdAtMs === right.createdAtMs;
+  return (
+    left.id === right?.id &&
+    left.spec === right.spec &&
+    left.createdAtMs === right.createdAtMs &&
+    left.leavesAtMs === right.leavesAtMs
+  );
 }
 
 export function routeTable(all: Iterable<WebService>, settings: IngressSpec | undefined): RouteTable {

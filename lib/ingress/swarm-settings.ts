@@ -1,7 +1,8 @@
 // The settings for the web requests of all services (`IngressSpec`).
 
-import { isSilent } from '../cluster/nodes.ts';
+import { isSilent, nodeName } from '../cluster/nodes.ts';
 import type { IngressSpec, Labels, Node } from '../domain/objects.ts';
+import { shortList } from '../lists.ts';
 import type { HostPort } from '../network/host-port.ts';
 import { formatBlock, formatBlock6, parseAddress, parseSubnet } from '../network/ip-address.ts';
 import { invalid, quote } from '../text/requirements.ts';
@@ -59,4 +60,15 @@ export function dashboardServer(nodes: Iterable<Node>): HostPort | undefined {
       return { host, port: Number(port) };
     })
     .find(({ host }) => parseAddress(host) !== undefined && !/^(?:127|0)\./.test(host));
+}
+
+/** Returns a warning if nodes cannot get changes of routes. Their HAProxy outlives the daemon, and keeps serving. */
+export function absentNodeWarnings(nodes: Iterable<Node>): readonly string[] {
+  const absent = [...nodes].filter(
+    ({ status, description }) => description?.webServer !== undefined && status.state !== 'ready',
+  );
+  if (absent.length === 0) return [];
+  return [
+    `the managers cannot reach ${shortList(absent.map(nodeName))}: HAProxy may still run there, and serve sites without the protection that they got since`,
+  ];
 }

@@ -2,6 +2,7 @@ import { nodeName } from '../../../lib/cluster/nodes.ts';
 import type { Node } from '../../../lib/domain/objects.ts';
 import { type ListedRoute, listRoutes, unreachableServices } from '../../../lib/ingress/route-list.ts';
 import { isNameFor } from '../../../lib/ingress/site-certificates.ts';
+import { absentNodeWarnings } from '../../../lib/ingress/swarm-settings.ts';
 import { shortList } from '../../../lib/lists.ts';
 import { FOURTH_FORMAT, THIRD_FORMAT } from '../../../proto/log-format.ts';
 import type { CertificateSummary } from '../../../proto/messages.ts';
@@ -104,7 +105,11 @@ async function list(context: Context, options: ListOptions): Promise<void> {
   const rows = filterRows(all, options.filter ?? [], FILTERS);
   context.terminal.writeOut(formatList(isTable(options) ? COLUMNS : FIELDS, rows, options, urlOf));
   const isWhole = isTable(options) && options.quiet !== true && options.filter === undefined;
-  for (const warning of [...(isWhole ? warnings : []), ...versionWarnings(nodes)])
+  for (const warning of [
+    ...(isWhole ? warnings : []),
+    ...versionWarnings(nodes),
+    ...absentNodeWarnings(nodes),
+  ])
     context.terminal.writeError(`Warning: ${warning}\n`);
 }
 

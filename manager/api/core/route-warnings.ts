@@ -5,6 +5,7 @@ import { claimOf } from '../../../lib/ingress/domain.ts';
 import { mapRoutes, movingRoutes, withoutDomain, withoutMove } from '../../../lib/ingress/domain-moves.ts';
 import { isWebService } from '../../../lib/ingress/ingress.ts';
 import { lostProtections, routeWarnings, tableChangeWarnings } from '../../../lib/ingress/protection.ts';
+import { absentNodeWarnings } from '../../../lib/ingress/swarm-settings.ts';
 import { isSameData } from '../../../lib/same-data.ts';
 import { canFallBack, specBefore } from '../../../lib/services/previous-version.ts';
 import { routesOf, webServicesAfter } from '../../store/core/web-routes.ts';
@@ -70,10 +71,12 @@ export function siteWarnings(
   const involved = [...services, ...ids.flatMap((id) => view.services.get(id) ?? [])];
   if (!involved.some(({ spec }) => isWebService(spec))) return [];
   const [before, after] = [routesOf(view), routesOf(view, changes)];
+  const absent = absentNodeWarnings(view.nodes.values());
   const announced = lossesOfMoves(view, []);
   const coming = lossesOfMoves(view, changes).filter((warning) => !announced.includes(warning));
   return [
     ...tableChangeWarnings(before, after, new Set(services.map(({ id }) => id))),
+    ...(absent.length > 0 && lostProtections(after, before).length > 0 ? absent : []),
     ...coming.map((warning) => `when the move of its domain ends, ${warning}`),
     ...services.flatMap((service) => [
       ...routeWarnings(after.get(service.id)).map((warning) => about(service, warning)),

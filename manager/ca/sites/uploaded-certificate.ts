@@ -102,9 +102,15 @@ function namesOf({ subjectAltName = '' }: X509Certificate): readonly string[] {
   return [...new Set(names.map((name) => name.toLowerCase()))].sort();
 }
 
+const CURVES_OF_TLS = ['prime256v1', 'secp384r1', 'secp521r1'];
+
 function requireUsableKey(key: KeyObject): void {
   const { asymmetricKeyType: type = 'unknown', asymmetricKeyDetails: details } = key;
-  if (type === 'ec') return;
+  if (type === 'ec') {
+    const curve = details?.namedCurve ?? 'without a name';
+    if (CURVES_OF_TLS.includes(curve)) return;
+    throw refuse(`browsers do not support the curve ${curve}`, 'use prime256v1 or secp384r1');
+  }
   if (type !== 'rsa') throw refuse(`browsers do not support ${type} keys`, 'use an ECDSA or RSA key');
   const bits = details?.modulusLength ?? 0;
   if (bits < MIN_RSA_BITS)

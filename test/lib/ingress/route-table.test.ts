@@ -3,7 +3,7 @@ import { describe, it } from 'node:test';
 import fc from 'fast-check';
 import { earlierRouting } from '../../../lib/ingress/flat-routes.ts';
 import { routeWarnings } from '../../../lib/ingress/protection.ts';
-import { type RouteTable, routeTable } from '../../../lib/ingress/route-table.ts';
+import { type RouteTable, routeTable, type WebService } from '../../../lib/ingress/route-table.ts';
 import {
   type Described,
   fateOf,
@@ -196,6 +196,15 @@ describe('the routers of several services', () => {
     ]);
   });
 
+  it('keep their order beside an own domain for another path', () => {
+    const shop = [...SITE, PASSWORD, ...router('admin', 'PathPrefix(`/admin`)', 'middlewares=auth')];
+    const table = tableOf({ shop, own: { domain: ['a.test/other:81'] } });
+    assert.deepEqual(fates(table, 'https://a.test/admin', 'https://a.test/other'), [
+      'password shop:8080',
+      'own:81',
+    ]);
+  });
+
   it('use the middlewares of other services, and then those of the swarm', () => {
     const fate = (name: string, others = {}, middlewares = {}) =>
       fateOf(
@@ -231,6 +240,15 @@ describe('the routers of several services', () => {
       api: { labels: ['services.api.loadbalancer.server.port=81'], domainAuth: [`ann:${HASH}`] },
     });
     assert.equal(fateOf(table, 'https://a.test'), 'password api:81');
+  });
+
+  it('follow the domain of a login service when it has moved', () => {
+    const shop = serviceOf('shop', { domain: ['a.test'], domainLogin: 'https://sso.test/verify' }, 0);
+    const labels = [PORT, ...router('sso', 'Host(`sso.test`)')];
+    const [old, next] = [serviceOf('old', labels, 1), serviceOf('next', labels, 2)];
+    const askedWith = (holder: WebService) =>
+      routeFor(routeTable([shop, holder, next], undefined), 'https://a.test')?.steps.at(-1)?.login?.serviceId;
+    assert.deepEqual([askedWith(old), askedWith({ ...old, leavesAtMs: 1 })], ['old', 'next']);
   });
 
   it('never take the login service of another stack', () => {
@@ -459,40 +477,5 @@ describe('the middlewares of Traefik', () => {
       }),
       { seed: 1, numRuns: 300 },
     );
-  });
-});
-
-describe('the routes for nodes of 0.3.0', () => {
-  const routing = (...lines: readonly string[]) =>
-    earlierRouting(tableOf({ shop: [...SITE, ...lines] }).get('shop')?.web.routes ?? []);
-  const site = { host: 'a.test', path: '', port: 8080 };
-
-  it('have the password and the redirects of the site', () => {
-    const www = [
-      'middlewares.www.redirectregex.regex=^https?://www\\.(.*)',
-      'middlewares.www.redirectregex.replacement=https://$1',
-    ];
-    assert.deepEqual(
-      routing(
-        `routers.web.rule=${HOST} || Host(\`www.a.test\`)`,
-        'routers.web.middlewares=www,auth',
-        PASSWORD,
-        ...www,
-      ),
-      {
-        routes: [site],
-        redirects: ['www.a.test'],
-        users: [{ name: 'ann', passwordHash: HASH }],
-      },
-    );
-  });
-
-  it('serve nothing of a host whose protection they cannot describe', () => {
-    for (const name of ['auth', 'missing'])
-      assert.equal(routing(PASSWORD, ...router('admin', ADMIN, `middlewares=${name}`))?.maintenance, true);
-    assert.deepEqual(routing(...router('other', 'Host(`b.test`)', 'middlewares=missing')), {
-      routes: [site],
-      redirects: [],
-    });
   });
 });

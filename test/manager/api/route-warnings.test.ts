@@ -64,6 +64,21 @@ describe('a site that becomes public', () => {
       assert.doesNotMatch(await update(swarm, '--domain-timeout', '5m'), /can open/);
     }));
 
+  it('may stay public on a node that is away', () =>
+    withWebSwarm({}, async (swarm) => {
+      await swarm.create('web', '--domain', 'a.test');
+      await swarm.store.update(({ nodes }) =>
+        [...nodes.values()].flatMap((node) =>
+          node.id === 'w1'
+            ? [{ kind: 'put', object: { ...node, status: { ...node.status, state: 'down' } } } as const]
+            : [],
+        ),
+      );
+      assert.doesNotMatch(await update(swarm, '--domain-timeout', '5m'), /cannot reach/);
+      assert.match(await update(swarm, '--domain-auth-add', USER), /cannot reach w1: HAProxy may still run/);
+      assert.match(await swarm.skep('ingress', 'ls'), /cannot reach w1/);
+    }));
+
   it('is refused as a further domain of routers with different protections', () =>
     withWebSwarm({}, async (swarm) => {
       await swarm.create('web', ...SITE, ...ADMIN);

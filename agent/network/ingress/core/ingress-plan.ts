@@ -5,7 +5,7 @@ import type {
   IngressState,
   TrafficSplit,
 } from '../../../../lib/domain/assignment.ts';
-import type { WebMatch, WebTarget } from '../../../../lib/domain/objects.ts';
+import type { WebMatch, WebStep, WebTarget } from '../../../../lib/domain/objects.ts';
 import { digestOf } from '../../../../lib/images/digest.ts';
 import { routesOfBalancer } from '../../../../lib/ingress/balancer-routes.ts';
 import { namedSection } from './access-steps.ts';
@@ -195,6 +195,10 @@ function serversFor(
   );
 }
 
+function mayKeepOut({ allow, password, login, redirect, rewrite }: WebStep): boolean {
+  return (allow ?? password ?? login ?? redirect ?? rewrite) !== undefined;
+}
+
 function planService(plan: MutablePlan, balancer: BalancerItem, tasks: readonly ReadyTask[]): void {
   const { id, name: service, split, web } = balancer;
   const newTasks = tasks.filter(({ isNew }) => isNew);
@@ -203,10 +207,12 @@ function planService(plan: MutablePlan, balancer: BalancerItem, tasks: readonly 
   const isSplit = split !== undefined && split.release !== '' && newTasks.length > 0 && oldTasks.length > 0;
   const { backends, sections } = serviceSections(balancer);
   for (const [head, text] of sections) plan.sections.set(head, text);
+  const isOpen =
+    web?.routes.every(({ target, steps }) => target !== undefined && !steps.some(mayKeepOut)) === true;
   for (const { name: backend, matches, target } of backends) {
     for (const match of matches) {
       const value = isSplit && target !== undefined ? splitRoute(backend, split, match) : backend;
-      plan.claims.push({ match, serviceId: id, createdAtMs: web?.createdAtMs ?? 0, backend, value });
+      plan.claims.push({ match, serviceId: id, createdAtMs: web?.createdAtMs ?? 0, backend, value, isOpen });
     }
     if (target === undefined) continue;
     // The second name is that of 0.3.0, whose workers still run during an upgrade.

@@ -19,6 +19,8 @@ export interface Claim extends ServiceMatch {
   readonly backend: string;
   /** The backend, with the shares of two versions if it has them. */
   readonly value: string;
+  /** True if the service passes all its requests to tasks, so that nothing is lost if a pattern misses one. */
+  readonly isOpen?: boolean;
 }
 
 export interface RouteLookup {
@@ -129,7 +131,7 @@ function placeAcls(name: string, match: WebMatch): readonly string[] {
 }
 
 function ruleLines(ruled: readonly Claim[]): readonly string[] {
-  const rules = ruled.flatMap(({ match, backend }, index) => {
+  const rules = ruled.flatMap(({ match, backend, isOpen }, index) => {
     const name = `rule${index}`;
     const tests = match.conditions.map((condition, place) => testOf(`${name}_${place}`, condition));
     const patterns = tests.filter(({ mayHold }) => mayHold !== undefined);
@@ -145,7 +147,10 @@ function ruleLines(ruled: readonly Claim[]): readonly string[] {
       ...placeAcls(name, match),
       ...tests.flatMap(({ acls }) => acls),
       `http-request set-var(txn.rule) 'str(${ruleKey(index)})' if ${condition}`,
-      ...(patterns.length === 0 ? [] : [`http-request deny deny_status 400 if ${undecided}`]),
+      // An open rule for all hosts must not refuse the requests of other sites.
+      ...(patterns.length === 0 || (isOpen === true && match.host === '')
+        ? []
+        : [`http-request deny deny_status 400 if ${undecided}`]),
     ];
   });
   return [

@@ -4,7 +4,7 @@ import { after, before, describe, it } from 'node:test';
 import fc from 'fast-check';
 import { RE2JS } from 're2js';
 import type { IngressState } from '../../../../lib/domain/assignment.ts';
-import type { WebCondition, WebMatch } from '../../../../lib/domain/objects.ts';
+import type { WebCondition, WebMatch, WebStep } from '../../../../lib/domain/objects.ts';
 import { makeFolder } from '../../../harness/folder.ts';
 import { type IngressHost, startIngressHost, type WebRequest } from './ingress-namespace.ts';
 import { condition, match, outcomeOf, PORT, receivedIn, routedState, skip } from './sites.ts';
@@ -217,5 +217,15 @@ describe('the route of a request', { skip }, () => {
     for (const path of ['/aab', '/aac', `/${'a'.repeat(90)}b`, '/x%C3%A4', `/b${'c/'.repeat(4_000)}`])
       outcomes.push(outcomeOf(await ask(path)));
     assert.deepEqual(outcomes, ['shop/1', 'shop/0', 400, 400, 'shop/0']);
+  });
+
+  it('refuses no request of another site for an open rule that is too hard to decide', async () => {
+    const matches = [match('', { priority: 9, conditions: [condition('path', 'pattern', '^/(a+)+$')] })];
+    const outcomeWith = async (steps: readonly WebStep[]) => {
+      await apply(routedState({ shop: [{}], other: [{ matches, steps }] }));
+      return outcomeOf(await ask(`/${'a'.repeat(90)}b`));
+    };
+    assert.equal(await outcomeWith([]), 'shop/0');
+    assert.equal(await outcomeWith([{ allow: { blocks: ['10.0.0.0/8'] } }]), 400);
   });
 });

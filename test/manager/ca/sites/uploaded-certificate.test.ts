@@ -117,6 +117,10 @@ describe('a certificate of a user', () => {
       [() => read(chain, encryptedPem), /encrypted/],
       [() => read(chain, pemOf(weak)), /only 1024 bits/],
       [() => read(chain, pemOf(unsupported)), /do not support ed25519/],
+      [
+        () => read(chain, pemOf(generateKeyPairSync('ec', { namedCurve: 'secp256k1' }).privateKey)),
+        /do not support the curve secp256k1/,
+      ],
       [() => read(expired.pem, expired.keyPem), /old expired at 2026-12-20/],
       [() => read(nameless.pem, nameless.keyPem), /no alternative names/],
       [
@@ -146,7 +150,7 @@ describe('a certificate of a user', () => {
     const cases: readonly (readonly [string, RegExp])[] = [
       [create('a', 'P-256', 'sha1', 'top'), /the certificate a is signed with a weak hash, such as SHA-1/],
       [create('b', 'P-256', 'md5', 'top'), /the certificate b is signed with a weak hash/],
-      [create('c', 'P-192', 'sha256', 'top'), /the certificate c has a weak key \(curve prime192v1\)/],
+      [create('c', 'P-192', 'sha256', 'top'), /do not support the curve prime192v1/],
       [below('d', 'P-256', 'sha1'), /intermediate certificate d is signed with a weak hash/],
       [below('e', 'rsa:1024', 'sha256'), /intermediate certificate e has a weak key \(1024 bits\)/],
     ];
