@@ -45,6 +45,11 @@ export function isWebService(spec: Pick<ServiceSpec, 'ingress' | 'labels'>): boo
   return hasOwnDomains(spec) || traefikLabelsOf(spec.labels) !== undefined;
 }
 
+/** Reports whether the settings for domains belong to something, even to routers that are switched off. */
+export function keepsDomainSettings(spec: Pick<ServiceSpec, 'ingress' | 'labels'>): boolean {
+  return isWebService(spec) || Object.keys(spec.labels).some((label) => /^traefik\.http\./i.test(label));
+}
+
 /** Reports whether the routers in the labels of the service count. Its own domains usually replace them. */
 export function usesLabels(spec: Pick<ServiceSpec, 'ingress'>): boolean {
   return !hasOwnDomains(spec) || spec.ingress?.keepsLabels === true;

@@ -4,7 +4,7 @@ import type { ServiceSpec, WebMatch, WebRoute } from '../domain/objects.ts';
 import { shortList } from '../lists.ts';
 import { limitsClients } from './access.ts';
 import { type Handover, handoversOf } from './changed-requests.ts';
-import { ingressOf, isWebService, usesLabels } from './ingress.ts';
+import { ingressOf, keepsDomainSettings, usesLabels } from './ingress.ts';
 import type { RouteTable, ServiceRoutes } from './route-table.ts';
 import type { IgnoredLabels } from './traefik-labels.ts';
 
@@ -164,7 +164,7 @@ function storedProtections(spec: Routed | undefined): readonly string[] {
 /** Returns warnings about protections that no site has any more, but that the user may still count on. */
 export function unusedProtections(spec: Routed, before: Routed | undefined): readonly string[] {
   const ingress = ingressOf(spec);
-  if (!isWebService(spec)) {
+  if (!keepsDomainSettings(spec)) {
     const removed = before?.ingress === undefined ? [] : storedProtections(before);
     return removed.length === 0
       ? []

@@ -1,7 +1,7 @@
 import type { Ingress, IngressHeader, IngressRoute, ServiceSpec } from '../domain/objects.ts';
 import { parseClients, parseLogin, requirePasswordHash } from '../ingress/access.ts';
 import { claimOf, isHttpToken, parseHost, parsePath } from '../ingress/domain.ts';
-import { ingressOf, isWebService } from '../ingress/ingress.ts';
+import { ingressOf, keepsDomainSettings } from '../ingress/ingress.ts';
 import type { WebSettings } from '../ingress/own-routes.ts';
 import { isJob } from '../services/service-mode.ts';
 import { invalid, quote, requireDuration, requireInteger, requireShortList } from '../text/requirements.ts';
@@ -100,7 +100,7 @@ export function validateIngress(subject: string, spec: ServiceSpec): void {
   if (ingress === undefined) return;
   if (isJob(mode)) throw invalid(subject, 'a job cannot have domains');
   validateRoutes(subject, ingress.routes);
-  if (!isWebService(spec))
+  if (!keepsDomainSettings(spec))
     throw invalid(subject, 'the service has no domain', 'add one with --domain shop.example.com:8080');
   validateRedirects(subject, ingress, spec);
   validateSettings(subject, ingress);

@@ -6,7 +6,7 @@ import {
   hasOwnDomains,
   ingressOf,
   isBlankIngress,
-  isWebService,
+  keepsDomainSettings,
   MAX_ADDED_HEADER_BYTES,
 } from '../../../lib/ingress/ingress.ts';
 import { unusedProtections } from '../../../lib/ingress/protection.ts';
@@ -36,7 +36,7 @@ export function completeIngress(spec: ServiceSpec, before: ServiceSpec | undefin
   if (ingress === undefined) return spec;
   const { maintenance, ...settings } = ingress;
   const next: Ingress = { ...BLANK_INGRESS, ...settings, ...(maintenance === true ? { maintenance } : {}) };
-  const isRemoved = before !== undefined && isWebService(before) && !isWebService(spec);
+  const isRemoved = before !== undefined && keepsDomainSettings(before) && !keepsDomainSettings(spec);
   return isBlankIngress(next) || isRemoved ? others : { ...others, ingress: next };
 }
 

@@ -1,4 +1,5 @@
 import type { Service, Task } from '../../../lib/domain/objects.ts';
+import { isReleasing } from '../../../lib/services/release.ts';
 import { FOURTH_FORMAT } from '../../../proto/log-format.ts';
 import type { StoreView } from '../store.ts';
 import { commonFormat, formatOfNode } from './manager-formats.ts';
@@ -21,9 +22,9 @@ export function servesRequests(view: StoreView, { id }: Service): boolean {
   return view.tasksOfService(id).some((task) => takesRequests(view, task));
 }
 
-/** Reports whether the service can take over a domain. It cannot during an update, whose rollback would drop it. */
+/** Reports whether the service can take over a domain. It cannot while a rollback or an abort would drop it. */
 export function isReadyForDomains(view: StoreView, service: Service): boolean {
-  if (isUnproven(service)) return false;
+  if (isUnproven(service) || isReleasing(service)) return false;
   const { mode, autoscale } = service.spec;
   // The first request wakes it.
   if (autoscale?.minReplicas === 0 && mode.kind === 'replicated' && mode.replicas === 0) return true;

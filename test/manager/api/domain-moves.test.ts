@@ -84,6 +84,16 @@ describe('a domain that is taken', () => {
     assert.equal(get('new').spec.ingress?.routes[0]?.move, undefined);
   });
 
+  it('waits while a release of the new service can be aborted', async () => {
+    const { create, start, settle, put, get } = await open();
+    await create('old', SITE);
+    await create('new', TAKE);
+    await start('new');
+    const release = { state: 'keeping', newVersion: 1 } as NonNullable<Service['release']>;
+    await put({ ...get('new'), release });
+    assert.deepEqual(await settle(), { old: 'm.test', new: 'm.test' });
+  });
+
   it('returns to its service if the other one gives it up just after the switch', async () => {
     const { create, update, start, settle, put, get, view } = await open();
     await create('old', SITE);

@@ -64,6 +64,13 @@ describe('a site that becomes public', () => {
       assert.doesNotMatch(await update(swarm, '--domain-timeout', '5m'), /can open/);
     }));
 
+  it('keeps the password of its flags while its labels are switched off', () =>
+    withWebSwarm({}, async (swarm) => {
+      await swarm.create('web', ...SITE, '--domain-auth', USER);
+      for (const state of [false, true]) await update(swarm, '--label-add', `traefik.enable=${state}`);
+      assert.match((await swarm.run(['ingress', 'ls'])).stdout, /a\.test +web +password/);
+    }));
+
   it('may stay public on a node that is away', () =>
     withWebSwarm({}, async (swarm) => {
       await swarm.create('web', '--domain', 'a.test');
