@@ -41,7 +41,7 @@ function isGuarded({ steps, refusal }: WebRoute): boolean {
 }
 
 /** Reports whether some request is for both hosts; an empty one stands for all. */
-export function doHostsOverlap(left: string, right: string): boolean {
+function doHostsOverlap(left: string, right: string): boolean {
   return left === '' || right === '' || isHostOf(left, right) || isHostOf(right, left);
 }
 

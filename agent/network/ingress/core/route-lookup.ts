@@ -7,7 +7,7 @@ import { testOf } from './conditions.ts';
 import { normalPath } from './paths.ts';
 import { hexOf, isSet, textAcl } from './syntax.ts';
 
-export const ROUTES_MAP = 'routes.map';
+const ROUTES_MAP = 'routes.map';
 
 /** Removes the first label of a host name, to look up wildcards. */
 export const PARENT_DOMAIN = 'field(2,.,0)';
