@@ -128,6 +128,8 @@ const ITEM_FIELDS: { readonly [Kind in AssignmentItemKind]: Readonly<Record<Sent
     dataPathAddress: true,
     routerAddress: true,
     encryptionKeys: true,
+    encryptionStage: true,
+    seenAddress: true,
   },
   network: {
     kind: true,

@@ -19,6 +19,10 @@ export interface PeerItem {
   readonly routerAddress: string;
   /** Newest first; absent when the node's kernel cannot encrypt. */
   readonly encryptionKeys?: readonly EncryptionKey[];
+  /** The swarm's stage, in every peer; a node follows that of its own item. Absent = `off`. */
+  readonly encryptionStage?: string;
+  /** The IPv4 address from which the node reaches the leader, if NAT makes it another than `dataPathAddress`. */
+  readonly seenAddress?: string;
 }
 
 export interface NetworkItem {

@@ -59,7 +59,13 @@ const THIRD_FIELDS: FieldPaths = {
 };
 
 const FOURTH_FIELDS: FieldPaths = {
-  cluster: [['spec', 'replaceAfterMs'], ['spec', 'ingress'], ['dashboardProxyKey']],
+  cluster: [
+    ['spec', 'replaceAfterMs'],
+    ['spec', 'ingress'],
+    ['spec', 'encrypt'],
+    ['dashboardProxyKey'],
+    ['encryptionStage'],
+  ],
   task: [['standsInFor'], ['status', 'hasClosedPorts']],
   certificate: [
     ['problem', 'unfinished'],
@@ -69,6 +75,7 @@ const FOURTH_FIELDS: FieldPaths = {
     ['description', 'volumeDetails'],
     ['description', 'webProblems'],
     ['description', 'dashboardAddress'],
+    ['description', 'encryption'],
     ['description', 'images', 'volumes'],
     ['description', 'images', 'exposedPorts'],
   ],

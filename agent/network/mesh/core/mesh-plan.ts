@@ -15,6 +15,7 @@ import { groupBy } from '../../../../lib/lists.ts';
 import { parseAddress } from '../../../../lib/network/ip-address.ts';
 import { type LocalPort, overlayMac } from '../../core/address.ts';
 import { peerMark, routerAddress } from '../../core/node-plan.ts';
+import { acceptedSenders, encryptionStage } from '../../core/underlay.ts';
 import { subnetsOf, usableNetworks } from '../../core/usable-networks.ts';
 import { canonicalAddress, MESH_FAMILIES, type MeshFamily, routerIn } from './mesh-family.ts';
 
@@ -146,11 +147,12 @@ function addNetworks({ family, elements }: FamilyView, networkState: NetworkStat
 
 /** Nodes connect to each other only over IPv4, even for IPv6 traffic. */
 function addPeers({ family, nodeId, elements }: FamilyView, networkState: NetworkState): void {
+  const stage = encryptionStage(networkState, nodeId);
   for (const peer of networkState.peers) {
     if (peer.id === nodeId || parseAddress(peer.dataPathAddress) === undefined) continue;
     if (parseAddress(peer.routerAddress) === undefined) continue;
     if (family === 'ip') {
-      elements.data_paths.set(peer.dataPathAddress, '');
+      for (const address of acceptedSenders(peer, stage)) elements.data_paths.set(address, '');
       elements.turned_back.set(`${peer.dataPathAddress} . ${peer.routerAddress}`, '');
     }
     elements.entry_nodes.set(overlayMac(peer.routerAddress), String(peerMark(peer.routerAddress)));

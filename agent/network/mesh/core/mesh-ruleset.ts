@@ -1,4 +1,6 @@
+import { INNER_SUBNET } from '../../../../lib/network/node-encryption.ts';
 import { fingerprint, LOCAL_POOL, OVERLAY_LINK, TASK_LINK_PREFIX } from '../../core/names.ts';
+import { ENCRYPTED_LINK_PREFIX } from '../../encryption/core/encryption-names.ts';
 import { FAMILY_SYNTAX, type FamilySyntax, type MeshFamily } from './mesh-family.ts';
 import {
   ELEMENT_NAMES,
@@ -197,7 +199,15 @@ function rawChains({ family, dataPathPort, usesSingleZone }: FamilyPlan): Chains
     // Only tasks may use the address of their gateway and DNS server.
     `${family} daddr ${gateway} iifname != ${TASK_LINKS} iifname != "lo" drop`,
     ...(inOverlay
-      ? [`udp dport ${dataPathPort} ip saddr != @data_paths iifname != "lo" drop`, ...untracked]
+      ? [
+          // Only WireGuard proves that a packet with an inner address is from a node.
+          ...['saddr', 'daddr'].map(
+            (side) =>
+              `ip ${side} ${INNER_SUBNET} iifname != "${ENCRYPTED_LINK_PREFIX}*" iifname != "lo" drop`,
+          ),
+          `udp dport ${dataPathPort} ip saddr != @data_paths iifname != "lo" drop`,
+          ...untracked,
+        ]
       : []),
     // A client outside may use the same port for connections to two nodes, which then forward both to the same task. A
     // zone for each forwarding node tells them apart, and translation gives the later connection another port.
