@@ -7,6 +7,7 @@ import {
   type Multimap,
   removeValue,
 } from '../../lib/lists.ts';
+import type { EncryptionStage } from '../../lib/network/node-encryption.ts';
 import type { Clock, Log } from '../../lib/seams.ts';
 import { nextPauseMs, type RetryPauses, runPeriodically } from '../../lib/time/timing.ts';
 import type { ConnectionCleanup } from './connections/connection-cleanup.ts';
@@ -21,6 +22,7 @@ import type { LocalPort } from './core/address.ts';
 import type { KernelLink, KernelState } from './core/kernel-state.ts';
 import { type NodeFacts, planNode, usesIpv6 } from './core/node-plan.ts';
 import { type Changes, reconcile, stateOfPlan } from './core/reconcile.ts';
+import { encryptionStage, linkWithAddress } from './core/underlay.ts';
 import { usableNetworks } from './core/usable-networks.ts';
 import type { Firewall } from './firewall/firewall.ts';
 import { enableForwarding, type KernelSettings } from './host-settings.ts';
@@ -50,7 +52,7 @@ export interface PumpOptions {
   readonly facts: () => NodeFacts;
   readonly localPorts: () => readonly LocalPort[];
   /** Returns the MTU of the overlay's device. */
-  readonly mtu: (state: KernelState, facts: NodeFacts) => number;
+  readonly mtu: (state: KernelState, facts: NodeFacts, stage: EncryptionStage) => number;
   readonly send: SendNetlink;
   readonly runNft: RunNft;
   readonly cleanup: ConnectionCleanup;
@@ -82,6 +84,7 @@ interface KernelFacts {
   readonly links: readonly KernelLink[];
   readonly mtu: number;
   readonly ipv6: boolean;
+  readonly hasDataPathAddress: boolean;
 }
 
 interface Waiter {
@@ -234,12 +237,21 @@ async function applyNetworkState(
 ): Promise<Applied> {
   const inputs = { networkState, facts: options.facts(), localPorts: options.localPorts() };
   if (known === null) return { ...inputs, ...(await compareWithKernel(options, inputs, phase)) };
-  // The first network with IPv6 needs kernel settings, which only a full comparison writes. The phase `start` prevents
-  // these changes from being logged as repairs.
-  if (usesIpv6(known.networkState) !== usesIpv6(networkState))
+  // The phase `start` prevents the changes from being logged as repairs.
+  if (needsKernelFacts(known, inputs))
     return { ...inputs, ...(await compareWithKernel(options, inputs, 'start')) };
   await applyDifference(options, known, inputs);
   return { ...known, ...inputs };
+}
+
+/** Only a full comparison writes the kernel's settings for IPv6, and finds the MTU and the source address. */
+function needsKernelFacts(before: NetworkInputs, after: NetworkInputs): boolean {
+  return (
+    usesIpv6(before.networkState) !== usesIpv6(after.networkState) ||
+    before.facts.dataPathAddress !== after.facts.dataPathAddress ||
+    encryptionStage(before.networkState, before.facts.nodeId) !==
+      encryptionStage(after.networkState, after.facts.nodeId)
+  );
 }
 
 /** Reads the kernel's state, and changes it to match the input. */
@@ -253,8 +265,9 @@ async function compareWithKernel(
   options.onState(before, ipv6);
   if (!ipv6 && usesIpv6(networkState) && phase === 'start')
     options.log('warn', 'The kernel of this node has no IPv6, so its tasks only have IPv4 addresses.', {});
-  const mtu = options.mtu(before, facts);
-  const changes = reconcile(planNode(networkState, facts, mtu, ipv6), before);
+  const mtu = options.mtu(before, facts, encryptionStage(networkState, facts.nodeId));
+  const hasDataPathAddress = linkWithAddress(before, facts.dataPathAddress) !== undefined;
+  const changes = reconcile(planNode(networkState, facts, mtu, ipv6, hasDataPathAddress), before);
   const plan = planMesh(networkState, facts, localPorts);
   const mesh = await compareMesh(options, plan);
   await applyChangesInOrder(options, changes, mesh);
@@ -263,7 +276,7 @@ async function compareWithKernel(
   // While a port was missing from the ruleset, its packets went to the node itself. End those UDP flows.
   if (mesh.kind !== 'none') options.cleanup.add({ ...NO_STALE_TARGETS, opened: openedPorts(null, plan) });
   if (phase === 'running') logRepairs(options.log, changes, mesh);
-  return { links: before.links, mtu, ipv6 };
+  return { links: before.links, mtu, ipv6, hasDataPathAddress };
 }
 
 async function applyDifference(options: PumpContext, known: Applied, inputs: NetworkInputs): Promise<void> {
@@ -271,9 +284,9 @@ async function applyDifference(options: PumpContext, known: Applied, inputs: Net
   const { before, after } = onlyStateChanged
     ? options.narrow(known.networkState, inputs.networkState)
     : { before: known.networkState, after: inputs.networkState };
-  const { mtu, ipv6 } = known;
-  const planBefore = planNode(before, known.facts, mtu, ipv6);
-  const planAfter = planNode(after, inputs.facts, mtu, ipv6);
+  const { mtu, ipv6, hasDataPathAddress } = known;
+  const planBefore = planNode(before, known.facts, mtu, ipv6, hasDataPathAddress);
+  const planAfter = planNode(after, inputs.facts, mtu, ipv6, hasDataPathAddress);
   const changes = reconcile(planAfter, stateOfPlan(planBefore, known.links));
   const plans = {
     before: planMesh(before, known.facts, known.localPorts),

@@ -15,6 +15,7 @@ import type { LocalPort } from './core/address.ts';
 import type { KernelState } from './core/kernel-state.ts';
 import type { NodeFacts } from './core/node-plan.ts';
 import { removeEverything } from './core/reconcile.ts';
+import { type PathMtu, pathMtu } from './core/underlay.ts';
 import { createFirewall, type Iptables, iptablesPrograms } from './firewall/firewall.ts';
 import { type KernelSettings, kernelSettings } from './host-settings.ts';
 import { kernelHasIpv6, readKernelState, type SendNetlink, sendAll } from './kernel-port.ts';
@@ -29,7 +30,7 @@ import { recreateLostLinks } from './link/lost-links.ts';
 import { readServiceConnections, removeMesh } from './mesh/mesh-pump.ts';
 import { nftProgram, type RunNft } from './mesh/nft-command.ts';
 import { createNetworkPump } from './network-pump.ts';
-import { allLinkAddresses, attachedIn, mtusOf, pathMtu, type RunningNetwork } from './running-network.ts';
+import { allLinkAddresses, attachedIn, mtusOf, type RunningNetwork } from './running-network.ts';
 
 /** The overlay and the mesh on one node. */
 export interface Network {
@@ -94,6 +95,8 @@ export interface NetworkOptions extends NodeFacts {
   readonly iptables?: Iptables;
   /** The settings of the network namespace; by default those in /proc/sys. */
   readonly settings?: KernelSettings;
+  /** Called at each full comparison with the kernel. */
+  readonly onComparison?: (mtus: PathMtu) => void;
 }
 
 /** The number of networks that are remembered after they left the network state. */
@@ -168,7 +171,7 @@ function startNetwork(options: NetworkOptions): RunningNetwork {
   const pump = createNetworkPump({
     facts: () => network.facts,
     localPorts: () => network.localPorts,
-    mtu: (state, { dataPathAddress }) => pathMtu(state, dataPathAddress, mtu).link,
+    mtu: (state, { dataPathAddress }, stage) => pathMtu(state, dataPathAddress, mtu, stage).link,
     send,
     runNft: options.runNft ?? nftProgram(),
     cleanup: createConnectionCleanup({ send, log, settings }),
@@ -181,6 +184,7 @@ function startNetwork(options: NetworkOptions): RunningNetwork {
       network.inUse = afterReading(network.inUse, state);
       network.ipv6 = ipv6;
       network.linkRepair = recreateLostLinks(network, findLostLinks(network), mtusOf(network).link);
+      options.onComparison?.(mtusOf(network));
     },
   });
   const network: RunningNetwork = {

@@ -116,6 +116,7 @@ export async function startAgent(dependencies: AgentDependencies): Promise<Agent
     dataPathAddress: state.dataPathAddress,
     dataPathPort: state.dataPathPort,
     tcpPorts: tcpPortsOf(dependencies),
+    transferPort: options.transferPort,
   });
   // Load the existing encryption keys first. If the session reported no keys, other nodes would discard them.
   await engine.network.encryption()?.applied();

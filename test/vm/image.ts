@@ -33,7 +33,7 @@ const PROGRAMS = [
     'umount',
     'prlimit',
   ],
-  ...['setpriv', 'dig', 'curl', 'ps', 'busybox'],
+  ...['setpriv', 'dig', 'curl', 'ps', 'haproxy', 'rsync', 'ping', 'busybox'],
 ];
 /** Large folders of the project that are copied separately or not needed. */
 const EXCLUDED_FOLDERS = ['node_modules', '.git', 'build', 'docs'];
@@ -134,7 +134,7 @@ function addPrograms(root: string): void {
     if (!existsSync(path)) symlinkSync('busybox', path);
   }
   // The kernel calls modprobe by this path, and tests look for the others there.
-  for (const name of ['modprobe', 'nft', 'ip', 'conntrack'])
+  for (const name of ['modprobe', 'nft', 'ip', 'conntrack', 'haproxy'])
     symlinkSync(`../bin/${name}`, join(root, 'usr/sbin', name));
 }
 

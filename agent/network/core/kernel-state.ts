@@ -73,7 +73,7 @@ export interface KernelNeighbour {
 export interface KernelForwarding {
   readonly linkIndex: number;
   readonly mac: string;
-  /** The data path address of the peer that has this MAC address. */
+  /** The data path address or inner address of the peer that has this MAC address. */
   readonly remote: string;
 }
 

@@ -27,7 +27,7 @@ export const LOCAL_POOL = '169.254.16.0/20';
 export const CONTAINER_LINK = 'eth0';
 export const CONTAINER_LINK_INDEX = 10_001;
 export const OVERLAY_ID = 0x53_4b;
-/** 1500 minus the 50 bytes of VXLAN over IPv4 (RFC 7348). See running-network.ts for other underlying networks. */
+/** 1500 minus the 50 bytes of VXLAN over IPv4 (RFC 7348). See underlay.ts for other underlying networks. */
 export const OVERLAY_MTU = 1450;
 /** The RTPROT number of all routes and rules that Skep creates, by which it recognizes them. */
 export const ROUTE_PROTOCOL = 83;

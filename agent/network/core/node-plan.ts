@@ -2,6 +2,7 @@ import { HOST_GATEWAY } from '../../../lib/defaults.ts';
 import type { NetworkState } from '../../../lib/domain/assignment.ts';
 import type { TaskAttachment } from '../../../lib/domain/objects.ts';
 import { parseAddress, requireAddress } from '../../../lib/network/ip-address.ts';
+import { INNER_SUBNET, innerAddress, sendsEncrypted } from '../../../lib/network/node-encryption.ts';
 import { encryptedNetworkIds } from '../encryption/core/encryption-view.ts';
 import { loopbackRoute6, NODE_GATEWAY6 } from '../link/core/task-link.ts';
 import {
@@ -37,9 +38,12 @@ import {
   RULE_PRIORITY_SKIP,
   taskLinkName,
 } from './names.ts';
+import { encryptionStage, overlayDestination } from './underlay.ts';
 import { subnetsOf, usableNetworks } from './usable-networks.ts';
 
 const LOOPBACK_INDEX = 1;
+/** The kernel chooses the source address by the route. With an address that no device has, it would send nothing. */
+const ANY_SOURCE = '0.0.0.0';
 
 export interface NodeFacts {
   readonly nodeId: string;
@@ -48,6 +52,8 @@ export interface NodeFacts {
   readonly dataPathPort: number;
   /** The TCP ports on which this node accepts other nodes; absent = none. */
   readonly tcpPorts?: readonly number[];
+  /** The one of `tcpPorts` for images and volumes; absent or 0 = none. */
+  readonly transferPort?: number;
 }
 
 export interface TaskAddress {
@@ -111,12 +117,13 @@ export function planRules(
   return families.flatMap((family) => peerRules(usablePeers(networkState, facts), family));
 }
 
-/** `ipv6` is false when the kernel does not support IPv6. */
+/** `ipv6` is false when the kernel does not support IPv6, and `hasDataPathAddress` when no device has that address. */
 export function planNode(
   networkState: NetworkState,
   facts: NodeFacts,
   mtu: number = OVERLAY_MTU,
   ipv6 = true,
+  hasDataPathAddress = true,
 ): NodePlan {
   const withIpv6 = ipv6 && usesIpv6(networkState);
   const { networks } = usableNetworks(networkState);
@@ -150,11 +157,15 @@ export function planNode(
 
   const peers = usablePeers(networkState, facts);
   const families: readonly Family[] = withIpv6 ? [4, 6] : [4];
+  const stage = encryptionStage(networkState, facts.nodeId);
+  const plainSource = hasDataPathAddress ? facts.dataPathAddress : ANY_SOURCE;
+  const source = sendsEncrypted(stage) ? innerAddress(ownRouter) : plainSource;
   return {
-    overlay: overlayLink(ownRouter, facts, mtu),
+    overlay: overlayLink(ownRouter, source, facts.dataPathPort, mtu),
     addresses: [...gateways, ...families.map((family) => overlayAddress(ownRouter, family))],
     routes: [
       ...prohibitRoutes,
+      ...(stage === 'off' ? [] : [prohibitRoute(INNER_SUBNET)]),
       ...(withIpv6 ? [loopbackRoute6(OVERLAY_LINK_INDEX)] : []),
       ...families.flatMap((family) => peers.flatMap((peer) => peerRoutes(peer, family))),
       ...backendRoutes(networkState, facts.nodeId, peers, withIpv6),
@@ -170,7 +181,7 @@ export function planNode(
     forwarding: peers.map((peer) => ({
       linkIndex: OVERLAY_LINK_INDEX,
       mac: overlayMac(peer.routerAddress),
-      remote: peer.dataPathAddress,
+      remote: overlayDestination(peer, stage),
     })),
     rules: families.flatMap((family) => peerRules(peers, family)),
     taskAddresses,
@@ -195,14 +206,14 @@ function overlayAddress(router: string, family: Family): KernelAddress {
     : { linkIndex: OVERLAY_LINK_INDEX, address: routerAddress6(router), prefixLength: 128 };
 }
 
-function overlayLink(ownRouter: string, facts: NodeFacts, mtu: number): KernelLink {
+function overlayLink(ownRouter: string, source: string, port: number, mtu: number): KernelLink {
   return {
     index: OVERLAY_LINK_INDEX,
     name: OVERLAY_LINK,
     mac: overlayMac(ownRouter),
     mtu,
     up: true,
-    vxlan: { id: OVERLAY_ID, local: facts.dataPathAddress, port: facts.dataPathPort, learning: false },
+    vxlan: { id: OVERLAY_ID, local: source, port, learning: false },
   };
 }
 

@@ -17,6 +17,7 @@ import {
   replaceRoute,
   setLinkAddressing,
   setLinkUp,
+  setVxlanSource,
 } from '../netlink/core/netlink-codec.ts';
 import type { NetlinkMessage } from '../netlink/netlink-message.ts';
 import { familyOf } from './address.ts';
@@ -160,6 +161,9 @@ function reconcileOverlay(
     return withoutLink(actual, found.index);
   }
   if (found !== undefined && sameDevice(wanted, found)) {
+    // The forwarding entries change after this, because each caches its source address until it is replaced.
+    if (wanted.vxlan !== null && found.vxlan?.local !== wanted.vxlan.local)
+      additions.push(setVxlanSource(found.index, found.name, wanted.vxlan.local));
     if (!found.up || found.mtu !== wanted.mtu) {
       additions.push(setLinkUp(found.index, found.name, { mtu: wanted.mtu }));
       if (!found.up) return withLinkUp(actual, found);
@@ -194,7 +198,6 @@ function sameDevice(wanted: KernelLink, found: KernelLink): boolean {
     found.index === wanted.index &&
     found.mac === wanted.mac &&
     found.vxlan?.id === wanted.vxlan?.id &&
-    found.vxlan?.local === wanted.vxlan?.local &&
     found.vxlan?.port === wanted.vxlan?.port &&
     found.vxlan?.learning === wanted.vxlan?.learning
   );

@@ -1,11 +1,13 @@
 import { readFile } from 'node:fs/promises';
 import type { NetworkState } from '../../../lib/domain/assignment.ts';
 import { describeError, SkepError } from '../../../lib/errors.ts';
+import { INNER_SUBNET } from '../../../lib/network/node-encryption.ts';
 import { encryptedPort } from '../../../lib/network/ports.ts';
 import type { Log } from '../../../lib/seams.ts';
 import { runUntilExit } from '../../../platform/run-program.ts';
 import { GATEWAY_ADDRESS, OVERLAY_LINK, TASK_LINK_PREFIX } from '../core/names.ts';
 import { type NodeFacts, usablePeers } from '../core/node-plan.ts';
+import { encryptionStage, outerAddresses } from '../core/underlay.ts';
 import { ENCRYPTED_LINK_PREFIX } from '../encryption/core/encryption-names.ts';
 import { type SendNetlink, sendAll } from '../kernel-port.ts';
 import { FAMILY_NUMBERS, MESH_FAMILIES, type MeshFamily } from '../mesh/core/mesh-family.ts';
@@ -50,8 +52,13 @@ function describeChains(chains: readonly SharedChain[]): string {
 }
 
 function allowedTraffic(networkState: NetworkState, facts: NodeFacts): AllowedTraffic {
-  const peers = usablePeers(networkState, facts).map(({ dataPathAddress }) => dataPathAddress);
-  return { peers, tcpPorts: facts.tcpPorts ?? [], dataPathPort: facts.dataPathPort };
+  const peers = usablePeers(networkState, facts).flatMap(outerAddresses);
+  return {
+    peers: [...new Set(peers)],
+    tcpPorts: facts.tcpPorts ?? [],
+    dataPathPort: facts.dataPathPort,
+    encryptsAll: encryptionStage(networkState, facts.nodeId) !== 'off',
+  };
 }
 
 export function createFirewall({ send, iptables, log }: FirewallOptions): Firewall {
@@ -169,6 +176,8 @@ interface AllowedTraffic {
   readonly tcpPorts: readonly number[];
   /** The UDP port of the overlay; 0 outside a swarm. */
   readonly dataPathPort: number;
+  /** True when nodes reach each other at their inner addresses. */
+  readonly encryptsAll?: boolean;
 }
 
 function peerRules({ peers, tcpPorts, dataPathPort }: AllowedTraffic): readonly string[] {
@@ -197,6 +206,9 @@ function chainRules(family: MeshFamily, traffic: AllowedTraffic): readonly strin
   return [
     ...gateway,
     ...(family === 'ip' ? peerRules(traffic) : []),
+    ...(family === 'ip' && traffic.encryptsAll === true
+      ? [`-A ${INPUT} -s ${INNER_SUBNET} -i ${ENCRYPTED_LINK_PREFIX}+ -j ACCEPT`]
+      : []),
     ...links.flatMap((link) => [`-A ${FORWARD} -i ${link} -j ACCEPT`, `-A ${FORWARD} -o ${link} -j ACCEPT`]),
   ];
 }

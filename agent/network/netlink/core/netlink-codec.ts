@@ -198,6 +198,13 @@ export function createVxlan(link: {
   return createDevice({ ...link, kind: 'vxlan' }, attributes, data);
 }
 
+/** Changes the source address of a VXLAN device, which keeps its routes and entries. */
+export function setVxlanSource(index: number, name: string, address: string): NetlinkMessage {
+  const data = nestedAttribute(LINK_INFO.data, [bytesAttribute(VXLAN.local, ipv4Bytes(address))]);
+  const info = nestedAttribute(IFLA.linkInfo, [textAttribute(LINK_INFO.kind, 'vxlan'), data]);
+  return build(RTM_NEWLINK, CHANGE, linkHead(index, 0, 0), [info], [], `set source of ${name}`);
+}
+
 /** Builds a request for one device. ENODEV is tolerated and means that there is none. */
 export function findLink(name: string): NetlinkMessage {
   const attributes = [textAttribute(IFLA.name, name)];
