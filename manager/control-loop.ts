@@ -8,6 +8,7 @@ import { decideAutoscale } from './orchestrator/autoscale.ts';
 import { decideCertificates } from './orchestrator/certificates.ts';
 import { decideConstraints } from './orchestrator/constraint-enforcer.ts';
 import { decideDomains } from './orchestrator/domains.ts';
+import { decideEncryption } from './orchestrator/encryption.ts';
 import { decideFutureTimes } from './orchestrator/future-times.ts';
 import { decideGlobal } from './orchestrator/global.ts';
 import { decideJobs } from './orchestrator/jobs.ts';
@@ -69,6 +70,7 @@ export const CONTROLLERS: readonly Controller[] = [
   { name: 'revisions', decide: decideRevisions },
   { name: 'stacks', decide: decideStacks },
   { name: 'certificates', decide: decideCertificates },
+  { name: 'encryption', decide: decideEncryption },
   { name: 'allocation', decide: decideAllocation },
   { name: 'scheduling', decide: decideScheduling },
 ];

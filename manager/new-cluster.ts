@@ -56,7 +56,8 @@ export function firstObjects(facts: NewClusterFacts): {
 } {
   const { request, random } = facts;
   const pool6 = request.spec.defaultAddressPool6 ?? newLocalPrefix(random.bytes(GLOBAL_ID_BYTES));
-  const spec = { ...request.spec, defaultAddressPool6: pool6 };
+  const { encrypt, ...requested } = request.spec;
+  const spec = { ...requested, defaultAddressPool6: pool6, ...(encrypt === true && { encrypt }) };
   const cluster: Cluster = {
     kind: 'cluster',
     id: facts.clusterId,
@@ -70,6 +71,8 @@ export function firstObjects(facts: NewClusterFacts): {
     lastRaftId: facts.raftId,
     unlockKey: facts.unlockKey,
     storeAddress: facts.request.storeAddress,
+    // There is no traffic yet that the stages would have to keep going.
+    ...(encrypt === true && { encryptionStage: 'required' }),
   };
   const context = { nowMs: facts.nowMs, newId: () => newId(facts.random) };
   const networks = initialNetworks(context, facts.ranges.ingress, pool6);

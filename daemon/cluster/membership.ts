@@ -1,5 +1,6 @@
 import { rm } from 'node:fs/promises';
 import { networkInterfaces } from 'node:os';
+import { kernelHasWireGuard } from '../../agent/network/wireguard-support.ts';
 import { newUnlockKey, parseUnlockKey } from '../../lib/cluster/unlock-key.ts';
 import { DEFAULT_API_PORT } from '../../lib/defaults.ts';
 import type { Cluster, NodeAvailability, StoreObject } from '../../lib/domain/objects.ts';
@@ -87,6 +88,14 @@ async function init(context: MembershipContext, request: SwarmInitRequest): Prom
   if (request.forceNewCluster) return forceNewCluster(context, request);
   requireInactive(context);
   validateClusterSpec(request.spec);
+  if (request.spec.encrypt === true && !(await kernelHasWireGuard(context.engine.executor.netlink))) {
+    throw failedPrecondition(
+      'cannot encrypt the traffic between nodes: the kernel of this node has no WireGuard',
+      {
+        help: 'load it with modprobe wireguard (Linux 5.6 or later), then try again',
+      },
+    );
+  }
   const { options, clock, random } = context;
   const addresses = resolveNodeAddresses(options, request, networkInterfaces());
   const nowMs = clock.nowMs();
@@ -133,6 +142,7 @@ async function join(context: MembershipContext, request: SwarmJoinRequest): Prom
   const identity = await joinCluster({
     address: remoteAddress,
     token: request.token,
+    hasWireguard: await kernelHasWireGuard(context.engine.executor.netlink),
     availability: (request.availability || 'active') as NodeAvailability,
   });
   const state: NodeState = {

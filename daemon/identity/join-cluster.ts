@@ -22,6 +22,8 @@ export interface JoinRequest {
   readonly address: string;
   readonly token: string;
   readonly availability?: NodeAvailability;
+  /** A swarm that encrypts refuses a node without it. */
+  readonly hasWireguard?: boolean;
 }
 
 /** The identity of a node that has just joined, with the cluster settings that it needs. */
@@ -46,6 +48,7 @@ export async function joinCluster(request: JoinRequest): Promise<JoinedNode> {
       signingRequestPem,
       token: token.trim(),
       availability: request.availability ?? '',
+      hasWireguard: request.hasWireguard === true,
       trustedRoots: rootHashes(rootCertificatePem),
     };
     const { certificatePem, dataPathPort } = await calls.issueCertificate(certificateRequest, CALL_SETTINGS);

@@ -11,6 +11,7 @@ import type {
 import type { Arrival } from '../../proto/method.ts';
 import type { Handlers } from '../../proto/rpc.ts';
 import type { certificateAuthorityMethods } from '../../proto/services.ts';
+import { requireEncryptingJoin } from '../store/core/encryption-admission.ts';
 import { requireCluster, type StoreView } from '../store/store.ts';
 import { authenticatePeer, originalCall, requireNode } from './authenticate.ts';
 import { type FailureTable, isBlocked, recordFailure } from './core/failure-limit.ts';
@@ -136,6 +137,7 @@ async function joinNode(
     // The token may have been rotated while the certificate was signed.
     authorizeToken(requireCluster(view), request.token);
     requireSameRoot(view, cluster);
+    requireEncryptingJoin(view, request);
     return [{ kind: 'put', object: node }];
   });
   options.log('info', 'A node joined the cluster.', { nodeId, role });

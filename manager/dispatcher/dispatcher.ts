@@ -23,6 +23,7 @@ import type {
 } from '../../proto/messages.ts';
 import type { Handlers } from '../../proto/method.ts';
 import type { dispatcherMethods } from '../../proto/services.ts';
+import { requireEncryptingSession } from '../store/core/encryption-admission.ts';
 import { type Bookmark, bookmark, changedSince } from '../store/core/journal.ts';
 import { commonFormat } from '../store/core/manager-formats.ts';
 import type { Store, StoreView } from '../store/store.ts';
@@ -344,6 +345,8 @@ async function* streamSession(
   const { nodeId, signal } = caller;
   const address = hostOfPeer(caller.address);
   const reports = request.updates.map((update) => ({ nodeId, ...update }));
+  // Before the contact counts, so that a refused node goes down and its tasks are replaced.
+  requireEncryptingSession(options.store.view(), request.description.logFormat);
   // The session only opens once the node is stored as ready. A check in between must not find it silent.
   const periodMs = heartbeatPeriodMs(options.store.view());
   recordContact(sessions.table, nodeId, { seenAtMs: options.clock.nowMs(), periodMs });

@@ -1,5 +1,7 @@
+import { hasWireGuard, stageOfSwarm } from '../../lib/cluster/encryption-progress.ts';
 import type { Node, NodeDescription } from '../../lib/domain/objects.ts';
 import { formatReference, parseReference } from '../../lib/images/image-reference.ts';
+import { innerAddress, sendsEncrypted } from '../../lib/network/node-encryption.ts';
 import type { ImageSourceMessage } from '../../proto/messages.ts';
 import type { StoreView } from '../store/store.ts';
 
@@ -25,8 +27,13 @@ function namesOf(description: NodeDescription): ReadonlySet<string> {
 }
 
 /** Returns the address from which a node shares images and volumes; undefined when it currently does not. */
-export function addressOf({ status, description }: Node): string | undefined {
+export function addressOf({ cluster }: Pick<StoreView, 'cluster'>, node: Node): string | undefined {
+  const { status, description, routerAddress } = node;
   if (status.state !== 'ready' || description?.transferPort === undefined) return undefined;
+  if (sendsEncrypted(stageOfSwarm(cluster))) {
+    const isInside = routerAddress !== '' && hasWireGuard(node);
+    return isInside ? `${innerAddress(routerAddress)}:${description.transferPort}` : undefined;
+  }
   // Prefer the data path address: other nodes must be able to reach it, because the overlay uses it.
   const host = description.dataPathAddress || status.address;
   if (host === '') return undefined;
@@ -39,17 +46,17 @@ export function addressOf({ status, description }: Node): string | undefined {
  * INVALID_ARGUMENT for an invalid name.
  */
 export function locateImage(
-  { nodes }: Pick<StoreView, 'nodes'>,
+  view: Pick<StoreView, 'cluster' | 'nodes'>,
   wanted: { readonly digest: string; readonly reference: string },
   callerId: string,
   offset: number,
 ): readonly ImageSourceMessage[] {
   const name = wanted.digest || formatReference(parseReference(wanted.reference));
   const sources: ImageSourceMessage[] = [];
-  for (const node of nodes.values()) {
+  for (const node of view.nodes.values()) {
     const { id, description } = node;
     if (id === callerId || description === undefined || !namesOf(description).has(name)) continue;
-    const address = addressOf(node);
+    const address = addressOf(view, node);
     if (address !== undefined) sources.push({ nodeId: id, hostname: description.hostname, address });
   }
   const first = sources.length === 0 ? 0 : offset % sources.length;

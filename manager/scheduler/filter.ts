@@ -1,8 +1,10 @@
+import { hasWireGuard, stageOfSwarm } from '../../lib/cluster/encryption-progress.ts';
 import { changesSecurityModules } from '../../lib/containers/security-modules.ts';
 import type { ContainerSpec } from '../../lib/domain/container-spec.ts';
 import type { GenericResource, Resources, Task } from '../../lib/domain/objects.ts';
 import { SkepError } from '../../lib/errors.ts';
 import { isDigest } from '../../lib/images/image-reference.ts';
+import { sendsEncrypted } from '../../lib/network/node-encryption.ts';
 import { type Constraint, nodeMatches, parseConstraints } from '../../lib/placement/placement.ts';
 import { filesOfSpec } from '../../lib/services/file-versions.ts';
 import { containersOf, mainContainerOf } from '../../lib/services/sidecars.ts';
@@ -32,6 +34,7 @@ export interface Demand {
   readonly constraintProblem: string | undefined;
   readonly hostPorts: readonly string[];
   readonly maxReplicasPerNode: number;
+  /** True when the swarm or one of the tasks' networks encrypts. */
   readonly isEncrypted: boolean;
   /** True when the tasks use secrets or configs. */
   readonly hasFiles: boolean;
@@ -75,7 +78,9 @@ export function demandOf(task: Task, context: DemandContext): Demand {
     constraintProblem,
     hostPorts: hostPortKeys(task.ports),
     maxReplicasPerNode: placement.maxReplicasPerNode,
-    isEncrypted: task.spec.networks.some(({ target }) => view.networks.get(target)?.spec.encrypted === true),
+    isEncrypted:
+      sendsEncrypted(stageOfSwarm(view.cluster)) ||
+      task.spec.networks.some(({ target }) => view.networks.get(target)?.spec.encrypted === true),
     hasFiles: [...filesOfSpec(main, 'secret'), ...filesOfSpec(main, 'config')].length > 0,
     hasSidecars: containers.length > 1,
     needsSecurityModules: containers.some(changesSecurityModules),
@@ -157,8 +162,7 @@ const maxReplicas: Filter = {
 
 const encryption: Filter = {
   concerns: ({ isEncrypted }) => isEncrypted,
-  refusalOf: (_demand, { node }) =>
-    node.description?.encryptionKeys?.length ? undefined : '{count} without WireGuard',
+  refusalOf: (_demand, { node }) => (hasWireGuard(node) ? undefined : '{count} without WireGuard'),
 };
 
 /** Refuses nodes with a version of Skep before `format`, which would start the task without `feature`. */

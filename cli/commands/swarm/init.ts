@@ -33,6 +33,7 @@ export function applyClusterFlags(existing: ClusterSpec, flags: Flags): ClusterS
   }
   const acme = applyAcmeFlags(existing.acme, flags);
   const replaceAfterMs = durationFlag(flags, 'replaceAfter') ?? existing.replaceAfterMs;
+  const encrypt = switchFlag(flags, 'encrypt');
   const { acme: _, ...others } = existing;
   return {
     ...others,
@@ -48,6 +49,7 @@ export function applyClusterFlags(existing: ClusterSpec, flags: Flags): ClusterS
     dataPathPort: countFlag(flags, 'dataPathPort') || existing.dataPathPort,
     autolockManagers: switchFlag(flags, 'autolock') ?? existing.autolockManagers,
     ...(acme === undefined ? {} : { acme }),
+    ...(encrypt === undefined ? {} : { encrypt }),
   };
 }
 
@@ -73,6 +75,7 @@ const ACME_FLAGS = ['acmeServer', 'acmeEmail', 'acmeSecondServer', 'acmeDnsProvi
 /** Flags that apply only to a new swarm. `--force-new-cluster` rejects them, because it keeps the existing settings. */
 const NEW_SWARM_FLAGS = [
   'autolock',
+  'encrypt',
   'store',
   'taskHistoryLimit',
   'dispatcherHeartbeat',
@@ -151,6 +154,7 @@ export function addClusterOptions(command: SkepCommand): void {
     '--autolock',
     'Enable manager autolocking (requiring an unlock key to start a stopped manager)',
   );
+  addSwitchOption(command, '--encrypt', 'Encrypt all traffic between nodes with WireGuard');
   addAcmeOptions(command);
   addUnsupportedOptions(command, ['external-ca', 'max-snapshots', 'snapshot-interval']);
 }

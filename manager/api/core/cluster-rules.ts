@@ -7,6 +7,7 @@ import type { AcmeBinding, ClusterResponse, UpdateClusterRequest } from '../../.
 import { requireFormat } from '../../store/core/manager-formats.ts';
 import { requireCluster, type StoreView } from '../../store/store.ts';
 import type { Outcome } from '../rule.ts';
+import { completeEncryption, requirePossibleEncryption } from './encryption-rules.ts';
 import { requireVersion } from './references.ts';
 import { completeIngressSpec, requirePossibleIngress } from './swarm-ingress-rules.ts';
 
@@ -20,7 +21,7 @@ const FIXED_FIELDS = [
 
 /** Returns the cluster as users see it: without its private key and unlock key. */
 export function showCluster(cluster: Cluster): ClusterResponse {
-  const { id, version, createdAtMs, updatedAtMs, spec, joinTokens, rootAuthority } = cluster;
+  const { id, version, createdAtMs, updatedAtMs, spec, joinTokens, rootAuthority, encryptionStage } = cluster;
   return {
     id,
     version,
@@ -29,6 +30,7 @@ export function showCluster(cluster: Cluster): ClusterResponse {
     spec,
     joinTokens,
     rootCertificatePem: rootAuthority.certificatePem,
+    ...(encryptionStage === undefined ? {} : { encryptionStage }),
   };
 }
 
@@ -59,7 +61,7 @@ export function updateClusterRule(
   // Earlier clients do not know this setting.
   const spec = completeIngressSpec(cluster.spec, {
     ...(replaceAfterMs !== undefined && { replaceAfterMs }),
-    ...(request.spec ?? cluster.spec),
+    ...completeEncryption(cluster.spec, request.spec ?? cluster.spec),
   });
   validateClusterSpec(spec);
   for (const [field, option] of FIXED_FIELDS) {
@@ -72,6 +74,7 @@ export function updateClusterRule(
     requireFormat(view, 'certificates of web sites', THIRD_FORMAT);
   if (spec.replaceAfterMs !== replaceAfterMs) requireFormat(view, '--replace-after', FOURTH_FORMAT);
   requirePossibleIngress(view, spec.ingress);
+  requirePossibleEncryption(view, spec);
   const { certificatePem } = cluster.rootAuthority;
   const joinTokens = {
     worker: request.rotateWorkerToken ? newJoinToken(certificatePem) : cluster.joinTokens.worker,

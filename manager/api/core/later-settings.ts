@@ -36,7 +36,7 @@ export const LATER_NODE_SETTINGS: LaterSettings = new Map([
 export const LATER_CLUSTER_SETTINGS: LaterSettings = new Map([
   [THIRD_FORMAT, ['keptSettings', 'acme']],
   // Release 7c07d153 has `keptSettings`, but its `swarm update` leaves it out.
-  [FOURTH_FORMAT, ['keptSettings', 'replaceAfterMs', 'ingress']],
+  [FOURTH_FORMAT, ['keptSettings', 'replaceAfterMs', 'ingress', 'encrypt']],
 ]);
 
 export const LATER_BACKUP_SETTINGS: LaterSettings = new Map([

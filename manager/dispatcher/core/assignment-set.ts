@@ -1,3 +1,4 @@
+import { seenAddressOf } from '../../../lib/cluster/encryption-progress.ts';
 import { isSilent } from '../../../lib/cluster/nodes.ts';
 import type {
   AssignmentItem,
@@ -68,7 +69,7 @@ export function networkItems(view: StoreView): AssignmentSet {
   const add = (item: AssignmentItem | undefined): void => {
     if (item !== undefined) items.set(itemKey(item), item);
   };
-  for (const node of view.nodes.values()) add(peerItem(node));
+  for (const node of view.nodes.values()) add(peerItem(view, node));
   for (const network of view.networks.values()) add(networkItem(network));
   const routes = routesOf(view);
   for (const service of view.services.values()) add(balancerItem(service, routes));
@@ -103,9 +104,13 @@ export function changedItems(
   const items = new Map<string, AssignmentItem | undefined>();
   const tasks = new Map<string, Task>();
   if (changed.isClusterChanged || changed.nodes.size > 0) items.set(itemKey(INGRESS_KEY), ingressItem(view));
+  if (changed.isClusterChanged) {
+    for (const node of view.nodes.values())
+      items.set(itemKey({ kind: 'peer', id: node.id }), peerItem(view, node));
+  }
   for (const id of changed.nodes) {
     const node = view.nodes.get(id);
-    items.set(itemKey({ kind: 'peer', id }), node === undefined ? undefined : peerItem(node));
+    items.set(itemKey({ kind: 'peer', id }), node === undefined ? undefined : peerItem(view, node));
     for (const task of view.tasksOfNode(id)) tasks.set(task.id, task);
   }
   for (const [id, item] of changedBalancers(view, changed))
@@ -175,9 +180,10 @@ export function taskItems(tasks: readonly Task[], isWithdrawn: (taskId: string) 
 }
 
 /** Returns the node as a peer in the overlay; undefined until the node has its addresses. */
-function peerItem(node: Node): PeerItem | undefined {
+function peerItem({ cluster }: StoreView, node: Node): PeerItem | undefined {
   const dataPathAddress = node.description?.dataPathAddress ?? '';
   if (node.description === undefined || dataPathAddress === '' || node.routerAddress === '') return undefined;
+  const seenAddress = seenAddressOf(node);
   return {
     kind: 'peer',
     id: node.id,
@@ -185,6 +191,8 @@ function peerItem(node: Node): PeerItem | undefined {
     dataPathAddress,
     routerAddress: node.routerAddress,
     ...(node.description.encryptionKeys?.length ? { encryptionKeys: node.description.encryptionKeys } : {}),
+    ...(cluster?.encryptionStage === undefined ? {} : { encryptionStage: cluster.encryptionStage }),
+    ...(seenAddress === undefined ? {} : { seenAddress }),
   };
 }
 

@@ -1,6 +1,7 @@
-import type { Change, Node, NodeDescription } from '../../../lib/domain/objects.ts';
+import type { Change, Node, NodeDescription, NodeEncryption } from '../../../lib/domain/objects.ts';
 import { SkepError } from '../../../lib/errors.ts';
 import { hostOfPeer } from '../../../lib/network/ip-address.ts';
+import { encryptionStageOf } from '../../../lib/network/node-encryption.ts';
 import { isSameData } from '../../../lib/same-data.ts';
 import type { StoreView } from '../../store/store.ts';
 
@@ -112,8 +113,23 @@ function versionOf({ engineVersion, logFormat = 0 }: NodeDescription): string {
   return engineVersion === '0.1.0' && logFormat > 0 ? '0.2.0' : engineVersion;
 }
 
-function withLimits(reported: NodeDescription): NodeDescription {
-  const description = { ...reported, engineVersion: versionOf(reported) };
+/** The maximum number of unreached nodes stored per node, because their sum grows with the square of all nodes. */
+const MAX_UNREACHED_KEPT = 100;
+
+/** Keeps nodes that are not down before the others, because only they delay the next stage. */
+function limitEncryption({ nodes }: StoreView, { stage, unreachedNodeIds }: NodeEncryption): NodeEncryption {
+  const known = [...new Set(unreachedNodeIds)].filter((id) => nodes.has(id));
+  const rank = (id: string) => (nodes.get(id)?.status.state === 'down' ? 1 : 0);
+  const kept = known.sort((left, right) => rank(left) - rank(right)).slice(0, MAX_UNREACHED_KEPT);
+  return { stage: encryptionStageOf(stage), unreachedNodeIds: kept.sort() };
+}
+
+function withLimits(view: StoreView, reported: NodeDescription): NodeDescription {
+  const description = {
+    ...reported,
+    engineVersion: versionOf(reported),
+    ...(reported.encryption && { encryption: limitEncryption(view, reported.encryption) }),
+  };
   const { images, encryptionKeys = [], trustedRoots = [] } = description;
   const isWithinLimits = images.length <= MAX_IMAGES_KEPT && encryptionKeys.length <= MAX_KEYS_KEPT;
   if (isWithinLimits && trustedRoots.length <= MAX_ROOTS_KEPT) return description;
@@ -140,7 +156,7 @@ export function describeNode(
   description: NodeDescription,
 ): readonly Change[] {
   const node = requireKnownNode(view, nodeId);
-  const limited = withLimits(description);
+  const limited = withLimits(view, description);
   if (isSameData(node.description, limited)) return [];
   return [{ kind: 'put', object: { ...node, description: limited } }];
 }
@@ -160,7 +176,7 @@ export function registerNode(
 ): readonly Change[] {
   const node = requireKnownNode(view, nodeId);
   const status = { state: 'ready', message: '', address: reachableAddress(node, address) } as const;
-  const limited = withLimits(description);
+  const limited = withLimits(view, description);
   if (isSameData(node.status, status) && isSameData(node.description, limited)) return [];
   return [{ kind: 'put', object: { ...node, description: limited, status } }];
 }

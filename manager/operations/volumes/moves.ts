@@ -135,7 +135,7 @@ async function copyOnce(move: Move, volume: Volume, isFinal: boolean): Promise<v
   const { name } = volume.spec;
   const toNodeId = volume.move?.toNodeId ?? '';
   const from = store.view().nodes.get(volume.nodeId);
-  const fromAddress = from === undefined ? undefined : addressOf(from);
+  const fromAddress = from === undefined ? undefined : addressOf(store.view(), from);
   if (fromAddress === undefined) {
     throw new SkepError('UNAVAILABLE', `the node with volume ${name} is not reachable at the moment`);
   }

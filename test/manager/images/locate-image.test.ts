@@ -21,7 +21,7 @@ function locate(
   caller = '',
   turn = 0,
 ) {
-  const view = { nodes: new Map(nodes.map((each) => [each.id, each])) };
+  const view = { cluster: undefined, nodes: new Map(nodes.map((each) => [each.id, each])) };
   return locateImage(view, { digest: '', reference: '', ...wanted }, caller, turn);
 }
 
