@@ -2,7 +2,7 @@ import type { Service } from '../../lib/domain/objects.ts';
 import { shortId } from '../../lib/identifiers.ts';
 import { imageWithoutDigest } from '../../lib/images/image-reference.ts';
 import { urlsOf } from '../../lib/ingress/ingress.ts';
-import { formatPublished, portsOfMesh } from '../../lib/network/ports.ts';
+import { formatPublished, listedPorts } from '../../lib/network/ports.ts';
 import { scheduleSummary } from '../../lib/schedules/run-text.ts';
 import { isJob } from '../../lib/services/service-mode.ts';
 import { mainContainerOf } from '../../lib/services/sidecars.ts';
@@ -57,7 +57,7 @@ export const serviceColumns: readonly Column<ServiceRow>[] = [
     field: 'Image',
     cell: ({ service }) => imageWithoutDigest(mainContainerOf(service.spec.task).image),
   },
-  { title: 'PORTS', field: 'Ports', cell: ({ service }) => formatPublished(portsOfMesh(service)) },
+  { title: 'PORTS', field: 'Ports', cell: ({ service }) => formatPublished(listedPorts(service)) },
 ];
 
 export const serviceFields: readonly Column<ServiceRow>[] = [

@@ -1,6 +1,8 @@
 import { DEFAULT_API_PORT, DEFAULT_DATA_PATH_PORT, RAFT_PORT_OFFSET } from '../defaults.ts';
 import type { PortBinding } from '../domain/local-container.ts';
 import type { PortConfig, Service } from '../domain/objects.ts';
+import { isSameData } from '../same-data.ts';
+import { formatHostAddresses } from './port-access.ts';
 
 /** Consecutive ports that differ only in their numbers. */
 interface PortRange<Port> {
@@ -27,6 +29,7 @@ function follows(port: PortConfig, last: PortConfig): boolean {
     port.protocol === last.protocol &&
     port.publishMode === last.publishMode &&
     port.policy === last.policy &&
+    isSameData(port.access, last.access) &&
     port.targetPort === last.targetPort + 1 &&
     port.publishedPort > 0 &&
     port.publishedPort === last.publishedPort + 1
@@ -53,14 +56,18 @@ export function shownNumbers(
 }
 
 /**
- * Formats ports for lists: `*:8000-8010->80-90/tcp`, with the policy unless it is the default. Ports in host mode have
- * the same format.
+ * Formats ports for lists: `*:8000-8010->80-90/tcp`, or `127.0.0.1:80->80/tcp`, with the allowed clients and a policy
+ * that is not the default. Ports in host mode have the same format.
  */
 export function publishedRanges(ports: readonly PortConfig[]): readonly string[] {
   return portRanges(ports).map((range) => {
-    const { protocol, policy = 'spread' } = range.first;
+    const { protocol, policy = 'spread', access } = range.first;
     const numbers = `${shownNumbers(range, 'publishedPort')}->${shownNumbers(range, 'targetPort')}`;
-    return `*:${numbers}/${protocol}${policy === 'spread' ? '' : ` (${policy})`}`;
+    const notes = [
+      ...(access?.clients.length ? [`from ${access.clients.join(' ')}`] : []),
+      ...(policy === 'spread' ? [] : [policy]),
+    ];
+    return `${formatHostAddresses(access)}:${numbers}/${protocol}${notes.map((note) => ` (${note})`).join('')}`;
   });
 }
 
@@ -69,8 +76,11 @@ export function formatPublished(ports: readonly PortConfig[]): string {
   return publishedRanges(ports).join(', ');
 }
 
-export function portsOfMesh({ spec, endpoint }: Pick<Service, 'spec' | 'endpoint'>): readonly PortConfig[] {
-  return (endpoint?.ports ?? spec.endpoint.ports).filter(({ publishMode }) => publishMode === 'ingress');
+/** Returns the ports that lists show for a service: those of the routing mesh, and private ones in host mode. */
+export function listedPorts({ spec, endpoint }: Pick<Service, 'spec' | 'endpoint'>): readonly PortConfig[] {
+  return (endpoint?.ports ?? spec.endpoint.ports).filter(
+    ({ publishMode, access }) => publishMode === 'ingress' || access !== undefined,
+  );
 }
 
 /** The port for image transfers between nodes: Swarm's gossip port, which firewalls usually allow. */

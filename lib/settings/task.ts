@@ -39,7 +39,7 @@ export const NETWORK: readonly Setting[] = [
     key: 'ports',
     note: 'Published ports, in the short or long syntax. They are published on all addresses of a node',
     form: { example: '8080:80' },
-    holds: 'protocol targetPort publishedPort publishMode policy',
+    holds: 'protocol targetPort publishedPort publishMode policy access.addresses access.clients',
     format: formatPublish,
     nameOf: ({ targetPort, protocol }) => `${targetPort}/${protocol}`,
   }),

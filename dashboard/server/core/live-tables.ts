@@ -11,7 +11,7 @@ import type {
 } from '../../../lib/domain/objects.ts';
 import { imageWithoutDigest } from '../../../lib/images/image-reference.ts';
 import { urlsOf } from '../../../lib/ingress/ingress.ts';
-import { portsOfMesh, publishedRanges } from '../../../lib/network/ports.ts';
+import { listedPorts, publishedRanges } from '../../../lib/network/ports.ts';
 import { scheduleSummary } from '../../../lib/schedules/run-text.ts';
 import { isCommandJob } from '../../../lib/services/deploy-commands.ts';
 import { fileIdOf, versionOf } from '../../../lib/services/file-versions.ts';
@@ -277,7 +277,7 @@ function serviceRow(service: Service, { running, desired, completed, outdated }:
     desired,
     ...(completed === undefined ? {} : { completed }),
     ...(outdated === undefined ? {} : { outdated }),
-    ports: publishedRanges(portsOfMesh(service)),
+    ports: publishedRanges(listedPorts(service)),
     domains: urlsOf(spec),
     ...usedBy(service),
     ...scheduleOfRow(service),
