@@ -78,7 +78,7 @@ clear_groups() {
 clear_firewall() {
   nft list tables 2>/dev/null | while read -r _ family name; do
     case $name in
-    skep | skep_encryption) nft delete table "$family" "$name" && echo "nftables table $family $name" ;;
+    skep | skep_encryption | skep_probes) nft delete table "$family" "$name" && echo "nftables table $family $name" ;;
     esac
   done
   for iptables in iptables ip6tables; do
@@ -106,7 +106,8 @@ clear_networks() {
   ip -o link show | sed -n 's/^[0-9]*: \(skep0\|skep-wg[01]\|skt[^:@]*\)[:@].*/\1/p' | while read -r link; do
     ip link delete "$link" 2>/dev/null && echo "link $link"
   done
-  for address in 169.254.1.1/32 169.254.1.2/32 fd53:4b45:5000::a9fe:101/128; do
+  inner=$(ip -o -4 address show dev lo to 247.83.0.0/16 | sed 's/.* inet \([^ ]*\) .*/\1/')
+  for address in 169.254.1.1/32 169.254.1.2/32 fd53:4b45:5000::a9fe:101/128 $inner; do
     ip address delete "$address" dev lo 2>/dev/null && echo "address $address"
   done
 }

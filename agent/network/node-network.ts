@@ -109,7 +109,13 @@ interface NodeNetworkState {
 function open(state: NodeNetworkState): OpenNetwork {
   if (state.current !== null) return state.current;
   const { executor, clock, log } = state.options;
-  const network = createNetwork({ ...state.facts, send: executor.netlink, clock, log });
+  const network = createNetwork({
+    ...state.facts,
+    send: executor.netlink,
+    clock,
+    log,
+    onComparison: ({ encrypted }) => state.encryption?.useMtu(encrypted),
+  });
   network.publish(state.ports);
   const dns = createNodeDns({
     address: RESOLVER_ADDRESS,
@@ -257,9 +263,16 @@ export async function createNodeNetwork(options: NodeNetworkOptions): Promise<No
     resolvers,
     join: (facts) => {
       state.facts = facts;
-      open(state).network.moveTo(facts);
+      const { network } = open(state);
+      network.moveTo(facts);
       const { executor, clock, log } = options;
-      state.encryption ??= createEncryption({ facts, send: executor.netlink, clock, log });
+      state.encryption ??= createEncryption({
+        facts,
+        send: executor.netlink,
+        clock,
+        log,
+        overlayApplied: network.applied,
+      });
       state.encryption.moveTo(facts);
     },
     expectSwarm: () => {

@@ -62,6 +62,7 @@ async function describeNode(dependencies: LocalDependencies): Promise<NodeInfo> 
   const { options, engine, membership, containers } = dependencies;
   const active = membership.active();
   const quorum = await active?.manager?.quorumInfo().catch(() => undefined);
+  const encryption = engine.network.encryption()?.status();
   return {
     nodeId: active?.state.nodeId ?? '',
     clusterId: active?.state.clusterId ?? '',
@@ -80,6 +81,7 @@ async function describeNode(dependencies: LocalDependencies): Promise<NodeInfo> 
     machine: localMachine(),
     system: await localOperatingSystem(),
     ...(quorum === undefined ? {} : { quorum }),
+    ...(encryption === undefined ? {} : { encryption }),
     ...(active?.manager && options.dockerTcp !== ''
       ? { dockerAddress: dockerAddressOf(options.dockerTcp, active.state.advertiseAddress) }
       : {}),

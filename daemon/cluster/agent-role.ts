@@ -126,6 +126,7 @@ export async function startAgent(dependencies: AgentDependencies): Promise<Agent
     ...dependencies,
     images: engine.images,
     sendVolume: moves.send,
+    encryption: engine.network.encryption(),
   });
   const hostRoutes = await followHostRoutes(clock);
   const networkBroker = createNetworkBrokerClient();
@@ -191,7 +192,7 @@ export async function startAgent(dependencies: AgentDependencies): Promise<Agent
     moves.close,
     hostRoutes.onChange(session.describe),
     hostRoutes.close,
-    engine.network.encryption()?.onKeys(session.describe) ?? (() => undefined),
+    engine.network.encryption()?.onChange(session.describe) ?? (() => undefined),
     followIdentity(identities, session),
     engine.forwarding.addSources(() => taskLogSources(worker, options.logDriver)),
   ];
@@ -331,6 +332,7 @@ function describeNode(
   hostRoutes: readonly string[],
 ): NodeDescription {
   const encryptionKeys = engine.network.encryption()?.keys() ?? [];
+  const encryption = engine.network.encryption()?.report();
   const generic = options.genericResources;
   const webServer = engine.ingress.webServer();
   const webProblems = engine.ingress.problems();
@@ -360,6 +362,7 @@ function describeNode(
     ...describeVolumes(engine.volumes.list()),
     ...describeRoots(identities.current()),
     ...(encryptionKeys.length === 0 ? {} : { encryptionKeys }),
+    ...(encryption === undefined ? {} : { encryption }),
     ...(transferPort === undefined ? {} : { transferPort }),
     ...(webServer === undefined ? {} : { webServer }),
     ...(options.dashboard.address === ''

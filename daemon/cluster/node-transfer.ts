@@ -12,6 +12,7 @@ import {
   type TransferServer,
   type TransferServerOptions,
 } from '../../agent/images/transfer/transfer-server.ts';
+import type { Encryption } from '../../agent/network/encryption/encryption.ts';
 import { DEFAULT_API_PORT } from '../../lib/defaults.ts';
 import { describeError } from '../../lib/errors.ts';
 import { splitHostPort } from '../../lib/network/host-port.ts';
@@ -33,6 +34,7 @@ export interface NodeTransferOptions extends Seams, Pick<TransferServerOptions, 
   readonly state: NodeState;
   readonly images: ImageStore & ImageExchange;
   readonly identities: IdentityHolder;
+  readonly encryption: Pick<Encryption, 'innerAddress' | 'onChange'> | null;
 }
 
 /** Exchanges images with other nodes of the cluster. */
@@ -81,6 +83,15 @@ async function startServer(dependencies: NodeTransferOptions): Promise<TransferS
   }
 }
 
+/** With encryption, other nodes connect to the inner address. Returns a function that stops following it. */
+function followInnerAddress(
+  { state, encryption }: NodeTransferOptions,
+  server: TransferServer | null,
+): () => void {
+  if (server === null || encryption === null || listenHost(state) === '0.0.0.0') return () => undefined;
+  return encryption.onChange(() => server.listenAlsoOn(encryption.innerAddress()));
+}
+
 function countingClient(client: PeerClient): { readonly client: PeerClient; receivedBytes(): number } {
   let receivedBytes = 0;
   return {
@@ -99,6 +110,7 @@ function countingClient(client: PeerClient): { readonly client: PeerClient; rece
 export async function startNodeTransfer(dependencies: NodeTransferOptions): Promise<NodeTransfer> {
   const { images, identities, clock, random, log } = dependencies;
   const server = await startServer(dependencies);
+  const stopFollowing = followInnerAddress(dependencies, server);
   const { clusterId } = identities.current();
   const { client, receivedBytes } = countingClient(
     createPeerClient({ clusterId, tls: identities.current, onTlsChange: identities.watch }),
@@ -126,6 +138,7 @@ export async function startNodeTransfer(dependencies: NodeTransferOptions): Prom
         detach();
       }),
     async close() {
+      stopFollowing();
       fetcher.close();
       client.close();
       await server?.close();

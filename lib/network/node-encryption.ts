@@ -1,4 +1,4 @@
-import { formatAddress, requireAddress } from './ip-address.ts';
+import { formatAddress, parseAddress, requireAddress } from './ip-address.ts';
 
 /**
  * The stages between plain and encrypted traffic, in order. The leader moves one stage at a time in either direction,
@@ -30,4 +30,9 @@ const INNER_SIZE = 2 ** 16;
 /** Returns the inner address of a node: the last two bytes of its router address, which identify it in its swarm. */
 export function innerAddress(routerAddress: string): string {
   return formatAddress(INNER_BASE + (requireAddress(routerAddress) % INNER_SIZE));
+}
+
+export function isInnerAddress(text: string): boolean {
+  const address = parseAddress(text) ?? 0;
+  return address >= INNER_BASE && address < INNER_BASE + INNER_SIZE;
 }

@@ -1,7 +1,7 @@
 import { once } from 'node:events';
 import type { IncomingMessage, ServerResponse } from 'node:http';
-import { createServer, type Server } from 'node:https';
-import type { AddressInfo, Socket } from 'node:net';
+import { createServer } from 'node:https';
+import { type AddressInfo, createServer as createListener, type Server, type Socket } from 'node:net';
 import type { Duplex } from 'node:stream';
 import { TLSSocket } from 'node:tls';
 import {
@@ -303,13 +303,30 @@ export async function startTransferServer(options: TransferServerOptions) {
     log('warn', 'Cannot accept a connection for images.', { error: describeError(error) }),
   );
   const unwatch = options.onTlsChange(() => server.setSecureContext(secureOptions(options.tls())));
+  const { port } = server.address() as AddressInfo;
+  let second: { readonly host: string; readonly listener: Server } | null = null;
+  const listenAlsoOn = (host: string | null): void => {
+    if (host === (second?.host ?? null)) return;
+    second?.listener.close();
+    second = null;
+    if (host === null) return;
+    const listener = createListener({ noDelay: true }, (socket) => server.emit('connection', socket));
+    listener.maxConnections = MAX_CONNECTIONS;
+    listener.on('error', (error) =>
+      log('warn', 'Cannot accept connections for images.', { host, error: describeError(error) }),
+    );
+    second = { host, listener: listener.listen({ host, port }) };
+  };
   return {
-    port: (server.address() as AddressInfo).port,
+    port,
+    /** Accepts connections at another address of this node too, instead of the previous one; null = at none. */
+    listenAlsoOn,
     /** Returns the bytes of layers that were sent, after compression. */
     sentBytes: () => state.sentBytes,
     /** Closes the server and all transfers. */
     async close() {
       unwatch();
+      listenAlsoOn(null);
       const closed = new Promise<void>((resolve) => server.close(() => resolve()));
       server.closeAllConnections();
       await closed;

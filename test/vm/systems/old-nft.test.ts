@@ -57,11 +57,10 @@ describe('the nft of Debian 11', { skip }, () => {
     });
   }
 
-  it('accepts the rules of encrypted networks', () => {
-    assert.equal(
-      check(renderEncryptionTable({ subnets: ['10.0.1.0/24'], subnets6: ['fd00::/64'] })).stderr,
-      '',
-    );
+  it('accepts the rules of encryption', () => {
+    const networks = { subnets: ['10.0.1.0/24'], subnets6: ['fd00::/64'] };
+    const view = { ...networks, stage: 'required', innerAddress: '247.83.0.1' } as const;
+    assert.equal(check(renderEncryptionTable(view, { dataPathPort: 4789, transferPort: 7946 })).stderr, '');
   });
 
   it('stops the daemon with an error', () => {

@@ -1,5 +1,5 @@
 import { encryptedPort } from '../../../../lib/network/ports.ts';
-import { fingerprint, OVERLAY_LINK_INDEX, OVERLAY_MTU } from '../../core/names.ts';
+import { fingerprint, OVERLAY_LINK_INDEX } from '../../core/names.ts';
 
 export { encryptedPort };
 
@@ -19,9 +19,6 @@ export const IDLE_PHASE_MS = 15 * 60_000;
 export const RENEWAL_MS = 10 * 60_000;
 /** The nodes change their keys at different moments within this time. */
 const KEY_SPREAD_MS = 5 * 60_000;
-/** The overhead of VXLAN, and the overhead of WireGuard over IPv6 (40 + 8 + 32). */
-const VXLAN_BYTES = 50;
-const WIREGUARD_BYTES = 80;
 const LARGEST_PORT = 65_535;
 
 export function encryptedLink(deviceId: DeviceId): string {
@@ -39,10 +36,6 @@ export function deviceOfPort(dataPathPort: number, port: number): DeviceId | nul
 /** Reports whether both ports exist. Outside a swarm the data path port is 0. */
 export function hasEncryptedPorts(dataPathPort: number): boolean {
   return dataPathPort > 0 && encryptedPort(dataPathPort, 1) <= LARGEST_PORT;
-}
-
-export function encryptedMtu(overlayMtu: number = OVERLAY_MTU): number {
-  return overlayMtu + VXLAN_BYTES - WIREGUARD_BYTES;
 }
 
 /** Returns the offset in each period at which this node changes its key. */

@@ -1,11 +1,16 @@
 import type { EncryptionKey } from '../../../../lib/domain/objects.ts';
+import { isInnerAddress } from '../../../../lib/network/node-encryption.ts';
+import type { KernelAddress } from '../../core/kernel-state.ts';
 import {
+  addAddress,
+  deleteAddress,
   deleteLink,
   disableLinkLocal6,
   setLinkAddressing,
   setLinkUp,
 } from '../../netlink/core/netlink-codec.ts';
 import type { NetlinkMessage } from '../../netlink/netlink-message.ts';
+import { contactsOf, lacksHandshake, type PeerInput, planPeers } from './encrypted-peers.ts';
 import {
   DEVICE_IDS,
   type DeviceId,
@@ -22,9 +27,9 @@ import {
   deleteEncryptedRoute,
   type EncryptedLink,
   type EncryptedRoute,
-  type PeerChange,
   replaceEncryptedRoute,
   setDevice,
+  socketAddress,
   type WireguardDevice,
   type WireguardPeer,
 } from './wireguard-codec.ts';
@@ -39,6 +44,8 @@ export interface EncryptionState {
   /** The node's two WireGuard devices. The index is the device ID. */
   readonly devices: readonly [EncryptedDevice | null, EncryptedDevice | null];
   readonly routes: readonly EncryptedRoute[];
+  /** The inner addresses that the node has on its loopback device. */
+  readonly innerAddresses: readonly string[];
 }
 
 export interface KeyPair {
@@ -56,7 +63,11 @@ export interface EncryptionInput {
   readonly dataPathPort: number;
   /** True to start the handshake with every peer that has none, even where the peer should start it. */
   readonly initiatesAll: boolean;
-  readonly mtu: number;
+  /** For how long each peer has had no handshake on any device, by node ID. */
+  readonly unreachedForMs: ReadonlyMap<string, number>;
+  readonly nowMs: number;
+  /** Null = not known yet, so existing devices keep theirs. */
+  readonly mtu: number | null;
   /** The ID of WireGuard's netlink family. */
   readonly family: number;
   /** New key pairs by device, in case they are needed. */
@@ -72,11 +83,25 @@ export interface EncryptionPlan {
   readonly renewed: readonly DeviceId[];
   /** The number of peers without a handshake on the preferred device. */
   readonly unanswered: number;
+  /** The state of each peer with an inner address. */
+  readonly contacts: readonly PeerContact[];
+}
+
+export interface PeerContact {
+  readonly nodeId: string;
+  /** Whether any device has a recent handshake. */
+  readonly hasHandshake: boolean;
+  readonly endpoint: string;
+  /** The peer's ports without a recent handshake. */
+  readonly silentPorts: readonly number[];
 }
 
 /** `renew` changes only the key of the device. */
 type DeviceAction = 'keep' | 'renew' | 'create';
 
+const LOOPBACK_INDEX = 1;
+/** The MTU of a new device until that of the node's link is known. */
+const USUAL_MTU = 1_420;
 const ALIAS_PREFIX = 'skep: key of period ';
 
 /**
@@ -90,42 +115,74 @@ export function planEncryption(input: EncryptionInput): EncryptionPlan {
   const action = (deviceId: DeviceId): DeviceAction => actions[deviceId] ?? 'create';
   const peersOf = (deviceId: DeviceId): readonly WireguardPeer[] =>
     action(deviceId) === 'keep' ? (state.devices[deviceId]?.device?.peers ?? []) : [];
-  const isConnected = (peer: EncryptedPeer, deviceId: DeviceId): boolean =>
-    peersOf(deviceId).some(
-      ({ publicKey, hasHandshake }) => hasHandshake && publicKey === peer.ends[deviceId]?.publicKey,
-    );
-  const lacksHandshake = (peer: EncryptedPeer): boolean =>
-    view.hasTasks &&
-    peer.addresses.length > 0 &&
-    peer.ends[schedule.preferred] !== null &&
-    !isConnected(peer, schedule.preferred);
-  // When two nodes start a handshake at the same time, both fail, so only the node with the lower ID starts.
-  const startsHandshake = (peer: EncryptedPeer, deviceId: DeviceId): boolean =>
-    deviceId === schedule.preferred &&
-    lacksHandshake(peer) &&
-    (input.initiatesAll || input.nodeId < peer.nodeId);
-
-  const routes = planRoutes(
-    view,
-    state,
-    (peer) => chooseDevice(peer, schedule.preferred, isConnected),
-    action,
-  );
+  const contacts = contactsOf(peersOf, input.nowMs);
   const devices = DEVICE_IDS.flatMap((deviceId) => deviceMessages(input, deviceId, action(deviceId)));
-  if (input.view === null) {
-    return { messages: devices, keys: keysOf(input, action), renewed: renewedOf(action), unanswered: 0 };
-  }
+  const keys = { keys: keysOf(input, action), renewed: renewedOf(action) };
+  if (input.view === null) return { messages: devices, ...keys, unanswered: 0, contacts: [] };
+  const { preferred } = schedule;
+  const peerInput: PeerInput = { ...input, view, contacts, preferred };
+  const choose = (peer: EncryptedPeer) => chooseDevice(peer, preferred, contacts.isConnected);
+  const routes = planRoutes(view, state, choose, action);
   const peers = DEVICE_IDS.flatMap((deviceId) =>
-    planPeers(peersOf(deviceId), view.peers, deviceId, startsHandshake).map((changes) =>
+    planPeers(peerInput, peersOf(deviceId), deviceId).map((changes) =>
       setDevice(family, encryptedLink(deviceId), { peers: changes }),
     ),
   );
+  const own = planInnerAddress(view, state);
   return {
-    messages: [...routes.moved, ...devices, ...peers, ...routes.added, ...routes.removed],
-    keys: keysOf(input, action),
-    renewed: renewedOf(action),
-    unanswered: view.peers.filter(lacksHandshake).length,
+    messages: [
+      ...own.added,
+      ...routes.moved,
+      ...devices,
+      ...peers,
+      ...routes.added,
+      ...routes.removed,
+      ...own.removed,
+    ],
+    ...keys,
+    unanswered: view.peers.filter((peer) => lacksHandshake(peerInput, peer, preferred)).length,
+    contacts: view.peers
+      .filter(({ innerAddress }) => innerAddress !== null)
+      .map((peer) => describeContact(peerInput, peer, choose(peer) ?? preferred)),
   };
+}
+
+function describeContact(input: PeerInput, peer: EncryptedPeer, chosen: DeviceId): PeerContact {
+  const announced = socketAddress(peer.hosts[0] ?? '', peer.ends[chosen]?.port ?? 0);
+  return {
+    nodeId: peer.nodeId,
+    hasHandshake: input.contacts.isConnected(peer, chosen),
+    endpoint: input.contacts.entry(peer, chosen)?.endpoint ?? announced,
+    silentPorts: DEVICE_IDS.flatMap((deviceId) =>
+      lacksHandshake(input, peer, deviceId) ? (peer.ends[deviceId]?.port ?? []) : [],
+    ),
+  };
+}
+
+/** The address has the scope `host`, so the kernel uses it only for routes that name it as their source. */
+function planInnerAddress(
+  { innerAddress }: EncryptionView,
+  { innerAddresses }: EncryptionState,
+): { readonly [part in 'added' | 'removed']: readonly NetlinkMessage[] } {
+  const isMissing = innerAddress !== null && !innerAddresses.includes(innerAddress);
+  return {
+    added: isMissing ? [addAddress(onLoopback(innerAddress), 'host')] : [],
+    removed: innerAddresses.filter((address) => address !== innerAddress).map(deleteInnerAddress),
+  };
+}
+
+function onLoopback(address: string): KernelAddress {
+  return { linkIndex: LOOPBACK_INDEX, address, prefixLength: 32 };
+}
+
+export function deleteInnerAddress(address: string): NetlinkMessage {
+  return deleteAddress(onLoopback(address));
+}
+
+export function innerAddressesAmong(addresses: readonly KernelAddress[]): readonly string[] {
+  return addresses.flatMap(({ linkIndex, address }) =>
+    linkIndex === LOOPBACK_INDEX && isInnerAddress(address) ? [address] : [],
+  );
 }
 
 /** Chooses the device for a peer: the preferred device after a handshake on it, otherwise the other device. */
@@ -144,14 +201,28 @@ function chooseDevice(
   );
 }
 
-function actionFor({ view, state, schedule }: EncryptionInput, deviceId: DeviceId): DeviceAction {
+/**
+ * Reports whether some peer is reachable only through this device. That is so when the managers could not pass on the
+ * other device's last key, or a firewall blocks its port. A new key would then cut the nodes off from each other.
+ */
+function isOnlyWay({ view, state, nowMs }: EncryptionInput, deviceId: DeviceId): boolean {
+  const { isConnected } = contactsOf((each) => state.devices[each]?.device?.peers ?? [], nowMs);
+  const other: DeviceId = deviceId === 0 ? 1 : 0;
+  return (view?.peers ?? []).some(
+    (peer) => peer.innerAddress !== null && isConnected(peer, deviceId) && !isConnected(peer, other),
+  );
+}
+
+function actionFor(input: EncryptionInput, deviceId: DeviceId): DeviceAction {
+  const { view, state, schedule } = input;
   const found = state.devices[deviceId];
   if (found === null || found.device === null || found.link.index !== encryptedLinkIndex(deviceId))
     return 'create';
   if (found.device.publicKey === '') return 'renew';
   // Before the first network state, routes cannot be moved to the other device, so the key must stay.
   if (view === null) return 'keep';
-  return schedule.renewed === deviceId && periodOf(found.link.alias) < schedule.period ? 'renew' : 'keep';
+  const isDue = schedule.renewed === deviceId && periodOf(found.link.alias) < schedule.period;
+  return isDue && !isOnlyWay(input, deviceId) ? 'renew' : 'keep';
 }
 
 /** Returns the period of a device's key from its alias; −1 when the alias does not contain a period. */
@@ -165,12 +236,13 @@ function deviceMessages(
   deviceId: DeviceId,
   action: DeviceAction,
 ): readonly NetlinkMessage[] {
-  const { state, schedule, family, mtu, newKeys } = input;
+  const { state, schedule, family, newKeys } = input;
   const name = encryptedLink(deviceId);
   const index = encryptedLinkIndex(deviceId);
   const port = encryptedPort(input.dataPathPort, deviceId);
   const alias = `${ALIAS_PREFIX}${schedule.period}`;
   const found = state.devices[deviceId];
+  const mtu = input.mtu ?? found?.link.mtu ?? USUAL_MTU;
   const key = setDevice(family, name, { privateKey: newKeys[deviceId].privateKey, port, replacePeers: true });
   if (action === 'create') {
     return [
@@ -198,11 +270,15 @@ function planRoutes(
   choose: (peer: EncryptedPeer) => DeviceId | null,
   action: (deviceId: DeviceId) => DeviceAction,
 ): { readonly [part in 'moved' | 'added' | 'removed']: readonly NetlinkMessage[] } {
-  const wanted = new Map<string, number>();
+  const wanted = new Map<string, EncryptedRoute>();
   for (const peer of view.peers) {
     const deviceId = choose(peer);
     if (deviceId === null) continue;
-    for (const destination of peer.addresses) wanted.set(destination, encryptedLinkIndex(deviceId));
+    for (const destination of peer.addresses) {
+      const source = destination === `${peer.innerAddress}/32` ? view.innerAddress : null;
+      const linkIndex = encryptedLinkIndex(deviceId);
+      wanted.set(destination, { destination, linkIndex, ...(source === null ? {} : { source }) });
+    }
   }
   // A device that was created or down has no routes.
   const lost = new Set(
@@ -211,25 +287,24 @@ function planRoutes(
     ).map(encryptedLinkIndex),
   );
   const actual = new Map(
-    state.routes
-      .filter(({ linkIndex }) => !lost.has(linkIndex))
-      .map(({ destination, linkIndex }) => [destination, linkIndex]),
+    state.routes.filter(({ linkIndex }) => !lost.has(linkIndex)).map((route) => [route.destination, route]),
   );
   const moved: NetlinkMessage[] = [];
   const added: NetlinkMessage[] = [];
-  for (const [destination, linkIndex] of wanted) {
-    const currentIndex = actual.get(destination);
-    if (currentIndex === linkIndex) continue;
+  for (const route of wanted.values()) {
+    const { destination, linkIndex, source } = route;
+    const current = actual.get(destination);
+    if (current?.linkIndex === linkIndex && current.source === source) continue;
     const isReady = DEVICE_IDS.some(
       (deviceId) => encryptedLinkIndex(deviceId) === linkIndex && action(deviceId) === 'keep',
     );
-    const change = replaceEncryptedRoute({ destination, linkIndex });
-    if (currentIndex !== undefined && isReady && !lost.has(linkIndex)) moved.push(change);
+    const change = replaceEncryptedRoute(route);
+    if (current !== undefined && isReady && !lost.has(linkIndex)) moved.push(change);
     else added.push(change);
   }
-  const removed = [...actual]
-    .filter(([destination]) => !wanted.has(destination))
-    .map(([destination, linkIndex]) => deleteEncryptedRoute({ destination, linkIndex }));
+  const removed = [...actual.values()]
+    .filter(({ destination }) => !wanted.has(destination))
+    .map(deleteEncryptedRoute);
   return { moved, added, removed };
 }
 
@@ -284,85 +359,4 @@ export function keySchedule(nowMs: number, delayMs: number): KeySchedule {
     renewed: elapsedMs >= delayMs && elapsedMs < RENEWAL_MS ? rotating : null,
     nextMs: change - elapsedMs,
   };
-}
-
-/** The keepalive interval for peers without a handshake. WireGuard itself repeats a handshake every 5 s. */
-const KEEPALIVE_SECONDS = 25;
-/** Limits for one message: an attribute holds at most 64 KiB, and an address takes up to 36 bytes. */
-const MAX_ADDRESSES = 500;
-const MAX_PEERS = 100;
-/**
- * The base point of Curve25519, which no peer has as its key. Kernels before 6.16 cannot remove a single address from a
- * peer. The address is moved to a temporary peer with this key instead, so that all other addresses stay reachable.
- */
-export const DISCARD_KEY = 'CQAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAAA=';
-
-type PeerChanges = readonly PeerChange[];
-
-/** Returns a device's peer changes, grouped by message. A keepalive triggers the handshake if `startsHandshake`. */
-function planPeers(
-  actual: readonly WireguardPeer[],
-  view: readonly EncryptedPeer[],
-  deviceId: DeviceId,
-  startsHandshake: (peer: EncryptedPeer, deviceId: DeviceId) => boolean,
-): readonly PeerChanges[] {
-  const actualByKey = new Map(actual.map((peer) => [peer.publicKey, peer]));
-  const changes: PeerChange[] = [];
-  const wantedKeys = new Set<string>();
-  const allowed = new Set<string>();
-  for (const peer of view) {
-    const end = peer.ends[deviceId];
-    // When two nodes announce the same key, only the first can be used.
-    if (end === null || wantedKeys.has(end.publicKey)) continue;
-    wantedKeys.add(end.publicKey);
-    for (const address of peer.addresses) allowed.add(address);
-    const keepaliveSeconds = startsHandshake(peer, deviceId) ? KEEPALIVE_SECONDS : 0;
-    const found = actualByKey.get(end.publicKey);
-    const known = new Set(found?.allowed);
-    const missing = peer.addresses.filter((address) => !known.has(address));
-    const change: PeerChange = {
-      publicKey: end.publicKey,
-      ...(found?.endpoint === end.endpoint ? {} : { endpoint: end.endpoint }),
-      ...(found?.keepaliveSeconds === keepaliveSeconds ? {} : { keepaliveSeconds }),
-      ...(missing.length === 0 ? {} : { allowed: missing }),
-    };
-    if (found === undefined || Object.keys(change).length > 1) changes.push(change);
-  }
-  const gone = actual.filter(({ publicKey }) => !wantedKeys.has(publicKey));
-  const surplus = actual
-    .filter(({ publicKey }) => wantedKeys.has(publicKey))
-    .flatMap((peer) => peer.allowed.filter((address) => !allowed.has(address)));
-  changes.push(...gone.map(({ publicKey }) => ({ publicKey, remove: true })));
-  if (surplus.length > 0) {
-    changes.push({ publicKey: DISCARD_KEY, allowed: surplus }, { publicKey: DISCARD_KEY, remove: true });
-  }
-  return messagesOf(changes);
-}
-
-function messagesOf(changes: readonly PeerChange[]): readonly PeerChanges[] {
-  const messages: PeerChange[][] = [];
-  let addresses = 0;
-  for (const change of changes.flatMap(splitChange)) {
-    const count = change.allowed?.length ?? 0;
-    const last = messages.at(-1);
-    if (last === undefined || last.length >= MAX_PEERS || addresses + count > MAX_ADDRESSES) {
-      messages.push([change]);
-      addresses = count;
-    } else {
-      last.push(change);
-      addresses += count;
-    }
-  }
-  return messages;
-}
-
-/** Splits a change with many addresses. Each message adds its addresses to those that the peer already has. */
-function splitChange(change: PeerChange): readonly PeerChange[] {
-  const { publicKey, allowed = [] } = change;
-  if (allowed.length <= MAX_ADDRESSES) return [change];
-  const parts: PeerChange[] = [{ ...change, allowed: allowed.slice(0, MAX_ADDRESSES) }];
-  for (let start = MAX_ADDRESSES; start < allowed.length; start += MAX_ADDRESSES) {
-    parts.push({ publicKey, allowed: allowed.slice(start, start + MAX_ADDRESSES) });
-  }
-  return parts;
 }

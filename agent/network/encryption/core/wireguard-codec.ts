@@ -64,8 +64,8 @@ export interface WireguardPeer {
   readonly endpoint: string;
   /** 0 = off. */
   readonly keepaliveSeconds: number;
-  /** True after a handshake, when packets can pass. */
-  readonly hasHandshake: boolean;
+  /** The time of the last handshake, after which packets can pass; 0 = none. */
+  readonly handshakeAtMs: number;
   /** The addresses that the peer may use: `10.0.0.3/32`, `fd00::3/128`. */
   readonly allowed: readonly string[];
 }
@@ -240,8 +240,8 @@ function parsePeer(bytes: Uint8Array): WireguardPeer {
     publicKey: keyText(attributes.get(PEER.publicKey)),
     endpoint: readSocketAddress(attributes.get(PEER.endpoint)),
     keepaliveSeconds: keepalive === undefined ? 0 : readU16(keepalive, 0),
-    // A struct timespec of zeros means never.
-    hasHandshake: handshake?.some((byte) => byte !== 0) ?? false,
+    // A struct timespec with 64 bits for the seconds, of which the lower half lasts until 2106.
+    handshakeAtMs: handshake === undefined || handshake.length < 8 ? 0 : readU32(handshake, 0) * 1_000,
     allowed,
   };
 }
@@ -287,6 +287,8 @@ export interface EncryptedLink {
 export interface EncryptedRoute {
   readonly destination: string;
   readonly linkIndex: number;
+  /** The source address of the node's own packets; absent = the kernel chooses one. */
+  readonly source?: string;
 }
 
 /** Parses the answer to `findLink`; null when there is no such device. */
@@ -325,12 +327,21 @@ export function deleteEncryptedRoute(route: EncryptedRoute): NetlinkMessage {
 }
 
 export function parseEncryptedRoutes(messages: readonly Uint8Array[]): readonly EncryptedRoute[] {
-  return parseRoutes(messages).flatMap(({ protocol, destination, linkIndex }) =>
-    protocol === ENCRYPTED_ROUTE_PROTOCOL && linkIndex !== null ? [{ destination, linkIndex }] : [],
+  return parseRoutes(messages).flatMap(({ protocol, destination, linkIndex, source }) =>
+    protocol === ENCRYPTED_ROUTE_PROTOCOL && linkIndex !== null
+      ? [{ destination, linkIndex, ...(source === null ? {} : { source }) }]
+      : [],
   );
 }
 
-function inMainTable({ destination, linkIndex }: EncryptedRoute): KernelRoute {
+function inMainTable({ destination, linkIndex, source }: EncryptedRoute): KernelRoute {
   const scopeLink = familyOf(destination) === 4;
-  return { ...PLAIN_ROUTE, destination, linkIndex, scopeLink, protocol: ENCRYPTED_ROUTE_PROTOCOL };
+  return {
+    ...PLAIN_ROUTE,
+    destination,
+    linkIndex,
+    scopeLink,
+    source: source ?? null,
+    protocol: ENCRYPTED_ROUTE_PROTOCOL,
+  };
 }

@@ -64,6 +64,7 @@ describe('an encrypted network on a kernel with WireGuard', { skip }, () => {
       facts: { nodeId: host.nodeId, dataPathAddress: host.address, dataPathPort: DATA_PATH_PORT },
       send: host.send,
       clock,
+      overlayApplied: host.network.applied,
       log: (level, message, fields) =>
         host.logged.push(`${level} ${message} ${JSON.stringify(fields ?? {})}`),
       runNft: nftProgram(['nsenter', `--net=/run/netns/${host.namespace}`, 'nft']),

@@ -22,10 +22,11 @@ import {
   readU16,
   readU32,
 } from '../../../../agent/network/netlink/core/netlink-attributes.ts';
+import { parseAddresses } from '../../../../agent/network/netlink/core/netlink-parser.ts';
 import type { NetlinkMessage } from '../../../../agent/network/netlink/netlink-message.ts';
 
 /** A kernel without devices and routes. */
-export const BARE: EncryptionState = { devices: [null, null], routes: [] };
+export const BARE: EncryptionState = { devices: [null, null], routes: [], innerAddresses: [] };
 
 /** Returns a key pair with equal halves for the model. */
 export function testKey(number: number): KeyPair {
@@ -36,7 +37,7 @@ export function testKey(number: number): KeyPair {
 }
 
 const NETLINK_GENERIC = 16;
-const [NEWLINK, DELLINK, NEWROUTE, DELROUTE] = [16, 17, 24, 25];
+const [NEWLINK, DELLINK, NEWADDR, DELADDR, NEWROUTE, DELROUTE] = [16, 17, 20, 21, 24, 25] as const;
 
 function deviceOfName(name: string): DeviceId {
   const deviceId = DEVICE_IDS.find((each) => encryptedLink(each) === name);
@@ -65,7 +66,12 @@ function applyMessage(state: EncryptionState, { protocol, bytes }: NetlinkMessag
   if (protocol === NETLINK_GENERIC) return setDevice(state, bytes);
   const type = readU16(bytes, 4);
   if (type === NEWLINK || type === DELLINK) return changeLink(state, type, bytes);
-  const [route] = parseEncryptedRoutes([asNew(bytes)]);
+  if (type === NEWADDR || type === DELADDR) {
+    const address = parseAddresses([withType(bytes, NEWADDR)])[0]?.address ?? '';
+    const others = state.innerAddresses.filter((each) => each !== address);
+    return { ...state, innerAddresses: type === NEWADDR ? [...others, address] : others };
+  }
+  const [route] = parseEncryptedRoutes([withType(bytes, NEWROUTE)]);
   if (route === undefined) throw new Error('a route that is not ours');
   if (type === DELROUTE) {
     return { ...state, routes: state.routes.filter((each) => !sameRoute(each, route)) };
@@ -73,13 +79,15 @@ function applyMessage(state: EncryptionState, { protocol, bytes }: NetlinkMessag
   if (!state.devices.some((device) => device?.link.index === route.linkIndex && device.link.up)) {
     throw new Error(`a route to ${route.destination} over a missing device`);
   }
+  if (route.source !== undefined && !state.innerAddresses.includes(route.source))
+    throw new Error(`a route from the missing address ${route.source}`);
   const others = state.routes.filter(({ destination }) => destination !== route.destination);
   return { ...state, routes: [...others, route] };
 }
 
-function asNew(bytes: Uint8Array): Uint8Array {
+function withType(bytes: Uint8Array, type: number): Uint8Array {
   const copy = bytes.slice();
-  copy[4] = NEWROUTE ?? 0;
+  copy[4] = type;
   return copy;
 }
 
@@ -142,7 +150,7 @@ function setDevice(state: EncryptionState, bytes: Uint8Array): EncryptionState {
         publicKey: single.publicKey,
         endpoint: has.has(4) ? single.endpoint : (known?.endpoint ?? ''),
         keepaliveSeconds: has.has(5) ? single.keepaliveSeconds : (known?.keepaliveSeconds ?? 0),
-        hasHandshake: known?.hasHandshake ?? false,
+        handshakeAtMs: known?.handshakeAtMs ?? 0,
         allowed: [...new Set([...(known?.allowed ?? []), ...single.allowed])],
       };
       peers = [...rest, merged];

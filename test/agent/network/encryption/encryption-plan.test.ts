@@ -104,6 +104,8 @@ function plan(
     nodeId: `node${place}`,
     dataPathPort: PORT,
     initiatesAll,
+    unreachedForMs: new Map(),
+    nowMs,
     mtu: 1420,
     family: 30,
     newKeys: [newKey(), newKey()],
@@ -122,7 +124,7 @@ const withHandshakes = (state: EncryptionState): EncryptionState => {
           ...found,
           device: {
             ...found.device,
-            peers: found.device.peers.map((peer) => ({ ...peer, hasHandshake: true })),
+            peers: found.device.peers.map((peer) => ({ ...peer, handshakeAtMs: QUIET_MS })),
           },
         }
       : null,
@@ -315,7 +317,7 @@ function shakeHands(nodes: readonly ModelNode[]): void {
           (each) => each.state.devices[deviceId]?.device?.publicKey === peer.publicKey,
         );
         return other !== undefined && areKnown(node, other, deviceId)
-          ? { ...peer, hasHandshake: true }
+          ? { ...peer, handshakeAtMs: QUIET_MS }
           : peer;
       });
       return { ...found, device: { ...found.device, peers } };

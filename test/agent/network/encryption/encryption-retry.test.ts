@@ -23,6 +23,7 @@ describe('a comparison of encrypted networks with the kernel', () => {
         }),
       clock: { nowMs: () => 0, schedule: () => () => undefined },
       log: () => undefined,
+      overlayApplied: async () => undefined,
       runNft: async () => {
         if (nftFails) throw new Error('nft failed');
         return '';

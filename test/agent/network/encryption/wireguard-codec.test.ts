@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import fc from 'fast-check';
-import { DISCARD_KEY } from '../../../../agent/network/encryption/core/encryption-plan.ts';
+import { DISCARD_KEY } from '../../../../agent/network/encryption/core/encrypted-peers.ts';
 import {
   createLink,
   deleteEncryptedRoute,
@@ -94,7 +94,7 @@ describe('netlink messages for WireGuard', () => {
           publicKey: KEY,
           endpoint: '[fd00::9]:4790',
           keepaliveSeconds: 25,
-          hasHandshake: false,
+          handshakeAtMs: 0,
           allowed: ['10.1.0.2/32', 'fd00::2/128'],
         },
       ],
