@@ -28,6 +28,8 @@ export interface NodeRow {
   readonly message: string;
   readonly downSinceMs?: number;
   readonly address: string;
+  /** The node's stage, and the nodes to which it has no encrypted connection; absent = it does not encrypt. */
+  readonly encryption?: { readonly stage: string; readonly unreachedNodeIds: readonly string[] };
   readonly version: string;
   readonly platform: string;
   readonly nanoCpus: number;

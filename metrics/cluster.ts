@@ -1,3 +1,4 @@
+import { unreachedPairs } from '../lib/cluster/encryption-progress.ts';
 import {
   isWanted,
   type Node,
@@ -6,6 +7,7 @@ import {
   type Task,
   type TaskState,
 } from '../lib/domain/objects.ts';
+import { ENCRYPTION_STAGES, type EncryptionStage } from '../lib/network/node-encryption.ts';
 import type { Distribution } from '../lib/time/histogram.ts';
 import { each, type Family, type FamilyDefinition, single } from './family.ts';
 
@@ -32,6 +34,7 @@ export interface SiteCertificateFacts {
 
 export interface ClusterFacts {
   readonly nodes: Iterable<Node>;
+  readonly encryptionStage: EncryptionStage;
   readonly services: readonly ServiceTally[];
   /** Tasks by state, including ended ones that the managers keep. */
   readonly taskStates: ReadonlyMap<TaskState, number>;
@@ -59,6 +62,19 @@ const NODE_READY: FamilyDefinition = {
   type: 'gauge',
   help: '1 for each node that is ready, 0 for each other node.',
   labels: ['hostname', 'node_id'],
+};
+const ENCRYPTION: FamilyDefinition = {
+  ...OF_CLUSTER,
+  name: 'skep_encryption_stage',
+  type: 'gauge',
+  help: '1 for the current stage of the encryption between nodes, 0 for the others: off, accepted, used, required.',
+  labels: ['stage'],
+};
+const UNREACHED_PAIRS: FamilyDefinition = {
+  ...OF_CLUSTER,
+  name: 'skep_encryption_unreached_pairs',
+  type: 'gauge',
+  help: 'Pairs of ready nodes that should have an encrypted connection, and have none.',
 };
 const VOTERS: FamilyDefinition = {
   ...OF_CLUSTER,
@@ -145,7 +161,7 @@ const OBJECTS: FamilyDefinition = {
 };
 
 export const CLUSTER_DEFINITIONS = [
-  ...[NODES, NODE_READY, VOTERS, REACHABLE],
+  ...[NODES, NODE_READY, ENCRYPTION, UNREACHED_PAIRS, VOTERS, REACHABLE],
   ...[WANTED, READY, RESTARTS, QUICK_FAILURES, OUT_OF_MEMORY, UPDATE],
   ...[TASKS, SCHEDULING, STARTING, CERTIFICATE_EXPIRY, CERTIFICATE_FAILURES, OBJECTS],
 ];
@@ -192,6 +208,11 @@ export function clusterFamilies(facts: ClusterFacts): readonly Family[] {
       labels: [description?.hostname ?? '', id],
       value: Number(status.state === 'ready'),
     })),
+    each(ENCRYPTION, ENCRYPTION_STAGES, (stage) => ({
+      labels: [stage],
+      value: Number(stage === facts.encryptionStage),
+    })),
+    single(UNREACHED_PAIRS, unreachedPairs(nodes).length),
     single(VOTERS, voters?.all),
     single(REACHABLE, voters?.reachable),
     ofService(WANTED, ({ wanted }) => wanted),

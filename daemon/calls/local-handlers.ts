@@ -80,6 +80,7 @@ async function describeNode(dependencies: LocalDependencies): Promise<NodeInfo> 
     pid: process.pid,
     machine: localMachine(),
     system: await localOperatingSystem(),
+    ...(active === null ? {} : { dataPathAddress: active.state.dataPathAddress }),
     ...(quorum === undefined ? {} : { quorum }),
     ...(encryption === undefined ? {} : { encryption }),
     ...(active?.manager && options.dockerTcp !== ''

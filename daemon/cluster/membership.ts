@@ -92,7 +92,7 @@ async function init(context: MembershipContext, request: SwarmInitRequest): Prom
     throw failedPrecondition(
       'cannot encrypt the traffic between nodes: the kernel of this node has no WireGuard',
       {
-        help: 'load it with modprobe wireguard (Linux 5.6 or later), then try again',
+        help: 'run modprobe wireguard on Linux 5.6 or later, then try again',
       },
     );
   }
@@ -166,7 +166,11 @@ async function join(context: MembershipContext, request: SwarmJoinRequest): Prom
     throw thrown;
   }
   if (identity.role === 'manager') await enterQuorum(context);
-  return { nodeId: identity.nodeId, role: identity.role };
+  return {
+    nodeId: identity.nodeId,
+    role: identity.role,
+    ...(identity.encrypts === true && { encrypts: true }),
+  };
 }
 
 /**

@@ -13,6 +13,7 @@ import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { SecureVersion } from 'node:tls';
 import type { LocalContext } from '../../agent/containers/standalone/local-context.ts';
 import { type MeasuredContainer, runningContainers } from '../../agent/containers/standalone/usage-reader.ts';
+import { stageOfSwarm } from '../../lib/cluster/encryption-progress.ts';
 import type { NetworkState } from '../../lib/domain/assignment.ts';
 import type { TaskState } from '../../lib/domain/objects.ts';
 import { describeError, failedPrecondition } from '../../lib/errors.ts';
@@ -227,6 +228,7 @@ export async function readClusterFacts(
   const voters = status === null ? undefined : membersOf(status).filter(({ isVoter }) => isVoter);
   return {
     nodes: store.view().nodes.values(),
+    encryptionStage: stageOfSwarm(store.view().cluster),
     services,
     taskStates,
     voters: voters && {

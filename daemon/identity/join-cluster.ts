@@ -30,6 +30,7 @@ export interface JoinRequest {
 export interface JoinedNode extends NodeIdentity {
   /** The UDP port of the overlay. */
   readonly dataPathPort: number;
+  readonly encrypts?: boolean;
 }
 
 /**
@@ -51,8 +52,15 @@ export async function joinCluster(request: JoinRequest): Promise<JoinedNode> {
       hasWireguard: request.hasWireguard === true,
       trustedRoots: rootHashes(rootCertificatePem),
     };
-    const { certificatePem, dataPathPort } = await calls.issueCertificate(certificateRequest, CALL_SETTINGS);
-    return { ...readIdentity(rootCertificatePem, certificatePem, keyPem), dataPathPort };
+    const { certificatePem, dataPathPort, encrypts } = await calls.issueCertificate(
+      certificateRequest,
+      CALL_SETTINGS,
+    );
+    return {
+      ...readIdentity(rootCertificatePem, certificatePem, keyPem),
+      dataPathPort,
+      ...(encrypts === true && { encrypts }),
+    };
   });
 }
 

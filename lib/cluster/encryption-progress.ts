@@ -1,6 +1,11 @@
 import type { Cluster, Node } from '../domain/objects.ts';
 import { parseAddress } from '../network/ip-address.ts';
-import { ENCRYPTION_STAGES, type EncryptionStage, encryptionStageOf } from '../network/node-encryption.ts';
+import {
+  ENCRYPTION_STAGES,
+  type EncryptionStage,
+  encryptionStageOf,
+  sendsEncrypted,
+} from '../network/node-encryption.ts';
 
 /** The part of a swarm that says what the user wants, and how far the nodes have followed. */
 export type EncryptionSwitch = Pick<Cluster, 'spec' | 'encryptionStage'>;
@@ -60,11 +65,10 @@ export function unreachedPairs(nodes: readonly Node[]): readonly NodePair[] {
   return [...pairs.values()];
 }
 
-/** Returns what keeps the swarm from its next stage. Nodes that are down get no traffic, and catch up when they return. */
+/** Returns what keeps the current stage from being complete. Nodes that are down catch up when they return. */
 export function encryptionObstacles(cluster: EncryptionSwitch, nodes: readonly Node[]): EncryptionObstacles {
-  const [stage, next] = [stageOfSwarm(cluster), nextStage(cluster)];
-  if (next === undefined) return { awaited: [], unreached: [] };
-  const isBeforeUse = cluster.spec.encrypt === true && next !== 'required';
+  const stage = stageOfSwarm(cluster);
+  const isBeforeUse = cluster.spec.encrypt === true && !sendsEncrypted(stage);
   const reasonOf = (node: Node): AwaitedNode['reason'] | undefined => {
     if (node.status.state === 'down') return undefined;
     if (node.status.state !== 'ready') return 'disconnected';

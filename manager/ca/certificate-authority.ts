@@ -141,8 +141,15 @@ async function joinNode(
     return [{ kind: 'put', object: node }];
   });
   options.log('info', 'A node joined the cluster.', { nodeId, role });
-  const { dataPathPort } = cluster.spec;
-  return { nodeId, clusterId: cluster.id, role, certificatePem, dataPathPort };
+  const { dataPathPort, encrypt } = cluster.spec;
+  return {
+    nodeId,
+    clusterId: cluster.id,
+    role,
+    certificatePem,
+    dataPathPort,
+    ...(encrypt === true && { encrypts: true }),
+  };
 }
 
 async function renewCertificate(

@@ -1,5 +1,5 @@
 // Simulates one seed with a complete report, or many seeds: `npm run sim -- [--seed S] [--seeds N] [--steps N |
-// --minutes N] [--nodes N] [--volumes | --releases] [--threads N] [--trace]`.
+// --minutes N] [--nodes N] [--volumes | --releases | --encryption] [--threads N] [--trace]`.
 import { availableParallelism } from 'node:os';
 import { parseArgs } from 'node:util';
 import { describeFailure, describeSeeds, runSeeds } from './seeds.ts';
@@ -16,6 +16,7 @@ const { values } = parseArgs({
     nodes: { type: 'string' },
     threads: { type: 'string' },
     volumes: { type: 'boolean', default: false },
+    encryption: { type: 'boolean', default: false },
     releases: { type: 'boolean', default: false },
     trace: { type: 'boolean', default: false },
   },
@@ -38,6 +39,7 @@ function scopeOf(): SimulationScope {
     steps: DEFAULT_STEPS,
     volumes: values.volumes,
     releases: values.releases,
+    encryption: values.encryption,
     ...Object.fromEntries(given),
   };
 }
@@ -45,7 +47,7 @@ function scopeOf(): SimulationScope {
 /** Returns the command that repeats a seed. */
 function commandFor(seed: number): string {
   const scope = SCOPE.flatMap((name) => (values[name] === undefined ? [] : [` --${name} ${values[name]}`]));
-  return `npm run sim --${values.volumes ? ' --volumes' : ''}${values.releases ? ' --releases' : ''} --seed ${seed}${scope.join('')}`;
+  return `npm run sim --${values.volumes ? ' --volumes' : ''}${values.releases ? ' --releases' : ''}${values.encryption ? ' --encryption' : ''} --seed ${seed}${scope.join('')}`;
 }
 
 async function replay(seed: number): Promise<void> {

@@ -22,6 +22,7 @@ import {
   start,
   step,
 } from './cluster/cluster.ts';
+import { startEncryption } from './cluster/encryption.ts';
 import { stopManager } from './cluster/manager.ts';
 import { firstObjects } from './cluster/objects.ts';
 import { type Operator, startOperator } from './cluster/operator.ts';
@@ -42,6 +43,8 @@ export interface SimulationScope {
   readonly volumes?: boolean;
   /** Whether this is the scenario with releases, which has a fixed size. */
   readonly releases?: boolean;
+  /** Whether a user also switches the encryption between nodes on and off. */
+  readonly encryption?: boolean;
 }
 
 export interface SimulationOptions extends SimulationScope {
@@ -101,8 +104,9 @@ async function run(world: World): Promise<SimulationReport> {
   await bootstrap(world, () =>
     firstObjects(names, { newId: () => newId(inputs.random), beat: inputs.scale.beat }),
   );
-  for (const agent of agents) startAgent(agent, world.agentFacts);
   const present = () => machines.filter(({ isRetired }) => !isRetired);
+  if (options.encryption === true) world.agentFacts.encryption = startEncryption(inputs, names, present);
+  for (const agent of agents) startAgent(agent, world.agentFacts);
   const clients = startClients(CLIENT_COUNT, inputs, present);
   const user = startUser(inputs, names, present);
   const operator = startOperator(inputs, machines, world.initialCount);
@@ -132,10 +136,13 @@ async function run(world: World): Promise<SimulationReport> {
   user.rest();
   operator.rest();
   clients.rest();
+  world.agentFacts.encryption?.rest();
   Object.assign(world.agentFacts.rates, { failureRate: 0, rejectionRate: 0 });
   const recover = () =>
     awaitRecovery(world, () =>
-      inputs.network.cut.size > 0 ? 'a gap lasts' : findUnfinished(machines, agents),
+      inputs.network.cut.size > 0
+        ? 'a gap lasts'
+        : (findUnfinished(machines, agents) ?? world.agentFacts.encryption?.unfinished()),
     );
   await recover();
   if (inputs.chance.happens(LAST_GAP_RATE)) {
@@ -192,6 +199,7 @@ function reportOf(world: World, { clients, user, operator, faults }: Participant
       ...clusterCheck.counts(),
       ...inputs.gapCheck.counts(),
       ...clients.counts(),
+      ...world.agentFacts.encryption?.counts(),
     },
   };
 }

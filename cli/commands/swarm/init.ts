@@ -18,6 +18,8 @@ import {
 import { type SkepCommand, UsageError } from '../../usage.ts';
 import { readNamedFile } from '../../user-file.ts';
 import { addListOption, addSwitchOption, addUnsupportedOptions } from '../options.ts';
+import { requireStoredEncryption } from './encryption-switch.ts';
+import { warnOfPlainTraffic } from './new-member.ts';
 import { unlockInstructions } from './unlock.ts';
 
 /** Applies the flags of `swarm init` or `swarm update`. Throws UsageError. */
@@ -138,6 +140,8 @@ async function init(context: Context, flags: Flags): Promise<void> {
         "To use another range, run 'skep swarm leave --force', then 'skep swarm init --default-addr-pool 172.16.0.0/16'.\n",
     );
   }
+  if (request.spec.encrypt === true) requireStoredEncryption(flags, await context.control().getCluster({}));
+  else if (!forceNewCluster) await warnOfPlainTraffic(context);
 }
 
 export function addClusterOptions(command: SkepCommand): void {

@@ -11,6 +11,7 @@ import { createLiveDisplay } from '../../terminal.ts';
 import { INTERRUPTED_EXIT_CODE, type SkepCommand, UsageError } from '../../usage.ts';
 import { readNamedFile } from '../../user-file.ts';
 import { addRefusedOption } from '../options.ts';
+import { addSwitchOptions, checkSwitch, followSwitch, requireStoredEncryption } from './encryption-switch.ts';
 import { addIngressOptions, applyIngressFlags, requireStoredIngress } from './ingress-flags.ts';
 import {
   addClusterOptions,
@@ -21,6 +22,7 @@ import {
   joinInstructions,
   readAcmeBinding,
 } from './init.ts';
+import { awaitHandshakes, warnAfterRestore, warnOfPlainTraffic } from './new-member.ts';
 import { addUnlock, fetchUnlockKey, unlockInstructions } from './unlock.ts';
 import { requireNewFile, writeFileAtomically } from './whole-file.ts';
 
@@ -37,8 +39,9 @@ async function join(context: Context, remoteAddress: string, flags: Flags): Prom
     dataPathAddress: textFlag(flags, 'dataPathAddr') ?? '',
     availability: availabilityFlag(flags),
   };
-  const { role } = await context.local().swarmJoin(request, { timeoutMs: SWARM_CALL_TIMEOUT_MS });
+  const { role, encrypts } = await context.local().swarmJoin(request, { timeoutMs: SWARM_CALL_TIMEOUT_MS });
   context.terminal.writeOut(`This node joined a swarm as a ${role}.\n`);
+  await (encrypts === true ? awaitHandshakes(context) : warnOfPlainTraffic(context));
 }
 
 async function managerAddress(context: Context): Promise<string> {
@@ -76,6 +79,7 @@ async function update(context: Context, flags: Flags): Promise<void> {
   const ingress = applyIngressFlags(cluster.spec.ingress, flags);
   const spec = { ...applyClusterFlags(cluster.spec, flags), ...(ingress === undefined ? {} : { ingress }) };
   const acmeBinding = await readAcmeBinding(flags);
+  await checkSwitch(context, cluster, flags);
   const updated = await context.control().updateCluster({
     version: cluster.version,
     spec,
@@ -93,12 +97,14 @@ async function update(context: Context, flags: Flags): Promise<void> {
       },
     );
   }
+  requireStoredEncryption(flags, updated);
   if (ingress !== undefined) requireStoredIngress(ingress, updated);
   for (const warning of updated.warnings ?? []) context.terminal.writeError(`Warning: ${warning}\n`);
   context.terminal.writeOut('Swarm updated.\n');
   if (spec.autolockManagers && !cluster.spec.autolockManagers) {
     context.terminal.writeOut(`\n${unlockInstructions(await fetchUnlockKey(context))}`);
   }
+  await followSwitch(context, { before: cluster, after: updated }, flags);
 }
 
 async function leave(context: Context, flags: Flags): Promise<void> {
@@ -134,6 +140,7 @@ export function addSwarm(program: SkepCommand, context: Context): void {
 
   const updateCommand = swarm.command('update').description('Update the swarm');
   addClusterOptions(updateCommand);
+  addSwitchOptions(updateCommand);
   addIngressOptions(updateCommand);
   updateCommand
     .option(
@@ -363,6 +370,7 @@ async function restore(context: Context, path: string, flags: Flags): Promise<vo
   context.terminal.writeOut(
     `Swarm restored: current node (${answer.nodeId}) is now its only manager.\n\n${firstManagerText(answer)}`,
   );
+  await warnAfterRestore(context);
 }
 
 function addSnapshot(parent: SkepCommand, context: Context): void {

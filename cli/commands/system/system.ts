@@ -4,6 +4,7 @@ import { eventJson } from '../../../docker-api/swarm/event-json.ts';
 import { clusterJson, swarmInfoJson } from '../../../docker-api/swarm/swarm-json.ts';
 import { infoJson } from '../../../docker-api/system/info-json.ts';
 import { versionJson } from '../../../docker-api/system/version-json.ts';
+import { encryptionSummary } from '../../../lib/cluster/encryption-texts.ts';
 import { managerCountWarning, replaceAfterMs } from '../../../lib/cluster/nodes.ts';
 import type { Event, IngressSpec } from '../../../lib/domain/objects.ts';
 import { describeError, SkepError } from '../../../lib/errors.ts';
@@ -23,6 +24,7 @@ import type { NodeInfo } from '../../../proto/messages.ts';
 import { type Context, isRemote } from '../../context.ts';
 import { type Flags, listFlag, textFlag } from '../../flag-values.ts';
 import { formatDiskUsage } from '../../format/disk-usage.ts';
+import { encryptionLines } from '../../format/encryption.ts';
 import { inspected } from '../../format/inspection/docker-objects.ts';
 import { type Column, type Filler, formatList, readObjectFormat } from '../../format/list.ts';
 import { quorumLines, quorumProblem } from '../../format/quorum.ts';
@@ -96,6 +98,7 @@ async function managerLines(context: Context, { clusterId, quorum }: NodeInfo): 
       `  Task History Retention Limit: ${cluster.spec.taskHistoryLimit}`,
       `  Heartbeat Period: ${formatDuration(cluster.spec.heartbeatPeriodMs)}`,
       `  Replace After: ${formatDuration(replaceAfterMs(cluster.spec))}`,
+      `  Encryption: ${encryptionSummary(cluster)}`,
       ...ingressLines(cluster.spec.ingress),
     ];
   } catch (thrown) {
@@ -118,6 +121,7 @@ async function swarmLines(context: Context, info: NodeInfo): Promise<readonly st
     ...(isManager ? await managerLines(context, info) : []),
     ...quorumLines(info),
     `  Node Address: ${info.advertiseAddress}`,
+    ...encryptionLines(info),
     '  Manager Addresses:',
     ...info.managers.map((manager) => `   ${manager.address}`),
   ];

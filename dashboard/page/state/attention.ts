@@ -1,5 +1,6 @@
 import type { NodeRow, ServiceRow, TaskRow } from '../../protocol.ts';
 import type { Cluster } from './cluster.ts';
+import { trafficText, unreachedNames } from './encryption-view.ts';
 import { hrefOf } from './route.ts';
 import type { TaskGroups } from './task-groups.ts';
 import { hasEnded, isDesired, newestFirst, slotKey, toneOf } from './task-view.ts';
@@ -36,6 +37,22 @@ function nodeConcerns({ nodes }: Cluster): readonly Concern[] {
           },
         ],
   );
+}
+
+function encryptionConcerns({ nodes }: Cluster): readonly Concern[] {
+  return [...nodes.values()].flatMap((node) => {
+    const names = unreachedNames(node, nodes);
+    if (names === '') return [];
+    return {
+      key: `encryption ${node.id}`,
+      tone: 'failed' as const,
+      about: node.name,
+      href: hrefOf('nodes', node.name),
+      sentence: `has no encrypted connection to ${names}`,
+      note: `its traffic is ${trafficText(node)}`,
+      count: 1,
+    };
+  });
 }
 
 function countByMessage(tasks: readonly TaskRow[]): ReadonlyMap<string, number> {
@@ -136,7 +153,7 @@ export function concernsOf(cluster: Cluster, { byService }: TaskGroups): readonl
     ...updateConcern(service),
     ...taskConcerns(service, byService.get(service.id) ?? []),
   ]);
-  return [...nodeConcerns(cluster), ...networks, ...services].sort(
+  return [...nodeConcerns(cluster), ...encryptionConcerns(cluster), ...networks, ...services].sort(
     (left, right) => order.indexOf(left.tone) - order.indexOf(right.tone),
   );
 }

@@ -1,3 +1,4 @@
+import { trafficText } from '../state/encryption-view.ts';
 import { useMemo, useState } from 'preact/hooks';
 import { managerCountWarning, nodeName } from '../../../lib/cluster/nodes.ts';
 import type { Node } from '../../../lib/domain/objects.ts';
@@ -260,6 +261,7 @@ function factsOf(row: NodeRow, node: Node | undefined) {
     ['Down for', row.downSinceMs !== undefined && <Ago ms={row.downSinceMs} isAge />],
     ['Role', roleOf(row)],
     ['Address', row.address],
+    ['Traffic to other nodes', trafficText(row)],
     ['CPU', String(row.nanoCpus / NANO_PER_CPU)],
     ['Load (1 minute)', row.state === 'ready' && <Load node={row} />],
     ['Memory', formatMemory(row.memoryBytes)],

@@ -226,6 +226,7 @@ function nodeRow(node: Node): NodeRow {
     message: status.message,
     ...(status.state === 'down' ? { downSinceMs: downSinceMs(node) } : {}),
     address: status.address,
+    ...(description?.encryption && { encryption: description.encryption }),
     version: description?.engineVersion ?? '',
     platform: description === undefined ? '' : `${description.os}/${description.architecture}`,
     nanoCpus: description?.nanoCpus ?? 0,

@@ -16,7 +16,7 @@ export function completeEncryption(stored: ClusterSpec, requested: ClusterSpec):
 const REMEDIES = {
   'no report yet from': 'wait until new nodes have connected',
   'an earlier version of Skep on': 'upgrade Skep',
-  'no WireGuard in the kernel of': 'load WireGuard with modprobe wireguard (Linux 5.6 or later)',
+  'no WireGuard in the kernel of': 'run modprobe wireguard on Linux 5.6 or later',
 } as const;
 
 function obstacleOf(node: Node): keyof typeof REMEDIES | undefined {

@@ -16,7 +16,7 @@ export function requireEncryptingJoin(
   if (!usesEncryption(cluster) || hasWireguard === true) return;
   if (hasWireguard === undefined) throw failedPrecondition(EARLIER_VERSION, UPGRADE);
   throw failedPrecondition(`${ENCRYPTS}, and the kernel of this node has no WireGuard`, {
-    help: 'load it with modprobe wireguard (Linux 5.6 or later), then join again',
+    help: 'run modprobe wireguard on Linux 5.6 or later, then join again',
   });
 }
 

@@ -8,6 +8,7 @@ import type { Task, TaskState, TaskStatus } from '../../../lib/domain/objects.ts
 import type { ServiceLoad } from '../../../proto/messages.ts';
 import { createProcess, isAlive, type SimProcess, WORLD } from '../world/schedule.ts';
 import { connectionTo, type ManagerFacts, NO_INGRESS, NO_KERNEL } from './connection.ts';
+import type { SimulatedEncryption } from './encryption.ts';
 import type { Inputs } from './inputs.ts';
 import { describeNode, MEMORY_BYTES } from './objects.ts';
 import { workMs } from './services.ts';
@@ -51,6 +52,8 @@ interface Agent {
 
 export interface AgentFacts extends ManagerFacts {
   readonly rates: FailureRates;
+  /** Absent = the kernels have no WireGuard. */
+  encryption?: SimulatedEncryption;
 }
 
 export function createAgentMachine(name: string): AgentMachine {
@@ -59,7 +62,7 @@ export function createAgentMachine(name: string): AgentMachine {
 
 /** Starts the process of the agent. Its session with the managers is real, but its containers are simulated. */
 export function startAgent(machine: AgentMachine, facts: AgentFacts): void {
-  const { inputs, rates } = facts;
+  const { inputs, rates, encryption } = facts;
   const process = createProcess(machine.name);
   const reporter = createStatusReporter();
   const description = { ...describeNode(machine.name), memoryBytes: machine.memoryBytes };
@@ -71,16 +74,18 @@ export function startAgent(machine: AgentMachine, facts: AgentFacts): void {
       reporter.add(record.task.id, record.status);
       advance(agent, record);
     }
-    const session = openSession({
+    const describe = () =>
+      inputs.schedule.after(process, 0, 'agent describes its node', () => session.describe());
+    const session: Session = openSession({
       managers: () => inputs.managerNames().map((name) => ({ nodeId: name, address: name })),
       connectTo: (address) =>
         connectionTo({ name: machine.name, nodeId: machine.name, process }, address, facts),
-      describeNode: () => description,
+      describeNode: () => ({ ...description, ...encryption?.describe(machine.name) }),
       reporter,
       clock: inputs.clock,
       log: () => undefined,
       worker: { assign: (assigned) => takeTasks(agent, assigned) },
-      network: NO_KERNEL,
+      network: { ...NO_KERNEL, apply: (state) => encryption?.apply(machine.name, state, describe) },
       ingress: NO_INGRESS,
       readLoad: async (serviceIds) => serviceIds.map((serviceId) => loadOf(agent, serviceId)),
       onSession: () => undefined,

@@ -1,3 +1,4 @@
+import { ENCRYPTION_BUGS } from './encryption-bugs.ts';
 import { GAP_BUGS } from './gap-bugs.ts';
 import type { PlantedBug } from './planted-bug.ts';
 import { RELEASE_BUGS } from './release-bugs.ts';
@@ -142,4 +143,5 @@ export const PLANTED_BUGS: readonly PlantedBug[] = [
   ...GAP_BUGS,
   ...VOLUME_BUGS,
   ...RELEASE_BUGS,
+  ...ENCRYPTION_BUGS,
 ];

@@ -37,7 +37,7 @@ const { DEFAULT_STEPS, simulate } = await import('../simulate.ts');
 Error.stackTraceLimit = 0;
 
 async function search(
-  { name, hasLyingDisks, volumeRule, releaseRule }: PlantedBug,
+  { name, hasLyingDisks, volumeRule, releaseRule, switchesEncryption }: PlantedBug,
   seeds: readonly number[],
 ): Promise<Search> {
   globalThis.plantedBug = name;
@@ -49,6 +49,7 @@ async function search(
         hasLyingDisks: hasLyingDisks === true,
         volumes: volumeRule !== undefined,
         releases: releaseRule !== undefined,
+        encryption: switchesEncryption === true,
       });
     } catch (thrown) {
       return { name, seed, message: describeFailure(thrown) };
@@ -66,8 +67,8 @@ for (const bug of bugs) {
     Array.from({ length: MAX_SEEDS }, (_, place) => firstSeed + place),
   );
   console.log(JSON.stringify(result));
-  // The bugs of releases are found within the seeds that other tests simulate.
-  if (result.seed > 0 && bug.releaseRule === undefined)
+  // The bugs of releases and encryption are found within the seeds that other tests simulate.
+  if (result.seed > 0 && bug.releaseRule === undefined && bug.switchesEncryption !== true)
     (bug.volumeRule === undefined ? found : foundWithVolumes).push(result.seed);
 }
 // The other tests already simulate the first seeds without a bug.

@@ -30,6 +30,13 @@ describe('the list of problems', () => {
     assert.deepEqual(concernsIn(tables), []);
   });
 
+  it('names the ready nodes to which a node has no encrypted connection', () => {
+    const encryption = { stage: 'accepted', unreachedNodeIds: [nodeRow('h2').id, 'removed'] };
+    assert.deepEqual(concernsIn({ nodes: [nodeRow('h1', { encryption }), nodeRow('h2')] }), [
+      'failed: h1 has no encrypted connection to h2 its traffic is not encrypted, during a switch (1)',
+    ]);
+  });
+
   it('has one reason for each node and service, with failures first', () => {
     const pending = { state: 'PENDING', message: 'no suitable node' };
     const concerns = concernsIn({
