@@ -4,6 +4,7 @@ import { benchControlPlane } from './control-plane.ts';
 import { benchConverge } from './converge.ts';
 import { benchDeploy } from './deploy.ts';
 import { benchDockerApi } from './docker-api.ts';
+import { benchEncryption } from './encryption.ts';
 import { benchFailover } from './failover.ts';
 import { benchIngress } from './ingress.ts';
 import { benchMemory } from './memory.ts';
@@ -29,6 +30,7 @@ const BENCHMARKS: Readonly<Record<string, () => Promise<void>>> = {
   mesh: benchMesh,
   ingress: benchIngress,
   overlay: benchOverlay,
+  encryption: benchEncryption,
   swarm: benchSwarm,
   converge: benchConverge,
   deploy: benchDeploy,

@@ -20,9 +20,14 @@ export async function requestRate(host: string, url: string, keepsAlive: boolean
     url,
   ];
   const { stdout, stderr, exitCode } = await execInHost(BENCH_PLAYGROUND, host, argv);
+  if (exitCode !== 0) throw new Error(`${url}: ${stdout} ${stderr}`);
+  return reportedRequestRate(stdout);
+}
+
+/** Reads the requests per second from the output of wrk. Throws if requests failed. */
+export function reportedRequestRate(stdout: string): number {
   const rate = Number(/^Requests\/sec:\s+([\d.]+)/m.exec(stdout)?.[1]);
-  const failed = /Non-2xx|Socket errors: connect [1-9]/.exec(stdout);
-  if (exitCode !== 0 || !(rate > 0) || failed !== null) throw new Error(`${url}: ${stdout} ${stderr}`);
+  if (!(rate > 0) || /Non-2xx|Socket errors: connect [1-9]/.test(stdout)) throw new Error(`wrk: ${stdout}`);
   return rate;
 }
 

@@ -37,7 +37,11 @@ export SKEP_LEAK_STARTS=100 SKEP_RACE_ROUNDS=40 SKEP_FUZZ_RUNS=40 SKEP_TEST_PATI
 echo "machine: $(uname -r), control groups of version 2: $(cat /sys/fs/cgroup/cgroup.controllers)"
 (
   echo 0 >/sys/fs/cgroup/system.slice/skep-test.service/cgroup.procs
-  cd /skep && exec node dist/test/run.js $(cat /etc/skep-tests)
+  cd /skep || exit
+  case $(cat /etc/skep-tests) in
+    bench/*) exec node dist/bench/main.js $(sed 's,^bench/,,' /etc/skep-tests) ;;
+    *) exec node dist/test/run.js $(cat /etc/skep-tests) ;;
+  esac
 ) </dev/null 2>&1
 code=$?
 echo "mounted as: $(sed -n 's/.* \(cgroup2 .*\)/\1/p' /proc/self/mountinfo | head -n 1)"

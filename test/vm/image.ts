@@ -33,7 +33,7 @@ const PROGRAMS = [
     'umount',
     'prlimit',
   ],
-  ...['setpriv', 'dig', 'curl', 'ps', 'haproxy', 'rsync', 'ping', 'busybox'],
+  ...['setpriv', 'dig', 'curl', 'ps', 'haproxy', 'rsync', 'ping', 'hey', 'wrk', 'iperf3', 'wg', 'busybox'],
 ];
 /** Large folders of the project that are copied separately or not needed. */
 const EXCLUDED_FOLDERS = ['node_modules', '.git', 'build', 'docs'];

@@ -1,7 +1,7 @@
 // Runs compiled tests in an emulated machine with control groups of version 2 only, like most Debian 12 nodes:
 // `node dist/test/vm/run.js [part of a path …]`. `vm/apparmor` and `vm/selinux` boot a kernel with this security module,
 // `vm/old-kernel` boots a kernel that is too old, and `systems` runs tests that boot complete systems with systemd.
-// Without arguments, all of these run.
+// Without arguments, all of these run. `bench/NAME` runs a benchmark instead.
 import { spawnSync } from 'node:child_process';
 import { existsSync, mkdtempSync, readdirSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -106,7 +106,7 @@ async function runInMachine(
   const result = await runMachine(kernel, image, parameters, MACHINE_TIMEOUT_MS, show);
   if (result.timedOut) console.log(`the machine did not stop within ${MACHINE_TIMEOUT_MS / 60_000} minutes`);
   else if (result.exitCode === undefined) console.log('the machine stopped before the tests ended');
-  console.log(result.counts ?? '0 passed, 1 failed, 0 skipped');
+  if (!filters[0]?.startsWith('bench/')) console.log(result.counts ?? '0 passed, 1 failed, 0 skipped');
   return result.exitCode === 0 && !result.timedOut ? 0 : 1;
 }
 

@@ -1,5 +1,5 @@
 import assert from 'node:assert/strict';
-import { type ChildProcess, execFileSync, spawnSync } from 'node:child_process';
+import { type ChildProcess, execFileSync } from 'node:child_process';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { after, before, describe, it } from 'node:test';
@@ -15,6 +15,7 @@ import type { Clock } from '../../../../lib/seams.ts';
 import { projectRoot } from '../../../../platform/project.ts';
 import { eventually } from '../../../harness/eventually.ts';
 import { makeFolder } from '../../../harness/folder.ts';
+import { skipWithoutWireguard } from '../../../harness/wireguard.ts';
 import {
   backendOf,
   createOverlay,
@@ -32,16 +33,7 @@ const SECRET = { kind: 'network', id: 'secret', name: 'secret', subnet: '10.77.3
 const DATA_PATH_PORT = 4789;
 const MARKER = 'this-must-not-be-read';
 
-function skipWithoutWireguard(): string | false {
-  const reason = skipReason();
-  if (reason !== false) return reason;
-  const name = `skw${process.pid}`;
-  const isMade = spawnSync('ip', ['link', 'add', name, 'type', 'wireguard']).status === 0;
-  if (isMade) spawnSync('ip', ['link', 'delete', name]);
-  return isMade ? false : 'needs a kernel with WireGuard; the test machine has it';
-}
-
-const skip = skipWithoutWireguard();
+const skip = skipReason() || skipWithoutWireguard();
 
 describe('an encrypted network on a kernel with WireGuard', { skip }, () => {
   let overlay: TestOverlay;
