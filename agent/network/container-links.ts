@@ -43,7 +43,7 @@ export function membershipAddresses(
   { attachments, local }: LinkMembership,
 ): readonly LinkAddress[] {
   const networks = [...(network.latest?.networks ?? []), ...network.seen.values()];
-  const attached = attachedIn(network, attachments, networks);
+  const attached = attachedIn(network, containerId, attachments, networks);
   return local ? [chooseLocalAddress(network.inUse, containerId), ...attached] : attached;
 }
 

@@ -130,7 +130,7 @@ export function createNetwork(options: NetworkOptions): Network {
       const localAddresses = local ? [chooseLocalAddress(inUse, id)] : [];
       return reserveLink(network, id, [
         ...localAddresses,
-        ...attachedIn(network, attachments, latest.networks),
+        ...attachedIn(network, id, attachments, latest.networks),
       ]);
     },
     memberLink: (containerId, membership) => reserveMemberLink(network, containerId, membership),

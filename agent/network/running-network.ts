@@ -1,3 +1,4 @@
+import { taskLinkName } from './core/names.ts';
 import type { NetworkItem, NetworkState } from '../../lib/domain/assignment.ts';
 import type { TaskAttachment } from '../../lib/domain/objects.ts';
 import type { Log } from '../../lib/seams.ts';
@@ -41,11 +42,16 @@ export function mtusOf({ inUse, facts, mtu, latest }: RunningNetwork): PathMtu {
 /** Returns the link addresses for these attachments. Throws FAILED_PRECONDITION for an unknown network. */
 export function attachedIn(
   network: RunningNetwork,
+  containerId: string,
   attachments: readonly TaskAttachment[],
   networks: readonly NetworkItem[],
 ): readonly LinkAddress[] {
-  const { ipv6 } = network;
-  return attachedAddresses(attachments, networks, { encryptedMtu: mtusOf(network).encrypted, ipv6 });
+  const { ipv6, inUse } = network;
+  const { link, encrypted } = mtusOf(network);
+  // The link would drop packets of a route with a larger MTU, and it keeps the MTU with which it was created.
+  const linkName = taskLinkName(containerId);
+  const linkMtu = inUse.state?.links.find(({ name }) => name === linkName)?.mtu ?? link;
+  return attachedAddresses(attachments, networks, { encryptedMtu: Math.min(linkMtu, encrypted), ipv6 });
 }
 
 export function allLinkAddresses(
@@ -55,6 +61,6 @@ export function allLinkAddresses(
   networks: readonly NetworkItem[],
 ): readonly LinkAddress[] {
   const local = assignedLocalAddress(network.inUse, containerId);
-  const attached = attachedIn(network, attachments, networks);
+  const attached = attachedIn(network, containerId, attachments, networks);
   return local === null ? attached : [local, ...attached];
 }

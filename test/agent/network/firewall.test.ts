@@ -35,6 +35,11 @@ describe('the iptables rules of the network', () => {
     assert.match(script, /^-A FORWARD -j SKEP-FORWARD$/m);
   });
 
+  it('accept other nodes inside WireGuard when the swarm encrypts', () => {
+    const rule = /^-A SKEP-INPUT -s 247\.83\.0\.0\/16 -i skep-wg\+ -j ACCEPT$/m;
+    assert.match(firewallScript('ip', CLOSED, { ...PORTS, encryptsAll: true }) ?? '', rule);
+  });
+
   it('are removed when the policies accept packets again', () => {
     const rules = `${OPEN}-N SKEP-INPUT\n-N SKEP-FORWARD\n-A INPUT -j SKEP-INPUT\n-A FORWARD -j SKEP-FORWARD\n`;
     for (const script of [firewallScript('ip', rules, PORTS), firewallRemoval('ip', `${CLOSED}${rules}`)]) {

@@ -51,6 +51,18 @@ describe('the fetcher of images', () => {
   });
   after(() => cluster.close());
 
+  it('reaches a server at a second address while it listens there', async () => {
+    const holder = await node(image);
+    const source = { ...holder.source, address: `127.0.0.2:${holder.server.port}` };
+    const fetchTo = (target: TransferNode) => target.fetcher.fetch({ ...requestOf([]), sources: [source] }, silentOptions());
+    holder.server.listenAlsoOn('127.0.0.2');
+    const target = await node();
+    await fetchTo(target);
+    assertComplete(target, image);
+    holder.server.listenAlsoOn(null);
+    await assert.rejects(fetchTo(await node()));
+  });
+
   it('copies an image with its name, manifests and origin', async () => {
     const [source, target] = [await node(image), await node()];
     const progress: ImageProgress[] = [];
