@@ -35,6 +35,8 @@ export function runMachine(
 ): Promise<MachineResult> {
   const argv = [
     ...['-accel', 'tcg', '-cpu', 'max', '-smp', '1', '-m', String(MEMORY_MIB)],
+    // The machine's clock counts a nanosecond for each instruction, so daemons meet their deadlines in a slow emulator.
+    ...['-icount', 'shift=0'],
     ...['-nodefaults', '-no-reboot', '-display', 'none', '-serial', 'stdio'],
     ...['-drive', `file=${image.diskPath},format=raw,if=virtio,cache=unsafe`],
     ...['-kernel', kernel.imagePath, '-initrd', image.initramfsPath],
