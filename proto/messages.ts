@@ -111,7 +111,7 @@ function isEmptyList(value: unknown): boolean {
 }
 
 /** Lists that are dropped when empty, because protobuf decodes an absent list as an empty one. */
-const OPTIONAL_LISTS: ReadonlySet<string> = new Set(['encryptionKeys', 'moreSubnets']);
+const OPTIONAL_LISTS: ReadonlySet<string> = new Set(['encryptionKeys', 'moreSubnets', 'privatePorts']);
 
 /** The fields that managers send for an item of this kind. */
 type SentFields<Kind extends AssignmentItemKind> = Exclude<
@@ -149,6 +149,7 @@ const ITEM_FIELDS: { readonly [Kind in AssignmentItemKind]: Readonly<Record<Sent
     mode: true,
     vips: true,
     ports: true,
+    privatePorts: true,
     routing: true,
     web: true,
     split: true,

@@ -77,8 +77,7 @@ function readScope<Desired>(
 ): StackAnswer<Desired> {
   return read(contents, (sources, findings) => {
     const composed = composeStack(request, sources, findings);
-    const { refusesHostAddresses = false } = request;
-    return composed && make({ stack: name, ...composed, findings, refusesHostAddresses });
+    return composed && make({ stack: name, ...composed, findings });
   });
 }
 

@@ -1,4 +1,9 @@
-import type { BackendItem, BalancerItem, NetworkState } from '../../lib/domain/assignment.ts';
+import {
+  allPortsOf,
+  type BackendItem,
+  type BalancerItem,
+  type NetworkState,
+} from '../../lib/domain/assignment.ts';
 import { describeError } from '../../lib/errors.ts';
 import {
   addValue,
@@ -419,7 +424,7 @@ function updateIndex({ services, holders }: ServiceIndex, changes: ListDifferenc
 function keysOf(item: ServiceItem): ReadonlySet<string | number> {
   const endpoints = item.kind === 'balancer' ? item.vips : item.attachments;
   const addresses = endpoints.flatMap(({ address, address6 }) => [address, address6 ?? address]);
-  const ports = item.kind === 'balancer' ? item.ports.map(({ publishedPort }) => publishedPort) : [];
+  const ports = item.kind === 'balancer' ? allPortsOf(item).map(({ publishedPort }) => publishedPort) : [];
   return new Set([...addresses, ...ports]);
 }
 

@@ -5,6 +5,7 @@ import { lacksRules } from './core/reconcile.ts';
 import type { Firewall } from './firewall/firewall.ts';
 import type { KernelSettings } from './host-settings.ts';
 import { type SendNetlink, sendAll } from './kernel-port.ts';
+import { hasMeshTable } from './mesh/mesh-table.ts';
 import { dumpMessage } from './netlink/core/netlink-codec.ts';
 import { parseRules } from './netlink/core/netlink-parser.ts';
 
@@ -29,13 +30,14 @@ export interface AppliedInputs {
 
 /**
  * Reports whether another program has undone a part of the network: policy rules (systemd-networkd), kernel settings
- * (sysctl) or firewall rules (Docker, ufw). The check is much cheaper than a full comparison, which the caller must
+ * (sysctl), firewall rules (Docker, ufw) or its table (`nft flush ruleset`). The check is much cheaper than a full comparison, which the caller must
  * start if the result is true.
  */
 export async function hasDrifted(
   { send, settings, firewall }: QuickCheckOptions,
   { networkState, facts, ipv6 }: AppliedInputs,
 ): Promise<boolean> {
+  if (!(await hasMeshTable(send))) return true;
   const [rules] = await sendAll(send, [dumpMessage('rules')]);
   if (lacksRules(planRules(networkState, facts, ipv6), parseRules(rules?.messages ?? []))) return true;
   if ((await settings.read('net/ipv4/ip_forward')) !== FORWARDING_ON) return true;

@@ -305,6 +305,8 @@ export function formatServicePretty(service: Service, nowMs: number): string {
       `  TargetPort = ${shownNumbers(range, 'targetPort')}`,
       `  PublishMode = ${range.first.publishMode}`,
       ...(range.first.policy === undefined ? [] : [`  Policy = ${range.first.policy}`]),
+      ...(range.first.access?.addresses ?? []).map((address) => `  HostIP = ${address}`),
+      ...(range.first.access?.clients ?? []).map((client) => `  Allow = ${client}`),
     ]),
     ...domainLines(service),
   ];

@@ -3,6 +3,7 @@ import { parseUnlockKey } from '../../lib/cluster/unlock-key.ts';
 import type { NodeRole } from '../../lib/domain/objects.ts';
 import { describeError, SkepError } from '../../lib/errors.ts';
 import { until } from '../../platform/until.ts';
+import { LOG_FORMAT } from '../../proto/log-format.ts';
 import type { JoinManagersResponse } from '../../proto/messages.ts';
 import { managersMethods } from '../../proto/services.ts';
 import { withAnyManager } from '../identity/ask-managers.ts';
@@ -82,7 +83,7 @@ export async function becomeManager(context: MembershipContext, active: ActiveMe
 async function requestAdmission({ state, identities }: ActiveMember): Promise<JoinManagersResponse> {
   const addresses = managersFor(state, false).map(({ address }) => address);
   return withAnyManager(managersMethods, addresses, identities, (calls) =>
-    calls.join({ address: state.advertiseAddress, raftAddress: raftAddressOf(state) }),
+    calls.join({ address: state.advertiseAddress, raftAddress: raftAddressOf(state), logFormat: LOG_FORMAT }),
   );
 }
 

@@ -1,5 +1,6 @@
 import type { Service, ServiceEndpoint, ServiceSpec, UpdateStatus } from '../../lib/domain/objects.ts';
 import { addressWithPrefix } from '../../lib/network/ip-address.ts';
+import { describeAccess } from '../../lib/network/port-access.ts';
 import { runVersion } from '../../lib/schedules/runs.ts';
 import { scheduleOf } from '../../lib/schedules/schedule.ts';
 import { isJob } from '../../lib/services/service-mode.ts';
@@ -9,6 +10,12 @@ import { portsJson, serviceSpecJson } from '../service-spec.ts';
 import { type Json, metaJson, type NetworksById } from './object-json.ts';
 import { asWritten, previousForm } from './written-form.ts';
 
+/** Docker has no field for a restriction, so the name of the port describes it. */
+function namedPortJson(port: ServiceEndpoint['ports'][number]): readonly Json[] {
+  const name = port.access === undefined ? {} : { Name: `open only ${describeAccess(port.access)}` };
+  return portsJson([port]).map((json) => ({ ...name, ...json }));
+}
+
 function endpointJson(service: Service, networks: NetworksById): Json {
   const { mode, ports, vips }: ServiceEndpoint = service.endpoint ?? { ...service.spec.endpoint, vips: [] };
   const addresses = vips.flatMap(({ networkId, address }) => {
@@ -17,7 +24,7 @@ function endpointJson(service: Service, networks: NetworksById): Json {
   });
   return {
     Spec: { Mode: mode, ...(ports.length === 0 ? {} : { Ports: portsJson(service.spec.endpoint.ports) }) },
-    ...(ports.length === 0 ? {} : { Ports: portsJson(ports) }),
+    ...(ports.length === 0 ? {} : { Ports: ports.flatMap(namedPortJson) }),
     ...(addresses.length === 0 ? {} : { VirtualIPs: addresses }),
   };
 }

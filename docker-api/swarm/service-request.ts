@@ -22,6 +22,7 @@ import { isSameData } from '../../lib/same-data.ts';
 import { forcedUpdateWarnings, withScheduledRestart } from '../../lib/schedules/schedule.ts';
 import { blankServiceSpec } from '../../lib/services/blank-service.ts';
 import { NO_HEALTH_CHECK } from '../../lib/services/health-check.ts';
+import { withRestrictionsOf } from '../../lib/services/port-restrictions.ts';
 import { isJob } from '../../lib/services/service-mode.ts';
 import { mainContainerOf } from '../../lib/services/sidecars.ts';
 import { normalizeCapability } from '../../lib/specification/container-fields.ts';
@@ -257,7 +258,7 @@ export function parseServiceUpdate(
     withBoundsOf(current, withChanges(current, shown.spec, wanted, { isView: true })),
     current,
   );
-  const changed = withoutStalePin(merged, current);
+  const changed = withoutStalePin(withRestrictionsOf(current, merged), current);
   const hasNewCondition = changed.task.restart.condition !== current.task.restart.condition;
   const spec = hasNewCondition ? changed : withScheduledRestart(current, changed);
   return {

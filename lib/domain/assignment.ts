@@ -47,8 +47,10 @@ export interface BalancerItem {
   readonly name: string;
   readonly mode: EndpointMode;
   readonly vips: readonly VirtualAddress[];
-  /** The service's ports, with their allocated published port numbers. */
+  /** The service's public ports, with their allocated published port numbers. */
   readonly ports: readonly PortConfig[];
+  /** Its ports with a restriction. They are apart, so that a node of 0.3.0 leaves them closed. Absent = none. */
+  readonly privatePorts?: readonly PortConfig[];
   /** The service's web requests; absent = it gets none, or the leader is of 0.3.0. */
   readonly web?: WebRoutes;
   /** The web requests as 0.3.0 describes them. It only counts if `web` is absent. */
@@ -57,6 +59,10 @@ export interface BalancerItem {
   readonly split?: TrafficSplit;
   /** True if the service can scale to zero and is woken by a web request. */
   readonly sleeps?: boolean;
+}
+
+export function allPortsOf({ ports, privatePorts }: BalancerItem): readonly PortConfig[] {
+  return privatePorts === undefined ? ports : [...ports, ...privatePorts];
 }
 
 /** How web requests are divided between two versions of a service. */

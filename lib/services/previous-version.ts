@@ -11,6 +11,7 @@ import {
   olderSecrets,
   withChangedContents,
 } from './file-versions.ts';
+import { withRestrictionsOf } from './port-restrictions.ts';
 
 /*
  * The previous version of a service is the one that it returns to, and that new tasks get while the current one may not
@@ -29,9 +30,9 @@ export function canFallBack(service: Service): boolean {
   return service.previousSpec !== undefined && previousOutcomeOf(service) === 'ran';
 }
 
-/** Returns the previous specification, with today's runtime state. */
+/** Returns the previous specification, with today's runtime state. It opens no port that is private today. */
 export function specBefore({ spec, previousSpec = spec }: Service): ServiceSpec {
-  return withStateOf(spec, previousSpec);
+  return withRestrictionsOf(spec, withStateOf(spec, previousSpec));
 }
 
 /** The settings that apply to the tasks of both versions at once. */

@@ -35,9 +35,9 @@ export const NETWORK: readonly Setting[] = [
   list('endpoint.ports', serviceFields.ports, {
     title: 'Ports',
     flag: '-p, --publish <port>',
-    help: 'published port or range: 8080:80, published=8080,target=80,policy=source-hash',
+    help: 'published port or range: 8080:80, 127.0.0.1:8080:80, published=8080,target=80,allow=10.0.0.0/8',
     key: 'ports',
-    note: 'Published ports, in the short or long syntax. They are published on all addresses of a node',
+    note: 'Published ports, in the short or long syntax. A host address or `host_ip` limits a port to an address or range, and `x-allow` to a list of clients',
     form: { example: '8080:80' },
     holds: 'protocol targetPort publishedPort publishMode policy access.addresses access.clients',
     format: formatPublish,

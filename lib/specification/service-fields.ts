@@ -43,7 +43,7 @@ import {
   wordsField,
 } from './field.ts';
 import type { NetworkIds } from './inputs.ts';
-import { parsePublish, parsePublishRemoval } from './service-port.ts';
+import { joinHostAddresses, parsePublish, parsePublishRemoval } from './service-port.ts';
 
 /** Fields of `--network` with a single value, and their names in the specification. */
 const FIXED_ADDRESSES: Readonly<Record<string, 'address' | 'address6' | 'vip' | 'vip6'>> = {
@@ -239,7 +239,7 @@ const genericResources = listField(
   },
 );
 
-const ports = listField(
+const portList = listField(
   inside(lens('endpoint'), ofEndpoint('ports')),
   (text): readonly PortConfig[] => parsePublish(text),
   {
@@ -248,6 +248,10 @@ const ports = listField(
     newLast: true,
   },
 );
+const ports: typeof portList = {
+  ...portList,
+  add: (spec, added, inputs) => portList.add(spec, joinHostAddresses(added), inputs),
+};
 
 function resource(side: 'limits' | 'reservations', key: 'nanoCpus' | 'memoryBytes' | 'pids') {
   return inTask(inside(ofTask(side), ofResources(key)));

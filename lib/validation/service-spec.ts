@@ -30,6 +30,7 @@ import { validateAutoscale } from './autoscale.ts';
 import { validateContainerSpec } from './container-spec.ts';
 import { validateControlGroup } from './control-group.ts';
 import { validateIngress } from './ingress.ts';
+import { validatePortAccess } from './port-access.ts';
 import { validateRelease } from './release.ts';
 import { validateDeployCommands, validateSchedule } from './schedule.ts';
 
@@ -202,9 +203,14 @@ function validateEndpoint(subject: string, endpoint: EndpointSpec): void {
     }
     const shown = `${port.publishedPort || port.targetPort}/${port.protocol}`;
     const key = port.publishedPort === 0 ? `${port.publishMode} ${shown}` : shown;
-    if (seen.has(key)) throw invalid(subject, `port ${shown} is published twice`);
+    if (seen.has(key)) {
+      const isRestricted = endpoint.ports.some(({ access }) => access !== undefined);
+      const help = 'a number can have several host addresses only with the same target and allowed clients';
+      throw invalid(subject, `port ${shown} is published twice`, isRestricted ? help : undefined);
+    }
     seen.add(key);
   }
+  validatePortAccess(subject, endpoint.ports);
 }
 
 function validateDependencies(subject: string, items: readonly Dependency[]): void {

@@ -7,6 +7,7 @@ import type {
   ServiceEndpoint,
   VirtualAddress,
 } from '../../lib/domain/objects.ts';
+import { isSameData } from '../../lib/same-data.ts';
 import { withoutUnwantedPorts } from '../store/core/node-use.ts';
 import { type AllocationPass, isPassFull, put } from './allocation-pass.ts';
 import { type Granted, grantAddress, isInSubnets } from './grant.ts';
@@ -22,7 +23,7 @@ function overlayNetworks(pass: AllocationPass, service: Service): Granted<readon
   return { value: networks };
 }
 
-/** Compares two ports, ignoring their published numbers and policies. */
+/** Compares two ports, ignoring their published numbers, policies and restrictions. */
 function samePort(left: PortConfig, right: PortConfig): boolean {
   return (
     left.protocol === right.protocol &&
@@ -39,6 +40,7 @@ function isEndpointCurrent(service: Service, networks: readonly Network[]): bool
   const portsMatch = spec.endpoint.ports.every((port, index) => {
     const assigned = endpoint.ports[index];
     if (assigned === undefined || !samePort(port, assigned) || port.policy !== assigned.policy) return false;
+    if (!isSameData(port.access, assigned.access)) return false;
     return port.publishedPort === 0
       ? assigned.publishedPort > 0
       : port.publishedPort === assigned.publishedPort;

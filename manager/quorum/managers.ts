@@ -4,6 +4,7 @@ import { describeError, failedPrecondition, hasCode, invalidArgument, SkepError 
 import { highestRaftId } from '../../lib/identifiers.ts';
 import type { Clock, Log } from '../../lib/seams.ts';
 import { pause } from '../../platform/system-clock.ts';
+import { FOURTH_FORMAT } from '../../proto/log-format.ts';
 import type { JoinManagersResponse, ManagerEndpoints } from '../../proto/messages.ts';
 import { formatOfObjects } from '../store/core/indexes.ts';
 import { commonFormat, formatOfNode } from '../store/core/manager-formats.ts';
@@ -85,6 +86,7 @@ async function join(
     throw failedPrecondition(`node ${nodeId} is the leader and already a member`);
   }
   requireCompatibleVersion(store.view(), nodeId);
+  requirePrivatePortsKnown(store.view(), endpoints.logFormat);
   const highest = Math.max(0, ...((await quorum?.members()) ?? []).map(({ raftId }) => raftId));
   const raftId = await assignRaftId(dependencies, nodeId, endpoints, highest);
   if (quorum !== null) {
@@ -114,6 +116,17 @@ function requireCompatibleVersion(view: StoreView, nodeId: string): void {
   throw failedPrecondition(
     `node "${nodeName(joining)}" runs an earlier version of Skep that cannot read the log of these managers`,
     { help: 'upgrade that node first; it then joins automatically' },
+  );
+}
+
+/** As the leader, a manager of 0.3.0 would read private ports without their restrictions, and open them on all nodes. */
+function requirePrivatePortsKnown({ services }: StoreView, logFormat = 0): void {
+  if (logFormat >= FOURTH_FORMAT) return;
+  const service = [...services.values()].find(({ spec }) => spec.endpoint.ports.some(({ access }) => access));
+  if (service === undefined) return;
+  throw failedPrecondition(
+    `this node runs an earlier version of Skep, which would open the private ports of service "${service.spec.name}"`,
+    { help: 'upgrade it first; it then joins automatically' },
   );
 }
 

@@ -36,8 +36,6 @@ export interface ComposeRequest {
   readonly environmentFiles?: readonly string[];
   /** Active profiles; `*` means all. */
   readonly profiles?: readonly string[];
-  /** True if a port for one address of the host is an error, because a swarm would open it on all. Else a warning. */
-  readonly refusesHostAddresses?: boolean;
 }
 
 /** A stack merged into one file, in long form; each value knows its position. */

@@ -1,6 +1,7 @@
 import type { PortConfig } from '../../lib/domain/objects.ts';
 import { SkepError } from '../../lib/errors.ts';
-import { parsePublish } from '../../lib/specification/service-port.ts';
+import { EVERY_ADDRESS } from '../../lib/network/port-access.ts';
+import { parsePublish, splitHostAddress } from '../../lib/specification/service-port.ts';
 import { quote } from '../../lib/text/requirements.ts';
 import type { Position } from '../text/position.ts';
 import { mapping, scalar, textOf, type Value, valueAt } from '../text/tree.ts';
@@ -16,18 +17,10 @@ const longSyntax = fields(
     protocol: word,
     app_protocol: text,
     mode: word,
+    'x-allow': listOf((item, path, context) => text.read(item, path, context)),
   },
   { required: ['target'] },
 );
-
-/** Host addresses that mean "listen on all addresses". */
-export const EVERY_ADDRESS: readonly string[] = ['', '0.0.0.0', '::'];
-
-/** Splits `127.0.0.1:80:80` or `[::1]:80:80` into the host address and the ports. */
-function splitAddress(written: string): { readonly address: string; readonly ports: string } {
-  const [, address = '', ports = written] = /^(\[[^\]]*\]|[^:[\]]*):([^:]*:[^:]*)$/.exec(written) ?? [];
-  return { address, ports };
-}
 
 function longForm(
   { publishMode, targetPort, publishedPort, protocol }: PortConfig,
@@ -47,9 +40,9 @@ function longForm(
 }
 
 function readShort(written: string, place: Position, path: string, context: ReadContext): readonly Value[] {
-  const { address, ports } = splitAddress(written);
+  const { address, ports } = splitHostAddress(written);
   try {
-    if (ports.includes('=')) throw new SkepError('INVALID_ARGUMENT', `invalid port ${quote(written)}`);
+    if (written.includes('=')) throw new SkepError('INVALID_ARGUMENT', `invalid port ${quote(written)}`);
     const found = parsePublish(ports);
     const plain = address.replace(/^\[(.*)\]$/, '$1');
     return found.map((port) => longForm(port, plain, place));

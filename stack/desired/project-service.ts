@@ -2,6 +2,7 @@ import type { ContainerSpec, Mount } from '../../lib/domain/container-spec.ts';
 import type { LocalContainerSpec, LocalNetworkSpec, PortBinding } from '../../lib/domain/local-container.ts';
 import type { Labels, NetworkSpec, ServiceSpec } from '../../lib/domain/objects.ts';
 import { SkepError } from '../../lib/errors.ts';
+import { EVERY_ADDRESS } from '../../lib/network/port-access.ts';
 import { blankServiceSpec } from '../../lib/services/blank-service.ts';
 import { MAX_CONFIG_BYTES, MAX_SECRET_BYTES } from '../../lib/services/file-versions.ts';
 import { controlGroupFields } from '../../lib/specification/container-fields.ts';
@@ -10,7 +11,6 @@ import { runFields } from '../../lib/specification/run-fields.ts';
 import { quote } from '../../lib/text/requirements.ts';
 import { validateLocalContainer } from '../../lib/validation/local-container.ts';
 import { canBeDriver, LOCAL_DRIVER } from '../../lib/validation/volume-driver.ts';
-import { EVERY_ADDRESS } from '../compose/port-schema.ts';
 import {
   type Entry,
   entriesOf,

@@ -13,8 +13,6 @@ export interface Scope {
   readonly findings: Findings;
   /** True for `skep compose`, which runs containers on one node and supports more keys than a swarm. */
   readonly isOneNode?: boolean;
-  /** See ComposeRequest. */
-  readonly refusesHostAddresses?: boolean;
 }
 
 type Section = 'networks' | 'volumes' | 'secrets' | 'configs';

@@ -8,7 +8,6 @@ import { serviceFields } from '../../lib/specification/service-fields.ts';
 import { IMAGE_LABEL, STACK_LABEL } from '../../lib/text/labels.ts';
 import { listOr, quote } from '../../lib/text/requirements.ts';
 import { resolveFrom } from '../compose/paths.ts';
-import { EVERY_ADDRESS } from '../compose/port-schema.ts';
 import {
   type Entry,
   entriesOf,
@@ -26,7 +25,7 @@ import { dependencies } from './dependencies.ts';
 import { DEPLOY_HANDLERS, gpus, OLDER_LIMITS } from './deploy-keys.ts';
 import { fileReferences } from './files.ts';
 import { joinNetworks } from './joined-networks.ts';
-import { attempt, type KeyContext, type KeyHandler, listHandler, warnAt } from './key-handlers.ts';
+import { attempt, type KeyContext, type KeyHandler, listHandler } from './key-handlers.ts';
 import { tmpfs, volumes } from './mounts.ts';
 import type { DesiredService } from './objects.ts';
 import type { Scope } from './scope.ts';
@@ -47,19 +46,20 @@ const MODES = ['replicated', 'global', 'replicated-job', 'global-job'] as const;
 
 const ports: KeyHandler = (value, context) => {
   const texts = itemsOf(value).map((port) => {
-    const address = textOf(valueAt(port, 'host_ip')) ?? '';
-    if (!EVERY_ADDRESS.includes(address)) {
-      const problem = `services publish on all addresses of a node, not only on ${address}`;
-      const remove = 'remove the port: services in the same network do not need it';
-      if (context.scope.refusesHostAddresses === true) {
-        const help = `${remove}; to open it to everybody, remove the address`;
-        context.scope.findings.error(port.place, `${context.path}: ${problem}`, help);
-      } else warnAt(port, context, problem, `restrict access with a firewall, or ${remove}`);
-    }
-    const parts = ['published', 'target', 'protocol', 'mode'].flatMap((key) => {
+    const fields = ['published', 'target', 'protocol', 'mode', 'host_ip'].flatMap((key) => {
       const text = textOf(valueAt(port, key));
-      return text === undefined ? [] : [`${key}=${text}`];
+      return text === undefined || (key === 'host_ip' && text === '') ? [] : [`${key}=${text}`];
     });
+    const allowed = valueAt(port, 'x-allow');
+    const clients = itemsOf(allowed).map((client) => `allow=${textOf(client) ?? ''}`);
+    if (allowed !== undefined && clients.length === 0) {
+      const help = 'name a client, or remove the key to allow all';
+      context.scope.findings.error(allowed.place, `${context.path}: x-allow is empty`, help);
+    }
+    // Quotes keep a comma in a value from starting another field.
+    const parts = [...fields, ...clients].map((part) =>
+      /[,"]/.test(part) ? `"${part.replaceAll('"', '""')}"` : part,
+    );
     return { kind: 'scalar', value: parts.join(','), place: port.place } as const;
   });
   return listHandler(serviceFields.ports)(list(texts, value.place), context);

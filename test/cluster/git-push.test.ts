@@ -172,19 +172,15 @@ describe('git push to a node', { skip }, () => {
     assert.match(stderr, /^remote: Creating service blog_web/m);
   });
 
-  it('refuses a port for 127.0.0.1, and repeats warnings after the build', async () => {
+  it('keeps a port for 127.0.0.1 private, and repeats warnings after the build', async () => {
     const stack = join(cluster.folder, 'stack');
     const text = 'services:\n  web:\n    build: .\n    stop_grace_period: 0s\n    environment: [A=$UNSET]\n';
-    await commit(
-      { Dockerfile: DOCKERFILE, note: 'one', 'compose.yaml': `${text}    ports: ["127.0.0.1:5432:8080"]\n` },
-      stack,
-    );
-    const refused = await push([`root@${ssh.address}:blog`, 'main'], stack);
-    assert.match(refused.stderr, /^remote: Error: .*not only on 127\.0\.0\.1/m);
-    assert.match((await skep(cluster, 'h1', 'deploy', stack)).stderr, /^Error: .*not only on 127\.0\.0\.1/m);
-    await commit({ 'compose.yaml': text, 'compose.override.yaml': 'services: {}', 'stack.yml': '' }, stack);
+    const compose = { 'compose.yaml': `${text}    ports: ["127.0.0.1:5432:8080"]\n` };
+    const unused = { 'compose.override.yaml': 'services: {}', 'stack.yml': '' };
+    await commit({ Dockerfile: DOCKERFILE, note: 'one', ...compose, ...unused }, stack);
     const { exitCode, stderr } = await push([`root@${ssh.address}:blog`, 'main'], stack);
     assert.equal(exitCode, 0, stderr);
+    assert.match((await skep(cluster, 'h1', 'service', 'ls')).stdout, /127\.0\.0\.1:5432->8080/);
     assert.match(stderr, /compose\.yaml is deployed, and not stack\.yml/);
     assert.match(
       stderr,

@@ -88,8 +88,8 @@ describe('a stack that follows a Git repository', { skip }, () => {
 
   it('deploys the first commit with a deploy key, which it never prints', async () => {
     assert.match((await add()).stderr, /stack shop: the repository has no commits on its default branch/);
-    await push({ 'compose.yaml': `services:\n${WEB}    ports: ["127.0.0.1:5432:8080"]\n` });
-    assert.match((await add()).stderr, /Error: .*not only on 127\.0\.0\.1/);
+    await push({ 'compose.yaml': `services:\n${WEB}    ports: ["localhost:5432:8080"]\n` });
+    assert.match((await add()).stderr, /Error: .*"localhost" is not an IP address/);
     await push({ 'compose.yaml': `services:\n${WEB}${OLD}`, '.env': 'MODE=one\n' });
     const { exitCode, stdout, stderr } = await add();
     assert.equal(exitCode, 0, stderr + stdout);

@@ -149,6 +149,7 @@ function fullService(image: string): ServiceSpec {
           publishedPort: 8080,
           publishMode: 'ingress',
           policy: 'source-hash',
+          access: { addresses: ['0.0.0.0/0'], clients: ['0.0.0.0/1', '128.0.0.0/1'] },
         },
       ],
     },

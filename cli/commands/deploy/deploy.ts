@@ -3,6 +3,7 @@ import { basename, join, resolve } from 'node:path';
 import type { Service } from '../../../lib/domain/objects.ts';
 import { SkepError, systemCodeOf } from '../../../lib/errors.ts';
 import { ingressOf, urlOf } from '../../../lib/ingress/ingress.ts';
+import { versionOfRange } from '../../../lib/network/port-access.ts';
 import { mainContainerOf } from '../../../lib/services/sidecars.ts';
 import { hasPort } from '../../../lib/settings/route-text.ts';
 import { stackOf } from '../../../lib/text/labels.ts';
@@ -149,7 +150,15 @@ async function printAddresses(context: Context, service: Service): Promise<void>
   const ports = service.endpoint?.ports ?? service.spec.endpoint.ports;
   const published = ports
     .filter(({ protocol, publishedPort }) => protocol === 'tcp' && publishedPort > 0)
-    .map(({ publishedPort }) => `http://${host}:${publishedPort}`);
+    .flatMap(({ publishedPort, access }) => {
+      // A range does not say which of its addresses a node has.
+      const hosts = access?.addresses.length
+        ? access.addresses.filter((range) => !range.includes('/'))
+        : [host];
+      const inUrl = (address: string) =>
+        address !== host && versionOfRange(address) === 6 ? `[${address}]` : address;
+      return hosts.map((address) => `http://${inUrl(address)}:${publishedPort}`);
+    });
   for (const address of [...urls, ...published]) context.terminal.writeOut(`${address}\n`);
 }
 
@@ -231,7 +240,7 @@ async function deployStackFile(
   const unused = SERVICE_FLAGS.find((flag) => serviceFlags[flag] !== undefined);
   if (unused !== undefined)
     throw new UsageError(`--${unused} works only with a ${DOCKERFILE}`, `set it in ${file}`);
-  const files = { files: [join(folder, file)], environmentFiles, refusesHostAddresses: true };
+  const files = { files: [join(folder, file)], environmentFiles };
   const name =
     options.name ??
     (await nameInStackFile(context, files, nameOfFolder(folder))) ??

@@ -92,7 +92,7 @@ function currentImages(services: readonly Service[], stack: DesiredStack): Reado
 async function compare(context: CheckoutContext, name: string, flags: Flags): Promise<ComparedStack> {
   const file = await findStackFile(context, textFlag(flags, 'path') ?? '');
   await warnOfOverrideFile(context, file);
-  const stack = await loadStack(context, name, { files: [file], refusesHostAddresses: true });
+  const stack = await loadStack(context, name, { files: [file] });
   const request = await stackRequest(context, { resolveImage: 'changed' }, stack);
   const images = currentImages((await context.control().listServices({})).services, stack);
   // No registry has an image that is yet to be built.

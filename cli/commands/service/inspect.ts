@@ -3,6 +3,7 @@ import { isSilent, nodeName } from '../../../lib/cluster/nodes.ts';
 import type { Service } from '../../../lib/domain/objects.ts';
 import type { TemplateObject } from '../../../lib/go-template/values.ts';
 import { scheduleSentence } from '../../../lib/schedules/run-text.ts';
+import { withCurrentAccess } from '../../../lib/services/port-restrictions.ts';
 import { isReleasing, releaseText } from '../../../lib/services/release.ts';
 import { formatScaling } from '../../../lib/specification/autoscale-text.ts';
 import { formatAgo } from '../../../lib/text/units.ts';
@@ -40,8 +41,11 @@ export async function printTasks(
   ]);
   const names = new Map(nodes.map((node) => [node.id, nodeName(node)]));
   const silent = new Map(nodes.filter(isSilent).map(({ id, status }) => [id, status.state]));
+  const hasHostPorts = tasks.some(({ ports }) => ports.some(({ publishMode }) => publishMode === 'host'));
+  const services = hasHostPorts ? (await control.listServices({})).services : [];
+  const endpoints = new Map(services.map(({ id, endpoint }) => [id, endpoint]));
   const rows = arrangeTasks(
-    tasks,
+    tasks.map((task) => withCurrentAccess(task, endpoints.get(task.serviceId)?.ports ?? [])),
     (id) => (options.resolve ? (names.get(id) ?? id) : id),
     (id) => silent.get(id),
   );

@@ -95,10 +95,7 @@ export function addFileOptions(command: SkepCommand): void {
   addListOption(command, '--profile <name>', 'Enable a profile (* = all)');
 }
 
-export type StackFiles = Pick<
-  ComposeRequest,
-  'files' | 'environmentFiles' | 'profiles' | 'refusesHostAddresses'
->;
+export type StackFiles = Pick<ComposeRequest, 'files' | 'environmentFiles' | 'profiles'>;
 
 /** Reads the flags of `addFileOptions`. Throws UsageError if no file is given. */
 export function stackFilesOf(flags: Flags): StackFiles {
@@ -118,7 +115,7 @@ export function composeRequest(
   { terminal: { environment }, checkout }: Context,
   source: StackFiles,
 ): ComposeRequest {
-  const { files, environmentFiles = [], profiles = [], refusesHostAddresses = false } = source;
+  const { files, environmentFiles = [], profiles = [] } = source;
   return {
     // Messages name the files of a commit as its authors know them.
     files: checkout === undefined ? files : files.map((file) => nameInCheckout(checkout, file)),
@@ -127,7 +124,6 @@ export function composeRequest(
     ...(environment.HOME === undefined ? {} : { home: environment.HOME }),
     ...(environmentFiles.length === 0 ? {} : { environmentFiles }),
     ...(profiles.length === 0 ? {} : { profiles }),
-    refusesHostAddresses,
   };
 }
 

@@ -1,6 +1,8 @@
 import { nodeName } from '../../../lib/cluster/nodes.ts';
+import type { ServiceSpec } from '../../../lib/domain/objects.ts';
 import { failedPrecondition } from '../../../lib/errors.ts';
-import { SECOND_FORMAT, THIRD_FORMAT } from '../../../proto/log-format.ts';
+import { withRestrictionsOf } from '../../../lib/services/port-restrictions.ts';
+import { FOURTH_FORMAT, SECOND_FORMAT, THIRD_FORMAT } from '../../../proto/log-format.ts';
 import type {
   DeployStackRequest,
   MethodRule,
@@ -60,10 +62,22 @@ function completeSpec<Spec>({ client, warnings }: Completion, update: Update<Spe
   return spec;
 }
 
+/** A port also keeps its restriction when it gets another number or target. */
+function completeServiceSpec(completion: Completion, update: Update<ServiceSpec>): ServiceSpec {
+  const spec = completeSpec(completion, update);
+  const { format } = completion.client;
+  const knowsAccess =
+    format === null ? spec.endpoint?.ports.some(({ access }) => access) : format >= FOURTH_FORMAT;
+  const kept = knowsAccess ? spec : withRestrictionsOf(update.stored, spec);
+  if (kept !== spec)
+    completion.warnings.push(`${update.subject} keeps its private ports: only a newer skep can open them`);
+  return kept;
+}
+
 function completeService(completion: Completion, request: UpdateServiceRequest): UpdateServiceRequest {
   if (request.spec === undefined) return request;
   const { spec: stored } = findService(completion.view, request.reference);
-  const spec = completeSpec(completion, {
+  const spec = completeServiceSpec(completion, {
     subject: `service "${stored.name}"`,
     settings: LATER_SERVICE_SETTINGS,
     stored,
@@ -112,7 +126,7 @@ function completeStack(completion: Completion, request: DeployStackRequest): Dep
       requested: service.spec,
       shownFormat,
     };
-    return { ...service, spec: completeSpec(completion, update) };
+    return { ...service, spec: completeServiceSpec(completion, update) };
   });
   const items = request.backups?.items.map((requested) => {
     const stored = [...view.backups.values()].find(({ spec }) => spec.volume === requested.volume)?.spec;

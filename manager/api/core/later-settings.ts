@@ -22,7 +22,10 @@ const SERVICE_FORMATS = [...new Set(SETTINGS.flatMap(({ since }) => since ?? [])
 export const LATER_SERVICE_SETTINGS: LaterSettings = new Map(
   SERVICE_FORMATS.map((format) => [
     format,
-    SETTINGS.filter(({ since }) => since === format).flatMap(pathsOf),
+    [
+      ...SETTINGS.filter(({ since }) => since === format).flatMap(pathsOf),
+      ...(format === FOURTH_FORMAT ? ['endpoint.ports.access'] : []),
+    ],
   ]),
 );
 
@@ -44,7 +47,18 @@ export const LATER_BACKUP_SETTINGS: LaterSettings = new Map([
 ]);
 
 /** The fields that identify an item of a list. An item that differs in one of them replaces the stored one. */
-const IDENTITY = ['name', 'kind', 'source', 'target', 'host', 'path', 'service', 'protocol', 'targetPort'];
+const IDENTITY = [
+  'name',
+  'kind',
+  'source',
+  'target',
+  'host',
+  'path',
+  'service',
+  'protocol',
+  'targetPort',
+  'publishedPort',
+];
 
 type Fields = Readonly<Record<string, unknown>>;
 

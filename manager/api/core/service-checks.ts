@@ -1,5 +1,6 @@
 import type { NetworkAttachmentSpec, PortConfig, Service, ServiceSpec } from '../../../lib/domain/objects.ts';
 import { failedPrecondition, invalidArgument, SkepError } from '../../../lib/errors.ts';
+import { rangesIn } from '../../../lib/network/port-access.ts';
 import { nodeMatches, parseConstraint } from '../../../lib/placement/placement.ts';
 import { mainContainerOf } from '../../../lib/services/sidecars.ts';
 import { isSameName, spellingHint } from '../../../lib/text/same-name.ts';
@@ -49,12 +50,27 @@ export function requireFreePorts(
       );
       if (!taken) continue;
       const portText = `${port.publishedPort}/${port.protocol}`;
+      const isBound = [port, ...publishedPorts(other)].some(({ access }) => access?.addresses.length);
+      const help = isBound
+        ? 'services cannot share a number, even on different host addresses: publish another port'
+        : 'publish another port, or omit the published port to get a free one';
       throw failedPrecondition(
         `service "${spec.name}": port ${portText} is already published by service "${other.spec.name}"`,
-        { help: hintFor?.(other) ?? 'publish another port, or omit the published port to get a free one' },
+        { help: hintFor?.(other) ?? help },
       );
     }
   }
+}
+
+/** Returns a warning if a port is only open over IPv6, which the ingress network does not have. */
+export function ipv6PortWarnings({ networks }: StoreView, { endpoint }: ServiceSpec): readonly string[] {
+  const port = endpoint.ports.find(({ access }) =>
+    [access?.addresses, access?.clients].some((ranges) => rangesIn(ranges ?? [], 4)?.length === 0),
+  );
+  if (port === undefined) return [];
+  if ([...networks.values()].some(({ spec, subnet6 }) => spec.ingress && subnet6 !== undefined)) return [];
+  const shown = `${port.publishedPort || port.targetPort}/${port.protocol}`;
+  return [`nobody can reach port ${shown}: it is only open over IPv6, and the ingress network has no IPv6`];
 }
 
 /** Returns the attachments with network IDs instead of names. Throws for unknown or unsuitable networks. */

@@ -43,6 +43,7 @@ import { resolveFiles } from './file-rules.ts';
 import { pinContainer, type RegistryAnswer, referenceToResolve } from './image-pinning.ts';
 import { completeIngress, ingressWarnings, requirePossibleDomains } from './ingress-rules.ts';
 import { encryptionWarnings } from './network-rules.ts';
+import { withPortLabels } from './port-labels.ts';
 import { findService, requireServiceVersion } from './references.ts';
 import { withLogin } from './registry-logins.ts';
 import { rollBack } from './rollback-rules.ts';
@@ -51,6 +52,7 @@ import {
   aliasWarnings,
   constraintWarnings,
   genericWarnings,
+  ipv6PortWarnings,
   requireFreePorts,
   requireFreeServiceName,
   requirePossibleReservation,
@@ -154,8 +156,10 @@ function resolveSpec(
   answers: ImageAnswers,
   before?: Service,
 ): { readonly spec: ServiceSpec; readonly warnings: readonly string[] } {
-  const completed = completeIngress(withoutIdleFields(view, completeServiceSpec(requested)), before?.spec);
-  validateServiceSpec(completed);
+  const written = completeIngress(withoutIdleFields(view, completeServiceSpec(requested)), before?.spec);
+  validateServiceSpec(written);
+  const completed = withPortLabels(written, before?.spec);
+  if (completed !== written) validateServiceSpec(completed);
   validateTemplates(completed, before?.spec);
   requireRealPasswords(completed, before?.spec);
   if (before !== undefined) requireSameIdentity(before, completed);
@@ -186,6 +190,7 @@ function resolveSpec(
       ...genericWarnings(view, spec),
       ...encryptionWarnings(view, spec),
       ...aliasWarnings(view, spec),
+      ...ipv6PortWarnings(view, spec),
       ...budgetWarnings(view, spec),
       ...dependencyWarnings(view, spec),
       ...ingressWarnings(view, spec, before?.spec),

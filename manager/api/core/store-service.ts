@@ -1,4 +1,5 @@
 import type { Change, Service } from '../../../lib/domain/objects.ts';
+import { accessWarnings } from '../../../lib/services/port-restrictions.ts';
 import type { ServiceResponse } from '../../../proto/messages.ts';
 import { revisionChanges } from '../../store/core/service-revisions.ts';
 import type { StoreView } from '../../store/store.ts';
@@ -27,6 +28,7 @@ export function storeService(
     result: {
       service,
       warnings: [
+        ...(before === undefined ? [] : accessWarnings(before.spec, service.spec)),
         ...(context.isInStack ? [] : siteWarnings(view, [put], [service])),
         ...warnings,
         ...trialWarnings(service),

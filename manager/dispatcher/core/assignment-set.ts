@@ -28,6 +28,7 @@ import { earlierRouting } from '../../../lib/ingress/flat-routes.ts';
 import type { RouteTable } from '../../../lib/ingress/route-table.ts';
 import { dashboardServer } from '../../../lib/ingress/swarm-settings.ts';
 import { isSameData } from '../../../lib/same-data.ts';
+import { noWiderThan } from '../../../lib/services/port-restrictions.ts';
 import { isReleasing } from '../../../lib/services/release.ts';
 import {
   createSiblingsOf,
@@ -220,7 +221,10 @@ function balancerItem(service: Service, routes: RouteTable): BalancerItem | unde
   const web = all?.routes.some(({ matches }) => matches.length > 0) ? all : undefined;
   const known = balancers.get(service);
   if (known !== undefined && known.web === web) return known;
-  const { mode, vips, ports } = service.endpoint;
+  const { mode, vips } = service.endpoint;
+  // The endpoint stays behind the specification while the allocator cannot grant it.
+  const ports = noWiderThan(service.spec.endpoint.ports, service.endpoint.ports);
+  const privatePorts = ports.filter(({ access }) => access !== undefined);
   const routing = web && earlierRouting(web.routes);
   const split = splitOf(service);
   const item: BalancerItem = {
@@ -229,7 +233,8 @@ function balancerItem(service: Service, routes: RouteTable): BalancerItem | unde
     name: service.spec.name,
     mode,
     vips,
-    ports,
+    ports: ports.filter(({ access }) => access === undefined),
+    ...(privatePorts.length === 0 ? {} : { privatePorts }),
     ...(web === undefined ? {} : { web }),
     ...(routing === undefined ? {} : { routing }),
     ...(split === undefined ? {} : { split }),

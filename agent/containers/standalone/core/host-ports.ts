@@ -1,4 +1,4 @@
-import type { NetworkState } from '../../../../lib/domain/assignment.ts';
+import { allPortsOf, type NetworkState } from '../../../../lib/domain/assignment.ts';
 import type { PortBinding } from '../../../../lib/domain/local-container.ts';
 import type { PortProtocol } from '../../../../lib/domain/objects.ts';
 import { SkepError } from '../../../../lib/errors.ts';
@@ -90,17 +90,17 @@ export function swarmPorts({ balancers, backends }: NetworkState, nodeId: string
   const localServiceIds = new Set(
     backends.filter((backend) => backend.nodeId === nodeId).map(({ serviceId }) => serviceId),
   );
-  return balancers.flatMap(({ id, name, ports }) =>
-    ports
+  return balancers.flatMap((balancer) =>
+    allPortsOf(balancer)
       .filter(
         ({ publishMode, publishedPort }) =>
-          publishedPort > 0 && (publishMode === 'ingress' || localServiceIds.has(id)),
+          publishedPort > 0 && (publishMode === 'ingress' || localServiceIds.has(balancer.id)),
       )
       .map(({ protocol, publishedPort }) => ({
         protocol,
         hostAddress: '',
         hostPort: publishedPort,
-        holder: `service ${name}`,
+        holder: `service ${balancer.name}`,
       })),
   );
 }

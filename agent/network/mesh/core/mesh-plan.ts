@@ -1,10 +1,12 @@
-import type {
-  BackendItem,
-  BalancerItem,
-  NetworkItem,
-  NetworkState,
+import {
+  allPortsOf,
+  type BackendItem,
+  type BalancerItem,
+  type NetworkItem,
+  type NetworkState,
 } from '../../../../lib/domain/assignment.ts';
 import type {
+  PortAccess,
   PortConfig,
   PortProtocol,
   TaskAttachment,
@@ -13,6 +15,7 @@ import type {
 import { shortId } from '../../../../lib/identifiers.ts';
 import { groupBy } from '../../../../lib/lists.ts';
 import { parseAddress } from '../../../../lib/network/ip-address.ts';
+import { rangesIn } from '../../../../lib/network/port-access.ts';
 import { type LocalPort, overlayMac } from '../../core/address.ts';
 import { peerMark, routerAddress } from '../../core/node-plan.ts';
 import { acceptedSenders, encryptionStage } from '../../core/underlay.ts';
@@ -35,12 +38,18 @@ export const ELEMENT_NAMES = [
   'counters',
   'subnets',
   'internal_subnets',
+  'ingress_subnets',
   'same_network', // Pairs of subnets or addresses that may communicate.
   'data_paths', // The addresses from which other nodes send VXLAN packets.
   'hairpin', // Pairs of addresses of the same task, which may connect to itself.
   'turned_back', // The address pairs of other nodes, to detect a node that reaches its own task through this one.
   'idle_vips', // VIPs without a ready task.
   'idle_ports', // Published ports without a ready task.
+  'bound_ports', // Published ports that are only open on some addresses.
+  'port_addresses', // These addresses, by published port.
+  'screened_ports', // Published ports that only some clients may use.
+  'port_clients', // These clients, by published port.
+  'private_tasks', // The addresses in the ingress network of tasks with a private port.
   'entry_nodes', // The connection mark for each other node, by its MAC address.
   'vips', // The chain that chooses a task, by VIP.
   'ports', // The chain that chooses a task, by published port.
@@ -77,6 +86,8 @@ interface FamilyView {
   readonly family: MeshFamily;
   readonly nodeId: string;
   readonly elements: Elements;
+  /** The restriction of each published port that this node serves; undefined for a public one. */
+  readonly access: Map<string, PortAccess | undefined>;
 }
 
 export function emptyElements(): Elements {
@@ -110,7 +121,7 @@ function planFamily(
   localPorts: readonly LocalPort[],
 ): FamilyPlan {
   const elements = emptyElements();
-  const view = { family, nodeId: facts.nodeId, elements };
+  const view: FamilyView = { family, nodeId: facts.nodeId, elements, access: new Map() };
   addNetworks(view, networkState);
   addPeers(view, networkState);
   for (const backend of networkState.backends) {
@@ -124,6 +135,8 @@ function planFamily(
     addVips(view, balancer, tasks);
     addPorts(view, balancer, tasks, ingress);
   }
+  addPrivateTasks(view, networkState, ingress);
+  addRestrictions(view);
   addLocalPorts(view, localPorts);
   const router = routerAddress(networkState, facts.nodeId);
   return {
@@ -140,6 +153,7 @@ function addNetworks({ family, elements }: FamilyView, networkState: NetworkStat
     for (const subnet of subnets) {
       elements.subnets.set(subnet, '');
       for (const other of subnets) elements.same_network.set(`${subnet} . ${other}`, '');
+      if (network.ingress) elements.ingress_subnets.set(subnet, '');
       if (network.internal) elements.internal_subnets.set(subnet, '');
     }
   }
@@ -243,7 +257,7 @@ function addPorts(
   const localTasks = tasks.filter((task) => task.nodeId === view.nodeId);
   const localShares = sharesOn(view.family, localTasks, ingress);
   const counter = counterName(balancer.id);
-  for (const port of balancer.ports) {
+  for (const port of allPortsOf(balancer)) {
     if (port.publishedPort === 0) continue;
     // A service without tasks also has a counter, so that it keeps its count.
     view.elements.counters.set(counter, '');
@@ -261,12 +275,18 @@ function sharesOfPort(
   return policy === 'prefer-local' && localShares.length > 0 ? localShares : allShares;
 }
 
+function keyOfPort({ protocol, publishedPort }: PortConfig): string {
+  return `${PROTOCOL_NUMBERS[protocol]} . ${publishedPort}`;
+}
+
 function addPort(
-  { elements }: FamilyView,
+  { elements, access }: FamilyView,
   port: PortConfig,
   { shares, counter }: { readonly shares: readonly Share[]; readonly counter: string },
 ): void {
-  const published = `${PROTOCOL_NUMBERS[port.protocol]} . ${port.publishedPort}`;
+  const published = keyOfPort(port);
+  // Services in host mode can share a number. The restriction is that of the one that gets the connections.
+  if (shares.length > 0 || port.publishMode === 'ingress') access.set(published, port.access);
   if (shares.length === 0) {
     if (port.publishMode === 'ingress') elements.idle_ports.set(published, '');
     return;
@@ -277,6 +297,42 @@ function addPort(
   elements.port_counters.set(published, counter);
   for (const [index, address] of buckets.entries()) {
     elements.port_backends.set(`${published} . ${index}`, `${address} . ${port.targetPort}`);
+  }
+}
+
+/**
+ * Hides the tasks of services with private ports from the other tasks in the ingress network. A port in host mode is
+ * also restricted while its task starts or drains.
+ */
+function addPrivateTasks(
+  view: FamilyView,
+  { balancers, backends }: NetworkState,
+  ingress: string | null,
+): void {
+  const portsOf = new Map(balancers.map(({ id, privatePorts }) => [id, privatePorts]));
+  for (const backend of backends) {
+    const ports = portsOf.get(backend.serviceId);
+    if (ports === undefined || ingress === null) continue;
+    for (const { address } of sharesOn(view.family, [backend], ingress))
+      view.elements.private_tasks.set(address, '');
+    if (backend.nodeId !== view.nodeId) continue;
+    for (const port of ports)
+      if (!view.access.has(keyOfPort(port))) view.access.set(keyOfPort(port), port.access);
+  }
+}
+
+function addRestrictions({ family, elements, access }: FamilyView): void {
+  for (const [published, restriction] of access) {
+    if (restriction === undefined) continue;
+    const lists = [
+      [restriction.addresses, elements.bound_ports, elements.port_addresses],
+      [restriction.clients, elements.screened_ports, elements.port_clients],
+    ] as const;
+    for (const [list, restricted, allowed] of lists) {
+      const ranges = rangesIn(list, family === 'ip' ? 4 : 6);
+      if (ranges !== null) restricted.set(published, '');
+      for (const range of ranges ?? []) allowed.set(`${published} . ${range}`, '');
+    }
   }
 }
 

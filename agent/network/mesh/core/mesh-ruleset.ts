@@ -12,6 +12,12 @@ import {
   type MeshElements,
   TABLE_SIZES,
 } from './mesh-plan.ts';
+import {
+  foreignLoopbackRules,
+  otherAddressRule,
+  otherClientRule,
+  revokedRules,
+} from './private-port-rules.ts';
 
 export const MESH_TABLE = 'skep';
 /** A set whose only element is the revision of the table's rules. */
@@ -30,12 +36,18 @@ function declarations(family: MeshFamily): Readonly<Record<ElementName, Declarat
     counters: null,
     subnets: { keyword: 'set', type: `type ${address}; flags interval;` },
     internal_subnets: { keyword: 'set', type: `type ${address}; flags interval;` },
+    ingress_subnets: { keyword: 'set', type: `type ${address}; flags interval;` },
     same_network: { keyword: 'set', type: `type ${address} . ${address}; flags interval;` },
     data_paths: { keyword: 'set', type: `type ${address};` },
     hairpin: { keyword: 'set', type: `type ${address} . ${address};` },
     turned_back: { keyword: 'set', type: `type ${address} . ${address};` },
     idle_vips: { keyword: 'set', type: `type ${address};` },
     idle_ports: { keyword: 'set', type: 'type inet_proto . inet_service;' },
+    bound_ports: { keyword: 'set', type: 'type inet_proto . inet_service;' },
+    port_addresses: { keyword: 'set', type: `type inet_proto . inet_service . ${address}; flags interval;` },
+    screened_ports: { keyword: 'set', type: 'type inet_proto . inet_service;' },
+    port_clients: { keyword: 'set', type: `type inet_proto . inet_service . ${address}; flags interval;` },
+    private_tasks: { keyword: 'set', type: `type ${address};` },
     entry_nodes: { keyword: 'map', type: 'type ether_addr : mark;' },
     vips: { keyword: 'map', type: `type ${address} : verdict;` },
     ports: { keyword: 'map', type: 'type inet_proto . inet_service : verdict;' },
@@ -172,6 +184,7 @@ export function meshChains(plan: FamilyPlan): ReadonlyMap<string, Chain> {
   return new Map([
     ...rawChains(plan),
     ...markChains(family),
+    ...revocationChains(family),
     ...translationChains(plan),
     ...balancingChains(family),
     ...filterChains(family, FAMILY_SYNTAX[family]),
@@ -247,6 +260,17 @@ function markChains(family: MeshFamily): Chains {
   ];
 }
 
+/** These chains see a client's packets before their translation, and the replies after it. */
+function revocationChains(family: MeshFamily): Chains {
+  const [requests, replies] = [revokedRules(family, 'original'), revokedRules(family, 'reply')];
+  return [
+    ['revoke_in', { hook: 'type filter hook prerouting priority -110;', rules: requests }],
+    ['revoke_local', { hook: 'type filter hook output priority -110;', rules: requests }],
+    ['revoke_reply_out', { hook: 'type filter hook postrouting priority 110;', rules: replies }],
+    ['revoke_reply_local', { hook: 'type filter hook input priority 110;', rules: replies }],
+  ];
+}
+
 /** Only the first packet of a connection passes these chains. */
 function translationChains({ family, router }: FamilyPlan): Chains {
   const { gateway, loopback, nodeAddresses, localAddresses } = FAMILY_SYNTAX[family];
@@ -259,11 +283,14 @@ function translationChains({ family, router }: FamilyPlan): Chains {
     // same one.
     `${reachable} ${translating} ${family} daddr . ${port} map @local_ports_at`,
     `${local} ${translating} ${port} map @local_ports`,
+    otherAddressRule(family),
+    otherClientRule(family, local),
     `${local} ${port} vmap @ports`,
   ];
   const inbound = [
     `iifname ${OVERLAY} return`,
     `iifname ${TASK_LINKS} ${family} saddr . ${family} daddr @same_network ${family} daddr vmap @vips`,
+    ...foreignLoopbackRules(family),
     ...published,
   ];
   const outbound = [
@@ -324,6 +351,7 @@ function filterChains(family: MeshFamily, { icmp }: FamilySyntax): Chains {
     // The sending node has already checked the packet.
     `iifname ${OVERLAY} oifname ${TASK_LINKS} accept`,
     `iifname ${OVERLAY} drop`,
+    `${family} daddr @private_tasks ${prohibit}`,
     `${family} saddr . ${family} daddr @same_network accept`,
     ...SKEP_LINKS.map((link) => `oifname ${link} ${prohibit}`),
     `${family} daddr @subnets ${prohibit}`,
@@ -353,6 +381,7 @@ function inputChains({ family, router }: FamilyPlan): Chains {
     ...(router === null ? [] : [`iifname ${TASK_LINKS} ${family} daddr ${router} goto refuse`]),
     `iifname ${TASK_LINKS} ${family} saddr @internal_subnets goto refuse`,
     `iifname ${OVERLAY} meta l4proto != ${icmp} drop`,
+    otherAddressRule(family),
     'meta l4proto . th dport @idle_ports fib daddr type local goto refuse',
   ];
   const gatewayIn = [

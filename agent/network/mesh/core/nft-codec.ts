@@ -53,7 +53,13 @@ interface Layout {
 const LAYOUTS: Readonly<Record<Exclude<ElementName, 'counters'>, Layout | null>> = {
   subnets: null,
   internal_subnets: null,
+  ingress_subnets: null,
   same_network: null,
+  bound_ports: { key: ['protocol', 'port'], value: [] },
+  port_addresses: null,
+  screened_ports: { key: ['protocol', 'port'], value: [] },
+  port_clients: null,
+  private_tasks: { key: ['address'], value: [] },
   data_paths: { key: ['address'], value: [] },
   hairpin: { key: ['address', 'address'], value: [] },
   turned_back: { key: ['address', 'address'], value: [] },
