@@ -10,6 +10,7 @@ import type {
   HeldVolume,
   LocalContainerMessage,
   NodeNetworkMessage,
+  PeerChecks,
   VolumeMessage,
 } from '../../proto/messages.ts';
 import type { Cancellable, Handlers } from '../../proto/method.ts';
@@ -38,6 +39,7 @@ export interface HoldingsSources {
   >;
   readonly networks: Pick<Handlers<typeof nodeNetworksMethods, Cancellable>, 'list'>;
   readonly images: Pick<Handlers<typeof imageMethods, Cancellable>, 'diskUsage'>;
+  readonly checkPaths: () => Promise<PeerChecks>;
   readonly dataRoot: string;
   /** The folders with the writable layers of tasks and of standalone containers. */
   readonly layerFolders: readonly string[];
@@ -156,6 +158,7 @@ export function holdingsHandlers(sources: HoldingsSources): Handlers<typeof hold
       return { networks: networks.slice(0, MAX_ENTRIES).map(toNetwork), total: networks.length };
     },
     nodeDisk: disk,
+    nodePaths: singleFlight(sources.checkPaths),
     nodeLoad: async () => ({ loadAverage: loadavg()[0] ?? 0 }),
     createNodeVolume: async ({ name, labels = {} }, call) => {
       // An unnamed volume would be removed with its container.

@@ -3,16 +3,17 @@ import { sendAll } from '../../agent/network/kernel-port.ts';
 import { dumpMessage } from '../../agent/network/netlink/core/netlink-codec.ts';
 import { parseLinks } from '../../agent/network/netlink/core/netlink-parser.ts';
 import { DEFAULT_API_PORT, RAFT_PORT_OFFSET } from '../../lib/defaults.ts';
-import type { PeerItem } from '../../lib/domain/assignment.ts';
+import { allPortsOf, type NetworkState, type PeerItem } from '../../lib/domain/assignment.ts';
 import { SkepError } from '../../lib/errors.ts';
-import type { PeerFacts } from '../../lib/host-check/peer-check.ts';
+import type { TestedPort } from '../../lib/host-check/peer-check.ts';
 import { splitHostPort } from '../../lib/network/host-port.ts';
 import { OVERLAY_LINK } from '../../lib/network/link-names.ts';
+import { encryptionStageOf, innerAddress, sendsEncrypted } from '../../lib/network/node-encryption.ts';
 import type { Clock } from '../../lib/seams.ts';
 import { runUntilExit } from '../../platform/run-program.ts';
 import { createSlots } from '../../platform/slots.ts';
 import { tryPorts } from '../../platform/try-ports.ts';
-import type { PeerChecks } from '../../proto/messages.ts';
+import type { EncryptedPeerStatus, PeerCheck, PeerChecks, ServedPort } from '../../proto/messages.ts';
 import type { Membership } from '../cluster/membership.ts';
 import type { ActiveMember } from '../cluster/membership-context.ts';
 
@@ -22,75 +23,103 @@ const ANSWER_TIMEOUT_MS = 10_000;
 const PING_TIMEOUT_MS = 10_000;
 /** The size of the IPv4 and ICMP headers. */
 const ECHO_HEADER_BYTES = 28;
+/** The MTUs of Ethernet, PPPoE, clouds and VPNs, largest first. */
+const USUAL_MTUS = [1500, 1492, 1460, 1450, 1420, 1400, 1350, 1280, 1200];
+/** What VXLAN adds to a packet over IPv4, and WireGuard on top of that. */
+const OVERLAY_BYTES = 50;
+const WIREGUARD_BYTES = 60;
 
 /** Reports whether an ICMP echo request of this size is answered; undefined if `ping` cannot be run. */
 async function ping(address: string, bytes: number): Promise<boolean | undefined> {
   const size = String(Math.max(0, bytes - ECHO_HEADER_BYTES));
-  // Send three packets, because one may be lost. Forbid fragmentation, which would hide an MTU that is too small.
-  const args = ['-n', '-q', '-c', '3', '-i', '0.2', '-W', '3', '-M', 'do', '-s', size, address];
+  // Send three packets, because one may be lost. Like TCP, they only become smaller if the path reports its MTU.
+  const args = ['-n', '-q', '-c', '3', '-i', '0.2', '-W', '3', '-M', 'want', '-s', size, address];
   const end = await runUntilExit('ping', args, { timeoutMs: PING_TIMEOUT_MS }).catch(() => null);
   return end === null ? undefined : end.code === 0;
 }
 
 interface PeerCheckContext {
   readonly active: ActiveMember;
-  readonly clock: Clock;
   readonly transferPort: number;
   /** The size of the large test packet: the MTU of the overlay. */
   readonly largeBytes: number;
+  /** Whether this node sends through WireGuard. */
+  readonly isEncrypted: boolean;
+  readonly handshakes: readonly EncryptedPeerStatus[];
 }
 
-/** Returns the manager ports of a peer that this node uses. */
-function managerPorts({ state }: ActiveMember, peerId: string): readonly number[] {
+async function findPassingMtu({ largeBytes, isEncrypted }: PeerCheckContext, peer: PeerItem) {
+  const overheadBytes = OVERLAY_BYTES + (isEncrypted ? WIREGUARD_BYTES : 0);
+  const smaller = USUAL_MTUS.filter((mtu) => mtu - overheadBytes < largeBytes);
+  const answered = await Promise.all(smaller.map((mtu) => ping(peer.routerAddress, mtu - overheadBytes)));
+  return smaller.find((_, place) => answered[place]);
+}
+
+async function checkPath(context: PeerCheckContext, peer: PeerItem): Promise<PeerCheck> {
+  const { id: nodeId, hostname, dataPathAddress: address, routerAddress, seenAddress } = peer;
+  const { largeBytes, handshakes } = context;
+  const [smallPacket, largePacket] = await Promise.all([
+    ping(routerAddress, 0),
+    ping(routerAddress, largeBytes),
+  ]);
+  const passingMtu = smallPacket && !largePacket ? await findPassingMtu(context, peer) : undefined;
+  const handshake = handshakes.find((each) => each.nodeId === nodeId);
+  return {
+    ...{ nodeId, hostname, address, largeBytes, there: [], back: [], wasAsked: false },
+    ...(seenAddress === undefined ? {} : { seenAddress }),
+    ...(smallPacket === undefined ? {} : { smallPacket }),
+    ...(largePacket === undefined ? {} : { largePacket }),
+    ...(passingMtu === undefined ? {} : { passingMtu }),
+    ...(handshake === undefined ? {} : { handshake }),
+  };
+}
+
+/** Tries the ports of a peer that this node uses if that is a manager. They are outside the data path. */
+async function tryManagerPorts({ state }: ActiveMember, peerId: string): Promise<readonly TestedPort[]> {
   const manager = state.managers.find(({ nodeId }) => nodeId === peerId);
   if (manager === undefined) return [];
-  const { port } = splitHostPort(manager.address, DEFAULT_API_PORT);
-  return state.role === 'manager' && state.storeAddress === '' ? [port, port + RAFT_PORT_OFFSET] : [port];
+  const { host, port } = splitHostPort(manager.address, DEFAULT_API_PORT);
+  const usesRaft = state.role === 'manager' && state.storeAddress === '';
+  return tryPorts(host, usesRaft ? [port, port + RAFT_PORT_OFFSET] : [port]);
 }
 
-/** Returns the ports of this node that a peer uses. */
-function localPorts({ active, transferPort }: PeerCheckContext, peerIsManager: boolean): readonly number[] {
+/** Returns the ports of this node that a peer uses at the address from which it is asked. */
+function localPorts(
+  { active, transferPort, isEncrypted }: PeerCheckContext,
+  peerId: string,
+): readonly number[] {
   const { state } = active;
   const transfer = transferPort === 0 ? [] : [transferPort];
-  if (state.role !== 'manager') return transfer;
+  // The ports of a manager are closed on its inner address.
+  if (state.role !== 'manager' || isEncrypted) return transfer;
   const { port } = splitHostPort(state.advertiseAddress, DEFAULT_API_PORT);
+  const peerIsManager = state.managers.some(({ nodeId }) => nodeId === peerId);
   const raft = peerIsManager && state.storeAddress === '' ? [port + RAFT_PORT_OFFSET] : [];
   return [...transfer, port, ...raft];
 }
 
-async function checkPeer(context: PeerCheckContext, peer: PeerItem): Promise<PeerFacts> {
-  const { active, clock, transferPort, largeBytes } = context;
-  const { id: nodeId, hostname, dataPathAddress: address, routerAddress } = peer;
+async function checkPeer(context: PeerCheckContext, peer: PeerItem, clock: Clock): Promise<PeerCheck> {
+  const { active, transferPort, isEncrypted } = context;
+  const { id: nodeId, hostname } = peer;
+  const host = isEncrypted ? innerAddress(peer.routerAddress) : peer.dataPathAddress;
   // A manager knows the transfer port that each node reported. A worker assumes that the peer uses its own port number.
   const reportedPort = active.manager?.replica.store.view().nodes.get(nodeId)?.description?.transferPort;
   const peerTransferPort = reportedPort ?? (transferPort || undefined);
-  const peerManagerPorts = managerPorts(active, nodeId);
   const testFromPeer = async () => {
     if (peerTransferPort === undefined) return null;
-    const source = { nodeId, hostname, address: `${address}:${peerTransferPort}` };
+    const source = { nodeId, hostname, address: `${host}:${peerTransferPort}` };
     const askedAtMs = clock.nowMs();
-    const ports = localPorts(context, peerManagerPorts.length > 0);
+    const ports = localPorts(context, nodeId);
     const answer = await active.agent.transfer.reach(source, ports, AbortSignal.timeout(ANSWER_TIMEOUT_MS));
-    return { ports: answer.ports, clockAheadMs: clockOffsetMs(answer.nowMs, askedAtMs, clock.nowMs()) };
+    return { back: answer.ports, clockAheadMs: clockOffsetMs(answer.nowMs, askedAtMs, clock.nowMs()) };
   };
-  const portsToTest = [...(peerTransferPort === undefined ? [] : [peerTransferPort]), ...peerManagerPorts];
-  const [there, resultOfPeer, smallPacket, largePacket] = await Promise.all([
-    tryPorts(address, portsToTest),
+  const [transfer, ofManager, resultOfPeer, path] = await Promise.all([
+    tryPorts(host, peerTransferPort === undefined ? [] : [peerTransferPort]),
+    tryManagerPorts(active, nodeId),
     testFromPeer().catch(() => null),
-    ping(routerAddress, 0),
-    ping(routerAddress, largeBytes),
+    checkPath(context, peer),
   ]);
-  return {
-    hostname,
-    address,
-    there,
-    back: resultOfPeer?.ports ?? [],
-    wasAsked: resultOfPeer !== null,
-    ...(smallPacket === undefined ? {} : { smallPacket }),
-    ...(largePacket === undefined ? {} : { largePacket }),
-    largeBytes,
-    ...(resultOfPeer === null ? {} : { clockAheadMs: resultOfPeer.clockAheadMs }),
-  };
+  return { ...path, there: [...transfer, ...ofManager], wasAsked: resultOfPeer !== null, ...resultOfPeer };
 }
 
 /** Returns how far the peer's clock is ahead; 0 if the peer's time lies between the request and the response. */
@@ -99,26 +128,70 @@ function clockOffsetMs(peerMs: number, askedAtMs: number, answeredAtMs: number):
   return Math.max(0, peerMs - answeredAtMs);
 }
 
-/** Tests all connections between this node and the others. Throws FAILED_PRECONDITION outside a swarm. */
-export async function checkPeers(
-  { network, executor }: Pick<Engine, 'network' | 'executor'>,
+/** Returns the published ports of services. A port in host mode is only open on the nodes of its tasks. */
+function servedPorts({ balancers, backends }: NetworkState, nodeId: string): readonly ServedPort[] {
+  const local = new Set(backends.filter((task) => task.nodeId === nodeId).map(({ serviceId }) => serviceId));
+  return balancers.flatMap((balancer) =>
+    allPortsOf(balancer)
+      .filter(
+        ({ publishMode, publishedPort }) =>
+          publishedPort !== 0 && (publishMode !== 'host' || local.has(balancer.id)),
+      )
+      .map((port) => ({ service: balancer.name, port })),
+  );
+}
+
+type CheckedEngine = Pick<Engine, 'network' | 'executor'>;
+
+async function checkEach(
+  { network, executor }: CheckedEngine,
   membership: Pick<Membership, 'active'>,
-  clock: Clock,
+  check: (context: PeerCheckContext, peer: PeerItem) => Promise<PeerCheck>,
 ): Promise<PeerChecks> {
   const active = membership.active();
   if (active === null) throw new SkepError('FAILED_PRECONDITION', 'this node is not part of a swarm');
-  const { state, agent } = active;
-  const transferPort = agent.transfer.port ?? 0;
+  const { nodeId, dataPathAddress, dataPathPort, advertiseAddress } = active.state;
+  const transferPort = active.agent.transfer.port ?? 0;
   const [links] = await sendAll(executor.netlink, [dumpMessage('links')]);
   const overlay = parseLinks(links?.messages ?? []).find(({ name }) => name === OVERLAY_LINK);
-  const largeBytes = overlay?.mtu ?? 0;
-  const context = { active, clock, transferPort, largeBytes };
-  const slots = createSlots(MAX_CONCURRENT_PEER_CHECKS);
-  const others = network.networkState().peers.filter(({ id }) => id !== state.nodeId);
-  return {
-    peers: await Promise.all(others.map((peer) => slots.run(() => checkPeer(context, peer)))),
-    apiPort: splitHostPort(state.advertiseAddress, DEFAULT_API_PORT).port,
-    dataPathPort: state.dataPathPort,
+  const { peers } = network.networkState();
+  const { hostname = '', seenAddress, encryptionStage } = peers.find(({ id }) => id === nodeId) ?? {};
+  const context = {
+    active,
     transferPort,
+    largeBytes: overlay?.mtu ?? 0,
+    isEncrypted: sendsEncrypted(encryptionStageOf(encryptionStage)),
+    handshakes: network.encryption()?.status()?.peers ?? [],
   };
+  const slots = createSlots(MAX_CONCURRENT_PEER_CHECKS);
+  const others = peers.filter(({ id }) => id !== nodeId);
+  return {
+    peers: await Promise.all(others.map((peer) => slots.run(() => check(context, peer)))),
+    apiPort: splitHostPort(advertiseAddress, DEFAULT_API_PORT).port,
+    dataPathPort,
+    transferPort,
+    origin: {
+      ...{ nodeId, hostname, address: dataPathAddress },
+      ...(seenAddress === undefined ? {} : { seenAddress }),
+      ...(encryptionStage === undefined ? {} : { encryptionStage }),
+    },
+  };
+}
+
+/** Tests the overlay between this node and the others. Throws FAILED_PRECONDITION outside a swarm. */
+export function checkPaths(
+  engine: CheckedEngine,
+  membership: Pick<Membership, 'active'>,
+): Promise<PeerChecks> {
+  return checkEach(engine, membership, checkPath);
+}
+
+/** Tests all connections between this node and the others. Throws FAILED_PRECONDITION outside a swarm. */
+export async function checkPeers(
+  engine: CheckedEngine,
+  membership: Pick<Membership, 'active'>,
+  clock: Clock,
+): Promise<PeerChecks> {
+  const checks = await checkEach(engine, membership, (context, peer) => checkPeer(context, peer, clock));
+  return { ...checks, servedPorts: servedPorts(engine.network.networkState(), checks.origin?.nodeId ?? '') };
 }

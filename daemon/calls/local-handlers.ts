@@ -4,16 +4,18 @@ import type { NodeEvents } from '../../agent/handlers/node-events.ts';
 import { volumeHandlers } from '../../agent/handlers/volume-handlers.ts';
 import { imageUsersOf } from '../../agent/images/image-use.ts';
 import type { Dashboard } from '../../dashboard/server/dashboard.ts';
+import { DEFAULT_DASHBOARD_PORT } from '../../dashboard/server/tls-server.ts';
 import { SkepError } from '../../lib/errors.ts';
 import { VERSION } from '../../lib/version.ts';
 import { localMachine } from '../../platform/machine.ts';
 import { localOperatingSystem } from '../../platform/operating-system.ts';
 import { systemClock } from '../../platform/system-clock.ts';
-import type { NodeInfo } from '../../proto/messages.ts';
+import type { Listener, NodeInfo } from '../../proto/messages.ts';
 import type { Handlers } from '../../proto/rpc.ts';
 import type { localMethods } from '../../proto/services.ts';
-import { dockerAddressOf } from '../cluster/addresses.ts';
+import { DOCKER_TLS_PORT, dockerAddressOf } from '../cluster/addresses.ts';
 import type { Membership } from '../cluster/membership.ts';
+import { DEFAULT_METRICS_PORT } from '../options/metrics-options.ts';
 import type { DaemonOptions } from '../options/options.ts';
 import { checkPeers } from './check-peers.ts';
 
@@ -58,6 +60,17 @@ function swarmStateOf(membership: Membership): NodeInfo['swarmState'] {
   return active.agent.session.node() === null ? 'pending' : 'active';
 }
 
+function listenersOf({ dashboard, metrics, dockerTcp }: DaemonOptions): readonly Listener[] {
+  const all = [
+    ['dashboard', dashboard.address, DEFAULT_DASHBOARD_PORT],
+    ['metrics', metrics.address, DEFAULT_METRICS_PORT],
+    ['docker', dockerTcp, DOCKER_TLS_PORT],
+  ] as const;
+  return all.flatMap(([use, address, usual]) =>
+    address === '' ? [] : [{ use, port: Number(/:(\d+)$/.exec(address)?.[1] ?? usual) }],
+  );
+}
+
 async function describeNode(dependencies: LocalDependencies): Promise<NodeInfo> {
   const { options, engine, membership, containers } = dependencies;
   const active = membership.active();
@@ -81,6 +94,7 @@ async function describeNode(dependencies: LocalDependencies): Promise<NodeInfo> 
     machine: localMachine(),
     system: await localOperatingSystem(),
     ...(active === null ? {} : { dataPathAddress: active.state.dataPathAddress }),
+    listeners: { items: listenersOf(options) },
     ...(quorum === undefined ? {} : { quorum }),
     ...(encryption === undefined ? {} : { encryption }),
     ...(active?.manager && options.dockerTcp !== ''

@@ -29,6 +29,7 @@ import type { Membership } from '../cluster/membership.ts';
 import { registrySettings } from '../options/image-options.ts';
 import type { DaemonOptions } from '../options/options.ts';
 import { routeHoldings } from './ask-node.ts';
+import { checkPaths } from './check-peers.ts';
 import { remoteContainersOf, routeContainers } from './container-router.ts';
 import { localHandlers } from './local-handlers.ts';
 
@@ -77,6 +78,7 @@ export function createNodeHandlers(parts: NodeHandlersOptions): NodeHandlers {
     volumes: volumeHandlers(engine, membership),
     networks: nodeNetworks,
     images,
+    checkPaths: () => checkPaths(engine, membership),
     dataRoot: options.dataRoot,
     layerFolders: [context.taskLayersFolder, context.folder],
     nowMs: clock.nowMs,

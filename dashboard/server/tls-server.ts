@@ -19,7 +19,7 @@ import type { PageServices } from './page-calls.ts';
 import type { LocalManager, PageConnections } from './page-connections.ts';
 import { createSecurePageServer, type PageFile } from './page-server.ts';
 
-const DEFAULT_PORT = 8443;
+export const DEFAULT_DASHBOARD_PORT = 8443;
 const CHECK_PERIOD_MS = 1_000;
 const HOOK_TIMEOUT_MS = 20_000;
 const ALL_ADDRESSES = '0.0.0.0';
@@ -47,7 +47,7 @@ export interface TlsServerOptions extends Seams {
 
 /** Returns `host:port` of the TLS server, with the advertised address of the node if it listens on all of them. */
 export function dashboardAddressOf({ address }: DashboardSettings, advertiseAddress: string): string {
-  const { host, port } = splitHostPort(address, DEFAULT_PORT);
+  const { host, port } = splitHostPort(address, DEFAULT_DASHBOARD_PORT);
   return `${host === ALL_ADDRESSES ? splitHostPort(advertiseAddress || host, port).host : host}:${port}`;
 }
 
@@ -80,7 +80,7 @@ function certificateOf(server: Server, options: TlsServerOptions) {
     const manager = currentManager();
     const { host } = splitHostPort(
       dashboardAddressOf(settings, manager?.advertiseAddress ?? ''),
-      DEFAULT_PORT,
+      DEFAULT_DASHBOARD_PORT,
     );
     await certify(manager?.store.view().cluster?.dashboardAccess?.authority, [host, ...hostNames]);
   };
@@ -123,7 +123,7 @@ export async function openTlsServer(options: TlsServerOptions): Promise<{ close(
       cause,
     });
   });
-  await listenOnAddress(server, splitHostPort(settings.address, DEFAULT_PORT), {
+  await listenOnAddress(server, splitHostPort(settings.address, DEFAULT_DASHBOARD_PORT), {
     subject: 'the dashboard',
     help: 'choose another address with --dashboard',
   });

@@ -3,10 +3,12 @@ import { DEFAULT_CLUSTER_SPEC } from '../defaults.ts';
 import { blocksOverlap, parseBlock } from '../network/ip-address.ts';
 import { type ChosenPorts, DEFAULT_PORTS } from '../network/ports.ts';
 import { formatByteSize } from '../text/units.ts';
+import type { ExposureFacts } from './exposure-check.ts';
 import { errorFinding, type Finding, okFinding, warningFinding } from './finding.ts';
 import { firewallFindings, isOlderThan, otherProgramFindings } from './firewall-check.ts';
 import type { AppArmorFacts, DiskFacts, HostFacts, SelinuxFacts } from './host-facts.ts';
 import { controlGroupFinding, kernelFindings } from './kernel-check.ts';
+import { commonMtuOf, type OtherPaths, type PathOrigin, pairFindings } from './path-check.ts';
 import { type PeerFacts, peerFindings } from './peer-check.ts';
 import { portFindings } from './port-check.ts';
 
@@ -17,6 +19,13 @@ export interface SwarmFacts {
   readonly pools: readonly string[];
   readonly networks: readonly NamedSubnet[];
   readonly peers: readonly PeerFacts[];
+  /** Absent outside a swarm, and with a daemon of an earlier version. */
+  readonly own?: PathOrigin;
+  /** This machine's interface to the other nodes; absent = unknown. */
+  readonly link?: string;
+  /** Only a manager can ask other nodes. */
+  readonly others?: OtherPaths;
+  readonly services?: ExposureFacts['services'];
 }
 
 /** The defaults for a machine that may become a manager of a new swarm. */
@@ -51,7 +60,28 @@ export function checkHost(host: HostFacts, swarm: SwarmFacts = NO_SWARM): readon
     programFinding('volume moves', 'rsync', host.hasRsync, 'volumes cannot move to or from this node'),
     programFinding('backups', 'restic', host.hasRestic, 'this node cannot back up or restore volumes'),
     ...addressFindings(host.routes, swarm.pools, swarm.networks),
-    ...swarm.peers.flatMap((peer) => peerFindings(peer, swarm.ports.dataPath)),
+    ...connectionFindings(swarm),
+  ];
+}
+
+function connectionFindings({
+  own,
+  peers,
+  others,
+  ports,
+  link = 'INTERFACE',
+}: SwarmFacts): readonly Finding[] {
+  const origin = own ?? { hostname: 'this node', address: '' };
+  const commonMtu = commonMtuOf([...peers, ...(others?.reports.flatMap(({ paths }) => paths) ?? [])]);
+  const settings = {
+    dataPathPort: ports.dataPath,
+    transferPort: ports.transfer,
+    link,
+    ...(commonMtu === undefined ? {} : { commonMtu }),
+  };
+  return [
+    ...peers.flatMap((peer) => peerFindings(origin, peer, settings)),
+    ...(others === undefined ? [] : pairFindings({ origin, paths: peers }, others, settings)),
   ];
 }
 

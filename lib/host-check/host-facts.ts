@@ -46,6 +46,13 @@ export interface PortHolder {
   readonly isSkep: boolean;
 }
 
+/** The addresses of a machine's interfaces, except for those of Skep and the usual ones of the loopback. */
+export interface MachineAddresses {
+  readonly addresses: readonly { readonly link: string; readonly address: string }[];
+  /** The interface of the default route for IPv4; empty without one. */
+  readonly defaultLink: string;
+}
+
 /** A netfilter base chain. */
 export interface FilterChain {
   readonly family: string;

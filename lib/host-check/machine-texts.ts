@@ -1,4 +1,4 @@
-import { formatAddress } from '../network/ip-address.ts';
+import { formatAddress, formatAddress6 } from '../network/ip-address.ts';
 import type { FilterChain, FirewallFacts, PortHolder } from './host-facts.ts';
 import { parseProcNetNumber } from './route-table.ts';
 
@@ -38,8 +38,29 @@ export interface ListeningSocket {
   readonly inode: string;
 }
 
+/** Formats an address of either version from /proc/net. An IPv6 address is four numbers in the machine's byte order. */
+function fullAddressText(hex: string): string {
+  const words = (hex.match(/.{8}/g) ?? []).map(parseProcNetNumber);
+  const address = words.reduce((sum, word) => (sum << 32n) | BigInt(word), 0n);
+  const isIpv4 = words.length === 1 || address >> 32n === 0xffffn;
+  return isIpv4 ? formatAddress(words.at(-1) ?? 0) : formatAddress6(address);
+}
+
 /** States in /proc/net: a listening TCP socket, and an unconnected UDP socket. */
 const LISTENING_STATE: Readonly<Record<PortHolder['protocol'], string>> = { tcp: '0A', udp: '07' };
+
+function socketsOf(
+  table: string,
+  protocol: PortHolder['protocol'],
+  format: (hex: string) => string,
+): readonly ListeningSocket[] {
+  return table.split('\n').flatMap((line) => {
+    const [, local = '', , state, , , , , , inode = ''] = line.trim().split(/\s+/);
+    const [address = '', hexPort = ''] = local.split(':');
+    if (state !== LISTENING_STATE[protocol]) return [];
+    return [{ protocol, port: Number.parseInt(hexPort, 16), address: format(address), inode }];
+  });
+}
 
 /** Returns the sockets that listen on one of the ports, from a table of /proc/net. */
 export function listeningSockets(
@@ -47,13 +68,15 @@ export function listeningSockets(
   protocol: PortHolder['protocol'],
   ports: readonly number[],
 ): readonly ListeningSocket[] {
-  return table.split('\n').flatMap((line) => {
-    const [, local = '', , state, , , , , , inode = ''] = line.trim().split(/\s+/);
-    const [address = '', hexPort = ''] = local.split(':');
-    const port = Number.parseInt(hexPort, 16);
-    if (state !== LISTENING_STATE[protocol] || !ports.includes(port)) return [];
-    return [{ protocol, port, address: addressText(address), inode }];
-  });
+  return socketsOf(table, protocol, addressText).filter(({ port }) => ports.includes(port));
+}
+
+/** Returns all listening sockets of a table, with `0.0.0.0` or `::` for all addresses. */
+export function allListeningSockets(
+  table: string,
+  protocol: PortHolder['protocol'],
+): readonly ListeningSocket[] {
+  return socketsOf(table, protocol, fullAddressText);
 }
 
 interface ListedChain {

@@ -1,5 +1,18 @@
+import { encryptedPortsText } from '../cluster/encryption-texts.ts';
 import { formatDuration } from '../text/units.ts';
 import { errorFinding, type Finding, okFinding, warningFinding } from './finding.ts';
+import {
+  addressProblem,
+  encrypts,
+  handshakeProblem,
+  hiddenEnds,
+  type PathEnd,
+  type PathFacts,
+  type PathOrigin,
+  type PathSettings,
+  type Problem,
+  packetProblem,
+} from './path-check.ts';
 
 /** A TCP port of one node, tested from another. */
 export interface TestedPort {
@@ -8,20 +21,13 @@ export interface TestedPort {
 }
 
 /** The results of testing the connections between this node and another one. */
-export interface PeerFacts {
-  readonly hostname: string;
-  readonly address: string;
+export interface PeerFacts extends PathFacts {
   /** The ports of the other node, tested from this node. */
   readonly there: readonly TestedPort[];
   /** The ports of this node, tested from the other node. */
   readonly back: readonly TestedPort[];
   /** False if the other node did not answer, or does not support the test. */
   readonly wasAsked: boolean;
-  /** Whether packets passed the overlay in both directions; absent when this could not be tested. */
-  readonly smallPacket?: boolean;
-  /** Like `smallPacket`, for the largest packets that tasks send (`largeBytes`). */
-  readonly largePacket?: boolean;
-  readonly largeBytes: number;
   /** How far the other clock is ahead; absent when unknown. */
   readonly clockAheadMs?: number;
 }
@@ -51,38 +57,63 @@ function clockFinding(subject: string, aheadMs: number): readonly Finding[] {
       ];
 }
 
-/**
- * Returns a finding for each problem with the connections to another node, or one `fine` finding if there is none.
- * `dataPathPort` is the UDP port of the overlay.
- */
-export function peerFindings(peer: PeerFacts, dataPathPort: number): readonly Finding[] {
-  const { hostname, address, there, back, wasAsked, smallPacket, largePacket, largeBytes } = peer;
+function portProblems({ address, there, back }: PeerFacts): readonly Problem[] {
+  const listed = (ports: readonly number[]) => ports.map((port) => `${port}/tcp`).join(', ');
+  const problem = (ports: readonly number[], text: string, owner: string): readonly Problem[] => {
+    const remedy = `open ${ports.join(', ')}/tcp of ${owner} in the firewall between the nodes; run skep system check on that node too`;
+    return ports.length === 0 ? [] : [{ state: 'fails', text: `${text} on ${listed(ports)}`, remedy }];
+  };
+  return [
+    ...problem(closedPorts(there), `${address} does not answer`, address),
+    ...problem(closedPorts(back), 'it cannot reach this node', 'this node'),
+  ];
+}
+
+/** Returns the node whose address explains why nothing passes: one that no connection reaches, behind a router. */
+function unreachableEnd(origin: PathOrigin, peer: PeerFacts): PathEnd | undefined {
+  if (encrypts(origin) || peer.smallPacket === true) return undefined;
+  return hiddenEnds(origin, peer).find((end) => {
+    const ports = end === peer ? peer.there : peer.back;
+    return ports.length === 0 ? peer.smallPacket === false : ports.every(({ reached }) => !reached);
+  });
+}
+
+function problemsOf(
+  origin: PathOrigin,
+  peer: PeerFacts,
+  settings: PathSettings,
+  transferPort: number,
+): readonly Problem[] {
+  const handshake = handshakeProblem(origin, peer, settings.dataPathPort);
+  if (handshake?.state === 'fails') {
+    // Only the ports of managers are outside WireGuard. All else fails for the same reason.
+    const there = peer.there.filter(({ port }) => port !== transferPort);
+    return [handshake, ...portProblems({ ...peer, there, back: [] })];
+  }
+  const hidden = unreachableEnd(origin, peer);
+  const problems =
+    hidden === undefined
+      ? [...portProblems(peer), packetProblem(origin, peer, settings)]
+      : [addressProblem(hidden)];
+  return [...problems, handshake].filter((problem) => problem !== undefined);
+}
+
+/** Returns a finding for each problem with the connections to another node, or one `fine` finding if there is none. */
+export function peerFindings(
+  origin: PathOrigin,
+  peer: PeerFacts,
+  settings: PathSettings & { readonly transferPort: number },
+): readonly Finding[] {
+  const { hostname, address, there, back, wasAsked, smallPacket, largeBytes } = peer;
   const subject = `node ${hostname || address}`;
-  const openPortRemedy = (port: string) =>
-    `open ${port} in the firewall between the nodes; run skep system check on that node too`;
-  const problems: Finding[] = [];
-  const closedThere = closedPorts(there);
-  if (closedThere.length > 0) {
-    const text = `${address} does not answer on ${closedThere.map((port) => `${port}/tcp`).join(', ')}`;
-    problems.push(errorFinding(subject, text, openPortRemedy(`${closedThere.join(', ')}/tcp of ${address}`)));
-  }
-  const closedHere = closedPorts(back);
-  if (closedHere.length > 0) {
-    const text = `it cannot reach this node on ${closedHere.map((port) => `${port}/tcp`).join(', ')}`;
-    problems.push(errorFinding(subject, text, openPortRemedy(`${closedHere.join(', ')}/tcp of this node`)));
-  }
-  if (smallPacket === false) {
-    const text = `no overlay packet returns from ${address}: tasks on the two nodes cannot reach each other`;
-    problems.push(errorFinding(subject, text, openPortRemedy(`${dataPathPort}/udp, in both directions,`)));
-  } else if (largePacket === false) {
-    const text = `packets of ${largeBytes} bytes are lost: small responses arrive, large ones hang`;
-    const remedy = `allow ICMP between the nodes, or lower the MTU of the interface with this node's address`;
-    problems.push(errorFinding(subject, text, remedy));
-  }
-  problems.push(...clockFinding(subject, peer.clockAheadMs ?? 0));
+  const problems = [
+    ...problemsOf(origin, peer, settings, settings.transferPort).map((problem) => ({ subject, ...problem })),
+    ...clockFinding(subject, peer.clockAheadMs ?? 0),
+  ];
   if (problems.length > 0) return problems;
   const ports = [...new Set([...there, ...back].map(({ port }) => `${port}/tcp`))];
-  const overlay = smallPacket === undefined ? [] : [`${dataPathPort}/udp with ${largeBytes} bytes`];
+  const udp = encrypts(origin) ? encryptedPortsText(settings.dataPathPort) : `${settings.dataPathPort}/udp`;
+  const overlay = smallPacket === undefined ? [] : [`${udp} with ${largeBytes} bytes`];
   const prefix = wasAsked ? 'both nodes reach each other on' : 'answers on';
   const note = smallPacket === undefined ? '; the overlay was not tested (apt-get install iputils-ping)' : '';
   return [okFinding(subject, `${prefix} ${[...ports, ...overlay].join(', ')}${note}`)];

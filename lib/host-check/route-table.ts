@@ -29,7 +29,7 @@ interface Route {
 }
 
 /** Reports whether Skep created the interface, or it is the loopback. */
-function isIgnored(link: string): boolean {
+export function isIgnored(link: string): boolean {
   return link.startsWith(OVERLAY_LINK.slice(0, 4)) || link.startsWith(TASK_LINK_PREFIX) || link === 'lo';
 }
 
@@ -110,4 +110,11 @@ export function hostRoutesOf(
   // Half of the list is for IPv6, or more if there are few IPv4 routes.
   const count6 = Math.min(all6.length, Math.max(MAX_HOST_ROUTES / 2, MAX_HOST_ROUTES - all4.length));
   return [...all4.slice(0, MAX_HOST_ROUTES - count6), ...all6.slice(0, count6)];
+}
+
+/** Returns the interface of the preferred default route in /proc/net/route; empty without one. */
+export function defaultLinkOf(table: string): string {
+  const routes = table.split('\n').map((line) => line.split(/\s+/));
+  const defaults = routes.filter(([, , , , , , , mask]) => mask === '00000000');
+  return defaults.sort((left, right) => Number(left[6]) - Number(right[6]))[0]?.[0] ?? '';
 }

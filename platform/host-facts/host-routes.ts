@@ -1,9 +1,17 @@
 import { readFile } from 'node:fs/promises';
 import { networkInterfaces } from 'node:os';
-import { hostRoutesOf } from '../../lib/host-check/route-table.ts';
+import type { MachineAddresses } from '../../lib/host-check/host-facts.ts';
+import { defaultLinkOf, hostRoutesOf, isIgnored } from '../../lib/host-check/route-table.ts';
+import { isPublicAddress } from '../../lib/network/public-address.ts';
 
 /** With systemd-resolved, only the second file names the real servers. */
 const RESOLV_CONFS = ['/etc/resolv.conf', '/run/systemd/resolve/resolv.conf'];
+
+function interfaceAddresses(): MachineAddresses['addresses'] {
+  return Object.entries(networkInterfaces()).flatMap(([link, addresses = []]) =>
+    addresses.map(({ address }) => ({ link, address })),
+  );
+}
 
 /** Returns the subnets and addresses that this machine needs outside Skep's networks. */
 export async function readHostRoutes(): Promise<readonly string[]> {
@@ -13,8 +21,15 @@ export async function readHostRoutes(): Promise<readonly string[]> {
       readFile(path, 'utf8').catch(() => ''),
     ),
   );
-  const own = Object.entries(networkInterfaces()).flatMap(([link, addresses = []]) =>
-    addresses.map(({ address }) => ({ link, address })),
-  );
-  return hostRoutesOf(table4, table6, { own, resolvConf: resolvConfs.join('\n') });
+  return hostRoutesOf(table4, table6, { own: interfaceAddresses(), resolvConf: resolvConfs.join('\n') });
+}
+
+export async function readMachineAddresses(): Promise<MachineAddresses> {
+  return {
+    // A public address on the loopback is still one that packets arrive at.
+    addresses: interfaceAddresses().filter(
+      ({ link, address }) => !isIgnored(link) || (link === 'lo' && isPublicAddress(address)),
+    ),
+    defaultLink: defaultLinkOf(await readFile('/proc/net/route', 'utf8').catch(() => '')),
+  };
 }

@@ -1,6 +1,10 @@
 import { readdir, readFile, readlink } from 'node:fs/promises';
 import type { PortHolder } from '../../lib/host-check/host-facts.ts';
-import { type ListeningSocket, listeningSockets } from '../../lib/host-check/machine-texts.ts';
+import {
+  allListeningSockets,
+  type ListeningSocket,
+  listeningSockets,
+} from '../../lib/host-check/machine-texts.ts';
 import type { NodePort } from '../../lib/network/ports.ts';
 import { textOrNull } from './text-or-null.ts';
 
@@ -44,19 +48,32 @@ async function describeHolder(
   return { protocol, port, address, pid, program, isSkep: words.some((word) => SKEPD.test(word)) };
 }
 
-/** Returns the programs that listen on the ports in this network namespace. */
-export async function readPortHolders(
-  wanted: readonly Pick<NodePort, 'protocol' | 'port'>[],
+async function readHolders(
+  select: (table: string, protocol: PortHolder['protocol']) => readonly ListeningSocket[],
 ): Promise<readonly PortHolder[]> {
   const tables = await Promise.all(
-    (['tcp', 'udp'] as const).flatMap((protocol) => {
-      const ports = wanted.filter((each) => each.protocol === protocol).map(({ port }) => port);
-      return ['', '6'].map(async (family) =>
-        listeningSockets((await textOrNull(`/proc/net/${protocol}${family}`)) ?? '', protocol, ports),
-      );
-    }),
+    (['tcp', 'udp'] as const).flatMap((protocol) =>
+      ['', '6'].map(async (family) =>
+        select((await textOrNull(`/proc/net/${protocol}${family}`)) ?? '', protocol),
+      ),
+    ),
   );
   const sockets = tables.flat();
   const owners = await findOwners(new Set(sockets.map(({ inode }) => inode)));
   return Promise.all(sockets.map((socket) => describeHolder(socket, owners)));
+}
+
+/** Returns the programs that listen on the ports in this network namespace. */
+export function readPortHolders(
+  wanted: readonly Pick<NodePort, 'protocol' | 'port'>[],
+): Promise<readonly PortHolder[]> {
+  return readHolders((table, protocol) => {
+    const ports = wanted.filter((each) => each.protocol === protocol).map(({ port }) => port);
+    return listeningSockets(table, protocol, ports);
+  });
+}
+
+/** Returns all listening sockets of this network namespace, with `0.0.0.0` or `::` for all addresses. */
+export function readAllPortHolders(): Promise<readonly PortHolder[]> {
+  return readHolders(allListeningSockets);
 }

@@ -92,6 +92,58 @@ describe('a node of a swarm', { skip }, () => {
     }
   });
 
+  it('finds two other nodes that lose large packets, and the MTU that would pass', async () => {
+    const rules = [
+      'add table inet small',
+      'add chain inet small input { type filter hook prerouting priority -450; }',
+      `add rule inet small input ip saddr ${hostAddress(cluster.state.subnet, 'h2')} ip protocol udp ip length > 1410 drop`,
+    ];
+    await inHost('h3', rules.map((rule) => `nft '${rule}'`).join(' && '));
+    try {
+      const { exitCode, rows } = await check('h1');
+      const failures = rows.filter(({ State }) => State === 'fails');
+      assert.deepEqual([exitCode, failures.map(({ Check }) => Check)], [1, ['nodes h2, h3']]);
+      assert.match(failures[0]?.Remedy ?? '', /^ip link set dev eth0 mtu 1400,/);
+    } finally {
+      await inHost('h3', 'nft delete table inet small');
+    }
+  });
+
+  it('lists the ports on a public address, and gives the command that closes a database', async () => {
+    const publish = ['--publish', '15432:5432', '--replicas', '0'];
+    await requireSkep(
+      cluster,
+      'h1',
+      'service',
+      'create',
+      '--detach',
+      '--name',
+      'db',
+      ...publish,
+      'hello-web:1',
+    );
+    await inHost('h2', 'ip address add 203.0.113.2/32 dev eth0');
+    const awaitRows = async (what: string, isExpected: (found: string) => boolean) => {
+      let rows: readonly Row[] = [];
+      await eventually(what, async () => {
+        rows = (await check('h2')).rows.filter(({ Check }) => Check === 'internet');
+        const found = rows.map(({ Found }) => Found).join('\n');
+        return isExpected(found) ? '' : found;
+      });
+      return rows;
+    };
+    try {
+      const rows = await awaitRows('the database is listed', (found) => found.includes('service db'));
+      assert.ok(rows.some(({ Found }) => Found.startsWith('2377-2378,7946/tcp on 203.0.113.2')));
+      const [command = ''] = rows.find(({ State }) => State === 'worse')?.Remedy.split(';') ?? [];
+      await requireSkep(cluster, 'h1', ...command.split(' ').slice(1));
+      await awaitRows('the database is private', (found) => !found.includes('service db'));
+    } finally {
+      await inHost('h2', 'ip address del 203.0.113.2/32 dev eth0');
+      await requireSkep(cluster, 'h1', 'service', 'rm', 'db');
+    }
+  });
+
   it('stops its tasks gracefully, and hands over the leadership', async () => {
     const mount = `type=bind,source=${cluster.folder},target=/out`;
     await requireSkep(

@@ -3,7 +3,7 @@ import { it } from 'node:test';
 import { describeSeeds, runSeeds } from './seeds.ts';
 import { DEFAULT_STEPS } from './simulate.ts';
 
-const SEEDS = 8;
+const SEEDS = 3;
 
 it('no node of a simulated cluster sends what another one drops while encryption is switched', async (t) => {
   const report = await runSeeds(

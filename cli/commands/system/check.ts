@@ -1,5 +1,6 @@
 import { nodeName } from '../../../lib/cluster/nodes.ts';
 import { checkHost, NO_SWARM, type SwarmFacts } from '../../../lib/host-check/check-host.ts';
+import { encryptionFinding, exposureFindings } from '../../../lib/host-check/exposure-check.ts';
 import {
   errorFinding,
   type Finding,
@@ -8,17 +9,17 @@ import {
   warningFinding,
 } from '../../../lib/host-check/finding.ts';
 import { renewalMs } from '../../../lib/ingress/site-certificates.ts';
+import { readMachineAddresses } from '../../../platform/host-facts/host-routes.ts';
 import { readHostFacts } from '../../../platform/host-facts/read-host-facts.ts';
 import { UnreachableDaemon } from '../../../proto/local/local-call.ts';
 import type { NodeInfo } from '../../../proto/messages.ts';
 import { type Context, requireLocalDaemon } from '../../context.ts';
 import { type Column, formatList } from '../../format/list.ts';
 import { FAILURE_EXIT_CODE, type SkepCommand } from '../../usage.ts';
+import { askOtherNodes, PEERS_TIMEOUT_MS, readExposure } from './network-facts.ts';
 
 /** skepd's default. */
 const DEFAULT_DATA_ROOT = '/var/lib/skep';
-/** Other nodes are tested concurrently, and each may take a few seconds to time out. */
-const PEERS_TIMEOUT_MS = 120_000;
 /** Short, because the other checks work without managers. */
 const MANAGERS_TIMEOUT_MS = 5_000;
 
@@ -32,8 +33,11 @@ export async function askDaemon(context: Context): Promise<NodeInfo | null> {
   }
 }
 
-/** Returns networks and pools, which only managers know. */
-async function fetchNetworks(context: Context): Promise<Pick<SwarmFacts, 'pools' | 'networks'>> {
+/** Returns what only managers know: networks, pools, and the paths between other nodes. */
+async function askManagers(
+  context: Context,
+  ownId: string,
+): Promise<Pick<SwarmFacts, 'pools' | 'networks' | 'others'>> {
   const settings = { timeoutMs: MANAGERS_TIMEOUT_MS };
   try {
     const [{ spec }, { networks }, { nodes }] = await Promise.all([
@@ -47,7 +51,8 @@ async function fetchNetworks(context: Context): Promise<Pick<SwarmFacts, 'pools'
     const ofNodes = nodes
       .filter(({ routerAddress }) => routerAddress !== '')
       .map((node) => ({ name: nodeName(node), subnet: `${node.routerAddress}/32`, isNode: true }));
-    return { pools: spec.defaultAddressPools, networks: [...named, ...ofNodes] };
+    const others = await askOtherNodes(context, ownId, nodes);
+    return { pools: spec.defaultAddressPools, networks: [...named, ...ofNodes], others };
   } catch {
     return NO_SWARM;
   }
@@ -67,15 +72,25 @@ async function readSwarm(context: Context, info: NodeInfo | null): Promise<Swarm
   const isWorker = info.role !== 'manager';
   const [checked, cluster] = await Promise.all([
     context.local().checkPeers({}, { timeoutMs: PEERS_TIMEOUT_MS }),
-    isWorker ? NO_SWARM : fetchNetworks(context),
+    isWorker ? NO_SWARM : askManagers(context, info.nodeId),
   ]);
-  const { apiPort: api, dataPathPort: dataPath, transferPort: transfer, peers } = checked;
+  const {
+    apiPort: api,
+    dataPathPort: dataPath,
+    transferPort: transfer,
+    peers,
+    origin,
+    servedPorts = [],
+  } = checked;
   return {
     ports: { api, dataPath, transfer },
     isWorker,
     pools: cluster.pools,
     networks: cluster.networks,
     peers,
+    services: servedPorts,
+    ...(origin === undefined ? {} : { own: origin }),
+    ...(cluster.others === undefined ? {} : { others: cluster.others }),
   };
 }
 
@@ -114,9 +129,16 @@ async function check(context: Context, { format, dataRoot }: CheckFlags): Promis
   const swarm = await readSwarm(context, info);
   const host = await readHostFacts(dataRoot ?? info?.dataRoot ?? DEFAULT_DATA_ROOT, swarm.ports);
   const sites = info?.role === 'manager' ? await fetchCertificates(context) : [];
+  const { own, peers } = swarm;
+  const machine = await readMachineAddresses();
+  const link =
+    machine.addresses.find(({ address, link }) => address === own?.address && link !== 'lo')?.link ??
+    machine.defaultLink;
   const findings = [
     daemonFinding(info),
-    ...checkHost(host, swarm),
+    ...checkHost(host, link === '' ? swarm : { ...swarm, link }),
+    ...(own === undefined ? [] : [encryptionFinding(own, peers, info?.encryption?.hasWireguard !== false)]),
+    ...exposureFindings(await readExposure(context, info, swarm, machine)),
     ...certificateFindings(sites, context.terminal.nowMs()),
   ];
   context.terminal.writeOut(formatFindings(findings, format));

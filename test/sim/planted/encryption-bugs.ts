@@ -7,6 +7,7 @@ export const ENCRYPTION_BUGS: readonly PlantedBug[] = [
   {
     name: 'changes the stage of encryption without the nodes that are only disconnected',
     switchesEncryption: true,
+    firstSeed: 3,
     replacements: [
       { module, from: "return 'disconnected'", to: "return isPlanted ? undefined : 'disconnected'" },
     ],
@@ -14,6 +15,7 @@ export const ENCRYPTION_BUGS: readonly PlantedBug[] = [
   {
     name: 'uses encryption between nodes that have no handshake',
     switchesEncryption: true,
+    firstSeed: 6,
     replacements: [{ module, from: "stage === 'accepted'", to: "stage === 'accepted' && !isPlanted" }],
   },
 ];
