@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { Cluster, ClusterSpec, Node, NodeDescription, NodeState } from '../../../lib/domain/objects.ts';
 import type { ControlApi } from '../../../manager/api/control-api.ts';
+import { changesForOnlyManager } from '../../../manager/backup/core/only-manager.ts';
 import { networkItems } from '../../../manager/dispatcher/core/assignment-set.ts';
 import { createNetworkStates } from '../../../manager/dispatcher/core/network-state.ts';
 import { describeNode } from '../../../manager/dispatcher/core/session-table.ts';
@@ -70,6 +71,19 @@ describe('the setting of encryption', () => {
     assert.deepEqual(decideEncryption(store.view(), { nowMs: 0, newId: () => '' }).changes, []);
     assert.equal((await update(api, { encrypt: false })).spec.encrypt, undefined);
   });
+});
+
+it('a swarm that continues with one new manager keeps its encryption', async () => {
+  const { store } = await openApi(swarm(true, 'required'), member('m'));
+  const self = {
+    nodeId: 'new',
+    endpoints: { address: 'a:2377', raftAddress: 'a:2378' },
+    certificateExpiresAtMs: 0,
+  };
+  // The second change is made while the only manager has not reported its format.
+  for (let count = 0; count < 2; count++) await store.update((view) => changesForOnlyManager(view, self));
+  const { spec, encryptionStage } = store.view().cluster ?? {};
+  assert.deepEqual([spec?.encrypt, encryptionStage], [true, 'required']);
 });
 
 describe('the stage of encryption', () => {

@@ -111,6 +111,25 @@ describe('a node certificate', () => {
 });
 
 describe('the certificate authority', () => {
+  it('only admits nodes with WireGuard to a swarm that encrypts, and tells them so', async () => {
+    const store = createTestStore();
+    const authority = await createRootAuthority({ nowMs: NOW_MS, random: systemRandom });
+    const tokens = createJoinTokens(authority.certificatePem, systemRandom);
+    const cluster = clusterObject(authority, tokens);
+    await put(store, { ...cluster, spec: { ...cluster.spec, encrypt: true } });
+    const seams = { nowMs: () => NOW_MS, newId: nextId, random: systemRandom, log: () => undefined };
+    const { issueCertificate } = certificateAuthorityHandlers({ store, ...seams });
+    const { signingRequestPem } = await createSigningRequest();
+    const ask = (hasWireguard: boolean) =>
+      issueCertificate(
+        { signingRequestPem, token: tokens.worker, availability: '', hasWireguard },
+        LOCAL_CALL,
+      );
+    await assert.rejects(ask(false), refusal('FAILED_PRECONDITION', /no WireGuard/));
+    assert.equal(store.view().nodes.size, 0);
+    assert.equal((await ask(true)).encrypts, true);
+  });
+
   it('blocks a caller for a minute after several invalid tokens', async () => {
     let nowMs = NOW_MS;
     const store = createTestStore();
