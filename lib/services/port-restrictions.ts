@@ -5,6 +5,19 @@ import { isSameData } from '../same-data.ts';
 
 // What becomes of the restrictions of ports when the specification of a service changes.
 
+/** The name of the feature in refusals. */
+export const PRIVATE_PORTS = 'ports with a host address or allowed clients';
+
+/** Reports whether a label restricts a port. Includes the spellings that are refused. */
+export function isPortLabel(name: string): boolean {
+  return /^skep\.ports?\./i.test(name);
+}
+
+export function restrictsPorts({ endpoint, labels }: ServiceSpec): boolean {
+  const hasField = endpoint?.ports.some(({ access }) => access !== undefined);
+  return hasField || Object.keys(labels).some(isPortLabel);
+}
+
 /** Returns the ports of `others` that `port` continues: the one with its number, or else those with its target. */
 function counterparts(port: PortConfig, others: readonly PortConfig[]): readonly PortConfig[] {
   const ofProtocol = others.filter(({ protocol }) => protocol === port.protocol);

@@ -61,9 +61,14 @@ const DEPLOY = {
   },
 };
 
-function portsOf(service: Value): readonly PortBinding[] {
+function portsOf({ findings }: Scope, service: Value): readonly PortBinding[] {
   return itemsOf(valueAt(service, 'ports')).map((port) => {
     const address = textOf(valueAt(port, 'host_ip')) ?? '';
+    const allowed = valueAt(port, 'x-allow');
+    if (allowed !== undefined) {
+      const help = 'use a host address instead, or deploy the file with skep stack deploy';
+      findings.error(allowed.place, 'x-allow only restricts the ports of services in a swarm', help);
+    }
     return {
       protocol: (textOf(valueAt(port, 'protocol')) ?? 'tcp') as PortBinding['protocol'],
       hostAddress: EVERY_ADDRESS.includes(address) ? '' : address,
@@ -288,7 +293,7 @@ export function projectService(scope: Scope, key: string, entry: Entry): Project
   const complete = (spec: ServiceSpec): LocalContainerSpec => {
     const local = localSpec(spec);
     const all = { ...local.container, mounts: [...local.container.mounts, ...mounts] };
-    return { ...local, container: all, ports: portsOf(service), ...networksOf(scope, key, service) };
+    return { ...local, container: all, ports: portsOf(scope, service), ...networksOf(scope, key, service) };
   };
   const check = (spec: ServiceSpec) => validateLocalContainer(complete(spec));
   const blank = blankServiceSpec(key, { kind: 'replicated', replicas: 1 }, image ?? 'none');

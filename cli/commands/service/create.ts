@@ -8,7 +8,7 @@ import { readInputs } from '../read-inputs.ts';
 import { awaitConvergence } from './convergence.ts';
 import { addCreateOptions, specOfCreate } from './core/service-flags.ts';
 import { reportDefaultPorts } from './default-ports.ts';
-import { requireKnownDomains } from './earlier-nodes.ts';
+import { requireKnownDomains, requireKnownPorts } from './earlier-nodes.ts';
 import { registryOptions, SERVICE_CALL, withRegistryNotice } from './registry-flags.ts';
 
 /** Returns the specification of a `service create` command, after reading its inputs. Throws UsageError. */
@@ -20,6 +20,7 @@ export async function prepareCreate(
 ): Promise<CreateServiceRequest> {
   const spec = specOfCreate(image, args, flags, await readInputs(context, flags));
   await requireKnownDomains(context, [spec]);
+  await requireKnownPorts(context, [spec]);
   return { spec, ...(await registryOptions(context, flags, spec)) };
 }
 

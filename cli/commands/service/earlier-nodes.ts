@@ -1,6 +1,7 @@
 import { nodeName } from '../../../lib/cluster/nodes.ts';
 import type { ServiceSpec } from '../../../lib/domain/objects.ts';
 import { failedPrecondition } from '../../../lib/errors.ts';
+import { PRIVATE_PORTS, restrictsPorts } from '../../../lib/services/port-restrictions.ts';
 import { DOMAINS } from '../../../lib/settings/domains.ts';
 import { flagNameOf, itemsIn, type Setting } from '../../../lib/settings/setting.ts';
 import { FOURTH_FORMAT } from '../../../proto/log-format.ts';
@@ -22,12 +23,23 @@ export async function requireKnownDomains(context: Context, specs: readonly Serv
     (row) => row.since === FOURTH_FORMAT && row.feature !== null && specs.some((spec) => isUsedBy(spec, row)),
   );
   if (setting === undefined) return;
+  await requireNewestNodes(
+    context,
+    typeof setting.feature === 'string' ? setting.feature : flagNameOf(setting),
+  );
+}
+
+/** Like {@link requireKnownDomains}, for private ports, which such a daemon would open to everybody. */
+export async function requireKnownPorts(context: Context, specs: readonly ServiceSpec[]): Promise<void> {
+  if (specs.some(restrictsPorts)) await requireNewestNodes(context, PRIVATE_PORTS);
+}
+
+async function requireNewestNodes(context: Context, feature: string): Promise<void> {
   const { nodes } = await context.control().listNodes({});
   const earlier = nodes.find(
     ({ description }) => description && (description.logFormat ?? 0) < FOURTH_FORMAT,
   );
   if (earlier === undefined) return;
-  const feature = typeof setting.feature === 'string' ? setting.feature : flagNameOf(setting);
   throw failedPrecondition(
     `node "${nodeName(earlier)}" runs an earlier version of Skep without support for ${feature}`,
     {

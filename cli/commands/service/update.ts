@@ -23,7 +23,7 @@ import { readInputs } from '../read-inputs.ts';
 import { awaitConvergence } from './convergence.ts';
 import { addUpdateOptions, applyUpdateFlags } from './core/service-flags.ts';
 import { reportDefaultPorts } from './default-ports.ts';
-import { requireKnownDomains } from './earlier-nodes.ts';
+import { requireKnownDomains, requireKnownPorts } from './earlier-nodes.ts';
 import { registryOptions, SERVICE_CALL, withRegistryNotice } from './registry-flags.ts';
 
 interface WaitOptions {
@@ -113,6 +113,7 @@ export async function prepareUpdate(
     networkIds: await networkIds(context, flags),
   });
   if (!isSameData(spec.ingress, before.spec.ingress)) await requireKnownDomains(context, [spec]);
+  await requireKnownPorts(context, [spec]);
   const extras = await registryOptions(context, flags, spec);
   const request = { reference: before.id, version: before.version, spec, rollback: false, ...extras };
   return { before, request };

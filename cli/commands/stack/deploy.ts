@@ -21,7 +21,7 @@ import type { SkepCommand } from '../../usage.ts';
 import { warnAboutHiddenVolumesOf } from '../hidden-volumes.ts';
 import { CHANGES_EXIT_CODE, planWith } from '../print-plan.ts';
 import { reportDefaultPorts } from '../service/default-ports.ts';
-import { requireKnownDomains } from '../service/earlier-nodes.ts';
+import { requireKnownDomains, requireKnownPorts } from '../service/earlier-nodes.ts';
 import { type LoginContext, loginOfService, loginsFor, SERVICE_CALL } from '../service/registry-flags.ts';
 import { type StackBuildOptions, withBuiltImages, withLastImages } from './build-images.ts';
 import {
@@ -88,10 +88,9 @@ async function sendStack<Answer>(
   stack: DesiredStack,
   send: (request: DeployStackRequest) => Promise<Answer>,
 ): Promise<Answer> {
-  await requireKnownDomains(
-    context,
-    stack.services.map(({ spec }) => spec),
-  );
+  const specs = stack.services.map(({ spec }) => spec);
+  await requireKnownDomains(context, specs);
+  await requireKnownPorts(context, specs);
   const request = await stackRequest(context, options, stack);
   try {
     return await send(request);

@@ -2,6 +2,7 @@ import type { PortAccess, PortConfig, ServiceSpec } from '../../../lib/domain/ob
 import { invalidArgument, SkepError } from '../../../lib/errors.ts';
 import { describeAccess } from '../../../lib/network/port-access.ts';
 import { isSameData } from '../../../lib/same-data.ts';
+import { isPortLabel } from '../../../lib/services/port-restrictions.ts';
 import { mainContainerOf } from '../../../lib/services/sidecars.ts';
 import { parseAccess } from '../../../lib/specification/service-port.ts';
 import { quote } from '../../../lib/text/requirements.ts';
@@ -9,16 +10,6 @@ import { quote } from '../../../lib/text/requirements.ts';
 // Labels restrict ports for Docker's clients, whose API has no field for it. A label that has no effect is refused.
 
 const EXAMPLE = 'for example skep.port.5432=host_ip=127.0.0.1, or skep.port.53/udp=allow=10.0.0.0/8';
-
-/** Includes the spellings that are refused. */
-function isPortLabel(name: string): boolean {
-  return /^skep\.ports?\./i.test(name);
-}
-
-export function restrictsPorts({ endpoint, labels }: ServiceSpec): boolean {
-  const hasField = endpoint?.ports.some(({ access }) => access !== undefined);
-  return hasField || Object.keys(labels).some(isPortLabel);
-}
 
 interface PortLabel {
   readonly name: string;

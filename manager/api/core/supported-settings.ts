@@ -1,13 +1,13 @@
 import { nodeName } from '../../../lib/cluster/nodes.ts';
 import type { NodeSpec, ServiceSpec } from '../../../lib/domain/objects.ts';
 import { failedPrecondition } from '../../../lib/errors.ts';
+import { PRIVATE_PORTS, restrictsPorts } from '../../../lib/services/port-restrictions.ts';
 import { flagNameOf } from '../../../lib/settings/setting.ts';
 import { SETTINGS } from '../../../lib/settings/table.ts';
 import { FOURTH_FORMAT, THIRD_FORMAT } from '../../../proto/log-format.ts';
 import { formatOfNode, requireFormat } from '../../store/core/manager-formats.ts';
 import type { StoreView } from '../../store/store.ts';
 import { hasField } from './later-settings.ts';
-import { restrictsPorts } from './port-labels.ts';
 
 const CHECKED = SETTINGS.filter(({ since, feature }) => since !== undefined && feature !== null).sort(
   (left, right) => (left.since ?? 0) - (right.since ?? 0),
@@ -29,8 +29,7 @@ function requireOnAllNodes({ nodes }: Pick<StoreView, 'nodes'>, feature: string,
 
 /** Throws FAILED_PRECONDITION if the service uses a setting that a manager with an earlier version would drop. */
 export function requireSupportedSettings(view: Pick<StoreView, 'nodes'>, spec: ServiceSpec): void {
-  if (restrictsPorts(spec))
-    requireOnAllNodes(view, 'ports with a host address or allowed clients', FOURTH_FORMAT);
+  if (restrictsPorts(spec)) requireOnAllNodes(view, PRIVATE_PORTS, FOURTH_FORMAT);
   for (const setting of CHECKED) {
     const { path, since, feature } = setting;
     if (!hasField(spec, path.split('.'))) continue;

@@ -226,7 +226,9 @@ describe('private ports', { skip: skipReason() }, () => {
       t.diagnostic(`${outcomes.filter((other) => other === outcome).length} cells: ${outcome || 'closed'}`);
   });
 
-  it('are read back from the kernel without a difference', async () => {
+  it('can change to overlapping ranges, and are read back from the kernel without a difference', async () => {
+    await apply({ range: { addresses: ['10.88.0.0/16', 'fd88::/48'], clients: ['0.0.0.0/1', '::/1'] } });
+    await apply();
     const [{ network, logged }] = overlay.hosts;
     network.compare();
     await network.applied();

@@ -2,10 +2,12 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import type { Node } from '../../../lib/domain/objects.ts';
 import { SkepError } from '../../../lib/errors.ts';
+import { parsePublish } from '../../../lib/specification/service-port.ts';
 import { createManagers, LEAVE_TIMEOUT_MS } from '../../../manager/quorum/managers.ts';
 import { startQuorumLoop } from '../../../manager/quorum/quorum-loop.ts';
 import { LOG_FORMAT } from '../../../proto/log-format.ts';
 import { refusal } from '../../harness/refusal.ts';
+import { service } from '../api/cluster-samples.ts';
 import {
   createLogRecord,
   createManualClock,
@@ -86,6 +88,14 @@ describe('a manager that joins', () => {
     await assert.rejects(managers.join('n', ENDPOINTS), refusal('FAILED_PRECONDITION', /earlier version/));
     await put(store, described(NEWCOMER, LOG_FORMAT));
     assert.equal((await managers.join('n', ENDPOINTS)).raftId, 10);
+  });
+
+  it('is refused if it would open a private port, even before it has described itself', async () => {
+    const { store, managers } = await open();
+    const ports = parsePublish('127.0.0.1:5432:5432');
+    await put(store, service('s1', { endpoint: { mode: 'vip', ports } }));
+    await assert.rejects(managers.join('n', ENDPOINTS), refusal('FAILED_PRECONDITION', /private ports/));
+    assert.equal((await managers.join('n', { ...ENDPOINTS, logFormat: LOG_FORMAT })).raftId, 10);
   });
 
   it('gets a Raft id above all that are in use, even if the cluster does not know them', async () => {

@@ -1,0 +1,172 @@
+import assert from 'node:assert/strict';
+import { describe, it } from 'node:test';
+import { fieldsOf } from '../../../docker-api/json/fields.ts';
+import { serviceSpecJson } from '../../../docker-api/service-spec.ts';
+import { parseServiceUpdate } from '../../../docker-api/swarm/service-request.ts';
+import type { PortConfig, Service, ServiceSpec } from '../../../lib/domain/objects.ts';
+import { clientsAt } from '../../../lib/network/port-access.ts';
+import { formatPublished } from '../../../lib/network/ports.ts';
+import { takeBack } from '../../../lib/services/previous-version.ts';
+import { formatPublish, parsePublish } from '../../../lib/specification/service-port.ts';
+import { completeRequest } from '../../../manager/api/core/earlier-clients.ts';
+import { networkItems } from '../../../manager/dispatcher/core/assignment-set.ts';
+import { THIRD_FORMAT } from '../../../proto/log-format.ts';
+import type { UpdateServiceRequest } from '../../../proto/messages.ts';
+import { type WebSwarm, withWebSwarm } from '../../cli/commands/ingress/web-swarm.ts';
+import { desired, findingsOf, projectServices } from '../../stack/reading.ts';
+import { service, serviceSpec, viewOf } from './cluster-samples.ts';
+
+const specWith = (...ports: readonly string[]): ServiceSpec =>
+  serviceSpec({ endpoint: { mode: 'vip', ports: ports.flatMap(parsePublish) } });
+const serviceWith = (...ports: readonly string[]): Service => ({
+  ...service('s1', {}),
+  spec: specWith(...ports),
+});
+const texts = (ports: readonly PortConfig[] = []) => ports.map(formatPublish);
+const portsOf = ({ store }: WebSwarm) => texts(store.view().servicesBy.named('db')[0]?.spec.endpoint.ports);
+const update = (swarm: WebSwarm, ...flags: readonly string[]) =>
+  swarm.skep('service', 'update', '--detach', ...flags, 'db');
+const refusedCreate = (swarm: WebSwarm, ...flags: readonly string[]) =>
+  swarm.refused('service', 'create', '--detach', '--name', 'other', ...flags, 'web:1');
+
+describe('the text of a private port', () => {
+  for (const [written, stored, shown] of [
+    ['127.0.0.1:81:80/udp', '', '127.0.0.1:81->80/udp'],
+    ['[0::1]:81:80', '[::1]:81:80', '[::1]:81->80/tcp'],
+    ['10.0.0.9/24:81:80', '10.0.0.0/24:81:80', '10.0.0.0/24:81->80/tcp'],
+    ['[fd00::/8]::80', '', '[fd00::/8]:0->80/tcp'],
+    ['0.0.0.0:81:80', '81:80', '*:81->80/tcp'],
+    ['[::]:81:80', '81:80', '*:81->80/tcp'],
+    ['published=81,target=80,Host-IP=10.0.0.1', '10.0.0.1:81:80', '10.0.0.1:81->80/tcp'],
+    ['published=81,target=80,allow=10.0.0.0/8,allow=::1', '', '*:81->80/tcp (from 10.0.0.0/8 ::1)'],
+  ] as const) {
+    it(`can be ${written}`, () => {
+      const ports = parsePublish(written);
+      assert.deepEqual([texts(ports), formatPublished(ports)], [[stored || written], shown]);
+    });
+  }
+
+  it('tells who reaches an address', () => {
+    const [port = {}] = parsePublish('target=80,host_ip=10.0.0.0/24,allow=10.0.0.7');
+    assert.deepEqual(
+      ['10.0.0.1', '10.0.1.1', 'fd00::1'].map((address) => clientsAt(port, address)),
+      [['10.0.0.7'], [], []],
+    );
+  });
+
+  const stack = (ports: string) => `services:\n  web:\n    image: web:1\n    ports: ${ports}\n`;
+
+  it('has several addresses and clients in a stack file', () => {
+    const file = stack('["127.0.0.1:81:80", "[::1]:81:80", {target: 90, x-allow: [10.0.0.7]}]');
+    assert.deepEqual(findingsOf(file), []);
+    const found = JSON.stringify(desired(file));
+    assert.match(found, /"addresses":\["127\.0\.0\.1","::1"\]/);
+    assert.match(found, /"clients":\["10\.0\.0\.7"\]/);
+  });
+
+  it('is refused by skep compose, which cannot check clients', () => {
+    assert.equal(projectServices(stack('[{target: 80}]')).length, 1);
+    assert.throws(
+      () => projectServices(stack('[{target: 80, x-allow: [10.0.0.7]}]')),
+      /x-allow only restricts/,
+    );
+  });
+
+  for (const port of [
+    'x-allow: []',
+    'x-allow: ',
+    'x-allow: [""]',
+    'x-alow: [10.0.0.7]',
+    'host_ip: "::,mode=host"',
+  ])
+    it(`is no public port with ${port}`, () =>
+      assert.notDeepEqual(findingsOf(stack(`[{target: 80, ${port}}]`)), []));
+});
+
+describe('a private port', () => {
+  it('is named by each command that closes or opens it', () =>
+    withWebSwarm({}, async (swarm) => {
+      await swarm.create('db', '-p', '5432:5432');
+      assert.match(await update(swarm, '--publish-add', '127.0.0.1:5432:5432'), /5432\/tcp becomes private/);
+      assert.equal(await update(swarm, '--env-add', 'A=1'), '');
+      assert.match(
+        await update(swarm, '--publish-add', '10.0.0.1:5432:5432'),
+        /open to everybody on 10\.0\.0\.1/,
+      );
+      const moved = await update(swarm, '--publish-rm', '5432', '--publish-add', '5433:5432');
+      assert.match(moved, /5433\/tcp becomes public/);
+    }));
+
+  it('is opened by a rollback only if a user asks for it, with a warning', () =>
+    withWebSwarm({}, async (swarm) => {
+      await swarm.create('db', '-p', '5432:5432');
+      await update(swarm, '--publish-add', '127.0.0.1:5432:5432', '--env-add', 'A=1');
+      const [updated] = swarm.store.view().servicesBy.named('db');
+      assert.ok(updated !== undefined);
+      assert.deepEqual(texts(takeBack(updated, 'it failed', 0).spec.endpoint.ports), ['127.0.0.1:5432:5432']);
+      assert.match(await swarm.skep('service', 'rollback', '--detach', 'db'), /becomes public/);
+    }));
+
+  it('is refused while a worker does not know it', () =>
+    withWebSwarm({ w2: { logFormat: THIRD_FORMAT } }, async (swarm) => {
+      assert.match(await refusedCreate(swarm, '-p', '127.0.0.1:81:80'), /runs an earlier version/);
+      const label = ['-p', '81:80', '--label', 'skep.port.81=allow=10.0.0.1'];
+      assert.match(await refusedCreate(swarm, ...label), /runs an earlier version/);
+    }));
+
+  it('is refused if nobody can reach it, or if another service has its number', () =>
+    withWebSwarm({}, async (swarm) => {
+      assert.match(
+        await refusedCreate(swarm, '-p', 'target=80,host_ip=::1,allow=10.0.0.1'),
+        /no allowed client/,
+      );
+      await swarm.create('db', '-p', '127.0.0.1:81:80', '-p', '[::1]:81:80');
+      assert.deepEqual(portsOf(swarm), ['published=81,target=80,host_ip=127.0.0.1,host_ip=::1']);
+      assert.match(await refusedCreate(swarm, '-p', '10.0.0.1:81:80'), /even on different host addresses/);
+    }));
+
+  it('follows its label, which must have an effect', () =>
+    withWebSwarm({}, async (swarm) => {
+      await swarm.create('db', '-p', '81:80', '--label', 'skep.port.81=host_ip=127.0.0.1');
+      await update(swarm, '--label-add', 'skep.port.81=host_ip=10.0.0.1');
+      await update(swarm, '--label-rm', 'skep.port.81');
+      assert.deepEqual(portsOf(swarm), ['10.0.0.1:81:80']);
+      assert.match(await update(swarm, '--label-add', 'skep.port.81=public'), /becomes public/);
+      const narrowed = await swarm.refused('service', 'update', '--publish-add', '127.0.0.1:81:80', 'db');
+      assert.match(narrowed, /label "skep\.port\.81" says otherwise/);
+      for (const label of [
+        'skep.port.80=allow=::1',
+        'skep.ports.82=allow=::1',
+        'skep.port.82=',
+        'skep.port.82=::1',
+      ])
+        assert.match(await refusedCreate(swarm, '-p', '82:80', '--label', label), /the label/);
+      const misplaced = ['-p', '82:80', '--container-label', 'skep.port.82=allow=::1'];
+      assert.match(await refusedCreate(swarm, ...misplaced), /no effect on a container/);
+    }));
+
+  const stored = serviceWith('8080:80', '127.0.0.1:8081:80', '127.0.0.1:5432:5432', '10.0.0.1:53:53/udp');
+  const sent = specWith('8081:80', '8080:80', '5433:5432', '53:5353/udp', '90:90');
+  const kept = ['127.0.0.1:8081:80', '8080:80', '127.0.0.1:5433:5432', '10.0.0.1:53:5353/udp', '90:90'];
+
+  it("stays private when Docker's client changes its numbers", () => {
+    const body = fieldsOf(JSON.parse(JSON.stringify(serviceSpecJson(sent))));
+    assert.deepEqual(texts(parseServiceUpdate(body, stored).spec.endpoint.ports), kept);
+  });
+
+  it('stays private when the client of 0.3.0 does', () => {
+    const request = { reference: stored.id, version: 0, rollback: false, spec: sent };
+    const client = { format: THIRD_FORMAT, isForwarded: false };
+    const { spec } = completeRequest(viewOf(stored), 'service', request, client)
+      .request as UpdateServiceRequest;
+    assert.deepEqual(texts(spec?.endpoint.ports), kept);
+  });
+
+  it('is hidden from nodes of 0.3.0, also before the allocator has seen the restriction', () => {
+    const { ports } = specWith('8080:80', '8081:80').endpoint;
+    const behind: Service = { ...stored, endpoint: { mode: 'vip', vips: [], ports } };
+    const item = networkItems(viewOf(behind)).get(`balancer/${stored.id}`);
+    assert.ok(item?.kind === 'balancer');
+    assert.deepEqual([texts(item.ports), texts(item.privatePorts)], [['8080:80'], ['127.0.0.1:8081:80']]);
+  });
+});
