@@ -21,7 +21,7 @@ import { createWorker, type Worker } from '../../agent/swarm/worker/worker.ts';
 import { createVolumeCopies, type VolumeCopies } from '../../agent/volumes/backup/volume-copies.ts';
 import { createVolumeClaims, describeVolumes, type VolumeClaims } from '../../agent/volumes/volume-claims.ts';
 import { createVolumeMoves, type VolumeMoves } from '../../agent/volumes/volume-moves.ts';
-import { dashboardAddressOf } from '../../dashboard/server/tls-server.ts';
+import { dashboardAddressOf, portOnAllAddresses } from '../../dashboard/server/tls-server.ts';
 import { DEFAULT_API_PORT } from '../../lib/defaults.ts';
 import { isTerminal, type NodeDescription, type Task } from '../../lib/domain/objects.ts';
 import { describeError, SkepError } from '../../lib/errors.ts';
@@ -29,6 +29,7 @@ import { normalArchitecture } from '../../lib/images/platform.ts';
 import { reportedPorts } from '../../lib/ingress/default-port.ts';
 import { createListeners } from '../../lib/listeners.ts';
 import { splitHostPort } from '../../lib/network/host-port.ts';
+import { encryptionStageOf, sendsEncrypted } from '../../lib/network/node-encryption.ts';
 import { nodePorts } from '../../lib/network/ports.ts';
 import type { Clock } from '../../lib/seams.ts';
 import { isSidecar } from '../../lib/services/sidecar-task.ts';
@@ -117,6 +118,7 @@ export async function startAgent(dependencies: AgentDependencies): Promise<Agent
     dataPathPort: state.dataPathPort,
     tcpPorts: tcpPortsOf(dependencies),
     transferPort: options.transferPort,
+    dashboardPort: portOnAllAddresses(options.dashboard),
   });
   // Load the existing encryption keys first. If the session reported no keys, other nodes would discard them.
   await engine.network.encryption()?.applied();
@@ -333,6 +335,8 @@ function describeNode(
 ): NodeDescription {
   const encryptionKeys = engine.network.encryption()?.keys() ?? [];
   const encryption = engine.network.encryption()?.report();
+  const usesInner = sendsEncrypted(encryptionStageOf(encryption?.stage));
+  const innerAddress = usesInner ? engine.network.encryption()?.innerAddress() : undefined;
   const generic = options.genericResources;
   const webServer = engine.ingress.webServer();
   const webProblems = engine.ingress.problems();
@@ -367,7 +371,7 @@ function describeNode(
     ...(webServer === undefined ? {} : { webServer }),
     ...(options.dashboard.address === ''
       ? {}
-      : { dashboardAddress: dashboardAddressOf(options.dashboard, state.advertiseAddress) }),
+      : { dashboardAddress: dashboardAddressOf(options.dashboard, innerAddress ?? state.advertiseAddress) }),
     ...(webProblems.length === 0 ? {} : { webProblems: { items: webProblems } }),
     ...(generic.length === 0 ? {} : { generic: { items: generic } }),
   };

@@ -51,6 +51,13 @@ export function dashboardAddressOf({ address }: DashboardSettings, advertiseAddr
   return `${host === ALL_ADDRESSES ? splitHostPort(advertiseAddress || host, port).host : host}:${port}`;
 }
 
+/** Returns the port of the TLS server if it listens on all addresses of the node; otherwise 0. */
+export function portOnAllAddresses({ address }: DashboardSettings): number {
+  if (address === '') return 0;
+  const { host, port } = splitHostPort(address, DEFAULT_PORT);
+  return host === ALL_ADDRESSES ? port : 0;
+}
+
 /** Serves the user's certificate. `check` reloads changed files; `knows` reports whether it covers a host name. */
 function createFileCertifier(server: Server, { certificateFile, keyFile }: DashboardSettings) {
   let loaded = '';

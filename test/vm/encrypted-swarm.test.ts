@@ -100,12 +100,18 @@ describe('a swarm that encrypts all traffic between its nodes', { skip: skipWith
     });
   }
 
-  /** Sends 100 requests a second during an action, half of them on new connections. Returns what `hey` reports. */
+  /**
+   * Sends up to 120 requests a second during an action, to the published port and by HTTPS. Returns what `hey` reports.
+   * More clients at once would overflow the queue of the task's server.
+   */
   async function underLoad(act: () => Promise<unknown>): Promise<readonly string[]> {
-    const url = `http://${addressOf('h1')}:8080/marker`;
+    const targets = [
+      `http://${addressOf('h1')}:8080/marker`,
+      `-host ${DOMAIN} https://${addressOf('h1')}/marker`,
+    ];
     const clients = await Promise.all(
-      ['-disable-keepalive', ''].map(async (flag, place) => {
-        const script = `echo $$ >/run/hey${place}; exec hey -z 1h -c 25 -q 2 -t 60 ${flag} ${url}`;
+      targets.map(async (target, place) => {
+        const script = `echo $$ >/run/hey${place}; exec hey -z 1h -c 4 -q 15 -t 60 ${target}`;
         const child = await spawnInHost(cluster.name, CLIENT_HOST, ['sh', '-c', script]);
         const parts: Buffer[] = [];
         child.stdout?.on('data', (part: Buffer) => parts.push(part));
@@ -133,14 +139,17 @@ describe('a swarm that encrypts all traffic between its nodes', { skip: skipWith
   }
 
   before(async () => {
-    cluster = await bringUp('encrypted', { managers: 1, workers: 1, replaceAfter: '30m' });
+    cluster = await bringUp('encrypted', {
+      managers: 1,
+      workers: 1,
+      daemonOptions: ['--dashboard', '0.0.0.0:8443'],
+    });
     wire = join(cluster.folder, 'wire');
     execFileSync('gcc', ['-O1', '-o', wire, join(projectRoot(), 'test/agent/network/wire.c')]);
     const site = join(cluster.folder, 'site');
     mkdirSync(site);
     writeFileSync(join(site, 'marker'), MARKER);
     writeFileSync(join(site, 'large'), 'x'.repeat(LARGE_BYTES));
-    await manage('swarm update --dispatcher-heartbeat 20s');
     await manage(
       `service create -d --name web --constraint node.hostname==h2 --domain ${DOMAIN}:80 --publish 8080:80 ` +
         `--mount type=bind,source=${site},target=/site hello-web:1 httpd -f -p 80 -h /site`,
@@ -174,7 +183,7 @@ describe('a swarm that encrypts all traffic between its nodes', { skip: skipWith
     });
   }
 
-  it('is switched on under 100 requests a second, and none fails', async (test) => {
+  it('is switched on under load, and no request fails', async (test) => {
     const reports = await underLoad(async () => {
       await manage('swarm update --encrypt --detach');
       await untilStage('required');
@@ -215,6 +224,14 @@ describe('a swarm that encrypts all traffic between its nodes', { skip: skipWith
     assert.ok(!frames.includes(MARKER));
     assert.ok(!hasPacketTo(frames, 'tcp', 7946));
     await manage('service rm db');
+  });
+
+  it('passes requests for the domain of the dashboard inside WireGuard', async () => {
+    await shell('h1', 'echo a-long-enough-password | skep dashboard user add admin --role operator');
+    await manage('swarm update --dashboard-domain skep.example');
+    const request = `curl -sSfk -o /dev/null --resolve skep.example:443:${addressOf('h2')} https://skep.example/`;
+    const frames = await capture(() => eventually('the page', () => shell(CLIENT_HOST, request)));
+    assert.ok(!hasPacketTo(frames, 'tcp', 8443));
   });
 
   it('accepts neither plain packets of the overlay nor transfers from outside', async () => {

@@ -54,6 +54,8 @@ export interface NodeFacts {
   readonly tcpPorts?: readonly number[];
   /** The one of `tcpPorts` for images and volumes; absent or 0 = none. */
   readonly transferPort?: number;
+  /** The port to which other nodes pass the requests for the dashboard's domain; absent or 0 = none. */
+  readonly dashboardPort?: number;
 }
 
 export interface TaskAddress {

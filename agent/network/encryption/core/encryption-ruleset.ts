@@ -22,7 +22,7 @@ const shorten = (link: string): string =>
 /** Returns the rules of a swarm that encrypts all traffic. The table of the mesh decides who may send VXLAN. */
 function underlayRules(
   { stage, innerAddress }: TableView,
-  { dataPathPort, transferPort = 0 }: TableFacts,
+  { dataPathPort, transferPort = 0, dashboardPort = 0 }: TableFacts,
 ): Rules {
   if (innerAddress === null) return { shorten: [], input: [], send: [] };
   const fromNode = `iifname ${ENCRYPTED} ip saddr ${INNER_SUBNET} ip daddr ${innerAddress}`;
@@ -33,7 +33,9 @@ function underlayRules(
     input: [
       `udp dport ${dataPathPort} ${fromNode} accept`,
       `${fromNode} ct state established,related accept`,
-      ...(transferPort === 0 ? [] : [`tcp dport ${transferPort} ${fromNode} accept`]),
+      ...[transferPort, dashboardPort].flatMap((port) =>
+        port === 0 ? [] : `tcp dport ${port} ${fromNode} accept`,
+      ),
       // Transfers that began earlier may end; TLS protects them.
       ...(closesTransfers
         ? [`tcp dport ${transferPort} tcp flags & (syn | ack) == syn iifname != "lo" drop`]
@@ -46,7 +48,7 @@ function underlayRules(
 }
 
 type TableView = Pick<EncryptionView, 'subnets' | 'subnets6' | 'stage' | 'innerAddress'>;
-type TableFacts = Pick<NodeFacts, 'dataPathPort' | 'transferPort'>;
+type TableFacts = Pick<NodeFacts, 'dataPathPort' | 'transferPort' | 'dashboardPort'>;
 
 export function needsTable({ subnets, subnets6, innerAddress }: TableView): boolean {
   return subnets.length > 0 || subnets6.length > 0 || innerAddress !== null;
