@@ -33,6 +33,7 @@ const PROGRAMS = [
     'umount',
     'prlimit',
   ],
+  ...['cp', 'du', 'find', 'flock', 'nice', 'pgrep', 'rm', 'stat', 'sync'],
   ...['setpriv', 'dig', 'curl', 'ps', 'haproxy', 'rsync', 'ping', 'hey', 'wrk', 'iperf3', 'wg', 'busybox'],
 ];
 /** Large folders of the project that are copied separately or not needed. */
