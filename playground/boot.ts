@@ -18,6 +18,7 @@ import {
 } from './cgroup.ts';
 import { requireCommand } from './command.ts';
 import { CGROUP_ROOT, type HostPaths, hostPaths } from './core/names.ts';
+import type { Layout } from './core/nat.ts';
 import { connectHost } from './wires.ts';
 
 /** A boot usually takes milliseconds, but longer on a busy machine. */
@@ -116,7 +117,7 @@ async function awaitMounts(
 export interface HostPlan {
   readonly name: string;
   readonly host: string;
-  readonly subnet: number;
+  readonly layout: Layout;
   readonly hostsFile: string;
   /** The command line of the daemon; empty for a host without a daemon. */
   readonly daemon: readonly string[];
@@ -188,7 +189,7 @@ export async function bootHost(hierarchies: readonly Hierarchy[], plan: HostPlan
   const [stdin, report] = [child.stdio[0] as Writable, child.stdio[3] as Readable];
   try {
     const pid = await Promise.race([awaitMounts(hierarchies, plan, report), failed]);
-    await connectHost(plan.name, plan.host, plan.subnet, pid);
+    await connectHost(plan.name, plan.host, plan.layout, pid);
     await writeFile(join(paths.control, 'go'), '');
     await finished(stdin.end('go\n'), { readable: false });
   } finally {

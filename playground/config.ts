@@ -1,5 +1,6 @@
 import { mkdir, readdir, readFile, rm, rmdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { isDeepStrictEqual } from 'node:util';
 import { failedPrecondition, invalidArgument, notFound, SkepError } from '../lib/errors.ts';
 import { replaceFile } from '../platform/files.ts';
 import {
@@ -11,15 +12,14 @@ import {
   RUN_ROOT,
   requirePlaygroundName,
 } from './core/names.ts';
+import { checkRouters, type Layout, type Routers } from './core/nat.ts';
 import { usedSubnets } from './wires.ts';
 
 /** The requested configuration of a playground, stored in a file. */
-export interface PlaygroundConfig {
+export interface PlaygroundConfig extends Layout {
   readonly name: string;
   readonly managers: number;
   readonly workers: number;
-  /** The third byte of 172.30.x.0/24. */
-  readonly subnet: number;
   /** A command that the hosts run instead of skepd; empty for skepd. `{host}` is replaced by the host's name. */
   readonly daemon: readonly string[];
   /** The size of each host's data file system; absent = unlimited. */
@@ -28,6 +28,7 @@ export interface PlaygroundConfig {
 }
 
 export interface ConfigOptions {
+  readonly nat?: Routers;
   readonly managers?: number;
   readonly workers?: number;
   readonly daemon?: readonly string[];
@@ -95,11 +96,28 @@ export async function planConfig(name: string, options: ConfigOptions): Promise<
   const workers = options.workers ?? existing?.workers ?? 2;
   const dataLimitBytes = options.dataLimitBytes ?? existing?.dataLimitBytes;
   checkOptions(managers, workers, dataLimitBytes);
+  const { nat } = options;
+  checkRouters(nat ?? {}, hostNames(managers + workers));
   const limit = dataLimitBytes === undefined ? {} : { dataLimitBytes };
   if (existing === undefined) {
     const subnet = await claimSubnet(name);
     const daemonOptions = options.daemonOptions ?? [];
-    return { name, managers, workers, subnet, daemon: options.daemon ?? [], daemonOptions, ...limit };
+    const routers = nat === undefined ? {} : { nat };
+    return {
+      name,
+      managers,
+      workers,
+      subnet,
+      daemon: options.daemon ?? [],
+      daemonOptions,
+      ...limit,
+      ...routers,
+    };
+  }
+  if (nat !== undefined && !isDeepStrictEqual(nat, existing.nat)) {
+    throw failedPrecondition(`the playground "${name}" is already running, and its routers cannot change`, {
+      help: 'remove it first: skep playground down',
+    });
   }
   const sameDisks = dataLimitBytes === existing.dataLimitBytes;
   if (managers !== existing.managers || workers < existing.workers || !sameDisks) {

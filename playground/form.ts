@@ -8,7 +8,8 @@ import type { NodeInfo } from '../proto/messages.ts';
 import type { RpcClient } from '../proto/method.ts';
 import { SWARM_CALL_TIMEOUT_MS } from '../proto/method.ts';
 import type { controlMethods, localMethods } from '../proto/services.ts';
-import { hostAddress, hostPaths } from './core/names.ts';
+import { hostPaths } from './core/names.ts';
+import { advertisedAddress, type Layout, needsEncryption } from './core/nat.ts';
 
 /** A daemon starts within a second or two; several on a small machine take longer. */
 const DAEMON_TIMEOUT_MS = 60_000;
@@ -87,14 +88,15 @@ export async function awaitAnswer(name: string, host: string): Promise<void> {
   );
 }
 
-function initSwarm(name: string, host: string, address: string): Promise<unknown> {
+function initSwarm(name: string, host: string, layout: Layout): Promise<unknown> {
+  const address = advertisedAddress(layout, host);
   return connectLocal(name, host).swarmInit(
     {
       advertiseAddress: address,
       listenAddress: '',
       dataPathAddress: address,
       availability: 'active',
-      spec: DEFAULT_CLUSTER_SPEC,
+      spec: { ...DEFAULT_CLUSTER_SPEC, ...(needsEncryption(layout) ? { encrypt: true } : {}) },
       forceNewCluster: false,
       storeAddress: '',
     },
@@ -138,7 +140,7 @@ export async function awaitReady(name: string, viaHost: string, hosts: readonly 
 
 export interface Formation {
   readonly name: string;
-  readonly subnet: number;
+  readonly layout: Layout;
   /** Test hosts with a daemon, managers first. */
   readonly hosts: readonly string[];
   readonly managers: number;
@@ -173,17 +175,17 @@ function findManager(hosts: readonly string[], infos: readonly NodeInfo[]): stri
 }
 
 /** Adds the test hosts to a swarm if necessary, and waits until all are ready. */
-export async function formSwarm({ name, subnet, hosts, managers }: Formation): Promise<void> {
+export async function formSwarm({ name, layout, hosts, managers }: Formation): Promise<void> {
   const infos = await Promise.all(hosts.map((host) => awaitSwarmState(name, host)));
   const [first = 'h1'] = hosts;
   const found = findManager(hosts, infos);
   const via = found ?? first;
-  if (found === undefined) await initSwarm(name, first, hostAddress(subnet, first));
+  if (found === undefined) await initSwarm(name, first, layout);
   const { joinTokens } = await connectControl(name, via).getCluster({});
   const join = async (host: string, token: string) => {
     if (host === via || infos[hosts.indexOf(host)]?.swarmState !== 'inactive') return;
-    const remoteAddress = `${hostAddress(subnet, via)}:${DEFAULT_API_PORT}`;
-    await joinSwarm(name, host, { token, remoteAddress, address: hostAddress(subnet, host) });
+    const remoteAddress = `${advertisedAddress(layout, via)}:${DEFAULT_API_PORT}`;
+    await joinSwarm(name, host, { token, remoteAddress, address: advertisedAddress(layout, host) });
     if (token === joinTokens.manager) await awaitVoter(name, via, host);
   };
   // Managers join one by one, as each changes the quorum; workers are independent.

@@ -33,12 +33,12 @@ import {
   DATA_ROOT,
   DEFAULT_PLAYGROUND,
   type HostPaths,
-  hostAddress,
   hostNames,
   hostPaths,
   RUN_ROOT,
   requirePlaygroundName,
 } from './core/names.ts';
+import { type NatKind, outerAddress, privateAddresses } from './core/nat.ts';
 import { awaitAnswer, formSwarm } from './form.ts';
 import {
   type CutDirection,
@@ -61,6 +61,8 @@ const CHECKS_WITHOUT_DAEMON = 3;
 /** The option `daemon` replaces skepd by another command, for tests of the playground. No swarm is formed then. */
 export interface UpOptions extends ConfigOptions {
   readonly name?: string;
+  /** False leaves the daemons as they are, for `swarm init` and `swarm join` by hand. */
+  readonly formsSwarm?: boolean;
   /** Called with a sentence about each step. */
   readonly onProgress?: (sentence: string) => void;
 }
@@ -71,7 +73,11 @@ export type HostFault = 'stopped' | 'killed' | 'paused' | 'cut' | 'cut inbound' 
 export interface HostState {
   readonly host: string;
   readonly role: 'manager' | 'worker' | 'client';
+  /** The address that other hosts see. */
   readonly address: string;
+  /** The router of the host, and its address behind it; absent without a router. */
+  readonly nat?: NatKind;
+  readonly privateAddress?: string;
   /** The most severe fault. */
   readonly state: 'running' | HostFault;
   /** All faults, most severe first. */
@@ -115,7 +121,7 @@ async function boot(
   await bootHost(hierarchies, {
     name: config.name,
     host,
-    subnet: config.subnet,
+    layout: config,
     hostsFile: join(RUN_ROOT, config.name, 'hosts'),
     daemon: daemonCommand(config, host),
     ...(config.dataLimitBytes === undefined || host === CLIENT_HOST
@@ -164,15 +170,17 @@ export async function up(options: UpOptions = {}): Promise<PlaygroundState> {
   const config = await planConfig(name, options);
   await savePlaygroundConfig(config);
   const hosts = hostNames(config.managers + config.workers);
-  await writeFile(join(RUN_ROOT, name, 'hosts'), hostsFile(config.subnet, hosts));
-  await ensureSwitch(name, config.subnet);
+  await writeFile(join(RUN_ROOT, name, 'hosts'), hostsFile(config, hosts));
+  await ensureSwitch(name, config);
   const booted = await Promise.all(hosts.map((host) => ensureHost(hierarchies, config, host)));
   const bootedHosts = hosts.filter((_, index) => booted[index]);
   if (bootedHosts.length > 0) report(`booted ${bootedHosts.join(', ')}`);
   await Promise.all(hosts.map((host) => reviveDaemon(hierarchies, hostPaths(name, host))));
-  if (config.daemon.length === 0) {
+  if (options.formsSwarm === false)
+    await Promise.all(daemonHosts(hosts).map((host) => awaitAnswer(name, host)));
+  else if (config.daemon.length === 0) {
     const members = daemonHosts(hosts);
-    await formSwarm({ name, subnet: config.subnet, hosts: members, managers: config.managers });
+    await formSwarm({ name, layout: config, hosts: members, managers: config.managers });
     report(`${members.length} nodes are ready`);
     if (bootedHosts.length > 0 && config.managers > 1 && config.managers % 2 === 0) {
       const tolerance = (managers: number) =>
@@ -206,10 +214,12 @@ export async function status(name: string = DEFAULT_PLAYGROUND): Promise<Playgro
     const paths = hostPaths(name, host);
     const processes = await inspectHost(hierarchies, paths);
     const faults = await faultsOf(processes, paths, cuts.get(host));
+    const nat = config.nat?.[host];
     return {
       host,
       role: host === CLIENT_HOST ? 'client' : index < config.managers ? 'manager' : 'worker',
-      address: hostAddress(config.subnet, host),
+      address: outerAddress(config, host),
+      ...(nat === undefined ? {} : { nat, privateAddress: privateAddresses(host).host }),
       state: faults[0] ?? 'running',
       faults,
       ...(processes.init === undefined ? {} : { pid: processes.init }),
@@ -261,7 +271,7 @@ export async function stopHost(name: string, host: string): Promise<void> {
 export async function startHost(name: string, host: string): Promise<void> {
   const config = await requireHost(name, host);
   const hierarchies = await readHierarchies();
-  await ensureSwitch(name, config.subnet);
+  await ensureSwitch(name, config);
   await ensureHost(hierarchies, config, host);
   const { daemon } = await inspectHost(hierarchies, hostPaths(name, host));
   if (daemon?.paused === true) {

@@ -1,6 +1,7 @@
 import { SkepError } from '../lib/errors.ts';
 import { requireCommand, runCommand } from './command.ts';
-import { CLIENT_HOST, gatewayAddress, hostAddress, linkNames, SUBNET_PREFIX_LENGTH } from './core/names.ts';
+import { CLIENT_HOST, gatewayAddress, linkNames, SUBNET_PREFIX_LENGTH } from './core/names.ts';
+import { type Layout, outerAddress, outerGateway, privateAddresses, routerRules } from './core/nat.ts';
 
 interface LinkState {
   readonly ifname: string;
@@ -55,6 +56,34 @@ route add default via $gateway
 END
 `;
 
+/**
+ * Puts a new router between a connected test host and the switch. The router is a network namespace that takes over the
+ * host's link, so cutting the host works as without it.
+ */
+const ROUTER_SCRIPT = `
+set -e
+router=$1 pid=$2 outer=$3 gateway=$4 inner=$5 host=$6 rules=$7
+ip netns del "$router" 2> /dev/null || :
+ip netns add "$router"
+nsenter --net="/proc/$pid/ns/net" ip -batch - << END
+link set eth0 down
+link set eth0 name wan
+link set wan netns $router
+link add eth0 type veth peer name lan netns $router
+addr add $host/24 dev eth0
+link set eth0 up
+route add default via $inner
+END
+nsenter --net="/run/netns/$router" sh -ec 'echo 1 > /proc/sys/net/ipv4/ip_forward; echo "$0" | nft -f -; ip -batch -' \\
+  "$rules" << END
+addr add $outer dev wan
+addr add $inner/24 dev lan
+link set wan up
+link set lan up
+route add default via $gateway
+END
+`;
+
 /** Runs a script. If it fails, throws an error with its standard error output. */
 async function runScript(what: string, script: string, ...words: readonly string[]): Promise<void> {
   const { exitCode, stderr } = await runCommand(['sh', '-c', script, 'sh', ...words]);
@@ -65,31 +94,38 @@ async function runScript(what: string, script: string, ...words: readonly string
  * Creates the missing parts of the test hosts' network: a bridge in its own network namespace, and a link to the
  * machine. The namespace is needed because the machine's firewall may drop forwarded packets, as Docker's rules do.
  */
-export async function ensureSwitch(name: string, subnet: number): Promise<void> {
+export async function ensureSwitch(name: string, layout: Layout): Promise<void> {
   const { switchName, uplink, uplinkPort } = linkNames(name);
-  const address = `${gatewayAddress(subnet)}/${SUBNET_PREFIX_LENGTH}`;
+  const address = `${gatewayAddress(layout.subnet)}/${SUBNET_PREFIX_LENGTH}`;
   await runScript('the test hosts', SWITCH_SCRIPT, switchName, uplink, uplinkPort, address);
+  if (layout.nat === undefined) return;
+  // The switch is the gateway then, and drops the packets that it has no route for.
+  const gateway = `${outerGateway(layout)}/${SUBNET_PREFIX_LENGTH}`;
+  await requireCommand(['ip', '-n', switchName, 'addr', 'replace', gateway, 'dev', switchName]);
 }
 
-/** Removes the bridge, the namespace and the machine's link, if they exist. */
+/** Removes the bridge, the routers and the machine's link, if they exist. */
 export async function removeSwitch(name: string): Promise<void> {
   const { switchName, uplink } = linkNames(name);
-  await runCommand(['sh', '-c', 'ip link del "$0"; ip netns del "$1"', uplink, switchName]);
+  const script =
+    'ip link del "$0"; for each in "/run/netns/$1"*; do ip netns del "$(basename "$each")"; done';
+  await runCommand(['sh', '-c', script, uplink, switchName]);
 }
 
-/** Connects a test host to the bridge; `pid` is its init. */
-export async function connectHost(name: string, host: string, subnet: number, pid: number): Promise<void> {
-  const { switchName, portOf } = linkNames(name);
-  const address = `${hostAddress(subnet, host)}/${SUBNET_PREFIX_LENGTH}`;
-  const words = [
-    switchName,
-    portOf(host),
-    String(pid),
-    address,
-    gatewayAddress(subnet),
-    healRules(name, host),
-  ];
+/** Connects a test host to the bridge, through its router if it has one; `pid` is its init. */
+export async function connectHost(name: string, host: string, layout: Layout, pid: number): Promise<void> {
+  const { switchName, portOf, routerOf } = linkNames(name);
+  const outer = outerAddress(layout, host);
+  const address = `${outer}/${SUBNET_PREFIX_LENGTH}`;
+  const gateway = outerGateway(layout);
+  const words = [switchName, portOf(host), String(pid), address, gateway, healRules(name, host)];
   await runScript(host, HOST_SCRIPT, ...words);
+  const kind = layout.nat?.[host];
+  if (kind === undefined) return;
+  const inner = privateAddresses(host);
+  const addresses = [address, gateway, inner.router, inner.host];
+  const rules = routerRules(kind, outer, inner.host);
+  await runScript(`the router of ${host}`, ROUTER_SCRIPT, routerOf(host), String(pid), ...addresses, rules);
 }
 
 /** Disconnects a test host at the bridge (`up` false) or reconnects it. */
@@ -193,8 +229,8 @@ export async function usedSubnets(): Promise<readonly number[]> {
   return [...text.matchAll(/inet 172\.30\.(\d+)\./g)].map((match) => Number(match[1]));
 }
 
-export function hostsFile(subnet: number, hosts: readonly string[]): string {
-  const lines = hosts.map((host) => `${hostAddress(subnet, host)} ${host}`);
+export function hostsFile(layout: Layout, hosts: readonly string[]): string {
+  const lines = hosts.map((host) => `${outerAddress(layout, host)} ${host}`);
   return ['127.0.0.1 localhost', '::1 localhost', ...lines, ''].join('\n');
 }
 

@@ -1,4 +1,5 @@
 import { DEFAULT_PLAYGROUND, linkNames } from '../../playground/core/names.ts';
+import { advertisedAddress, NAT_KINDS, parseRouters } from '../../playground/core/nat.ts';
 import {
   attachToHost,
   cutHost,
@@ -17,12 +18,17 @@ import {
 } from '../../playground/playground.ts';
 import type { CutDirection } from '../../playground/wires.ts';
 import type { Context } from '../context.ts';
-import { byteFlag, countFlag, type Flags, textFlag } from '../flag-values.ts';
+import { byteFlag, countFlag, type Flags, listFlag, textFlag } from '../flag-values.ts';
 import { formatList } from '../format/list.ts';
 import { type SkepCommand, UsageError } from '../usage.ts';
+import { addListOption } from './options.ts';
 
 function nameOf(flags: Flags): string {
   return textFlag(flags, 'name') ?? DEFAULT_PLAYGROUND;
+}
+
+function describeRouter({ nat, privateAddress }: HostState): string {
+  return nat === undefined ? '' : `${nat}, host ${privateAddress}`;
 }
 
 function table(state: PlaygroundState): string {
@@ -30,6 +36,7 @@ function table(state: PlaygroundState): string {
     { title: 'HOST', field: 'Host', cell: (host: HostState) => host.host },
     { title: 'ROLE', field: 'Role', cell: (host: HostState) => host.role },
     { title: 'ADDRESS', field: 'Address', cell: (host: HostState) => host.address },
+    ...(state.nat === undefined ? [] : [{ title: 'NAT', field: 'Nat', cell: describeRouter }]),
     { title: 'STATE', field: 'State', cell: (host: HostState) => host.faults.join(', ') || host.state },
     { title: 'PID', field: 'Pid', cell: (host: HostState) => String(host.pid ?? '') },
     { title: 'SOCKET', field: 'Socket', cell: (host: HostState) => host.socket ?? '' },
@@ -41,15 +48,20 @@ async function bringUp(context: Context, flags: Flags): Promise<void> {
   const { terminal } = context;
   const [managers, workers] = [countFlag(flags, 'managers'), countFlag(flags, 'workers')];
   const dataLimitBytes = byteFlag(flags, 'dataLimit');
+  const routers = listFlag(flags, 'nat').flatMap((text) => text.split(','));
+  const formsSwarm = flags.swarm !== false;
   const state = await up({
     name: nameOf(flags),
+    formsSwarm,
+    ...(routers.length === 0 ? {} : { nat: parseRouters(routers) }),
     ...(managers === undefined ? {} : { managers }),
     ...(workers === undefined ? {} : { workers }),
     ...(dataLimitBytes === undefined ? {} : { dataLimitBytes }),
     onProgress: (sentence) => terminal.writeOut(`${sentence}\n`),
   });
   const option = state.name === DEFAULT_PLAYGROUND ? '' : ` --name ${state.name}`;
-  terminal.writeOut(`\n${table(state)}\nTry: skep playground exec${option} h1 -- skep node ls\n`);
+  const next = formsSwarm ? 'node ls' : `swarm init --advertise-addr ${advertisedAddress(state, 'h1')}`;
+  terminal.writeOut(`\n${table(state)}\nTry: skep playground exec${option} h1 -- skep ${next}\n`);
 }
 
 async function list(context: Context, flags: Flags): Promise<void> {
@@ -116,7 +128,9 @@ export function addPlayground(program: SkepCommand, context: Context): void {
     .option('--managers <count>', 'Number of managers (default 1)')
     .option('--workers <count>', 'Number of workers (default 2)')
     .option('--data-limit <bytes>', "Size of each host's disk in memory, such as 64m")
+    .option('--no-swarm', 'Only start the daemons, for swarm init and swarm join by hand')
     .action((flags: Flags) => bringUp(context, flags));
+  addListOption(upCommand, '--nat <host=kind>', `Put a host behind a router: ${NAT_KINDS.join(', ')}`);
 
   const listCommand = withName(playground.command('ls').description('List playgrounds and their hosts'));
   listCommand.option('--json', 'Format output as JSON').action((flags: Flags) => list(context, flags));

@@ -70,6 +70,8 @@ export function linkNames(name: string) {
     /** The machine's end of the link to the bridge, and the bridge's end. */
     uplink: `${prefix}u`,
     uplinkPort: `${prefix}p`,
+    /** The network namespace of the router of a host. */
+    routerOf: (host: string) => `${prefix}r${host}`,
     portOf: (host: string) => `${prefix}${host === CLIENT_HOST ? 'c' : host}`,
   };
 }

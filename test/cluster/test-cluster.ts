@@ -8,6 +8,7 @@ import { projectRoot } from '../../platform/project.ts';
 import { readHierarchies } from '../../playground/cgroup.ts';
 import { type CommandResult, requireCommand } from '../../playground/command.ts';
 import { CLIENT_HOST, DATA_ROOT, hostPaths } from '../../playground/core/names.ts';
+import type { Routers } from '../../playground/core/nat.ts';
 import { connectControl } from '../../playground/form.ts';
 import { down, execInHost, type PlaygroundState, type UpOptions, up } from '../../playground/playground.ts';
 import { closeInAnyCase } from '../harness/ended-early.ts';
@@ -51,6 +52,8 @@ export async function bringUp(
     readonly managers: number;
     readonly workers: number;
     readonly dataLimitBytes?: number;
+    readonly nat?: Routers;
+    readonly formsSwarm?: boolean;
     readonly daemonOptions?: readonly string[];
     /** The swarm's `--replace-after`, for tests that would otherwise wait for a lost node. */
     readonly replaceAfter?: string;

@@ -91,7 +91,7 @@ async function form(
       await mkdir(dirname(socket), { recursive: true });
       closing.push(await serveDaemon(socket, answersOf(host)));
     }
-    await formSwarm({ name, subnet: 88, hosts, managers });
+    await formSwarm({ name, layout: { subnet: 88 }, hosts, managers });
     return requests;
   } finally {
     for (const close of closing) close();

@@ -45,7 +45,7 @@ describe('names in a playground', () => {
   });
 
   it('are listed in /etc/hosts', () => {
-    assert.match(hostsFile(88, names.hostNames(1)), /^172\.30\.88\.11 h1$/m);
+    assert.match(hostsFile({ subnet: 88 }, names.hostNames(1)), /^172\.30\.88\.11 h1$/m);
   });
 });
 

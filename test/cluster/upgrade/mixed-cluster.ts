@@ -68,7 +68,7 @@ export async function bringUpRelease(
       ...shape,
       daemon: ['sh', '-c', LAUNCHER, 'launch', folder, '{host}', group],
     });
-    await formSwarm({ name, subnet: state.subnet, hosts, managers: shape.managers });
+    await formSwarm({ name, layout: state, hosts, managers: shape.managers });
     const archive = join(folder, 'hello-web.tar');
     const script = join(projectRoot(), 'cluster-examples', 'hello-web', 'build-rootfs.sh');
     await requireCommand(['sh', script, archive, '1']);
