@@ -4,6 +4,7 @@ import { OVERLAY_LINK } from '../../agent/network/core/names.ts';
 import { DEFAULT_API_PORT } from '../../lib/defaults.ts';
 import { failedPrecondition, invalidArgument } from '../../lib/errors.ts';
 import { type HostPort, splitHostPort } from '../../lib/network/host-port.ts';
+import { isPublicAddress } from '../../lib/network/public-address.ts';
 
 export const DOCKER_TLS_PORT = 2376;
 
@@ -18,6 +19,12 @@ function usableAddresses(
       .filter((info) => info.family === 'IPv4' && !info.internal && !info.address.startsWith('169.254.'))
       .map((info) => ({ name, address: info.address })),
   );
+}
+
+/** Reports whether the machine itself has this address. Behind NAT, it does not have the one that others use. */
+export function isOnInterface(host: string, interfaces: Interfaces): boolean {
+  if (host.startsWith('127.')) return true;
+  return Object.values(interfaces).some((infos) => infos?.some(({ address }) => address === host));
 }
 
 /** Returns `host` if it is an IP address, or else the first IPv4 address of the interface named `host`. */
@@ -69,19 +76,58 @@ export interface NodeAddresses {
   readonly dataPathAddress: string;
 }
 
+export interface ResolvedAddresses extends NodeAddresses {
+  /** Whether the advertised address was on no interface when it was chosen. Absent in release 0.3.0 and earlier. */
+  readonly isBehindNat?: boolean;
+}
+
+function requireListenable(listenAddress: string, interfaces: Interfaces): void {
+  const { host } = splitHostPort(listenAddress, DEFAULT_API_PORT);
+  if (isIP(host) === 0 || host === '0.0.0.0' || isOnInterface(host, interfaces)) return;
+  throw invalidArgument(`cannot listen at ${host}: no interface of this node has this address`, {
+    help: `behind NAT, use --advertise-addr ${host}, and leave out --listen-addr or set it to the private address`,
+  });
+}
+
 /** Returns the requested addresses, with defaults for the empty fields. Throws the errors of `advertiseAddress`. */
 export function resolveNodeAddresses(
   defaults: Pick<NodeAddresses, 'listenAddress' | 'advertiseAddress'>,
   requested: NodeAddresses,
   interfaces: Interfaces,
-): NodeAddresses {
+): ResolvedAddresses {
   const listenAddress = requested.listenAddress || defaults.listenAddress;
+  requireListenable(listenAddress, interfaces);
   const wanted = requested.advertiseAddress || defaults.advertiseAddress;
   const { host, port } = advertiseAddress(wanted, listenAddress, interfaces);
   return {
     listenAddress,
     advertiseAddress: `${host}:${port}`,
     dataPathAddress: dataPathAddress(requested.dataPathAddress || host, interfaces),
+    isBehindNat: !isOnInterface(host, interfaces),
+  };
+}
+
+/**
+ * Returns the addresses of a node after a start of its daemon, with the option `--advertise-addr`. Without the option,
+ * an address that has disappeared from the interfaces is replaced by the machine's only address, but one that was never
+ * on an interface is kept. Throws the errors of `advertiseAddress`.
+ */
+export function currentAddresses(
+  stored: ResolvedAddresses,
+  option: string,
+  interfaces: Interfaces,
+): ResolvedAddresses {
+  const { host, port } = splitHostPort(stored.advertiseAddress, DEFAULT_API_PORT);
+  if (option === '' && (stored.isBehindNat === true || isOnInterface(host, interfaces))) return stored;
+  const found = advertiseAddress(option, `0.0.0.0:${port}`, interfaces);
+  // Earlier releases did not store the field, and a user may have added the public address to an interface by hand.
+  if (option === '' && isPublicAddress(host) && !isPublicAddress(found.host)) return stored;
+  if (found.host === host && found.port === port) return stored;
+  return {
+    listenAddress: stored.listenAddress,
+    advertiseAddress: `${found.host}:${found.port}`,
+    dataPathAddress: stored.dataPathAddress === host ? found.host : stored.dataPathAddress,
+    isBehindNat: !isOnInterface(found.host, interfaces),
   };
 }
 

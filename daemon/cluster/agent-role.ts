@@ -362,6 +362,7 @@ function describeNode(
         exposedPorts: { items: reportedPorts(config.exposedPorts) },
       })),
     dataPathAddress: state.dataPathAddress,
+    advertiseAddress: state.advertiseAddress,
     hostRoutes,
     ...describeVolumes(engine.volumes.list()),
     ...describeRoots(identities.current()),

@@ -38,8 +38,9 @@ import {
   openNodeSecrets,
 } from '../identity/node-secrets.ts';
 import { activate, isAdmittedManager, raftAddressOf } from './activation.ts';
-import { advertiseAddress, resolveNodeAddresses } from './addresses.ts';
+import { currentAddresses, resolveNodeAddresses } from './addresses.ts';
 import { workerFolder } from './agent-role.ts';
+import { checkJoin } from './check-join.ts';
 import { forceNewCluster } from './force-new-cluster.ts';
 import { dataKeysOf, type ManagerRole, managerFolder, raftFolder, secretsPaths } from './manager-role.ts';
 import {
@@ -144,6 +145,7 @@ async function join(context: MembershipContext, request: SwarmJoinRequest): Prom
     token: request.token,
     hasWireguard: await kernelHasWireGuard(context.engine.executor.netlink),
     availability: (request.availability || 'active') as NodeAvailability,
+    check: (ask) => checkJoin({ ...addresses, remoteAddress, transferPort: options.transferPort }, ask),
   });
   const state: NodeState = {
     nodeId: identity.nodeId,
@@ -312,21 +314,12 @@ async function unlock(context: MembershipContext, text: string): Promise<void> {
 
 /** Updates the advertised address if it changed while the daemon was down. The managers are notified later. */
 function withCurrentAddress({ options, log }: MembershipContext, state: NodeState): NodeState {
-  const { host, port } = splitHostPort(state.advertiseAddress, DEFAULT_API_PORT);
-  const interfaces = networkInterfaces();
-  const isLocalAddress = Object.values(interfaces).some((infos) =>
-    infos?.some(({ address }) => address === host),
-  );
-  if (isLocalAddress && options.advertiseAddress === '') return state;
   try {
-    const found = advertiseAddress(options.advertiseAddress, `0.0.0.0:${port}`, interfaces);
-    const current = `${found.host}:${found.port}`;
-    if (current === state.advertiseAddress) return state;
-    log('info', 'The address of this node has changed.', { address: current });
-    const dataPathAddress = state.dataPathAddress === host ? found.host : state.dataPathAddress;
-    return { ...state, advertiseAddress: current, dataPathAddress };
+    const current = currentAddresses(state, options.advertiseAddress, networkInterfaces());
+    if (current === state) return state;
+    log('info', 'The address of this node has changed.', { address: current.advertiseAddress });
+    return { ...state, ...current };
   } catch (thrown) {
-    // Behind NAT, the stored address may be correct although no interface has it.
     log('debug', 'Keeping the advertised address of this node.', { reason: describeError(thrown) });
     return state;
   }

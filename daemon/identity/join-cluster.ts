@@ -2,6 +2,7 @@ import { parseJoinToken } from '../../lib/cluster/join-token.ts';
 import type { NodeAvailability } from '../../lib/domain/objects.ts';
 import { SkepError } from '../../lib/errors.ts';
 import { isVouchedFor, outdatedTokenError, rootCertificateHash } from '../../manager/ca/root-authority.ts';
+import type { CheckJoinResponse } from '../../proto/messages.ts';
 import type { CallSettings } from '../../proto/rpc.ts';
 import { certificateAuthorityMethods } from '../../proto/services.ts';
 import { withAnyManager, withManager } from './ask-managers.ts';
@@ -17,6 +18,9 @@ import {
 /** The timeout is long enough for a slow quorum, but short enough for a waiting user. */
 const CALL_SETTINGS: CallSettings = { timeoutMs: 15_000 };
 
+/** Calls `CheckJoin` with the token of the join. */
+export type AskLeader = (callBacks: readonly string[]) => Promise<CheckJoinResponse>;
+
 export interface JoinRequest {
   /** The `host:port` of any manager. */
   readonly address: string;
@@ -24,6 +28,8 @@ export interface JoinRequest {
   readonly availability?: NodeAvailability;
   /** A swarm that encrypts refuses a node without it. */
   readonly hasWireguard?: boolean;
+  /** Runs before the swarm stores the node, and throws to prevent that. */
+  readonly check?: (ask: AskLeader) => Promise<void>;
 }
 
 /** The identity of a node that has just joined, with the cluster settings that it needs. */
@@ -45,6 +51,7 @@ export async function joinCluster(request: JoinRequest): Promise<JoinedNode> {
   const { keyPem, signingRequestPem } = await createSigningRequest();
   const credentials = joiningCredentials(rootCertificatePem);
   return withManager(certificateAuthorityMethods, address, credentials, async (calls) => {
+    await request.check?.((callBacks) => calls.checkJoin({ token: token.trim(), callBacks }, CALL_SETTINGS));
     const certificateRequest = {
       signingRequestPem,
       token: token.trim(),

@@ -1,9 +1,14 @@
 import { parseJoinToken } from '../../lib/cluster/join-token.ts';
 import { newNode } from '../../lib/cluster/new-node.ts';
+import { DEFAULT_API_PORT } from '../../lib/defaults.ts';
 import type { Change, Cluster, Node, NodeAvailability, NodeRole } from '../../lib/domain/objects.ts';
 import { failedPrecondition, hasCode, invalidArgument, SkepError } from '../../lib/errors.ts';
-import { hostOfPeer } from '../../lib/network/ip-address.ts';
+import { splitHostPort } from '../../lib/network/host-port.ts';
+import { hostOfPeer, parseAddress } from '../../lib/network/ip-address.ts';
+import { callBack } from '../../platform/call-back.ts';
 import type {
+  CheckJoinRequest,
+  CheckJoinResponse,
   IssueCertificateRequest,
   IssueCertificateResponse,
   RootCertificate,
@@ -32,7 +37,7 @@ interface CertificateAuthorityOptions extends AuthorityDependencies {
 const AVAILABILITIES: readonly NodeAvailability[] = ['active', 'pause', 'drain'];
 
 /**
- * Creates the handlers of the two calls that need no certificate. `getRootCertificate` returns the root of the cluster.
+ * Creates the handlers of the calls that need no certificate. `getRootCertificate` returns the root of the cluster.
  * `issueCertificate` lets a node join with a token or, without a token, renews the certificate of a node for its
  * current role. If another manager forwarded the call, the node that made it counts as the caller.
  */
@@ -52,23 +57,27 @@ export function certificateAuthorityHandlers(
       throw thrown;
     }
   };
+  /** Runs `work` for the machine that made the call, unless that machine was refused too often. */
+  const forCaller = async <T>(call: Arrival, work: (original: Arrival) => Promise<T>): Promise<T> => {
+    // If the sender is not allowed to forward calls, the failure counts against the sender's address.
+    const original = await countRefusals(hostOfPeer(call.peerAddress), async () =>
+      originalCall(call, store.view(), nowMs()),
+    );
+    const caller = hostOfPeer(original.peerAddress);
+    if (isBlocked(failures, caller, nowMs())) {
+      throw new SkepError('RESOURCE_EXHAUSTED', `${caller} was refused too often and must wait a minute`);
+    }
+    return countRefusals(caller, () => work(original));
+  };
   return {
     getRootCertificate: async () => describeRoots(requireCluster(store.view())),
-    issueCertificate: async (request, call) => {
-      // If the sender is not allowed to forward calls, the failure counts against the sender's address.
-      const original = await countRefusals(hostOfPeer(call.peerAddress), async () =>
-        originalCall(call, store.view(), nowMs()),
-      );
-      const caller = hostOfPeer(original.peerAddress);
-      if (isBlocked(failures, caller, nowMs())) {
-        throw new SkepError('RESOURCE_EXHAUSTED', `${caller} was refused too often and must wait a minute`);
-      }
-      return countRefusals(caller, () =>
+    checkJoin: (request, call) => forCaller(call, (original) => checkJoin(store.view(), request, original)),
+    issueCertificate: (request, call) =>
+      forCaller(call, (original) =>
         retryAfterConflict(() =>
           request.token === '' ? renewCertificate(options, request, original) : joinNode(options, request),
         ),
-      );
-    },
+      ),
   };
 }
 
@@ -112,6 +121,27 @@ function authorizeToken(cluster: Cluster, token: string): NodeRole {
   throw new SkepError('PERMISSION_DENIED', 'the join token is not valid for this cluster', {
     help: 'it may have been rotated; show the current token on a manager: skep swarm join-token worker',
   });
+}
+
+const MAX_CALL_BACKS = 4;
+
+async function checkJoin(
+  view: StoreView,
+  { token, callBacks }: CheckJoinRequest,
+  call: Arrival,
+): Promise<CheckJoinResponse> {
+  const cluster = requireCluster(view);
+  const role = authorizeToken(cluster, token);
+  const addresses = callBacks.slice(0, MAX_CALL_BACKS).map((text) => splitHostPort(text, DEFAULT_API_PORT));
+  if (callBacks.length > MAX_CALL_BACKS || addresses.some(({ host }) => parseAddress(host) === undefined))
+    throw invalidArgument(`a joining node can name at most ${MAX_CALL_BACKS} IPv4 addresses of its own`);
+  await Promise.all(addresses.map(callBack));
+  return {
+    role,
+    encrypts: cluster.spec.encrypt === true,
+    seenAddress: hostOfPeer(call.peerAddress),
+    managerAddresses: [...view.nodes.values()].flatMap(({ manager }) => manager?.address ?? []),
+  };
 }
 
 function parseAvailability(text: string): NodeAvailability {

@@ -103,13 +103,20 @@ function tunnelHandlers(toLeader: ToLeader): Handlers<typeof tunnelMethods> {
   };
 }
 
-/** Returns the handlers of the certificate authority. Signing requests are forwarded to the leader. */
+/** Returns the handlers of the certificate authority. Requests with a token or a key are forwarded to the leader. */
 function forwardSigningToLeader(
   authority: Handlers<typeof certificateAuthorityMethods>,
   toLeader: ToLeader,
 ): Handlers<typeof certificateAuthorityMethods> {
   return {
     getRootCertificate: authority.getRootCertificate,
+    checkJoin: (request, call) =>
+      toLeader.answer(
+        call,
+        () => authority.checkJoin(request, call),
+        (calls, settings) => calls.checkJoin(request, settings),
+        forwardHeaders,
+      ),
     issueCertificate: (request, call) =>
       toLeader.answer(
         call,

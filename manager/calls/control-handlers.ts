@@ -31,6 +31,7 @@ import { explainTask, findTaskOfSlot } from '../plan/explain-task.ts';
 import { forecastChange, taskMoves } from '../plan/forecast.ts';
 import { isSoonUnused } from '../store/network-users.ts';
 import type { DecisionContext, Store, StoreView } from '../store/store.ts';
+import { checkPromotion } from './check-promotion.ts';
 import { followObjects } from './object-events.ts';
 
 type Control = Handlers<typeof controlMethods>;
@@ -85,6 +86,10 @@ export function controlHandlers(options: ControlHandlersOptions): Control {
     updateService: async (request, call) => {
       const answers = await answersForRequest(store, resolve, request, call.signal);
       return api.updateService(request, answers, by(call, request.commit));
+    },
+    updateNode: async (request) => {
+      await checkPromotion(store.view(), request);
+      return api.updateNode(request);
     },
     abortService: ({ reference }, call) => api.abortService(reference, by(call)),
     rollBackService: (request, call) => api.rollBackService(request, by(call)),

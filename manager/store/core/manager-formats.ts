@@ -75,6 +75,7 @@ const FOURTH_FIELDS: FieldPaths = {
     ['description', 'volumeDetails'],
     ['description', 'webProblems'],
     ['description', 'dashboardAddress'],
+    ['description', 'advertiseAddress'],
     ['description', 'encryption'],
     ['description', 'images', 'volumes'],
     ['description', 'images', 'exposedPorts'],

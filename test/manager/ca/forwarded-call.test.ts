@@ -136,6 +136,7 @@ describe('a call that a manager forwards', () => {
         seen.push([call.header('skep-forwarded-certificate'), call.header('skep-forwarded-address')]);
         return { certificatePem: '' };
       },
+      checkJoin: () => Promise.reject(new Error('not asked')),
       issueCertificate: () => Promise.reject(new Error('not asked')),
     });
     const port = await new Promise<number>((resolve, reject) =>
