@@ -1,5 +1,6 @@
 import { spawn } from 'node:child_process';
 import { createHash, randomBytes } from 'node:crypto';
+import { lookup } from 'node:dns/promises';
 import { once } from 'node:events';
 import { createReadStream } from 'node:fs';
 import { lstat, mkdir, rm } from 'node:fs/promises';
@@ -112,6 +113,20 @@ async function findFreePort(): Promise<number> {
 function reasonOf(stderr: string): string {
   const lines = stderr.split(/\r?\n/).map((line) => line.trim());
   return lines.findLast((line) => line !== '' && !line.startsWith('Warning:')) ?? 'no answer';
+}
+
+/** Returns the IPv4 address that the user's ssh configuration gives a server; undefined if this machine finds none. */
+export async function findSshAddress(
+  { destination, port }: SshTarget,
+  env: SshOptions['environment'],
+): Promise<string | undefined> {
+  const words = ['-G', ...(port === undefined ? [] : ['-p', port]), destination];
+  const settings = { env, timeoutMs: CONTROL_TIMEOUT_MS, maxCharacters: MAX_OUTPUT_CHARACTERS };
+  const host = /^hostname (\S+)$/m.exec((await runUntilExit('ssh', words, settings)).stdout)?.[1];
+  if (host === undefined) return undefined;
+  // Behind a jump host, the name may only be known there.
+  const found = await lookup(host, { family: 4 }).catch(() => undefined);
+  return found?.family === 4 ? found.address : undefined;
 }
 
 /** Thrown when the server rejects the login, or its host key cannot be verified. */

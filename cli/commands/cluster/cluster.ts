@@ -6,7 +6,8 @@ import { readSavedClusters, type SavedCluster, writeSavedClusters } from '../../
 import { parseSshTarget } from '../../remote/ssh.ts';
 import { type SkepCommand, UsageError } from '../../usage.ts';
 import { forEachReference } from '../each.ts';
-import { addListCommand, addListOption, type ListOptions } from '../options.ts';
+import { addListCommand, addListOption, addSwitchOption, type ListOptions } from '../options.ts';
+import { awaitEncryption } from './encryption.ts';
 import { warnOfExposure } from './exposure.ts';
 import { type ClusterUp, setUpServers } from './up.ts';
 
@@ -75,7 +76,8 @@ export async function upAndSave(
   const cluster = { ...saved, servers: ordered, nodeIds, ...(managers === undefined ? {} : { managers }) };
   await saveCluster(context, name, cluster, makeCurrent);
   const count = `${result.servers.length} of ${servers.length} servers`;
-  if (result.isChanged) await warnOfExposure(context, result.servers);
+  if (result.encrypts) await awaitEncryption(result.manager);
+  if (result.isChanged) await warnOfExposure(context, result);
   terminal.writeOut(`Cluster ${name} has ${count}\n`);
   if (!result.isNew || !makeCurrent) return result;
   terminal.writeOut(
@@ -148,6 +150,16 @@ export function addInstallOptions(command: SkepCommand): void {
 export function addSetUpOptions(command: SkepCommand): void {
   addInstallOptions(command);
   command.option('--open-firewall', 'Allow the servers to reach the manager port through ufw');
+  addListOption(
+    command,
+    '--advertise-addr <server=address>',
+    'IPv4 address at which the other servers reach a server',
+  );
+  addSwitchOption(
+    command,
+    '--encrypt',
+    'Encrypt all traffic between the servers (default: if they use public addresses)',
+  );
 }
 
 const EXAMPLES = `

@@ -1,20 +1,28 @@
-import { DEFAULT_PORTS } from '../../../lib/network/ports.ts';
+import { encryptedPort } from '../../../lib/network/ports.ts';
+import { isPublicAddress } from '../../../lib/network/public-address.ts';
 import { tryPorts } from '../../../platform/try-ports.ts';
 import type { Context } from '../../context.ts';
-import { ufwCommands } from './core/paths.ts';
-import { isPrivateAddress } from './core/server-facts.ts';
-import type { Server } from './servers.ts';
+import { crossesInternet } from './core/encryption.ts';
+import { knownAddresses, ufwCommands } from './core/paths.ts';
+import type { PlacedServer } from './encryption.ts';
+import type { ClusterUp } from './up.ts';
 
-/** TCP ports for traffic between nodes, which should not be public (docs/start/install.md#ports). */
+/** TCP ports for traffic between nodes, which should not be public (docs/operate/security.md#ports). */
 const NODE_PORTS = [2377, 2378, 7946];
 
-const NOT_ENCRYPTED =
-  'Container traffic between the servers is not encrypted, including HTTPS requests on their way to a task on ' +
-  'another server, so use a private network (docs/start/servers.md#firewalls).\n';
+/** What the advice for all servers depends on. */
+interface Swarm {
+  readonly encrypts: boolean;
+  readonly dataPathPort: number;
+  /** All addresses from which nodes may connect. */
+  readonly sources: readonly string[];
+}
 
 /** Returns a command that leaves only SSH and web sites open to machines outside the cluster. */
-function closingCommand(server: Server, all: readonly Server[]): string {
-  const others = all.filter((each) => each !== server).flatMap(({ facts }) => facts.addresses);
+function closingCommand(server: PlacedServer, { sources }: Swarm): string {
+  const others = sources.filter(
+    (address) => !server.facts.addresses.includes(address) && address !== server.address,
+  );
   return [
     `ufw allow proto tcp to any port ${[...new Set([server.sshPort, '80', '443'])].join(',')}`,
     ...ufwCommands(others),
@@ -23,27 +31,63 @@ function closingCommand(server: Server, all: readonly Server[]): string {
   ].join(' && ');
 }
 
-async function describeOpenPorts(server: Server, all: readonly Server[]): Promise<string> {
-  const addresses = server.facts.addresses.filter((address) => !isPrivateAddress(address));
+function udpPorts({ facts }: PlacedServer, { encrypts, dataPathPort }: Swarm): readonly number[] {
+  const encrypted = facts.hasWireguard
+    ? [encryptedPort(dataPathPort, 0), encryptedPort(dataPathPort, 1)]
+    : [];
+  return encrypts ? encrypted : [dataPathPort, ...encrypted];
+}
+
+async function describeOpenPorts(server: PlacedServer, swarm: Swarm): Promise<string> {
+  const addresses = knownAddresses(server).filter(isPublicAddress);
   const results = (await Promise.all(addresses.map((address) => tryPorts(address, NODE_PORTS)))).flat();
   const open = new Set(results.filter(({ reached }) => reached).map(({ port }) => port));
   if (open.size === 0) return '';
   const remedy = server.facts.ufwIsActive
     ? 'find the rules that allow them with ufw status numbered, and remove these with ufw delete'
-    : closingCommand(server, all);
-  // The UDP port never answers, so it cannot be tested.
-  return `    ${server.name}: TCP ${[...open].join(', ')}, and probably UDP ${DEFAULT_PORTS.dataPath}\n        ${remedy}\n`;
+    : closingCommand(server, swarm);
+  // The UDP ports never answer a stranger, so they cannot be tested.
+  const udp = udpPorts(server, swarm).join(', ');
+  return `    ${server.name}: TCP ${[...open].join(', ')}, and probably UDP ${udp}\n        ${remedy}\n`;
+}
+
+function describeTraffic(addresses: readonly string[], encrypts: boolean): string {
+  if (encrypts) return 'All traffic between the servers is encrypted.\n';
+  if (addresses.length < 2) return '';
+  const where = crossesInternet(addresses)
+    ? 'crosses the internet in plain text'
+    : 'stays in their private network';
+  return (
+    `Container traffic between the servers is not encrypted, and ${where}.\n` +
+    'This includes HTTPS requests on their way to a task on another server. To encrypt it: skep swarm update --encrypt\n'
+  );
 }
 
 /** Tells what others can see of the cluster: ports of nodes that this machine can reach, and container traffic. */
-export async function warnOfExposure({ terminal }: Context, servers: readonly Server[]): Promise<void> {
-  const lines = (await Promise.all(servers.map((server) => describeOpenPorts(server, servers)))).join('');
+export async function warnOfExposure(
+  { terminal }: Context,
+  { servers, manager, encrypts }: ClusterUp,
+): Promise<void> {
+  const control = manager.node.control();
+  const [{ spec }, { nodes }] = await Promise.all([control.getCluster({}), control.listNodes({})]);
+  // Only the managers know the public address of a router.
+  const seen = nodes.map(({ status }) => status.address).filter(isPublicAddress);
+  const sources = [...new Set([...servers.flatMap(knownAddresses), ...seen])];
+  const swarm = { encrypts, dataPathPort: spec.dataPathPort, sources };
+  const lines = (await Promise.all(servers.map((server) => describeOpenPorts(server, swarm)))).join('');
   if (lines !== '') {
     terminal.writeOut(
       'These ports are open to this machine, and perhaps to the internet. Only the servers need them.\n' +
         "Close them in your provider's firewall, or on each server with ufw (apt-get install ufw), which\n" +
         `also closes the ports of other programs, except for SSH, 80 and 443:\n${lines}`,
     );
+    if (servers.some(({ isReachable }) => !isReachable))
+      terminal.writeOut(
+        'These rules lock out a server behind a router when the address of the router changes.\n',
+      );
   }
-  if (servers.length > 1) terminal.writeOut(NOT_ENCRYPTED);
+  const ofNodes = nodes.flatMap(({ description }) => description?.dataPathAddress ?? []);
+  terminal.writeOut(
+    describeTraffic([...new Set([...servers.map(({ address }) => address), ...ofNodes])], encrypts),
+  );
 }

@@ -3,6 +3,7 @@ import { createSerialQueue } from '../../../platform/slots.ts';
 import { type Context, createContext } from '../../context.ts';
 import {
   connectSsh,
+  findSshAddress,
   LoginRefused,
   parseSshTarget,
   type SshConnection,
@@ -29,6 +30,8 @@ export interface Server {
   readonly facts: ServerFacts;
   /** The port at which sshd accepted the connection. */
   readonly sshPort: string;
+  /** The IPv4 address to which ssh connected, if this machine knows it. */
+  readonly sshAddress: string | undefined;
   /** Runs a shell script as root; returns its standard output. */
   run(script: string, timeoutMs?: number): Promise<string>;
   upload(path: string): Promise<string>;
@@ -104,6 +107,7 @@ async function openServer(
     name,
     facts,
     sshPort: markedLines(stdout).get('sshPort')?.[0] || (target.port ?? '22'),
+    sshAddress: await findSshAddress(target, terminal.environment),
     run,
     upload: (path) => connection.upload(path),
     async reconnect() {
@@ -127,6 +131,23 @@ async function openServer(
 export function reportServerError(context: Context, name: string, thrown: unknown): void {
   context.terminal.writeError(`${name}: ${describeError(thrown)}\n`);
   context.exitWith(FAILURE_EXIT_CODE);
+}
+
+/** Runs `act` for all servers concurrently. Reports failures, and returns the successful results. */
+export async function forEachServer<Each extends Server, Result>(
+  context: Context,
+  servers: readonly Each[],
+  act: (server: Each) => Promise<Result>,
+): Promise<readonly { readonly server: Each; readonly result: Result }[]> {
+  const attempts = servers.map(async (server) => {
+    try {
+      return [{ server, result: await act(server) }];
+    } catch (thrown) {
+      reportServerError(context, server.name, thrown);
+      return [];
+    }
+  });
+  return (await Promise.all(attempts)).flat();
 }
 
 /** Reads the password from standard input with `--sudo-password-stdin`; otherwise prepares prompts on the terminal. */

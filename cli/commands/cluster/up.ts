@@ -1,128 +1,27 @@
 import { DEFAULT_CLUSTER_SPEC } from '../../../lib/defaults.ts';
 import type { ClusterSpec } from '../../../lib/domain/objects.ts';
 import { failedPrecondition, SkepError } from '../../../lib/errors.ts';
+import { splitHostPort } from '../../../lib/network/host-port.ts';
 import { validateClusterSpec } from '../../../lib/validation/cluster-spec.ts';
 import type { NodeInfo } from '../../../proto/messages.ts';
 import { SWARM_CALL_TIMEOUT_MS } from '../../../proto/method.ts';
 import type { Context } from '../../context.ts';
-import { booleanFlag, countFlag, type Flags, listFlag } from '../../flag-values.ts';
-import { confirm } from '../confirm.ts';
+import { booleanFlag, countFlag, type Flags, listFlag, switchFlag } from '../../flag-values.ts';
 import { changeNode } from '../node/manage.ts';
 import { applyClusterFlags } from '../swarm/init.ts';
-import {
-  type ChosenAddress,
-  chooseAddress,
-  MANAGER_PORT,
-  portTestScript,
-  readPortStates,
-  ufwCommands,
-} from './core/paths.ts';
+import { type ProbedServer, probeServers } from './addresses.ts';
+import { wantsEncryption } from './core/encryption.ts';
+import { findPath, MANAGER_PORT, readChosenAddresses } from './core/paths.ts';
 import { planSetUp, type SetUpPlan } from './core/roles.ts';
 import { type Refusal, refusalOf } from './core/server-facts.ts';
+import { type PlacedServer, requireEncryptable, setEncryption } from './encryption.ts';
 import { awaitDaemon, installOn, warnOfMissingPrograms } from './install.ts';
 import { findPackage } from './package-file.ts';
-import { openServers, readPasswords, reportServerError, type Server } from './servers.ts';
+import { forEachServer, openServers, readPasswords, reportServerError, type Server } from './servers.ts';
 
-/** Runs `act` for all servers concurrently. Reports failures, and returns the successful results. */
-async function forEachServer<Result>(
-  context: Context,
-  servers: readonly Server[],
-  act: (server: Server) => Promise<Result>,
-): Promise<readonly { readonly server: Server; readonly result: Result }[]> {
-  const attempts = servers.map(async (server) => {
-    try {
-      return [{ server, result: await act(server) }];
-    } catch (thrown) {
-      reportServerError(context, server.name, thrown);
-      return [];
-    }
-  });
-  return (await Promise.all(attempts)).flat();
-}
-
-async function probeAddresses(context: Context, servers: readonly Server[]) {
-  const addressesOfOthers = (server: Server) =>
-    servers.filter((each) => each !== server).flatMap(({ facts }) => facts.addresses);
-  const found = await forEachServer(context, servers, async (server) =>
-    readPortStates(await server.run(portTestScript(addressesOfOthers(server)))),
-  );
-  const neighbors = found.map(({ server, result: paths }) => ({
-    server,
-    name: server.name,
-    facts: server.facts,
-    paths,
-  }));
-  return new Map(neighbors.map((neighbor) => [neighbor.server, chooseAddress(neighbor, neighbors)]));
-}
-
-/** Opens the manager port in ufw if the user agrees, and throws otherwise. */
-async function openFirewalls(
-  context: Context,
-  firewalled: readonly Server[],
-  all: readonly Server[],
-  flags: Flags,
-): Promise<void> {
-  const { terminal } = context;
-  const commandsFor = (server: Server) =>
-    ufwCommands(all.filter((each) => each !== server).flatMap(({ facts }) => facts.addresses));
-  for (const server of firewalled) {
-    for (const command of commandsFor(server)) terminal.writeOut(`${server.name}: ${command}\n`);
-  }
-  const question = 'ufw blocks connections from the other servers. Run these commands? [y/N] ';
-  const agrees =
-    booleanFlag(flags, 'openFirewall') === true ||
-    (terminal.inputIsTerminal && (await confirm(terminal, question)));
-  if (!agrees) {
-    throw new SkepError('FAILED_PRECONDITION', 'ufw blocks connections between the servers', {
-      help: 'run the commands above, or add --open-firewall',
-    });
-  }
-  await Promise.all(firewalled.map((server) => server.run(commandsFor(server).join('\n'))));
-}
-
-/** Returns, for each server, an address that all other servers can reach. Reports servers without such an address. */
-async function findAddresses(
-  context: Context,
-  servers: readonly Server[],
-  flags: Flags,
-): Promise<ReadonlyMap<Server, string>> {
-  if (servers.length < 2) {
-    return new Map(
-      servers.map((server) => [server, chooseAddress({ ...server, paths: new Map() }, [])?.address ?? '']),
-    );
-  }
-  let chosen: ReadonlyMap<Server, ChosenAddress | undefined> = await probeAddresses(context, servers);
-  const isBlocked = (server: Server) => (chosen.get(server)?.blocked.length ?? 0) > 0;
-  const firewalled = servers.filter((server) => server.facts.ufwIsActive && isBlocked(server));
-  if (firewalled.length > 0) {
-    await openFirewalls(context, firewalled, servers, flags);
-    chosen = await probeAddresses(context, servers);
-  }
-  const addresses = new Map<Server, string>();
-  for (const [server, choice] of chosen) {
-    if (choice !== undefined && choice.blocked.length === 0) {
-      addresses.set(server, choice.address);
-      continue;
-    }
-    const reason =
-      choice === undefined
-        ? 'it has no unique IPv4 address'
-        : `${choice.blocked.join(' and ')} cannot reach ${choice.address} on port ${MANAGER_PORT}`;
-    const help =
-      'allow the ports in docs/start/install.md#ports between the servers, including in the firewall of your provider';
-    reportServerError(context, server.name, new SkepError('UNAVAILABLE', reason, { help }));
-  }
-  return addresses;
-}
-
-async function startSwarm(
-  context: Context,
-  server: Server,
-  address: string,
-  spec: ClusterSpec,
-): Promise<void> {
+async function startSwarm(context: Context, server: PlacedServer, spec: ClusterSpec): Promise<void> {
   const request = {
-    advertiseAddress: address,
+    advertiseAddress: server.address,
     listenAddress: '',
     dataPathAddress: '',
     availability: 'active',
@@ -148,23 +47,25 @@ async function requireSamePools(manager: Server, flags: Flags): Promise<void> {
 
 async function joinSwarm(
   context: Context,
-  server: Server,
+  server: PlacedServer,
   manager: Server,
   role: 'manager' | 'worker',
-  address: string,
 ) {
   const { joinTokens } = await manager.node.control().getCluster({});
   const { advertiseAddress } = await manager.node.local().info({});
   const request = {
     token: joinTokens[role],
     remoteAddress: /:\d+$/.test(advertiseAddress) ? advertiseAddress : `${advertiseAddress}:${MANAGER_PORT}`,
-    advertiseAddress: address,
+    advertiseAddress: server.address,
     listenAddress: '',
     dataPathAddress: '',
     availability: 'active',
   };
   await server.node.local().swarmJoin(request, { timeoutMs: SWARM_CALL_TIMEOUT_MS });
-  context.terminal.writeOut(`${server.name}: joined as a ${role}\n`);
+  const limit = server.isReachable
+    ? ''
+    : '; it cannot be a manager, because other servers cannot connect to it';
+  context.terminal.writeOut(`${server.name}: joined as a ${role}${limit}\n`);
 }
 
 async function promote(context: Context, manager: Server, server: Server, nodeId: string): Promise<void> {
@@ -175,7 +76,8 @@ async function promote(context: Context, manager: Server, server: Server, nodeId
 interface RunningServer {
   readonly name: string;
   readonly info: NodeInfo;
-  readonly server: Server;
+  readonly isReachable: boolean;
+  readonly server: PlacedServer;
 }
 
 function reportRefusal(context: Context, name: string, refusal: Refusal): void {
@@ -212,14 +114,11 @@ async function joinAll(
   context: Context,
   joining: SetUpPlan<RunningServer>['joining'],
   manager: Server,
-  addresses: ReadonlyMap<Server, string>,
-): Promise<readonly Server[]> {
+): Promise<readonly PlacedServer[]> {
   const serversOf = (wanted: 'manager' | 'worker') =>
     joining.filter(({ role }) => role === wanted).map(({ server: { server } }) => server);
-  const join = (servers: readonly Server[], role: 'manager' | 'worker') =>
-    forEachServer(context, servers, (server) =>
-      joinSwarm(context, server, manager, role, addresses.get(server) ?? ''),
-    );
+  const join = (servers: readonly PlacedServer[], role: 'manager' | 'worker') =>
+    forEachServer(context, servers, (server) => joinSwarm(context, server, manager, role));
   const joined = [];
   // Managers join one at a time, because each of them changes the quorum.
   for (const server of serversOf('manager')) joined.push(...(await join([server], 'manager')));
@@ -229,13 +128,109 @@ async function joinAll(
 
 export interface ClusterUp {
   /** The servers that are nodes now. */
-  readonly servers: readonly Server[];
+  readonly servers: readonly PlacedServer[];
   /** The IDs of their nodes, by the name of the server. */
   readonly nodeIds: Readonly<Record<string, string>>;
   /** The names of the servers that are managers, or are becoming managers. */
   readonly managers: readonly string[];
+  /** The server that gave the orders. */
+  readonly manager: Server;
   readonly isChanged: boolean;
   readonly isNew: boolean;
+  readonly encrypts: boolean;
+}
+
+/** Returns the address that a server has in the swarm, or that the user chose. Throws if these differ. */
+function fixedAddressOf(
+  name: string,
+  info: NodeInfo | undefined,
+  chosen: ReadonlyMap<string, string>,
+): string | undefined {
+  const wanted = chosen.get(name);
+  if (info?.swarmState !== 'active') return wanted;
+  const { host } = splitHostPort(info.advertiseAddress, MANAGER_PORT);
+  if (wanted === undefined || wanted === host) return host;
+  throw failedPrecondition(`${name} is already a node, with the address ${host}`, {
+    help: `to change it, restart its daemon with --advertise-addr ${wanted} (docs/start/nat.md)`,
+  });
+}
+
+/** Returns the setting and the addresses of the existing swarm, or those of an empty one without a manager. */
+async function readSwarm(manager: Server | undefined) {
+  if (manager === undefined) return { spec: DEFAULT_CLUSTER_SPEC, addresses: [] };
+  const control = manager.node.control();
+  const [{ spec }, { nodes }] = await Promise.all([control.getCluster({}), control.listNodes({})]);
+  return { spec, addresses: nodes.flatMap(({ description }) => description?.dataPathAddress ?? []) };
+}
+
+/** Chooses the addresses of the servers and the encryption. Reports the servers that cannot take part. Changes no swarm. */
+async function placeServers(
+  context: Context,
+  probed: readonly ProbedServer[],
+  manager: Server | undefined,
+  requested: boolean | undefined,
+): Promise<{ readonly placed: readonly PlacedServer[]; readonly encrypts: boolean }> {
+  const { spec, addresses: existing } = await readSwarm(manager);
+  const isOn = spec.encrypt === true;
+  const joining = probed.flatMap((server) => {
+    const path = findPath(server, probed, requested !== false);
+    return server.isMember === true || 'refusal' in path ? [] : [path.address];
+  });
+  const encrypts = wantsEncryption({ requested, isOn, existing, joining });
+  const placed = probed.flatMap((server) => {
+    const path = findPath(server, probed, encrypts);
+    if (!('refusal' in path)) return [{ ...server, ...path, isMember: server.isMember === true }];
+    reportRefusal(context, server.name, path.refusal);
+    return [];
+  });
+  const routed = placed.find(({ isMember, isReachable }) => isMember && !isReachable);
+  if (isOn && !encrypts && routed !== undefined) {
+    throw failedPrecondition(
+      `cannot switch off the encryption: other servers cannot reach ${routed.name} without it`,
+      {
+        help: `first run skep machine rm ${routed.name}`,
+      },
+    );
+  }
+  if (encrypts && (!isOn || joining.length > 0)) await requireEncryptable(placed, spec.dataPathPort);
+  return { placed, encrypts };
+}
+
+/** Finds out what the servers are and how they reach each other, and installs Skep on those that can take part. */
+async function prepareServers(context: Context, targets: readonly string[], flags: Flags) {
+  const chosen = readChosenAddresses(listFlag(flags, 'advertiseAddr'), targets);
+  const requested = switchFlag(flags, 'encrypt');
+  const supported = await openSupportedServers(context, targets, flags);
+  const running = await forEachServer(
+    context,
+    supported.filter(({ facts }) => facts.version !== ''),
+    awaitDaemon,
+  );
+  const infos = new Map(running.map(({ server, result }) => [server.name, result]));
+  const known = running.map(({ server, result }) => ({ name: server.name, info: result, server }));
+  const { manager, promoted } = planSetUp(known, countFlag(flags, 'managers'));
+  if (manager !== undefined) await requireSamePools(manager.server, flags);
+  const servers = supported.map((server) => {
+    const info = infos.get(server.name);
+    return {
+      ...server,
+      isMember: info?.swarmState === 'active',
+      fixedAddress: fixedAddressOf(server.name, info, chosen),
+    };
+  });
+  const isSettled = servers.every(({ isMember }) => isMember) && promoted.length === 0 && requested !== false;
+  const probed = isSettled
+    ? servers.map((server) => ({ ...server, paths: new Map() }))
+    : await probeServers(context, servers, flags);
+  const { placed, encrypts } = await placeServers(context, probed, manager?.server, requested);
+  const toInstall = placed.filter(({ facts }) => facts.version === '');
+  for (const { server, result } of await installOnAll(context, toInstall, listFlag(flags, 'package')))
+    infos.set(server.name, result);
+  const members = placed.flatMap((server): readonly RunningServer[] => {
+    const info = infos.get(server.name);
+    return info === undefined ? [] : [{ name: server.name, isReachable: server.isReachable, info, server }];
+  });
+  return { members, encrypts, hasInstalled: toInstall.length > 0 };
 }
 
 /** Joins servers into one swarm, keeping its existing nodes. `formerNodes` names the servers that joined earlier. */
@@ -247,38 +242,19 @@ export async function setUpServers(
 ): Promise<ClusterUp> {
   const spec = applyClusterFlags(DEFAULT_CLUSTER_SPEC, flags);
   validateClusterSpec(spec);
-  const supported = await openSupportedServers(context, targets, flags);
-  const running = await forEachServer(
-    context,
-    supported.filter(({ facts }) => facts.version !== ''),
-    awaitDaemon,
-  );
-  const isMember = (server: Server) =>
-    running.some((each) => each.server === server && each.result.swarmState === 'active');
-  const firstManager = running.find(
-    ({ result }) => result.swarmState === 'active' && result.role === 'manager',
-  );
-  if (firstManager !== undefined) await requireSamePools(firstManager.server, flags);
-  const allJoined = supported.every(isMember);
-  const addresses = allJoined ? new Map<Server, string>() : await findAddresses(context, supported, flags);
-  const reachable = allJoined ? supported : [...addresses.keys()];
-  const toInstall = reachable.filter(({ facts }) => facts.version === '');
-  const installed = await installOnAll(context, toInstall, listFlag(flags, 'package'));
-  const members: readonly RunningServer[] = [...running, ...installed]
-    .filter(({ server }) => reachable.includes(server))
-    .map(({ server, result }) => ({ name: server.name, info: result, server }))
-    .toSorted((left, right) => targets.indexOf(left.name) - targets.indexOf(right.name));
+  const { members, encrypts, hasInstalled } = await prepareServers(context, targets, flags);
   const plan = planSetUp(members, countFlag(flags, 'managers'), formerNodes);
   for (const { server, refusal } of plan.refused) reportRefusal(context, server.name, refusal);
   const manager = (plan.manager ?? plan.first)?.server;
   if (manager === undefined) throw new SkepError('UNAVAILABLE', 'none of the servers can become a manager');
-  if (plan.first !== undefined) await startSwarm(context, manager, addresses.get(manager) ?? '', spec);
-  const joined = await joinAll(context, plan.joining, manager, addresses);
+  if (plan.first !== undefined)
+    await startSwarm(context, manager, encrypts ? { ...spec, encrypt: true } : spec);
+  // No server joins before this, so that none of its packets is plain.
+  await setEncryption(context, manager, encrypts);
+  const joined = await joinAll(context, plan.joining, manager);
   for (const { server, info } of plan.promoted) await promote(context, manager, server, info.nodeId);
   const isRefused = (server: Server) => plan.refused.some((each) => each.server.server === server);
-  const existingNodes = members
-    .filter(({ info }) => info.swarmState === 'active')
-    .map(({ server }) => server);
+  const existingNodes = members.map(({ server }) => server).filter(({ isMember }) => isMember);
   const servers = [...new Set([manager, ...existingNodes, ...joined])].filter((server) => !isRefused(server));
   const newNodes = plan.first === undefined ? joined : [manager, ...joined];
   await forEachServer(context, newNodes, (server) => warnOfMissingPrograms(context, server));
@@ -289,7 +265,13 @@ export async function setUpServers(
     servers,
     nodeIds: Object.fromEntries(ids),
     managers: plan.managers.filter(({ server }) => servers.includes(server)).map(({ name }) => name),
+    manager,
+    encrypts,
     isNew: plan.first !== undefined,
-    isChanged: plan.first !== undefined || plan.joining.length + plan.promoted.length + toInstall.length > 0,
+    isChanged:
+      plan.first !== undefined ||
+      plan.joining.length + plan.promoted.length > 0 ||
+      hasInstalled ||
+      flags.encrypt !== undefined,
   };
 }

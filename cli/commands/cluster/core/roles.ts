@@ -13,6 +13,8 @@ export function managerCount(servers: number, requested?: number): number {
 export interface Member {
   readonly name: string;
   readonly info: Pick<NodeInfo, 'swarmState' | 'clusterId' | 'role' | 'error'>;
+  /** False if other servers cannot connect to it, so that it can only be a worker. */
+  readonly isReachable?: boolean;
 }
 
 export interface SetUpPlan<Server extends Member> {
@@ -67,7 +69,8 @@ export function planSetUp<Server extends Member>(
   });
   const usable = servers.filter((server) => refused.every((each) => each.server !== server));
   const newServers = usable.filter(({ info }) => info.swarmState === 'inactive');
-  const first = manager === undefined ? newServers[0] : undefined;
+  const canManage = (server: Server) => server.isReachable !== false || isManager(server);
+  const first = manager === undefined ? newServers.find(canManage) : undefined;
   const unreachable = formerNodes.filter((name) => servers.every((server) => server.name !== name));
   if (first !== undefined && unreachable.length > 0) {
     throw new SkepError(
@@ -79,22 +82,22 @@ export function planSetUp<Server extends Member>(
     );
   }
   const missingManagers =
-    managerCount(usable.length, requestedManagers) -
+    managerCount(usable.filter(canManage).length, requestedManagers) -
     usable.filter(isManager).length -
     (first === undefined ? 0 : 1);
   const others = newServers.filter((server) => server !== first);
   const workers = usable.filter((server) => server.info.swarmState === 'active' && !isManager(server));
-  const promoted = workers.slice(0, Math.max(missingManagers, 0));
-  const newManagers = Math.max(missingManagers, 0) - promoted.length;
+  const promoted = workers.filter(canManage).slice(0, Math.max(missingManagers, 0));
+  const newManagers = others.filter(canManage).slice(0, Math.max(missingManagers, 0) - promoted.length);
   return {
     manager,
     first,
-    joining: others.map((server, index) => ({ server, role: index < newManagers ? 'manager' : 'worker' })),
+    joining: others.map((server) => ({ server, role: newManagers.includes(server) ? 'manager' : 'worker' })),
     promoted,
     managers: [
       ...usable.filter(isManager),
       ...(first === undefined ? [] : [first]),
-      ...others.slice(0, newManagers),
+      ...newManagers,
       ...promoted,
     ],
     refused,

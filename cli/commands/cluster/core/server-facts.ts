@@ -18,6 +18,7 @@ export interface ServerFacts {
   readonly version: string;
   readonly freeKibibytes: number;
   readonly ufwIsActive: boolean;
+  readonly hasWireguard: boolean;
   /** The IPv4 addresses of the server, starting with the source address of its default route. */
   readonly addresses: readonly string[];
   readonly holders: readonly PortHolder[];
@@ -44,6 +45,7 @@ has apt-get && say apt yes
 say version "$(dpkg-query --show --showformat='\${db:Status-Status} \${Version}' skep 2>/dev/null | sed -En 's/^(installed|triggers-[a-z]*) //p')"
 say free "$(df --portability --block-size=1024 /var/lib | awk 'NR == 2 { print $4 }')"
 has ufw && ufw status 2>/dev/null | grep -q '^Status: active' && say ufw yes
+unshare --net ip link add probe type wireguard 2>/dev/null && say wireguard yes
 ip -4 route get 192.0.2.255 2>/dev/null | sed -n 's/.* src \\([0-9.]*\\).*/${MARK}address=\\1/p'
 ip -4 -oneline address show scope global up | awk '$2 !~ /^(docker|br-|veth|virbr|cni|flannel|skep|skt|tailscale)/ { sub("/.*", "", $4); print "${MARK}address=" $4 }'
 ss --no-header --listening --numeric --tcp --udp --processes 2>/dev/null | awk '{
@@ -88,6 +90,7 @@ export function readServerFacts(output: string): ServerFacts | undefined {
     version: first('version'),
     freeKibibytes: Number(first('free')),
     ufwIsActive: first('ufw') !== '',
+    hasWireguard: first('wireguard') !== '',
     addresses: [...new Set(values.get('address'))],
     holders: (values.get('holder') ?? []).map((text) => {
       const [port = '', program = ''] = text.split(' ');

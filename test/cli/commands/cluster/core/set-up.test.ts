@@ -22,7 +22,13 @@ const READY: ServerFacts = {
     hasSystemd: true,
     version: '',
   },
-  ...{ freeKibibytes: 10_000_000, ufwIsActive: false, addresses: ['192.0.2.1'], holders: [] },
+  ...{
+    freeKibibytes: 10_000_000,
+    ufwIsActive: false,
+    hasWireguard: true,
+    addresses: ['192.0.2.1'],
+    holders: [],
+  },
 };
 
 describe('the facts of a server', () => {
@@ -54,7 +60,12 @@ describe('the facts of a server', () => {
         hasSystemd: true,
         version: '',
       },
-      ...{ freeKibibytes: 500, ufwIsActive: false, addresses: ['10.0.0.1', '192.0.2.1'] },
+      ...{
+        freeKibibytes: 500,
+        ufwIsActive: false,
+        hasWireguard: false,
+        addresses: ['10.0.0.1', '192.0.2.1'],
+      },
       holders: [{ port: '2377', program: 'dockerd' }],
     });
     assert.equal(readServerFacts('Welcome to a!'), undefined);
