@@ -1,3 +1,4 @@
+import { networkInterfaces } from 'node:os';
 import type { ImageExchange } from '../../agent/images/store/image-exchange.ts';
 import type { ImageStore } from '../../agent/images/store/image-store.ts';
 import { createImageFetcher } from '../../agent/images/transfer/create-image-fetcher.ts';
@@ -24,6 +25,7 @@ import { withManager } from '../identity/ask-managers.ts';
 import { channelCredentials } from '../identity/channel-credentials.ts';
 import type { IdentityHolder } from '../identity/node-identity.ts';
 import type { DaemonOptions } from '../options/options.ts';
+import { isOnInterface } from './addresses.ts';
 import type { NodeState } from './node-state.ts';
 
 /** The compression of layers between nodes; see docs/decisions/0012-images-between-nodes.md. */
@@ -52,10 +54,10 @@ export interface NodeTransfer {
   close(): Promise<void>;
 }
 
-/** Returns 0.0.0.0 if the cluster API listens on all addresses, or else the data path address. */
+/** Returns the data path address, unless the cluster API listens on all addresses or NAT translates that address. */
 function listenHost({ listenAddress, dataPathAddress }: NodeState): string {
   const { host } = splitHostPort(listenAddress, DEFAULT_API_PORT);
-  return host === '0.0.0.0' ? host : dataPathAddress;
+  return host !== '0.0.0.0' && isOnInterface(dataPathAddress, networkInterfaces()) ? dataPathAddress : host;
 }
 
 /** Starts the transfer server. Returns null if it is disabled or fails to start, because a node can run without it. */
