@@ -5,17 +5,23 @@ import type { TestedPort } from '../lib/host-check/peer-check.ts';
 /** Long enough for two retransmissions of a lost SYN, which happen after one and three seconds. */
 const CONNECT_TIMEOUT_MS = 4_000;
 
-function isReached(host: string, port: number): Promise<boolean> {
+function tryPort(host: string, port: number): Promise<PortState> {
   return new Promise((resolve) => {
     const socket = connect({ host, port, timeout: CONNECT_TIMEOUT_MS });
-    const end = (reached: boolean) => {
+    const end = (state: PortState) => {
       socket.destroy();
-      resolve(reached);
+      resolve(state);
     };
-    socket.once('connect', () => end(true));
-    socket.once('timeout', () => end(false));
-    socket.once('error', () => end(false));
+    socket.once('connect', () => end('open'));
+    // `setImmediate` lets an answer that has already arrived come first.
+    socket.once('timeout', () => setImmediate(() => end('silent')));
+    socket.once('error', (thrown) => end(systemCodeOf(thrown) === 'ECONNREFUSED' ? 'refused' : 'silent'));
   });
+}
+
+/** Reports whether packets reach a port and return, whether or not a program listens there. */
+export async function isAnswering(host: string, port: number): Promise<boolean> {
+  return (await tryPort(host, port)) !== 'silent';
 }
 
 /** The start times of the connection attempts. There are several, because a packet may get lost. */
@@ -64,5 +70,5 @@ export function findPortState(
 
 /** Opens and closes a connection to each of the ports at the same time. */
 export async function tryPorts(host: string, ports: readonly number[]): Promise<readonly TestedPort[]> {
-  return Promise.all(ports.map(async (port) => ({ port, reached: await isReached(host, port) })));
+  return Promise.all(ports.map(async (port) => ({ port, reached: (await tryPort(host, port)) === 'open' })));
 }

@@ -77,8 +77,13 @@ export interface NodeAddresses {
 }
 
 export interface ResolvedAddresses extends NodeAddresses {
-  /** Whether the advertised address was on no interface when it was chosen. Absent in release 0.3.0 and earlier. */
-  readonly isBehindNat?: boolean;
+  /** Whether the advertised address stays while no interface has it. Absent in release 0.3.0 and earlier. */
+  readonly keepsAddress?: boolean;
+}
+
+/** Only the machine's sole address may be replaced. One behind NAT is never there, and that of a VPN may come late. */
+function mustKeep(host: string, interfaces: Interfaces): boolean {
+  return !isOnInterface(host, interfaces) || usableAddresses(interfaces).length > 1;
 }
 
 function requireListenable(listenAddress: string, interfaces: Interfaces): void {
@@ -103,14 +108,14 @@ export function resolveNodeAddresses(
     listenAddress,
     advertiseAddress: `${host}:${port}`,
     dataPathAddress: dataPathAddress(requested.dataPathAddress || host, interfaces),
-    isBehindNat: !isOnInterface(host, interfaces),
+    keepsAddress: mustKeep(host, interfaces),
   };
 }
 
 /**
  * Returns the addresses of a node after a start of its daemon, with the option `--advertise-addr`. Without the option,
- * an address that has disappeared from the interfaces is replaced by the machine's only address, but one that was never
- * on an interface is kept. Throws the errors of `advertiseAddress`.
+ * an address that has disappeared from the interfaces is replaced by the machine's only address, unless the node keeps
+ * it. Throws the errors of `advertiseAddress`.
  */
 export function currentAddresses(
   stored: ResolvedAddresses,
@@ -118,16 +123,16 @@ export function currentAddresses(
   interfaces: Interfaces,
 ): ResolvedAddresses {
   const { host, port } = splitHostPort(stored.advertiseAddress, DEFAULT_API_PORT);
-  if (option === '' && (stored.isBehindNat === true || isOnInterface(host, interfaces))) return stored;
+  if (option === '' && (stored.keepsAddress === true || isOnInterface(host, interfaces))) return stored;
   const found = advertiseAddress(option, `0.0.0.0:${port}`, interfaces);
-  // Earlier releases did not store the field, and a user may have added the public address to an interface by hand.
-  if (option === '' && isPublicAddress(host) && !isPublicAddress(found.host)) return stored;
+  // Earlier releases did not store the field. A change between public and private suggests NAT or a VPN.
+  if (option === '' && isPublicAddress(host) !== isPublicAddress(found.host)) return stored;
   if (found.host === host && found.port === port) return stored;
   return {
     listenAddress: stored.listenAddress,
     advertiseAddress: `${found.host}:${found.port}`,
     dataPathAddress: stored.dataPathAddress === host ? found.host : stored.dataPathAddress,
-    isBehindNat: !isOnInterface(found.host, interfaces),
+    keepsAddress: mustKeep(found.host, interfaces),
   };
 }
 

@@ -18,8 +18,8 @@ export interface NodeState {
   readonly advertiseAddress: string;
   /** The address for overlay traffic. */
   readonly dataPathAddress: string;
-  /** Whether the advertised address was on no interface when it was chosen. Absent in release 0.3.0 and earlier. */
-  readonly isBehindNat?: boolean;
+  /** Whether the advertised address stays while no interface has it. Absent in release 0.3.0 and earlier. */
+  readonly keepsAddress?: boolean;
   readonly dataPathPort: number;
   /** The last known managers. */
   readonly managers: readonly ManagerAddress[];

@@ -2,13 +2,10 @@ import { isSilent, nodeName } from '../../lib/cluster/nodes.ts';
 import { DEFAULT_API_PORT, RAFT_PORT_OFFSET } from '../../lib/defaults.ts';
 import { failedPrecondition } from '../../lib/errors.ts';
 import { splitHostPort } from '../../lib/network/host-port.ts';
-import { findPortState } from '../../platform/try-ports.ts';
+import { isAnswering } from '../../platform/try-ports.ts';
 import type { UpdateNodeRequest } from '../../proto/messages.ts';
 import { findNode } from '../api/core/references.ts';
 import type { StoreView } from '../store/store.ts';
-
-/** The kernel of a worker refuses the connection at once, so only a refused promotion takes this long. */
-const ANSWER_TIMEOUT_MS = 2_000;
 
 /** Throws FAILED_PRECONDITION if the request promotes a connected worker whose manager port this manager cannot reach. */
 export async function checkPromotion(view: StoreView, { reference, spec }: UpdateNodeRequest): Promise<void> {
@@ -17,7 +14,7 @@ export async function checkPromotion(view: StoreView, { reference, spec }: Updat
   const address = node.description?.advertiseAddress;
   if (node.spec.role === 'manager' || address === undefined || isSilent(node)) return;
   const { host, port } = splitHostPort(address, DEFAULT_API_PORT);
-  if ((await findPortState(host, port, ANSWER_TIMEOUT_MS)) !== 'silent') return;
+  if (await isAnswering(host, port)) return;
   const seen = node.status.address;
   throw failedPrecondition(
     `node "${nodeName(node)}" cannot become a manager: the leader cannot reach it at ${address}`,

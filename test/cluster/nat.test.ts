@@ -2,7 +2,7 @@ import assert from 'node:assert/strict';
 import { after, before, describe, it } from 'node:test';
 import { outerAddress, privateAddresses } from '../../playground/core/nat.ts';
 import { connectLocal } from '../../playground/form.ts';
-import { killDaemon, releaseDaemon, startHost, stopHost } from '../../playground/playground.ts';
+import { execInHost, killDaemon, releaseDaemon, startHost, stopHost } from '../../playground/playground.ts';
 import {
   checkLogs,
   checkNames,
@@ -106,6 +106,14 @@ describe('a swarm behind NAT, without encryption', { skip }, () => {
       assert.equal(advertiseAddress, `${publicOf(host)}:2377`);
     }
     await checkPublishedPort(cluster, 'h1', 'h3');
+  });
+
+  it('refuses to promote a worker whose manager port is blocked', async () => {
+    const nft = (rules: string) => execInHost(cluster.name, 'h2', ['nft', rules]);
+    await nft('table ip wall { chain input { type filter hook input priority 0; tcp dport 2377 drop; }; }');
+    const { stderr } = await skep(cluster, 'h1', 'node', 'promote', 'h2');
+    await nft('delete table ip wall');
+    assert.match(stderr, /cannot become a manager: the leader cannot reach it at 203\.0\.113\.12:2377/);
   });
 
   it('has three managers, and survives the loss of the leader', async () => {

@@ -1,7 +1,12 @@
 import assert from 'node:assert/strict';
 import type { NetworkInterfaceInfo } from 'node:os';
 import { describe, it } from 'node:test';
-import { advertiseAddress } from '../../../daemon/cluster/addresses.ts';
+import {
+  advertiseAddress,
+  currentAddresses,
+  type Interfaces,
+  resolveNodeAddresses,
+} from '../../../daemon/cluster/addresses.ts';
 import { splitHostPort } from '../../../lib/network/host-port.ts';
 
 function ipv4(address: string, internal = false): NetworkInterfaceInfo {
@@ -45,5 +50,40 @@ describe('the advertised address of a node', () => {
     assert.throws(() => advertiseAddress('eth9', ANY, ONE), /neither an IP address nor a network interface/);
     for (const bad of ['', '1.2.3.4:0', '1.2.3.4:70000', '1.2.3.4:x'])
       assert.throws(() => splitHostPort(bad, 1), bad);
+  });
+});
+
+describe('the advertised address after a restart', () => {
+  const PRIVATE = { eth0: [ipv4('10.0.0.5')] };
+  const chosen = (address: string, interfaces: Interfaces) => {
+    const requested = { listenAddress: ANY, advertiseAddress: address, dataPathAddress: '' };
+    return resolveNodeAddresses(requested, requested, interfaces);
+  };
+
+  it("follows the machine's only address", () => {
+    const { advertiseAddress, dataPathAddress } = currentAddresses(chosen('', PRIVATE), '', {
+      eth0: [ipv4('10.0.0.6')],
+    });
+    assert.deepEqual([advertiseAddress, dataPathAddress], ['10.0.0.6:2377', '10.0.0.6']);
+  });
+
+  it('stays behind NAT, also between two private networks', () => {
+    const stored = chosen('172.16.0.5', PRIVATE);
+    assert.equal(currentAddresses(stored, '', PRIVATE), stored);
+  });
+
+  it('stays if its VPN is not up yet', () => {
+    const stored = chosen('wg0', { ...PRIVATE, wg0: [ipv4('100.64.0.1')] });
+    assert.equal(currentAddresses(stored, '', PRIVATE), stored);
+  });
+
+  it('stays public on a node that an earlier release joined', () => {
+    const { keepsAddress: _, ...stored } = chosen('192.0.2.10', PRIVATE);
+    assert.equal(currentAddresses(stored, '', PRIVATE), stored);
+  });
+
+  it('is that of the option, and stays when the option is removed', () => {
+    const changed = currentAddresses(chosen('', PRIVATE), '172.16.0.5', PRIVATE);
+    assert.equal(currentAddresses(changed, '', PRIVATE).dataPathAddress, '172.16.0.5');
   });
 });

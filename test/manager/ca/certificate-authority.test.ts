@@ -8,8 +8,10 @@ import { MAX_FAILURES_PER_CALLER } from '../../../manager/ca/core/failure-limit.
 import { createJoinTokens, createRootAuthority, roleOfToken } from '../../../manager/ca/root-authority.ts';
 import { signNodeCertificate } from '../../../manager/ca/sign-certificate.ts';
 import { Pkcs10CertificateRequestGenerator } from '../../../manager/ca/x509.ts';
+import { collectCallBacks } from '../../../platform/call-back.ts';
 import { systemRandom } from '../../../platform/system-clock.ts';
 import type { Call } from '../../../proto/rpc.ts';
+import { freePort } from '../../harness/free-port.ts';
 import { refusal } from '../../harness/refusal.ts';
 import { LOCAL_CALL } from '../../samples/call.ts';
 import {
@@ -128,6 +130,31 @@ describe('the certificate authority', () => {
     await assert.rejects(ask(false), refusal('FAILED_PRECONDITION', /no WireGuard/));
     assert.equal(store.view().nodes.size, 0);
     assert.equal((await ask(true)).encrypts, true);
+  });
+
+  it('connects back only for a caller with a join token, and to a few addresses', async () => {
+    const store = createTestStore();
+    const authority = await createRootAuthority({ nowMs: NOW_MS, random: systemRandom });
+    const tokens = createJoinTokens(authority.certificatePem, systemRandom);
+    await put(store, clusterObject(authority, tokens));
+    const seams = { nowMs: () => NOW_MS, newId: nextId, random: systemRandom, log: createLogRecord().log };
+    const { checkJoin } = certificateAuthorityHandlers({ store, ...seams });
+    const ask = (token: string, callBacks: readonly string[]) =>
+      checkJoin({ token, callBacks }, { ...LOCAL_CALL, peerAddress: '192.0.2.1:5000' });
+    const own = { host: '127.0.0.1', port: await freePort() };
+    const address = `${own.host}:${own.port}`;
+    const refused = await collectCallBacks([own], async () => {
+      await assert.rejects(
+        ask(`${tokens.worker.slice(0, -25)}${'1'.repeat(25)}`, [address]),
+        refusal('PERMISSION_DENIED', /not valid/),
+      );
+      for (const callBacks of [Array(5).fill(address), [`localhost:${own.port}`]])
+        await assert.rejects(ask(tokens.worker, callBacks), refusal('INVALID_ARGUMENT', /at most 4 IPv4/));
+    });
+    assert.deepEqual(refused, new Set());
+    assert.deepEqual(await collectCallBacks([own], () => ask(tokens.worker, [address])), new Set([address]));
+    const { role, seenAddress } = await ask(tokens.manager, []);
+    assert.deepEqual([role, seenAddress, store.view().nodes.size], ['manager', '192.0.2.1', 0]);
   });
 
   it('blocks a caller for a minute after several invalid tokens', async () => {
