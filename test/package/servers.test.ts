@@ -21,7 +21,7 @@ const HARDEN = `echo 'AllowTcpForwarding no' > /etc/ssh/sshd_config.d/hard.conf;
   sed -i '1i echo welcome' ~admin/.bashrc; rm -f /usr/bin/rsync /etc/apt/sources.list /etc/apt/sources.list.d/*`;
 /** Unlike dash, bash does not read a script from standard input in advance. */
 const STRICT_SHELL = 'ln -sf bash /bin/sh';
-/** The servers of the README. `b` can only be reached through `a`. */
+/** The servers of the README. `b` can only be reached through `a`. `a` and `d` are behind one-to-one NAT. */
 const SSH_CONFIG = `
 Host a.example.com
   HostName 198.51.100.1
@@ -72,7 +72,7 @@ describe('skep cluster up', {
     await mkdir(folder);
     const assemble = join(projectRoot(), 'packaging', 'assemble.sh');
     await installation.run('sh', assemble, '--uncompressed', npmPackage, folder, 'amd64');
-    network = await bootNetwork(join(installation.folder, 'servers'), ['a', 'b', 'c', 'd']);
+    network = await bootNetwork(join(installation.folder, 'servers'), ['a', 'b', 'c', 'd'], ['a', 'd']);
     booted.push(network);
     await network.writeSshConfig(SSH_CONFIG);
     const changes = { b: STRICT_SHELL, c: ENABLE_FIREWALL, d: `${ADD_USER}; ${HARDEN}` };
@@ -90,8 +90,50 @@ describe('skep cluster up', {
     await runOn(network.server('a'), '! command -v skep');
   });
 
+  it('stops if the servers would use public addresses and cannot encrypt', async () => {
+    const firewall = (command: string) => network.onLaptop(['nft', command]);
+    await firewall(
+      'table ip provider { chain passing { type filter hook forward priority 0; ip daddr 192.168.0.2 udp dport 4791 drop; }; }',
+    );
+    const { exitCode, text } = await skep('skep cluster up root@a.example.com root@b.example.com');
+    await firewall('delete table ip provider');
+    assert.equal(exitCode, 1);
+    assert.match(
+      text,
+      /UDP packets from root@b\.example\.com do not reach 198\.51\.100\.1:4791[^,].*--encrypt=false/s,
+    );
+    assert.doesNotMatch(text, /from root@a/);
+    const probe = await network.onLaptop([
+      'unshare',
+      '--net',
+      'ip',
+      'link',
+      'add',
+      'probe',
+      'type',
+      'wireguard',
+    ]);
+    assert.equal(
+      /no WireGuard in the kernel of root@a\.example\.com, root@b/.test(text),
+      probe.exitCode !== 0,
+      text,
+    );
+    await runOn(network.server('a'), '! command -v skep && ! ss -Hlun | grep :479');
+  });
+
+  it('uses the address that the user names, and no other', async () => {
+    const line = 'skep cluster up --encrypt=false root@a.example.com root@b.example.com';
+    const { text } = await skep(`${line} --advertise-addr c.example.com=192.168.0.2`);
+    assert.match(text, /invalid value "c\.example\.com=192\.168\.0\.2".*SERVER=ADDRESS/s);
+    const both =
+      '--advertise-addr a.example.com=192.168.0.2 --advertise-addr root@b.example.com=198.51.100.9';
+    const unreachable = await skep(`${line} ${both}`);
+    assert.match(unreachable.text, /root@b\.example\.com cannot reach 192\.168\.0\.2 on port 2377/);
+    await runOn(network.server('a'), '! command -v skep');
+  });
+
   it('completes an interrupted run', async () => {
-    const line = `${await lineOfReadme('skep cluster up')} --open-firewall --default-addr-pool 10.77.0.0/16`;
+    const line = `${await lineOfReadme('skep cluster up')} --encrypt=false --open-firewall --default-addr-pool 10.77.0.0/16`;
     await skep(line, { prefix: ['timeout', '6'] });
     const { exitCode, text } = await skep(line);
     assert.equal(exitCode, 0, text);
@@ -140,13 +182,18 @@ describe('skep cluster up', {
     const added = await skep(`skep machine add ${options} admin@d.example.com`, { input: PASSWORD });
     assert.match(added.text, /admin@d\.example\.com: joined as a worker/);
     assert.match(added.text, /admin@d\.example\.com lacks rsync \(for moves of volumes\);/);
-    assert.match(added.text, /traffic between the servers is not encrypted/);
+    assert.match(added.text, /traffic between the servers is not encrypted, and crosses the internet/);
+    assert.match((await skep('skep node inspect d')).text, /198\.51\.100\.4/);
     const [, closing = ''] =
-      /d\.example\.com: TCP 7946, and probably UDP 4789\n +(.*)/.exec(added.text) ?? [];
+      /d\.example\.com: TCP 7946, and probably UDP 4789.*\n +(.*)/.exec(added.text) ?? [];
     const reachPort = () => network.onLaptop(['timeout', '2', 'bash', '-c', ': </dev/tcp/198.51.100.4/7946']);
     assert.equal((await reachPort()).exitCode, 0);
     await runOn(network.server('d'), closing);
     assert.notEqual((await reachPort()).exitCode, 0);
+    await runOn(
+      network.server('a'),
+      "timeout 20 bash -c ': </dev/tcp/198.51.100.4/2377' 2>&1 | grep -q refused",
+    );
     const removed = await skep('skep machine rm root@c.example.com');
     assert.equal(removed.exitCode, 0, removed.text);
     assert.match(removed.text, /Warning: with 2 managers/);

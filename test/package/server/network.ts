@@ -28,11 +28,31 @@ const SET_UP_LAPTOP = `mount -t tmpfs tmpfs "$0"; cd "$0"; mkdir upper work
   rm -rf $HOME/.ssh; mkdir -m 700 $HOME/.ssh; ssh-keygen -q -t ed25519 -N '' -f $HOME/.ssh/id_ed25519
   cat $HOME/.ssh/id_ed25519.pub; exec sleep infinity`;
 
+/** Makes the laptop a router that maps the address of a server to a private one, as a cloud does. */
+function oneToOneScript(index: number, address: string, inServer: string): string {
+  const [wire, router, inner] = [`wire${index}`, `192.168.${index}.1`, `192.168.${index}.2`];
+  return `ip link set ${wire} nomaster; ip address add ${router}/24 dev ${wire}; ip address add ${address}/32 dev wires
+    ${inServer} ip address flush dev eth0
+    ${inServer} ip address add ${inner}/24 dev eth0
+    ${inServer} ip route replace default via ${router}
+    echo 1 > /proc/sys/net/ipv4/ip_forward
+    nft 'table ip ${wire} {
+      chain arriving { type nat hook prerouting priority -100; ip daddr ${address} dnat to ${inner}; }
+      chain own { type nat hook output priority -100; ip daddr ${address} dnat to ${inner}; }
+      chain leaving { type nat hook postrouting priority 100; ip saddr ${inner} snat to ${address}; ip daddr ${inner} fib saddr type local snat to ${LAPTOP}; }
+      chain passing { type filter hook forward priority 0; oifname ${wire} ct state new ct status ! dnat drop; }
+    }'`;
+}
+
 /**
  * Boots a server for each name, with the addresses 198.51.100.1 and so on. The laptop is 198.51.100.100. No other network
- * may use `folder`.
+ * may use `folder`. The servers in `behindNat` have their address on no interface.
  */
-export async function bootNetwork(folder: string, names: readonly string[]): Promise<ServerNetwork> {
+export async function bootNetwork(
+  folder: string,
+  names: readonly string[],
+  behindNat: readonly string[] = [],
+): Promise<ServerNetwork> {
   const home = join(folder, 'home');
   await mkdir(home, { recursive: true });
   const laptop = spawn('unshare', ['--net', '--mount', 'sh', '-ec', SET_UP_LAPTOP, home], {
@@ -71,7 +91,8 @@ export async function bootNetwork(folder: string, names: readonly string[]): Pro
         ${inServer} ip address add ${addressOf(index)}/24 dev eth0
         ${inServer} ip link set eth0 up
         ${inServer} ip route add default via ${LAPTOP}
-        ${inServer} hostname ${name}`;
+        ${inServer} hostname ${name}
+        ${behindNat.includes(name) ? oneToOneScript(index, addressOf(index), inServer) : ''}`;
       await requireCommand([...enterLaptop, 'sh', '-ec', script]);
     }
     await Promise.all(

@@ -1,9 +1,15 @@
 import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import {
+  type EncryptionFacts,
+  wantsEncryption,
+} from '../../../../../cli/commands/cluster/core/encryption.ts';
+import {
   chooseAddress,
+  findPath,
   type Neighbor,
   type PortState,
+  readChosenAddresses,
 } from '../../../../../cli/commands/cluster/core/paths.ts';
 import { type Member, planSetUp } from '../../../../../cli/commands/cluster/core/roles.ts';
 import {
@@ -115,6 +121,87 @@ describe('the address of a server', () => {
     const other = neighbor('b', ['172.17.0.1'], { '192.0.2.1': 'blocked' });
     assert.deepEqual(chooseAddress(server, [server, other]), { address: '192.0.2.1', blocked: ['b'] });
   });
+
+  it('is the one that ssh used if the others reach no address of its interfaces', () => {
+    const server = { ...neighbor('a', ['10.0.0.1']), sshAddress: '192.0.2.1' };
+    const other = (state: PortState) =>
+      neighbor('b', ['10.0.0.2'], { '10.0.0.1': state, '192.0.2.1': 'closed' });
+    assert.equal(chooseAddress(server, [server, other('blocked')])?.address, '192.0.2.1');
+    assert.equal(chooseAddress(server, [server, other('closed')])?.address, '10.0.0.1');
+    const forwarded = { ...server, sshAddress: '127.0.0.1' };
+    assert.deepEqual(chooseAddress(forwarded, [forwarded, other('blocked')]), {
+      address: '10.0.0.1',
+      blocked: ['b'],
+    });
+  });
+
+  const blocked = { '192.168.1.2': 'blocked', '192.168.2.2': 'blocked' } as const;
+  const cloud = neighbor('cloud', ['192.0.2.1'], blocked);
+  const office = neighbor('office', ['192.168.1.2'], { ...blocked, '192.0.2.1': 'closed' });
+
+  it('may be behind a router only with encryption, and only if it reaches all others', () => {
+    assert.deepEqual(findPath(office, [cloud, office], true), { address: '192.168.1.2', isReachable: false });
+    assert.match(JSON.stringify(findPath(office, [cloud, office], false)), /refusal.*needs --encrypt/);
+    const home = neighbor('home', ['192.168.2.2'], { ...blocked, '192.0.2.1': 'closed' });
+    assert.match(
+      JSON.stringify(findPath(home, [cloud, office, home], true)),
+      /refusal.*one has to reach the other/,
+    );
+  });
+
+  it('stays for a node, so a new server that cannot reach it is refused', () => {
+    const first = {
+      ...neighbor('a', ['10.0.0.1']),
+      sshAddress: '192.0.2.9',
+      fixedAddress: '10.0.0.1',
+      isMember: true,
+    };
+    const added = neighbor('b', ['192.0.2.2'], { '10.0.0.1': 'blocked', '192.0.2.9': 'open' });
+    assert.match(
+      JSON.stringify(findPath(added, [first, added], true)),
+      /refusal.*of a with --advertise-addr 192\.0\.2\.9/,
+    );
+  });
+
+  it('does not keep new servers out if it is that of a worker behind a router', () => {
+    const members = [cloud, office].map((each) => ({
+      ...each,
+      isMember: true,
+      fixedAddress: each.facts.addresses[0],
+    }));
+    const added = neighbor('b', ['192.0.2.2'], { ...blocked, '192.0.2.1': 'open' });
+    assert.deepEqual(findPath(added, [...members, added], true), { address: '192.0.2.2', isReachable: true });
+  });
+
+  it('can be named, with or without the user', () => {
+    const names = ['root@a', 'root@b'];
+    assert.deepEqual([...readChosenAddresses(['a=192.0.2.1', 'root@b=10.0.0.2'], names).keys()], names);
+    for (const entry of ['192.0.2.1', 'c=192.0.2.1', 'a=eth0', 'a=127.0.0.1', 'a=192.0.2.1; true'])
+      assert.throws(() => readChosenAddresses([entry], names), /invalid value/);
+  });
+});
+
+describe('the encryption of a cluster', () => {
+  const [near, near2, far, far2] = ['10.0.0.1', '10.0.0.2', '192.0.2.1', '192.0.2.2'];
+  const cases: readonly (readonly [string, Partial<EncryptionFacts>, boolean])[] = [
+    ['new servers with public addresses', { joining: [far, far2] }, true],
+    ['the same with --encrypt=false', { joining: [far, far2], requested: false }, false],
+    ['a private network', { joining: [near, near2] }, false],
+    ['the same with --encrypt', { joining: [near, near2], requested: true }, true],
+    ['a single server', { joining: [far] }, false],
+    ['the second server of a public one', { existing: [far], joining: [far2] }, true],
+    ['the first public server of a private network', { existing: [near, near2], joining: [far] }, true],
+    ['a swarm that was left plain on the internet', { existing: [far, far2], joining: ['192.0.2.3'] }, false],
+    ['a swarm that encrypts', { existing: [near], joining: [near2], isOn: true }, true],
+  ];
+  for (const [name, facts, expected] of cases) {
+    it(`is ${expected ? 'on' : 'off'} for ${name}`, () => {
+      assert.equal(
+        wantsEncryption({ requested: undefined, isOn: false, existing: [], joining: [], ...facts }),
+        expected,
+      );
+    });
+  }
 });
 
 describe('the roles of servers', () => {
@@ -143,6 +230,20 @@ describe('the roles of servers', () => {
     });
     assert.deepEqual(outcome(four.slice(0, 2)), { ...NOTHING, first: 'a', joining: ['b worker'] });
     assert.deepEqual(outcome(four, 1).joining, ['b worker', 'c worker', 'd worker']);
+  });
+
+  it('are never that of a manager for a server that others cannot reach', () => {
+    const routed = { ...server('a'), isReachable: false };
+    assert.deepEqual(outcome([routed, server('b'), server('c')]), {
+      ...NOTHING,
+      first: 'b',
+      joining: ['a worker', 'c worker'],
+    });
+    const member = { ...server('a', 'active', 'worker'), isReachable: false };
+    assert.deepEqual(outcome([member, server('b', 'active', 'manager'), server('c'), server('d')]), {
+      ...NOTHING,
+      joining: ['c manager', 'd manager'],
+    });
   });
 
   it('start no second swarm while a node of the first one does not answer', () => {
