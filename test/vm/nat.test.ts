@@ -10,12 +10,12 @@ import {
   startFromImageOf,
 } from '../cluster/across-nat.ts';
 import { bringUp, eventually, nodeOf, requireSkep, skep, type TestCluster } from '../cluster/test-cluster.ts';
-import { skip } from './version-2.ts';
+import { skipWithoutWireguard } from '../harness/wireguard.ts';
 
 const [MANAGER, WORKER] = ['h1', 'h2'] as const;
 
 describe('an encrypted swarm with a manager behind one-to-one NAT and a worker behind a router', {
-  skip,
+  skip: skipWithoutWireguard(),
 }, () => {
   let cluster: TestCluster;
   before(async () => {
