@@ -54,7 +54,7 @@ export function dashboardAddressOf({ address }: DashboardSettings, advertiseAddr
 /** Returns the port of the TLS server if it listens on all addresses of the node; otherwise 0. */
 export function portOnAllAddresses({ address }: DashboardSettings): number {
   if (address === '') return 0;
-  const { host, port } = splitHostPort(address, DEFAULT_PORT);
+  const { host, port } = splitHostPort(address, DEFAULT_DASHBOARD_PORT);
   return host === ALL_ADDRESSES ? port : 0;
 }
 
