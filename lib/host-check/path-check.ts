@@ -144,11 +144,20 @@ export function commonMtuOf(paths: readonly PathFacts[]): number | undefined {
   return mtus.size === 0 ? undefined : Math.min(...mtus);
 }
 
-/** Returns the most important problem of a path whose TCP ports were not tested. */
-function pathProblem(origin: PathOrigin, peer: PathFacts, settings: PathSettings): Problem | undefined {
+/**
+ * Returns the most important problem of a path whose TCP ports were not tested. `working` are the IDs of nodes whose
+ * addresses work on another path.
+ */
+function pathProblem(
+  origin: PathOrigin,
+  peer: PathFacts,
+  settings: PathSettings,
+  working: ReadonlySet<string | undefined>,
+): Problem | undefined {
   const handshake = handshakeProblem(origin, peer, settings.dataPathPort);
   if (handshake?.state === 'fails') return handshake;
-  const [hidden] = peer.smallPacket === false && !encrypts(origin) ? hiddenEnds(origin, peer) : [];
+  const suspects = peer.smallPacket === false && !encrypts(origin) ? hiddenEnds(origin, peer) : [];
+  const hidden = suspects.find(({ nodeId }) => !working.has(nodeId));
   return hidden === undefined ? (packetProblem(origin, peer, settings) ?? handshake) : addressProblem(hidden);
 }
 
@@ -168,9 +177,10 @@ export function pairFindings(
   { reports, untested }: OtherPaths,
   settings: PathSettings,
 ): readonly Finding[] {
+  const working = new Set(own.paths.filter(({ smallPacket }) => smallPacket).map(({ nodeId }) => nodeId));
   const problemsOf = ({ origin, paths }: PathReport) =>
     paths.flatMap((peer) => {
-      const problem = pathProblem(origin, peer, settings);
+      const problem = pathProblem(origin, peer, settings, working);
       if (problem === undefined) return [];
       const subject = `nodes ${[origin.hostname, peer.hostname].sort().join(', ')}`;
       const key = [origin.nodeId, peer.nodeId, problem.state].sort().join();

@@ -73,6 +73,8 @@ function portProblems({ address, there, back }: PeerFacts): readonly Problem[] {
 function unreachableEnd(origin: PathOrigin, peer: PeerFacts): PathEnd | undefined {
   if (encrypts(origin) || peer.smallPacket === true) return undefined;
   return hiddenEnds(origin, peer).find((end) => {
+    // The peer connects back to the source of a request, which one-to-one NAT lets through.
+    if (end === origin && peer.seenAddress === undefined) return peer.smallPacket === false;
     const ports = end === peer ? peer.there : peer.back;
     return ports.length === 0 ? peer.smallPacket === false : ports.every(({ reached }) => !reached);
   });

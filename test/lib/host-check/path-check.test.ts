@@ -32,7 +32,11 @@ const handshake = (reached: boolean, ...silentPorts: number[]) => ({
 describe('the check of another node', () => {
   it('blames a private address and not the firewall, on both nodes', () => {
     const seenFromHome = peer(A, { back: CLOSED, smallPacket: false });
-    for (const found of [check(A, peer(HOME, DEAD)), check(HOME, seenFromHome)]) {
+    for (const found of [
+      check(A, peer(HOME, DEAD)),
+      check(HOME, seenFromHome),
+      check(HOME, { ...seenFromHome, back: OPEN }),
+    ]) {
       assert.match(found, /^node \w+ fails: home advertises .*--advertise-addr 198.51.100.7.*--encrypt$/);
       assert.doesNotMatch(found, /firewall/);
     }
@@ -80,6 +84,13 @@ describe('the check of all pairs', () => {
       lines(pairFindings(own, { reports, untested: ['d'] }, { ...SETTINGS, commonMtu: 1350 })),
       /^nodes b, c fails: .*→ ip link set dev eth0 mtu 1350, .*\nother nodes worse: not tested from d .*$/,
     );
+  });
+
+  it('only blames a private address that the manager cannot reach either', () => {
+    const others = { reports: [{ origin: B, paths: [peer(HOME, DEAD)] }], untested: [] };
+    const found = (home: PeerFacts) => lines(pairFindings({ origin: A, paths: [home] }, others, SETTINGS));
+    assert.match(found(peer(HOME, DEAD)), /home advertises the private address/);
+    assert.match(found(peer(HOME)), /open 4789\/udp/);
   });
 
   it('has a limited length if no pair of 100 nodes works', () => {
