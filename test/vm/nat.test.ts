@@ -1,7 +1,10 @@
 import assert from 'node:assert/strict';
 import { after, before, describe, it } from 'node:test';
-import { connectLocal } from '../../playground/form.ts';
-import { killDaemon, releaseDaemon, startHost, stopHost } from '../../playground/playground.ts';
+import { FACTS_SCRIPT, readServerFacts } from '../../cli/commands/cluster/core/server-facts.ts';
+import { setEncryption } from '../../cli/commands/cluster/encryption.ts';
+import { requireCommand } from '../../playground/command.ts';
+import { connectControl, connectLocal } from '../../playground/form.ts';
+import { execInHost, killDaemon, releaseDaemon, startHost, stopHost } from '../../playground/playground.ts';
 import {
   checkLogs,
   checkNames,
@@ -61,6 +64,24 @@ describe('an encrypted swarm with a manager behind one-to-one NAT and a worker b
     const { exitCode, stderr } = await skep(cluster, MANAGER, 'node', 'promote', WORKER);
     assert.equal(exitCode, 1);
     assert.match(stderr, /cannot reach it at 192\.168\.2\.2:2377.*can only be a worker/s);
+  });
+
+  it('is switched off and on by the steps of cluster up, which name the nodes without a handshake', async () => {
+    assert.equal(readServerFacts(await requireCommand(['sh', '-c', FACTS_SCRIPT]))?.hasWireguard, true);
+    const control = connectControl(cluster.name, MANAGER);
+    const manager = { name: MANAGER, node: { control: () => control } };
+    const switchTo = async (encrypt: boolean) => {
+      await setEncryption({ writeOut: () => undefined }, manager, encrypt);
+      return (await control.getCluster({})).encryptionStage ?? 'off';
+    };
+    const nft = (rules: string) => execInHost(cluster.name, MANAGER, ['nft', rules]);
+    assert.equal(await switchTo(false), 'off');
+    await nft(
+      'table ip wall { chain input { type filter hook input priority 0; udp dport 4790-4791 drop; }; }',
+    );
+    await assert.rejects(switchTo(true), /no WireGuard handshake between h[12] and h[12]/);
+    await nft('delete table ip wall');
+    assert.equal(await switchTo(true), 'required');
   });
 
   it('reaches the worker again after the manager rebooted, and after its own daemon restarted', async () => {

@@ -77,8 +77,14 @@ export async function requireEncryptable(
   );
 }
 
+/** The server through which the swarm is controlled. */
+interface Manager {
+  readonly name: string;
+  readonly node: Pick<Context, 'control'>;
+}
+
 /** Returns why the swarm has not arrived at its setting with all pairs of nodes connected; empty if it has. */
-async function findProblem({ node }: Server): Promise<string> {
+async function findProblem({ node }: Manager): Promise<string> {
   const cluster = await node.control().getCluster({});
   const { nodes } = await node.control().listNodes({});
   const isOn = cluster.spec.encrypt === true;
@@ -91,7 +97,7 @@ async function findProblem({ node }: Server): Promise<string> {
 }
 
 /** Waits until all nodes follow the setting of the swarm, and have their handshakes. Throws UNAVAILABLE otherwise. */
-export async function awaitEncryption(manager: Server): Promise<void> {
+export async function awaitEncryption(manager: Manager): Promise<void> {
   const deadlineMs = Date.now() + WAIT_TIMEOUT_MS;
   // A node reports a missing handshake a moment after it learns of the other node, so one good answer is not enough.
   for (let goodAnswers = 0; goodAnswers < 3; await pause(systemClock, POLL_MS)) {
@@ -113,7 +119,11 @@ export async function awaitEncryption(manager: Server): Promise<void> {
 }
 
 /** Gives the swarm this setting unless it has it, and waits for its nodes. */
-export async function setEncryption({ terminal }: Context, manager: Server, encrypt: boolean): Promise<void> {
+export async function setEncryption(
+  terminal: Pick<Context['terminal'], 'writeOut'>,
+  manager: Manager,
+  encrypt: boolean,
+): Promise<void> {
   const control = manager.node.control();
   const cluster = await control.getCluster({});
   const { spec, version } = cluster;

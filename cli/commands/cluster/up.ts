@@ -250,7 +250,7 @@ export async function setUpServers(
   if (plan.first !== undefined)
     await startSwarm(context, manager, encrypts ? { ...spec, encrypt: true } : spec);
   // No server joins before this, so that none of its packets is plain.
-  await setEncryption(context, manager, encrypts);
+  await setEncryption(context.terminal, manager, encrypts);
   const joined = await joinAll(context, plan.joining, manager);
   for (const { server, info } of plan.promoted) await promote(context, manager, server, info.nodeId);
   const isRefused = (server: Server) => plan.refused.some((each) => each.server.server === server);
