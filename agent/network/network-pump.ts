@@ -41,6 +41,7 @@ import {
   meshChange,
   meshFamilies,
 } from './mesh/mesh-pump.ts';
+import { type Guard, needsGuard } from './mesh/mesh-table.ts';
 import type { RunNft } from './mesh/nft-command.ts';
 import type { NetlinkMessage } from './netlink/netlink-message.ts';
 import { hasDrifted, QUICK_CHECK_MS } from './quick-check.ts';
@@ -64,6 +65,7 @@ export interface PumpOptions {
   readonly settings: KernelSettings;
   readonly hasIpv6: () => Promise<boolean>;
   readonly firewall: Firewall;
+  readonly guard: Guard;
   readonly clock: Clock;
   readonly log: Log;
   /** Called with the kernel's state after each reading, and whether it has IPv6. */
@@ -145,6 +147,7 @@ export function createNetworkPump(pumpOptions: PumpOptions) {
   const stopChecking = runPeriodically(clock, QUICK_CHECK_MS, async () => {
     const { known, running } = state;
     if (known === null || running !== null) return;
+    await options.guard.check();
     const drifted = await hasDrifted(options, known).catch(() => false);
     // Ignore the result if an update was applied during the check, because the update may explain the difference.
     if (drifted && state.known === known && !state.closed) compare();
@@ -207,6 +210,7 @@ async function applyPending(options: PumpContext, state: PumpState): Promise<voi
       const phase = state.firstCompare ? 'start' : 'running';
       state.known =
         fullWanted || applied === null ? await applyNetworkState(options, latest, null, phase) : applied;
+      await options.guard.set(needsGuard(latest, state.known.facts.nodeId, state.known.localPorts));
       state.firstCompare = false;
       state.done = current;
       state.retryMs = 0;

@@ -28,6 +28,7 @@ import {
 } from './link/core/task-link.ts';
 import { recreateLostLinks } from './link/lost-links.ts';
 import { readServiceConnections, removeMesh } from './mesh/mesh-pump.ts';
+import { followGuard } from './mesh/mesh-table.ts';
 import { nftProgram, type RunNft } from './mesh/nft-command.ts';
 import { createNetworkPump } from './network-pump.ts';
 import { allLinkAddresses, attachedIn, mtusOf, type RunningNetwork } from './running-network.ts';
@@ -158,6 +159,7 @@ export function createNetwork(options: NetworkOptions): Network {
     removeAll: async () => {
       await pump.close();
       await network.firewall.remove();
+      await network.guard.set(false);
       await removeMesh({ send, runNft: options.runNft ?? nftProgram(), hasIpv6: kernelHasIpv6 });
       await sendAll(send, removeEverything(await readKernelState(send)));
     },
@@ -168,6 +170,7 @@ function startNetwork(options: NetworkOptions): RunningNetwork {
   const { send, log, clock, mtu } = options;
   const settings = options.settings ?? kernelSettings;
   const firewall = createFirewall({ send, iptables: options.iptables ?? iptablesPrograms(), log });
+  const guard = followGuard(send, log);
   const pump = createNetworkPump({
     facts: () => network.facts,
     localPorts: () => network.localPorts,
@@ -178,6 +181,7 @@ function startNetwork(options: NetworkOptions): RunningNetwork {
     settings,
     hasIpv6: kernelHasIpv6,
     firewall,
+    guard,
     clock,
     log,
     onState: (state, ipv6) => {
@@ -192,6 +196,7 @@ function startNetwork(options: NetworkOptions): RunningNetwork {
     log,
     pump,
     firewall,
+    guard,
     mtu,
     facts: options,
     latest: null,

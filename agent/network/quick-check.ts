@@ -30,8 +30,8 @@ export interface AppliedInputs {
 
 /**
  * Reports whether another program has undone a part of the network: policy rules (systemd-networkd), kernel settings
- * (sysctl), firewall rules (Docker, ufw) or its table (`nft flush ruleset`). The check is much cheaper than a full comparison, which the caller must
- * start if the result is true.
+ * (sysctl), firewall rules (Docker, ufw) or its table (`nft flush ruleset`). The check is much cheaper than a full
+ * comparison, which the caller must start if the result is true.
  */
 export async function hasDrifted(
   { send, settings, firewall }: QuickCheckOptions,

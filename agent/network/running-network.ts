@@ -1,14 +1,15 @@
-import { taskLinkName } from './core/names.ts';
 import type { NetworkItem, NetworkState } from '../../lib/domain/assignment.ts';
 import type { TaskAttachment } from '../../lib/domain/objects.ts';
 import type { Log } from '../../lib/seams.ts';
 import type { LocalPort } from './core/address.ts';
+import { taskLinkName } from './core/names.ts';
 import type { NodeFacts } from './core/node-plan.ts';
 import { encryptionStage, type PathMtu, pathMtu } from './core/underlay.ts';
 import type { Firewall } from './firewall/firewall.ts';
 import type { SendNetlink } from './kernel-port.ts';
 import { assignedLocalAddress, type LinksInUse } from './link/core/links-in-use.ts';
 import { attachedAddresses, type LinkAddress } from './link/core/task-link.ts';
+import type { Guard } from './mesh/mesh-table.ts';
 import type { NetworkPump } from './network-pump.ts';
 
 export interface RunningNetwork {
@@ -16,6 +17,7 @@ export interface RunningNetwork {
   readonly log: Log;
   readonly pump: NetworkPump;
   readonly firewall: Firewall;
+  readonly guard: Guard;
   /** The MTU for links from the user's settings; undefined = chosen automatically. */
   readonly mtu: number | undefined;
 

@@ -16,7 +16,7 @@ export function nftFinding(version: string | null): Finding {
   return errorFinding(subject, text, NEWER_SYSTEM);
 }
 
-const OWN_TABLES = ['skep', 'skep_encryption'];
+const OWN_TABLES = ['skep', 'skep_encryption', 'skep_guard', 'skep_probes'];
 /** The iptables table that ufw and Docker write to; Skep adds rules there too. */
 const SHARED_TABLE = 'filter';
 

@@ -184,6 +184,7 @@ describe('a refused client', { skip }, () => {
     for (const host of cluster.hosts)
       assert.equal((await execInHost(cluster.name, host, ['nft', 'flush', 'ruleset'])).exitCode, 0);
     await assertStillPrivate(t);
+    assert.match(await succeeds('nft', 'list', 'table', 'inet', 'skep_guard'), /flags owner/);
   });
 
   it('stays out when the worker returns to 0.3.0', async (t) => {
@@ -191,6 +192,10 @@ describe('a refused client', { skip }, () => {
     await eventually('the rules of 0.3.0', async () => {
       const { stdout } = await execInHost(cluster.name, 'h2', ['nft', 'list', 'table', 'ip', 'skep']);
       return stdout.includes('idle_ports') && !stdout.includes('bound_ports') ? '' : 'they are not there';
+    });
+    await eventually('the end of the guard, which would drop all new connections to tasks', async () => {
+      const { stdout } = await execInHost(cluster.name, 'h2', ['nft', 'list', 'tables']);
+      return stdout.includes('skep_guard') ? stdout : '';
     });
     await pause(2_000);
     await assertStillPrivate(t, ['h1']);

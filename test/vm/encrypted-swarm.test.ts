@@ -7,7 +7,7 @@ import { after, before, describe, it } from 'node:test';
 import { projectRoot } from '../../platform/project.ts';
 import { requireCommand } from '../../playground/command.ts';
 import { CLIENT_HOST } from '../../playground/core/names.ts';
-import { execInHost, killDaemon, killHost, spawnInHost, startHost } from '../../playground/playground.ts';
+import { execInHost, killHost, spawnInHost, startHost, stopHost } from '../../playground/playground.ts';
 import {
   ask,
   awaitUp,
@@ -252,19 +252,23 @@ describe('a swarm that encrypts all traffic between its nodes', { skip: skipWith
 
   it('stays encrypted without its daemons and without its rules', async () => {
     const frames = await capture(async () => {
-      await killDaemon(cluster.name, 'h2');
+      await killHost(cluster.name, 'h2');
       await requestByHttps();
       await shell('h2', 'nft flush ruleset');
-      await requestByHttps();
+      await shell(
+        'h2',
+        `ping -c 1 -W 30 -p ${Buffer.from('pinged').toString('hex')} ${(await nodeOf(cluster, 'h1')).routerAddress}`,
+      );
       await startHost(cluster.name, 'h2');
       await eventually('the rules', () => shell('h2', 'nft list table inet skep_encryption >/dev/null'));
       await untilServed();
     });
+    assert.ok(!frames.includes('pinged'));
     assert.ok(!frames.includes(MARKER) && !hasPacketTo(frames, 'udp', 4789));
   });
 
   it('reaches a node again after a power failure, with new keys', async () => {
-    await killHost(cluster.name, 'h2');
+    await stopHost(cluster.name, 'h2');
     await startHost(cluster.name, 'h2');
     const frames = await capture(untilServed);
     assert.ok(!frames.includes(MARKER) && !hasPacketTo(frames, 'udp', 4789));

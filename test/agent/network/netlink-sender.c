@@ -14,6 +14,8 @@
 #include <sys/socket.h>
 #include <unistd.h>
 
+#define KEPT_NETFILTER 0x1000cu
+
 static char answer[1 << 20];
 static char collected[64 << 20];
 
@@ -21,7 +23,9 @@ static void put(uint32_t value) { fwrite(&value, sizeof value, 1, stdout); }
 
 static int send_one(uint32_t protocol, char *bytes, uint32_t length) {
   struct sockaddr_nl kernel = {.nl_family = AF_NETLINK};
-  int descriptor = socket(AF_NETLINK, SOCK_RAW | SOCK_CLOEXEC, (int)protocol);
+  static int kept = -1;
+  int keeps = protocol == KEPT_NETFILTER;
+  int descriptor = keeps && kept >= 0 ? kept : socket(AF_NETLINK, SOCK_RAW | SOCK_CLOEXEC, (int)(protocol & 0xffff));
   int buffer = 8 << 20;
   setsockopt(descriptor, SOL_SOCKET, SO_RCVBUFFORCE, &buffer, sizeof buffer);
   size_t used = 0;
@@ -53,7 +57,12 @@ static int send_one(uint32_t protocol, char *bytes, uint32_t length) {
       }
     }
   }
-  close(descriptor);
+  if (keeps) {
+    kept = descriptor;
+    while (recv(kept, answer, sizeof answer, MSG_DONTWAIT) > 0) continue;
+  } else {
+    close(descriptor);
+  }
   put(error);
   put(count);
   fwrite(collected, 1, used, stdout);

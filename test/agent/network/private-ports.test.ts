@@ -291,4 +291,12 @@ describe('private ports', { skip: skipReason() }, () => {
     );
     await check(cellsFrom('neighbour'));
   });
+
+  it('stay out of reach at the addresses of their tasks after a flush while the daemon is down', async () => {
+    const [{ namespace, network }] = overlay.hosts;
+    await network.close();
+    await inside(namespace, 'nft', 'flush', 'ruleset');
+    const direct = (from: Source) => cellsFrom(from).filter(({ to }) => to === 'task');
+    for (const from of ['neighbour', 'task', 'node'] as const) await check(direct(from));
+  });
 });

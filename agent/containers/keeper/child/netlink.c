@@ -86,10 +86,8 @@ static void read_datagram(const uint8_t *bytes, size_t length, struct answer *an
   }
 }
 
-int netlink_exchange(int protocol, const uint8_t *bytes, uint32_t length, struct writer *messages, char *text,
-                     size_t text_size) {
-  SCOPED_FD netlink = open_socket(protocol);
-  if (netlink < 0) return -1;
+static int exchange_on(int netlink, const uint8_t *bytes, uint32_t length, struct writer *messages,
+                       char *text, size_t text_size) {
   struct sockaddr_nl kernel = {.nl_family = AF_NETLINK};
   ssize_t sent = sendto(netlink, bytes, length, 0, (struct sockaddr *)&kernel, sizeof kernel);
   if (sent < 0) return -1;
@@ -113,6 +111,23 @@ int netlink_exchange(int protocol, const uint8_t *bytes, uint32_t length, struct
   }
   errno = EOVERFLOW;
   return -1;
+}
+
+int netlink_exchange(int protocol, const uint8_t *bytes, uint32_t length, struct writer *messages, char *text,
+                     size_t text_size) {
+  SCOPED_FD netlink = open_socket(protocol);
+  return netlink < 0 ? -1 : exchange_on(netlink, bytes, length, messages, text, text_size);
+}
+
+int netlink_exchange_kept(const uint8_t *bytes, uint32_t length, struct writer *messages, char *text,
+                          size_t text_size) {
+  static int kept = -1;
+  SCOPED_FD netlink = kept >= 0 ? take_descriptor(&kept) : open_socket(NETLINK_NETFILTER);
+  if (netlink < 0) return -1;
+  int result = exchange_on(netlink, bytes, length, messages, text, text_size);
+  /* After a failure, unread answers could be taken for those of the next request. */
+  if (result >= 0) kept = take_descriptor(&netlink);
+  return result;
 }
 
 int send_netlink_step(const struct step *step, int container_net, char *text, size_t text_size) {

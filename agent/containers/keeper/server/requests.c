@@ -94,7 +94,10 @@ static void attach(struct reader reader, struct reply_address reply) {
  */
 static int exchange_field(const struct field *field, int node_net, struct writer *writer, char *text, size_t size) {
   static uint8_t request[MAX_NETLINK_BYTES];
-  if (field->tag == FIELD_NETLINK && field->length > 4)
+  bool is_plain = field->tag == FIELD_NETLINK && field->length > 4;
+  if (is_plain && node_net < 0 && read_u32(field->bytes) == NETLINK_KEPT_NETFILTER)
+    return netlink_exchange_kept(field->bytes + 4, field->length - 4, writer, text, size);
+  if (is_plain)
     return netlink_exchange((int)read_u32(field->bytes), field->bytes + 4, field->length - 4, writer, text, size);
   if (field->tag != FIELD_NETLINK_TO_NODE || node_net < 0 || field->length <= 8) return NETLINK_MALFORMED;
   uint32_t length = field->length - 8;

@@ -156,6 +156,9 @@ export function renderRemoval(family: MeshFamily): string {
  */
 const BUCKET = 'meta priority';
 
+/** The priority of a forwarded packet that this table has checked, for the guard (guard-codec.ts). */
+export const CHECKED_PRIORITY = 0x534b_4550;
+
 const TASK_LINKS = `"${TASK_LINK_PREFIX}*"`;
 const OVERLAY = `"${OVERLAY_LINK}"`;
 /** A list of patterns, because nft before 1.0.3 has no `*` in sets. */
@@ -343,9 +346,15 @@ function balancingChains(family: MeshFamily): Chains {
 
 /** Returns the chains that decide which addresses may communicate. */
 function filterChains(family: MeshFamily, { icmp }: FamilySyntax): Chains {
+  const checked = [CHECKED_PRIORITY >>> 16, CHECKED_PRIORITY & 0xffff]
+    .map((half) => half.toString(16))
+    .join(':');
   const prohibit = `reject with ${icmp} type admin-prohibited`;
   const refuse = ['meta l4proto tcp reject with tcp reset', `reject with ${icmp} type port-unreachable`];
   const overlay = [
+    ...[...SKEP_LINKS, `"${ENCRYPTED_LINK_PREFIX}*"`].map(
+      (link) => `oifname ${link} meta priority set ${checked}`,
+    ),
     // VIPs are translated only for members of their network, and published ports for everybody.
     'ct status dnat accept',
     // The sending node has already checked the packet.

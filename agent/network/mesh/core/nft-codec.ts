@@ -100,9 +100,13 @@ export function encodeDifferences(
       }
     }
   }
-  const bytes = joinBytes([batchDelimiter(BATCH_BEGIN), ...messages, batchDelimiter(BATCH_END)]);
+  const bytes = transaction(messages);
   const description = `change ${size} elements of the mesh`;
   return { protocol: NETLINK_NETFILTER, bytes, namespaceOffset: null, tolerated: [], description };
+}
+
+export function transaction(messages: readonly Uint8Array[]): Uint8Array {
+  return joinBytes([batchDelimiter(BATCH_BEGIN), ...messages, batchDelimiter(BATCH_END)]);
 }
 
 /** Returns the message that starts or ends a transaction: nfgenmsg with the subsystem in network order. */
@@ -138,7 +142,7 @@ function changeMessages(
   return messages;
 }
 
-function request(
+export function request(
   type: number,
   flags: number,
   head: Uint8Array,

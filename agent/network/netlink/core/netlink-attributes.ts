@@ -3,6 +3,8 @@ import type { NetlinkMessage } from '../netlink-message.ts';
 /** NETLINK_ROUTE and NETLINK_NETFILTER of linux/netlink.h. */
 export const NETLINK_ROUTE = 0;
 export const NETLINK_NETFILTER = 12;
+/** Asks the keeper to use its one socket of netfilter that stays open. */
+export const NETLINK_KEPT_NETFILTER = 0x1_000c;
 
 export const NLM_F_REQUEST = 0x1;
 export const NLM_F_ACK = 0x4;
@@ -10,6 +12,7 @@ export const NLM_F_DUMP = 0x300;
 export const NLM_F_REPLACE = 0x100;
 export const NLM_F_EXCL = 0x200;
 export const NLM_F_CREATE = 0x400;
+export const NLM_F_APPEND = 0x800;
 const NLA_F_NESTED = 0x8000;
 const NLA_TYPE_MASK = 0x3fff;
 const HEADER_BYTES = 16;
