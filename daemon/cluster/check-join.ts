@@ -28,11 +28,11 @@ async function requireReachableManager(
     const [tested] = await tryPorts(host, [port]);
     if (tested?.reached !== true) throw new Error(`${address} does not answer`);
   });
-  await Promise.any(attempts).catch((cause: unknown) => {
+  await Promise.any(attempts).catch(() => {
     const { host } = splitHostPort(remoteAddress, DEFAULT_API_PORT);
     throw failedPrecondition(
       `this node cannot join: it reaches a manager at ${host}, but not at the addresses that the managers advertise (${managerAddresses.join(', ')})`,
-      { help: `restart the daemon of that manager with --advertise-addr ${host} (${NAT_PAGE})`, cause },
+      { help: `restart the daemon of that manager with --advertise-addr ${host} (${NAT_PAGE})` },
     );
   });
 }
@@ -47,7 +47,7 @@ function unreachableError(
   const behindRouter =
     role === 'manager'
       ? 'a node behind an ordinary router can only be a worker'
-      : 'behind an ordinary router, a worker needs encryption: run skep swarm update --encrypt on a manager';
+      : 'behind an ordinary router, a worker needs encryption: run skep swarm update --encrypt on a manager, until it succeeds';
   return failedPrecondition(
     `this node cannot join as a ${role}: the managers cannot reach it at ${host}${seen}`,
     {

@@ -1,10 +1,12 @@
+import { stageOfSwarm } from '../../lib/cluster/encryption-progress.ts';
 import { parseJoinToken } from '../../lib/cluster/join-token.ts';
 import { newNode } from '../../lib/cluster/new-node.ts';
 import { DEFAULT_API_PORT } from '../../lib/defaults.ts';
 import type { Change, Cluster, Node, NodeAvailability, NodeRole } from '../../lib/domain/objects.ts';
 import { failedPrecondition, hasCode, invalidArgument, SkepError } from '../../lib/errors.ts';
-import { splitHostPort } from '../../lib/network/host-port.ts';
+import { type HostPort, splitHostPort } from '../../lib/network/host-port.ts';
 import { hostOfPeer, parseAddress } from '../../lib/network/ip-address.ts';
+import { sendsEncrypted } from '../../lib/network/node-encryption.ts';
 import { callBack } from '../../platform/call-back.ts';
 import type {
   CheckJoinRequest,
@@ -135,11 +137,14 @@ async function checkJoin(
   const addresses = callBacks.slice(0, MAX_CALL_BACKS).map((text) => splitHostPort(text, DEFAULT_API_PORT));
   if (callBacks.length > MAX_CALL_BACKS || addresses.some(({ host }) => parseAddress(host) === undefined))
     throw invalidArgument(`a joining node can name at most ${MAX_CALL_BACKS} IPv4 addresses of its own`);
-  await Promise.all(addresses.map(callBack));
+  const seenAddress = hostOfPeer(call.peerAddress);
+  // A caller must not reach programs that listen only on the leader itself, or the metadata service of its cloud.
+  const isOfCaller = ({ host }: HostPort) => host === seenAddress || !/^(?:0|127|169\.254)\./.test(host);
+  await Promise.all(addresses.filter(isOfCaller).map(callBack));
   return {
     role,
-    encrypts: cluster.spec.encrypt === true,
-    seenAddress: hostOfPeer(call.peerAddress),
+    encrypts: cluster.spec.encrypt === true && sendsEncrypted(stageOfSwarm(cluster)),
+    seenAddress,
     managerAddresses: [...view.nodes.values()].flatMap(({ manager }) => manager?.address ?? []),
   };
 }

@@ -229,7 +229,7 @@ describe('a swarm that encrypts all traffic between its nodes', { skip: skipWith
   it('passes requests for the domain of the dashboard inside WireGuard', async () => {
     await shell('h1', 'echo a-long-enough-password | skep dashboard user add admin --role operator');
     await manage('swarm update --dashboard-domain skep.example');
-    const request = `curl -sSfk -o /dev/null --resolve skep.example:443:${addressOf('h2')} https://skep.example/`;
+    const request = `curl -sSk --resolve skep.example:443:${addressOf('h2')} https://skep.example/ | grep -q 'Log in'`;
     const frames = await capture(() => eventually('the page', () => shell(CLIENT_HOST, request)));
     assert.ok(!hasPacketTo(frames, 'tcp', 8443));
   });

@@ -315,13 +315,15 @@ async function noteResult(
   const isComplete = state.overlayStage === stage;
   state.announced = {
     keys: plan?.keys ?? [],
-    report: isComplete ? encryptionReport(stage, peers, state.silentSinceMs, nowMs) : before.report,
+    report: isComplete
+      ? encryptionReport(before.report, stage, peers, state.silentSinceMs, nowMs)
+      : before.report,
     innerAddress: plan === null ? null : (view?.innerAddress ?? null),
   };
   if (JSON.stringify(before) === JSON.stringify(state.announced)) return;
   const known = new Set(before.report?.unreachedNodeIds);
   const lost = new Set(state.announced.report?.unreachedNodeIds.filter((nodeId) => !known.has(nodeId)));
-  if (lost.size > 0 && sendsEncrypted(stage)) {
+  if (lost.size > 0 && sendsEncrypted(stage) && before.report?.stage === stage) {
     options.log(
       'warn',
       'Other nodes do not answer through WireGuard. If they are up, run skep system check.',

@@ -139,8 +139,8 @@ describe('the certificate authority', () => {
     await put(store, clusterObject(authority, tokens));
     const seams = { nowMs: () => NOW_MS, newId: nextId, random: systemRandom, log: createLogRecord().log };
     const { checkJoin } = certificateAuthorityHandlers({ store, ...seams });
-    const ask = (token: string, callBacks: readonly string[]) =>
-      checkJoin({ token, callBacks }, { ...LOCAL_CALL, peerAddress: '192.0.2.1:5000' });
+    const ask = (token: string, callBacks: readonly string[], peerAddress = '192.0.2.1:5000') =>
+      checkJoin({ token, callBacks }, { ...LOCAL_CALL, peerAddress });
     const own = { host: '127.0.0.1', port: await freePort() };
     const address = `${own.host}:${own.port}`;
     const refused = await collectCallBacks([own], async () => {
@@ -150,11 +150,30 @@ describe('the certificate authority', () => {
       );
       for (const callBacks of [Array(5).fill(address), [`localhost:${own.port}`]])
         await assert.rejects(ask(tokens.worker, callBacks), refusal('INVALID_ARGUMENT', /at most 4 IPv4/));
+      // Another machine cannot name the loopback address of the leader.
+      await ask(tokens.worker, [address]);
     });
     assert.deepEqual(refused, new Set());
-    assert.deepEqual(await collectCallBacks([own], () => ask(tokens.worker, [address])), new Set([address]));
+    assert.deepEqual(
+      await collectCallBacks([own], () => ask(tokens.worker, [address], '127.0.0.1:5000')),
+      new Set([address]),
+    );
     const { role, seenAddress } = await ask(tokens.manager, []);
     assert.deepEqual([role, seenAddress, store.view().nodes.size], ['manager', '192.0.2.1', 0]);
+    // A worker behind a router cannot work while the nodes still send plain packets.
+    for (const [encryptionStage, encrypts] of [
+      ['accepted', false],
+      ['used', true],
+    ] as const) {
+      const cluster = clusterObject(authority, tokens);
+      const switching = createTestStore();
+      await put(switching, { ...cluster, spec: { ...cluster.spec, encrypt: true }, encryptionStage });
+      const handlers = certificateAuthorityHandlers({ store: switching, ...seams });
+      assert.equal(
+        (await handlers.checkJoin({ token: tokens.worker, callBacks: [] }, LOCAL_CALL)).encrypts,
+        encrypts,
+      );
+    }
   });
 
   it('blocks a caller for a minute after several invalid tokens', async () => {

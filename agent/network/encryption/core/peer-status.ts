@@ -3,7 +3,7 @@ import type { NodeEncryption } from '../../../../lib/domain/objects.ts';
 import { type EncryptionStage, innerAddress } from '../../../../lib/network/node-encryption.ts';
 import type { PeerContact } from './encryption-plan.ts';
 
-/** A new or restarted node needs a moment for its handshakes. Reporting that would only cause writes on managers. */
+/** A new or restarted node needs a moment for its handshakes. If all others reported that, each would cause two writes. */
 const REPORT_AFTER_MS = 10_000;
 
 /** Whether this node can exchange encrypted packets with another one. */
@@ -46,17 +46,22 @@ export function silentSince(
   return new Map(silent.map(({ nodeId }) => [nodeId, Math.min(before.get(nodeId) ?? nowMs, nowMs)]));
 }
 
-/** Returns what the node tells the leader. At the stage `accepted` the leader waits for every peer, so none is left out. */
+/**
+ * Returns what the node tells the leader. The first report of a stage leaves no peer out, because the leader and the
+ * commands that add nodes take it as proof. Nor does any report at the stage `accepted`.
+ */
 export function encryptionReport(
+  before: NodeEncryption | undefined,
   stage: EncryptionStage,
   peers: readonly PeerStatus[],
   silentSinceMs: ReadonlyMap<string, number>,
   nowMs: number,
 ): NodeEncryption | undefined {
   if (stage === 'off') return undefined;
-  const isNew = (nodeId: string) => nowMs - (silentSinceMs.get(nodeId) ?? 0) < REPORT_AFTER_MS;
-  const unreached = peers.filter(
-    ({ nodeId, reached }) => !reached && (stage === 'accepted' || !isNew(nodeId)),
-  );
+  const isComplete = stage === 'accepted' || stage !== before?.stage;
+  const listed = new Set(before?.unreachedNodeIds);
+  const isNew = (nodeId: string) =>
+    !listed.has(nodeId) && nowMs - (silentSinceMs.get(nodeId) ?? 0) < REPORT_AFTER_MS;
+  const unreached = peers.filter(({ nodeId, reached }) => !reached && (isComplete || !isNew(nodeId)));
   return { stage, unreachedNodeIds: unreached.map(({ nodeId }) => nodeId).sort() };
 }

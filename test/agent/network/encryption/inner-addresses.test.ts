@@ -23,6 +23,7 @@ import {
 import type { WireguardPeer } from '../../../../agent/network/encryption/core/wireguard-codec.ts';
 import { planMesh } from '../../../../agent/network/mesh/core/mesh-plan.ts';
 import type { NetworkState } from '../../../../lib/domain/assignment.ts';
+import type { NodeEncryption } from '../../../../lib/domain/objects.ts';
 import { ENCRYPTION_STAGES, type EncryptionStage } from '../../../../lib/network/node-encryption.ts';
 import { applyMessages, BARE, testKey } from './encryption-model.ts';
 
@@ -213,19 +214,24 @@ describe('the report of a node about encryption', () => {
     assert.deepEqual([reached([]), reached(['247.83.3.2'])], [false, true]);
   });
 
-  it('names a silent peer at once before the switch, and after a while afterwards', () => {
-    const silent = [{ ...contact, hasHandshake: false }];
-    const since = silentSince(new Map(), silent, NOW_MS);
+  const silent = [{ ...contact, hasHandshake: false }];
+  const since = silentSince(new Map(), silent, NOW_MS);
+  const report = (before: NodeEncryption | undefined, stage: EncryptionStage, laterMs = 0) =>
+    encryptionReport(before, stage, peerStatuses(others, silent, null), since, NOW_MS + laterMs);
+
+  it('names every silent peer when the node has just joined, and until the peer answers', () => {
+    const first = report(undefined, 'required');
+    assert.deepEqual(first, { stage: 'required', unreachedNodeIds: ['node2'] });
+    assert.deepEqual(report(first, 'required', 1_000), first);
+    assert.equal(report(first, 'off'), undefined);
+  });
+
+  it('gives a new peer a while to answer, except before the switch', () => {
     const unreached = (stage: EncryptionStage, laterMs: number) =>
-      encryptionReport(stage, peerStatuses(others, silent, null), since, NOW_MS + laterMs)?.unreachedNodeIds;
+      report({ stage, unreachedNodeIds: [] }, stage, laterMs)?.unreachedNodeIds;
     assert.deepEqual(
-      [
-        unreached('accepted', 0),
-        unreached('required', 0),
-        unreached('required', MINUTE_MS),
-        unreached('off', 0),
-      ],
-      [['node2'], [], ['node2'], undefined],
+      [unreached('required', 0), unreached('required', MINUTE_MS), unreached('accepted', 0)],
+      [[], ['node2'], ['node2']],
     );
   });
 });
