@@ -18,16 +18,30 @@ export function restrictsPorts({ endpoint, labels }: ServiceSpec): boolean {
   return hasField || Object.keys(labels).some(isPortLabel);
 }
 
+function hasSameNumber(port: PortConfig, other: PortConfig): boolean {
+  return (
+    port.protocol === other.protocol &&
+    port.publishedPort === other.publishedPort &&
+    (port.publishedPort > 0 || port.targetPort === other.targetPort)
+  );
+}
+
 /** Returns the ports of `others` that `port` continues: the one with its number, or else those with its target. */
 function counterparts(port: PortConfig, others: readonly PortConfig[]): readonly PortConfig[] {
-  const ofProtocol = others.filter(({ protocol }) => protocol === port.protocol);
-  const numbered = ofProtocol.filter(
-    ({ publishedPort, targetPort }) =>
-      publishedPort === port.publishedPort && (publishedPort > 0 || targetPort === port.targetPort),
-  );
-  return numbered.length > 0
-    ? numbered
-    : ofProtocol.filter(({ targetPort }) => targetPort === port.targetPort);
+  const numbered = others.filter((other) => hasSameNumber(port, other));
+  return numbered.length > 0 ? numbered : others.filter((other) => hasSameTarget(port, other));
+}
+
+function hasSameTarget(port: PortConfig, other: PortConfig): boolean {
+  return port.protocol === other.protocol && port.targetPort === other.targetPort;
+}
+
+/** Returns the ports of `before` that `after` has neither under their number nor under a new one. */
+function removedPorts(before: readonly PortConfig[], after: readonly PortConfig[]): readonly PortConfig[] {
+  const missing = before.filter((port) => !after.some((other) => hasSameNumber(port, other)));
+  if (missing.length === 0) return missing;
+  const added = after.filter((port) => !before.some((other) => hasSameNumber(port, other)));
+  return missing.filter((port) => !added.some((other) => hasSameTarget(port, other)));
 }
 
 /** Returns the restriction in `before` that the port would loosen; undefined if there is none. */
@@ -57,6 +71,27 @@ export function withRestrictionsOf(current: ServiceSpec, spec: ServiceSpec): Ser
   return ports === requested ? spec : { ...spec, endpoint: { ...spec.endpoint, ports } };
 }
 
+/**
+ * Returns an earlier specification for a rollback, with the restrictions of `current` that it would loosen. With
+ * `keepsClosed`, it also lacks the ports that were removed since.
+ */
+export function withProtectionOf(
+  current: ServiceSpec,
+  earlier: ServiceSpec,
+  { keepsClosed }: { readonly keepsClosed: boolean },
+): ServiceSpec {
+  const all = earlier.endpoint.ports;
+  const closed = keepsClosed ? removedPorts(all, current.endpoint.ports) : [];
+  const open = closed.length === 0 ? all : all.filter((port) => !closed.includes(port));
+  const ports = noWiderThan(current.endpoint.ports, open);
+  if (ports === all) return earlier;
+  // With the next update, an outdated label would open its port, or be refused for naming none.
+  const labels = Object.entries(earlier.labels).filter(
+    ([name, value]) => !isPortLabel(name) || current.labels[name] === value,
+  );
+  return { ...earlier, labels: Object.fromEntries(labels), endpoint: { ...earlier.endpoint, ports } };
+}
+
 /** A task stores the ports from the time of its creation, but nodes apply the restrictions of its service's `ports`. */
 export function withCurrentAccess(task: Task, ports: readonly PortConfig[]): Task {
   if (ports.length === 0) return task;
@@ -74,6 +109,39 @@ function aboutRanges(ports: readonly PortConfig[], say: (port: PortConfig) => st
     const numbers = shownNumbers(range, range.first.publishedPort === 0 ? 'targetPort' : 'publishedPort');
     return `port ${numbers}/${range.first.protocol} ${say(range.first)}`;
   });
+}
+
+/** Says how the ports of `restored`, a result of {@link withProtectionOf}, differ from those of `earlier`. */
+export function keptProtections(earlier: ServiceSpec, restored: ServiceSpec): readonly string[] {
+  const [old, ports] = [earlier.endpoint.ports, restored.endpoint.ports];
+  if (old === ports) return [];
+  const narrowed = ports.filter((port) => !old.some((other) => isSameData(other, port)));
+  return [
+    ...aboutRanges(removedPorts(old, ports), () => 'stays closed'),
+    ...aboutRanges(narrowed, ({ access }) => `stays open only ${describeAccess(access)}`),
+  ];
+}
+
+/** Returns the warnings of a rollback from `current` to `earlier` that results in `restored`. */
+export function rollbackPortWarnings(
+  current: ServiceSpec,
+  earlier: ServiceSpec,
+  restored: ServiceSpec,
+): readonly string[] {
+  const reopened = removedPorts(restored.endpoint.ports, current.endpoint.ports);
+  return [
+    ...keptProtections(earlier, restored).map(
+      (kept) => `${kept}; skep service update --publish-add changes that`,
+    ),
+    ...aboutRanges(reopened, ({ access }) => `is published again: it is open ${describeAccess(access)}`),
+  ].map((warning) => `service "${current.name}": ${warning}`);
+}
+
+/** Reports whether a change takes a port away from some of its clients. */
+export function narrowsPorts(before: ServiceSpec, after: ServiceSpec): boolean {
+  const [old, ports] = [before.endpoint.ports, after.endpoint.ports];
+  if (isSameData(old, ports)) return false;
+  return removedPorts(old, ports).length > 0 || old.some((port) => loosened(port, ports) !== undefined);
 }
 
 /** Returns warnings about the ports that more clients, or fewer, can reach after a change. */

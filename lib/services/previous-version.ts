@@ -11,7 +11,7 @@ import {
   olderSecrets,
   withChangedContents,
 } from './file-versions.ts';
-import { withRestrictionsOf } from './port-restrictions.ts';
+import { keptProtections, withProtectionOf } from './port-restrictions.ts';
 
 /*
  * The previous version of a service is the one that it returns to, and that new tasks get while the current one may not
@@ -30,9 +30,9 @@ export function canFallBack(service: Service): boolean {
   return service.previousSpec !== undefined && previousOutcomeOf(service) === 'ran';
 }
 
-/** Returns the previous specification, with today's runtime state. It opens no port that is private today. */
+/** Returns the previous specification, with today's runtime state. It opens no port that is private or closed today. */
 export function specBefore({ spec, previousSpec = spec }: Service): ServiceSpec {
-  return withRestrictionsOf(spec, withStateOf(spec, previousSpec));
+  return withProtectionOf(spec, withStateOf(spec, previousSpec), { keepsClosed: true });
 }
 
 /** The settings that apply to the tasks of both versions at once. */
@@ -101,6 +101,7 @@ export function takeBack(service: Service, cause: string, nowMs: number): Servic
   const reason = [
     cause,
     ...olderSecrets(service.spec.task, spec.task).map((secret) => `back at ${secret}`),
+    ...keptProtections(service.previousSpec ?? spec, spec),
   ].join('; ');
   const failed = withFailedOrigin(withoutCommands(service), reason);
   const { previousSpec: _restored, previousOutcome: _ran, unproven: _left, ...others } = failed;

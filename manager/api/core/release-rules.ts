@@ -1,6 +1,7 @@
 import type { Release, Service, ServiceSpec } from '../../../lib/domain/objects.ts';
 import { failedPrecondition, invalidArgument } from '../../../lib/errors.ts';
 import { olderSecrets } from '../../../lib/services/file-versions.ts';
+import { rollbackPortWarnings } from '../../../lib/services/port-restrictions.ts';
 import { awaitsTrial } from '../../../lib/services/previous-version.ts';
 import { isReleasing, releaseText, withdrawRelease, withNextStep } from '../../../lib/services/release.ts';
 import { replicasOf } from '../../../lib/services/service-mode.ts';
@@ -95,7 +96,13 @@ export function abortRelease(
   const revisions = revisionChanges(view, service, next, { nowMs, author }, hasFailed ? 'failed' : undefined);
   return {
     changes: [{ kind: 'put', object: next }, ...revisions],
-    result: { service: next, warnings: contentWarnings(service.spec, next.spec) },
+    result: {
+      service: next,
+      warnings: [
+        ...contentWarnings(service.spec, next.spec),
+        ...rollbackPortWarnings(service.spec, service.previousSpec ?? next.spec, next.spec),
+      ],
+    },
   };
 }
 

@@ -7,6 +7,7 @@ import { isSameData } from '../../../lib/same-data.ts';
 import { withStateOf } from '../../../lib/services/autoscale.ts';
 import { withoutCommands } from '../../../lib/services/deploy-commands.ts';
 import { isSameTaskButForContents, versionOf, withSecretsOf } from '../../../lib/services/file-versions.ts';
+import { rollbackPortWarnings, withProtectionOf } from '../../../lib/services/port-restrictions.ts';
 import {
   canFallBack,
   pauseReasonOf,
@@ -136,12 +137,15 @@ export function rollBackTo(
   current: Service,
   { spec: earlier, outcome, isPrevious }: RollbackTarget,
 ): Outcome<ServiceResponse> {
-  const spec = restoredSpec(view, current, earlier);
+  // Who takes back an update that has not succeeded does not ask for the ports that it removed.
+  const keepsClosed = isPrevious && isUnproven(current);
+  const spec = restoredSpec(view, current, withProtectionOf(current.spec, earlier, { keepsClosed }));
   const reason = pauseReasonOf(current) ?? 'update rolled back by a user';
   const service = isUnproven(current) ? withFailedOrigin(current, reason) : current;
   const warnings = [
     ...constraintWarnings(view, spec),
     ...contentWarnings(service.spec, spec),
+    ...rollbackPortWarnings(service.spec, earlier, spec),
     ...stoppedCommandWarnings(service),
     ...endedDomainWarnings(service.spec, spec),
   ];

@@ -1,5 +1,7 @@
-import type { Change, Service } from '../../../lib/domain/objects.ts';
-import { accessWarnings } from '../../../lib/services/port-restrictions.ts';
+import { nodeName } from '../../../lib/cluster/nodes.ts';
+import type { Change, Service, ServiceSpec } from '../../../lib/domain/objects.ts';
+import { shortList } from '../../../lib/lists.ts';
+import { accessWarnings, narrowsPorts } from '../../../lib/services/port-restrictions.ts';
 import type { ServiceResponse } from '../../../proto/messages.ts';
 import { revisionChanges } from '../../store/core/service-revisions.ts';
 import type { StoreView } from '../../store/store.ts';
@@ -7,6 +9,18 @@ import type { Outcome, RuleContext } from '../rule.ts';
 import { volumesOfNewMounts, volumeWarnings, withSeparateVolumes } from './mount-rules.ts';
 import { requirePossibleRelease, trialWarnings } from './release-rules.ts';
 import { siteWarnings } from './route-warnings.ts';
+
+/** Returns warnings about changed access to ports, and about the nodes that cannot learn of it now. */
+function portWarnings({ nodes }: StoreView, before: ServiceSpec, after: ServiceSpec): readonly string[] {
+  const warnings = accessWarnings(before, after);
+  if (!narrowsPorts(before, after)) return warnings;
+  const absent = [...nodes.values()].filter(({ status }) => ['down', 'disconnected'].includes(status.state));
+  if (absent.length === 0) return warnings;
+  return [
+    ...warnings,
+    `service "${after.name}": the ports may stay open as before on ${shortList(absent.map(nodeName))}, which the managers do not reach now`,
+  ];
+}
 
 /** Stores the service, and a revision if the specification changed. */
 export function storeService(
@@ -28,7 +42,7 @@ export function storeService(
     result: {
       service,
       warnings: [
-        ...(before === undefined ? [] : accessWarnings(before.spec, service.spec)),
+        ...(before === undefined ? [] : portWarnings(view, before.spec, service.spec)),
         ...(context.isInStack ? [] : siteWarnings(view, [put], [service])),
         ...warnings,
         ...trialWarnings(service),

@@ -9,13 +9,16 @@ import { formatPublished } from '../../../lib/network/ports.ts';
 import { takeBack } from '../../../lib/services/previous-version.ts';
 import { formatPublish, parsePublish } from '../../../lib/specification/service-port.ts';
 import { completeRequest } from '../../../manager/api/core/earlier-clients.ts';
+import { rollBack } from '../../../manager/api/core/rollback-rules.ts';
+import { storeService } from '../../../manager/api/core/store-service.ts';
 import { networkItems } from '../../../manager/dispatcher/core/assignment-set.ts';
 import { THIRD_FORMAT } from '../../../proto/log-format.ts';
 import type { UpdateServiceRequest } from '../../../proto/messages.ts';
 import { type WebSwarm, withWebSwarm } from '../../cli/commands/ingress/web-swarm.ts';
 import { desired, findingsOf, projectServices } from '../../stack/reading.ts';
-import { service, serviceSpec, viewOf } from './cluster-samples.ts';
+import { node, service, serviceSpec, viewOf } from './cluster-samples.ts';
 
+const CONTEXT = { nowMs: 0, newId: () => 'r1' };
 const specWith = (...ports: readonly string[]): ServiceSpec =>
   serviceSpec({ endpoint: { mode: 'vip', ports: ports.flatMap(parsePublish) } });
 const serviceWith = (...ports: readonly string[]): Service => ({
@@ -97,15 +100,56 @@ describe('a private port', () => {
       assert.match(moved, /5433\/tcp becomes public/);
     }));
 
-  it('is opened by a rollback only if a user asks for it, with a warning', () =>
+  it('stays private after a rollback, which says so, and after the next update', () =>
     withWebSwarm({}, async (swarm) => {
-      await swarm.create('db', '-p', '5432:5432');
-      await update(swarm, '--publish-add', '127.0.0.1:5432:5432', '--env-add', 'A=1');
-      const [updated] = swarm.store.view().servicesBy.named('db');
-      assert.ok(updated !== undefined);
-      assert.deepEqual(texts(takeBack(updated, 'it failed', 0).spec.endpoint.ports), ['127.0.0.1:5432:5432']);
-      assert.match(await swarm.skep('service', 'rollback', '--detach', 'db'), /becomes public/);
+      await swarm.create('db', '-p', '81:80', '--label', 'skep.port.81=public');
+      await update(swarm, '--label-add', 'skep.port.81=host_ip=127.0.0.1', '--env-add', 'A=1');
+      for (const flags of [[], ['--to', '1']]) {
+        const output = await swarm.skep('service', 'rollback', '--detach', ...flags, 'db');
+        assert.match(output, /81\/tcp stays open only to each node's own processes/);
+        await update(swarm, '--env-add', 'B=1');
+        assert.deepEqual(portsOf(swarm), ['127.0.0.1:81:80']);
+      }
     }));
+
+  for (const [before, after, restored, said] of [
+    [['81:80'], ['127.0.0.1:81:80'], ['127.0.0.1:81:80'], /81\/tcp stays open only/],
+    [['81:80'], [], [], /81\/tcp stays closed/],
+    [['81:80', '82:80'], ['82:80'], ['82:80'], /81\/tcp stays closed/],
+    [['81:80', '81:80/udp'], ['81:80'], ['81:80'], /81\/udp stays closed/],
+    [['81:80'], ['81:90'], ['81:80'], /^it failed$/],
+    [['81:80'], ['82:80', '83:90'], ['81:80'], /^it failed$/],
+  ] as const) {
+    it(`is [${restored}] when an update from [${before}] to [${after}] is taken back`, () => {
+      const updated = { ...serviceWith(...after), previousSpec: specWith(...before) };
+      const { spec, updateStatus } = takeBack(updated, 'it failed', 0);
+      assert.deepEqual(texts(spec.endpoint.ports), restored);
+      assert.match(updateStatus?.message ?? '', said);
+    });
+  }
+
+  for (const [state, restored, said] of [
+    ['paused', [], /81\/tcp stays closed/],
+    ['completed', ['81:80'], /81\/tcp is published again/],
+  ] as const) {
+    it(`is [${restored}] when a user rolls back its removal by a ${state} update`, () => {
+      const updateStatus = { state, startedAtMs: 0, message: '' };
+      const updated = { ...serviceWith(), previousSpec: specWith('81:80'), updateStatus };
+      const { result } = rollBack(viewOf(updated), CONTEXT, updated);
+      assert.deepEqual(texts(result.service.spec.endpoint.ports), restored);
+      assert.match(result.warnings.join(), said);
+    });
+  }
+
+  it('is not called private without naming the nodes that are cut off', () => {
+    const [before, after] = [serviceWith('81:80'), serviceWith('127.0.0.1:81:80')];
+    const absent = node('w9', { status: { state: 'down', message: '', address: '' } });
+    const warningsOf = (from: Service, to: Service) =>
+      storeService(viewOf(from, absent), CONTEXT, from, { service: to, warnings: [] }).result.warnings.join();
+    assert.match(warningsOf(before, after), /may stay open as before on .*w9/);
+    assert.match(warningsOf(before, serviceWith()), /may stay open/);
+    assert.doesNotMatch(warningsOf(after, before), /may stay open/);
+  });
 
   it('is refused while a worker does not know it', () =>
     withWebSwarm({ w2: { logFormat: THIRD_FORMAT } }, async (swarm) => {
