@@ -13,6 +13,11 @@ export function isPortLabel(name: string): boolean {
   return /^skep\.ports?\./i.test(name);
 }
 
+/** Reports whether a label asks for a restriction, so that it must be refused where it has no effect. */
+export function isRestrictingLabel(name: string, value: string): boolean {
+  return isPortLabel(name) && /host.?ip|allow|\d\.\d|::/i.test(value);
+}
+
 export function restrictsPorts({ endpoint, labels }: ServiceSpec): boolean {
   const hasField = endpoint?.ports.some(({ access }) => access !== undefined);
   return hasField || Object.keys(labels).some(isPortLabel);

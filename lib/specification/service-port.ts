@@ -43,11 +43,15 @@ function parseOption(text: string, name: string, value: string): PortOptions {
 }
 
 function parseRange(name: string, written: string, refuse: Refuse): string {
-  const range = canonicalRange(written.trim().replace(/^\[(.*)\](\/\d+)?$/, '$1$2'));
+  const plain = written.trim().replace(/^\[(.*)\](\/\d+)?$/, '$1$2');
+  const range = canonicalRange(plain);
   if (range === undefined)
     throw refuse(`${name} "${written}" is not an IP address or a range such as 10.0.0.0/24`);
   // A packet never has such an address: the kernel receives it as IPv4.
   if (/^::ffff:[^:]+:[^:]+$/.test(range)) throw refuse(`write ${name} "${written}" as an IPv4 address`);
+  const address = canonicalRange(plain.split('/')[0] ?? '');
+  if (address !== range.split('/')[0])
+    throw refuse(`${name} "${written}" can mean one address or its network; write ${address} or ${range}`);
   return range;
 }
 
@@ -109,6 +113,9 @@ function parseShort(text: string): PortConfig[] {
   if (/^(\[.*\]|[\d.]+\.\d+):[^:]*$/.test(text))
     throw refuse('a host address needs both ports, as in 127.0.0.1:8080:80, or 127.0.0.1::80 for a free one');
   const { address, ports: numbers } = splitHostAddress(text);
+  // An unset variable of the shell must not make the port public.
+  if (address === '' && numbers !== text)
+    throw refuse('the host address is empty; leave out its colon for a port that is open to everybody');
   const { ports, protocol } = splitProtocol(numbers, refuse);
   const options = { protocol, ...accessOf(address === '' ? [] : [address], [], refuse) };
   const [first = '', second] = ports.split(':');

@@ -1,5 +1,6 @@
 import type { LocalContainerSpec, LocalNetworkSpec, PortBinding } from '../domain/local-container.ts';
 import { parseAddress, parseAddress6 } from '../network/ip-address.ts';
+import { isRestrictingLabel } from '../services/port-restrictions.ts';
 import {
   invalid,
   quote,
@@ -94,6 +95,18 @@ function validateNetworks(subject: string, spec: LocalContainerSpec): void {
   const names = named.map(({ network }) => network);
   const duplicate = names.find((name, index) => names.indexOf(name) < index);
   if (duplicate !== undefined) throw invalid(subject, `network ${quote(duplicate)} is given twice`);
+}
+
+/** Throws INVALID_ARGUMENT for a label that would restrict a port of a service. Only for new containers. */
+export function refusePortLabels({ container }: LocalContainerSpec): void {
+  const [name] =
+    Object.entries(container.labels).find(([key, value]) => isRestrictingLabel(key, value)) ?? [];
+  if (name === undefined) return;
+  throw invalid(
+    'container',
+    `the label ${quote(name)} only restricts the ports of services in a swarm`,
+    'remove it, and publish the port on a host address: -p 127.0.0.1:8080:80',
+  );
 }
 
 export function validateLocalContainer(spec: LocalContainerSpec): void {

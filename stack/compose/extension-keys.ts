@@ -54,6 +54,8 @@ const FLAG_KEYS: ReadonlyMap<string, string> = new Map([
   ),
 ]);
 const SPELLINGS = [...MEANINGS.keys()];
+/** Words for a restriction. A port with such a key must not become public. */
+const RESTRICTING = /al+ow|whitelist|deny|hostip/;
 
 /**
  * Reports an extension that Skep ignores in this place, although it resembles one of Skep's keys. A key that may as
@@ -67,6 +69,10 @@ export function checkIgnoredExtension(key: string, entry: Entry, path: string, f
   const meant = MEANINGS.get(closest ?? nearestWord(letters, SPELLINGS) ?? '');
   const message = `${isTopLevel ? 'the file' : path} has the key ${quote(key)}, which has no effect there`;
   const flagHelp = isTopLevel ? undefined : FLAG_KEYS.get(letters);
+  if (/\.ports\.\d+$/.test(path) && (meant === 'x-allow' || RESTRICTING.test(letters))) {
+    findings.error(entry.keyPlace, message, 'restrict the port with x-allow or host_ip');
+    return;
+  }
   if (flagHelp !== undefined) findings.warn(entry.keyPlace, message, flagHelp);
   if (flagHelp !== undefined || meant === undefined) return;
   const place = `belongs ${PLACES[meant]}`;

@@ -84,7 +84,7 @@ class Interpolator {
           `the file is longer than ${MAX_FILLED_LENGTH} characters after replacing variables`,
         );
       }
-      return { ...value, kind: 'scalar', value: filled };
+      return { ...value, kind: 'scalar', value: filled, template: text };
     } catch (thrown) {
       if (!(thrown instanceof SubstitutionError)) throw thrown;
       this.#findings.error(value.place, thrown.message, thrown.help);

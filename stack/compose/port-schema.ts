@@ -4,7 +4,7 @@ import { EVERY_ADDRESS } from '../../lib/network/port-access.ts';
 import { parsePublish, splitHostAddress } from '../../lib/specification/service-port.ts';
 import { quote } from '../../lib/text/requirements.ts';
 import type { Position } from '../text/position.ts';
-import { mapping, scalar, textOf, type Value, valueAt } from '../text/tree.ts';
+import { itemsOf, list, mapping, scalar, textOf, type Value, valueAt } from '../text/tree.ts';
 import { integer, number, text, textOrNumber, word } from './scalars.ts';
 import { fields, listOf, type ReadContext, type Schema } from './schema.ts';
 
@@ -80,9 +80,35 @@ function keyOf(port: Value): string {
   return `${part('host_ip')}:${part('published')}:${part('target')}/${part('protocol') || 'tcp'}`;
 }
 
-/** Published ports: `8080:80/tcp` with ranges, a number, or a mapping. */
-export const ports: Schema = listOf(
+/** Reports whether variables leave the host address of a port empty, which would make it public. */
+function lacksAddress(port: Value): boolean {
+  const value = valueAt(port, 'host_ip') ?? port;
+  if (value.kind !== 'scalar' || !/^\[?\$/.test(value.template ?? '')) return false;
+  return value === port ? /^(\[\])?:[^:]*:[^:]*$/.test(String(value.value)) : value.value === '';
+}
+
+/** Merges the ports of two files. A repeated port keeps its allowed clients, unless it has an own `x-allow`. */
+function mergePorts(base: Value, over: Value): Value {
+  const merged = new Map<string, Value>();
+  for (const port of [...itemsOf(base), ...itemsOf(over)]) {
+    const earlier = merged.get(keyOf(port));
+    const allowed = earlier?.kind === 'mapping' ? earlier.entries.get('x-allow') : undefined;
+    const inherits = allowed !== undefined && port.kind === 'mapping' && !port.entries.has('x-allow');
+    merged.set(
+      keyOf(port),
+      inherits ? { ...port, entries: new Map(port.entries).set('x-allow', allowed) } : port,
+    );
+  }
+  return { ...base, ...list([...merged.values()], base.place) };
+}
+
+const portList = listOf(
   (item, path, context) => {
+    if (lacksAddress(item)) {
+      const help = 'set its variable; 0.0.0.0 opens the port on all addresses';
+      context.findings.error(item.place, `${path}: the host address is empty`, help);
+      return undefined;
+    }
     if (item.kind === 'scalar' && item.value !== null && typeof item.value !== 'boolean') {
       return readShort(item.written ?? String(item.value), item.place, path, context);
     }
@@ -90,5 +116,8 @@ export const ports: Schema = listOf(
     if (port === undefined) return undefined;
     return withPublished(port, path, context);
   },
-  { unique: true, keyOf },
+  { unique: true },
 );
+
+/** Published ports: `8080:80/tcp` with ranges, a number, or a mapping. */
+export const ports: Schema = { ...portList, merge: mergePorts };

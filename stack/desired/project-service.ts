@@ -26,6 +26,7 @@ import {
 import { cyclesOf, dependencies } from './dependencies.ts';
 import { DEPLOY_HANDLERS } from './deploy-keys.ts';
 import { contentOf, fileReferences } from './files.ts';
+import { refuseIdleLabels } from './idle-restrictions.ts';
 import { DEFAULT_NETWORK } from './joined-networks.ts';
 import { attempt, type KeyContext, type KeyHandler, listHandler, listInContainer } from './key-handlers.ts';
 import { desiredNetworks } from './networks.ts';
@@ -37,6 +38,8 @@ import { buildSpec } from './steps.ts';
 const MAX_CONTAINERS = 1_000;
 /** Docker's default directory for secrets. The default directory for configs is `/`. */
 const SECRETS_FOLDER = '/run/secrets';
+
+const RESTRICTION_HELP = 'use a host address instead, or deploy the file with skep stack deploy';
 
 const gpuTexts = listHandler(listInContainer(controlGroupFields.gpus));
 
@@ -66,8 +69,11 @@ function portsOf({ findings }: Scope, service: Value): readonly PortBinding[] {
     const address = textOf(valueAt(port, 'host_ip')) ?? '';
     const allowed = valueAt(port, 'x-allow');
     if (allowed !== undefined) {
-      const help = 'use a host address instead, or deploy the file with skep stack deploy';
-      findings.error(allowed.place, 'x-allow only restricts the ports of services in a swarm', help);
+      findings.error(
+        allowed.place,
+        'x-allow only restricts the ports of services in a swarm',
+        RESTRICTION_HELP,
+      );
     }
     return {
       protocol: (textOf(valueAt(port, 'protocol')) ?? 'tcp') as PortBinding['protocol'],
@@ -282,6 +288,7 @@ export function projectService(scope: Scope, key: string, entry: Entry): Project
     const unused = service.entries.get(name);
     if (unused !== undefined) scope.findings.warn(unused.keyPlace, `${path}.${name} has no effect`, help);
   }
+  refuseIdleLabels(service, path, RESTRICTION_HELP, scope.findings);
   const image = imageOf(scope, key, entry);
   const context: KeyContext = { scope, path, inputs: inputsOf(service, scope) };
   const { mounts, files } = filesOf(scope, service);

@@ -44,7 +44,29 @@ const EXTENSION_HANDLERS = {
 
 const MODES = ['replicated', 'global', 'replicated-job', 'global-job'] as const;
 
+/** Reports an error if one file gives a port a host address and another does not: Compose keeps both entries. */
+function refuseHalfBound(ports: readonly Value[], { scope, path }: KeyContext): boolean {
+  const numberOf = (port: Value) =>
+    `${textOf(valueAt(port, 'published'))}/${textOf(valueAt(port, 'protocol')) ?? 'tcp'}`;
+  const isBound = (port: Value) => valueAt(port, 'host_ip') !== undefined;
+  const numbered = ports.filter((port) => Number(textOf(valueAt(port, 'published'))) > 0);
+  const open = new Map(
+    numbered.filter((port) => !isBound(port)).map((port) => [numberOf(port), port.place.file]),
+  );
+  const bound = numbered.find(
+    (port) => isBound(port) && (open.get(numberOf(port)) ?? port.place.file) !== port.place.file,
+  );
+  if (bound === undefined) return false;
+  scope.findings.error(
+    bound.place,
+    `${path}: port ${numberOf(bound)} is published twice, without a host address in ${open.get(numberOf(bound))}`,
+    'write "ports: !override" in the later file to replace the earlier ports',
+  );
+  return true;
+}
+
 const ports: KeyHandler = (value, context) => {
+  if (refuseHalfBound(itemsOf(value), context)) return [];
   const texts = itemsOf(value).map((port) => {
     const fields = ['published', 'target', 'protocol', 'mode', 'host_ip'].flatMap((key) => {
       const text = textOf(valueAt(port, key));

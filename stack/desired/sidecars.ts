@@ -2,6 +2,7 @@ import type { Resources, Sidecar } from '../../lib/domain/objects.ts';
 import { quote } from '../../lib/text/requirements.ts';
 import { nearestWord } from '../../lib/text/user-text.ts';
 import { type Entry, entriesOf, type Mapping, textOf, type Value, valueAt } from '../text/tree.ts';
+import { refuseSidecarRestrictions } from './idle-restrictions.ts';
 import type { DesiredService, FileReference } from './objects.ts';
 import type { Scope } from './scope.ts';
 
@@ -161,6 +162,10 @@ export function withSidecars(
     services?.kind !== 'mapping'
       ? []
       : [...services.entries].filter(([name]) => name !== key && containingService(scope, name) === key);
+  for (const [name, entry] of listed)
+    refuseSidecarRestrictions(entry.value, value, `services.${key}.x-sidecars.${name}`, scope.findings);
+  for (const [name, entry] of joined)
+    refuseSidecarRestrictions(entry.value, value, `services.${name}`, scope.findings);
   const built = [
     ...listed.flatMap((entry) =>
       buildSidecar(scope, `services.${key}.x-sidecars.${entry[0]}`, entry, false, buildService),

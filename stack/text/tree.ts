@@ -16,6 +16,8 @@ export interface Scalar extends Placed {
   readonly value: string | number | boolean | null;
   /** The original text of a number, if formatting the value would not reproduce it: `0440`, `1.50`. */
   readonly written?: string;
+  /** The text before its variables were replaced; absent if it had none. */
+  readonly template?: string;
 }
 
 export interface List extends Placed {

@@ -7,6 +7,7 @@ import { makeUpName } from '../../../lib/made-up-name.ts';
 import { version1Warnings } from '../../../lib/services/version-1-settings.ts';
 import { hexOf } from '../../../lib/text/units.ts';
 import {
+  refusePortLabels,
   requireContainerName,
   splitVolumesFrom,
   validateLocalContainer,
@@ -83,6 +84,7 @@ export async function createContainer(
   spec: LocalContainerSpec,
 ): Promise<{ readonly id: string; readonly warnings: readonly string[] }> {
   validateLocalContainer(spec);
+  refusePortLabels(spec);
   requireOtherContainers(context, spec);
   if (context.records.size + context.reservedNames.size >= MAX_LOCAL_CONTAINERS) {
     throw new SkepError(

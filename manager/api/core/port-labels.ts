@@ -3,7 +3,7 @@ import { invalidArgument, SkepError } from '../../../lib/errors.ts';
 import { describeAccess } from '../../../lib/network/port-access.ts';
 import { isSameData } from '../../../lib/same-data.ts';
 import { isPortLabel } from '../../../lib/services/port-restrictions.ts';
-import { mainContainerOf } from '../../../lib/services/sidecars.ts';
+import { containersOf } from '../../../lib/services/sidecars.ts';
 import { parseAccess } from '../../../lib/specification/service-port.ts';
 import { quote } from '../../../lib/text/requirements.ts';
 
@@ -66,7 +66,9 @@ function labelledPort(
 
 /** Applies the labels `skep.port.NUMBER` to the ports of a valid specification. Throws INVALID_ARGUMENT. */
 export function withPortLabels(spec: ServiceSpec, before: ServiceSpec | undefined): ServiceSpec {
-  const misplaced = Object.keys(mainContainerOf(spec.task).labels).find(isPortLabel);
+  const misplaced = containersOf(spec.task)
+    .flatMap(({ labels }) => Object.keys(labels))
+    .find(isPortLabel);
   if (misplaced !== undefined) {
     throw invalidArgument(
       `service "${spec.name}": the label ${quote(misplaced)} has no effect on a container`,

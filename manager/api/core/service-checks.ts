@@ -1,6 +1,8 @@
+import { seenAddressOf } from '../../../lib/cluster/encryption-progress.ts';
+import { nodeName } from '../../../lib/cluster/nodes.ts';
 import type { NetworkAttachmentSpec, PortConfig, Service, ServiceSpec } from '../../../lib/domain/objects.ts';
 import { failedPrecondition, invalidArgument, SkepError } from '../../../lib/errors.ts';
-import { rangesIn } from '../../../lib/network/port-access.ts';
+import { isLoopback, rangeContains, rangesIn } from '../../../lib/network/port-access.ts';
 import { nodeMatches, parseConstraint } from '../../../lib/placement/placement.ts';
 import { mainContainerOf } from '../../../lib/services/sidecars.ts';
 import { isSameName, spellingHint } from '../../../lib/text/same-name.ts';
@@ -71,6 +73,24 @@ export function ipv6PortWarnings({ networks }: StoreView, { endpoint }: ServiceS
   if ([...networks.values()].some(({ spec, subnet6 }) => spec.ingress && subnet6 !== undefined)) return [];
   const shown = `${port.publishedPort || port.targetPort}/${port.protocol}`;
   return [`nobody can reach port ${shown}: it is only open over IPv6, and the ingress network has no IPv6`];
+}
+
+/** Returns warnings about host addresses by which a node is known, but which NAT replaces before packets arrive. */
+export function natPortWarnings(view: StoreView, { endpoint }: ServiceSpec): readonly string[] {
+  const addresses = new Set(endpoint.ports.flatMap(({ access }) => access?.addresses ?? []));
+  if (addresses.size === 0) return [];
+  return [...view.nodes.values()].flatMap((node) => {
+    // The routes of a node include all addresses of its interfaces.
+    const { dataPathAddress = '', hostRoutes = [] } = node.description ?? {};
+    if (hostRoutes.length === 0) return [];
+    return [dataPathAddress, seenAddressOf(node) ?? '']
+      .filter((address) => addresses.has(address) && !isLoopback(address))
+      .filter((address) => !hostRoutes.some((route) => rangeContains(route, address)))
+      .map(
+        (address) =>
+          `the host address ${address} is on no interface of node "${nodeName(node)}", which is behind NAT: to open the port there, name the address of its interface`,
+      );
+  });
 }
 
 /** Returns the attachments with network IDs instead of names. Throws for unknown or unsuitable networks. */

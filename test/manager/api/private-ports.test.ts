@@ -36,7 +36,7 @@ describe('the text of a private port', () => {
   for (const [written, stored, shown] of [
     ['127.0.0.1:81:80/udp', '', '127.0.0.1:81->80/udp'],
     ['[0::1]:81:80', '[::1]:81:80', '[::1]:81->80/tcp'],
-    ['10.0.0.9/24:81:80', '10.0.0.0/24:81:80', '10.0.0.0/24:81->80/tcp'],
+    ['10.0.0.0/24:81:80', '', '10.0.0.0/24:81->80/tcp'],
     ['[fd00::/8]::80', '', '[fd00::/8]:0->80/tcp'],
     ['0.0.0.0:81:80', '81:80', '*:81->80/tcp'],
     ['[::]:81:80', '81:80', '*:81->80/tcp'],
@@ -48,6 +48,13 @@ describe('the text of a private port', () => {
       assert.deepEqual([texts(ports), formatPublished(ports)], [[stored || written], shown]);
     });
   }
+
+  for (const [written, why] of [
+    [':81:80', /host address is empty/],
+    ['10.0.0.9/24:81:80', /write 10\.0\.0\.9 or 10\.0\.0\.0\/24/],
+    ['target=80,allow=fd00::1/64', /write fd00::1 or fd00::\/64/],
+  ] as const)
+    it(`cannot be ${written}`, () => assert.throws(() => parsePublish(written), why));
 
   it('tells who reaches an address', () => {
     const [port = {}] = parsePublish('target=80,host_ip=10.0.0.0/24,allow=10.0.0.7');
@@ -168,6 +175,16 @@ describe('a private port', () => {
       assert.deepEqual(portsOf(swarm), ['published=81,target=80,host_ip=127.0.0.1,host_ip=::1']);
       assert.match(await refusedCreate(swarm, '-p', '10.0.0.1:81:80'), /even on different host addresses/);
     }));
+
+  it('has a warning on an address that NAT replaces', () => {
+    const hostRoutes = ['10.0.0.0/24'];
+    const behindNat = { dataPathAddress: '203.0.113.11', hostRoutes };
+    return withWebSwarm({ w1: { dataPathAddress: '10.0.0.5', hostRoutes }, w2: behindNat }, async (swarm) => {
+      await swarm.create('db');
+      assert.equal(await update(swarm, '--publish-add', '10.0.0.5:81:80'), '');
+      assert.match(await update(swarm, '--publish-add', '203.0.113.11:82:90'), /behind NAT/);
+    });
+  });
 
   it('follows its label, which must have an effect', () =>
     withWebSwarm({}, async (swarm) => {
