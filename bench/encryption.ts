@@ -12,11 +12,13 @@ import {
   type TestCluster,
 } from '../test/cluster/test-cluster.ts';
 import { hasWireguard } from '../test/harness/wireguard.ts';
-import { receivedRate, reportedRequestRate, SECONDS } from './mesh/load.ts';
+import { receivedRate, reportedRequestRate } from './mesh/load.ts';
 import { endChild, isInstalled } from './peer-programs.ts';
 import { median, summarize } from './statistics.ts';
 
 const ROUNDS = 5;
+/** A second of full load takes the emulator a quarter of a minute. */
+const SECONDS = 1;
 const PROGRAMS = ['iperf3', 'wrk', 'wg', 'haproxy'];
 const WEB_PORT = 8000;
 const WEB_SERVER = `defaults

@@ -46,7 +46,9 @@ set -e
 switch=$1 port=$2 pid=$3 address=$4 gateway=$5 heal=$6
 ip -n "$switch" link del "$port" 2> /dev/null || :
 echo "$heal" | nsenter --net="/run/netns/$switch" nft -f - 2> /dev/null || :
-ip -n "$switch" link add "$port" type veth peer name eth0 netns "$pid"
+# Like a real machine, a host keeps its MAC address, which its neighbours remember across its restart.
+mac=$(printf '02:50:%02x:%02x:%02x:%02x' $(echo "$address" | cut -d / -f 1 | tr . ' '))
+ip -n "$switch" link add "$port" type veth peer name eth0 address "$mac" netns "$pid"
 ip -n "$switch" link set "$port" master "$switch" up
 nsenter --net="/proc/$pid/ns/net" ip -batch - << END
 link set lo up

@@ -2,12 +2,14 @@ import type { NetworkState } from '../../lib/domain/assignment.ts';
 import { OVERLAY_LINK } from './core/names.ts';
 import { type NodeFacts, planRules } from './core/node-plan.ts';
 import { lacksRules } from './core/reconcile.ts';
+import { encryptionStage } from './core/underlay.ts';
+import { DEVICE_IDS, encryptedLink } from './encryption/core/encryption-names.ts';
 import type { Firewall } from './firewall/firewall.ts';
 import type { KernelSettings } from './host-settings.ts';
 import { type SendNetlink, sendAll } from './kernel-port.ts';
 import { hasMeshTable } from './mesh/mesh-table.ts';
-import { dumpMessage } from './netlink/core/netlink-codec.ts';
-import { parseRules } from './netlink/core/netlink-parser.ts';
+import { dumpMessage, findLink } from './netlink/core/netlink-codec.ts';
+import { parseLinks, parseRules } from './netlink/core/netlink-parser.ts';
 
 /** The interval of checks. If another program undoes a part of the network, packets are lost until the next check. */
 export const QUICK_CHECK_MS = 2_000;
@@ -30,17 +32,29 @@ export interface AppliedInputs {
 
 /**
  * Reports whether another program has undone a part of the network: policy rules (systemd-networkd), kernel settings
- * (sysctl), firewall rules (Docker, ufw) or its table (`nft flush ruleset`). The check is much cheaper than a full
- * comparison, which the caller must start if the result is true.
+ * (sysctl), firewall rules (Docker, ufw), its table (`nft flush ruleset`) or its WireGuard devices. The check is much
+ * cheaper than a full comparison, which the caller must start if the result is true.
  */
 export async function hasDrifted(
   { send, settings, firewall }: QuickCheckOptions,
   { networkState, facts, ipv6 }: AppliedInputs,
 ): Promise<boolean> {
-  if (!(await hasMeshTable(send))) return true;
+  if (!(await hasMeshTable(send)) || (await lacksWireguard(send, networkState, facts))) return true;
   const [rules] = await sendAll(send, [dumpMessage('rules')]);
   if (lacksRules(planRules(networkState, facts, ipv6), parseRules(rules?.messages ?? []))) return true;
   if ((await settings.read('net/ipv4/ip_forward')) !== FORWARDING_ON) return true;
   const filter = await settings.read(`net/ipv4/conf/${OVERLAY_LINK}/rp_filter`);
   return (filter !== null && filter !== RP_FILTER_LOOSE) || (await firewall.isChanged());
+}
+
+/** Reports whether a WireGuard device that carries the overlay is missing or down. */
+async function lacksWireguard(
+  send: SendNetlink,
+  networkState: NetworkState,
+  { nodeId }: NodeFacts,
+): Promise<boolean> {
+  const keys = networkState.peers.find(({ id }) => id === nodeId)?.encryptionKeys ?? [];
+  if (keys.length === 0 || encryptionStage(networkState, nodeId) === 'off') return false;
+  const answers = await sendAll(send, DEVICE_IDS.map(encryptedLink).map(findLink));
+  return answers.some(({ messages }) => parseLinks(messages)[0]?.up !== true);
 }

@@ -39,7 +39,7 @@ async function requireReachableManager(
 
 function unreachableError(
   { role, seenAddress }: CheckJoinResponse,
-  { host, ports }: { readonly host: string; readonly ports: readonly number[] },
+  { host, ports, flag }: { readonly host: string; readonly ports: readonly number[]; readonly flag: string },
   isReachedAsSeen: boolean,
 ): SkepError {
   const seen = seenAddress === host ? '' : `; they see it as ${seenAddress}`;
@@ -52,8 +52,8 @@ function unreachableError(
     `this node cannot join as a ${role}: the managers cannot reach it at ${host}${seen}`,
     {
       help: isReachedAsSeen
-        ? `join with --advertise-addr ${seenAddress}`
-        : `if ${seenAddress} is mapped to this node, ${firewall}, and use --advertise-addr ${seenAddress}; ${behindRouter} (${NAT_PAGE})`,
+        ? `join with ${flag} ${seenAddress}`
+        : `if ${seenAddress} is mapped to this node, ${firewall}, and use ${flag} ${seenAddress}; ${behindRouter} (${NAT_PAGE})`,
     },
   );
 }
@@ -82,8 +82,9 @@ async function requireReachableNode(
     () => ask([...new Set([host, seenAddress])].flatMap(addressesAt)),
   );
   const isReached = (each: string) => addressesAt(each).some((address) => arrived?.has(address));
+  const flag = host === advertised.host ? '--advertise-addr' : '--data-path-addr';
   if (arrived !== null && !isReached(host))
-    throw unreachableError(leader, { host, ports }, isReached(seenAddress));
+    throw unreachableError(leader, { host, ports, flag }, isReached(seenAddress));
 }
 
 /** Throws FAILED_PRECONDITION if the addresses show that the node could never work in the swarm. Changes nothing. */

@@ -55,6 +55,11 @@ describe('a swarm behind NAT, without encryption', { skip }, () => {
     assert.match(mapped.stderr, /reach it at 192\.168\.2\.2.*join with --advertise-addr 203\.0\.113\.12/s);
     assert.match(asManager.stderr, /as a manager.*join with --advertise-addr 203\.0\.113\.13/s);
     assert.match(routed.stderr, /reach it at 203\.0\.113\.14.*skep swarm update --encrypt/s);
+    const apart = ['--advertise-addr', publicOf('h2'), '--data-path-addr', privateAddresses('h2').host];
+    assert.match(
+      (await joinFrom('h2', 'worker', ...apart)).stderr,
+      /join with --data-path-addr 203\.0\.113\.12/,
+    );
     assert.equal((await nodes()).length, 1);
   });
 

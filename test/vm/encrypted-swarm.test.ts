@@ -267,6 +267,14 @@ describe('a swarm that encrypts all traffic between its nodes', { skip: skipWith
     assert.ok(!frames.includes(MARKER) && !hasPacketTo(frames, 'udp', 4789));
   });
 
+  it('restores WireGuard devices that another program has deleted', async () => {
+    const frames = await capture(async () => {
+      await shell('h2', 'ip link delete skep-wg0; ip link delete skep-wg1');
+      await untilServed();
+    });
+    assert.ok(!frames.includes(MARKER) && !hasPacketTo(frames, 'udp', 4789));
+  });
+
   it('reaches a node again after a power failure, with new keys', async () => {
     await stopHost(cluster.name, 'h2');
     await startHost(cluster.name, 'h2');
