@@ -1,15 +1,23 @@
 import { SKEP_CONTEXTS, SKEP_PROFILE } from '../containers/security-modules.ts';
 import { DEFAULT_CLUSTER_SPEC } from '../defaults.ts';
 import { blocksOverlap, parseBlock } from '../network/ip-address.ts';
+import { encryptionStageOf } from '../network/node-encryption.ts';
 import { type ChosenPorts, DEFAULT_PORTS } from '../network/ports.ts';
 import { formatByteSize } from '../text/units.ts';
 import type { ExposureFacts } from './exposure-check.ts';
 import { errorFinding, type Finding, okFinding, warningFinding } from './finding.ts';
 import { firewallFindings, isOlderThan, otherProgramFindings } from './firewall-check.ts';
+import type { FirewallUse } from './firewall-needs.ts';
 import type { AppArmorFacts, DiskFacts, HostFacts, SelinuxFacts } from './host-facts.ts';
 import { controlGroupFinding, kernelFindings } from './kernel-check.ts';
-import { commonMtuOf, type OtherPaths, type PathOrigin, pairFindings } from './path-check.ts';
-import { type PeerFacts, peerFindings } from './peer-check.ts';
+import {
+  commonMtuOf,
+  confirmedByReverse,
+  type OtherPaths,
+  type PathOrigin,
+  pairFindings,
+} from './path-check.ts';
+import { downFinding, type PeerFacts, peerFindings } from './peer-check.ts';
 import { portFindings } from './port-check.ts';
 
 /** The swarm settings of a node that runs Skep. A machine without Skep is checked with the defaults. */
@@ -26,6 +34,9 @@ export interface SwarmFacts {
   /** Only a manager can ask other nodes. */
   readonly others?: OtherPaths;
   readonly services?: ExposureFacts['services'];
+  /** The IDs of the nodes that the managers have lost; only a manager knows them. */
+  readonly downNodes?: readonly string[];
+  readonly dashboardPort?: number | undefined;
 }
 
 /** The defaults for a machine that may become a manager of a new swarm. */
@@ -54,7 +65,7 @@ export function checkHost(host: HostFacts, swarm: SwarmFacts = NO_SWARM): readon
     appArmorFinding(host.appArmor),
     selinuxFinding(host.selinux),
     ...portFindings(swarm.ports, host.portHolders, swarm.isWorker),
-    ...firewallFindings(host.firewall, swarm.ports, swarm.isWorker),
+    ...firewallFindings(host.firewall, firewallUse(host, swarm)),
     ...otherProgramFindings(host.otherPrograms),
     webServerFinding(host.haproxyVersion),
     programFinding('volume moves', 'rsync', host.hasRsync, 'volumes cannot move to or from this node'),
@@ -64,14 +75,35 @@ export function checkHost(host: HostFacts, swarm: SwarmFacts = NO_SWARM): readon
   ];
 }
 
+function firewallUse({ portHolders }: HostFacts, swarm: SwarmFacts): FirewallUse {
+  const { ports, isWorker, own, peers, link, dashboardPort } = swarm;
+  return {
+    ...{ ports, isWorker, link, dashboardPort },
+    nodes: peers.map(({ address, seenAddress }) => (seenAddress ? [address, seenAddress] : [address])),
+    stage: encryptionStageOf(own?.encryptionStage),
+    hasDomains: own !== undefined && portHolders.some(({ program }) => program === 'haproxy'),
+  };
+}
+
 function connectionFindings({
   own,
-  peers,
-  others,
+  peers: ownPaths,
+  others: otherPaths,
+  downNodes = [],
   ports,
   link = 'INTERFACE',
 }: SwarmFacts): readonly Finding[] {
   const origin = own ?? { hostname: 'this node', address: '' };
+  const all = [{ origin, paths: ownPaths }, ...(otherPaths?.reports ?? [])];
+  const confirm = confirmedByReverse(all);
+  const peers = ownPaths.map((path) => confirm(origin, path));
+  const others = otherPaths && {
+    ...otherPaths,
+    reports: otherPaths.reports.map((report) => ({
+      ...report,
+      paths: report.paths.map((path) => confirm(report.origin, path)),
+    })),
+  };
   const commonMtu = commonMtuOf([...peers, ...(others?.reports.flatMap(({ paths }) => paths) ?? [])]);
   const settings = {
     dataPathPort: ports.dataPath,
@@ -80,7 +112,9 @@ function connectionFindings({
     ...(commonMtu === undefined ? {} : { commonMtu }),
   };
   return [
-    ...peers.flatMap((peer) => peerFindings(origin, peer, settings)),
+    ...peers.flatMap((peer) =>
+      downNodes.includes(peer.nodeId ?? '') ? [downFinding(peer)] : peerFindings(origin, peer, settings),
+    ),
     ...(others === undefined ? [] : pairFindings({ origin, paths: peers }, others, settings)),
   ];
 }

@@ -16,6 +16,7 @@ export interface ExposureFacts extends MachineAddresses {
   readonly advertised: readonly string[];
   /** Absent outside a swarm. */
   readonly own?: PathOrigin;
+  readonly hasPeers: boolean;
   readonly ports: ChosenPorts;
   /** All listening sockets, with `0.0.0.0` or `::` for all addresses. */
   readonly sockets: readonly PortHolder[];
@@ -125,6 +126,15 @@ function listensOn(bound: string, local: string, isDualStack: boolean): boolean 
   return bound === '0.0.0.0' ? version === 4 : rangeContains(bound, local);
 }
 
+/** Skep drops VXLAN from all but the addresses of other nodes. */
+function overlayReason({ own, hasPeers }: ExposureFacts): Pick<OpenPort, 'reason' | 'remedy'> | undefined {
+  if (!hasPeers) return undefined;
+  const reason = 'the overlay, where whoever forges the address of a node can send packets to tasks';
+  if (encryptionStageOf(own?.encryptionStage) !== 'off')
+    return { reason, remedy: 'let the switch of the encryption finish; skep info shows what it waits for' };
+  return { reason, remedy: `${ENCRYPT_COMMAND}, unless your provider's firewall closes the port` };
+}
+
 /** Returns why a socket listens; undefined if it is no way in. */
 function reasonOf(facts: ExposureFacts, socket: PortHolder): Pick<OpenPort, 'reason' | 'remedy'> | undefined {
   const { protocol, port, program, isSkep } = socket;
@@ -134,8 +144,9 @@ function reasonOf(facts: ExposureFacts, socket: PortHolder): Pick<OpenPort, 'rea
     const isOverlay = protocol === 'udp' && port === facts.ports.dataPath;
     const isInside = isOverlay || (protocol === 'tcp' && port === facts.ports.transfer);
     if (isInside && encryptionStageOf(facts.own.encryptionStage) === 'required') return undefined;
-    if (isOverlay) return { reason: 'the overlay, which trusts the source addresses of nodes' };
-    return { reason: `the other nodes, with ${protocol === 'tcp' ? 'TLS and certificates' : 'WireGuard'}` };
+    if (isOverlay) return overlayReason(facts);
+    const proof = protocol === 'tcp' ? 'a certificate or a join token' : 'a WireGuard key';
+    return { reason: `traffic between nodes, refused without ${proof}` };
   }
   if (protocol === 'udp' && port >= FIRST_CLIENT_PORT && !isKernel) return undefined;
   const use = facts.listeners.find((listener) => listener.port === port)?.use ?? '';

@@ -1,6 +1,15 @@
-import { type ChosenPorts, nodePorts } from '../network/ports.ts';
+import { groupBy } from '../lists.ts';
 import { errorFinding, type Finding, okFinding, warningFinding } from './finding.ts';
+import {
+  type FirewallUse,
+  firewallNeeds,
+  NEW_NODE,
+  type Need,
+  NO_DOMAINS,
+  WEB_PORTS,
+} from './firewall-needs.ts';
 import type { FilterChain, FirewallFacts, OtherProgramFacts } from './host-facts.ts';
+import { outcomesOf, type Packet } from './nft-verdict.ts';
 
 /** The nftables version of Ubuntu 22.04. Earlier versions cannot map a published port to another address and port. */
 const OLDEST_NFT = [1, 0, 2] as const;
@@ -24,83 +33,124 @@ function isShared({ family, table }: FilterChain): boolean {
   return table === SHARED_TABLE && (family === 'ip' || family === 'ip6');
 }
 
+/** Reports whether Skep's packets pass a chain in which Skep has no rules. */
+export function isForeign(chain: FilterChain): boolean {
+  return (
+    ['ip', 'ip6', 'inet'].includes(chain.family) && !OWN_TABLES.includes(chain.table) && !isShared(chain)
+  );
+}
+
 function chainName({ family, table, name }: FilterChain): string {
   return `${family} ${table} ${name}`;
 }
 
-/** Formats ports: `2377,2378,7946/tcp`. */
-function portList(chosen: ChosenPorts, protocol: 'tcp' | 'udp'): string {
-  const ports = nodePorts(chosen).filter((entry) => entry.protocol === protocol);
-  return `${ports.map(({ port }) => port).join(',')}/${protocol}`;
+function outcomesIn({ family, name, content = { rules: {}, sets: {} } }: FilterChain, packet: Packet) {
+  return outcomesOf(content, name, family === 'ip6' ? { ...packet, version: 'ipv6' } : packet);
 }
 
-/** Returns commands that the user can run to let Skep's traffic through a chain that Skep does not manage. */
-function commandsToOpen(chain: FilterChain, chosen: ChosenPorts): string {
-  const add = `nft insert rule ${chainName(chain)}`;
-  if (chain.hook === 'forward')
-    return `${add} iifname '{ "skt*", "skep*" }' accept; ${add} oifname '{ "skt*", "skep*" }' accept`;
-  const portSet = (protocol: 'tcp' | 'udp') => `{ ${portList(chosen, protocol).split('/')[0]} }`;
-  return `${add} tcp dport '${portSet('tcp')}' accept; ${add} udp dport '${portSet('udp')}' accept; ${add} iifname '"skt*"' udp dport 53 accept`;
+/** Returns the needs whose packets a chain drops for certain. */
+function unmetNeeds(chain: FilterChain, needs: readonly Need[]): readonly Need[] {
+  // Nodes talk to each other and answer DNS over IPv4.
+  if (chain.family === 'ip6' && chain.hook === 'input') return [];
+  const isDropped = (packet: Packet) => {
+    const outcomes = outcomesIn(chain, packet);
+    return !outcomes.has('accept') && (chain.policy === 'drop' || !outcomes.has('end'));
+  };
+  return needs.filter(
+    ({ hook, packets }) => hook === chain.hook && packets.some((all) => all.every(isDropped)),
+  );
+}
+
+function unmetFinding(name: string, needs: readonly Need[], remedy: string): Finding {
+  const losses = [...new Set(needs.map(({ loss }) => loss))].join('; ');
+  const finding = needs.some(({ state }) => state === 'fails') ? errorFinding : warningFinding;
+  return finding('firewall', `${name} drops packets of Skep: ${losses}`, remedy);
+}
+
+/** Returns unmet needs in groups, so that a command with a placeholder is separate from one that can be copied. */
+function byCommand(needs: readonly Need[]): readonly (readonly Need[])[] {
+  return [...groupBy(needs, ({ isForNewNode }) => isForNewNode === true).values()];
+}
+
+function nftCommand(chain: FilterChain, needs: readonly Need[]): string {
+  const commands = needs.flatMap(({ packets, matches }) => {
+    // At the end of the chain, a rule leaves the user's lists of blocked clients in force.
+    const verb = packets.flat().every((packet) => outcomesIn(chain, packet).has('end')) ? 'add' : 'insert';
+    return matches.map((match) => `${verb} rule ${chainName(chain)} ${match} accept`);
+  });
+  return `nft '${commands.join('; ')}'  # and keep the rules in /etc/nftables.conf`;
+}
+
+function firewalldCommand(needs: readonly Need[]): string {
+  const options = needs.flatMap(({ zoneOptions = [] }) => zoneOptions);
+  const trust = '--zone=trusted --add-interface=skep0 --add-interface=skep-wg+ --add-interface=skt+';
+  const changes = [
+    ...(options.length === 0 ? [] : [options.join(' ')]),
+    ...(needs.some(({ zoneOptions }) => zoneOptions === undefined) ? [trust] : []),
+  ];
+  return [...changes.map((change) => `firewall-cmd --permanent ${change}`), 'firewall-cmd --reload'].join(
+    ' && ',
+  );
+}
+
+function foreignFindings(chains: readonly FilterChain[], needs: readonly Need[]): readonly Finding[] {
+  const isFirewalld = ({ table }: FilterChain) => table === 'firewalld';
+  const ofFirewalld = new Set(chains.filter(isFirewalld).flatMap((chain) => unmetNeeds(chain, needs)));
+  return [
+    ...byCommand([...ofFirewalld]).map((unmet) => unmetFinding('firewalld', unmet, firewalldCommand(unmet))),
+    ...chains
+      .filter((chain) => !isFirewalld(chain))
+      .flatMap((chain) =>
+        byCommand(unmetNeeds(chain, needs)).map((unmet) =>
+          unmetFinding(chainName(chain), unmet, nftCommand(chain, unmet)),
+        ),
+      ),
+  ];
+}
+
+/** Checks the ports that skepd does not open in the rules of iptables and ufw, because they are not for its nodes. */
+function iptablesFindings({ hasUfw, openPorts }: FirewallFacts, use: FirewallUse): readonly Finding[] {
+  const isClosed = (port: number) =>
+    openPorts?.every(([first, last]) => port < first || port > last) === true;
+  const { api } = use.ports;
+  const web = use.hasDomains ? WEB_PORTS.filter(isClosed).join(',') : '';
+  const name = hasUfw ? 'ufw' : 'iptables';
+  const joining = warningFinding(
+    'firewall',
+    `${name} is active: skepd admits the nodes of its swarm, but no new node can join through this manager`,
+    hasUfw
+      ? `ufw allow proto tcp from ${NEW_NODE} to any port ${api}`
+      : `iptables -I INPUT -s ${NEW_NODE} -p tcp --dport ${api} -j ACCEPT`,
+  );
+  const domains = warningFinding(
+    'firewall',
+    `no rule of ${name} opens ${web}/tcp: ${NO_DOMAINS}`,
+    hasUfw ? `ufw allow ${web}/tcp` : `iptables -I INPUT -p tcp -m multiport --dports ${web} -j ACCEPT`,
+  );
+  return [...(!use.isWorker && isClosed(api) ? [joining] : []), ...(web === '' ? [] : [domains])];
 }
 
 /** Checks whether packets between nodes, and to and from tasks, pass the firewall. */
-export function firewallFindings(
-  { nftVersion, hasIptables, chains, ufwBlocks, firewalldBlocks }: FirewallFacts,
-  chosen: ChosenPorts,
-  isWorker: boolean,
-): readonly Finding[] {
+export function firewallFindings(facts: FirewallFacts, use: FirewallUse): readonly Finding[] {
+  const { nftVersion, hasIptables, chains } = facts;
   const subject = 'firewall';
   const nft = nftFinding(nftVersion);
   if (nft.state === 'fails') return [nft];
   if (chains === null) return [okFinding(subject, 'only root can read the firewall rules')];
-  const dropping = chains.filter(({ table, policy }) => policy === 'drop' && !OWN_TABLES.includes(table));
-  const shared = dropping.filter(isShared);
-  const foreign = dropping.filter((chain) => !isShared(chain));
+  const shared = chains.filter((chain) => chain.policy === 'drop' && isShared(chain));
   const problems = [
-    ...(firewalldBlocks ? [firewalldFinding(chosen)] : []),
-    ...(ufwBlocks && !isWorker ? [ufwFinding(chosen)] : []),
-    ...foreign.map((chain) => {
-      const consequence =
-        chain.hook === 'forward' ? 'tasks have no network access' : 'other nodes cannot reach this one';
-      return errorFinding(
-        subject,
-        `${chainName(chain)} drops all traffic that no rule accepts: ${consequence}`,
-        commandsToOpen(chain, chosen),
-      );
-    }),
-    ...(shared.length > 0 && !hasIptables
-      ? [
-          errorFinding(
-            subject,
-            `${chainName(shared[0] as FilterChain)} drops the packets of tasks`,
-            'apt-get install iptables',
-          ),
-        ]
-      : []),
+    ...foreignFindings(chains.filter(isForeign), firewallNeeds(use)),
+    ...iptablesFindings(facts, use),
+    ...(hasIptables ? [] : shared.slice(0, 1)).map((chain) =>
+      errorFinding(subject, `${chainName(chain)} drops the packets of tasks`, 'apt-get install iptables'),
+    ),
   ];
   if (problems.length > 0) return problems;
   const text =
     shared.length === 0
-      ? 'no other rule drops the traffic of Skep'
+      ? 'found no rule that drops the traffic of Skep'
       : `${shared.map(chainName).join(', ')} drop all traffic that no rule accepts; skepd adds its rules there`;
   return [okFinding(subject, text)];
-}
-
-function ufwFinding(chosen: ChosenPorts): Finding {
-  const api = nodePorts(chosen).find(({ ofManagers }) => ofManagers)?.port;
-  const text = `ufw is active: skepd admits the nodes of its swarm, but no new node can join through this manager`;
-  return warningFinding('firewall', text, `ufw allow ${api}/tcp`);
-}
-
-function firewalldFinding(chosen: ChosenPorts): Finding {
-  const ports = nodePorts(chosen).map(({ port, protocol }) => `--add-port=${port}/${protocol}`);
-  const text = 'firewalld is active and blocks other nodes and the packets of tasks until it is configured';
-  const commands = [
-    `firewall-cmd --permanent ${ports.join(' ')}`,
-    'firewall-cmd --permanent --zone=trusted --add-interface=skep0 --add-interface=skt+',
-    'firewall-cmd --reload',
-  ];
-  return warningFinding('firewall', text, commands.join(' && '));
 }
 
 /** Returns a shell command that writes `text` to the configuration file `path`, and then runs `command`. */

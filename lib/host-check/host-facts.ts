@@ -1,4 +1,5 @@
 import type { ContainerContexts } from '../containers/security-modules.ts';
+import type { NftTable } from './nft-verdict.ts';
 
 /** Whether the kernel has a feature, built in or as a module. */
 export type Presence = 'here' | 'missing' | 'unknown';
@@ -61,6 +62,8 @@ export interface FilterChain {
   readonly hook: 'input' | 'forward';
   /** The default action for packets. */
   readonly policy: 'accept' | 'drop';
+  /** Its table; only read for chains in which Skep has no rules. */
+  readonly content?: NftTable;
 }
 
 export interface FirewallFacts {
@@ -69,10 +72,9 @@ export interface FirewallFacts {
   readonly hasIptables: boolean;
   /** Null if the chains cannot be read: without root, or without nft. */
   readonly chains: readonly FilterChain[] | null;
-  /** True when ufw is active and blocks new nodes from the managers' port. */
-  readonly ufwBlocks: boolean;
-  /** True when firewalld is active and does not trust the interfaces of tasks. */
-  readonly firewalldBlocks: boolean;
+  readonly hasUfw: boolean;
+  /** The ranges of TCP ports that the user's rules of iptables or ufw accept; absent = their policy accepts all. */
+  readonly openPorts?: readonly (readonly [number, number])[];
 }
 
 /** Programs that manage the same parts of the machine. */

@@ -87,21 +87,11 @@ interface ListedChain {
   readonly policy?: string;
 }
 
-/** The chains of nftables, and configuration files of firewall programs; null for a missing file. */
-export interface FirewallTexts {
-  /** `nft -j list chains` */
-  readonly listing: string;
-  /** /etc/ufw/user.rules */
-  readonly ufwRules: string | null;
-  /** /etc/firewalld/zones/trusted.xml */
-  readonly trustedZone: string | null;
-}
-
-/** Returns the chains that packets to and through the node pass, and the firewall programs that block them. */
-export function firewallOf(
-  { listing, ufwRules, trustedZone }: FirewallTexts,
-  apiPort: number,
-): Pick<FirewallFacts, 'chains' | 'ufwBlocks' | 'firewalldBlocks'> {
+/** Returns the chains that packets to and through the node pass, from `nft -j list chains`. */
+export function firewallOf(listing: string): {
+  readonly chains: readonly FilterChain[];
+  readonly hasUfw: boolean;
+} {
   const { nftables } = JSON.parse(listing) as {
     readonly nftables: readonly { readonly chain?: ListedChain }[];
   };
@@ -111,12 +101,16 @@ export function firewallOf(
       ? [{ family, table, name, hook, policy: policy === 'drop' ? 'drop' : 'accept' }]
       : [],
   );
-  const isAllowed = new RegExp(`^-A .*\\b${apiPort}\\b.* -j ACCEPT`, 'm').test(ufwRules ?? '');
-  return {
-    chains,
-    ufwBlocks: all.some(({ name }) => name === 'ufw-user-input') && !isAllowed,
-    firewalldBlocks: all.some(({ table }) => table === 'firewalld') && !trustedZone?.includes('"skt+"'),
-  };
+  return { chains, hasUfw: all.some(({ name }) => name === 'ufw-user-input') };
+}
+
+/** Returns the ranges of TCP ports that rules accept, from `iptables -S`. Skep's own rules do not count. */
+export function acceptedPorts(listing: string): NonNullable<FirewallFacts['openPorts']> {
+  const rules = listing.matchAll(/^-A (?!SKEP-).* -p tcp .*--dports? ([\d,:]+) .*-j \S*accept/gim);
+  return [...rules]
+    .flatMap(([, list = '']) => list.split(','))
+    .map((range) => range.split(':').map(Number))
+    .map(([first = 0, last = first]) => [first, last]);
 }
 
 /** Reports whether systemd-networkd keeps the policy rules of other programs, from its configuration files in order. */

@@ -63,11 +63,14 @@ export function hiddenEnds(origin: PathEnd, peer: PathEnd): readonly PathEnd[] {
   return [peer, origin].filter(({ address, seenAddress }) => seenAddress && !isPublicAddress(address));
 }
 
-export function addressProblem({ hostname, address, seenAddress }: PathEnd): Problem {
+export function addressProblem({ hostname, address, seenAddress }: PathEnd, origin: PathOrigin): Problem {
+  const isSwitching = encryptionStageOf(origin.encryptionStage) !== 'off';
   return {
     state: 'fails',
     text: `${hostname} advertises the private address ${address}, but connects from ${seenAddress}: other networks cannot reach it`,
-    remedy: `if all ports of ${seenAddress} lead to ${hostname}, join it again with --advertise-addr ${seenAddress}; otherwise ${ENCRYPT_COMMAND}`,
+    remedy: isSwitching
+      ? 'the switch to encrypted traffic repairs this, but has not finished; skep info shows what it waits for'
+      : `if all ports of ${seenAddress} lead to ${hostname}, join it again with --advertise-addr ${seenAddress}; otherwise ${ENCRYPT_COMMAND}`,
   };
 }
 
@@ -124,8 +127,8 @@ export function packetProblem(
     const ports = encrypts(origin) ? encryptedPortsText(dataPathPort) : `${dataPathPort}/udp`;
     return {
       state: 'fails',
-      text: `no overlay packet returns from ${peer.address}: tasks on the two nodes cannot reach each other`,
-      remedy: `open ${ports}, in both directions, in the firewall between the nodes; run skep system check on that node too`,
+      text: `no overlay packet returns from ${peer.address}: tasks on the two nodes cannot reach each other, unless its firewall only drops this test`,
+      remedy: `open ${ports}, in both directions, in the firewall between the nodes; skep system check on that node prints the rules for its own`,
     };
   }
   if (peer.largePacket !== false) return undefined;
@@ -136,6 +139,24 @@ export function packetProblem(
       ? 'allow ICMP and fragments between the nodes'
       : `ip link set dev ${link} mtu ${mtu}, on every node with its own interface; it works within a minute. Then set it in the network configuration too`;
   return { state: 'fails', text, remedy };
+}
+
+/**
+ * Returns a function that replaces a failed test with the one from the other node, if that has passed. Each test uses
+ * both directions, so the overlay works, and only a firewall drops the echo request.
+ */
+export function confirmedByReverse(reports: readonly PathReport[]) {
+  const passed = new Map(
+    reports.flatMap(({ origin, paths }) =>
+      paths.filter(({ smallPacket }) => smallPacket).map((path) => [`${origin.nodeId} ${path.nodeId}`, path]),
+    ),
+  );
+  return <Path extends PathFacts>(origin: PathEnd, path: Path): Path => {
+    const reverse = path.smallPacket === false ? passed.get(`${path.nodeId} ${origin.nodeId}`) : undefined;
+    if (reverse === undefined) return path;
+    const { largePacket, largeBytes, passingMtu } = reverse;
+    return { ...path, smallPacket: true, largePacket, largeBytes, passingMtu };
+  };
 }
 
 /** Returns the largest MTU with which the packets of all paths pass; undefined if no path needs a smaller one. */
@@ -158,7 +179,9 @@ function pathProblem(
   if (handshake?.state === 'fails') return handshake;
   const suspects = peer.smallPacket === false && !encrypts(origin) ? hiddenEnds(origin, peer) : [];
   const hidden = suspects.find(({ nodeId }) => !working.has(nodeId));
-  return hidden === undefined ? (packetProblem(origin, peer, settings) ?? handshake) : addressProblem(hidden);
+  return hidden === undefined
+    ? (packetProblem(origin, peer, settings) ?? handshake)
+    : addressProblem(hidden, origin);
 }
 
 /** The reports of the other nodes, which a manager has asked for. */

@@ -96,8 +96,16 @@ function problemsOf(
   const problems =
     hidden === undefined
       ? [...portProblems(peer), packetProblem(origin, peer, settings)]
-      : [addressProblem(hidden)];
+      : [addressProblem(hidden, origin)];
   return [...problems, handshake].filter((problem) => problem !== undefined);
+}
+
+export function downFinding({ nodeId, hostname, address }: PathEnd): Finding {
+  return errorFinding(
+    `node ${hostname || address}`,
+    'it is down: the managers do not hear from it',
+    `start it, and run skep system check there; if it is gone for good, skep node rm ${nodeId}`,
+  );
 }
 
 /** Returns a finding for each problem with the connections to another node, or one `fine` finding if there is none. */

@@ -3,8 +3,11 @@ import { release } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { gunzip } from 'node:zlib';
+import { isForeign } from '../../lib/host-check/firewall-check.ts';
+import { WEB_PORTS } from '../../lib/host-check/firewall-needs.ts';
 import type {
   ControlGroupFacts,
+  FilterChain,
   FirewallFacts,
   HostFacts,
   KernelFacts,
@@ -12,10 +15,12 @@ import type {
 } from '../../lib/host-check/host-facts.ts';
 import { controlGroupsOf, kernelFactsOf } from '../../lib/host-check/kernel-texts.ts';
 import {
+  acceptedPorts,
   firewallOf,
   networkdKeepsRules,
   networkManagerIgnoresTasks,
 } from '../../lib/host-check/machine-texts.ts';
+import { parseNftTable } from '../../lib/host-check/nft-verdict.ts';
 import { type ChosenPorts, nodePorts } from '../../lib/network/ports.ts';
 import { isInstalled, type ProgramResult, runUntilExit } from '../run-program.ts';
 import { readDiskFacts } from './disk-facts.ts';
@@ -35,19 +40,37 @@ async function tryRun(program: string, ...args: string[]): Promise<ProgramResult
   return runUntilExit(program, args, options).catch(() => null);
 }
 
-export async function readFirewall({ api }: ChosenPorts): Promise<FirewallFacts> {
-  const [nftVersion, listing, iptables, ufwRules, trustedZone] = await Promise.all([
+async function withContent(chain: FilterChain): Promise<FilterChain> {
+  if (!isForeign(chain)) return chain;
+  const listing = await tryRun('nft', '-j', 'list', 'table', chain.family, chain.table);
+  try {
+    return { ...chain, content: parseNftTable(listing?.stdout ?? '') };
+  } catch {
+    // The table is gone or too large, so only the policy is known.
+    return chain;
+  }
+}
+
+export async function readFirewall(): Promise<FirewallFacts> {
+  const [nftVersion, listing, iptables] = await Promise.all([
     readNftVersion(),
     tryRun('nft', '-j', 'list', 'chains'),
     tryRun('iptables', '--version'),
-    textOrNull('/etc/ufw/user.rules'),
-    textOrNull('/etc/firewalld/zones/trusted.xml'),
   ]);
-  const found =
-    listing?.code === 0
-      ? firewallOf({ listing: listing.stdout, ufwRules, trustedZone }, api)
-      : { chains: null, ufwBlocks: false, firewalldBlocks: false };
-  return { nftVersion, hasIptables: iptables?.code === 0, ...found };
+  const programs = { nftVersion, hasIptables: iptables?.code === 0 };
+  if (listing?.code !== 0) return { ...programs, chains: null, hasUfw: false };
+  const { chains, hasUfw } = firewallOf(listing.stdout);
+  const dropsInput = chains.some(
+    (chain) =>
+      chain.family === 'ip' && chain.name === 'INPUT' && chain.policy === 'drop' && !isForeign(chain),
+  );
+  const rules = dropsInput ? await tryRun('iptables', '-w', '5', '-S') : null;
+  return {
+    ...programs,
+    hasUfw,
+    chains: await Promise.all(chains.map(withContent)),
+    ...(rules?.code === 0 ? { openPorts: acceptedPorts(rules.stdout) } : {}),
+  };
 }
 
 async function isClockSynced(): Promise<boolean | null> {
@@ -96,8 +119,11 @@ export async function readHostFacts(dataRoot: string, ports: ChosenPorts): Promi
     controlGroups: await readControlGroups(),
     isClockSynchronized: await isClockSynced(),
     disk: await readDiskFacts(dataRoot),
-    portHolders: await readPortHolders(nodePorts(ports)),
-    firewall: await readFirewall(ports),
+    portHolders: await readPortHolders([
+      ...nodePorts(ports),
+      ...WEB_PORTS.map((port) => ({ protocol: 'tcp' as const, port })),
+    ]),
+    firewall: await readFirewall(),
     otherPrograms: await readOtherPrograms(),
     appArmor: await readAppArmor(),
     selinux: await readSelinux(),

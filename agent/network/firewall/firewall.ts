@@ -201,8 +201,14 @@ function chainRules(family: MeshFamily, traffic: AllowedTraffic): readonly strin
   const links = [`${TASK_LINK_PREFIX}+`, OVERLAY_LINK, `${ENCRYPTED_LINK_PREFIX}+`];
   const gateway =
     family === 'ip'
-      ? [`-A ${INPUT} -d ${GATEWAY_ADDRESS}/32 -i ${TASK_LINK_PREFIX}+ -j ACCEPT`]
-      : [`-A ${INPUT} -i ${TASK_LINK_PREFIX}+ -p udp -m udp --dport 53 -j ACCEPT`];
+      ? [
+          `-A ${INPUT} -d ${GATEWAY_ADDRESS}/32 -i ${TASK_LINK_PREFIX}+ -j ACCEPT`,
+          // Other nodes test the overlay with echo requests.
+          `-A ${INPUT} -i ${OVERLAY_LINK} -p icmp -j ACCEPT`,
+        ]
+      : ['udp', 'tcp'].map(
+          (name) => `-A ${INPUT} -i ${TASK_LINK_PREFIX}+ -p ${name} -m ${name} --dport 53 -j ACCEPT`,
+        );
   return [
     ...gateway,
     ...(family === 'ip' ? peerRules(traffic) : []),

@@ -37,7 +37,7 @@ export async function askDaemon(context: Context): Promise<NodeInfo | null> {
 async function askManagers(
   context: Context,
   ownId: string,
-): Promise<Pick<SwarmFacts, 'pools' | 'networks' | 'others'>> {
+): Promise<Pick<SwarmFacts, 'pools' | 'networks' | 'others' | 'downNodes'>> {
   const settings = { timeoutMs: MANAGERS_TIMEOUT_MS };
   try {
     const [{ spec }, { networks }, { nodes }] = await Promise.all([
@@ -52,7 +52,8 @@ async function askManagers(
       .filter(({ routerAddress }) => routerAddress !== '')
       .map((node) => ({ name: nodeName(node), subnet: `${node.routerAddress}/32`, isNode: true }));
     const others = await askOtherNodes(context, ownId, nodes);
-    return { pools: spec.defaultAddressPools, networks: [...named, ...ofNodes], others };
+    const downNodes = nodes.filter(({ status }) => status.state === 'down').map(({ id }) => id);
+    return { pools: spec.defaultAddressPools, networks: [...named, ...ofNodes], others, downNodes };
   } catch {
     return NO_SWARM;
   }
@@ -89,6 +90,8 @@ async function readSwarm(context: Context, info: NodeInfo | null): Promise<Swarm
     networks: cluster.networks,
     peers,
     services: servedPorts,
+    downNodes: cluster.downNodes ?? [],
+    dashboardPort: info.listeners?.items.find(({ use }) => use === 'dashboard')?.port,
     ...(origin === undefined ? {} : { own: origin }),
     ...(cluster.others === undefined ? {} : { others: cluster.others }),
   };

@@ -42,7 +42,7 @@ export async function askOtherNodes(
 export async function readExposure(
   context: Context,
   info: NodeInfo | null,
-  { own, ports, services = [] }: SwarmFacts,
+  { own, peers, ports, services = [] }: SwarmFacts,
   machine: MachineAddresses,
 ): Promise<ExposureFacts> {
   const [sockets, listed] = await Promise.all([
@@ -53,6 +53,7 @@ export async function readExposure(
     ...machine,
     ...(own === undefined ? {} : { own }),
     advertised: [hostOfPeer(info?.advertiseAddress ?? ''), info?.dataPathAddress ?? ''],
+    hasPeers: peers.length > 0,
     ports,
     sockets,
     listeners: info?.listeners?.items ?? [],

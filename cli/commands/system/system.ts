@@ -154,9 +154,12 @@ async function info(context: Context, format: string | undefined): Promise<void>
 
 /** Returns warnings about other programs on this machine; `system check` tests more. */
 async function hostWarnings({ role }: NodeInfo): Promise<readonly string[]> {
-  const [firewall, otherPrograms] = await Promise.all([readFirewall(DEFAULT_PORTS), readOtherPrograms()]);
+  const [firewall, otherPrograms] = await Promise.all([readFirewall(), readOtherPrograms()]);
   const isWorker = role === 'worker';
-  return [...firewallFindings(firewall, DEFAULT_PORTS, isWorker), ...otherProgramFindings(otherPrograms)]
+  return [
+    ...firewallFindings(firewall, { ports: DEFAULT_PORTS, isWorker }),
+    ...otherProgramFindings(otherPrograms),
+  ]
     .filter(({ state }) => state !== 'fine')
     .map(({ subject, text, remedy }) => `${subject}: ${text} (${remedy})`);
 }

@@ -26,7 +26,7 @@ const HOST: HostFacts = {
     freeFiles: 900,
   },
   portHolders: [],
-  firewall: { nftVersion: '1.0.6', hasIptables: true, chains: [], ufwBlocks: false, firewalldBlocks: false },
+  firewall: { nftVersion: '1.0.6', hasIptables: true, chains: [], hasUfw: false },
   otherPrograms: { docker: false, networkdRemovesRules: false, networkManagerTakesInterfaces: false },
   appArmor: null,
   selinux: null,
@@ -170,13 +170,24 @@ describe('checkHost', () => {
       'firewall: fails, with a remedy',
     ]);
     const own = firewall({ family: 'inet', table: 'mine', name: 'forward' });
-    assert.match(about(checkHost({ ...HOST, ...own }), 'firewall'), /nft insert rule inet mine forward/);
+    assert.match(about(checkHost({ ...HOST, ...own }), 'firewall'), /nft 'add rule inet mine forward/);
     for (const nftVersion of [null, '0.9.8']) {
       const old = { firewall: { ...HOST.firewall, nftVersion } };
       assert.deepEqual(problems(old), ['firewall: fails, with a remedy']);
     }
     for (const nftVersion of ['1.0.10', '1.1.3', '2.0', ''])
       assert.deepEqual(problems({ firewall: { ...HOST.firewall, nftVersion } }), []);
+  });
+
+  it('blames no firewall for a node that is down, or that only drops the test of the overlay', () => {
+    const end = (name: string) => ({ nodeId: name, hostname: name, address: '192.0.2.1', largeBytes: 1450 });
+    const peers = [{ ...end('b'), there: [], back: [], wasAsked: true, smallPacket: false }];
+    const found = (changes: object) =>
+      about(checkHost(HOST, { ...NO_SWARM, own: end('a'), peers, ...changes }), 'node b');
+    assert.match(found({}), /no overlay packet/);
+    assert.match(found({ downNodes: ['b'] }), /it is down/);
+    const reports = [{ origin: end('b'), paths: [{ ...end('a'), smallPacket: true, largePacket: true }] }];
+    assert.match(found({ others: { reports, untested: [] } }), /both nodes reach each other/);
   });
 
   it('reports programs that undo changes by Skep', () => {

@@ -14,6 +14,7 @@ const OWN = { hostname: 'a', address: '203.0.113.1' };
 const eth0 = (...addresses: string[]) => addresses.map((address) => ({ link: 'eth0', address }));
 const MACHINE: ExposureFacts = {
   ...{ addresses: eth0(OWN.address), defaultLink: 'eth0', advertised: [OWN.address], own: OWN },
+  hasPeers: true,
   ...{ ports: DEFAULT_PORTS, sockets: [], listeners: [], services: [], containers: [] },
 };
 
@@ -80,7 +81,8 @@ describe('the ports that the internet sees', () => {
 
   it('leave out the ports that encryption closes', () => {
     const sockets = [socket('skepd', 2377), socket('skepd', 7946), socket('', 4789, { protocol: 'udp' })];
-    assert.match(found({ sockets }).join('\n'), /2377,7946\/tcp.*\n.*4789\/udp/);
+    assert.match(found({ sockets }).join('\n'), /2377,7946\/tcp.*\nworse: 4789\/udp/);
+    assert.doesNotMatch(found({ sockets, hasPeers: false }).join(), /4789/);
     assert.match(
       found({ sockets, own: { ...OWN, encryptionStage: 'required' } }).join('\n'),
       /^fine: 2377\/tcp.*$/,

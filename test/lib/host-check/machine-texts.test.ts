@@ -2,6 +2,7 @@ import assert from 'node:assert/strict';
 import { describe, it } from 'node:test';
 import { controlGroupsOf, type KernelTexts, kernelFactsOf } from '../../../lib/host-check/kernel-texts.ts';
 import {
+  acceptedPorts,
   firewallOf,
   listeningSockets,
   mountOf,
@@ -72,20 +73,23 @@ describe('the parsers of system files', () => {
     assert.equal(controlGroupsOf(MOUNTS, null).version, null);
   });
 
-  it('return the chains of the firewall, and whether ufw blocks the port', () => {
+  it('return the chains of the firewall, and the ports that iptables accepts', () => {
     const chain = (name: string, more: object = {}) => ({
       chain: { family: 'ip', table: 'filter', name, handle: 1, ...more },
     });
     const base = { type: 'filter', hook: 'forward', prio: 0, policy: 'drop' };
     const listing = { nftables: [{ metainfo: {} }, chain('FORWARD', base), chain('ufw-user-input')] };
-    const texts = { listing: JSON.stringify(listing), ufwRules: null, trustedZone: null };
-    assert.deepEqual(firewallOf(texts, 2377), {
+    assert.deepEqual(firewallOf(JSON.stringify(listing)), {
       chains: [{ family: 'ip', table: 'filter', name: 'FORWARD', hook: 'forward', policy: 'drop' }],
-      ufwBlocks: true,
-      firewalldBlocks: false,
+      hasUfw: true,
     });
-    const ufwRules = '-A ufw-user-input -p tcp --dport 2377 -j ACCEPT\n';
-    assert.equal(firewallOf({ ...texts, ufwRules }, 2377).ufwBlocks, false);
+    const rules = [
+      '-A ufw-user-input -s 192.0.2.0/24 -p tcp -m multiport --dports 2377:2378,7946 -j ACCEPT',
+      '-A ufw-user-input -p tcp -m tcp --dport 80 -j DROP',
+      '-A ufw-user-input -p udp -m udp --dport 443 -j ACCEPT',
+      '-A SKEP-INPUT -s 192.0.2.2/32 -p tcp -m multiport --dports 2377 -j ACCEPT',
+    ];
+    assert.equal(acceptedPorts(rules.join('\n')).join(' '), '2377,2378 7946,7946');
   });
 
   it('return whether other programs ignore the objects of Skep, by their last setting', () => {

@@ -30,6 +30,12 @@ const handshake = (reached: boolean, ...silentPorts: number[]) => ({
 });
 
 describe('the check of another node', () => {
+  it('does not advise encryption during the switch to it', () => {
+    const found = check(encrypting(A, 'accepted'), peer(HOME, DEAD));
+    assert.match(found, /home advertises .*has not finished/);
+    assert.doesNotMatch(found, /--encrypt/);
+  });
+
   it('blames a private address and not the firewall, on both nodes', () => {
     const seenFromHome = peer(A, { back: CLOSED, smallPacket: false });
     for (const found of [
