@@ -29,7 +29,7 @@ function holderOf(
 }
 
 function howToFree(nodePort: NodePort, { pid }: PortHolder): string {
-  return `${pid === null ? 'stop that program' : `kill ${pid}`}, or ${nodePort.changeCommand}`;
+  return `${pid === null ? 'stop it' : `kill ${pid}`}, or ${nodePort.changeCommand}`;
 }
 
 /** Checks whether each port is free or used by Skep. `isWorker`: the node is in a swarm and not a manager. */

@@ -5,10 +5,11 @@ import {
   type ListeningSocket,
   listeningSockets,
 } from '../../lib/host-check/machine-texts.ts';
-import type { NodePort } from '../../lib/network/ports.ts';
+import { encryptedPort, type NodePort } from '../../lib/network/ports.ts';
 import { textOrNull } from './text-or-null.ts';
 
 const SKEPD = /\/dist\/(?:skepd\/main\.cjs|daemon\/main\.js)$/;
+const IFF_UP = 1;
 
 export async function readPids(): Promise<readonly number[]> {
   return (await readdir('/proc')).filter((name) => /^\d+$/.test(name)).map(Number);
@@ -71,6 +72,20 @@ export function readPortHolders(
     const ports = wanted.filter((each) => each.protocol === protocol).map(({ port }) => port);
     return listeningSockets(table, protocol, ports);
   });
+}
+
+async function isLinkUp(name: string): Promise<boolean> {
+  if (!(await textOrNull('/proc/net/dev'))?.includes(`${name}:`)) return false;
+  // /sys may belong to another network namespace.
+  const flags = await textOrNull(`/sys/class/net/${name}/flags`);
+  return flags === null || (Number(flags) & IFF_UP) !== 0;
+}
+
+/** A WireGuard device only has a socket while it is up, so otherwise the kernel holds its port for another device. */
+export async function withOtherDevice(holder: PortHolder, dataPathPort: number): Promise<PortHolder> {
+  const device = ([0, 1] as const).find((each) => encryptedPort(dataPathPort, each) === holder.port);
+  if (device === undefined || holder.protocol !== 'udp' || holder.program !== '') return holder;
+  return (await isLinkUp(`skep-wg${device}`)) ? holder : { ...holder, program: 'another network device' };
 }
 
 /** Returns all listening sockets of this network namespace, with `0.0.0.0` or `::` for all addresses. */

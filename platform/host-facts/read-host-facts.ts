@@ -25,7 +25,7 @@ import { type ChosenPorts, nodePorts } from '../../lib/network/ports.ts';
 import { isInstalled, type ProgramResult, runUntilExit } from '../run-program.ts';
 import { readDiskFacts } from './disk-facts.ts';
 import { readHostRoutes } from './host-routes.ts';
-import { readPids, readPortHolders } from './port-holders.ts';
+import { readPids, readPortHolders, withOtherDevice } from './port-holders.ts';
 import { readAppArmor, readSelinux } from './security-facts.ts';
 import { textOrNull } from './text-or-null.ts';
 
@@ -113,16 +113,15 @@ export async function readOtherPrograms(): Promise<OtherProgramFacts> {
 }
 
 export async function readHostFacts(dataRoot: string, ports: ChosenPorts): Promise<HostFacts> {
+  const webPorts = WEB_PORTS.map((port) => ({ protocol: 'tcp' as const, port }));
+  const holders = await readPortHolders([...nodePorts(ports), ...webPorts]);
   return {
     isRoot: process.getuid?.() === 0,
     kernel: await readKernelFacts(),
     controlGroups: await readControlGroups(),
     isClockSynchronized: await isClockSynced(),
     disk: await readDiskFacts(dataRoot),
-    portHolders: await readPortHolders([
-      ...nodePorts(ports),
-      ...WEB_PORTS.map((port) => ({ protocol: 'tcp' as const, port })),
-    ]),
+    portHolders: await Promise.all(holders.map((holder) => withOtherDevice(holder, ports.dataPath))),
     firewall: await readFirewall(),
     otherPrograms: await readOtherPrograms(),
     appArmor: await readAppArmor(),
