@@ -1,5 +1,6 @@
 // What the internet sees of a machine: the ports on its public addresses, and the traffic between nodes.
 import { ENCRYPT_COMMAND, plainTrafficWarning } from '../cluster/encryption-texts.ts';
+import { INGRESS_PORT_FIRST } from '../defaults.ts';
 import type { PortBinding } from '../domain/local-container.ts';
 import type { PortConfig } from '../domain/objects.ts';
 import { groupBy, shortList } from '../lists.ts';
@@ -7,6 +8,7 @@ import { encryptionStageOf } from '../network/node-encryption.ts';
 import { clientsAt, rangeContains, versionOfRange } from '../network/port-access.ts';
 import { type ChosenPorts, nodePorts } from '../network/ports.ts';
 import { isPublicAddress } from '../network/public-address.ts';
+import { formatPublish } from '../specification/service-port.ts';
 import { errorFinding, type Finding, okFinding, warningFinding } from './finding.ts';
 import type { MachineAddresses, PortHolder } from './host-facts.ts';
 import type { PathEnd, PathOrigin } from './path-check.ts';
@@ -86,19 +88,32 @@ function withAdvice(
     : { reason: `${reason}, on the usual port of ${database}`, remedy };
 }
 
+function makePrivateCommand(service: string, open: PortConfig, ports: readonly PortConfig[]): string {
+  const { protocol, publishedPort, targetPort } = open;
+  const access = { addresses: ['127.0.0.1'], clients: [] };
+  const add = (port: PortConfig) => `--publish-add ${formatPublish(port)}`;
+  if (publishedPort < INGRESS_PORT_FIRST) return `skep service update ${add({ ...open, access })} ${service}`;
+  // A port whose number the swarm has chosen would stay, with the next number. Only its target can name it.
+  const added = ports
+    .filter((port) => port.targetPort === targetPort && port.protocol === protocol)
+    .map((port) => add(port === open ? { ...open, access } : port));
+  return `skep service update --publish-rm ${targetPort}/${protocol} ${added.join(' ')} ${service}`;
+}
+
+function privateEntry({ protocol, publishedPort, targetPort, publishMode }: PortConfig): string {
+  if (publishMode === 'host') return `host_ip: 127.0.0.1 at the port ${publishedPort}`;
+  return `127.0.0.1:${publishedPort}:${targetPort}${protocol === 'tcp' ? '' : `/${protocol}`}`;
+}
+
 function servicePorts({ services }: ExposureFacts, { outer, local }: PublicAddress): readonly OpenPort[] {
   return services.flatMap(({ service, port: config }): readonly OpenPort[] => {
-    const { protocol, publishedPort: port, targetPort, publishMode } = config;
+    const { protocol, publishedPort: port, targetPort } = config;
     const clients = clientsAt(config, local);
     if (clients.length === 0) return [];
     const common = { protocol, port, address: outer, reason: `service ${service}` };
     if (clients !== 'everybody') return [{ ...common, clients }];
-    const fields = [
-      `host_ip=127.0.0.1,published=${port},target=${targetPort}`,
-      ...(protocol === 'tcp' ? [] : [`protocol=${protocol}`]),
-      ...(publishMode === 'host' ? ['mode=host'] : []),
-    ].join(',');
-    const remedy = `skep service update --publish-add ${fields} ${service}; for a stack, write 127.0.0.1:${port}:${targetPort} in its file`;
+    const ports = services.filter((each) => each.service === service).map((each) => each.port);
+    const remedy = `${makePrivateCommand(service, config, ports)}; for a stack, write ${privateEntry(config)} in its file`;
     return [{ ...common, ...withAdvice(common.reason, [targetPort, port], remedy) }];
   });
 }
@@ -108,7 +123,7 @@ function containerPorts({ containers }: ExposureFacts, { outer, local }: PublicA
     ports
       .filter(({ hostAddress }) => hostAddress === '' || listensOn(hostAddress, local, false))
       .map(({ protocol, hostPort: port, containerPort }) => {
-        const remedy = `create the container again with --publish 127.0.0.1:${port}:${containerPort}`;
+        const remedy = `create the container again with --publish 127.0.0.1:${port}:${containerPort}${protocol === 'tcp' ? '' : `/${protocol}`}`;
         return {
           protocol,
           port,
@@ -190,6 +205,23 @@ function openPorts(facts: ExposureFacts, address: PublicAddress): readonly OpenP
   );
 }
 
+/** Warns of ports on an address that a router translates before packets arrive. */
+function translatedPortFindings(
+  { services }: ExposureFacts,
+  { outer, local }: PublicAddress,
+): readonly Finding[] {
+  return services
+    .filter(({ port }) => port.access?.addresses.includes(outer) && clientsAt(port, local).length === 0)
+    .filter(() => outer !== local)
+    .map(({ service, port }) =>
+      warningFinding(
+        'internet',
+        `${port.publishedPort}/${port.protocol} of service ${service} does not answer on ${outer}: behind NAT, its packets arrive at ${local}`,
+        `publish the port on ${local} instead`,
+      ),
+    );
+}
+
 /** Returns a finding for the ports of each purpose that are open on public addresses. Firewalls are not considered. */
 export function exposureFindings(facts: ExposureFacts): readonly Finding[] {
   const subject = 'internet';
@@ -220,7 +252,11 @@ export function exposureFindings(facts: ExposureFacts): readonly Finding[] {
   const names = addresses.map(({ outer, local }) => (outer === local ? outer : `${outer} (NAT to ${local})`));
   const summary =
     findings.length === 0 ? 'no port is open' : 'these ports are open, unless a firewall closes them,';
-  return [okFinding(subject, `${summary} on ${shortList(names)}`), ...findings];
+  return [
+    okFinding(subject, `${summary} on ${shortList(names)}`),
+    ...findings,
+    ...addresses.flatMap((address) => translatedPortFindings(facts, address)),
+  ];
 }
 
 /** Checks whether the traffic between this node and the others crosses public networks in plain text. */

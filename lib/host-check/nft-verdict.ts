@@ -69,7 +69,9 @@ function elementsOf(pattern: unknown, table: NftTable): readonly unknown[] | und
   return [field(pattern, 'set') ?? pattern].flat();
 }
 
-function isElement(value: string | number, element: unknown): Answer {
+function isElement(value: string | number | undefined, element: unknown): Answer {
+  // An unknown interface is one to other machines.
+  if (value === undefined) return /^(?:lo$|skt|skep)/.test(`${element}`) ? false : undefined;
   if (typeof element === 'string' && element.endsWith('*'))
     return `${value}`.startsWith(element.slice(0, -1));
   if (typeof element !== 'object') return typeof element === typeof value ? element === value : undefined;
@@ -85,11 +87,8 @@ function matches(match: unknown, packet: Packet, table: NftTable): Answer {
   const value = valueIn(field(match, 'left'), packet);
   if (value === null) return false;
   const operator = field(match, 'op');
-  // No tested packet uses the loopback, even if its interface is unknown.
-  if (field(match, 'right') === 'lo') return operator === '!=';
   const elements = elementsOf(field(match, 'right'), table);
-  if (value === undefined || elements === undefined || !['==', 'in', '!='].includes(`${operator}`))
-    return undefined;
+  if (elements === undefined || !['==', 'in', '!='].includes(`${operator}`)) return undefined;
   const answers = elements.map((element) => isElement(value, element));
   if (answers.includes(true)) return operator !== '!=';
   return answers.includes(undefined) ? undefined : operator === '!=';
@@ -114,9 +113,7 @@ function mappedVerdicts(map: unknown, packet: Packet, table: NftTable): readonly
   const value = valueIn(field(map, 'key'), packet);
   if (value === null) return [null];
   const pairs = (elementsOf(field(map, 'data'), table) ?? []).filter(Array.isArray);
-  const answers = pairs.map(([key]) =>
-    value === undefined && key !== 'lo' ? undefined : isElement(value ?? '', key),
-  );
+  const answers = pairs.map(([key]) => isElement(value, key));
   const possible = pairs.filter((_, place) => answers[place] !== false).map(([, verdict]) => verdict);
   return answers.includes(true) ? possible : [null, ...possible];
 }

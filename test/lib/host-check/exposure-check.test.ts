@@ -63,6 +63,27 @@ describe('the ports that the internet sees', () => {
     ]);
   });
 
+  it('come with advice that keeps the protocol, and replaces a port that the swarm has chosen', () => {
+    const advice = (...services: ExposureFacts['services']) =>
+      exposureFindings({ ...MACHINE, services })[1]?.remedy ?? '';
+    const cache = published('cache', 11211, 11211);
+    assert.match(
+      advice({ ...cache, port: { ...cache.port, protocol: 'udp' } }),
+      /11211\/udp cache;.*11211\/udp in its/,
+    );
+    assert.match(
+      advice({ ...cache, port: { ...cache.port, publishMode: 'host' } }),
+      /mode=host.*write host_ip:/,
+    );
+    assert.match(
+      advice(
+        published('db', 30000, 5432),
+        published('db', 5433, 5432, { addresses: ['10.0.0.1'], clients: [] }),
+      ),
+      /--publish-rm 5432\/tcp --publish-add 127.0.0.1:30000:5432 --publish-add 10.0.0.1:5433:5432 db;/,
+    );
+  });
+
   it('name the purpose of each socket, on the addresses that it listens on', () => {
     const sockets = [
       socket('sshd', 22, { address: '::' }),
@@ -95,6 +116,8 @@ describe('the ports that the internet sees', () => {
       services: [published('db', 5432, 5432, { addresses: ['10.0.0.5'], clients: [] })],
     };
     assert.match(found(behindNat).join(), /^worse: 5432\/tcp on 203.0.113.1, to everybody/);
+    const services = [published('web', 80, 80, { addresses: [OWN.address], clients: [] })];
+    assert.match(found({ ...behindNat, services }).join(), /^worse: 80\/tcp .* arrive at 10.0.0.5$/);
     assert.deepEqual(found({ ...behindNat, advertised: ['10.0.0.5'] }), []);
   });
 

@@ -91,6 +91,7 @@ describe("the check of a user's nftables rules", { skip: skipReason() }, () => {
       advice(ruleset(input.join('\n'), 'accept')).join(),
       /^nft 'add rule inet filter input ip saddr \{[^;]*\} udp dport 4789 accept' /,
     );
+    assert.match(advice(ruleset('iifname "skt*" accept')).join(), /dport \{ 80, 443 \}/);
   });
 
   it('names no port without a source, also for firewalld and before a second node joins', () => {
