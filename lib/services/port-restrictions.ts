@@ -23,6 +23,17 @@ export function restrictsPorts({ endpoint, labels }: ServiceSpec): boolean {
   return hasField || Object.keys(labels).some(isPortLabel);
 }
 
+/** Reports whether `spec` has a restriction of a port that the stored specification lacks. */
+export function addsRestriction({ endpoint, labels }: ServiceSpec, stored: ServiceSpec | undefined): boolean {
+  const isStored = (port: PortConfig) => stored?.endpoint.ports.some((other) => isSameData(other, port));
+  return (
+    endpoint.ports.some((port) => port.access !== undefined && !isStored(port)) ||
+    Object.entries(labels).some(
+      ([name, value]) => isRestrictingLabel(name, value) && stored?.labels[name] !== value,
+    )
+  );
+}
+
 function hasSameNumber(port: PortConfig, other: PortConfig): boolean {
   return (
     port.protocol === other.protocol &&

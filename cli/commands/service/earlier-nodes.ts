@@ -1,7 +1,7 @@
 import { nodeName } from '../../../lib/cluster/nodes.ts';
 import type { ServiceSpec } from '../../../lib/domain/objects.ts';
 import { failedPrecondition } from '../../../lib/errors.ts';
-import { PRIVATE_PORTS, restrictsPorts } from '../../../lib/services/port-restrictions.ts';
+import { addsRestriction, PRIVATE_PORTS, restrictsPorts } from '../../../lib/services/port-restrictions.ts';
 import { DOMAINS } from '../../../lib/settings/domains.ts';
 import { flagNameOf, itemsIn, type Setting } from '../../../lib/settings/setting.ts';
 import { FOURTH_FORMAT } from '../../../proto/log-format.ts';
@@ -29,9 +29,14 @@ export async function requireKnownDomains(context: Context, specs: readonly Serv
   );
 }
 
-/** Like {@link requireKnownDomains}, for private ports, which such a daemon would open to everybody. */
+/** Like {@link requireKnownDomains}, for new private ports, which such a daemon would open to everybody. */
 export async function requireKnownPorts(context: Context, specs: readonly ServiceSpec[]): Promise<void> {
-  if (specs.some(restrictsPorts)) await requireNewestNodes(context, PRIVATE_PORTS);
+  const restricted = specs.filter(restrictsPorts);
+  if (restricted.length === 0) return;
+  const { services } = await context.control().listServices({});
+  const stored = new Map(services.map(({ spec }) => [spec.name, spec]));
+  if (restricted.some((spec) => addsRestriction(spec, stored.get(spec.name))))
+    await requireNewestNodes(context, PRIVATE_PORTS);
 }
 
 async function requireNewestNodes(context: Context, feature: string): Promise<void> {

@@ -7,6 +7,7 @@ import { withCurrentAccess } from '../../../lib/services/port-restrictions.ts';
 import { isReleasing, releaseText } from '../../../lib/services/release.ts';
 import { formatScaling } from '../../../lib/specification/autoscale-text.ts';
 import { formatAgo } from '../../../lib/text/units.ts';
+import { FOURTH_FORMAT } from '../../../proto/log-format.ts';
 import type { Context } from '../../context.ts';
 import { inspected } from '../../format/inspection/docker-objects.ts';
 import { filterRows, formatInspection, formatList, isTable } from '../../format/list.ts';
@@ -44,8 +45,20 @@ export async function printTasks(
   const hasHostPorts = tasks.some(({ ports }) => ports.some(({ publishMode }) => publishMode === 'host'));
   const services = hasHostPorts ? (await control.listServices({})).services : [];
   const endpoints = new Map(services.map(({ id, endpoint }) => [id, endpoint]));
+  const earlier = new Set(
+    nodes.flatMap(({ id, description }) =>
+      description && (description.logFormat ?? 0) < FOURTH_FORMAT ? [id] : [],
+    ),
+  );
   const rows = arrangeTasks(
-    tasks.map((task) => withCurrentAccess(task, endpoints.get(task.serviceId)?.ports ?? [])),
+    tasks
+      .map((task) => withCurrentAccess(task, endpoints.get(task.serviceId)?.ports ?? []))
+      // A node of an earlier version serves no private port.
+      .map((task) =>
+        earlier.has(task.nodeId)
+          ? { ...task, ports: task.ports.filter(({ access }) => access === undefined) }
+          : task,
+      ),
     (id) => (options.resolve ? (names.get(id) ?? id) : id),
     (id) => silent.get(id),
   );

@@ -5,7 +5,7 @@ import { claimedAddresses } from '../../../lib/ingress/ingress.ts';
 import { shortList } from '../../../lib/lists.ts';
 import { isSameData } from '../../../lib/same-data.ts';
 import { withStateOf } from '../../../lib/services/autoscale.ts';
-import { withoutCommands } from '../../../lib/services/deploy-commands.ts';
+import { isHeldBack, withoutCommands } from '../../../lib/services/deploy-commands.ts';
 import { isSameTaskButForContents, versionOf, withSecretsOf } from '../../../lib/services/file-versions.ts';
 import { rollbackPortWarnings, withProtectionOf } from '../../../lib/services/port-restrictions.ts';
 import {
@@ -104,7 +104,7 @@ function restoredSpec(view: StoreView, service: Service, earlier: ServiceSpec): 
   requireFreePorts(view, spec, service.id);
   requirePossibleReservation(view, spec);
   requirePossibleDomains(view, spec, service);
-  requireSupportedSettings(view, spec);
+  requireSupportedSettings(view, spec, service.spec);
   const task = withWorkingSecrets(view, service, spec.task);
   // Referenced objects may have been removed and created again.
   const container = resolveFiles(view, `service "${spec.name}"`, mainContainerOf(task));
@@ -138,7 +138,8 @@ export function rollBackTo(
   { spec: earlier, outcome, isPrevious }: RollbackTarget,
 ): Outcome<ServiceResponse> {
   // Who takes back an update that has not succeeded does not ask for the ports that it removed.
-  const keepsClosed = isPrevious && isUnproven(current);
+  const keepsClosed =
+    isPrevious && (['updating', 'paused'].includes(current.updateStatus?.state ?? '') || isHeldBack(current));
   const spec = restoredSpec(view, current, withProtectionOf(current.spec, earlier, { keepsClosed }));
   const reason = pauseReasonOf(current) ?? 'update rolled back by a user';
   const service = isUnproven(current) ? withFailedOrigin(current, reason) : current;

@@ -2,9 +2,10 @@ import { seenAddressOf } from '../../../lib/cluster/encryption-progress.ts';
 import { nodeName } from '../../../lib/cluster/nodes.ts';
 import type { NetworkAttachmentSpec, PortConfig, Service, ServiceSpec } from '../../../lib/domain/objects.ts';
 import { failedPrecondition, invalidArgument, SkepError } from '../../../lib/errors.ts';
-import { isLoopback, rangeContains, rangesIn } from '../../../lib/network/port-access.ts';
+import { canonicalRange, isLoopback, rangeContains, rangesIn } from '../../../lib/network/port-access.ts';
 import { nodeMatches, parseConstraint } from '../../../lib/placement/placement.ts';
 import { mainContainerOf } from '../../../lib/services/sidecars.ts';
+import { formatPublish } from '../../../lib/specification/service-port.ts';
 import { isSameName, spellingHint } from '../../../lib/text/same-name.ts';
 import { NANO_PER_CPU } from '../../../lib/text/units.ts';
 import { isNetworkSysctl } from '../../../lib/validation/process-options.ts';
@@ -62,6 +63,40 @@ export function requireFreePorts(
       );
     }
   }
+}
+
+/**
+ * Throws INVALID_ARGUMENT if a new private port takes the number that the swarm chose for a public port of the service,
+ * which would stay open under another number.
+ */
+export function requireNoOpenTwin(service: Service, { name, endpoint }: ServiceSpec): void {
+  for (const port of endpoint.ports) {
+    if (port.access === undefined || port.publishedPort === 0) continue;
+    const isTwin = (other: PortConfig, publishedPort: number) =>
+      other.access === undefined &&
+      other.protocol === port.protocol &&
+      other.targetPort === port.targetPort &&
+      other.publishedPort === publishedPort;
+    const hasNumber = (other: PortConfig) => isTwin(other, port.publishedPort);
+    const wasChosen = service.endpoint?.ports.some(hasNumber) && !service.spec.endpoint.ports.some(hasNumber);
+    if (!wasChosen || !endpoint.ports.some((other) => isTwin(other, 0))) continue;
+    throw invalidArgument(
+      `service "${name}": the swarm chose ${port.publishedPort} for the public port ${port.targetPort}/${port.protocol}, which would stay open under another number`,
+      { help: `restrict it without the number: ${formatPublish({ ...port, publishedPort: 0 })}` },
+    );
+  }
+}
+
+/** Returns warnings about new allowed clients of the domains that look like one address, but mean a network. */
+export function hostBitWarnings(
+  { ingress }: ServiceSpec,
+  before: ServiceSpec | undefined,
+): readonly string[] {
+  return (ingress?.allowed ?? []).flatMap((block) => {
+    const [address, range] = [canonicalRange(block.split('/')[0] ?? ''), canonicalRange(block)];
+    if (address === range?.split('/')[0] || before?.ingress?.allowed?.includes(block)) return [];
+    return [`${block} opens the domains to all of ${range}; for one client, write ${address}`];
+  });
 }
 
 /** Returns a warning if a port is only open over IPv6, which the ingress network does not have. */

@@ -52,10 +52,12 @@ import {
   aliasWarnings,
   constraintWarnings,
   genericWarnings,
+  hostBitWarnings,
   ipv6PortWarnings,
   natPortWarnings,
   requireFreePorts,
   requireFreeServiceName,
+  requireNoOpenTwin,
   requirePossibleReservation,
   resolveNetworks,
 } from './service-checks.ts';
@@ -168,6 +170,7 @@ function resolveSpec(
   const networks = resolveNetworks(view, completed);
   requirePossibleSidecars(view, completed, before?.spec);
   requireFreePorts(view, completed, before?.id);
+  if (before !== undefined) requireNoOpenTwin(before, completed);
   requireAcyclicDependencies(view, completed);
   const pinned = pinImages(view, completed, answers, before);
   const container = resolveFiles(view, `service "${completed.name}"`, mainContainerOf(pinned.task));
@@ -180,7 +183,7 @@ function resolveSpec(
   const spec = before === undefined ? resolved : withOrderOf(before.spec, resolved);
   requirePossibleReservation(view, spec);
   requirePossibleDomains(view, spec, before);
-  requireSupportedSettings(view, spec);
+  requireSupportedSettings(view, spec, before?.spec);
   return {
     spec,
     warnings: [
@@ -193,6 +196,7 @@ function resolveSpec(
       ...aliasWarnings(view, spec),
       ...ipv6PortWarnings(view, spec),
       ...natPortWarnings(view, spec),
+      ...hostBitWarnings(spec, before?.spec),
       ...budgetWarnings(view, spec),
       ...dependencyWarnings(view, spec),
       ...ingressWarnings(view, spec, before?.spec),

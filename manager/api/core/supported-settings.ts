@@ -1,7 +1,7 @@
 import { nodeName } from '../../../lib/cluster/nodes.ts';
 import type { NodeSpec, ServiceSpec } from '../../../lib/domain/objects.ts';
 import { failedPrecondition } from '../../../lib/errors.ts';
-import { PRIVATE_PORTS, restrictsPorts } from '../../../lib/services/port-restrictions.ts';
+import { addsRestriction, PRIVATE_PORTS, restrictsPorts } from '../../../lib/services/port-restrictions.ts';
 import { flagNameOf } from '../../../lib/settings/setting.ts';
 import { SETTINGS } from '../../../lib/settings/table.ts';
 import { FOURTH_FORMAT, THIRD_FORMAT } from '../../../proto/log-format.ts';
@@ -28,8 +28,16 @@ function requireOnAllNodes({ nodes }: Pick<StoreView, 'nodes'>, feature: string,
 }
 
 /** Throws FAILED_PRECONDITION if the service uses a setting that a manager with an earlier version would drop. */
-export function requireSupportedSettings(view: Pick<StoreView, 'nodes'>, spec: ServiceSpec): void {
-  if (restrictsPorts(spec)) requireOnAllNodes(view, PRIVATE_PORTS, FOURTH_FORMAT);
+export function requireSupportedSettings(
+  view: Pick<StoreView, 'nodes'>,
+  spec: ServiceSpec,
+  stored?: ServiceSpec,
+): void {
+  // A worker that has returned to an earlier version serves no private port, and must not prevent other changes.
+  if (restrictsPorts(spec)) {
+    if (addsRestriction(spec, stored)) requireOnAllNodes(view, PRIVATE_PORTS, FOURTH_FORMAT);
+    requireFormat(view, PRIVATE_PORTS, FOURTH_FORMAT);
+  }
   for (const setting of CHECKED) {
     const { path, since, feature } = setting;
     if (!hasField(spec, path.split('.'))) continue;

@@ -9,7 +9,9 @@ import { formatPublished } from '../../../lib/network/ports.ts';
 import { takeBack } from '../../../lib/services/previous-version.ts';
 import { formatPublish, parsePublish } from '../../../lib/specification/service-port.ts';
 import { completeRequest } from '../../../manager/api/core/earlier-clients.ts';
+import { requireKnownRequest } from '../../../manager/api/core/earlier-leaders.ts';
 import { rollBack } from '../../../manager/api/core/rollback-rules.ts';
+import { requireNoOpenTwin } from '../../../manager/api/core/service-checks.ts';
 import { storeService } from '../../../manager/api/core/store-service.ts';
 import { networkItems } from '../../../manager/dispatcher/core/assignment-set.ts';
 import { THIRD_FORMAT } from '../../../proto/log-format.ts';
@@ -163,6 +165,50 @@ describe('a private port', () => {
       assert.match(await refusedCreate(swarm, '-p', '127.0.0.1:81:80'), /runs an earlier version/);
       const label = ['-p', '81:80', '--label', 'skep.port.81=allow=10.0.0.1'];
       assert.match(await refusedCreate(swarm, ...label), /runs an earlier version/);
+    }));
+
+  it('does not freeze its service when a worker returns to an earlier version', () =>
+    withWebSwarm({}, async (swarm) => {
+      await swarm.create(
+        'db',
+        '-p',
+        '127.0.0.1:81:80',
+        '-p',
+        '82:90',
+        '--label',
+        'skep.port.82=allow=10.0.0.1',
+      );
+      await swarm.store.update((view) => {
+        const worker = view.nodes.get('w2');
+        assert.ok(worker?.description !== undefined);
+        const description = { ...worker.description, logFormat: THIRD_FORMAT };
+        return [{ kind: 'put', object: { ...worker, description } }];
+      });
+      await swarm.skep('service', 'scale', '--detach', 'db=2');
+      await update(swarm, '--env-add', 'A=1');
+      await swarm.skep('service', 'rollback', '--detach', 'db');
+      const view = swarm.store.view();
+      // The check of a follower, before it forwards a request.
+      requireKnownRequest(view, 'service', { spec: view.servicesBy.named('db')[0]?.spec });
+      const added = await swarm.refused('service', 'update', '--publish-add', '127.0.0.1:83:80', 'db');
+      assert.match(added, /runs an earlier version/);
+    }));
+
+  it('does not push a public port from the number that the swarm chose to the next', () => {
+    const chosen: Service = {
+      ...serviceWith('80'),
+      endpoint: { mode: 'vip', vips: [], ports: parsePublish('30000:80') },
+    };
+    assert.throws(() => requireNoOpenTwin(chosen, specWith('80', '127.0.0.1:30000:80')), /would stay open/);
+    for (const ports of [['127.0.0.1::80'], ['127.0.0.1:30000:80'], ['80', '127.0.0.1:81:80']])
+      requireNoOpenTwin(chosen, specWith(...ports));
+  });
+
+  it('is like a domain, which warns once about an allowed range with host bits', () =>
+    withWebSwarm({}, async (swarm) => {
+      await swarm.create('db', '--domain', 'db.example.com:80');
+      assert.match(await update(swarm, '--domain-allow-add', '10.0.0.7/24'), /all of 10\.0\.0\.0\/24/);
+      assert.doesNotMatch(await update(swarm, '--domain-allow-add', '10.1.0.7'), /all of/);
     }));
 
   it('is refused if nobody can reach it, or if another service has its number', () =>
