@@ -43,7 +43,7 @@ function hasSameNumber(port: PortConfig, other: PortConfig): boolean {
 }
 
 /** Returns the ports of `others` that `port` continues: the one with its number, or else those with its target. */
-function counterparts(port: PortConfig, others: readonly PortConfig[]): readonly PortConfig[] {
+export function counterparts(port: PortConfig, others: readonly PortConfig[]): readonly PortConfig[] {
   const numbered = others.filter((other) => hasSameNumber(port, other));
   return numbered.length > 0 ? numbered : others.filter((other) => hasSameTarget(port, other));
 }

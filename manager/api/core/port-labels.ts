@@ -2,7 +2,7 @@ import type { PortAccess, PortConfig, ServiceSpec } from '../../../lib/domain/ob
 import { invalidArgument, SkepError } from '../../../lib/errors.ts';
 import { describeAccess } from '../../../lib/network/port-access.ts';
 import { isSameData } from '../../../lib/same-data.ts';
-import { isPortLabel } from '../../../lib/services/port-restrictions.ts';
+import { counterparts, isPortLabel } from '../../../lib/services/port-restrictions.ts';
 import { containersOf } from '../../../lib/services/sidecars.ts';
 import { parseAccess } from '../../../lib/specification/service-port.ts';
 import { quote } from '../../../lib/text/requirements.ts';
@@ -54,7 +54,8 @@ function labelledPort(
     throw invalidArgument(`${subject} has two labels, ${quote(label.name)} and ${quote(second.name)}`);
   const { access, ...open } = port;
   // A client that changes the label sends the restriction that the old label has caused.
-  const isNew = access !== undefined && !stored.some((other) => isSameData(other.access, access));
+  const isNew =
+    access !== undefined && !counterparts(port, stored).some((other) => isSameData(other.access, access));
   if (isNew && !isSameData(access, label.access)) {
     throw invalidArgument(
       `${subject} is open ${describeAccess(access)}, but its label ${quote(label.name)} says otherwise`,

@@ -239,6 +239,8 @@ describe('a private port', () => {
       await update(swarm, '--label-rm', 'skep.port.81');
       assert.deepEqual(portsOf(swarm), ['10.0.0.1:81:80']);
       assert.match(await update(swarm, '--label-add', 'skep.port.81=public'), /becomes public/);
+      // That another port has the same restriction makes no difference.
+      await update(swarm, '--publish-add', '127.0.0.1:83:80');
       const narrowed = await swarm.refused('service', 'update', '--publish-add', '127.0.0.1:81:80', 'db');
       assert.match(narrowed, /label "skep\.port\.81" says otherwise/);
       for (const label of [
