@@ -84,6 +84,8 @@ function keyOf(port: Value): string {
 function lacksAddress(port: Value): boolean {
   const value = valueAt(port, 'host_ip') ?? port;
   if (value.kind !== 'scalar' || !/^\[?\$/.test(value.template ?? '')) return false;
+  // An empty default says that the author means all addresses.
+  if (/^\$\{\w+:?-\}/.test(value.template ?? '')) return false;
   return value === port ? /^(\[\])?:[^:]*:[^:]*$/.test(String(value.value)) : value.value === '';
 }
 

@@ -36,6 +36,7 @@ describe('a restriction in stack files', () => {
     ['"[${BIND:-}]::80"', /^refused.*host address is empty/s],
     ['{target: 80, host_ip: "$BIND"}', /^refused.*host address is empty/s],
     ['"${BIND:-0.0.0.0}:81:80"', /^81:80$/],
+    ['"${BIND:-}:81:80"', /^81:80$/],
     ['":${PORT:-81}:80"', /^81:80$/],
     ['"${PORT}:80"', /^80$/],
     ['{target: 80, host_ip: ""}', /^80$/],
