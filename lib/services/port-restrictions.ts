@@ -98,7 +98,10 @@ export function withProtectionOf(
 ): ServiceSpec {
   const all = earlier.endpoint.ports;
   const closed = keepsClosed ? removedPorts(all, current.endpoint.ports) : [];
-  const open = closed.length === 0 ? all : all.filter((port) => !closed.includes(port));
+  // An update that replaced all ports with public ones did not mean the service to have none.
+  const areReplaced =
+    closed.length === all.length && current.endpoint.ports.some(({ access }) => access === undefined);
+  const open = closed.length === 0 || areReplaced ? all : all.filter((port) => !closed.includes(port));
   const ports = noWiderThan(current.endpoint.ports, open);
   if (ports === all) return earlier;
   // With the next update, an outdated label would open its port, or be refused for naming none.

@@ -123,6 +123,8 @@ describe('a private port', () => {
 
   for (const [before, after, restored, said] of [
     [['81:80'], ['127.0.0.1:81:80'], ['127.0.0.1:81:80'], /81\/tcp stays open only/],
+    [['80:80'], ['443:443'], ['80:80'], /^it failed$/],
+    [['81:80'], ['127.0.0.1:82:90'], [], /81\/tcp stays closed/],
     [['81:80'], [], [], /81\/tcp stays closed/],
     [['81:80', '82:80'], ['82:80'], ['82:80'], /81\/tcp stays closed/],
     [['81:80', '81:80/udp'], ['81:80'], ['81:80'], /81\/udp stays closed/],
