@@ -1,4 +1,3 @@
-import { trafficText } from '../state/encryption-view.ts';
 import { useMemo, useState } from 'preact/hooks';
 import { managerCountWarning, nodeName } from '../../../lib/cluster/nodes.ts';
 import type { Node } from '../../../lib/domain/objects.ts';
@@ -15,6 +14,7 @@ import { Tabs } from '../parts/tabs.tsx';
 import { Sign } from '../parts/task-signs.tsx';
 import { byName, findRow } from '../state/cluster.ts';
 import { type DiskPart, fullPercent, partsOfDisk } from '../state/disk-view.ts';
+import { trafficText } from '../state/encryption-view.ts';
 import { hrefOf } from '../state/route.ts';
 import { hasEnded, isDesired } from '../state/task-view.ts';
 import { commandLine, labelsOf, linesOf } from '../state/wanted.ts';

@@ -54,7 +54,8 @@ describe('the fetcher of images', () => {
   it('reaches a server at a second address while it listens there', async () => {
     const holder = await node(image);
     const source = { ...holder.source, address: `127.0.0.2:${holder.server.port}` };
-    const fetchTo = (target: TransferNode) => target.fetcher.fetch({ ...requestOf([]), sources: [source] }, silentOptions());
+    const fetchTo = (target: TransferNode) =>
+      target.fetcher.fetch({ ...requestOf([]), sources: [source] }, silentOptions());
     holder.server.listenAlsoOn('127.0.0.2');
     const target = await node();
     await fetchTo(target);
