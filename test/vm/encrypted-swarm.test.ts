@@ -198,6 +198,12 @@ describe('a swarm that encrypts all traffic between its nodes', { skip: skipWith
     assert.ok(!hasPacketTo(frames, 'udp', 4789));
   });
 
+  it('works while the nodes send through different devices, as when their clocks differ', async () => {
+    const route = (await shell('h2', 'ip route show proto 84')).trim();
+    await shell('h2', `ip route replace ${route.replace(/wg(\d)/, (_, id) => `wg${1 - id}`)} proto 84`);
+    await shell('h2', `ping -c 1 -W 5 ${(await nodeOf(cluster, 'h1')).routerAddress}`);
+  });
+
   it('hides the copy of an image and the move of a volume', async () => {
     const root = join(cluster.folder, 'root');
     mkdirSync(root);

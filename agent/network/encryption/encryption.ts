@@ -17,6 +17,7 @@ import type { NetlinkMessage } from '../netlink/netlink-message.ts';
 import { ATTEMPT_MS } from './core/encrypted-peers.ts';
 import { DEVICE_IDS, encryptedLink, hasEncryptedPorts, keyDelayMs } from './core/encryption-names.ts';
 import {
+  DEVICE_ADDRESS,
   deleteInnerAddress,
   type EncryptedDevice,
   type EncryptionPlan,
@@ -376,12 +377,16 @@ async function readState(
     ...(wantsRoutes ? [dumpMessage('addresses'), dumpMessage('routes')] : []),
   ]);
   if (wantsRoutes) state.mayHaveRoutes = hasPeers;
+  const addresses = wantsRoutes ? parseAddresses(answers.at(-2)?.messages ?? []) : [];
   const device = (link: EncryptedLink | null): EncryptedDevice | null =>
     link === null ? null : { link, device: parseDevice(answers[found.indexOf(link)]?.messages ?? []) };
   return {
     devices: [device(first), device(second)],
     routes: wantsRoutes ? parseEncryptedRoutes(answers.at(-1)?.messages ?? []) : [],
-    innerAddresses: wantsRoutes ? innerAddressesAmong(parseAddresses(answers.at(-2)?.messages ?? [])) : [],
+    innerAddresses: innerAddressesAmong(addresses),
+    addressedLinks: addresses.flatMap(({ address, linkIndex }) =>
+      address === DEVICE_ADDRESS ? linkIndex : [],
+    ),
   };
 }
 

@@ -46,6 +46,8 @@ export interface EncryptionState {
   readonly routes: readonly EncryptedRoute[];
   /** The inner addresses that the node has on its loopback device. */
   readonly innerAddresses: readonly string[];
+  /** The indexes of the devices that have `DEVICE_ADDRESS`. */
+  readonly addressedLinks: readonly number[];
 }
 
 export interface KeyPair {
@@ -100,6 +102,11 @@ export interface PeerContact {
 type DeviceAction = 'keep' | 'renew' | 'create';
 
 const LOOPBACK_INDEX = 1;
+/**
+ * Two nodes may send to each other through different devices. On a device without an IPv4 address, the kernel's loose
+ * reverse path filter acts like the strict one, and would drop these packets.
+ */
+export const DEVICE_ADDRESS = '169.254.1.3';
 /** The MTU of a new device until that of the node's link is known. */
 const USUAL_MTU = 1_420;
 const ALIAS_PREFIX = 'skep: key of period ';
@@ -134,6 +141,7 @@ export function planEncryption(input: EncryptionInput): EncryptionPlan {
       ...own.added,
       ...routes.moved,
       ...devices,
+      ...planDeviceAddresses(view, state, action),
       ...peers,
       ...routes.added,
       ...routes.removed,
@@ -169,6 +177,19 @@ function planInnerAddress(
     added: isMissing ? [addAddress(onLoopback(innerAddress), 'host')] : [],
     removed: innerAddresses.filter((address) => address !== innerAddress).map(deleteInnerAddress),
   };
+}
+
+function planDeviceAddresses(
+  { peers }: EncryptionView,
+  { addressedLinks }: EncryptionState,
+  action: (deviceId: DeviceId) => DeviceAction,
+): readonly NetlinkMessage[] {
+  if (peers.length === 0) return [];
+  return DEVICE_IDS.filter(
+    (deviceId) => action(deviceId) === 'create' || !addressedLinks.includes(encryptedLinkIndex(deviceId)),
+  )
+    .map(encryptedLinkIndex)
+    .map((linkIndex) => addAddress({ linkIndex, address: DEVICE_ADDRESS, prefixLength: 32 }, 'host'));
 }
 
 function onLoopback(address: string): KernelAddress {

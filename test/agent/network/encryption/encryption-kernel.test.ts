@@ -178,11 +178,19 @@ describe('an encrypted network on a kernel with WireGuard', { skip }, () => {
     });
   });
 
+  it('works while the nodes send through different devices, as when their clocks differ', async () => {
+    const [host] = overlay.hosts;
+    const other = (await usesDevice('skep-wg0')) ? 'skep-wg1' : 'skep-wg0';
+    await inside(host.namespace, 'ip', 'route', 'replace', '10.77.3.12/32', 'dev', other, 'proto', '84');
+    await inside(one.namespace, 'busybox', 'ping', '-c', '1', '-W', '10', '10.77.3.12');
+    await of(host).compare();
+  });
+
   it('loses no packets during a key change, and then uses the new keys', async () => {
     const before = hosts().map((host) => of(host).keys());
     const from = (await usesDevice('skep-wg0')) ? 'skep-wg0' : 'skep-wg1';
     const other = from === 'skep-wg0' ? 'skep-wg1' : 'skep-wg0';
-    const ping = overlay.start(one.namespace, ['busybox', 'ping', '-i', '0.5', '10.77.3.12']);
+    const ping = overlay.start(one.namespace, ['busybox', 'ping', '-i', '0.05', '10.77.3.12']);
     const lines: string[] = [];
     ping.stdout?.on('data', (data) => lines.push(String(data)));
     const ended = new Promise((resolve) => ping.once('close', resolve));

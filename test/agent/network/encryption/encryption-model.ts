@@ -26,7 +26,12 @@ import { parseAddresses } from '../../../../agent/network/netlink/core/netlink-p
 import type { NetlinkMessage } from '../../../../agent/network/netlink/netlink-message.ts';
 
 /** A kernel without devices and routes. */
-export const BARE: EncryptionState = { devices: [null, null], routes: [], innerAddresses: [] };
+export const BARE: EncryptionState = {
+  devices: [null, null],
+  routes: [],
+  innerAddresses: [],
+  addressedLinks: [],
+};
 
 /** Returns a key pair with equal halves for the model. */
 export function testKey(number: number): KeyPair {
@@ -67,7 +72,8 @@ function applyMessage(state: EncryptionState, { protocol, bytes }: NetlinkMessag
   const type = readU16(bytes, 4);
   if (type === NEWLINK || type === DELLINK) return changeLink(state, type, bytes);
   if (type === NEWADDR || type === DELADDR) {
-    const address = parseAddresses([withType(bytes, NEWADDR)])[0]?.address ?? '';
+    const { address = '', linkIndex = 1 } = parseAddresses([withType(bytes, NEWADDR)])[0] ?? {};
+    if (linkIndex !== 1) return { ...state, addressedLinks: [...state.addressedLinks, linkIndex] };
     const others = state.innerAddresses.filter((each) => each !== address);
     return { ...state, innerAddresses: type === NEWADDR ? [...others, address] : others };
   }

@@ -136,6 +136,7 @@ describe('WireGuard below the overlay', () => {
   it('connects the inner addresses, and removes them when the swarm stops encrypting', () => {
     const state = settle(BARE);
     assert.deepEqual(state.innerAddresses, ['247.83.3.1']);
+    assert.deepEqual(state.addressedLinks, DEVICE_IDS.map(encryptedLinkIndex));
     assert.deepEqual(
       DEVICE_IDS.map((id) => peerOn(state, id)?.allowed),
       [['247.83.3.2/32'], ['247.83.3.2/32']],
