@@ -1,4 +1,5 @@
 import { spawnSync } from 'node:child_process';
+import { mkdir, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { projectRoot } from '../../platform/project.ts';
 import { execInHost } from '../../playground/playground.ts';
@@ -6,6 +7,9 @@ import { skip as needsRoot, type TestCluster } from '../cluster/test-cluster.ts'
 
 /** The folder in which `scripts/setup.sh test` installs Debian's client. */
 const DEBIAN_FOLDER = join(projectRoot(), 'build', 'docker-clients', 'debian');
+
+/** The folder in which `scripts/current-clients.sh` installs docker 29, buildx and Compose 5. */
+const CURRENT_FOLDER = join(projectRoot(), 'build', 'current-clients');
 
 /** A version of docker's command line. */
 export interface DockerClient {
@@ -41,6 +45,29 @@ export interface Ended {
 export interface RunLineOptions {
   readonly client?: DockerClient;
   readonly environment?: Readonly<Record<string, string>>;
+}
+
+/** Returns the reason to skip tests of Docker's current clients, or false. */
+export function whyNoCurrentClients(): string | false {
+  return process.env.SKEP_ALL_CLIENTS === '1' ? needsRoot : 'npm run test:clients tests it';
+}
+
+/**
+ * Returns the options with which `runLine` uses docker 29 with buildx and Compose 5. Compose refuses the newest buildx,
+ * which reports no version.
+ */
+export async function currentClients(
+  cluster: TestCluster,
+  buildx: 'for-compose' | 'newest' = 'for-compose',
+): Promise<RunLineOptions> {
+  const config = join(cluster.folder, `docker-config-${buildx}`);
+  const plugins = join(CURRENT_FOLDER, buildx === 'newest' ? 'newest-buildx' : 'plugins');
+  await mkdir(config, { recursive: true });
+  await writeFile(join(config, 'config.json'), JSON.stringify({ cliPluginsExtraDirs: [plugins] }));
+  return {
+    client: { name: 'docker 29.5', folder: join(CURRENT_FOLDER, 'bin') },
+    environment: { DOCKER_CONFIG: config },
+  };
 }
 
 /** Runs a shell command on the host in the cluster's folder. */
